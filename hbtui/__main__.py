@@ -20,43 +20,43 @@ from hbcore import __version__, python_argv, reopen_closed_streams
 from hbcore.messages import format_message, i18n
 
 SCENARIOS = ("failover",)
-MOST = 7  # nodes of a demo: more would only slow one another down
+MAX_DEMO_NODES = 7  # nodes of a demo: more would only slow one another down
 
 
-def names(count: int) -> str:
+def format_node_names(count: int) -> str:
     """Of the demo's nodes, by commas."""
     return ",".join(f"node{number}" for number in range(1, count + 1))
 
 
-def parser() -> argparse.ArgumentParser:
-    made = argparse.ArgumentParser(
+def build_parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
         prog="hbtui",
         description=format_message("hbtui-about"),
         epilog=format_message("hbtui-epilog"),
     )
-    made.add_argument("targets", nargs="*", metavar="TARGET")
-    made.add_argument(
+    parser.add_argument("targets", nargs="*", metavar="TARGET")
+    parser.add_argument(
         "--demo", nargs="?", const=SCENARIOS[0], metavar="SCENARIO", help=format_message("hbtui-help-demo")
     )
-    made.add_argument(
+    parser.add_argument(
         "--engine", choices=("hbcore", "pacemaker"), default="hbcore", help=format_message("hbtui-help-engine")
     )
-    made.add_argument(
-        "--nodes", type=int, choices=range(2, MOST + 1), default=2, metavar="N",
-        help=format_message("hbtui-help-nodes", most=MOST),
+    parser.add_argument(
+        "--nodes", type=int, choices=range(2, MAX_DEMO_NODES + 1), default=2, metavar="N",
+        help=format_message("hbtui-help-nodes", most=MAX_DEMO_NODES),
     )  # fmt: skip
-    how = made.add_mutually_exclusive_group()
-    how.add_argument("--once", action="store_true", help=format_message("hbtui-help-once"))
-    how.add_argument("--json", action="store_true", help=format_message("hbtui-help-json"))
-    made.add_argument("--ascii", action="store_true", help=format_message("hbtui-help-ascii"))
-    made.add_argument("--viewer", action="store_true", help=format_message("hbtui-help-viewer"))
-    made.add_argument(
+    output_group = parser.add_mutually_exclusive_group()
+    output_group.add_argument("--once", action="store_true", help=format_message("hbtui-help-once"))
+    output_group.add_argument("--json", action="store_true", help=format_message("hbtui-help-json"))
+    parser.add_argument("--ascii", action="store_true", help=format_message("hbtui-help-ascii"))
+    parser.add_argument("--viewer", action="store_true", help=format_message("hbtui-help-viewer"))
+    parser.add_argument(
         "--version", action="version", version=f"hbtui {__version__}", help=format_message("argparse-version")
     )
-    return made
+    return parser
 
 
-def _in_background() -> bool:
+def _is_in_background() -> bool:
     """The kernel would stop this process at its first look at the keyboard."""
     try:
         return os.tcgetpgrp(sys.stdin.fileno()) != os.getpgrp()
@@ -67,37 +67,34 @@ def _in_background() -> bool:
 def main(argv: Sequence[str] | None = None) -> int:
     """The process's exit status."""
     reopen_closed_streams()
-    typed = sys.argv[1:] if argv is None else argv
-    i18n.set_language({} if "--json" in typed else os.environ)
-    arguments = parser().parse_args(typed)
-    screen = sys.stdin.isatty() and sys.stdout.isatty() and not arguments.once and not arguments.json
-    if arguments.demo is not None:
-        if arguments.demo not in SCENARIOS:
-            print(
-                format_message("tui-demo-scenarios", scenario=arguments.demo, known=", ".join(SCENARIOS)),
-                file=sys.stderr,
-            )
+    raw_args = sys.argv[1:] if argv is None else argv
+    i18n.set_language({} if "--json" in raw_args else os.environ)
+    args = build_parser().parse_args(raw_args)
+    interactive = sys.stdin.isatty() and sys.stdout.isatty() and not args.once and not args.json
+    if args.demo is not None:
+        if args.demo not in SCENARIOS:
+            print(format_message("tui-demo-scenarios", scenario=args.demo, known=", ".join(SCENARIOS)), file=sys.stderr)
             return 2
-        if arguments.engine == "pacemaker" and (os.geteuid() != 0 or shutil.which("pacemakerd") is None):
+        if args.engine == "pacemaker" and (os.geteuid() != 0 or shutil.which("pacemakerd") is None):
             print(format_message("tui-demo-pacemaker"), file=sys.stderr)
             return 2
-        if not screen:
-            as_json = ["--json"] if arguments.json else []
-            named = ["--nodes", names(arguments.nodes)] if arguments.nodes > 2 else []
-            os.execv(sys.executable, python_argv("hbcore.lab", "--demo", "--once", *as_json, *named))
-    targets = arguments.targets or [""]
-    if not screen:
+        if not interactive:
+            json_args = ["--json"] if args.json else []
+            node_args = ["--nodes", format_node_names(args.nodes)] if args.nodes > 2 else []
+            os.execv(sys.executable, python_argv("hbcore.lab", "--demo", "--once", *json_args, *node_args))
+    targets = args.targets or [""]
+    if not interactive:
         from hbtui import text_mode
 
-        return text_mode.run(targets, arguments.json)
-    from hbtui.views.glyphs import choose
+        return text_mode.run(targets, args.json)
+    from hbtui.views.glyphs import select_glyphs
 
-    glyphs = choose("ascii" if arguments.ascii else "auto", sys.stdout.encoding)
+    glyphs = select_glyphs("ascii" if args.ascii else "auto", sys.stdout.encoding)
     term = os.environ.get("TERM", "")
     if term in ("", "dumb", "unknown"):
         print(format_message("tui-dumb", term=term or '""'), file=sys.stderr)
         return 2
-    if _in_background():
+    if _is_in_background():
         print(format_message("tui-background"), file=sys.stderr)
         return 2
     logging.getLogger().addHandler(logging.NullHandler())  # a library's complaint must not land on the screen
@@ -107,23 +104,23 @@ def main(argv: Sequence[str] | None = None) -> int:
     from hbtui.app import run
     from hbtui.terminal import hangup
 
-    hangup.watch(sys.stdout.fileno())
+    hangup.start_watcher(sys.stdout.fileno())
     try:
-        role: Role | None = "viewer" if arguments.viewer else None
-        demo = "" if arguments.demo is None else str(arguments.engine)
-        nodes = names(arguments.nodes) if arguments.nodes > 2 else ""
-        here = parse_target(None).socket
-        welcome = not demo and not arguments.targets and not (here is not None and here.exists())
-        liked = settings.load(settings.place())
+        role: Role | None = "viewer" if args.viewer else None
+        demo_engine = "" if args.demo is None else str(args.engine)
+        nodes = format_node_names(args.nodes) if args.nodes > 2 else ""
+        local_socket = parse_target(None).socket
+        welcome = not demo_engine and not args.targets and not (local_socket is not None and local_socket.exists())
+        user_settings = settings.load(settings.default_path())
         if len(targets) == 1:
-            targets = liked.clusters.get(targets[0], targets)
-        if not arguments.ascii and not os.environ.get("HBTUI_GLYPHS") and liked.glyphs != "auto":
-            glyphs = choose(liked.glyphs)
+            targets = user_settings.clusters.get(targets[0], targets)
+        if not args.ascii and not os.environ.get("HBTUI_GLYPHS") and user_settings.glyphs != "auto":
+            glyphs = select_glyphs(user_settings.glyphs)
         return run(
             targets,
-            liked,
+            user_settings,
             glyphs,
-            demo=demo,
+            demo=demo_engine,
             nodes=nodes,
             role=role,
             no_color="NO_COLOR" in os.environ,

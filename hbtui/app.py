@@ -24,21 +24,21 @@ from hbcore.api.schema import Action, Role
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui import keymap, settings, theme
-from hbtui.demo import COMMAND, PACEMAKER, Demo
-from hbtui.settings import Settings
-from hbtui.state.feed import Feed
-from hbtui.state.history_cursor import Moment, Travel
-from hbtui.state.model import Model
+from hbtui.demo import LAB_COMMAND, PACEMAKER_LAB_COMMAND, Demo
+from hbtui.settings import TuiSettings
+from hbtui.state.feed import StatusFeed
+from hbtui.state.history_cursor import HistoryCursor, HistoryPoint
+from hbtui.state.model import AppModel
 from hbtui.terminal import job_control
-from hbtui.terminal.clipboard import copy
-from hbtui.terminal.typeahead import TypedApp
+from hbtui.terminal.clipboard import copy_to_clipboard
+from hbtui.terminal.typeahead import TypeaheadApp
 from hbtui.views.glyphs import Glyphs
-from hbtui.views.glyphs import choose as choose_glyphs
-from hbtui.views.rows import Column, Row, cell, moved
+from hbtui.views.glyphs import select_glyphs as choose_glyphs
+from hbtui.views.rows import Column, Row, cell, is_displaced
 from hbtui.widgets.bar import Bar
 from hbtui.widgets.line_view import LineView
 from hbtui.wizard import templates
-from hbtui.wizard.form import Sheet
+from hbtui.wizard.form import GroupFormData
 from screens.alarms import AlarmsPage
 from screens.base import ObjectPage, Page
 from screens.clusters import Fleet
@@ -58,20 +58,20 @@ from screens.settings import SettingsPage
 from screens.welcome import Welcome
 from screens.what_if import WhatIf
 
-FRAME_S = 0.1  # a burst of news is one paint
-IDLE_S = 1.5  # nodes speak once a second
-COMPARE_S = 0.25  # unless it is not sure yet whether the nodes contradict each other: then once a frame
-PRESENT = ("ui.output", "ui.servers", "ui.links", "node.whatif")  # keys that show what is so now
+FRAME_INTERVAL_S = 0.1  # a burst of news is one paint
+IDLE_REPAINT_S = 1.5  # nodes speak once a second
+SPLIT_BRAIN_CHECK_S = 0.25  # unless it is not sure yet whether the nodes contradict each other: then once a frame
+LIVE_ONLY_KEYS = ("ui.output", "ui.servers", "ui.links", "node.whatif")  # keys that show what is so now
 
 
-class HbApp(TypedApp):
+class HbApp(TypeaheadApp):
     """`role` lowers ours; `keys` remaps by id; `welcome`: no target was named, and there is no cluster here. Raises
     ControlError for a target that cannot be one.
     """
 
     CSS_PATH = "app.tcss"
     COMMANDS = App.COMMANDS | {Commands}
-    BINDINGS = list[BindingType](keymap.bindings())
+    BINDINGS = list[BindingType](keymap.build_bindings())
     TITLE = "hbtui"
 
     def __init__(
@@ -84,26 +84,29 @@ class HbApp(TypedApp):
         demo: Demo | None = None,
         no_color: bool = False,
         welcome: bool = False,
-        liked: Settings | None = None,
+        user_settings: TuiSettings | None = None,
     ) -> None:
         super().__init__(ansi_color=True if no_color else None)  # True: Textual's filter for NO_COLOR drops colours
-        self.model = Model(glyphs=glyphs or choose_glyphs(), keymap=dict(keys or {}))
+        self.model = AppModel(glyphs=glyphs or choose_glyphs(), keymap=dict(keys or {}))
         self.demo = demo
         self.welcome = welcome
         self.no_color = no_color
-        self.feed = Feed(self.model, self.changed, self.ask_host_key, role)
-        self.feed.add(targets)
-        self._travel = Travel(
-            lambda at, node: self.model.client(self.model.source.target).get_history(at, node), self.model.other_nodes
+        self.feed = StatusFeed(self.model, self.schedule_repaint, self.prompt_host_key, role)
+        self.feed.set_targets(targets)
+        self._history = HistoryCursor(
+            lambda at, node: self.model.get_client(self.model.source.target).get_history(at, node),
+            self.model.history_peers,
         )
-        self._travelling = asyncio.Lock()
-        self.left: Sheet | None = None  # a group's form that was left, or is open
-        self._painting = False
-        self._painted = 0.0
-        for ours in theme.OURS:
-            self.register_theme(ours)
-        self.theme = theme.choose(no_color)
-        self.liked = liked or Settings(keys=dict(keys or {}))  # as it is in force; its glyphs were chosen already
+        self._history_lock = asyncio.Lock()
+        self.form_data: GroupFormData | None = None  # a group's form that was left, or is open
+        self._repaint_pending = False
+        self._painted_at = 0.0
+        for custom_theme in theme.THEMES:
+            self.register_theme(custom_theme)
+        self.theme = theme.select_theme(no_color)
+        self.settings = user_settings or TuiSettings(
+            keys=dict(keys or {})
+        )  # as it is in force; its glyphs were chosen already
         self.animation_level = "none"
         self.dashboard = Dashboard(self.model, demo)
 
@@ -123,11 +126,11 @@ class HbApp(TypedApp):
     # --- start and end ---
 
     def on_mount(self) -> None:
-        self.like(self.liked)
+        self.apply_settings(self.settings)
         loop = asyncio.get_running_loop()
-        for number in (signal.SIGTERM, signal.SIGHUP):
+        for signum in (signal.SIGTERM, signal.SIGHUP):
             with contextlib.suppress(ValueError, RuntimeError):  # not the main thread: somebody else's signals
-                loop.add_signal_handler(number, self.end, number)
+                loop.add_signal_handler(signum, self.exit_on_signal, signum)
         self.app_resume_signal.subscribe(self, lambda __: self.refresh(layout=True))  # the shell wrote over all of it
         if self.demo is not None:
             self.begin_demo(self.demo)
@@ -135,23 +138,26 @@ class HbApp(TypedApp):
             self.feed.start()
             if self.welcome:
                 self.push_screen(Welcome(self.model, list_ssh_hosts()))
-        self.set_interval(IDLE_S / 3, self.repaint_if_idle)
-        self.set_timer(COMPARE_S, self.compare)
+        self.set_interval(IDLE_REPAINT_S / 3, self.repaint_if_idle)
+        self.set_timer(SPLIT_BRAIN_CHECK_S, self.check_split_brain)
 
-    def like(self, liked: Settings) -> None:
+    def apply_settings(self, user_settings: TuiSettings) -> None:
         """What a person likes holds at once."""
-        if liked.glyphs != self.liked.glyphs:
-            self.draw_with(choose_glyphs(liked.glyphs))
-        self.liked, self.model.keymap = liked, liked.keys
-        self.set_keymap(liked.keys)
-        wanted = theme.choose(self.no_color, liked.colours)
-        known = wanted in self.available_themes
-        self.theme = wanted if known else theme.choose(self.no_color)
-        wrong = [*liked.problems, *([] if known else [format_message("tui-settings-no-colours", name=wanted)])]
-        for problem in wrong:
-            self.notify(problem, severity="warning", markup=False)
+        if user_settings.glyphs != self.settings.glyphs:
+            self.set_glyphs(choose_glyphs(user_settings.glyphs))
+        self.settings, self.model.keymap = user_settings, user_settings.keys
+        self.set_keymap(user_settings.keys)
+        theme_name = theme.select_theme(self.no_color, user_settings.theme)
+        available = theme_name in self.available_themes
+        self.theme = theme_name if available else theme.select_theme(self.no_color)
+        errors = [
+            *user_settings.errors,
+            *([] if available else [format_message("tui-settings-no-colours", name=theme_name)]),
+        ]
+        for error in errors:
+            self.notify(error, severity="warning", markup=False)
 
-    def draw_with(self, glyphs: Glyphs) -> None:
+    def set_glyphs(self, glyphs: Glyphs) -> None:
         self.model.glyphs = glyphs
         for screen in self.screen_stack:
             screen.set_class(glyphs.ascii, "-ascii")
@@ -160,8 +166,8 @@ class HbApp(TypedApp):
                 pane.refresh()
         self.repaint()
 
-    def end(self, number: int) -> None:
-        self.exit(return_code=128 + number)
+    def exit_on_signal(self, signum: int) -> None:
+        self.exit(return_code=128 + signum)
 
     async def on_unmount(self) -> None:
         await self.feed.close()
@@ -169,47 +175,49 @@ class HbApp(TypedApp):
             await self.demo.close()
 
     def action_suspend(self) -> None:
-        if job_control.waits():
+        if job_control.can_suspend():
             self.action_suspend_process()
         else:
             self.notify(format_message("tui-no-shell"), markup=False)
 
     # --- painting ---
 
-    def changed(self) -> None:
+    def schedule_repaint(self) -> None:
         """News arrived: paint within one frame."""
-        if not self._painting:
-            self._painting = True
-            self.set_timer(FRAME_S, self.repaint)
+        if not self._repaint_pending:
+            self._repaint_pending = True
+            self.set_timer(FRAME_INTERVAL_S, self.repaint)
 
     def repaint_if_idle(self) -> None:
         """SINCE and the curves go on even where no news comes."""
-        if self.model.clock() - self._painted > IDLE_S:
+        if self.model.clock() - self._painted_at > IDLE_REPAINT_S:
             self.repaint()
 
     def repaint(self) -> None:
-        self._painting = False
-        self._painted = self.model.clock()
+        self._repaint_pending = False
+        self._painted_at = self.model.clock()
         for screen in self.screen_stack:
             if isinstance(screen, Dashboard | Page | PlanScreen):
                 screen.paint()
 
-    def compare(self) -> None:
+    def check_split_brain(self) -> None:
         """Lay the nodes' own statuses side by side, more often while it is not sure yet whether they contradict each
         other. What does stands over every screen.
         """
-        opinions = self.model.opinions
-        if opinions.weigh(self.model.store, self.model.clock()) and opinions.found:
+        node_views = self.model.node_views
+        if node_views.update_contradictions(self.model.store, self.model.clock()) and node_views.contradictions:
             self.bell()
-        pending = any(one.repeated_at and not one.confirmed for one in opinions.found)
-        self.set_timer(FRAME_S if pending else COMPARE_S, self.compare)
-        lines = self.model.band(self.size.width, self.size.height)
+        pending = any(
+            contradiction.repeated_at and not contradiction.confirmed for contradiction in node_views.contradictions
+        )
+        self.set_timer(FRAME_INTERVAL_S if pending else SPLIT_BRAIN_CHECK_S, self.check_split_brain)
+        lines = self.model.render_banner(self.size.width, self.size.height)
         for screen in self.screen_stack:
-            found = screen.query("#band")
-            if lines and not found and screen.is_mounted:
+            banners = screen.query("#band")
+            if lines and not banners and screen.is_mounted:
                 screen.mount(Bar(id="band"), before=0)
-            for bar in found.results(Bar):
-                bar.show(lines)
+            for banner in banners.results(Bar):
+                banner.show(lines)
 
     # --- what is possible ---
 
@@ -218,38 +226,38 @@ class HbApp(TypedApp):
         key = keymap.BY_ACTION.get(action)
         if key is None:
             return True
-        if self.model.moment is not None and (key.demo or key.id in PRESENT):
+        if self.model.history_point is not None and (key.demo or key.id in LIVE_ONLY_KEYS):
             return None
         if key.demo:
             return self.demo is not None and self.demo.booted
-        if not self.model.source.able(key.needs):
+        if not self.model.source.supports(key.requires):
             return False
         if not key.mutates:
             return True
         if key.id != "ui.undo" and isinstance(self.screen, Page) and not self.screen.STEERS:
             return False
         self.dashboard.take_cursor()
-        able = self.model.may_act
-        return None if able and not self._applies(key.id) else able
+        enabled = self.model.can_act
+        return None if enabled and not self._applies_to_selection(key.id) else enabled
 
-    def _applies(self, key_id: str) -> bool:
+    def _applies_to_selection(self, key_id: str) -> bool:
         """Whether the verb makes sense for the selection (the plan has the last word)."""
         group, node = self.model.selected_group(), self.model.selected_node()
         match key_id:
             case "group.move":
-                return group is not None and bool(self._targets_for_move())
+                return group is not None and bool(self._move_destinations())
             case "group.start":
                 return group is not None and (group.wanted == "stopped" or group.state != "started")
             case "group.stop":
                 return group is not None and group.wanted == "started"
             case "group.cleanup":
-                return group is not None and any(one.failcount for one in group.resources)
+                return group is not None and any(resource.failcount for resource in group.resources)
             case "group.failback":
-                return group is not None and (moved(group) or self.model.pinned(group.name))
+                return group is not None and (is_displaced(group) or self.model.is_pinned(group.name))
             case "group.add":
                 return True
             case "ui.undo":
-                return self.model.log.last is not None
+                return self.model.log.last_undoable is not None
             case "group.edit" | "group.delete":  # without a selection, the key explains how to select a group
                 return self.model.status is not None and bool(self.model.status.groups)
             case "node.fence":
@@ -259,7 +267,7 @@ class HbApp(TypedApp):
     def possible(self, action: str) -> bool:
         return bool(self.check_action(action.partition("(")[0], ()))
 
-    def _targets_for_move(self) -> list[str]:
+    def _move_destinations(self) -> list[str]:
         status, group = self.model.status, self.model.selected_group()
         if status is None or group is None:
             return []
@@ -268,27 +276,27 @@ class HbApp(TypedApp):
     # --- verbs: each only opens a plan ---
 
     def propose(self, action: Action) -> None:
-        why = self.model.forbidden()
-        if why is not None:
-            self.notify(format_message(why), severity="warning", markup=False)
+        blocker = self.model.read_only_reason()
+        if blocker is not None:
+            self.notify(format_message(blocker), severity="warning", markup=False)
             return
-        if action.confirm_off and self.model.speaks(action.node or ""):
-            said = format_message("tui-still-speaks", node=self.model.short(action.node or ""))
-            self.notify(said, severity="warning", markup=False)
+        if action.confirm_off and self.model.is_responding(action.node or ""):
+            text = format_message("tui-still-speaks", node=self.model.short_name(action.node or ""))
+            self.notify(text, severity="warning", markup=False)
             return
         self.push_screen(PlanScreen(self.model, action))
 
-    def _propose_node(self, verb: str) -> None:
+    def _open_node_plan(self, verb: str) -> None:
         node = self.model.selected_node()
         if node is None:
             self.notify(format_message("tui-select-node"), markup=False)
             return
         if verb == "standby" and node.state == "standby":
             verb = "online"
-        lost = node.heard not in ("two-way", "one-way", "self")  # else a device has to switch it off
-        self.propose(Action(verb=verb, node=node.name, confirm_off=verb == "fence" and lost))
+        unreachable = node.heard not in ("two-way", "one-way", "self")  # else a device has to switch it off
+        self.propose(Action(verb=verb, node=node.name, confirm_off=verb == "fence" and unreachable))
 
-    def _propose_group(self, verb: str) -> None:
+    def _open_group_plan(self, verb: str) -> None:
         group = self.model.selected_group()
         if group is None:
             self.notify(format_message("tui-select-group"), markup=False)
@@ -296,22 +304,22 @@ class HbApp(TypedApp):
         self.propose(Action(verb=verb, group=group.name))
 
     def action_standby(self) -> None:
-        self._propose_node("standby")
+        self._open_node_plan("standby")
 
     def action_takeover(self) -> None:
-        self._propose_node("takeover")
+        self._open_node_plan("takeover")
 
     def action_fence(self) -> None:
-        self._propose_node("fence")
+        self._open_node_plan("fence")
 
     def action_start(self) -> None:
-        self._propose_group("group-start")
+        self._open_group_plan("group-start")
 
     def action_stop(self) -> None:
-        self._propose_group("group-stop")
+        self._open_group_plan("group-stop")
 
     def action_home(self) -> None:
-        self._propose_group("group-clear")
+        self._open_group_plan("group-clear")
 
     def action_cleanup(self) -> None:
         group, resource = self.model.selected_group(), self.model.selected_resource()
@@ -319,59 +327,64 @@ class HbApp(TypedApp):
             self.propose(Action(verb="cleanup", group=group.name, resource=resource))
 
     def action_move(self) -> None:
-        group, names = self.model.selected_group(), self._targets_for_move()
-        if group is None or not names:
+        group, destinations = self.model.selected_group(), self._move_destinations()
+        if group is None or not destinations:
             self.notify(
                 format_message("tui-select-group" if group is None else "tui-no-other-node", group=""), markup=False
             )
             return
-        if len(names) == 1:
-            self.propose(Action(verb="group-move", group=group.name, node=names[0]))
+        if len(destinations) == 1:
+            self.propose(Action(verb="group-move", group=group.name, node=destinations[0]))
             return
-        rows = [Row(name, (cell(name),)) for name in names]
+        rows = [Row(name, (cell(name),)) for name in destinations]
         hint = (
             (" Enter", "key"),
             (f" {_('shows the plan')}", "muted"),
             ("   Esc", "key"),
             (f" {_('back')}", "muted"),
         )
-        chooser = Choose(
+        picker = Choose(
             format_message("tui-move-to", group=group.called), (Column("NODE", 0),), rows, self.model.glyphs, hint
         )
 
-        def chosen(name: str | None) -> None:
+        def on_pick(name: str | None) -> None:
             if name:
                 self.propose(Action(verb="group-move", group=group.name, node=name))
 
-        self.push_screen(chooser, chosen)
+        self.push_screen(picker, on_pick)
 
     def action_undo(self) -> None:
-        last = self.model.log.last
-        if last is None:
+        entry = self.model.log.last_undoable
+        if entry is None:
             self.notify(format_message("tui-undo-nothing"), markup=False)
             return
-        step = last.back[0]
-        screen: PlanScreen | Change = (
+        step = entry.undo_steps[0]
+        dialog: PlanScreen | Change = (
             PlanScreen(self.model, step, undoes=True)
             if isinstance(step, Action)
             else Change(self.model, format_message("tui-undo-files"), step)
         )
 
-        def left(sent: bool | None) -> None:
-            if sent or screen.refused:
-                self.model.log.took_back(last, bool(sent))
-            if sent and last.back:
-                self.notify(format_message("tui-undo-left", command=last.command, left=len(last.back)), markup=False)
+        def on_dismiss(sent: bool | None) -> None:
+            if sent or dialog.refused:
+                self.model.log.finish_undo_step(entry, bool(sent))
+            if sent and entry.undo_steps:
+                self.notify(
+                    format_message("tui-undo-left", command=entry.command, left=len(entry.undo_steps)), markup=False
+                )
 
-        self.push_screen(screen, left)
+        self.push_screen(dialog, on_dismiss)
 
     # --- groups in the files ---
 
     def action_add_group(self) -> None:
-        offered = [one for one in templates.TEMPLATES if self.model.source.able(one.needs)]
-        rows = [Row(one.key, (cell(_(one.title)), cell(_(one.about), "muted"))) for one in offered]
-        if self.left is not None:
-            rows.append(Row("left", (cell(format_message("tui-form-go-on")), cell(self.left.title, "muted"))))
+        available = [candidate for candidate in templates.TEMPLATES if self.model.source.supports(candidate.requires)]
+        rows = [
+            Row(candidate.key, (cell(_(candidate.title)), cell(_(candidate.description), "muted")))
+            for candidate in available
+        ]
+        if self.form_data is not None:
+            rows.append(Row("left", (cell(format_message("tui-form-go-on")), cell(self.form_data.title, "muted"))))
         hint = (
             (" Enter", "key"),
             (f" {_('takes the line')}", "muted"),
@@ -379,26 +392,26 @@ class HbApp(TypedApp):
             (f" {_('back')}", "muted"),
         )
 
-        def chosen(key: str | None) -> None:
+        def on_pick(key: str | None) -> None:
             if not key:
                 return
-            template = next((one for one in templates.TEMPLATES if one.key == key), None)
+            template = next((candidate for candidate in templates.TEMPLATES if candidate.key == key), None)
             if template is not None:
-                self.left = Sheet.new(template)
+                self.form_data = GroupFormData.from_template(template)
             self.open_form()
 
         columns = (Column("", 24), Column("", 0))
-        self.push_screen(Choose(format_message("tui-form-templates"), columns, rows, self.model.glyphs, hint), chosen)
+        self.push_screen(Choose(format_message("tui-form-templates"), columns, rows, self.model.glyphs, hint), on_pick)
 
     def open_form(self) -> None:
         """For `left`, which stays what it is until the change is made."""
-        assert self.left is not None
+        assert self.form_data is not None
 
-        def closed(made: bool | None) -> None:
-            if made:
-                self.left = None
+        def on_dismiss(applied: bool | None) -> None:
+            if applied:
+                self.form_data = None
 
-        self.push_screen(GroupForm(self.model, self.left), closed)
+        self.push_screen(GroupForm(self.model, self.form_data), on_dismiss)
 
     def action_edit_group(self) -> None:
         group = self.model.selected_group()
@@ -409,11 +422,11 @@ class HbApp(TypedApp):
 
     async def edit_group(self, name: str) -> None:
         try:
-            found = await self.model.client(self.model.source.target).get_group_config(name)
+            group_config = await self.model.get_client(self.model.source.target).get_group_config(name)
         except ControlError as error:
             self.notify(str(error), severity="warning", markup=False)
             return
-        self.left = Sheet.of(name, found)
+        self.form_data = GroupFormData.from_config(name, group_config)
         self.open_form()
 
     def action_delete_group(self) -> None:
@@ -426,92 +439,92 @@ class HbApp(TypedApp):
 
     def go_to(self, targets: Sequence[str]) -> None:
         """To another cluster."""
-        self.run_worker(self.turn_to(targets), group="turn", exclusive=True, exit_on_error=False)
+        self.run_worker(self.connect_to_cluster(targets), group="turn", exclusive=True, exit_on_error=False)
 
-    async def turn_to(self, targets: Sequence[str]) -> None:
+    async def connect_to_cluster(self, targets: Sequence[str]) -> None:
         try:
-            await self.feed.turn_to(targets)
+            await self.feed.switch_cluster(targets)
         except ControlError as error:
             self.notify(str(error), severity="warning", markup=False)
             return
-        self.to_dashboard()
+        self.return_to_dashboard()
         self.repaint()
 
     # --- the past ---
 
-    def action_past(self, way: int, grave: bool = False) -> None:
-        def step(at: float) -> Awaitable[Moment | None]:
-            return self._travel.step(at, way, grave=grave)
+    def action_past(self, direction: int, problems_only: bool = False) -> None:
+        def step(at: float) -> Awaitable[HistoryPoint | None]:
+            return self._history.step(at, direction, problems_only=problems_only)
 
-        if way < 0 or self.model.moment is not None:
-            self.run_worker(self.travel(step, way), group="past", exit_on_error=False)
+        if direction < 0 or self.model.history_point is not None:
+            self.run_worker(self.navigate_history(step, direction), group="past", exit_on_error=False)
 
-    def action_past_trouble(self, way: int) -> None:
-        self.action_past(way, True)
+    def action_past_trouble(self, direction: int) -> None:
+        self.action_past(direction, True)
 
     def show_past(self, at: float) -> None:
-        self.run_worker(self.travel(lambda __: self._travel.to(at), -1), group="past", exit_on_error=False)
+        self.run_worker(self.navigate_history(lambda __: self._history.seek(at), -1), group="past", exit_on_error=False)
 
-    async def travel(self, go: Callable[[float], Awaitable[Moment | None]], way: int) -> None:
+    async def navigate_history(self, seek: Callable[[float], Awaitable[HistoryPoint | None]], direction: int) -> None:
         """One key after the other, however fast they come. Behind the last event is the present."""
-        async with self._travelling:
-            self.to_dashboard()
+        async with self._history_lock:
+            self.return_to_dashboard()
             model = self.model
             if model.status is None:
                 return
             try:
-                moment = await go(model.status.at)
+                point = await seek(model.status.at)
             except ControlError as error:
                 self.notify(str(error), severity="warning", markup=False)
                 return
-            if moment is None and way < 0:
+            if point is None and direction < 0:
                 self.notify(format_message("tui-past-none"), markup=False)
             else:
-                model.moment = moment
+                model.history_point = point
                 self.repaint()
 
     def action_live(self) -> None:
-        self.model.moment = None
-        self._travel.end()
+        self.model.history_point = None
+        self._history.reset()
         self.repaint()
 
     # --- looking around ---
 
     def action_pane(self, number: int) -> None:
-        self.to_dashboard()
+        self.return_to_dashboard()
         self.dashboard.focus_pane(number)
 
-    def action_pane_next(self, way: int) -> None:
+    def action_pane_next(self, direction: int) -> None:
         if self.screen is self.dashboard:
-            self.dashboard.next_pane(way)
+            self.dashboard.next_pane(direction)
 
     def action_zoom(self) -> None:
-        self.to_dashboard()
+        self.return_to_dashboard()
         self.dashboard.toggle_zoom()
 
     def action_filter(self) -> None:
-        self.to_dashboard()
+        self.return_to_dashboard()
         self.dashboard.open_filter()
 
-    def open(self, page: Page) -> None:
+    def open_page(self, page: Page) -> None:
         """One page at a time: Esc leads back to the dashboard."""
-        self.to_dashboard()
+        self.return_to_dashboard()
         self.push_screen(page)
 
-    def to_dashboard(self) -> None:
+    def return_to_dashboard(self) -> None:
         while self.screen is not self.dashboard:
             self.pop_screen()
 
     def action_go_back(self) -> None:
-        self.feed.wake()
+        self.feed.reconnect_now()
         if isinstance(self.screen, Dashboard | Page) and not self.screen.back():
             self.action_live()
 
     def action_events(self) -> None:
         name = self.model.selection.partition(":")[2]
         kind = self.model.selection.partition(":")[0]
-        about = name.partition("/")[0] if kind == "link" else name.rpartition("/")[2] if kind == "resource" else name
-        self.model.about = None if self.model.about is not None or kind == "event" else about or None
+        subject = name.partition("/")[0] if kind == "link" else name.rpartition("/")[2] if kind == "resource" else name
+        self.model.event_subject = None if self.model.event_subject is not None or kind == "event" else subject or None
         self.action_pane(4)
 
     def action_output(self) -> None:
@@ -519,26 +532,26 @@ class HbApp(TypedApp):
         if group is None:
             self.notify(format_message("tui-select-group"), markup=False)
         else:
-            names = [resource] if resource else [one.name for one in group.resources]
-            self.open(OutputPage(self.model, group.name, names))
+            names = [resource] if resource else [member.name for member in group.resources]
+            self.open_page(OutputPage(self.model, group.name, names))
 
     def action_servers(self) -> None:
-        self.open(Servers(self.model))
+        self.open_page(Servers(self.model))
 
     def action_links(self) -> None:
-        self.open(Links(self.model))
+        self.open_page(Links(self.model))
 
     def action_fleet(self) -> None:
-        self.open(Fleet(self.model, settings.place()))
+        self.open_page(Fleet(self.model, settings.default_path()))
 
     def action_settings(self) -> None:
-        self.open(SettingsPage(self.model, settings.place()))
+        self.open_page(SettingsPage(self.model, settings.default_path()))
 
     def action_overrides(self) -> None:
-        self.open(Overrides(self.model))
+        self.open_page(Overrides(self.model))
 
     def action_ran(self) -> None:
-        self.open(RanPage(self.model))
+        self.open_page(RanPage(self.model))
 
     def action_what_if(self) -> None:
         node = self.model.selected_node()
@@ -546,19 +559,19 @@ class HbApp(TypedApp):
             self.forecast(node.name)
 
     def forecast(self, node: str) -> None:
-        self.open(WhatIf(self.model, node))
+        self.open_page(WhatIf(self.model, node))
 
     def action_fold(self) -> None:
         group = self.model.selected_group()
         if group is not None:
-            self.model.folds[group.name] = not self.model.folded(group.name)
+            self.model.folds[group.name] = not self.model.is_folded(group.name)
             self.repaint()
 
     def action_alarm(self) -> None:
-        self.open(AlarmsPage(self.model))
+        self.open_page(AlarmsPage(self.model))
 
     def show_object(self, key: str) -> None:
-        self.to_dashboard()
+        self.return_to_dashboard()
         kind = key.partition(":")[0]
         pane = 1 if kind in ("node", "link", "ping") else 2
         self.dashboard.focus_pane(pane)
@@ -571,16 +584,16 @@ class HbApp(TypedApp):
         if self.dashboard.roomy and not self.dashboard.zoomed:
             self.dashboard.focus_pane(3)
         else:
-            self.open(ObjectPage(self.model, message.key))
+            self.open_page(ObjectPage(self.model, message.key))
 
     def action_help(self) -> None:
         columns = (Column("KEY", 5), Column("ALSO", 5), Column("DOES", 0))
         rows = []
         for key in keymap.KEYS:
-            able = self.check_action(key.action.partition("(")[0], ())
-            if able is not False:
-                names = keymap.keys_of(key, self.model.keymap)
-                tone = "text" if able else "muted"
+            enabled = self.check_action(key.action.partition("(")[0], ())
+            if enabled is not False:
+                names = keymap.format_keys(key, self.model.keymap)
+                tone = "text" if enabled else "muted"
                 cells = (cell(names[0], "key"), cell(" ".join(names[1:]), "muted"), cell(_(key.help), tone))
                 rows.append(Row(key.id, cells))
         hint = (
@@ -590,16 +603,16 @@ class HbApp(TypedApp):
             (f" {_('closes')}", "muted"),
         )
 
-        async def chosen(key_id: str | None) -> None:
+        async def on_pick(key_id: str | None) -> None:
             if key_id:
                 await self.run_action(f"app.{keymap.BY_ID[key_id].action}")
 
-        self.push_screen(Choose(_("Keys"), columns, rows, self.model.glyphs, hint), chosen)
+        self.push_screen(Choose(_("Keys"), columns, rows, self.model.glyphs, hint), on_pick)
 
     def action_copy(self) -> None:
-        copy(self, self.command_line())
+        copy_to_clipboard(self, self.build_clipboard_text())
 
-    def command_line(self) -> str:
+    def build_clipboard_text(self) -> str:
         """The hbctl line for what the selection's first key would do, as --dry-run; a row's text for the rest."""
         if isinstance(self.screen, Page) and not self.screen.STEERS:
             return self.screen.reading()
@@ -611,9 +624,9 @@ class HbApp(TypedApp):
         if kind == "node" and node is not None:
             return shlex.join([*hbctl, "online" if node.state == "standby" else "standby", name, "--dry-run"])
         if kind in ("group", "resource") and group is not None:
-            to = self._targets_for_move()
-            what = ["move", group.name, to[0]] if to else ["stop", group.name]
-            return shlex.join([*hbctl, "group", *what, "--dry-run"])
+            destinations = self._move_destinations()
+            args = ["move", group.name, destinations[0]] if destinations else ["stop", group.name]
+            return shlex.join([*hbctl, "group", *args, "--dry-run"])
         screen = self.screen
         return screen.reading() if isinstance(screen, Dashboard | Page) else shlex.join([*hbctl, "status"])
 
@@ -621,9 +634,9 @@ class HbApp(TypedApp):
 
     def begin_demo(self, demo: Demo | None = None) -> None:
         self.demo = demo = demo or Demo()
-        demo.changed, demo.ready = self.changed, self.demo_ready
+        demo.on_change, demo.on_ready = self.schedule_repaint, self.connect_to_demo
         self.dashboard.demo = demo
-        self.to_dashboard()
+        self.return_to_dashboard()
         self.repaint()
         self.run_worker(self.start_demo(demo), exit_on_error=False)
 
@@ -631,54 +644,56 @@ class HbApp(TypedApp):
         await self.feed.disconnect("demo")
         await demo.start()
 
-    def demo_ready(self, sockets: list[str]) -> None:
+    def connect_to_demo(self, sockets: list[str]) -> None:
         self.go_to(sockets)
 
-    def _demo(self, what: str) -> None:
+    def _run_demo_action(self, action: str) -> None:
         if self.demo is not None:
-            self.run_worker(self.demo.do(what), group="demo", exit_on_error=False)
+            self.run_worker(self.demo.run_action(action), group="demo", exit_on_error=False)
 
     def action_demo_power(self) -> None:
-        self._demo("power")
+        self._run_demo_action("power")
 
     def action_demo_cut(self) -> None:
-        self._demo("cut")
+        self._run_demo_action("cut")
 
     def action_demo_oneway(self) -> None:
-        self._demo("oneway")
+        self._run_demo_action("oneway")
 
     def action_demo_freeze(self) -> None:
-        self._demo("freeze")
+        self._run_demo_action("freeze")
 
     def action_demo_ping(self) -> None:
-        self._demo("ping")
+        self._run_demo_action("ping")
 
     def action_demo_heal(self) -> None:
-        self._demo("heal")
+        self._run_demo_action("heal")
 
     # --- questions ---
 
-    async def ask_host_key(self, question: UnknownHostKey) -> str:
+    async def prompt_host_key(self, host_key: UnknownHostKey) -> str:
         """Asked from a connection's own task, which is in no screen's context: the app's loop opens the question."""
-        answer: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+        decision: asyncio.Future[str] = asyncio.get_running_loop().create_future()
 
-        def answered(chosen: str | None) -> None:
-            if not answer.done():
-                answer.set_result(chosen or "abort")
+        def on_dismiss(choice: str | None) -> None:
+            if not decision.done():
+                decision.set_result(choice or "abort")
 
-        self.call_later(lambda: self.push_screen(HostKey(question), answered))
-        return await answer
+        self.call_later(lambda: self.push_screen(HostKey(host_key), on_dismiss))
+        return await decision
 
 
 def run(
-    targets: Sequence[str], liked: Settings, glyphs: Glyphs, *, demo: str, nodes: str, role: Role | None,
+    targets: Sequence[str], user_settings: TuiSettings, glyphs: Glyphs, *, demo: str, nodes: str, role: Role | None,
     no_color: bool, welcome: bool,
 ) -> int:  # fmt: skip
     """Until the user quits; the process's exit status. `demo`: the engine to show in a lab, "" for no lab. `nodes`: the
     names of its nodes, "" for the usual ones.
     """
-    ours = (*COMMAND, "--nodes", nodes) if nodes else COMMAND
-    lab = Demo(command=PACEMAKER if demo == "pacemaker" else ours) if demo else None
-    app = HbApp(targets, glyphs=glyphs, demo=lab, role=role, no_color=no_color, welcome=welcome, liked=liked)
+    lab_command = (*LAB_COMMAND, "--nodes", nodes) if nodes else LAB_COMMAND
+    lab = Demo(command=PACEMAKER_LAB_COMMAND if demo == "pacemaker" else lab_command) if demo else None
+    app = HbApp(
+        targets, glyphs=glyphs, demo=lab, role=role, no_color=no_color, welcome=welcome, user_settings=user_settings
+    )
     app.run()
     return app.return_code or 0

@@ -22,38 +22,38 @@ from hbcore import python_argv
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import MessageRef, localize, with_ref
 from hbcore.messages.i18n import _
-from hbtui.views.footer import demo_keys
+from hbtui.views.footer import render_demo_keys
 from hbtui.views.rows import Cell
-from hbtui.views.sparkline import Run
+from hbtui.views.sparkline import TextRun
 
-COMMAND = tuple(python_argv("hbcore.lab", "--demo"))
-COROSYNC = 5405  # the port of its heartbeats (corosync.conf(5), mcastport)
-PACEMAKER = (
-    *COMMAND, "--nodes", "node1,node2,node3", "--beat-port", str(COROSYNC),
+LAB_COMMAND = tuple(python_argv("hbcore.lab", "--demo"))
+COROSYNC_PORT = 5405  # the port of its heartbeats (corosync.conf(5), mcastport)
+PACEMAKER_LAB_COMMAND = (
+    *LAB_COMMAND, "--nodes", "node1,node2,node3", "--beat-port", str(COROSYNC_PORT),
     "--command", shlex.join(python_argv("hbcore.lab.pacemaker")),
 )  # fmt: skip
-LINE_LIMIT = 1 << 20
-ANSWER_S = 15.0
-BOOT_S = 60.0  # after this the TUI connects anyway, and shows why a daemon does not answer
+MAX_LINE_BYTES = 1 << 20
+REPLY_TIMEOUT_S = 15.0
+BOOT_TIMEOUT_S = 60.0  # after this the TUI connects anyway, and shows why a daemon does not answer
 BOOT_POLL_S = 0.05
-CLOSE_S = 5.0
-QUIET_MS = 100.0  # the client asks every 2 ms: so long without an answer is an outage to show
+CLOSE_TIMEOUT_S = 5.0
+OUTAGE_THRESHOLD_MS = 100.0  # the client asks every 2 ms: so long without an answer is an outage to show
 
 
-class NodeState(msgspec.Struct, frozen=True):
+class DemoNodeState(msgspec.Struct, frozen=True):
     power: str = "off"
     frozen: str | None = None
     link: str = "up"
 
 
-class LabState(msgspec.Struct, frozen=True):
-    nodes: dict[str, NodeState] = {}
+class DemoLabState(msgspec.Struct, frozen=True):
+    nodes: dict[str, DemoNodeState] = {}
     beats_cut: list[dict[str, str]] = []
     ping: bool = True
     foreign: bool = False
 
 
-class Seen(msgspec.Struct, frozen=True):
+class DemoClientStats(msgspec.Struct, frozen=True):
     """What the client saw in the last quarter of a second; the outages count since the last fault."""
 
     node: str | None = None
@@ -76,10 +76,10 @@ class LabText(msgspec.Struct, frozen=True):
 
     def translate(self) -> str:
         """Return the message in the current language, safe to print."""
-        return printable(str(localize(with_ref(self.text, self.text_ref))))
+        return sanitize_text(str(localize(with_ref(self.text, self.text_ref))))
 
 
-class Line(LabText, frozen=True):
+class DemoLabMessage(LabText, frozen=True):
     """An answer (`id`) or an event (`event`)."""
 
     id: int | None = None
@@ -89,114 +89,114 @@ class Line(LabText, frozen=True):
     sockets: dict[str, str] = {}
 
 
-def printable(text: str) -> str:
+def sanitize_text(text: str) -> str:
     return "".join(char for char in text if char.isprintable())[:300]
 
 
 class Demo:
     """Run the lab. `ready` is called with the nodes' sockets once their daemons listen, `changed` after each update."""
 
-    def __init__(self, keymap: Mapping[str, str] | None = None, command: tuple[str, ...] = COMMAND) -> None:
+    def __init__(self, keymap: Mapping[str, str] | None = None, command: tuple[str, ...] = LAB_COMMAND) -> None:
         self.keymap = dict(keymap or {})
-        self.lab = LabState()
-        self.seen = Seen()
-        self.note: Run | None = (format_message("tui-demo-starting"), "busy")
+        self.lab_state = DemoLabState()
+        self.client_stats = DemoClientStats()
+        self.notice: TextRun | None = (format_message("tui-demo-starting"), "busy")
         self.booted = False
-        self.longest_ms = 0.0
+        self.longest_outage_ms = 0.0
         self._command = command
         self._process: asyncio.subprocess.Process | None = None
         self._tasks: list[asyncio.Task[None]] = []
         self._ids = itertools.count(1)
-        self._waiting: dict[int, asyncio.Future[Line]] = {}
+        self._pending: dict[int, asyncio.Future[DemoLabMessage]] = {}
         self._stderr: deque[str] = deque(maxlen=20)
         self._closing = False
-        self.changed: Callable[[], None] = lambda: None
-        self.ready: Callable[[list[str]], None] = lambda sockets: None
+        self.on_change: Callable[[], None] = lambda: None
+        self.on_ready: Callable[[list[str]], None] = lambda sockets: None
 
     # --- the child ---
 
     async def start(self) -> None:
         pipe = asyncio.subprocess.PIPE
         self._process = await asyncio.create_subprocess_exec(
-            *self._command, stdin=pipe, stdout=pipe, stderr=pipe, limit=LINE_LIMIT, start_new_session=True
+            *self._command, stdin=pipe, stdout=pipe, stderr=pipe, limit=MAX_LINE_BYTES, start_new_session=True
         )
-        self._tasks = [asyncio.create_task(self._read()), asyncio.create_task(self._complaints())]
+        self._tasks = [asyncio.create_task(self._read_stdout()), asyncio.create_task(self._read_stderr())]
 
-    async def _read(self) -> None:
+    async def _read_stdout(self) -> None:
         process = self._process
         assert process is not None and process.stdout is not None, "started"
         with contextlib.suppress(ValueError, OSError):  # a line beyond LINE_LIMIT ends it as its end does
             while line := await process.stdout.readline():
                 with contextlib.suppress(msgspec.MsgspecError):
-                    self._take(line)
-                self.changed()
+                    self._handle_message(line)
+                self.on_change()
         if not self._closing:
             await asyncio.wait({self._tasks[1]}, timeout=1.0)
-            why = f": {self._stderr[-1]}" if self._stderr else ""
-            self._say(format_message("tui-demo-ended", why=why), "bad")
+            reason = f": {self._stderr[-1]}" if self._stderr else ""
+            self._show_notice(format_message("tui-demo-ended", why=reason), "bad")
 
-    async def _complaints(self) -> None:
+    async def _read_stderr(self) -> None:
         process = self._process
         assert process is not None and process.stderr is not None, "started"
         with contextlib.suppress(ValueError, OSError):
             while line := await process.stderr.readline():
-                self._stderr.append(printable(line.decode("utf-8", "replace")))
+                self._stderr.append(sanitize_text(line.decode("utf-8", "replace")))
 
-    def _take(self, raw: bytes) -> None:
-        line = msgspec.json.decode(raw, type=Line)
-        match line.event:
+    def _handle_message(self, raw: bytes) -> None:
+        message = msgspec.json.decode(raw, type=DemoLabMessage)
+        match message.event:
             case "":
-                future = self._waiting.pop(line.id or 0, None)
+                future = self._pending.pop(message.id or 0, None)
                 if future is not None and not future.done():
-                    future.set_result(line)
+                    future.set_result(message)
             case "ready":
-                self._tasks.append(asyncio.create_task(self._boot(list(line.sockets.values()))))
+                self._tasks.append(asyncio.create_task(self._boot(list(message.sockets.values()))))
             case "lab":
-                self.lab = msgspec.json.decode(raw, type=LabState)
+                self.lab_state = msgspec.json.decode(raw, type=DemoLabState)
             case "client":
-                self.seen = msgspec.json.decode(raw, type=Seen)
-                self.longest_ms = max(self.longest_ms, self.seen.outage_ms or 0.0)
+                self.client_stats = msgspec.json.decode(raw, type=DemoClientStats)
+                self.longest_outage_ms = max(self.longest_outage_ms, self.client_stats.outage_ms or 0.0)
             case "failed":
-                self._say(format_message("tui-demo-ended", why=f": {line.translate()}"), "bad")
+                self._show_notice(format_message("tui-demo-ended", why=f": {message.translate()}"), "bad")
 
     async def _boot(self, sockets: list[str]) -> None:
         """Power the nodes on and wait for their control sockets: connecting earlier would report a missing daemon."""
-        if not await self.order("start"):
+        if not await self.send_command("start"):
             return
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(BOOT_S):
+            async with asyncio.timeout(BOOT_TIMEOUT_S):
                 while not all(map(os.path.exists, sockets)):  # noqa: ASYNC110 - other processes create them
                     await asyncio.sleep(BOOT_POLL_S)
         if not self._tasks[0].done():  # otherwise the lab has ended, and the note says why
-            self.booted, self.note = True, None
-            self.ready(sockets)
+            self.booted, self.notice = True, None
+            self.on_ready(sockets)
 
-    def _say(self, text: str, tone: str) -> None:
-        self.note = (text, tone)
-        self.changed()
+    def _show_notice(self, text: str, tone: str) -> None:
+        self.notice = (text, tone)
+        self.on_change()
 
-    async def order(self, command: str, **arguments: Any) -> bool:
+    async def send_command(self, command: str, **arguments: Any) -> bool:
         """Send one command to the lab and return whether it succeeded. A failure is shown in the demo bar."""
         process = self._process
         if process is None or process.stdin is None or process.returncode is not None:
             return False
-        number = next(self._ids)
-        future: asyncio.Future[Line] = asyncio.get_running_loop().create_future()
-        self._waiting[number] = future
+        request_id = next(self._ids)
+        future: asyncio.Future[DemoLabMessage] = asyncio.get_running_loop().create_future()
+        self._pending[request_id] = future
         try:
-            process.stdin.write(msgspec.json.encode({"id": number, "cmd": command, **arguments}) + b"\n")
-            async with asyncio.timeout(ANSWER_S):
-                answer = await future
-            if not answer.ok:
-                self._say(format_message("tui-demo-refused", why=answer.error.translate()), "bad")
+            process.stdin.write(msgspec.json.encode({"id": request_id, "cmd": command, **arguments}) + b"\n")
+            async with asyncio.timeout(REPLY_TIMEOUT_S):
+                reply = await future
+            if not reply.ok:
+                self._show_notice(format_message("tui-demo-refused", why=reply.error.translate()), "bad")
             elif self.booted:
-                self.note = None
-            return answer.ok
+                self.notice = None
+            return reply.ok
         except (TimeoutError, OSError) as error:
-            self._say(format_message("tui-demo-refused", why=str(error) or _("no answer")), "bad")
+            self._show_notice(format_message("tui-demo-refused", why=str(error) or _("no answer")), "bad")
             return False
         finally:
-            self._waiting.pop(number, None)
+            self._pending.pop(request_id, None)
 
     async def close(self) -> None:
         """Ends the lab and waits until it has removed what it made, at most CLOSE_S, then kills it."""
@@ -206,7 +206,7 @@ class Demo:
             with contextlib.suppress(OSError, AttributeError):
                 process.stdin.close()  # type: ignore[union-attr]
             try:
-                async with asyncio.timeout(CLOSE_S):
+                async with asyncio.timeout(CLOSE_TIMEOUT_S):
                     await process.wait()
             except TimeoutError:
                 with contextlib.suppress(ProcessLookupError):
@@ -219,101 +219,121 @@ class Demo:
     @property
     def owner(self) -> str:
         """Who answers, as the client sees it; while nobody does, the first node that is on and well."""
-        well = [name for name, node in self.lab.nodes.items() if node.power == "on" and not node.frozen]
-        return self.seen.node or (self.seen.owners[0] if self.seen.owners else "") or (well[0] if well else "")
+        healthy = [name for name, node in self.lab_state.nodes.items() if node.power == "on" and not node.frozen]
+        return (
+            self.client_stats.node
+            or (self.client_stats.owners[0] if self.client_stats.owners else "")
+            or (healthy[0] if healthy else "")
+        )
 
-    def _off(self) -> list[str]:
-        return [name for name, node in self.lab.nodes.items() if node.power == "off"]
+    def _powered_off_nodes(self) -> list[str]:
+        return [name for name, node in self.lab_state.nodes.items() if node.power == "off"]
 
-    def _frozen(self) -> list[str]:
-        return [name for name, node in self.lab.nodes.items() if node.frozen]
+    def _frozen_nodes(self) -> list[str]:
+        return [name for name, node in self.lab_state.nodes.items() if node.frozen]
 
     def _next_cut(self) -> tuple[str, str] | None:
         """The direction to cut next: first to second node, then back, then none."""
-        names = list(self.lab.nodes)[:2]
+        names = list(self.lab_state.nodes)[:2]
         if len(names) < 2:
             return None
-        cut = [(pair.get("from"), pair.get("to")) for pair in self.lab.beats_cut]
-        there, back = (names[0], names[1]), (names[1], names[0])
-        return there if not cut else back if cut == [there] else None
+        cut = [(pair.get("from"), pair.get("to")) for pair in self.lab_state.beats_cut]
+        forward, reverse = (names[0], names[1]), (names[1], names[0])
+        return forward if not cut else reverse if cut == [forward] else None
 
-    def labels(self, short: bool = False) -> dict[str, str]:
+    def key_labels(self, short: bool = False) -> dict[str, str]:
         """What each key would do now; `short` for 80 columns."""
-        off, frozen, way = self._off(), self._frozen(), self._next_cut()
-        mend = _("Mend" if short else "Mend beats")
-        cut_way = f"{way[0]}>{way[1]}" if way else ""
-        power = ("tui-demo-power-on" if off else "tui-demo-power-off") + ("-short" if short else "")
-        ping = _("Ping off" if short else "Ping node off")
-        if not self.lab.ping:
-            ping = _("Ping on" if short else "Ping node on")
+        powered_off, frozen, direction = self._powered_off_nodes(), self._frozen_nodes(), self._next_cut()
+        restore_label = _("Mend" if short else "Mend beats")
+        direction_label = f"{direction[0]}>{direction[1]}" if direction else ""
+        power_code = ("tui-demo-power-on" if powered_off else "tui-demo-power-off") + ("-short" if short else "")
+        ping_label = _("Ping off" if short else "Ping node off")
+        if not self.lab_state.ping:
+            ping_label = _("Ping on" if short else "Ping node on")
         return {
-            "demo.power": format_message(power, node=off[0] if off else self.owner),
-            "demo.cut": mend if self.lab.beats_cut else _("Cut" if short else "Cut beats"),
-            "demo.oneway": (cut_way if short else format_message("tui-demo-cut", way=cut_way)) if way else mend,
+            "demo.power": format_message(power_code, node=powered_off[0] if powered_off else self.owner),
+            "demo.cut": restore_label if self.lab_state.beats_cut else _("Cut" if short else "Cut beats"),
+            "demo.oneway": (direction_label if short else format_message("tui-demo-cut", way=direction_label))
+            if direction
+            else restore_label,
             "demo.freeze": format_message("tui-demo-thaw", node=frozen[0])
             if frozen
             else format_message("tui-demo-freeze", node=self.owner),
-            "demo.ping": ping,
+            "demo.ping": ping_label,
             "demo.heal": _("Heal" if short else "Heal all"),
         }
 
-    async def do(self, what: str) -> None:
-        off, frozen, way = self._off(), self._frozen(), self._next_cut()
-        match what:
+    async def run_action(self, action: str) -> None:
+        powered_off, frozen, direction = self._powered_off_nodes(), self._frozen_nodes(), self._next_cut()
+        match action:
             case "power":
-                await (self.order("power_on", node=off[0]) if off else self.order("power_off", node=self.owner))
+                await (
+                    self.send_command("power_on", node=powered_off[0])
+                    if powered_off
+                    else self.send_command("power_off", node=self.owner)
+                )
             case "cut":
-                await (self.order("heal") if self.lab.beats_cut else self.order("cut", what="beats"))
+                await (
+                    self.send_command("heal") if self.lab_state.beats_cut else self.send_command("cut", what="beats")
+                )
             case "oneway":
-                if self.lab.beats_cut:
-                    await self.order("heal")
-                if way is not None:
-                    await self.order("cut", what="beats", **{"from": way[0], "to": way[1]})
+                if self.lab_state.beats_cut:
+                    await self.send_command("heal")
+                if direction is not None:
+                    await self.send_command("cut", what="beats", **{"from": direction[0], "to": direction[1]})
             case "freeze":
-                await (self.order("thaw", node=frozen[0]) if frozen else self.order("freeze", node=self.owner))
+                await (
+                    self.send_command("thaw", node=frozen[0])
+                    if frozen
+                    else self.send_command("freeze", node=self.owner)
+                )
             case "ping":
-                await self.order("ping_off" if self.lab.ping else "ping_on")
+                await self.send_command("ping_off" if self.lab_state.ping else "ping_on")
             case "heal":
                 await self._heal()
 
     async def _heal(self) -> None:
-        await self.order("heal")
-        for node in self._frozen():
-            await self.order("thaw", node=node)
-        if not self.lab.ping:
-            await self.order("ping_on")
-        if self.lab.foreign:
-            await self.order("foreign_off")
-        for node in self._off():
-            await self.order("power_on", node=node)
+        await self.send_command("heal")
+        for node in self._frozen_nodes():
+            await self.send_command("thaw", node=node)
+        if not self.lab_state.ping:
+            await self.send_command("ping_on")
+        if self.lab_state.foreign:
+            await self.send_command("foreign_off")
+        for node in self._powered_off_nodes():
+            await self.send_command("power_on", node=node)
 
     # --- the bar ---
 
-    def lines(self, width: int) -> list[Cell]:
+    def render_bar(self, width: int) -> list[Cell]:
         """Two lines: what the client sees, and the keys."""
-        seen = self.seen
+        stats = self.client_stats
         wide = width >= 100
-        runs: list[Run] = [(f" {_('DEMO')} ", "badge"), (" ", "text")]
-        if self.note is not None:
-            runs.append(self.note)
-        elif seen.silent_ms is None:
+        runs: list[TextRun] = [(f" {_('DEMO')} ", "badge"), (" ", "text")]
+        if self.notice is not None:
+            runs.append(self.notice)
+        elif stats.silent_ms is None:
             runs.append((format_message("tui-demo-no-answer-yet"), "muted"))
-        elif seen.silent_ms > QUIET_MS:
-            runs += [(format_message("tui-demo-silent", ms=f"{seen.silent_ms:.0f}"), "bad")]
+        elif stats.silent_ms > OUTAGE_THRESHOLD_MS:
+            runs += [(format_message("tui-demo-silent", ms=f"{stats.silent_ms:.0f}"), "bad")]
         else:
-            answers, page = _("answers from" if wide else "answers"), _("page from" if wide else "page")
-            runs += [(f"{answers} ", "muted"), (seen.node or "?", "ok"), (f" {seen.answers_per_s:.0f}/s", "text")]
-            runs += [(f"  {page} ", "muted"), (seen.page or "?", "ok" if seen.page else "bad")]
-            runs += [(f" {seen.pages_per_s:.0f}/s", "text")]
-        if seen.outage_ms is not None and self.note is None:
-            tone = "bad" if seen.outage_ms > 1000 else "warn" if seen.outage_ms > QUIET_MS else "ok"
+            replies_label, page_label = _("answers from" if wide else "answers"), _("page from" if wide else "page")
+            runs += [
+                (f"{replies_label} ", "muted"),
+                (stats.node or "?", "ok"),
+                (f" {stats.answers_per_s:.0f}/s", "text"),
+            ]
+            runs += [(f"  {page_label} ", "muted"), (stats.page or "?", "ok" if stats.page else "bad")]
+            runs += [(f" {stats.pages_per_s:.0f}/s", "text")]
+        if stats.outage_ms is not None and self.notice is None:
+            tone = "bad" if stats.outage_ms > 1000 else "warn" if stats.outage_ms > OUTAGE_THRESHOLD_MS else "ok"
             runs += [(f"  {_('outage since last fault' if wide else 'outage')} ", "muted")]
-            runs += [(f"{seen.outage_ms:.0f} ms", tone)]
-            if seen.page_outage_ms is not None:
-                runs += [(f"{_(', page')} ", "muted"), (f"{seen.page_outage_ms:.0f} ms", tone)]
-        if seen.two_owners:
+            runs += [(f"{stats.outage_ms:.0f} ms", tone)]
+            if stats.page_outage_ms is not None:
+                runs += [(f"{_(', page')} ", "muted"), (f"{stats.page_outage_ms:.0f} ms", tone)]
+        if stats.two_owners:
             runs += [(f"  {_('TWO OWNERS by ARP')}", "alarm")]
-        elif width >= 110 and seen.owners and self.note is None:
-            runs += [("  ARP ", "muted"), (" ".join(seen.owners), "text")]
-        keys = demo_keys(self.keymap, self.labels(width < 100), width) if self.booted else ((" ", "text"),)
+        elif width >= 110 and stats.owners and self.notice is None:
+            runs += [("  ARP ", "muted"), (" ".join(stats.owners), "text")]
+        keys = render_demo_keys(self.keymap, self.key_labels(width < 100), width) if self.booted else ((" ", "text"),)
         return [tuple(runs), keys]

@@ -19,39 +19,43 @@ from hbcore.api.client.public import ControlError, add_split_brain_alarms, conne
 from hbcore.api.schema import ClusterEvent, ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbtui.state.model import TOOL
+from hbtui.state.model import TOOL_NAME
 
-EXIT = {"ok": 0, "warning": 1, "critical": 2, "unknown": 3}
-EVENTS = 8
+EXIT_CODES = {"ok": 0, "warning": 1, "critical": 2, "unknown": 3}
+MAX_EVENTS = 8
 
 
-def report(status: ClusterStatus, events: Sequence[ClusterEvent]) -> str:
+def format_report(status: ClusterStatus, events: Sequence[ClusterEvent]) -> str:
     """Format the status and events as `hbctl` does, in a helper process because the TUI may not import the CLI."""
     request = msgspec.json.encode((status, events))
     argv = python_argv("hbcore.cli.format_status")
     return subprocess.run(argv, input=request, stdout=subprocess.PIPE, check=True).stdout.decode()
 
 
-async def _look(targets: Sequence[str]) -> tuple[ClusterStatus, list[ClusterEvent]]:
+async def _fetch_status(targets: Sequence[str]) -> tuple[ClusterStatus, list[ClusterEvent]]:
     """Of the first target that answers. Raises the first one's ControlError where none does."""
-    failure: ControlError | None = None
+    first_error: ControlError | None = None
     for target in targets:
         try:
-            async with connect(target or None, tool=TOOL) as client:
-                status, events = await client.get_status(), await client.get_events(limit=EVENTS)
-                return await add_split_brain_alarms(client, status, target, TOOL), events
+            async with connect(target or None, tool=TOOL_NAME) as client:
+                status, events = await client.get_status(), await client.get_events(limit=MAX_EVENTS)
+                return await add_split_brain_alarms(client, status, target, TOOL_NAME), events
         except ControlError as error:
-            failure = failure or error
+            first_error = first_error or error
             print(format_message("tui-unreachable", target=target or _("local"), why=error), file=sys.stderr)
-    assert failure is not None, "there is at least one target"
-    raise failure
+    assert first_error is not None, "there is at least one target"
+    raise first_error
 
 
 def run(targets: Sequence[str], as_json: bool) -> int:
     try:
-        status, events = asyncio.run(_look(targets))
+        status, events = asyncio.run(_fetch_status(targets))
     except ControlError:
-        return EXIT["critical"]
-    text = msgspec.json.format(msgspec.json.encode(status), indent=2).decode() if as_json else report(status, events)
+        return EXIT_CODES["critical"]
+    text = (
+        msgspec.json.format(msgspec.json.encode(status), indent=2).decode()
+        if as_json
+        else format_report(status, events)
+    )
     sys.stdout.write(text + "\n")
-    return EXIT[evaluate_health(status).state]
+    return EXIT_CODES[evaluate_health(status).state]

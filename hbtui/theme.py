@@ -39,7 +39,7 @@ LIGHT = Theme(
     panel="#e6eaf0",
     variables={"border": "#1b6ca8", "border-blurred": "#b8c2cf"},
 )
-OURS = (DARK, LIGHT)
+THEMES = (DARK, LIGHT)
 
 # tone -> Textual style; `$name` are theme variables. ANSI themes have no shades: muted is then "dim".
 STYLES = {
@@ -57,14 +57,14 @@ STYLES = {
     "badge": "bold reverse $primary",
 }
 ANSI_STYLES = {**STYLES, "muted": "dim", "title": "bold", "key": "bold"}
-CURSOR = "on $primary 25%"
-ANSI_CURSOR = "reverse"
+CURSOR_STYLE = "on $primary 25%"
+ANSI_CURSOR_STYLE = "reverse"
 
 
-def choose(no_color: bool, liked: str = "") -> str:
+def select_theme(no_color: bool, preferred: str = "") -> str:
     """The theme to start with: the terminal's own colours where the user asked for none of ours."""
-    return "ansi-dark" if no_color else liked or DARK.name
+    return "ansi-dark" if no_color else preferred or DARK.name
 
 
-def style_of(tone: str, ansi: bool) -> str:
+def get_style(tone: str, ansi: bool) -> str:
     return (ANSI_STYLES if ansi else STYLES).get(tone, "")

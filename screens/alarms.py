@@ -13,10 +13,10 @@ from textual.widgets import Input
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import Action, Alarm
 from hbcore.messages import format_message
-from hbtui.state.model import Model
-from hbtui.terminal.clipboard import copy
+from hbtui.state.model import AppModel
+from hbtui.terminal.clipboard import copy_to_clipboard
 from hbtui.views import alarm_list, detail
-from hbtui.views.rows import Cell, View
+from hbtui.views.rows import Cell, ViewContext
 from screens.base import FieldPage, TextPage
 from screens.dialogs.plan import PlanScreen
 
@@ -29,24 +29,28 @@ class AlarmsPage(FieldPage, TextPage):
         Binding("a", "seen", "Seen", id="alarms.seen"),
     ]
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: AppModel) -> None:
         super().__init__(model, format_message("tui-alarms"))
 
-    def lines(self, view: View) -> detail.Lines:
-        model, opinions = self.model, self.model.opinions
+    def lines(self, view: ViewContext) -> detail.Lines:
+        model, opinions = self.model, self.model.node_views
         if model.status is None:
             return []
         now = model.clock()
-        return alarm_list.page(
-            model.status, model.alarms(), opinions.views(model.store), opinions.beside, opinions.found, opinions.twice,
-            model.glyphs, now, max(0.0, model.source.age(now)), stale=not model.source.fresh(now),
+        return alarm_list.render_page(
+            model.status, model.list_alarms(), opinions.by_node(model.store), opinions.polled_peers, opinions.contradictions, opinions.dual_run,
+            model.glyphs, now, max(0.0, model.source.age(now)), stale=not model.source.is_fresh(now),
         )  # fmt: skip
 
     def keys(self) -> Cell:
-        numbers = len(alarm_list.options(self.model.opinions.views(self.model.store), self.model.opinions.found))
+        numbers = len(
+            alarm_list.list_options(
+                self.model.node_views.by_node(self.model.store), self.model.node_views.contradictions
+            )
+        )
         keys = [(f"1-{numbers}", format_message("tui-key-choose"))] if numbers else []
-        able = not self.model.forbidden() and self.model.source.able("acknowledge")
-        if able and any(one.seen is None for one in self.model.alarms()):
+        able = not self.model.read_only_reason() and self.model.source.supports("acknowledge")
+        if able and any(one.acknowledgment is None for one in self.model.list_alarms()):
             keys.append(("a", format_message("tui-key-seen")))
         shown = [*keys, ("Esc", format_message("tui-key-back"))]
         return tuple(run for key, text in shown for run in ((f" {key}", "key"), (f" {text} ", "muted")))
@@ -54,20 +58,22 @@ class AlarmsPage(FieldPage, TextPage):
     # --- the choices ---
 
     def action_choose(self, number: int) -> None:
-        found = alarm_list.options(self.model.opinions.views(self.model.store), self.model.opinions.found)
+        found = alarm_list.list_options(
+            self.model.node_views.by_node(self.model.store), self.model.node_views.contradictions
+        )
         if number > len(found):
             return
         choice = found[number - 1]
         if not choice.command:
             return
         target = next((s.target for s in self.model.store.sources.values() if s.node == choice.via_node), None)
-        if choice.action is None or target is None or self.model.forbidden():
-            copy(self.app, choice.command)
+        if choice.action is None or target is None or self.model.read_only_reason():
+            copy_to_clipboard(self.app, choice.command)
             return
         node = choice.action.node or ""
-        if choice.action.confirm_off and self.model.speaks(node):
+        if choice.action.confirm_off and self.model.is_responding(node):
             self.notify(
-                format_message("tui-still-speaks", node=self.model.short(node)), severity="warning", markup=False
+                format_message("tui-still-speaks", node=self.model.short_name(node)), severity="warning", markup=False
             )
             return
         plan = PlanScreen(self.model, choice.action)
@@ -77,14 +83,16 @@ class AlarmsPage(FieldPage, TextPage):
     # --- acknowledging ---
 
     def action_seen(self) -> None:
-        if (why := self.model.forbidden()) is not None:
+        if (why := self.model.read_only_reason()) is not None:
             self.notify(format_message(why), severity="warning", markup=False)
-        elif self.model.source.able("acknowledge") and any(one.seen is None for one in self.model.alarms()):
+        elif self.model.source.supports("acknowledge") and any(
+            one.acknowledgment is None for one in self.model.list_alarms()
+        ):
             self.open_field()
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
         self.close_field()
-        self.tell([one.alarm for one in self.model.alarms() if one.seen is None], event.value.strip())
+        self.tell([one.alarm for one in self.model.list_alarms() if one.acknowledgment is None], event.value.strip())
 
     @work(group="seen", exit_on_error=False)
     async def tell(self, alarms: list[Alarm], reason: str) -> None:
@@ -101,5 +109,5 @@ class AlarmsPage(FieldPage, TextPage):
 
     def back(self) -> bool:
         if not self.field.display:
-            self.model.opinions.reviewed()
+            self.model.node_views.dismiss_dual_run()
         return super().back()

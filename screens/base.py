@@ -21,11 +21,11 @@ from textual.widgets import Input
 
 from hbcore.api.client.public import ApiClient, ControlError
 from hbcore.messages import format_message
-from hbtui.state.model import Model
-from hbtui.terminal.typeahead import unseen
+from hbtui.state.model import AppModel
+from hbtui.terminal.typeahead import discard_typeahead
 from hbtui.views import detail, header
-from hbtui.views.footer import footer
-from hbtui.views.rows import Cell, Column, Row, View
+from hbtui.views.footer import render_footer
+from hbtui.views.rows import Cell, Column, Row, ViewContext
 from hbtui.widgets.bar import Bar
 from hbtui.widgets.line_view import LineView
 from hbtui.widgets.live_table import LiveTable
@@ -42,7 +42,7 @@ class Page(Screen[None]):
     REFRESH_S: ClassVar[float] = 0.0
     CHANGING: ClassVar[tuple[str, ...]] = ()
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: AppModel) -> None:
         super().__init__()
         self.model = model
         self.trouble = ""  # why there is no answer
@@ -75,7 +75,7 @@ class Page(Screen[None]):
         self.call_after_refresh(self.paint)
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
-        return self.model.may_act if action in self.CHANGING else True
+        return self.model.can_act if action in self.CHANGING else True
 
     # --- asking ---
 
@@ -84,7 +84,7 @@ class Page(Screen[None]):
         """Called again, it asks anew at once."""
         while True:
             try:
-                await self.ask(self.model.client(self.model.source.target))
+                await self.ask(self.model.get_client(self.model.source.target))
                 self.trouble = ""
             except ControlError as error:
                 self.trouble = str(error)
@@ -99,8 +99,8 @@ class Page(Screen[None]):
     def tick(self) -> None:
         model = self.model
         sources = list(model.store.sources.values())
-        line = header.top_line(
-            sources, model.source, model.clock(), time.time(), model.glyphs, self.size.width, model.contradictions()
+        line = header.render_top_line(
+            sources, model.source, model.clock(), time.time(), model.glyphs, self.size.width, model.split_brain_alarms()
         )
         self.top.show([line])
         for pane in self.query(LineView):
@@ -114,7 +114,7 @@ class Page(Screen[None]):
 
     def keys(self) -> Cell:
         """The line at the bottom."""
-        return footer(self, self.model.keymap, self.size.width, own=not self.STEERS)
+        return render_footer(self, self.model.keymap, self.size.width, screen_only=not self.STEERS)
 
     def fill(self) -> None:
         raise NotImplementedError
@@ -130,7 +130,7 @@ class Page(Screen[None]):
 
 
 class TextPage(Page):
-    def __init__(self, model: Model, title: str) -> None:
+    def __init__(self, model: AppModel, title: str) -> None:
         super().__init__(model)
         self.pane_title = title
 
@@ -139,9 +139,9 @@ class TextPage(Page):
         yield self.text
 
     def fill(self) -> None:
-        self.text.show(self.lines(self.model.view(self.text.text_width)))
+        self.text.show(self.lines(self.model.build_view(self.text.text_width)))
 
-    def lines(self, view: View) -> detail.Lines:
+    def lines(self, view: ViewContext) -> detail.Lines:
         raise NotImplementedError
 
     def reading(self) -> str:
@@ -153,7 +153,7 @@ class TablePage(Page):
 
     COLUMNS: tuple[Column, ...] = ()
 
-    def __init__(self, model: Model, title: str, empty: str) -> None:
+    def __init__(self, model: AppModel, title: str, empty: str) -> None:
         super().__init__(model)
         self.pane_title = title
         self.empty = empty
@@ -163,20 +163,20 @@ class TablePage(Page):
         yield self.table
 
     def fill(self) -> None:
-        view = self.model.view(self.table.text_width)
+        view = self.model.build_view(self.table.text_width)
         columns = self.columns(view)
         self.table.empty_text = self.trouble or format_message(self.empty)
-        self.table.set_head(any(column.title for column in columns))
+        self.table.set_header_visible(any(column.title for column in columns))
         self.table.show(columns, self.rows(view))
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
         able = super().check_action(action, parameters)
         return None if able and action in self.CHANGING and not self.table.cursor_key else able
 
-    def columns(self, view: View) -> tuple[Column, ...]:
+    def columns(self, view: ViewContext) -> tuple[Column, ...]:
         return self.COLUMNS
 
-    def rows(self, view: View) -> list[Row]:
+    def rows(self, view: ViewContext) -> list[Row]:
         raise NotImplementedError
 
     def on_live_table_highlighted(self, message: LiveTable.Highlighted) -> None:
@@ -192,7 +192,7 @@ class TablePage(Page):
 class ChoicePage(TablePage):
     """A table, and below it what there is to say of the chosen row. `second`: the title of that."""
 
-    def __init__(self, model: Model, title: str, empty: str, second: str) -> None:
+    def __init__(self, model: AppModel, title: str, empty: str, second: str) -> None:
         super().__init__(model, title, empty)
         self.second = second
 
@@ -203,9 +203,9 @@ class ChoicePage(TablePage):
 
     def fill(self) -> None:
         super().fill()
-        self.text.show(self.below(self.model.view(self.text.text_width)))
+        self.text.show(self.below(self.model.build_view(self.text.text_width)))
 
-    def below(self, view: View) -> detail.Lines:
+    def below(self, view: ViewContext) -> detail.Lines:
         raise NotImplementedError
 
 
@@ -229,7 +229,7 @@ class FieldPage(Page):
 
     def close_field(self) -> None:
         self.field.display = False
-        unseen(self)
+        discard_typeahead(self)
         self.pane.focus()
 
     def back(self) -> bool:
@@ -244,13 +244,13 @@ class ObjectPage(TextPage):
 
     STEERS = True
 
-    def __init__(self, model: Model, key: str) -> None:
+    def __init__(self, model: AppModel, key: str) -> None:
         super().__init__(model, key.replace(":", " ", 1))
         self.key = key
 
-    def lines(self, view: View) -> detail.Lines:
+    def lines(self, view: ViewContext) -> detail.Lines:
         status = self.model.status
-        return detail.page(status, self.model.events, self.key, view) if status is not None else []
+        return detail.render_page(status, self.model.events, self.key, view) if status is not None else []
 
     def reading(self) -> str:
         return self.key.partition(":")[2]

@@ -17,11 +17,11 @@ from textual.widgets import Input
 from hbcore.api.client.public import ControlError
 from hbcore.messages import format_message
 from hbtui import settings
-from hbtui.state.feed import Feed
-from hbtui.state.model import Model
-from hbtui.state.store import Source
+from hbtui.state.feed import StatusFeed
+from hbtui.state.model import AppModel
+from hbtui.state.store import StatusSource
 from hbtui.views import clusters
-from hbtui.views.rows import Column, Row, View
+from hbtui.views.rows import Column, Row, ViewContext
 from hbtui.widgets.live_table import LiveTable
 from screens.base import FieldPage, TablePage
 
@@ -39,11 +39,11 @@ class Fleet(FieldPage, TablePage):
         Binding("delete", "forget", "Forget", id="fleet.forget"),
     ]
 
-    def __init__(self, model: Model, path: Path) -> None:
+    def __init__(self, model: AppModel, path: Path) -> None:
         super().__init__(model, format_message("tui-fleet"), "tui-fleet-none")
         self.path = path
         self.clusters: dict[str, list[str]] = {}
-        self.feeds: dict[str, tuple[Model, Feed]] = {}
+        self.feeds: dict[str, tuple[AppModel, StatusFeed]] = {}
 
     def on_mount(self) -> None:
         self.read()
@@ -61,31 +61,31 @@ class Fleet(FieldPage, TablePage):
         self.clusters = settings.load(self.path).clusters
         for name, targets in self.clusters.items():
             if name not in self.feeds and targets != self.here:
-                model = Model(clock=self.model.clock)
-                feed = Feed(model, self.paint, role="viewer")
+                model = AppModel(clock=self.model.clock)
+                feed = StatusFeed(model, self.paint, role="viewer")
                 try:
-                    feed.add(targets)
+                    feed.set_targets(targets)
                 except ControlError as error:
-                    model.store.add(targets[0]).reason = str(error)
+                    model.store.add_source(targets[0]).reason = str(error)
                 feed.start()
                 self.feeds[name] = model, feed
 
     # --- what is shown ---
 
-    def columns(self, view: View) -> tuple[Column, ...]:
+    def columns(self, view: ViewContext) -> tuple[Column, ...]:
         return clusters.COLUMNS
 
-    def rows(self, view: View) -> list[Row]:
+    def rows(self, view: ViewContext) -> list[Row]:
         found = [
-            clusters.row(name, self.source_of(name), targets == self.here, view)
+            clusters.build_row(name, self.source_of(name), targets == self.here, view)
             for name, targets in self.clusters.items()
         ]
         if self.here not in self.clusters.values():
             name = self.model.status.cluster if self.model.status else format_message("tui-fleet-this")
-            found.insert(0, clusters.row(name, self.model.source, True, view))
+            found.insert(0, clusters.build_row(name, self.model.source, True, view))
         return found
 
-    def source_of(self, name: str) -> Source:
+    def source_of(self, name: str) -> StatusSource:
         return self.feeds[name][0].source if name in self.feeds else self.model.source
 
     # --- going, adding, forgetting ---

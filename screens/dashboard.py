@@ -19,13 +19,13 @@ from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_time
 from hbtui.demo import Demo
-from hbtui.state.history_cursor import timeline
-from hbtui.state.model import Model
-from hbtui.terminal.typeahead import unseen
+from hbtui.state.history_cursor import render_timeline
+from hbtui.state.model import AppModel
+from hbtui.terminal.typeahead import discard_typeahead
 from hbtui.views import formatting, header, rows
-from hbtui.views.detail import detail, protection
-from hbtui.views.footer import footer
-from hbtui.views.glyphs import LEVEL
+from hbtui.views.detail import render_detail, render_protection
+from hbtui.views.footer import render_footer
+from hbtui.views.glyphs import PROTECTION_TONES
 from hbtui.widgets.bar import Bar
 from hbtui.widgets.line_view import LineView
 from hbtui.widgets.live_table import LiveTable
@@ -50,7 +50,7 @@ def title(pane: str) -> str:
 
 
 class Dashboard(Screen[None]):
-    def __init__(self, model: Model, demo: Demo | None = None) -> None:
+    def __init__(self, model: AppModel, demo: Demo | None = None) -> None:
         super().__init__()
         self.model = model
         self.demo = demo
@@ -136,7 +136,7 @@ class Dashboard(Screen[None]):
         self.query_one("#upper").display = any(n in shown for n in ("nodes", "groups"))
         self.query_one("#lower").display = any(n in shown for n in ("detail", "protection"))
         self.query_one("#body").display = bool(shown)
-        self.tables["events"].set_head(self.roomy or self.zoomed == "events")
+        self.tables["events"].set_header_visible(self.roomy or self.zoomed == "events")
         self.set_class(self.wide, "-wide")
         self.set_class(self.roomy, "-roomy")
         self.set_class(len(shown) == 1, "-single")
@@ -182,8 +182,8 @@ class Dashboard(Screen[None]):
         if self.model.filter_text or self.field.display:
             self.set_filter("")
             self.close_filter()
-        elif self.model.about is not None:
-            self.model.about = None
+        elif self.model.event_subject is not None:
+            self.model.event_subject = None
         elif self.zoomed:
             self.toggle_zoom()
         elif not self.roomy and self.bottom != "events":
@@ -205,7 +205,7 @@ class Dashboard(Screen[None]):
         field = self.field
         had_focus = field.has_focus
         field.display = False
-        unseen(self)
+        discard_typeahead(self)
         if had_focus:
             self.pane(self.visible_panes()[0] if self.visible_panes() else "nodes").focus()
 
@@ -254,11 +254,13 @@ class Dashboard(Screen[None]):
         source, second = self.model.source, int(time.time())
         if self.model.status is None or self.model.stale:
             self.paint_header()
-        elif second != self.second or source.phase != "live" or source.age(self.model.clock()) >= header.SPOKEN_S:
+        elif (
+            second != self.second or source.phase != "live" or source.age(self.model.clock()) >= header.SHOW_AGE_AFTER_S
+        ):
             self.paint_top()
         self.second = second
         if self.demo is not None:
-            self.bars["demo"].show(self.demo.lines(self.size.width))
+            self.bars["demo"].show(self.demo.render_bar(self.size.width))
 
     def paint(self) -> None:
         if not self.built:
@@ -271,11 +273,17 @@ class Dashboard(Screen[None]):
     def paint_top(self) -> None:
         model, width = self.model, self.size.width
         now, source = model.clock(), model.source
-        top = header.top_line(
-            list(model.store.sources.values()), source, now, time.time(), model.glyphs, width, model.contradictions()
+        top = header.render_top_line(
+            list(model.store.sources.values()),
+            source,
+            now,
+            time.time(),
+            model.glyphs,
+            width,
+            model.split_brain_alarms(),
         )
         if width < TINY_W or self.size.height < TINY_H:
-            top = header.tiny_line(source, now, model.contradictions())
+            top = header.render_tiny_line(source, now, model.split_brain_alarms())
         self.bars["top"].show([top])
 
     def paint_header(self) -> None:
@@ -285,18 +293,18 @@ class Dashboard(Screen[None]):
         stale = status is not None and model.stale
         if status is not None:
             tiny = not self.visible_panes()
-            line = header.status_line(status, model.glyphs, width)
+            line = header.render_status_line(status, model.glyphs, width)
             line = tuple((text, "muted") for text, __ in line) if stale else line
-            then = timeline(model.moment, model.glyphs, width) if model.moment is not None else []
+            then = render_timeline(model.history_point, model.glyphs, width) if model.history_point is not None else []
             self.bars["line"].show([] if tiny else [line, *then])
             most = 2 if self.size.height >= TALL else 1
-            band = header.alarm_lines(status, model.glyphs, max(0.0, source.age(now)), most, width)
+            band = header.render_alarm_lines(status, model.glyphs, max(0.0, source.age(now)), most, width)
             self.bars["alarms"].show([] if tiny else band)
             if len(status.all_alarms) > self.alarm_count:
                 self.app.bell()
             self.alarm_count = len(status.all_alarms)
         elif self.demo is not None and not source.reason:
-            self.bars["line"].show([((" ", "text"), self.demo.note or (format_message("tui-demo-starting"), "busy"))])
+            self.bars["line"].show([((" ", "text"), self.demo.notice or (format_message("tui-demo-starting"), "busy"))])
             self.bars["alarms"].show([])
         else:
             said = format_message("tui-no-daemon", target=source.target or _("the local daemon"), reason=source.reason)
@@ -312,29 +320,29 @@ class Dashboard(Screen[None]):
         nodes, groups, events = self.tables["nodes"], self.tables["groups"], self.tables["events"]
         empty = format_message("tui-nothing-kept", filter=model.filter_text) if model.filter_text else ""
         if status is not None:
-            view = model.view(nodes.text_width)
+            view = model.build_view(nodes.text_width)
             nodes.show(rows.node_columns(view.width), rows.node_rows(status, view))
-            view = model.view(groups.text_width)
+            view = model.build_view(groups.text_width)
             short = formatting.build_short_names([node.name for node in status.nodes])
             groups.show(rows.group_columns(view.width, short.values()), rows.group_rows(status, view))
             online = sum(node.state == "online" for node in status.nodes)
-            nodes.entitle(f"{title('nodes')} {online}/{len(status.nodes)}")
+            nodes.set_title(f"{title('nodes')} {online}/{len(status.nodes)}")
             started = sum(group.state == "started" for group in status.groups)
-            groups.entitle(f"{title('groups')} {started}/{len(status.groups)}")
+            groups.set_title(f"{title('groups')} {started}/{len(status.groups)}")
         nodes.empty_text, groups.empty_text = empty, empty or (format_message("tui-no-groups") if status else "")
         names = [node.name for node in status.nodes] if status else []
-        view = model.view(events.text_width)
+        view = model.build_view(events.text_width)
         events.empty_text = empty or format_message("tui-no-events")
-        then = model.moment.status.at if model.moment is not None else None
-        made_of = (then, model.store.told, view.width, model.filter_text, model.about, names)
+        then = model.history_point.status.at if model.history_point is not None else None
+        made_of = (then, model.store.event_count, view.width, model.filter_text, model.event_subject, names)
         if made_of != self.events_made_of:
             self.events_made_of = made_of
-            shown = rows.event_rows(reversed(model.events), view, names, model.about)
+            shown = rows.event_rows(reversed(model.events), view, names, model.event_subject)
             events.show(rows.event_columns(view.width), shown)
-        about = f" {format_message('tui-about', name=model.about)}" if model.about else ""
+        about = f" {format_message('tui-about', name=model.event_subject)}" if model.event_subject else ""
         more = f"  (/ {model.filter_text})" if model.filter_text else ""
         others = "" if self.roomy else f"   {title('detail')}  {title('protection')}"
-        events.entitle(f"{title('events')}{about}{more}{others}")
+        events.set_title(f"{title('events')}{about}{more}{others}")
 
     def paint_detail(self) -> None:
         model, status = self.model, self.model.status
@@ -342,18 +350,20 @@ class Dashboard(Screen[None]):
             return
         pane = self.texts["detail"]
         if pane.display:
-            pane.show(detail(status, model.events, model.selection, model.view(pane.text_width)))
+            pane.show(render_detail(status, model.events, model.selection, model.build_view(pane.text_width)))
             kind, __, name = model.selection.partition(":")
-            pane.entitle(f"{title('detail')}: {_(kind)} {name}" if name else title("detail"))
+            pane.set_title(f"{title('detail')}: {_(kind)} {name}" if name else title("detail"))
         pane = self.texts["protection"]
-        pane.entitle(f"{title('protection')}: {header.protected(status)}")
-        pane.set_class(LEVEL.get(status.protection.level) == "bad", "-bad")
+        pane.set_title(f"{title('protection')}: {header.describe_protection(status)}")
+        pane.set_class(PROTECTION_TONES.get(status.protection.level) == "bad", "-bad")
         if pane.display:
-            pane.show(protection(status, model.view(pane.text_width)))
+            pane.show(render_protection(status, model.build_view(pane.text_width)))
 
     def paint_footer(self) -> None:
         if self.built:
-            self.bars["footer"].show([footer(self, self.model.keymap, self.size.width)] if self.visible_panes() else [])
+            self.bars["footer"].show(
+                [render_footer(self, self.model.keymap, self.size.width)] if self.visible_panes() else []
+            )
 
     def reading(self) -> str:
         """What `y` copies where the selection has no command: the row as text."""

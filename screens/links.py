@@ -6,24 +6,28 @@ Must not know what the table is made of (hbtui.views.link_matrix), nor how nodes
 from __future__ import annotations
 
 from hbcore.messages import format_message
-from hbtui.state.model import Model
+from hbtui.state.model import AppModel
 from hbtui.views import link_matrix
 from hbtui.views.detail import Lines
-from hbtui.views.rows import Column, Row, View
+from hbtui.views.rows import Column, Row, ViewContext
 from screens.base import ChoicePage
 
 
 class Links(ChoicePage):
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: AppModel) -> None:
         super().__init__(model, format_message("tui-links"), "tui-links-none", "")
 
-    def columns(self, view: View) -> tuple[Column, ...]:
-        return link_matrix.columns(self.model.views(), view.width)
+    def columns(self, view: ViewContext) -> tuple[Column, ...]:
+        return link_matrix.build_columns(self.model.statuses_by_node(), view.width)
 
-    def rows(self, view: View) -> list[Row]:
-        return link_matrix.rows(self.model.views(), view)
+    def rows(self, view: ViewContext) -> list[Row]:
+        return link_matrix.build_rows(self.model.statuses_by_node(), view)
 
-    def below(self, view: View) -> Lines:
+    def below(self, view: ViewContext) -> Lines:
         node = self.table.cursor_key.partition(":")[2]
-        self.text.entitle(format_message("tui-links-of", node=self.model.short(node)))
-        return link_matrix.of_node(self.model.views(), node, self.model.store.curves, view) if node else []
+        self.text.set_title(format_message("tui-links-of", node=self.model.short_name(node)))
+        return (
+            link_matrix.render_node_links(self.model.statuses_by_node(), node, self.model.store.latencies, view)
+            if node
+            else []
+        )

@@ -9,9 +9,9 @@ from collections.abc import Sequence
 
 from hbcore.api.client.public import ApiClient
 from hbcore.messages import format_message
-from hbtui.state.model import Model
+from hbtui.state.model import AppModel
 from hbtui.views import detail
-from hbtui.views.rows import View
+from hbtui.views.rows import ViewContext
 from screens.base import TextPage
 
 
@@ -19,14 +19,14 @@ class OutputPage(TextPage):
     STEERS = True
     REFRESH_S = 2.0
 
-    def __init__(self, model: Model, group: str, resources: Sequence[str]) -> None:
+    def __init__(self, model: AppModel, group: str, resources: Sequence[str]) -> None:
         super().__init__(model, f"output {group}/{resources[0]}" if len(resources) == 1 else f"output {group}")
         self.group, self.resources = group, resources
         self.printed: detail.Lines = [((format_message("tui-output-asking"), "muted"),)]
 
     async def ask(self, client: ApiClient) -> None:
         found = [one for resource in self.resources for one in await client.get_output(self.group, resource)]
-        self.printed = detail.output(found, self.model.shorten)
+        self.printed = detail.render_output(found, self.model.shorten_names)
 
-    def lines(self, view: View) -> detail.Lines:
+    def lines(self, view: ViewContext) -> detail.Lines:
         return [((self.trouble, "warn"),)] if self.trouble else self.printed

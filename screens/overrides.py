@@ -8,9 +8,9 @@ from __future__ import annotations
 from textual.binding import Binding
 
 from hbcore.messages import format_message
-from hbtui.state.model import Model
+from hbtui.state.model import AppModel
 from hbtui.views import overrides
-from hbtui.views.rows import Column, Row, View
+from hbtui.views.rows import Column, Row, ViewContext
 from hbtui.widgets.live_table import LiveTable
 from screens.base import TablePage
 from screens.dialogs.plan import PlanScreen
@@ -22,21 +22,21 @@ class Overrides(TablePage):
         Binding("c", "clear", "Clear", id="override.clear")
     ]
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: AppModel) -> None:
         super().__init__(model, format_message("tui-overrides"), "tui-overrides-none")
 
-    def columns(self, view: View) -> tuple[Column, ...]:
-        return overrides.columns(view.width)
+    def columns(self, view: ViewContext) -> tuple[Column, ...]:
+        return overrides.build_columns(view.width)
 
-    def rows(self, view: View) -> list[Row]:
-        return overrides.rows(self.model.status, view) if self.model.status else []
+    def rows(self, view: ViewContext) -> list[Row]:
+        return overrides.build_rows(self.model.status, view) if self.model.status else []
 
     def on_live_table_opened(self, message: LiveTable.Opened) -> None:
-        if self.model.may_act:
+        if self.model.can_act:
             self.action_clear()
 
     def action_clear(self) -> None:
-        known = overrides.overrides(self.model.status) if self.model.status else []
+        known = overrides.list_overrides(self.model.status) if self.model.status else []
         chosen = next((one for one in known if one.key == self.table.cursor_key), None)
         if chosen is not None:
-            self.app.push_screen(PlanScreen(self.model, chosen.clear))
+            self.app.push_screen(PlanScreen(self.model, chosen.clear_action))

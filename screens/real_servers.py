@@ -15,10 +15,10 @@ from textual.widgets import Input
 from hbcore.api.client.public import ApiClient
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.messages import format_message
-from hbtui.state.model import Model
+from hbtui.state.model import AppModel
 from hbtui.views import real_servers
-from hbtui.views.rows import Column, Row, View
-from hbtui.views.sparkline import History
+from hbtui.views.rows import Column, Row, ViewContext
+from hbtui.views.sparkline import SampleSeries
 from screens.base import FieldPage, TablePage
 from screens.dialogs.review_change import Change
 
@@ -33,32 +33,32 @@ class Servers(FieldPage, TablePage):
         Binding("delete", "remove", "Remove", id="server.remove"),
     ]
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: AppModel) -> None:
         super().__init__(model, format_message("tui-lvs-title"), "tui-lvs-asking")
         self.directors: list[LvsDirector] = []
-        self.curves: dict[str, History] = {}
+        self.curves: dict[str, SampleSeries] = {}
 
     async def ask(self, client: ApiClient) -> None:
         found = await client.get_directors()
-        self.directors = [replace(one, node=self.model.short(one.node)) for one in found]
+        self.directors = [replace(one, node=self.model.short_name(one.node)) for one in found]
         self.empty = "lvs-none"
         now = self.model.clock()
         open_ = {
-            real_servers.key_of(service, server): server.connections
-            for one in real_servers.leading(self.directors)
+            real_servers.server_key(service, server): server.connections
+            for one in real_servers.primary_directors(self.directors)
             for service in one.services
             for server in service.servers
         }
-        self.curves = {key: self.curves.get(key, History()) for key in open_}
+        self.curves = {key: self.curves.get(key, SampleSeries()) for key in open_}
         for key, count in open_.items():
             self.curves[key].add(now, count)
 
-    def columns(self, view: View) -> tuple[Column, ...]:
-        return real_servers.columns(view.width)
+    def columns(self, view: ViewContext) -> tuple[Column, ...]:
+        return real_servers.build_columns(view.width)
 
-    def rows(self, view: View) -> list[Row]:
+    def rows(self, view: ViewContext) -> list[Row]:
         now = self.model.status.at + view.lag if self.model.status else time.time()
-        return real_servers.rows([] if self.trouble else self.directors, view, self.curves, now)
+        return real_servers.build_rows([] if self.trouble else self.directors, view, self.curves, now)
 
     # --- acting ---
 
@@ -68,10 +68,10 @@ class Servers(FieldPage, TablePage):
         return next(
             (
                 (service, server)
-                for one in real_servers.leading(self.directors)
+                for one in real_servers.primary_directors(self.directors)
                 for service in one.services
                 for server in service.servers
-                if real_servers.key_of(service, server) == self.table.cursor_key
+                if real_servers.server_key(service, server) == self.table.cursor_key
             ),
             None,
         )

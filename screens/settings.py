@@ -19,10 +19,10 @@ from textual.screen import ModalScreen
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui import settings
-from hbtui.keymap import BY_ID, KEYS, keys_of
-from hbtui.settings import GLYPHS, Settings
-from hbtui.state.model import Model
-from hbtui.views.rows import Column, Row, View, cell, paragraph
+from hbtui.keymap import BY_ID, KEYS, format_keys
+from hbtui.settings import GLYPH_MODES, TuiSettings
+from hbtui.state.model import AppModel
+from hbtui.views.rows import Column, Row, ViewContext, cell, paragraph_rows
 from hbtui.widgets.bar import Bar
 from hbtui.widgets.live_table import LiveTable
 from screens.base import TablePage
@@ -37,7 +37,7 @@ class Liked(Protocol):
     available_themes: dict[str, Any]
     theme: str
 
-    def like(self, liked: Settings) -> None: ...
+    def like(self, liked: TuiSettings) -> None: ...
 
 
 class PressKey(ModalScreen[str]):
@@ -66,23 +66,23 @@ class SettingsPage(TablePage):
     BINDINGS = [Binding("delete", "usual", "As it was", id="settings.usual")]
     COLUMNS = (Column("", 14), Column("", 0))
 
-    def __init__(self, model: Model, path: Path) -> None:
+    def __init__(self, model: AppModel, path: Path) -> None:
         super().__init__(model, format_message("tui-settings"), "tui-settings")
         self.path = path
 
-    def rows(self, view: View) -> list[Row]:
+    def rows(self, view: ViewContext) -> list[Row]:
         liked = settings.load(self.path)
         theme = cast(Liked, self.app).theme
         rows = [
-            *paragraph("file", format_message("tui-settings-file", path=self.path), view),
-            *(row for one in liked.problems for row in paragraph(one, one, view, "warn")),
+            *paragraph_rows("file", format_message("tui-settings-file", path=self.path), view),
+            *(row for one in liked.errors for row in paragraph_rows(one, one, view, "warn")),
             Row("colours", (cell(format_message("tui-settings-colours"), "strong"), cell(theme))),
             Row("glyphs", (cell(format_message("tui-settings-glyphs"), "strong"), cell(liked.glyphs))),
-            *paragraph("keys", format_message("tui-settings-keys"), view),
+            *paragraph_rows("keys", format_message("tui-settings-keys"), view),
         ]
         wide = view.width >= WITH_IDS
         for key in KEYS:
-            names = " ".join(keys_of(key, self.model.keymap))
+            names = " ".join(format_keys(key, self.model.keymap))
             own = "key" if key.id in self.model.keymap else "text"
             does = ((_(key.help), "text"), (f"   {key.id}" * wide, "muted"))
             rows.append(Row(f"key:{key.id}", (cell(names, own), does)))
@@ -96,8 +96,8 @@ class SettingsPage(TablePage):
             case "colours":
                 self.choose_colours()
             case "glyphs":
-                now = GLYPHS.index(settings.load(self.path).glyphs)
-                self.keep(["glyphs"], [GLYPHS[(now + 1) % len(GLYPHS)]])
+                now = GLYPH_MODES.index(settings.load(self.path).glyphs)
+                self.keep(["glyphs"], [GLYPH_MODES[(now + 1) % len(GLYPH_MODES)]])
             case "key":
                 self.app.push_screen(PressKey(_(BY_ID[name].label)), lambda pressed: self.take_key(name, pressed or ""))
 

@@ -13,9 +13,9 @@ from textual.widgets import Input
 
 from hbcore.api.client.public import parse_target
 from hbcore.messages import format_message
-from hbtui.state.model import Model
-from hbtui.terminal.clipboard import copy
-from hbtui.views.rows import Column, Row, View, cell, paragraph
+from hbtui.state.model import AppModel
+from hbtui.terminal.clipboard import copy_to_clipboard
+from hbtui.views.rows import Column, Row, ViewContext, cell, paragraph_rows
 from hbtui.widgets.live_table import LiveTable
 from screens.base import FieldPage, TablePage
 
@@ -36,14 +36,14 @@ class Welcome(FieldPage, TablePage):
     FIELD = "tui-welcome-host"
     COLUMNS = (Column("", 26), Column("", 0))
 
-    def __init__(self, model: Model, hosts: Sequence[str]) -> None:
+    def __init__(self, model: AppModel, hosts: Sequence[str]) -> None:
         super().__init__(model, format_message("tui-welcome"), "tui-welcome")
         self.hosts = hosts
 
-    def rows(self, view: View) -> list[Row]:
+    def rows(self, view: ViewContext) -> list[Row]:
         def notes(code: str) -> list[Row]:
-            gap = Row(f"gap:{code}", (((" ", "text"),),), note=True)
-            return [gap, *paragraph(code, format_message(code, socket=parse_target(None)), view, "text")]
+            gap = Row(f"gap:{code}", (((" ", "text"),),), is_note=True)
+            return [gap, *paragraph_rows(code, format_message(code, socket=parse_target(None)), view, "text")]
 
         def line(key: str, title: str, command: str) -> Row:
             return Row(key, (cell(f"  {title}", "strong"), cell(command, "key")))
@@ -75,7 +75,7 @@ class Welcome(FieldPage, TablePage):
             case "demo":
                 app.begin_demo()
             case "init":
-                copy(self.app, INIT)
+                copy_to_clipboard(self.app, INIT)
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
         self.close_field()

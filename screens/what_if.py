@@ -10,11 +10,11 @@ from textual.binding import Binding
 from hbcore.api.client.public import ApiClient
 from hbcore.api.schema import Action, ActionPlan
 from hbcore.messages import format_message
-from hbtui.state.model import Model
+from hbtui.state.model import AppModel
 from hbtui.views import impact
-from hbtui.views.glyphs import NODE, look
-from hbtui.views.rows import Cell, Column, Row, View, cell
-from hbtui.views.wrap import wrap
+from hbtui.views.glyphs import NODE_STYLES, get_state_style
+from hbtui.views.rows import Cell, Column, Row, ViewContext, cell
+from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.live_table import LiveTable
 from screens.base import ChoicePage
 
@@ -24,7 +24,7 @@ class WhatIf(ChoicePage):
     BINDINGS = [Binding("space", "mark", "This one besides", id="whatif.mark")]
     COLUMNS = (Column("IF THIS NODE DIES", 0), Column("STATE", 8), Column("RUNS NOW", 40))
 
-    def __init__(self, model: Model, node: str) -> None:
+    def __init__(self, model: AppModel, node: str) -> None:
         super().__init__(model, format_message("tui-whatif"), "tui-whatif-asking", format_message("tui-whatif-then"))
         self.first = node
         self.marked: set[str] = set()
@@ -60,35 +60,35 @@ class WhatIf(ChoicePage):
             self.table.select(f"node:{self.first}")
             self.first = ""
 
-    def columns(self, view: View) -> tuple[Column, ...]:
+    def columns(self, view: ViewContext) -> tuple[Column, ...]:
         return self.COLUMNS if view.width >= 70 else self.COLUMNS[:2]
 
-    def rows(self, view: View) -> list[Row]:
+    def rows(self, view: ViewContext) -> list[Row]:
         status = self.model.status
         made = []
         for node in status.nodes if status else ():
-            shown = look(NODE, node.state)
+            shown = get_state_style(NODE_STYLES, node.state)
             mark = view.glyphs.bad if node.name in self.lost else " "
             runs = " ".join(group.called for group in status.groups if node.name in group.nodes) if status else ""
             cells: tuple[Cell, ...] = (
-                ((f"{mark} ", "bad"), (self.model.short(node.name), "strong")), cell(shown.word, shown.tone),
+                ((f"{mark} ", "bad"), (self.model.short_name(node.name), "strong")), cell(shown.label, shown.tone),
                 cell(runs or "-", "text" if runs else "muted"),
             )  # fmt: skip
             made.append(Row(f"node:{node.name}", cells[: len(self.columns(view))]))
         return made
 
-    def below(self, view: View) -> list[Cell]:
+    def below(self, view: ViewContext) -> list[Cell]:
         if self.trouble:
             return [((self.trouble, "warn"),)]
         plan, width = self.plan, view.width
         if plan is None:
             return [((format_message("tui-whatif-asking"), "muted"),)]
         if plan.refused is not None:
-            return [((self.model.shorten(plan.refused.text), "warn"),)]
-        lines = [line for effect in plan.effects for line in impact.lines(effect, self.model, width)]
+            return [((self.model.shorten_names(plan.refused.text), "warn"),)]
+        lines = [line for effect in plan.effects for line in impact.render_effect(effect, self.model, width)]
         lines = lines or [((format_message("tui-whatif-nothing"), "ok"),)]
         for warning in plan.warnings:
-            lines += wrap(((" ! ", "warn"), (self.model.shorten(warning.text), "warn")), width)
+            lines += wrap_runs(((" ! ", "warn"), (self.model.shorten_names(warning.text), "warn")), width)
         return lines
 
     def reading(self) -> str:

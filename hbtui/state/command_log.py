@@ -14,93 +14,99 @@ from msgspec import Struct, field
 from hbcore.api.schema import Action, ActionResponse, SettleResult
 from hbcore.messages import format_message
 
-MOST = 500
-FILES = ("undo",)  # words behind `hbctl group` that take back the last change of the files
+MAX_ENTRIES = 500
+CONFIG_UNDO_ARGS = ("undo",)  # words behind `hbctl group` that take back the last change of the files
 
-Back = Action | tuple[str, ...]  # an order, or words that change the files
+UndoStep = Action | tuple[str, ...]  # an order, or words that change the files
 
 
-class Ran(Struct):
+class CommandLogEntry(Struct):
     """`at`: unix seconds. `target`: the node that was asked. `back`: what is left to do to take it back, in order."""
 
     at: float
     target: str
     command: str
     reason: str = ""
-    refused: str = ""
+    refusal: str = ""
     ticket: int = 0
-    settled: SettleResult | None = None
-    back: list[Back] = field(default_factory=list)
+    result: SettleResult | None = None
+    undo_steps: list[UndoStep] = field(default_factory=list)
 
     @property
-    def under_way(self) -> bool:
-        return bool(self.ticket) and (self.settled is None or not self.settled.done)
+    def in_progress(self) -> bool:
+        return bool(self.ticket) and (self.result is None or not self.result.done)
 
 
-class Log(Struct):
+class CommandLog(Struct):
     """The newest last."""
 
-    entries: list[Ran] = field(default_factory=list)
+    entries: list[CommandLogEntry] = field(default_factory=list)
 
-    def ordered(self, at: float, target: str, action: Action, outcome: ActionResponse) -> None:
+    def record_action(self, at: float, target: str, action: Action, outcome: ActionResponse) -> None:
         plan = outcome.plan
-        refused = plan.refused.text if plan.refused else ""
-        back = orders(plan.undo) if outcome.accepted else []
-        self._add(Ran(at, target, plan.command, action.reason, refused, outcome.ticket, back=back))
+        refusal = plan.refused.text if plan.refused else ""
+        undo_steps = parse_undo(plan.undo) if outcome.accepted else []
+        self._add(
+            CommandLogEntry(at, target, plan.command, action.reason, refusal, outcome.ticket, undo_steps=undo_steps)
+        )
 
-    def changed(self, at: float, target: str, command: str, refused: str) -> None:
+    def record_config_change(self, at: float, target: str, command: str, refusal: str) -> None:
         """A change of the files. Only the last one can be taken back."""
-        if not refused:
-            for one in self.entries:
-                one.back = [step for step in one.back if isinstance(step, Action)]
-        self._add(Ran(at, target, command, refused=refused, back=[] if refused else [FILES]))
+        if not refusal:
+            for entry in self.entries:
+                entry.undo_steps = [step for step in entry.undo_steps if isinstance(step, Action)]
+        self._add(
+            CommandLogEntry(at, target, command, refusal=refusal, undo_steps=[] if refusal else [CONFIG_UNDO_ARGS])
+        )
 
-    def _add(self, one: Ran) -> None:
-        self.entries.append(one)
-        del self.entries[:-MOST]
+    def _add(self, entry: CommandLogEntry) -> None:
+        self.entries.append(entry)
+        del self.entries[:-MAX_ENTRIES]
 
     @property
-    def last(self) -> Ran | None:
+    def last_undoable(self) -> CommandLogEntry | None:
         """What would be taken back next."""
-        return next((one for one in reversed(self.entries) if one.back), None)
+        return next((entry for entry in reversed(self.entries) if entry.undo_steps), None)
 
-    def leave(self) -> None:
+    def clear_undo(self) -> None:
         """Another cluster: what was done in the former one is not taken back in this one."""
-        for one in self.entries:
-            one.back = []
+        for entry in self.entries:
+            entry.undo_steps = []
 
-    def took_back(self, one: Ran, sent: bool) -> None:
+    def finish_undo_step(self, entry: CommandLogEntry, sent: bool) -> None:
         """The first step of `back` was carried out, or there was nothing left of it to take back. What was `sent` for
         that leaves nothing to take back itself: the next one is older.
         """
-        one.back = one.back[1:]
+        entry.undo_steps = entry.undo_steps[1:]
         if sent:
-            self.entries[-1].back = []
+            self.entries[-1].undo_steps = []
 
 
-def orders(undo: str) -> list[Back]:
+def parse_undo(undo: str) -> list[UndoStep]:
     """The orders that the lines of Plan.undo stand for; none where one of them is of a kind that is not known here."""
-    found = [_order(shlex.split(line)[1:]) for line in undo.split(" && ") if line]
-    return [] if None in found else [one for one in found if one is not None]
+    actions = [_parse_action(shlex.split(line)[1:]) for line in undo.split(" && ") if line]
+    return [] if None in actions else [action for action in actions if action is not None]
 
 
-def _order(words: Sequence[str]) -> Action | None:
-    match words:
+def _parse_action(args: Sequence[str]) -> Action | None:
+    match args:
         case ["standby" | "online" as verb, node]:
             return Action(verb=verb, node=node)
-        case ["maintenance", "on" | "off" as way, *node]:
-            return Action(verb=f"maintenance-{way}", node=node[0] if node else None)
-        case ["group", act, group, *node]:
-            return Action(verb=f"group-{act}", group=group, node=node[0] if node else None)
+        case ["maintenance", "on" | "off" as mode, *node]:
+            return Action(verb=f"maintenance-{mode}", node=node[0] if node else None)
+        case ["group", subcommand, group, *node]:
+            return Action(verb=f"group-{subcommand}", group=group, node=node[0] if node else None)
     return None
 
 
-def ending(one: Ran) -> tuple[str, str]:
+def describe_result(entry: CommandLogEntry) -> tuple[str, str]:
     """How it ended, in words, with its tone."""
-    if one.refused:
-        return format_message("tui-ran-refused", why=one.refused), "bad"
-    if one.under_way:
+    if entry.refusal:
+        return format_message("tui-ran-refused", why=entry.refusal), "bad"
+    if entry.in_progress:
         return format_message("tui-ran-under-way"), "busy"
-    if one.settled is not None and not one.settled.ok:
-        return "; ".join(said.text for said in one.settled.said) or format_message("tui-ran-not-as-planned"), "warn"
+    if entry.result is not None and not entry.result.ok:
+        return "; ".join(message.text for message in entry.result.said) or format_message(
+            "tui-ran-not-as-planned"
+        ), "warn"
     return format_message("tui-ran-done"), "ok"

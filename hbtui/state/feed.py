@@ -23,106 +23,112 @@ from hbcore.api.client.public import (
     StatusUpdate,
 )
 from hbcore.api.schema import Role
-from hbtui.state.model import TOOL, Model
+from hbtui.state.model import TOOL_NAME, AppModel
 
 
-class Feed:
+class StatusFeed:
     """`changed` is called on the event loop after each piece of news."""
 
     def __init__(
-        self, model: Model, changed: Callable[[], None], ask: HostKeyPrompt | None = None, role: Role | None = None
+        self,
+        model: AppModel,
+        on_change: Callable[[], None],
+        prompt_host_key: HostKeyPrompt | None = None,
+        role: Role | None = None,
     ) -> None:
         self._model = model
-        self._changed = changed
-        self._ask = ask
+        self._on_change = on_change
+        self._prompt_host_key = prompt_host_key
         self._role = role
         self._sessions: dict[str, ClientSession] = {}
         self._tasks: list[asyncio.Task[None]] = []
-        self._beside = PeerStatusPoller(
-            TOOL, model.clock, changed, lambda status: model.store.curves.take(status, model.clock())
+        self._peer_poller = PeerStatusPoller(
+            TOOL_NAME, model.clock, on_change, lambda status: model.store.latencies.record(status, model.clock())
         )
-        model.opinions.beside = self._beside.peers
-        model.client_of = self._client
+        model.node_views.polled_peers = self._peer_poller.peers
+        model.find_client = self._get_client
 
-    def add(self, targets: Sequence[str]) -> None:
+    def set_targets(self, targets: Sequence[str]) -> None:
         """These targets, and nothing of what the store had. Raises ControlError for one that cannot be a target."""
         self._sessions = {
-            target: ClientSession(target or None, tool=TOOL, role=self._role, host_key_prompt=self._ask)
+            target: ClientSession(
+                target or None, tool=TOOL_NAME, role=self._role, host_key_prompt=self._prompt_host_key
+            )
             for target in targets
         }
-        self._model.begin()
-        self._beside.set_nodes((), "")
+        self._model.reset()
+        self._peer_poller.set_nodes((), "")
         for target, session in self._sessions.items():
-            self._model.store.add(target).transport = "local" if session.target.is_local else "ssh"
+            self._model.store.add_source(target).transport = "local" if session.target.is_local else "ssh"
 
     def start(self) -> None:
-        self._tasks = [asyncio.create_task(self._follow(target)) for target in self._sessions]
+        self._tasks = [asyncio.create_task(self._read_updates(target)) for target in self._sessions]
 
-    async def turn_to(self, targets: Sequence[str]) -> None:
+    async def switch_cluster(self, targets: Sequence[str]) -> None:
         """Another cluster. Raises ControlError as `add`, and stays with the old one then."""
         sessions, tasks = self._sessions, self._tasks
-        self.add(targets)
+        self.set_targets(targets)
         self.start()
-        await self._end(sessions, tasks)
+        await self._close_sessions(sessions, tasks)
 
     async def disconnect(self, transport: str) -> None:
         """Close all sessions. Until `turn_to`, the store has one unconnected source labelled `transport`."""
         sessions, tasks = self._sessions, self._tasks
-        self.add(())
-        self._model.store.add("").transport = transport
-        await self._end(sessions, tasks)
+        self.set_targets(())
+        self._model.store.add_source("").transport = transport
+        await self._close_sessions(sessions, tasks)
 
-    def wake(self) -> None:
+    def reconnect_now(self) -> None:
         """Reconnect now: somebody pressed a key."""
         for target, session in self._sessions.items():
             if self._model.store.sources[target].phase == "lost":
                 session.retry_now()
 
     async def close(self) -> None:
-        await self._beside.close()
-        await self._end(self._sessions, self._tasks)
+        await self._peer_poller.close()
+        await self._close_sessions(self._sessions, self._tasks)
 
-    async def _end(self, sessions: Mapping[str, ClientSession], tasks: Sequence[asyncio.Task[None]]) -> None:
+    async def _close_sessions(self, sessions: Mapping[str, ClientSession], tasks: Sequence[asyncio.Task[None]]) -> None:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*(session.close() for session in sessions.values()))
 
-    def _client(self, target: str) -> ApiClient | None:
+    def _get_client(self, target: str) -> ApiClient | None:
         session = self._sessions.get(target)
         return session.client if session is not None else None
 
-    async def _follow(self, target: str) -> None:
-        async for item in self._sessions[target].stream_updates():
-            self._take(target, item)
-            self._changed()
+    async def _read_updates(self, target: str) -> None:
+        async for update in self._sessions[target].stream_updates():
+            self._apply_update(target, update)
+            self._on_change()
 
-    def _take(self, target: str, item: SessionUpdate) -> None:
+    def _apply_update(self, target: str, update: SessionUpdate) -> None:
         model = self._model
         source = model.store.sources[target]
-        match item:
+        match update:
             case Connected():
-                source.phase, source.tries, source.reason = "live", 0, ""
-                source.role, source.node = item.hello.role, item.hello.node
-                source.abilities = item.hello.abilities
+                source.phase, source.attempts, source.reason = "live", 0, ""
+                source.role, source.node = update.hello.role, update.hello.node
+                source.capabilities = update.hello.abilities
                 if source.status is not None:
                     source.phase = "connecting"  # live with the first status, not with the old one
             case StatusUpdate():
                 source.phase = "live"
-                model.store.publish(target, item.status, item.received_at)
-                self._look_beside()
+                model.store.publish(target, update.status, update.received_at)
+                self._update_polled_peers()
             case EventUpdate():
-                model.store.add_events([item.event])
+                model.store.add_events([update.event])
             case Disconnected():
-                source.phase, source.tries, source.reason = "lost", item.attempt, item.text
-                source.retry_at = model.clock() + item.retry_in_s if item.retry_in_s is not None else float("inf")
+                source.phase, source.attempts, source.reason = "lost", update.attempt, update.text
+                source.retry_at = model.clock() + update.retry_in_s if update.retry_in_s is not None else float("inf")
 
-    def _look_beside(self) -> None:
+    def _update_polled_peers(self) -> None:
         """Once it is known to which nodes the targets lead, look at the others, too."""
-        sources, through = self._model.store.sources.values(), self._model.source
-        if any(source.phase == "connecting" and not source.node for source in sources) or through.status is None:
+        sources, current = self._model.store.sources.values(), self._model.source
+        if any(source.phase == "connecting" and not source.node for source in sources) or current.status is None:
             return
-        engine = through.abilities.engine if through.abilities is not None else "hbcore"
-        led_to = {source.node for source in sources}
-        others = [node.name for node in through.status.nodes if node.name not in led_to]
-        if engine == "hbcore" or through.transport == "ssh":
-            self._beside.set_nodes(others, through.target)
+        engine = current.capabilities.engine if current.capabilities is not None else "hbcore"
+        connected_nodes = {source.node for source in sources}
+        peers = [node.name for node in current.status.nodes if node.name not in connected_nodes]
+        if engine == "hbcore" or current.transport == "ssh":
+            self._peer_poller.set_nodes(peers, current.target)

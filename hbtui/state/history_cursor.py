@@ -15,20 +15,26 @@ from hbcore.api.client.public import ControlError, replay_records
 from hbcore.api.schema import ClusterEvent, ClusterStatus, HistorySegment
 from hbcore.messages.time_format import format_time
 from hbtui.views import formatting
-from hbtui.views.glyphs import EVENT, SEVERITY, Glyphs
+from hbtui.views.glyphs import EVENT_GLYPHS, SEVERITY_TONES, Glyphs
 from hbtui.views.rows import Cell
-from hbtui.views.sparkline import Run
+from hbtui.views.sparkline import TextRun
 
-STARTED_S = 10.0  # so long after its first event a daemon writes its first status down
-SETTLED_S = 1.5  # so long after an event its status is written down at the latest
-SPANS_S = (120.0, 600.0, 3600.0, 6 * 3600.0, 86400.0)  # of the timeline: half of it on either side of the moment
-ENOUGH = 8  # events, for which a shorter time is shown
-MOST_LINES = 8  # of the timeline
-WORSE = ("info", "warning", "error")
-GRAVE = WORSE[1:]
+FIRST_STATUS_DELAY_S = 10.0  # so long after its first event a daemon writes its first status down
+STATUS_WRITE_DELAY_S = 1.5  # so long after an event its status is written down at the latest
+TIMELINE_SPANS_S = (
+    120.0,
+    600.0,
+    3600.0,
+    6 * 3600.0,
+    86400.0,
+)  # of the timeline: half of it on either side of the moment
+TIMELINE_MIN_EVENTS = 8  # events, for which a shorter time is shown
+TIMELINE_MAX_NODES = 8  # of the timeline
+SEVERITY_ORDER = ("info", "warning", "error")
+PROBLEM_SEVERITIES = SEVERITY_ORDER[1:]
 
 
-class Moment(Struct, frozen=True):
+class HistoryPoint(Struct, frozen=True):
     """`at`: unix seconds. `events`: all that are known around it, in their order."""
 
     at: float
@@ -36,121 +42,148 @@ class Moment(Struct, frozen=True):
     events: list[ClusterEvent]
 
     @property
-    def before(self) -> list[ClusterEvent]:
+    def past_events(self) -> list[ClusterEvent]:
         """What had happened by then."""
         return [event for event in self.events if event.at <= self.at]
 
 
-class Travel:
+class HistoryCursor:
     """`ask`: for what a node wrote down around a second; "" is the one that the window looks at. `others`: names of
     other nodes, which know what happened while that one was off.
     """
 
     def __init__(
-        self, ask: Callable[[float, str], Awaitable[HistorySegment]], others: Callable[[], Sequence[str]]
+        self, fetch: Callable[[float, str], Awaitable[HistorySegment]], list_peers: Callable[[], Sequence[str]]
     ) -> None:
-        self._ask = ask
-        self._others = others
-        self._kept: dict[str, HistorySegment] = {}
-        self._away: set[str] = set()
+        self._fetch = fetch
+        self._list_peers = list_peers
+        self._segments: dict[str, HistorySegment] = {}
+        self._unreachable: set[str] = set()
 
-    def end(self) -> None:
+    def reset(self) -> None:
         """Back in the present: what was kept is old by the next journey."""
-        self._kept.clear()
-        self._away.clear()
+        self._segments.clear()
+        self._unreachable.clear()
 
-    async def to(self, at: float) -> Moment | None:
+    async def seek(self, at: float) -> HistoryPoint | None:
         """As the window's own node had it; while that was off, as another one did. None: nothing was written down."""
-        async for node, past in self._each(at):
-            status = _after(past, at)
-            if status is not None and await self._was_there(node, past, at):
-                return Moment(at, replace(status, at=at), _events(past))
+        async for node, segment in self._iter_segments(at):
+            status = _find_status(segment, at)
+            if status is not None and await self._was_running(node, segment, at):
+                return HistoryPoint(at, replace(status, at=at), _extract_events(segment))
         return None
 
-    async def step(self, at: float, way: int, *, grave: bool = False) -> Moment | None:
+    async def step(self, at: float, direction: int, *, problems_only: bool = False) -> HistoryPoint | None:
         """To the event before `at` (`way` -1) or after it; `grave`: that is a warning or an error. None: no more."""
-        found = [await self._next(node, past, at, way, grave=grave) async for node, past in self._each(at)]
-        nearest = min((one for one in found if one is not None), key=lambda then: abs(then - at), default=None)
-        return await self.to(nearest) if nearest is not None else None
+        times = [
+            await self._find_next_event(node, segment, at, direction, problems_only=problems_only)
+            async for node, segment in self._iter_segments(at)
+        ]
+        nearest = min(
+            (candidate for candidate in times if candidate is not None),
+            key=lambda event_at: abs(event_at - at),
+            default=None,
+        )
+        return await self.seek(nearest) if nearest is not None else None
 
-    async def _each(self, at: float) -> AsyncIterator[tuple[str, HistorySegment]]:
+    async def _iter_segments(self, at: float) -> AsyncIterator[tuple[str, HistorySegment]]:
         """Each node that answers, with its part around `at`; the window's own first. Raises ControlError for that."""
-        for node in ("", *self._others()):
-            if node not in self._away:
+        for node in ("", *self._list_peers()):
+            if node not in self._unreachable:
                 try:
-                    past = await self._past(node, at)
+                    segment = await self._get_segment(node, at)
                 except ControlError:
                     if not node:
                         raise
-                    self._away.add(node)
+                    self._unreachable.add(node)
                 else:
-                    yield node, past
+                    yield node, segment
 
-    async def _past(self, node: str, at: float) -> HistorySegment:
+    async def _get_segment(self, node: str, at: float) -> HistorySegment:
         """The part around `at`, asked for once."""
-        kept = self._kept.get(node)
-        if kept is None or not kept.records or not kept.records[0].at <= at < (kept.until or kept.records[-1].at + 1):
-            kept = self._kept[node] = await self._ask(at, node)
-        return kept
+        segment = self._segments.get(node)
+        if (
+            segment is None
+            or not segment.records
+            or not segment.records[0].at <= at < (segment.until or segment.records[-1].at + 1)
+        ):
+            segment = self._segments[node] = await self._fetch(at, node)
+        return segment
 
-    async def _next(self, node: str, past: HistorySegment, at: float, way: int, *, grave: bool) -> float | None:
+    async def _find_next_event(
+        self, node: str, segment: HistorySegment, at: float, direction: int, *, problems_only: bool
+    ) -> float | None:
         while True:
-            begun = past.records[0].at - STARTED_S if past.records else 0.0  # older ones were told a second time
-            found = [
-                event.at for event in _events(past)
-                if begun <= event.at and (event.at - at) * way > 0 and (not grave or event.severity in GRAVE)
+            earliest = (
+                segment.records[0].at - FIRST_STATUS_DELAY_S if segment.records else 0.0
+            )  # older ones were told a second time
+            times = [
+                event.at for event in _extract_events(segment)
+                if earliest <= event.at and (event.at - at) * direction > 0 and (not problems_only or event.severity in PROBLEM_SEVERITIES)
             ]  # fmt: skip
-            edge = past.until if way > 0 else past.before
-            if found or edge is None:
-                return min(found, key=lambda then: abs(then - at), default=None)
-            past = await self._past(node, edge)
+            boundary = segment.until if direction > 0 else segment.before
+            if times or boundary is None:
+                return min(times, key=lambda event_at: abs(event_at - at), default=None)
+            segment = await self._get_segment(node, boundary)
 
-    async def _was_there(self, node: str, past: HistorySegment, at: float) -> bool:
+    async def _was_running(self, node: str, segment: HistorySegment, at: float) -> bool:
         """Whether hbcored ran there at that moment: at rest it writes nothing down, and neither does it while off."""
-        if past.until is None or not past.records or at <= past.records[-1].at + SETTLED_S:
+        if segment.until is None or not segment.records or at <= segment.records[-1].at + STATUS_WRITE_DELAY_S:
             return True
-        following = await self._ask(past.until, node)
-        if not following.records:
+        next_segment = await self._fetch(segment.until, node)
+        if not next_segment.records:
             return True
-        begun = following.records[0].at
-        starts = [event.at for event in _events(following) if (event.code, event.node) == ("daemon-started", past.node)]
-        return not any(abs(then - begun) < STARTED_S for then in starts)
+        next_start = next_segment.records[0].at
+        restarts = [
+            event.at
+            for event in _extract_events(next_segment)
+            if (event.code, event.node) == ("daemon-started", segment.node)
+        ]
+        return not any(abs(restart_at - next_start) < FIRST_STATUS_DELAY_S for restart_at in restarts)
 
 
-def _events(past: HistorySegment) -> list[ClusterEvent]:
-    found = {(e.node, e.id, e.at): e for record in past.records if (e := record.event) is not None}
-    return sorted(found.values(), key=lambda event: event.at)
+def _extract_events(segment: HistorySegment) -> list[ClusterEvent]:
+    unique = {
+        (event.node, event.id, event.at): event for record in segment.records if (event := record.event) is not None
+    }
+    return sorted(unique.values(), key=lambda event: event.at)
 
 
-def _after(past: HistorySegment, at: float) -> ClusterStatus | None:
+def _find_status(segment: HistorySegment, at: float) -> ClusterStatus | None:
     """With what an event at that moment did."""
-    known = [(r.at, status) for r, status in replay_records(past.records) if status is not None and r.event is None]
-    later = [status for then, status in known if at <= then <= at + SETTLED_S]
-    earlier = [status for then, status in known if then <= at]
-    first = [status for then, status in known[:1] if then - at < STARTED_S]
+    snapshots = [
+        (record.at, status)
+        for record, status in replay_records(segment.records)
+        if status is not None and record.event is None
+    ]
+    later = [status for status_at, status in snapshots if at <= status_at <= at + STATUS_WRITE_DELAY_S]
+    earlier = [status for status_at, status in snapshots if status_at <= at]
+    first = [status for status_at, status in snapshots[:1] if status_at - at < FIRST_STATUS_DELAY_S]
     return next(iter(later or earlier[-1:] or first), None)
 
 
-def timeline(moment: Moment, glyphs: Glyphs, width: int) -> list[Cell]:
+def render_timeline(point: HistoryPoint, glyphs: Glyphs, width: int) -> list[Cell]:
     """A line for each node with its links, moves and failures, the worst of each cell; `|` is the moment."""
-    names = [node.name for node in moment.status.nodes]
-    short = formatting.build_short_names(names)
-    head = max(len(name) for name in short.values()) + 2
-    cells = max(10, width - head - 1)
-    near = sorted(abs(event.at - moment.at) * 2 for event in moment.events)
-    wanted = near[:ENOUGH][-1] if near else 0.0
-    span = next((one for one in SPANS_S if one > wanted), SPANS_S[-1])
-    begin = moment.at - span / 2
-    seen = [event for event in moment.events if begin <= event.at < begin + span]
-    told = sorted(names, key=lambda name: -sum(event.node == name for event in seen))[:MOST_LINES]
+    names = [node.name for node in point.status.nodes]
+    short_names = formatting.build_short_names(names)
+    label_width = max(len(name) for name in short_names.values()) + 2
+    cells = max(10, width - label_width - 1)
+    spans = sorted(abs(event.at - point.at) * 2 for event in point.events)
+    min_span = spans[:TIMELINE_MIN_EVENTS][-1] if spans else 0.0
+    span = next((candidate for candidate in TIMELINE_SPANS_S if candidate > min_span), TIMELINE_SPANS_S[-1])
+    start = point.at - span / 2
+    visible = [event for event in point.events if start <= event.at < start + span]
+    busiest_nodes = sorted(names, key=lambda name: -sum(event.node == name for event in visible))[:TIMELINE_MAX_NODES]
     lines: list[Cell] = []
-    for name in (name for name in names if name in told):
-        marks: list[Run] = [(glyphs.dot, "muted")] * cells
-        for event in sorted((e for e in seen if e.node == name), key=lambda e: WORSE.index(e.severity)):
-            mark = glyphs[EVENT.get(event.kind, "dot")], SEVERITY[event.severity]
-            marks[int((event.at - begin) / span * cells)] = mark
+    for name in (name for name in names if name in busiest_nodes):
+        marks: list[TextRun] = [(glyphs.dot, "muted")] * cells
+        for event in sorted((e for e in visible if e.node == name), key=lambda e: SEVERITY_ORDER.index(e.severity)):
+            mark = glyphs[EVENT_GLYPHS.get(event.kind, "dot")], SEVERITY_TONES[event.severity]
+            marks[int((event.at - start) / span * cells)] = mark
         marks[cells // 2] = (marks[cells // 2][0] if marks[cells // 2][0] != glyphs.dot else glyphs.bar, "alarm")
-        lines.append(((f" {short[name]:{head - 1}}", "muted"), *marks))
-    left, right = format_time(begin), format_time(begin + span)
-    lines.append(((f"{'':{head}}{left}{format_time(moment.at):^{max(8, cells - 16)}}{right}", "muted"),))
+        lines.append(((f" {short_names[name]:{label_width - 1}}", "muted"), *marks))
+    start_label, end_label = format_time(start), format_time(start + span)
+    lines.append(
+        ((f"{'':{label_width}}{start_label}{format_time(point.at):^{max(8, cells - 16)}}{end_label}", "muted"),)
+    )
     return lines

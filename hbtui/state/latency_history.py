@@ -12,22 +12,24 @@ from msgspec import Struct, field
 
 from hbcore.api.schema import ClusterStatus
 from hbtui.views.rows import link_key
-from hbtui.views.sparkline import LOST, History
+from hbtui.views.sparkline import LOST_SAMPLE, SampleSeries
 
 
-class Curves(Struct):
-    _of: dict[str, dict[str, History]] = field(default_factory=dict)  # by node, by the key of a row
+class LatencyHistory(Struct):
+    _series: dict[str, dict[str, SampleSeries]] = field(default_factory=dict)  # by node, by the key of a row
 
-    def take(self, status: ClusterStatus, now: float) -> None:
+    def record(self, status: ClusterStatus, now: float) -> None:
         """`now`: when it came, monotonic seconds."""
-        samples = {link_key(link): LOST if link.state == "down" else link.rtt_ms for link in status.links}
-        samples |= {f"ping:{ping.name}": LOST if ping.state == "down" else ping.rtt_ms for ping in status.pings}
-        old = self._of.get(status.node, {})
-        mine = {key: old.get(key) or History() for key in samples}
+        samples = {link_key(link): LOST_SAMPLE if link.state == "down" else link.rtt_ms for link in status.links}
+        samples |= {f"ping:{ping.name}": LOST_SAMPLE if ping.state == "down" else ping.rtt_ms for ping in status.pings}
+        previous = self._series.get(status.node, {})
+        current = {key: previous.get(key) or SampleSeries() for key in samples}
         for key, rtt_ms in samples.items():
-            mine[key].add(now, rtt_ms)
-        there = {node.name for node in status.nodes}
-        self._of = {node: histories for node, histories in self._of.items() if node in there} | {status.node: mine}
+            current[key].add(now, rtt_ms)
+        known_nodes = {node.name for node in status.nodes}
+        self._series = {node: series for node, series in self._series.items() if node in known_nodes} | {
+            status.node: current
+        }
 
-    def of(self, node: str) -> Mapping[str, History]:
-        return self._of.get(node, {})
+    def for_node(self, node: str) -> Mapping[str, SampleSeries]:
+        return self._series.get(node, {})

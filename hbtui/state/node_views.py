@@ -23,18 +23,18 @@ from hbcore.api.client.public import (
 )
 from hbcore.api.schema import Acknowledgment, Alarm, GroupStatus
 from hbcore.messages import format_message
-from hbtui.state.store import Source, Store, worst_first
+from hbtui.state.store import StatusSource, StatusStore, sort_alarms
 
 
-class Known(NamedTuple):
+class AlarmEntry(NamedTuple):
     """An alarm with who has acknowledged it. `ours`: no node can see it alone."""
 
     alarm: Alarm
-    seen: Acknowledgment | None
-    ours: bool
+    acknowledgment: Acknowledgment | None
+    from_comparison: bool
 
 
-class RanTwice(Struct, frozen=True):
+class DualRun(Struct, frozen=True):
     """A group ran on two nodes. `since`, `until`: seconds of the reader's clock."""
 
     group: GroupStatus
@@ -43,77 +43,86 @@ class RanTwice(Struct, frozen=True):
     until: float
 
 
-class Opinions(Struct):
+class NodeViewSet(Struct):
     """`beside`: the nodes that no target leads to. `twice`: the last time that a group ran twice, until somebody has
     read the page of alarms after it.
     """
 
-    beside: Mapping[str, PeerPollState] = field(default_factory=dict)
-    found: tuple[Contradiction, ...] = ()
-    twice: RanTwice | None = None
-    _made: dict[str, NodeView] = field(default_factory=dict)  # by target
+    polled_peers: Mapping[str, PeerPollState] = field(default_factory=dict)
+    contradictions: tuple[Contradiction, ...] = ()
+    dual_run: DualRun | None = None
+    _view_cache: dict[str, NodeView] = field(default_factory=dict)  # by target
 
-    def views(self, store: Store) -> dict[str, NodeView]:
+    def by_node(self, store: StatusStore) -> dict[str, NodeView]:
         """By node."""
-        out = {node: seen.view for node, seen in self.beside.items() if seen.view is not None}
+        views = {node: peer.view for node, peer in self.polled_peers.items() if peer.view is not None}
         for target, source in store.sources.items():
             if source.status is None:
                 continue
-            made = self._made.get(target)
-            if made is None or made.status is not source.status:
-                made = self._made[target] = build_node_view(source.status, source.received)
-            old = out.get(made.node)
-            if old is None or old.received_at < made.received_at:
-                out[made.node] = made
-        return out
+            view = self._view_cache.get(target)
+            if view is None or view.status is not source.status:
+                view = self._view_cache[target] = build_node_view(source.status, source.received_at)
+            existing = views.get(view.node)
+            if existing is None or existing.received_at < view.received_at:
+                views[view.node] = view
+        return views
 
-    def weigh(self, store: Store, now: float) -> bool:
+    def update_contradictions(self, store: StatusStore, now: float) -> bool:
         """Judge anew; True where something became sure, or is over."""
-        before = {one.key for one in self.found if one.confirmed}
-        views = list(self.views(store).values())
-        self.found = find_contradictions(views, self.found, now)
-        owners = [one for one in self.found if one.confirmed and one.kind == "owners"]
-        if owners:
-            worst = owners[0]
+        confirmed_before = {contradiction.key for contradiction in self.contradictions if contradiction.confirmed}
+        views = list(self.by_node(store).values())
+        self.contradictions = find_contradictions(views, self.contradictions, now)
+        owner_conflicts = [
+            contradiction
+            for contradiction in self.contradictions
+            if contradiction.confirmed and contradiction.kind == "owners"
+        ]
+        if owner_conflicts:
+            worst = owner_conflicts[0]
             group = next(g for view in views for g in view.status.groups if g.name == worst.group)
-            self.twice = RanTwice(group, worst.nodes, worst.since, now)
-        return before != {one.key for one in self.found if one.confirmed}
+            self.dual_run = DualRun(group, worst.nodes, worst.since, now)
+        return confirmed_before != {
+            contradiction.key for contradiction in self.contradictions if contradiction.confirmed
+        }
 
-    def reviewed(self) -> None:
+    def dismiss_dual_run(self) -> None:
         """Somebody has read what happened."""
-        if not any(one.confirmed and one.kind == "owners" for one in self.found):
-            self.twice = None
+        if not any(contradiction.confirmed and contradiction.kind == "owners" for contradiction in self.contradictions):
+            self.dual_run = None
 
-    def alarms(self, store: Store, source: Source, now: float) -> list[Known]:
+    def list_alarms(self, store: StatusStore, source: StatusSource, now: float) -> list[AlarmEntry]:
         """All there are: first what only the comparison shows, then what `source` says. The worst first."""
         if source.status is None:
             return []
-        views = self.views(store)
+        views = self.by_node(store)
         statuses = [view.status for view in views.values()]
-        theirs = worst_first([*source.status.alarms, *_alarms_of_other_nodes(source, views, now)])
-        ours = build_split_brain_alarms(
-            list(views.values()), self.found, build_node_view(source.status, source.received)
+        node_alarms = sort_alarms([*source.status.alarms, *_iter_peer_alarms(source, views, now)])
+        comparison_alarms = build_split_brain_alarms(
+            list(views.values()), self.contradictions, build_node_view(source.status, source.received_at)
         )
         return [
-            *(Known(alarm, find_acknowledgment(alarm, statuses), ours=True) for alarm in ours),
-            *(Known(alarm, find_acknowledgment(alarm, statuses), ours=False) for alarm in theirs),
+            *(
+                AlarmEntry(alarm, find_acknowledgment(alarm, statuses), from_comparison=True)
+                for alarm in comparison_alarms
+            ),
+            *(AlarmEntry(alarm, find_acknowledgment(alarm, statuses), from_comparison=False) for alarm in node_alarms),
         ]
 
 
-def _alarms_of_other_nodes(source: Source, views: Mapping[str, NodeView], now: float) -> Iterator[Alarm]:
+def _iter_peer_alarms(source: StatusSource, views: Mapping[str, NodeView], now: float) -> Iterator[Alarm]:
     """Yield the alarms of the nodes other than the source, in full where the node itself is reachable.
 
     Otherwise the summary from its heartbeats is used. While the source is stale, only the other nodes can say which of
     them have alarms.
     """
     assert source.status is not None
-    shown = {(alarm.code, alarm.about) for alarm in source.status.alarms}
+    listed = {(alarm.code, alarm.about) for alarm in source.status.alarms}
     for node in source.status.nodes:
         view = views.get(node.name)
         if view is None or view.is_stale(now) or source.phase == "past":
             yield from node.alarms
-        elif node.name != source.status.node and (node.alarms or not source.fresh(now)):
+        elif node.name != source.status.node and (node.alarms or not source.is_fresh(now)):
             for alarm in view.status.alarms:
-                if (alarm.code, alarm.about) not in shown:
-                    shown.add((alarm.code, alarm.about))
+                if (alarm.code, alarm.about) not in listed:
+                    listed.add((alarm.code, alarm.about))
                     yield replace(alarm, text=format_message("alarm-on-node", node=node.name, text=alarm.text))

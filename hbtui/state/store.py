@@ -14,43 +14,49 @@ from typing import Literal
 from msgspec import Struct, field
 
 from hbcore.api.schema import Alarm, BackendCapabilities, ClusterEvent, ClusterStatus, Role
-from hbtui.state.latency_history import Curves
+from hbtui.state.latency_history import LatencyHistory
 
-STALE_S = 3.0  # three missed seconds: the server speaks at least once a second (hbcore.api.schema)
-EVENTS_KEPT = 2000
+STALE_AFTER_S = 3.0  # three missed seconds: the server speaks at least once a second (hbcore.api.schema)
+MAX_EVENTS = 2000
 
-Phase = Literal["connecting", "live", "lost", "past"]  # past: it shows another moment (history_cursor.py)
+SourcePhase = Literal["connecting", "live", "lost", "past"]  # past: it shows another moment (history_cursor.py)
 
 
-class Source(Struct):
+class StatusSource(Struct):
     """One target and what we have from it. `retry_at`: when the next try is due, monotonic seconds."""
 
     target: str
-    phase: Phase = "connecting"
+    phase: SourcePhase = "connecting"
     node: str = ""
     transport: str = ""
     role: Role = "viewer"
-    abilities: BackendCapabilities | None = None
+    capabilities: BackendCapabilities | None = None
     status: ClusterStatus | None = None
-    received: float = 0.0
+    received_at: float = 0.0
     reason: str = ""
     retry_at: float = 0.0
-    tries: int = 0
+    attempts: int = 0
 
     def age(self, now: float) -> float:
-        return now - self.received
+        return now - self.received_at
 
-    def fresh(self, now: float) -> bool:
-        return self.phase == "past" or (self.status is not None and self.phase == "live" and self.age(now) < STALE_S)
+    def is_fresh(self, now: float) -> bool:
+        return self.phase == "past" or (
+            self.status is not None and self.phase == "live" and self.age(now) < STALE_AFTER_S
+        )
 
-    def able(self, ability: str) -> bool:
+    def supports(self, capability: str) -> bool:
         """Whether the engine there can do that; "" needs nothing."""
-        known = self.abilities
-        return not ability or known is None or ability in (*known.verbs, *known.edits, *known.answers)
+        capabilities = self.capabilities
+        return (
+            not capability
+            or capabilities is None
+            or capability in (*capabilities.verbs, *capabilities.edits, *capabilities.answers)
+        )
 
     def has_option(self, option: str) -> bool:
         """Whether a group there can have it: one of `hbctl group add`."""
-        return option in (self.abilities or BackendCapabilities(engine="", verbs=[])).options
+        return option in (self.capabilities or BackendCapabilities(engine="", verbs=[])).options
 
     @property
     def name(self) -> str:
@@ -58,54 +64,56 @@ class Source(Struct):
         return self.node or self.target
 
 
-def worst_first(alarms: Iterable[Alarm]) -> list[Alarm]:
+def sort_alarms(alarms: Iterable[Alarm]) -> list[Alarm]:
     """Critical ones before the others, the newest of each first."""
     return sorted(alarms, key=lambda alarm: (alarm.severity != "critical", -alarm.since))
 
 
-def _order(event: ClusterEvent) -> tuple[float, str, int]:
+def _event_sort_key(event: ClusterEvent) -> tuple[float, str, int]:
     return event.at, event.node, event.id
 
 
-class Store(Struct):
-    sources: dict[str, Source] = field(default_factory=dict)
+class StatusStore(Struct):
+    sources: dict[str, StatusSource] = field(default_factory=dict)
     events: list[ClusterEvent] = field(default_factory=list)
-    told: int = 0  # events so far
-    curves: Curves = field(default_factory=Curves)
-    _looking_at: str = ""
+    event_count: int = 0  # events so far
+    latencies: LatencyHistory = field(default_factory=LatencyHistory)
+    _current_target: str = ""
 
-    def add(self, target: str) -> Source:
-        return self.sources.setdefault(target, Source(target))
+    def add_source(self, target: str) -> StatusSource:
+        return self.sources.setdefault(target, StatusSource(target))
 
     def publish(self, target: str, status: ClusterStatus, now: float) -> None:
         source = self.sources[target]
-        source.status, source.received, source.node = status, now, status.node
-        self.curves.take(status, now)
+        source.status, source.received_at, source.node = status, now, status.node
+        self.latencies.record(status, now)
 
     def add_events(self, events: Sequence[ClusterEvent]) -> int:
         """Newest last, each once (a restarted daemon may count from 1 again); how many were new."""
-        fresh = 0
+        added = 0
         for event in events:
             key = (event.at, event.node, event.id)
-            place = bisect_left(self.events, key, key=_order)
-            if place == len(self.events) or _order(self.events[place]) != key:
-                self.events.insert(place, event)
-                fresh += 1
-        del self.events[:-EVENTS_KEPT]
-        self.told += fresh
-        return fresh
+            index = bisect_left(self.events, key, key=_event_sort_key)
+            if index == len(self.events) or _event_sort_key(self.events[index]) != key:
+                self.events.insert(index, event)
+                added += 1
+        del self.events[:-MAX_EVENTS]
+        self.event_count += added
+        return added
 
-    def current(self, now: float) -> Source | None:
+    def select_source(self, now: float) -> StatusSource | None:
         """The source the screen shows: the one looked at as long as it is fresh, else the freshest, else the newest."""
-        looked = self.sources.get(self._looking_at)
-        if looked is not None and looked.fresh(now):
-            return looked
-        fresh = [s for s in self.sources.values() if s.fresh(now)]
-        known = (
-            fresh or ([looked] if looked and looked.status else []) or [s for s in self.sources.values() if s.status]
+        current = self.sources.get(self._current_target)
+        if current is not None and current.is_fresh(now):
+            return current
+        fresh = [source for source in self.sources.values() if source.is_fresh(now)]
+        candidates = (
+            fresh
+            or ([current] if current and current.status else [])
+            or [source for source in self.sources.values() if source.status]
         )
-        best = max(known, key=lambda s: s.received, default=None)
+        best = max(candidates, key=lambda source: source.received_at, default=None)
         if best is None:
             return next(iter(self.sources.values()), None)
-        self._looking_at = best.target
+        self._current_target = best.target
         return best

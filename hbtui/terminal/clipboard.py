@@ -12,7 +12,7 @@ from textual.app import App
 from hbcore.messages import format_message
 
 
-def copy(app: App[Any], text: str) -> None:
+def copy_to_clipboard(app: App[Any], text: str) -> None:
     """Into the terminal's clipboard (its permission granted; tmux: `set -g set-clipboard on`)."""
     app.copy_to_clipboard(text)
     app.notify(format_message("tui-copied", text=text), markup=False)

@@ -15,13 +15,13 @@ import time
 GRACE_S = 2.0  # SIGHUP ends the app in order, in the common case
 
 
-def watch(fd: int) -> None:
+def start_watcher(fd: int) -> None:
     """Start a daemon thread that ends the process once `fd` has hung up."""
     if hasattr(select, "poll"):  # missing in some macOS builds of Python
-        threading.Thread(target=_wait, args=(fd,), name="hangup", daemon=True).start()
+        threading.Thread(target=_exit_after_hangup, args=(fd,), name="hangup", daemon=True).start()
 
 
-def _wait(fd: int) -> None:
+def _exit_after_hangup(fd: int) -> None:
     poll = select.poll()
     poll.register(fd, 0)  # hang-up and error are always reported
     if any(events & select.POLLNVAL for _, events in poll.poll()):

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 
 
-def waits() -> bool:
+def can_suspend() -> bool:
     """Whether a program of this terminal's session waits for this one. Where none does (tmux new hbtui, ssh -t HOST
     hbtui) a process that stops itself is never continued: credentials(7), orphaned process groups.
     """

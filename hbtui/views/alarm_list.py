@@ -24,143 +24,169 @@ from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import format_time
-from hbtui.state.node_views import Known, RanTwice
-from hbtui.state.store import STALE_S
+from hbtui.state.node_views import AlarmEntry, DualRun
+from hbtui.state.store import STALE_AFTER_S
 from hbtui.views import formatting
-from hbtui.views.glyphs import HEARD, Glyphs
+from hbtui.views.glyphs import CONTACT_STYLES, Glyphs
 from hbtui.views.rows import Cell
 
 Lines = list[Cell]
 
 
-def options(views: Mapping[str, NodeView], found: Sequence[Contradiction]) -> list[RecoveryOption]:
-    return list_recovery_options(list(views.values()), found)
+def list_options(views: Mapping[str, NodeView], contradictions: Sequence[Contradiction]) -> list[RecoveryOption]:
+    return list_recovery_options(list(views.values()), contradictions)
 
 
-def page(
-    status: ClusterStatus, known: Sequence[Known], views: Mapping[str, NodeView], beside: Mapping[str, PeerPollState],
-    found: Sequence[Contradiction], twice: RanTwice | None, glyphs: Glyphs, now: float, lag: float,
+def render_page(
+    status: ClusterStatus, entries: Sequence[AlarmEntry], views: Mapping[str, NodeView], polled_peers: Mapping[str, PeerPollState],
+    contradictions: Sequence[Contradiction], dual_run: DualRun | None, glyphs: Glyphs, now: float, lag: float,
     *, stale: bool = False,
 ) -> Lines:  # fmt: skip
     """`now`: the reader's clock; `lag`: the age of `status`, in seconds."""
-    short = formatting.build_short_names([node.name for node in status.nodes])
-    wall = status.at + lag
+    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    wall_time = status.at + lag
     lines: Lines = []
-    for one in known:
-        if one.ours:
-            lines += _alarm(one, wall, short, glyphs)
-    sure = [one for one in found if one.confirmed]
-    if twice is not None and not sure:
-        nodes = format_message("tui-both").join(short.get(node, node) for node in twice.nodes)
-        since, until = format_time(wall - now + twice.since), format_time(wall - now + twice.until)
+    for item in entries:
+        if item.from_comparison:
+            lines += _render_alarm(item, wall_time, short_names, glyphs)
+    confirmed = [item for item in contradictions if item.confirmed]
+    if dual_run is not None and not confirmed:
+        nodes = format_message("tui-both").join(short_names.get(node, node) for node in dual_run.nodes)
+        since, until = format_time(wall_time - now + dual_run.since), format_time(wall_time - now + dual_run.until)
         lines.append(
             (
                 (
-                    format_message("tui-ran-twice", group=twice.group.called, nodes=nodes, since=since, until=until),
+                    format_message("tui-ran-twice", group=dual_run.group.called, nodes=nodes, since=since, until=until),
                     "warn",
                 ),
             )
         )
-        if twice.group.weight == "heavy":
+        if dual_run.group.weight == "heavy":
             lines.append(((format_message("tui-past-data"), "text"),))
-    if sure:
-        lines += [_blank(), *matrix(status, views, beside, found, short, now), _blank()]
-        lines += _choices(list(views.values()), found, short)
-        lines.append(_blank())
+    if confirmed:
+        lines += [
+            _blank_line(),
+            *render_matrix(status, views, polled_peers, contradictions, short_names, now),
+            _blank_line(),
+        ]
+        lines += _render_options(list(views.values()), contradictions, short_names)
+        lines.append(_blank_line())
     else:
-        lines += [*([_blank()] if lines else []), *matrix(status, views, beside, found, short, now), _blank()]
-    theirs = [one for one in known if not one.ours]
+        lines += [
+            *([_blank_line()] if lines else []),
+            *render_matrix(status, views, polled_peers, contradictions, short_names, now),
+            _blank_line(),
+        ]
+    node_alarms = [item for item in entries if not item.from_comparison]
     lines += (
-        [((format_message("tui-alarms-of", node=short.get(status.node, status.node)), "title"),)]
-        if theirs and sure
+        [((format_message("tui-alarms-of", node=short_names.get(status.node, status.node)), "title"),)]
+        if node_alarms and confirmed
         else []
     )
-    for one in theirs:
-        lines += _alarm(one, wall, short, glyphs)
-    if known or twice is not None:
+    for item in node_alarms:
+        lines += _render_alarm(item, wall_time, short_names, glyphs)
+    if entries or dual_run is not None:
         return lines
     return [
         ((format_message("health-stale"), "warn") if stale else (format_message("tui-no-alarms"), "ok"),),
-        _blank(),
+        _blank_line(),
         *lines,
     ]
 
 
-def _blank() -> Cell:
+def _blank_line() -> Cell:
     return (("", "text"),)
 
 
-def _alarm(one: Known, now: float, short: Mapping[str, str], glyphs: Glyphs) -> Lines:
-    alarm = one.alarm
+def _render_alarm(entry: AlarmEntry, now: float, short_names: Mapping[str, str], glyphs: Glyphs) -> Lines:
+    alarm = entry.alarm
     tone = "bad" if alarm.severity == "critical" else "warn"
-    since = formatting.duration(now - alarm.since)
-    mark = glyphs.bad if tone == "bad" else glyphs.warn
-    text, when = (
-        formatting.shorten_node_names(alarm.text, short),
-        f"  {format_time(alarm.since)}  {format_message('tui-for', age=since)}",
+    age = formatting.format_duration(now - alarm.since)
+    glyph = glyphs.bad if tone == "bad" else glyphs.warn
+    text, time_text = (
+        formatting.shorten_node_names(alarm.text, short_names),
+        f"  {format_time(alarm.since)}  {format_message('tui-for', age=age)}",
     )
-    lines: Lines = [((f"{mark} ", tone), (text, tone), (when, "muted"))]
-    if one.seen is not None:
-        lines.append((("  ", "text"), (f"{glyphs.ok} {format_acknowledgment(one.seen)}", "calm")))
+    lines: Lines = [((f"{glyph} ", tone), (text, tone), (time_text, "muted"))]
+    if entry.acknowledgment is not None:
+        lines.append((("  ", "text"), (f"{glyphs.ok} {format_acknowledgment(entry.acknowledgment)}", "calm")))
     return lines
 
 
-def matrix(
-    status: ClusterStatus, views: Mapping[str, NodeView], beside: Mapping[str, PeerPollState], found: Sequence[Contradiction],
-    short: Mapping[str, str], now: float,
+def render_matrix(
+    status: ClusterStatus, views: Mapping[str, NodeView], polled_peers: Mapping[str, PeerPollState], contradictions: Sequence[Contradiction],
+    short_names: Mapping[str, str], now: float,
 ) -> Lines:  # fmt: skip
     """A line for each node: what it says of each other one, what runs on it, its votes, and how old its word is."""
     names = [node.name for node in status.nodes]
-    parts = find_partitions(list(views.values()), found)
-    letter = {node: chr(ord("A") + number) for number, part in enumerate(parts) for node in part.nodes}
-    title = {node: format_message("tui-belief-says", node=short.get(node, node)) for node in names}
-    first = max(cell_len(text) for text in title.values())
-    width = {node: max(7, cell_len(short.get(node, node))) for node in names}
-    head = [(" " * (first + 2), "muted")]
-    head += [(short.get(node, node).ljust(width[node] + 2), "muted") for node in names]
-    lines: Lines = [(*head, (format_message("tui-belief-head"), "muted"))]
-    twice = {one.group for one in found if one.confirmed and one.kind == "owners"}
+    partitions = find_partitions(list(views.values()), contradictions)
+    letters = {node: chr(ord("A") + number) for number, partition in enumerate(partitions) for node in partition.nodes}
+    titles = {node: format_message("tui-belief-says", node=short_names.get(node, node)) for node in names}
+    title_width = max(cell_len(text) for text in titles.values())
+    widths = {node: max(7, cell_len(short_names.get(node, node))) for node in names}
+    header = [(" " * (title_width + 2), "muted")]
+    header += [(short_names.get(node, node).ljust(widths[node] + 2), "muted") for node in names]
+    lines: Lines = [(*header, (format_message("tui-belief-head"), "muted"))]
+    conflicting_groups = {
+        contradiction.group
+        for contradiction in contradictions
+        if contradiction.confirmed and contradiction.kind == "owners"
+    }
     for node in names:
-        runs = [(pad(title[node], first + 2), "strong")]
+        runs = [(pad(titles[node], title_width + 2), "strong")]
         view = views.get(node)
         if view is None:
-            reason = beside[node].error if node in beside else ""
+            reason = polled_peers[node].error if node in polled_peers else ""
             lines.append(
                 (
                     *runs,
                     (
-                        format_message("tui-belief-none", why=formatting.shorten_node_names(reason, short) or "-"),
+                        format_message(
+                            "tui-belief-none", why=formatting.shorten_node_names(reason, short_names) or "-"
+                        ),
                         "muted",
                     ),
                 )
             )
             continue
-        old = now - view.received_at >= STALE_S
+        stale = now - view.received_at >= STALE_AFTER_S
         for other in names:
-            tone, word = ("muted", "self") if other == node else HEARD.get(view.contact.get(other, ""), ("muted", "-"))
-            runs.append((pad(_(word), width[other] + 2), "muted" if old else tone))
+            tone, label = (
+                ("muted", "self") if other == node else CONTACT_STYLES.get(view.contact.get(other, ""), ("muted", "-"))
+            )
+            runs.append((pad(_(label), widths[other] + 2), "muted" if stale else tone))
         quorum = view.status.quorum
-        side = f"{letter.get(node, '-')} " if len(parts) > 1 else ""
+        partition_label = f"{letters.get(node, '-')} " if len(partitions) > 1 else ""
         votes = f"{quorum.votes}/{quorum.expected}" if quorum.mode != "classic" else ""
-        runs.append((f"{side}{votes}".ljust(7), "muted" if old or quorum.quorate else "bad"))
-        runs.append((formatting.age(now - view.received_at).ljust(7), "warn" if old else "muted"))
-        held = {group.name: group.called for group in view.status.groups if group.name in view.active_since}
-        shown = [(f"{called} ", "bad" if name in twice else "text") for name, called in held.items()]
-        lines.append((*runs, *(shown or [("-", "muted")])))
-    silent = [node for node in names if node not in views or now - views[node].received_at >= STALE_S]
-    lost = [node for node in silent if any(view.contact.get(node) == "lost" for view in views.values())]
-    return [*lines, *(((format_message("tui-belief-ask", node=short.get(node, node)), "warn"),) for node in lost)]
+        runs.append((f"{partition_label}{votes}".ljust(7), "muted" if stale or quorum.quorate else "bad"))
+        runs.append((formatting.format_age(now - view.received_at).ljust(7), "warn" if stale else "muted"))
+        active_groups = {group.name: group.called for group in view.status.groups if group.name in view.active_since}
+        group_runs = [
+            (f"{display_name} ", "bad" if name in conflicting_groups else "text")
+            for name, display_name in active_groups.items()
+        ]
+        lines.append((*runs, *(group_runs or [("-", "muted")])))
+    stale_nodes = [node for node in names if node not in views or now - views[node].received_at >= STALE_AFTER_S]
+    lost_nodes = [node for node in stale_nodes if any(view.contact.get(node) == "lost" for view in views.values())]
+    return [
+        *lines,
+        *(((format_message("tui-belief-ask", node=short_names.get(node, node)), "warn"),) for node in lost_nodes),
+    ]
 
 
-def _choices(views: Sequence[NodeView], found: Sequence[Contradiction], short: Mapping[str, str]) -> Lines:
-    __, why = recommend_survivor(views, found)
-    critical = any(one.confirmed and one.kind in ("owners", "cut") for one in found)
+def _render_options(
+    views: Sequence[NodeView], contradictions: Sequence[Contradiction], short_names: Mapping[str, str]
+) -> Lines:
+    __, advice = recommend_survivor(views, contradictions)
+    critical = any(
+        contradiction.confirmed and contradiction.kind in ("owners", "cut") for contradiction in contradictions
+    )
     lines: Lines = [((format_message("tui-choices"), "title"),)]
     if critical:
-        lines.append(((formatting.shorten_node_names(why, short), "strong"),))
-    for number, choice in enumerate(list_recovery_options(views, found), 1):
-        lines.append(((f" {number} ", "key"), (formatting.shorten_node_names(choice.title, short), "strong")))
-        lines.append((("   ", "text"), (formatting.shorten_node_names(choice.consequence, short), "text")))
-        if choice.command:
-            lines.append((("   ", "text"), (formatting.shorten_node_names(choice.command, short), "calm")))
+        lines.append(((formatting.shorten_node_names(advice, short_names), "strong"),))
+    for number, option in enumerate(list_recovery_options(views, contradictions), 1):
+        lines.append(((f" {number} ", "key"), (formatting.shorten_node_names(option.title, short_names), "strong")))
+        lines.append((("   ", "text"), (formatting.shorten_node_names(option.consequence, short_names), "text")))
+        if option.command:
+            lines.append((("   ", "text"), (formatting.shorten_node_names(option.command, short_names), "calm")))
     return lines

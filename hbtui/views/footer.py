@@ -13,63 +13,65 @@ from textual.screen import Screen
 
 from hbcore.messages import text_width
 from hbcore.messages.i18n import _
-from hbtui.keymap import BY_ID, KEYS, Key, keys_of
+from hbtui.keymap import BY_ID, KEYS, KeyBinding, format_keys
 from hbtui.views.rows import Cell
-from hbtui.views.sparkline import Run
+from hbtui.views.sparkline import TextRun
 
-_KEEP = ("ui.help", "ui.quit")
-_KEEP_OWN = ("ui.back", *_KEEP)
+_ALWAYS_SHOWN = ("ui.help", "ui.quit")
+_ALWAYS_SHOWN_ON_PAGE = ("ui.back", *_ALWAYS_SHOWN)
 
 
-def possible(screen: Screen[None]) -> dict[str, bool]:
+def enabled_bindings(screen: Screen[None]) -> dict[str, bool]:
     """Binding ids that are shown here -> whether they would do something now (check_action's answer)."""
     return {active.binding.id: active.enabled for active in screen.active_bindings.values() if active.binding.id}
 
 
-def _size(key: str, label: str) -> int:
+def _hint_width(key: str, label: str) -> int:
     return len(key) + text_width.display_width(label) + 3
 
 
-def own_keys(screen: Screen[None]) -> list[Key]:
+def screen_keys(screen: Screen[None]) -> list[KeyBinding]:
     """Those that only this screen has."""
-    made = (one for one in screen.BINDINGS if isinstance(one, Binding) and one.id and one.show)
-    return [Key(one.id or "", one.key, one.description, one.action, "") for one in made]
+    bindings = (binding for binding in screen.BINDINGS if isinstance(binding, Binding) and binding.id and binding.show)
+    return [KeyBinding(binding.id or "", binding.key, binding.description, binding.action, "") for binding in bindings]
 
 
-def footer(screen: Screen[None], remapped: Mapping[str, str], width: int, own: bool = False) -> Cell:
+def render_footer(screen: Screen[None], remapped: Mapping[str, str], width: int, screen_only: bool = False) -> Cell:
     """`own`: the keys of this screen in the place of those for the dashboard's selection."""
-    enabled = possible(screen)
-    everywhere = sorted((k for k in KEYS if k.footer and not k.demo and k.id in enabled), key=lambda k: k.footer)
-    keys = [key for key in own_keys(screen) if key.id in enabled]
-    keys += [BY_ID[name] for name in _KEEP_OWN] if own else everywhere
-    kept = [key for key in keys if key.id in (_KEEP_OWN if own else _KEEP)]
-    shown: list[tuple[str, str, bool]] = []
-    room = width - sum(_size(keys_of(k, remapped)[0], _(k.label)) for k in kept)
+    enabled = enabled_bindings(screen)
+    global_keys = sorted(
+        (k for k in KEYS if k.footer_order and not k.demo and k.id in enabled), key=lambda k: k.footer_order
+    )
+    keys = [key for key in screen_keys(screen) if key.id in enabled]
+    keys += [BY_ID[name] for name in _ALWAYS_SHOWN_ON_PAGE] if screen_only else global_keys
+    always_shown = [key for key in keys if key.id in (_ALWAYS_SHOWN_ON_PAGE if screen_only else _ALWAYS_SHOWN)]
+    hints: list[tuple[str, str, bool]] = []
+    remaining = width - sum(_hint_width(format_keys(k, remapped)[0], _(k.label)) for k in always_shown)
     for key in keys:
-        name = keys_of(key, remapped)[0]
-        size = _size(name, _(key.label))
-        if key not in kept:
-            if size > room:
+        name = format_keys(key, remapped)[0]
+        size = _hint_width(name, _(key.label))
+        if key not in always_shown:
+            if size > remaining:
                 continue
-            room -= size
-        shown.append((name, _(key.label), enabled.get(key.id, True)))
-    runs: list[Run] = []
-    for name, label, able in shown:
-        runs += [(f" {name}", "key" if able else "muted"), (f" {label} ", "text" if able else "muted")]
+            remaining -= size
+        hints.append((name, _(key.label), enabled.get(key.id, True)))
+    runs: list[TextRun] = []
+    for name, label, is_enabled in hints:
+        runs += [(f" {name}", "key" if is_enabled else "muted"), (f" {label} ", "text" if is_enabled else "muted")]
     return tuple(runs)
 
 
-def demo_keys(remapped: Mapping[str, str], labels: Mapping[str, str], width: int) -> Cell:
+def render_demo_keys(remapped: Mapping[str, str], labels: Mapping[str, str], width: int) -> Cell:
     """Format the demo's key hints. `labels` overrides the default labels, by key ID."""
-    keys = sorted((k for k in KEYS if k.demo), key=lambda k: k.footer)
-    texts = [(keys_of(key, remapped)[0], labels.get(key.id, _(key.label))) for key in keys]
-    return key_hints(texts, width, "text")
+    keys = sorted((k for k in KEYS if k.demo), key=lambda k: k.footer_order)
+    hints = [(format_keys(key, remapped)[0], labels.get(key.id, _(key.label))) for key in keys]
+    return render_key_hints(hints, width, "text")
 
 
-def key_hints(texts: Sequence[tuple[str, str]], width: int, tone: str) -> Cell:
+def render_key_hints(hints: Sequence[tuple[str, str]], width: int, tone: str) -> Cell:
     """Format (key, label) pairs as one line, with narrower gaps if it would exceed `width` cells."""
-    gap = " " if sum(_size(key, label) for key, label in texts) <= width else ""
-    runs: list[Run] = []
-    for key, label in texts:
+    gap = " " if sum(_hint_width(key, label) for key, label in hints) <= width else ""
+    runs: list[TextRun] = []
+    for key, label in hints:
         runs += [(f" {key}", "key"), (f" {label}{gap}", tone)]
     return tuple(runs)

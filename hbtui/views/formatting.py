@@ -14,7 +14,7 @@ from hbcore.messages.short_names import shorten_node_names as shorten_node_names
 _UNITS_MS = {"us": 0.001, "ms": 1.0, "s": 1000.0, "m": 60_000.0, "min": 60_000.0, "h": 3_600_000.0}
 
 
-def duration(seconds: float | None) -> str:
+def format_duration(seconds: float | None) -> str:
     """At most 6 cells: 8s, 2m05s, 3h07m, 3d04h, 412d; "-" where unknown."""
     if seconds is None:
         return "-"
@@ -30,7 +30,7 @@ def duration(seconds: float | None) -> str:
     return f"{whole // 86400}d"
 
 
-def latency(ms: float | None) -> str:
+def format_latency(ms: float | None) -> str:
     """At most 8 cells: 0.04 ms, 38.1 ms, 1.2 s; "-" where unknown."""
     if ms is None:
         return "-"
@@ -41,20 +41,20 @@ def latency(ms: float | None) -> str:
     return f"{ms:.0f} ms" if ms < 1000 else f"{ms / 1000:.1f} s"
 
 
-def size(bytes_: int) -> str:
+def format_size(size_bytes: int) -> str:
     """As disks are sold; "" for 0."""
-    return f"{bytes_ / 1e12:.3g} TB" if bytes_ >= 1e12 else f"{bytes_ / 1e9:.3g} GB" if bytes_ else ""
+    return f"{size_bytes / 1e12:.3g} TB" if size_bytes >= 1e12 else f"{size_bytes / 1e9:.3g} GB" if size_bytes else ""
 
 
-def age(seconds: float) -> str:
+def format_age(seconds: float) -> str:
     """0.3 s, 14 s, then as `duration`."""
     if seconds < 10:
         return f"{max(0.0, seconds):.1f} s"
-    return f"{seconds:.0f} s" if seconds < 60 else duration(seconds)
+    return f"{seconds:.0f} s" if seconds < 60 else format_duration(seconds)
 
 
 @lru_cache
-def milliseconds(text: str) -> float | None:
+def parse_duration_ms(text: str) -> float | None:
     """ "500 ms", "12s", "0.5 s", as a status value writes it; None where it is no duration."""
     match = re.fullmatch(r"\s*([0-9]+(?:\.[0-9]+)?)\s*([a-z]*)\s*", text)
     if match is None or (match[2] or "s") not in _UNITS_MS:

@@ -30,13 +30,13 @@ class Glyphs(Struct, frozen=True):
     fence: str = "⚑"
     moved: str = "⇄"
     ping: str = "~"
-    open: str = "▾"
-    shut: str = "▸"
+    expanded: str = "▾"
+    collapsed: str = "▸"
     start: str = "+"
     stop: str = "-"
     dot: str = "·"
     bar: str = "│"
-    band: str = "██"
+    banner: str = "██"
     lost: str = "×"
     ramp: str = "▁▂▃▄▅▆▇█"
     hatch: str = "╱"
@@ -60,11 +60,11 @@ ASCII = Glyphs(
     fence="F",
     moved=">",
     ping="~",
-    open="v",
-    shut=">",
+    expanded="v",
+    collapsed=">",
     dot=".",
     bar="|",
-    band="##",
+    banner="##",
     lost="x",
     ramp=".:-=+*#%",
     hatch="/",
@@ -72,7 +72,7 @@ ASCII = Glyphs(
 )
 
 
-def choose(setting: str = "auto", encoding: str | None = "utf-8", env: Mapping[str, str] = os.environ) -> Glyphs:
+def select_glyphs(setting: str = "auto", encoding: str | None = "utf-8", env: Mapping[str, str] = os.environ) -> Glyphs:
     """`setting` auto | unicode | ascii; auto takes ASCII where the output's encoding is not UTF-8."""
     if setting == "auto":
         setting = env.get("HBTUI_GLYPHS", "auto")
@@ -82,26 +82,26 @@ def choose(setting: str = "auto", encoding: str | None = "utf-8", env: Mapping[s
     return ASCII if setting == "ascii" else UNICODE
 
 
-class Look(Struct, frozen=True):
+class StateStyle(Struct, frozen=True):
     """`glyph` names a field of Glyphs."""
 
     glyph: str
     tone: Tone
-    word: str
+    label: str
 
 
-_UNKNOWN = Look("unknown", "muted", "unknown")
+_UNKNOWN_STYLE = StateStyle("unknown", "muted", "unknown")
 
-NODE = {
-    "online": Look("ok", "ok", "online"),
-    "standby": Look("pause", "calm", "standby"),
-    "maintenance": Look("pause", "calm", "maint"),
-    "offline": Look("bad", "bad", "OFFLINE"),
-    "joining": Look("busy", "busy", "joining"),
-    "unclean": Look("bad", "bad", "UNCLEAN"),
-    "fencing": Look("fence", "alarm", "fencing"),
+NODE_STYLES = {
+    "online": StateStyle("ok", "ok", "online"),
+    "standby": StateStyle("pause", "calm", "standby"),
+    "maintenance": StateStyle("pause", "calm", "maint"),
+    "offline": StateStyle("bad", "bad", "OFFLINE"),
+    "joining": StateStyle("busy", "busy", "joining"),
+    "unclean": StateStyle("bad", "bad", "UNCLEAN"),
+    "fencing": StateStyle("fence", "alarm", "fencing"),
 }
-HEARD = {
+CONTACT_STYLES = {
     "self": ("muted", "self"),
     "two-way": ("ok", "two-way"),
     "one-way": ("warn", "one-way"),
@@ -109,30 +109,30 @@ HEARD = {
     "left": ("calm", "left"),
     "never": ("muted", "never"),
 }
-LINK = {
-    "up": Look("ok", "ok", "up"),
-    "late": Look("warn", "warn", "late"),
-    "one-way": Look("warn", "warn", "one-way"),
-    "down": Look("bad", "bad", "DOWN"),
+LINK_STYLES = {
+    "up": StateStyle("ok", "ok", "up"),
+    "late": StateStyle("warn", "warn", "late"),
+    "one-way": StateStyle("warn", "warn", "one-way"),
+    "down": StateStyle("bad", "bad", "DOWN"),
 }
-PING = {"up": Look("ping", "ok", "up"), "down": Look("bad", "bad", "DOWN")}
-GROUP = {
-    "started": Look("ok", "ok", "started"),
-    "starting": Look("busy", "busy", "starting"),
-    "stopped": Look("off", "muted", "stopped"),
-    "stopping": Look("busy", "busy", "stopping"),
-    "failed": Look("bad", "bad", "FAILED"),
-    "blocked": Look("warn", "bad", "BLOCKED"),
-    "unknown": _UNKNOWN,
+PING_STYLES = {"up": StateStyle("ping", "ok", "up"), "down": StateStyle("bad", "bad", "DOWN")}
+GROUP_STYLES = {
+    "started": StateStyle("ok", "ok", "started"),
+    "starting": StateStyle("busy", "busy", "starting"),
+    "stopped": StateStyle("off", "muted", "stopped"),
+    "stopping": StateStyle("busy", "busy", "stopping"),
+    "failed": StateStyle("bad", "bad", "FAILED"),
+    "blocked": StateStyle("warn", "bad", "BLOCKED"),
+    "unknown": _UNKNOWN_STYLE,
 }
-SERVER = {
-    "up": Look("ok", "ok", "up"),
-    "down": Look("bad", "bad", "DOWN"),
-    "drained": Look("pause", "calm", "drained"),
-    "fallback": Look("warn", "warn", "fallback"),
-    "unknown": _UNKNOWN,
+SERVER_STYLES = {
+    "up": StateStyle("ok", "ok", "up"),
+    "down": StateStyle("bad", "bad", "DOWN"),
+    "drained": StateStyle("pause", "calm", "drained"),
+    "fallback": StateStyle("warn", "warn", "fallback"),
+    "unknown": _UNKNOWN_STYLE,
 }
-EVENT = {
+EVENT_GLYPHS = {
     "link": "warn",
     "failure": "bad",
     "fence": "fence",
@@ -144,12 +144,17 @@ EVENT = {
     "node": "dot",
     "other": "dot",
 }
-SEVERITY = {"info": "text", "warning": "warn", "error": "bad"}
-LEVEL = {"full": "ok", "address": "ok", "classic": "warn", "none": "bad"}
-CONTROL = {"ok": ("ok", "ok"), "no": ("bad", "no"), "suspended": ("warn", "suspended"), "none": ("muted", "none")}
+SEVERITY_TONES = {"info": "text", "warning": "warn", "error": "bad"}
+PROTECTION_TONES = {"full": "ok", "address": "ok", "classic": "warn", "none": "bad"}
+CONNECTIVITY_STYLES = {
+    "ok": ("ok", "ok"),
+    "no": ("bad", "no"),
+    "suspended": ("warn", "suspended"),
+    "none": ("muted", "none"),
+}
 
 
-def look(table: Mapping[str, Look], state: str) -> Look:
+def get_state_style(styles: Mapping[str, StateStyle], state: str) -> StateStyle:
     """How to show `state`. A state that this version does not know shows its own word, as unknown."""
-    known = table.get(state) or Look("unknown", "muted", state)
-    return replace(known, word=_(known.word))
+    style = styles.get(state) or StateStyle("unknown", "muted", state)
+    return replace(style, label=_(style.label))

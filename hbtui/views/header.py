@@ -16,139 +16,148 @@ from hbcore.api.schema import Alarm, ClusterStatus
 from hbcore.messages import format_message, text_width
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_datetime, format_time
-from hbtui.state.store import STALE_S, Source, worst_first
+from hbtui.state.store import STALE_AFTER_S, StatusSource, sort_alarms
 from hbtui.views import formatting
-from hbtui.views.glyphs import LEVEL, Glyphs
+from hbtui.views.glyphs import PROTECTION_TONES, Glyphs
 from hbtui.views.rows import Cell
-from hbtui.views.sparkline import Run
+from hbtui.views.sparkline import TextRun
 
-_HEALTH = {"ok": "ok", "warning": "warn", "critical": "bad", "unknown": "warn"}
-SPOKEN_S = 1.2
-GAP = 2  # cells between what stands on the left and on the right
+_HEALTH_TONES = {"ok": "ok", "warning": "warn", "critical": "bad", "unknown": "warn"}
+SHOW_AGE_AFTER_S = 1.2
+MIN_GAP_WIDTH = 2  # cells between what stands on the left and on the right
 
 
-def judged(source: Source, now: float, contradictions: Sequence[Alarm] = ()) -> Run:
+def describe_health(source: StatusSource, now: float, split_brain_alarms: Sequence[Alarm] = ()) -> TextRun:
     """Return the tone and the word for a source's health. `contradictions` are alarms from comparing the nodes."""
     status, state = source.status, "unknown"
     if status is not None:
         state = evaluate_health(
-            replace(status, alarms=[*contradictions, *status.alarms]), stale=not source.fresh(now)
+            replace(status, alarms=[*split_brain_alarms, *status.alarms]), stale=not source.is_fresh(now)
         ).state
-    return _HEALTH[state], format_message(f"tui-health-{state}")
+    return _HEALTH_TONES[state], format_message(f"tui-health-{state}")
 
 
-def width_of(runs: Cell) -> int:
+def line_width(runs: Cell) -> int:
     return sum(text_width.display_width(text) for text, __ in runs)
 
 
-def freshness(source: Source, now: float) -> Run:
+def describe_freshness(source: StatusSource, now: float) -> TextRun:
     """ "live" | "live 1.3 s" | "stale 4.2 s" | "reconnecting in 2 s, data 4.2 s old" | "connecting", with its tone."""
-    text, tone = _phase(source, now)
-    known = source.status is not None and source.phase != "live"
-    return text + (format_message("tui-data-age", age=formatting.age(source.age(now))) if known else ""), tone
+    text, tone = _describe_phase(source, now)
+    show_age = source.status is not None and source.phase != "live"
+    return text + (format_message("tui-data-age", age=formatting.format_age(source.age(now))) if show_age else ""), tone
 
 
-def _phase(source: Source, now: float) -> Run:
+def _describe_phase(source: StatusSource, now: float) -> TextRun:
     """Nodes speak once a second, so an age below that says nothing, and would repaint the line four times a second."""
     if source.phase == "live" and source.status is not None:
-        old = source.age(now)
-        if old < STALE_S:
-            return format_message("tui-live", age=formatting.age(old) if old >= SPOKEN_S else "").rstrip(), "ok"
-        return format_message("tui-stale", age=formatting.age(old)), "alarm"
+        age = source.age(now)
+        if age < STALE_AFTER_S:
+            return format_message(
+                "tui-live", age=formatting.format_age(age) if age >= SHOW_AGE_AFTER_S else ""
+            ).rstrip(), "ok"
+        return format_message("tui-stale", age=formatting.format_age(age)), "alarm"
     if source.phase == "lost":
-        left = source.retry_at - now
-        code = "tui-reconnects-now" if left < 0.5 else "tui-disconnected" if isinf(left) else "tui-reconnects"
-        return format_message(code, seconds=f"{left:.0f}"), "alarm"
+        retry_in_s = source.retry_at - now
+        code = (
+            "tui-reconnects-now" if retry_in_s < 0.5 else "tui-disconnected" if isinf(retry_in_s) else "tui-reconnects"
+        )
+        return format_message(code, seconds=f"{retry_in_s:.0f}"), "alarm"
     return format_message("tui-connecting"), "warn"
 
 
-def top_line(
-    sources: list[Source],
-    current: Source,
+def render_top_line(
+    sources: list[StatusSource],
+    current: StatusSource,
     now: float,
-    wall: float,
+    wall_time: float,
     glyphs: Glyphs,
     width: int,
-    contradictions: Sequence[Alarm] = (),
+    split_brain_alarms: Sequence[Alarm] = (),
 ) -> Cell:
     """Cluster, role, way in, age of the data, health, clock; then how the other nodes' connections stand."""
-    bar: Run = (f" {glyphs.bar} ", "muted")
+    separator: TextRun = (f" {glyphs.bar} ", "muted")
     status = current.status
     if current.phase == "past" and status is not None:
-        return past_line(sources, status, now, wall, width)
-    runs: list[Run] = [(f" {status.cluster if status else 'hbtui'} ", "badge")]
-    right: list[Run] = [(format_message(f"tui-role-{current.role}"), "calm")] if current.phase != "connecting" else []
-    short = formatting.build_short_names([node.name for node in status.nodes]) if status else {}
-    way = f"{current.transport} {short.get(current.name, current.name)}".strip()
-    parts: list[list[Run]] = [right, [(way, "text")], [freshness(current, now)]]
-    if status is not None:
-        tone, word = judged(current, now, contradictions)
-        parts.append([(word, tone)])
-    parts.append([(format_time(wall) if width >= 100 else format_time(wall)[:5], "muted")])
-    tail: list[Run] = []
-    for part in parts:
-        tail += [bar, *part] if tail and part else part
-    room = width - width_of(tuple(runs)) - width_of(tuple(tail)) - 1
-    others = [(short.get(other.name, other.name), _phase(other, now), other.fresh(now)) for other in sources
-              if other is not current]  # fmt: skip
-    said: list[Run] = []
-    for name, (text, __), fresh in others:
-        said += [("  ", "text"), (f"{name} ", "muted"), (text, "muted" if fresh else "warn")]
-    if width_of(tuple(said)) > room - GAP:
-        said = [("  " + name, "muted" if fresh else "warn") for name, __, fresh in others]
-    if width_of(tuple(said)) > room - GAP:
-        said = []
-    runs += said
-    if room < 0:  # very narrow: the age stays, the rest goes
-        return (*runs, (" ", "text"), freshness(current, now))
-    return (*runs, (" " * (room - width_of(tuple(said))), "text"), *tail)
-
-
-def past_line(sources: list[Source], status: ClusterStatus, now: float, wall: float, width: int) -> Cell:
-    """All of the line says that this is not the present; and how the cluster is now."""
-    present = next(
-        (judged(source, now)[1] for source in sources if source.fresh(now)), format_message("tui-health-unknown")
+        return render_history_line(sources, status, now, wall_time, width)
+    runs: list[TextRun] = [(f" {status.cluster if status else 'hbtui'} ", "badge")]
+    role: list[TextRun] = (
+        [(format_message(f"tui-role-{current.role}"), "calm")] if current.phase != "connecting" else []
     )
-    node = formatting.build_short_names([one.name for one in status.nodes]).get(status.node, status.node)
-    ago = formatting.duration(wall - status.at)
-    said = format_message("tui-past-line", at=format_datetime(status.at), ago=ago, cluster=status.cluster, node=node)
-    back = format_message("tui-past-back", health=present)
-    room = width - text_width.display_width(said) - text_width.display_width(back)
-    return ((said + (" " * room + back if room > 1 else ""), "alarm"),)
+    short_names = formatting.build_short_names([node.name for node in status.nodes]) if status else {}
+    connection = f"{current.transport} {short_names.get(current.name, current.name)}".strip()
+    parts: list[list[TextRun]] = [role, [(connection, "text")], [describe_freshness(current, now)]]
+    if status is not None:
+        tone, health_label = describe_health(current, now, split_brain_alarms)
+        parts.append([(health_label, tone)])
+    parts.append([(format_time(wall_time) if width >= 100 else format_time(wall_time)[:5], "muted")])
+    tail: list[TextRun] = []
+    for part in parts:
+        tail += [separator, *part] if tail and part else part
+    spare_width = width - line_width(tuple(runs)) - line_width(tuple(tail)) - 1
+    others = [(short_names.get(other.name, other.name), _describe_phase(other, now), other.is_fresh(now)) for other in sources
+              if other is not current]  # fmt: skip
+    other_runs: list[TextRun] = []
+    for name, (text, __), fresh in others:
+        other_runs += [("  ", "text"), (f"{name} ", "muted"), (text, "muted" if fresh else "warn")]
+    if line_width(tuple(other_runs)) > spare_width - MIN_GAP_WIDTH:
+        other_runs = [("  " + name, "muted" if fresh else "warn") for name, __, fresh in others]
+    if line_width(tuple(other_runs)) > spare_width - MIN_GAP_WIDTH:
+        other_runs = []
+    runs += other_runs
+    if spare_width < 0:  # very narrow: the age stays, the rest goes
+        return (*runs, (" ", "text"), describe_freshness(current, now))
+    return (*runs, (" " * (spare_width - line_width(tuple(other_runs))), "text"), *tail)
 
 
-def tiny_line(source: Source, now: float, contradictions: Sequence[Alarm] = ()) -> Cell:
+def render_history_line(
+    sources: list[StatusSource], status: ClusterStatus, now: float, wall_time: float, width: int
+) -> Cell:
+    """All of the line says that this is not the present; and how the cluster is now."""
+    live_health = next(
+        (describe_health(source, now)[1] for source in sources if source.is_fresh(now)),
+        format_message("tui-health-unknown"),
+    )
+    node = formatting.build_short_names([member.name for member in status.nodes]).get(status.node, status.node)
+    ago = formatting.format_duration(wall_time - status.at)
+    text = format_message("tui-past-line", at=format_datetime(status.at), ago=ago, cluster=status.cluster, node=node)
+    return_hint = format_message("tui-past-back", health=live_health)
+    spare_width = width - text_width.display_width(text) - text_width.display_width(return_hint)
+    return ((text + (" " * spare_width + return_hint if spare_width > 1 else ""), "alarm"),)
+
+
+def render_tiny_line(source: StatusSource, now: float, split_brain_alarms: Sequence[Alarm] = ()) -> Cell:
     """For a terminal too small for panes: the worst of it in one line."""
     status = source.status
     if status is None:
-        return ((source.target, "text"), (" ", "text"), freshness(source, now))
-    tone, word = judged(source, now, contradictions)
-    runs: list[Run] = [(status.cluster + " ", "strong"), (word, tone)]
+        return ((source.target, "text"), (" ", "text"), describe_freshness(source, now))
+    tone, health_label = describe_health(source, now, split_brain_alarms)
+    runs: list[TextRun] = [(status.cluster + " ", "strong"), (health_label, tone)]
     if source.phase == "past":
         runs = [(f"{_('PAST')} {format_time(status.at)} ", "alarm"), *runs]
-    if not source.fresh(now):
-        runs += [(" ", "text"), freshness(source, now)]
+    if not source.is_fresh(now):
+        runs += [(" ", "text"), describe_freshness(source, now)]
     for group in status.groups:
         if group.state != "started":
             runs.append((f" {group.name} {_(group.state)}", "bad"))
     return (*runs, (f" {format_message('tui-help-key')}", "muted"))
 
 
-def status_line(status: ClusterStatus, glyphs: Glyphs, width: int) -> Cell:
+def render_status_line(status: ClusterStatus, glyphs: Glyphs, width: int) -> Cell:
     """Quorum, protection, links, ping, groups, pending: what is missing first is what matters least."""
-    bar: Run = (f" {glyphs.bar} ", "muted")
+    separator: TextRun = (f" {glyphs.bar} ", "muted")
     quorum = status.quorum
     ok, bad = glyphs.ok, glyphs.bad
-    parts: list[list[Run]] = []
-    mark, tone = (ok, "ok") if quorum.quorate else (bad, "bad")
-    parts.append([(f"{_('quorum')} ", "muted"), (mark, tone), (f" {quorum.votes}/{quorum.expected}", tone)])
-    level = LEVEL.get(status.protection.level, "warn")
-    parts.append([(f"{_('protection')} ", "muted"), (protected(status), level)])
-    parts.append(_count(_("links"), [link.state == "up" for link in status.links], glyphs))
+    parts: list[list[TextRun]] = []
+    glyph, tone = (ok, "ok") if quorum.quorate else (bad, "bad")
+    parts.append([(f"{_('quorum')} ", "muted"), (glyph, tone), (f" {quorum.votes}/{quorum.expected}", tone)])
+    protection_tone = PROTECTION_TONES.get(status.protection.level, "warn")
+    parts.append([(f"{_('protection')} ", "muted"), (describe_protection(status), protection_tone)])
+    parts.append(_render_counts(_("links"), [link.state == "up" for link in status.links], glyphs))
     if status.pings:
-        parts.append(_count(_("ping"), [ping.state == "up" for ping in status.pings], glyphs))
-    parts.append(_count(_("groups"), [group.state == "started" for group in status.groups], glyphs))
-    pending: list[Run] = [
+        parts.append(_render_counts(_("ping"), [ping.state == "up" for ping in status.pings], glyphs))
+    parts.append(_render_counts(_("groups"), [group.state == "started" for group in status.groups], glyphs))
+    pending: list[TextRun] = [
         (f"{_('pending')} ", "muted"),
         (str(status.pending), "busy" if status.pending else "muted"),
     ]
@@ -165,55 +174,58 @@ def status_line(status: ClusterStatus, glyphs: Glyphs, width: int) -> Cell:
                 ),
             ]
         )
-    for value in status.values:
-        if value.option == "deadtime":
-            ours = f" {_('ours')}" if value.source == "ours" else ""
-            parts.append([("deadtime ", "muted"), (value.value, "text"), (ours, "muted")])
-    while len(parts) > 1 and sum(width_of(tuple(p)) + 3 for p in parts) - 1 > width:
+    for setting in status.values:
+        if setting.option == "deadtime":
+            default_label = f" {_('ours')}" if setting.source == "ours" else ""
+            parts.append([("deadtime ", "muted"), (setting.value, "text"), (default_label, "muted")])
+    while len(parts) > 1 and sum(line_width(tuple(p)) + 3 for p in parts) - 1 > width:
         parts.pop()
-    runs: list[Run] = [(" ", "text")]
-    for number, part in enumerate(parts):
-        runs += [bar, *part] if number else part
+    runs: list[TextRun] = [(" ", "text")]
+    for index, part in enumerate(parts):
+        runs += [separator, *part] if index else part
     return tuple(runs)
 
 
-def protected(status: ClusterStatus) -> str:
+def describe_protection(status: ClusterStatus) -> str:
     """The level of protection and how many holes it has: "classic, 2 holes"."""
-    holes, level = len(status.protection.holes), level_name(status.protection.level)
-    return format_message("tui-holes", level=level, count=holes) if holes else level
+    gap_count, level = len(status.protection.holes), format_level(status.protection.level)
+    return format_message("tui-holes", level=level, count=gap_count) if gap_count else level
 
 
-def level_name(level: str) -> str:
+def format_level(level: str) -> str:
     return format_message(f"tui-level-{level}")
 
 
-def _count(name: str, good: list[bool], glyphs: Glyphs) -> list[Run]:
-    yes, no = sum(good), len(good) - sum(good)
-    runs: list[Run] = [(name + " ", "muted")]
-    if yes or not no:
-        runs.append((f"{glyphs.ok}{yes}", "ok" if yes else "muted"))
-    if no:
-        runs.append((f"{' ' if yes else ''}{glyphs.bad}{no}", "bad"))
+def _render_counts(name: str, states: list[bool], glyphs: Glyphs) -> list[TextRun]:
+    ok_count, failed_count = sum(states), len(states) - sum(states)
+    runs: list[TextRun] = [(name + " ", "muted")]
+    if ok_count or not failed_count:
+        runs.append((f"{glyphs.ok}{ok_count}", "ok" if ok_count else "muted"))
+    if failed_count:
+        runs.append((f"{' ' if ok_count else ''}{glyphs.bad}{failed_count}", "bad"))
     return runs
 
 
-def alarm_lines(status: ClusterStatus, glyphs: Glyphs, lag: float, most: int, width: int = 0) -> list[Cell]:
+def render_alarm_lines(status: ClusterStatus, glyphs: Glyphs, lag: float, max_lines: int, width: int = 0) -> list[Cell]:
     """Worst first, newest first; the last line says how many more there are. A critical one fills its line."""
-    ranked = worst_first(status.all_alarms)
+    ranked = sort_alarms(status.all_alarms)
     lines: list[Cell] = []
-    short = formatting.build_short_names([node.name for node in status.nodes])
-    for alarm in ranked[:most]:
+    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    for alarm in ranked[:max_lines]:
         tone = "alarm" if alarm.severity == "critical" else "warn"
-        since = formatting.duration(status.at + lag - alarm.since)
+        age = formatting.format_duration(status.at + lag - alarm.since)
         lines.append(
             (
-                (f" {glyphs.band} ", "bad" if tone == "alarm" else tone),
+                (f" {glyphs.banner} ", "bad" if tone == "alarm" else tone),
                 (
-                    f" {format_message('tui-alarm', text=formatting.shorten_node_names(alarm.text, short), since=since)} ",
+                    f" {format_message('tui-alarm', text=formatting.shorten_node_names(alarm.text, short_names), since=age)} ",
                     tone,
                 ),
             )
         )
-    if len(ranked) > most and lines:
-        lines[-1] = (*lines[-1], (f" {format_message('tui-alarms-more', count=len(ranked) - most)} ", lines[-1][-1][1]))
-    return [(*line, (" " * (width - width_of(line)), line[-1][1])) for line in lines]
+    if len(ranked) > max_lines and lines:
+        lines[-1] = (
+            *lines[-1],
+            (f" {format_message('tui-alarms-more', count=len(ranked) - max_lines)} ", lines[-1][-1][1]),
+        )
+    return [(*line, (" " * (width - line_width(line)), line[-1][1])) for line in lines]

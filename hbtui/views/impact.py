@@ -9,12 +9,12 @@ from hbcore.api.schema import PlannedEffect
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
-from hbtui.state.model import Model
+from hbtui.state.model import AppModel
 from hbtui.views import formatting
 from hbtui.views.rows import Cell
-from hbtui.views.wrap import wrap
+from hbtui.views.wrap import wrap_runs
 
-_WORD = {
+_EFFECT_STYLES = {
     "stop": ("stop", "warn"),
     "start": ("start", "ok"),
     "move": ("move", "busy"),
@@ -25,22 +25,26 @@ _WORD = {
 }
 
 
-def lines(effect: PlannedEffect, model: Model, width: int, mark: tuple[str, str] = ("  ", "text")) -> list[Cell]:
+def render_effect(
+    effect: PlannedEffect, model: AppModel, width: int, mark: tuple[str, str] = ("  ", "text")
+) -> list[Cell]:
     """What the planner says of it stands below. `mark`: how far it is."""
-    word, tone = _WORD[effect.kind]
+    label, tone = _EFFECT_STYLES[effect.kind]
     if effect.kind == "move" and effect.node == effect.to:
-        word = "restart"
-    place = "" if effect.node in (None, effect.subject) else model.short(effect.node or "")
+        label = "restart"
+    location = "" if effect.node in (None, effect.subject) else model.short_name(effect.node or "")
     if effect.to and effect.to != effect.node:
-        to = _(effect.to) if effect.kind == "mode" else model.short(effect.to)
-        place = f"{place} > {to}".removeprefix(" > ")
+        destination = _(effect.to) if effect.kind == "mode" else model.short_name(effect.to)
+        location = f"{location} > {destination}".removeprefix(" > ")
     outage = (
-        "" if effect.outage_ms is None else format_message("show-outage", time=formatting.latency(effect.outage_ms))
+        ""
+        if effect.outage_ms is None
+        else format_message("show-outage", time=formatting.format_latency(effect.outage_ms))
     )
     if effect.kind == "move" and effect.outage_ms is None:
         outage = format_message("show-outage-unknown")
-    subject = (f"{model.short(effect.subject):<16} ", "strong")
-    line: Cell = (mark, (f"{pad(_(word), 8)} ", tone), subject, (place, "text"), (f"  {outage}", "warn"))
+    subject = (f"{model.short_name(effect.subject):<16} ", "strong")
+    line: Cell = (mark, (f"{pad(_(label), 8)} ", tone), subject, (location, "text"), (f"  {outage}", "warn"))
     if effect.said is None:
         return [line]
-    return [line, *wrap(((" " * 11, "text"), (model.shorten(effect.said.text), "muted")), width)]
+    return [line, *wrap_runs(((" " * 11, "text"), (model.shorten_names(effect.said.text), "muted")), width)]

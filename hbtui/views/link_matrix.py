@@ -11,103 +11,136 @@ from collections.abc import Mapping, Sequence
 from hbcore.api.schema import ClusterStatus, LinkStatus
 from hbcore.messages import format_message
 from hbcore.messages.text_width import pad
-from hbtui.state.latency_history import Curves
+from hbtui.state.latency_history import LatencyHistory
 from hbtui.views import formatting
 from hbtui.views.detail import Lines
-from hbtui.views.glyphs import LINK, PING, Glyphs, Look, look
-from hbtui.views.rows import Cell, Column, Row, View, best_link, cell, link_key, times_of
-from hbtui.views.sparkline import CELLS, spark
+from hbtui.views.glyphs import LINK_STYLES, PING_STYLES, Glyphs, StateStyle, get_state_style
+from hbtui.views.rows import Cell, Column, Row, ViewContext, best_link, cell, get_thresholds, link_key
+from hbtui.views.sparkline import MAX_BUCKETS, render_sparkline
 
-Views = Mapping[str, ClusterStatus]  # by node, what it says itself
-LATENCY = 8  # cells
-NAME = 14
+StatusByNode = Mapping[str, ClusterStatus]  # by node, what it says itself
+LATENCY_WIDTH = 8  # cells
+NAME_WIDTH = 14
 
 
-def names(views: Views) -> dict[str, str]:
+def collect_node_names(statuses: StatusByNode) -> dict[str, str]:
     """All nodes that any of them knows, with their short names."""
     return formatting.build_short_names(
-        list(dict.fromkeys(one.name for status in views.values() for one in status.nodes))
+        list(dict.fromkeys(node.name for status in statuses.values() for node in status.nodes))
     )
 
 
-def columns(views: Views, width: int) -> tuple[Column, ...]:
+def build_columns(statuses: StatusByNode, width: int) -> tuple[Column, ...]:
     """With latencies where these have room; else a mark for each link, under the last figure of the node's number."""
-    short = list(names(views).values())
-    marks = _most_links(views)
-    roomy = marks + 1 + LATENCY
-    if short and NAME + len(short) * (roomy + 1) <= width:
-        heads = [Column(name[: roomy - 1], roomy) for name in short]
-        return (Column("HEARS", NAME), *heads[:-1], Column(heads[-1].title, 0))
-    head = "".join(str(number % 10).ljust(marks) for number in range(1, len(short) + 1))
-    return (Column("HEARS", NAME), Column(head, 0))
+    short_names = list(collect_node_names(statuses).values())
+    max_links = _max_links_per_peer(statuses)
+    column_width = max_links + 1 + LATENCY_WIDTH
+    if short_names and NAME_WIDTH + len(short_names) * (column_width + 1) <= width:
+        node_columns = [Column(name[: column_width - 1], column_width) for name in short_names]
+        return (Column("HEARS", NAME_WIDTH), *node_columns[:-1], Column(node_columns[-1].title, 0))
+    header = "".join(str(number % 10).ljust(max_links) for number in range(1, len(short_names) + 1))
+    return (Column("HEARS", NAME_WIDTH), Column(header, 0))
 
 
-def _most_links(views: Views) -> int:
+def _max_links_per_peer(statuses: StatusByNode) -> int:
     """Between any two nodes."""
-    counts = [sum(link.peer == node.name for link in one.links) for one in views.values() for node in one.nodes[:8]]
+    counts = [
+        sum(link.peer == node.name for link in status.links)
+        for status in statuses.values()
+        for node in status.nodes[:8]
+    ]
     return max([1, *counts])
 
 
-def rows(views: Views, view: View) -> list[Row]:
-    short = names(views)
-    roomy = len(columns(views, view.width)) > 2 or len(short) < 2
-    found = []
-    for number, (node, called) in enumerate(short.items(), 1):
-        status = views.get(node)
+def build_rows(statuses: StatusByNode, view: ViewContext) -> list[Row]:
+    short_names = collect_node_names(statuses)
+    show_latency = len(build_columns(statuses, view.width)) > 2 or len(short_names) < 2
+    rows = []
+    for number, (node, short_name) in enumerate(short_names.items(), 1):
+        status = statuses.get(node)
         links: dict[str, list[LinkStatus]] = {}
         for link in status.links if status else ():
             links.setdefault(link.peer, []).append(link)
-        cells = [_cell(node, other, links.get(other, []), status, view.glyphs) for other in short]
-        name: Cell = ((called if roomy else f"{number:>2} {called}", "strong"),)
-        if roomy:
-            latencies = [formatting.latency(_rtt(links.get(other, []))) if other in links else "" for other in short]
-            each = [(*marks, (f" {rtt}", "text")) for marks, rtt in zip(cells, latencies, strict=True)]
-            found.append(Row(f"node:{node}", (name, *each)))
+        cells = [_render_link_marks(node, peer, links.get(peer, []), status, view.glyphs) for peer in short_names]
+        name: Cell = ((short_name if show_latency else f"{number:>2} {short_name}", "strong"),)
+        if show_latency:
+            latencies = [
+                formatting.format_latency(_best_rtt_ms(links.get(peer, []))) if peer in links else ""
+                for peer in short_names
+            ]
+            wide_cells = [(*marks, (f" {rtt}", "text")) for marks, rtt in zip(cells, latencies, strict=True)]
+            rows.append(Row(f"node:{node}", (name, *wide_cells)))
         else:
-            wide = _most_links(views)
-            line = tuple(run for marks in cells for run in (*marks, (" " * (wide - len(marks)), "text")))
-            found.append(Row(f"node:{node}", (name, line)))
-    return found
+            max_links = _max_links_per_peer(statuses)
+            line = tuple(run for marks in cells for run in (*marks, (" " * (max_links - len(marks)), "text")))
+            rows.append(Row(f"node:{node}", (name, line)))
+    return rows
 
 
-def _rtt(links: Sequence[LinkStatus]) -> float | None:
+def _best_rtt_ms(links: Sequence[LinkStatus]) -> float | None:
     best = best_link(links)
     return best.rtt_ms if best is not None else None
 
 
-def _cell(node: str, other: str, links: Sequence[LinkStatus], status: ClusterStatus | None, glyphs: Glyphs) -> Cell:
+def _render_link_marks(
+    node: str, peer: str, links: Sequence[LinkStatus], status: ClusterStatus | None, glyphs: Glyphs
+) -> Cell:
     """A mark for each link."""
-    if node == other:
+    if node == peer:
         return cell(glyphs.dot, "muted")
     if status is None:
         return cell("?", "muted")
-    return tuple((glyphs[shown.glyph], shown.tone) for link in links if (shown := look(LINK, link.state)))
+    return tuple(
+        (glyphs[style.glyph], style.tone) for link in links if (style := get_state_style(LINK_STYLES, link.state))
+    )
 
 
-def of_node(views: Views, node: str, curves: Curves, view: View) -> Lines:
+def render_node_links(statuses: StatusByNode, node: str, latencies: LatencyHistory, view: ViewContext) -> Lines:
     """Each link of `node` with its latencies, and what the other end says where that is something else."""
-    status = views.get(node)
+    status = statuses.get(node)
     if status is None:
         return [((format_message("tui-links-unasked", node=node), "muted"),)]
-    short, times, mine = names(views), times_of(status), curves.of(node)
-    cells = max(8, min(CELLS, view.width - 44))
+    short_names, thresholds, series_by_key = (
+        collect_node_names(statuses),
+        get_thresholds(status),
+        latencies.for_node(node),
+    )
+    cell_count = max(8, min(MAX_BUCKETS, view.width - 44))
 
-    def line(shown: Look, name: str, rtt_ms: float | None, key: str) -> Cell:
-        history = mine.get(key)
-        mark, word = (view.glyphs[shown.glyph] + " ", shown.tone), (pad(shown.word, 8), shown.tone)
-        curve = spark(history.cells(view.now, cells), view.glyphs, *times) if history else ()
-        return (mark, (f"{name:<21} ", "strong"), word, (f"{formatting.latency(rtt_ms):>8}  ", "text"), *curve)
+    def render_line(style: StateStyle, name: str, rtt_ms: float | None, key: str) -> Cell:
+        series = series_by_key.get(key)
+        mark, label = (view.glyphs[style.glyph] + " ", style.tone), (pad(style.label, 8), style.tone)
+        sparkline = render_sparkline(series.recent(view.now, cell_count), view.glyphs, *thresholds) if series else ()
+        return (
+            mark,
+            (f"{name:<21} ", "strong"),
+            label,
+            (f"{formatting.format_latency(rtt_ms):>8}  ", "text"),
+            *sparkline,
+        )
 
     lines: Lines = []
     for link in status.links:
-        name = f"{short[link.peer]:<10} {link.name}"
-        lines.append(line(look(LINK, link.state), name, link.rtt_ms, link_key(link)))
+        name = f"{short_names[link.peer]:<10} {link.name}"
+        lines.append(render_line(get_state_style(LINK_STYLES, link.state), name, link.rtt_ms, link_key(link)))
         if link.reason:
-            lines.append(((f"    {formatting.shorten_node_names(link.reason, short)}", "warn"),))
-        there = views.get(link.peer)
-        other = next((one for one in there.links if (one.peer, one.name) == (node, link.name)), None) if there else None
-        if other is not None and other.state != link.state:
-            said = format_message("tui-links-other", node=short[link.peer], word=look(LINK, other.state).word)
-            lines.append(((f"    {said}", "warn"),))
-    lines += [line(look(PING, ping.state), ping.name, ping.rtt_ms, f"ping:{ping.name}") for ping in status.pings]
+            lines.append(((f"    {formatting.shorten_node_names(link.reason, short_names)}", "warn"),))
+        peer_status = statuses.get(link.peer)
+        peer_link = (
+            next(
+                (candidate for candidate in peer_status.links if (candidate.peer, candidate.name) == (node, link.name)),
+                None,
+            )
+            if peer_status
+            else None
+        )
+        if peer_link is not None and peer_link.state != link.state:
+            text = format_message(
+                "tui-links-other", node=short_names[link.peer], word=get_state_style(LINK_STYLES, peer_link.state).label
+            )
+            lines.append(((f"    {text}", "warn"),))
+    lines += [
+        render_line(get_state_style(PING_STYLES, ping.state), ping.name, ping.rtt_ms, f"ping:{ping.name}")
+        for ping in status.pings
+    ]
     return lines

@@ -14,12 +14,12 @@ from hbcore.api.schema import Action, ClusterStatus, LocationOverride, StateOver
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_iso_datetime, parse_timestamp
 from hbtui.views import formatting
-from hbtui.views.rows import Cell, Column, Row, View, cell, note_rows
+from hbtui.views.rows import Cell, Column, Row, ViewContext, cell, note_rows
 
-WITH_UNTIL = 70  # cells: from here there is room for that column
+UNTIL_COLUMN_MIN_WIDTH = 70  # cells: from here there is room for that column
 
 
-class Override(Struct, frozen=True):
+class OverrideEntry(Struct, frozen=True):
     """`text`: what it does. `at`, `expires`: ISO 8601, "" where they are not known. `clear`: what ends it."""
 
     key: str
@@ -28,67 +28,81 @@ class Override(Struct, frozen=True):
     at: str
     expires: str
     reason: str
-    clear: Action
+    clear_action: Action
 
 
-def overrides(status: ClusterStatus) -> list[Override]:
+def list_overrides(status: ClusterStatus) -> list[OverrideEntry]:
     """The oldest first: that is the forgotten one."""
-    return sorted([*_rules(status), *_others(status)], key=lambda one: one.at or "~")
+    return sorted(
+        [*_iter_location_overrides(status), *_iter_state_overrides(status)], key=lambda entry: entry.at or "~"
+    )
 
 
-def _rules(status: ClusterStatus) -> Iterator[Override]:
-    for rule in status.rules:
-        text = format_message(f"tui-override-{rule.kind}", group=_called(status, rule), node=rule.node)
-        clear = Action(verb="group-clear", group=rule.group)
-        key = f"rule:{rule.kind}/{rule.group}/{rule.node}"
-        yield Override(key, text, rule.by, rule.at, rule.expires or "", rule.reason or "", clear)
+def _iter_location_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
+    for override in status.rules:
+        text = format_message(
+            f"tui-override-{override.kind}", group=_group_display_name(status, override), node=override.node
+        )
+        clear_action = Action(verb="group-clear", group=override.group)
+        key = f"rule:{override.kind}/{override.group}/{override.node}"
+        yield OverrideEntry(
+            key, text, override.by, override.at, override.expires or "", override.reason or "", clear_action
+        )
 
 
-def _called(status: ClusterStatus, rule: LocationOverride) -> str:
-    return next((group.called for group in status.groups if group.name == rule.group), rule.group)
+def _group_display_name(status: ClusterStatus, override: LocationOverride) -> str:
+    return next((group.called for group in status.groups if group.name == override.group), override.group)
 
 
-def _others(status: ClusterStatus) -> Iterator[Override]:
+def _iter_state_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
     """By the state itself, which all engines tell; by whom and since when is not always known."""
-    said = {(one.kind, one.subject): one for one in status.standing}
+    by_subject = {(override.kind, override.subject): override for override in status.standing}
 
-    def made(kind: str, name: str, called: str, clear: Action) -> Override:
-        one = said.get((kind, name)) or StateOverride(kind=kind, subject=name)
-        return Override(
-            f"{kind}:{name}", format_message(f"tui-override-{kind}", name=called), one.by, one.at, "", one.reason, clear
+    def make_entry(kind: str, name: str, display_name: str, clear_action: Action) -> OverrideEntry:
+        override = by_subject.get((kind, name)) or StateOverride(kind=kind, subject=name)
+        return OverrideEntry(
+            f"{kind}:{name}",
+            format_message(f"tui-override-{kind}", name=display_name),
+            override.by,
+            override.at,
+            "",
+            override.reason,
+            clear_action,
         )
 
     for node in status.nodes:
         if verb := {"standby": "online", "maintenance": "maintenance-off"}.get(node.state):
-            yield made(node.state, node.name, node.name, Action(verb=verb, node=node.name))
+            yield make_entry(node.state, node.name, node.name, Action(verb=verb, node=node.name))
     for group in status.groups:
         if group.wanted == "stopped":
-            yield made("stopped", group.name, group.called, Action(verb="group-start", group=group.name))
-        if any(why.code == "pcmk-group-unmanaged" for why in group.why):
-            yield made("unmanaged", group.name, group.called, Action(verb="group-manage", group=group.name))
+            yield make_entry("stopped", group.name, group.called, Action(verb="group-start", group=group.name))
+        if any(message.code == "pcmk-group-unmanaged" for message in group.why):
+            yield make_entry("unmanaged", group.name, group.called, Action(verb="group-manage", group=group.name))
 
 
-def columns(width: int) -> tuple[Column, ...]:
+def build_columns(width: int) -> tuple[Column, ...]:
     """HELD: for how long already."""
-    roomy = width >= WITH_UNTIL
-    found = (Column("OVERRIDE", 0), Column("BY", 12 if roomy else 8), Column("HELD", 6, right=True))
-    return (*found, Column("UNTIL", 16)) if roomy else found
+    wide = width >= UNTIL_COLUMN_MIN_WIDTH
+    columns = (Column("OVERRIDE", 0), Column("BY", 12 if wide else 8), Column("HELD", 6, align_right=True))
+    return (*columns, Column("UNTIL", 16)) if wide else columns
 
 
-def rows(status: ClusterStatus, view: View) -> list[Row]:
-    found: list[Row] = []
-    short = formatting.build_short_names([node.name for node in status.nodes])
+def build_rows(status: ClusterStatus, view: ViewContext) -> list[Row]:
+    rows: list[Row] = []
+    short_names = formatting.build_short_names([node.name for node in status.nodes])
     now = status.at + view.lag
-    for one in overrides(status):
-        since = parse_timestamp(one.at, now)
+    for entry in list_overrides(status):
+        since = parse_timestamp(entry.at, now)
         cells: tuple[Cell, ...] = (
-            cell(formatting.shorten_node_names(one.text, short), "strong"),
-            cell(one.by or "?", "text" if one.by else "muted"),
-            cell(formatting.duration(None if since is None else now - since), "warn"),
+            cell(formatting.shorten_node_names(entry.text, short_names), "strong"),
+            cell(entry.by or "?", "text" if entry.by else "muted"),
+            cell(formatting.format_duration(None if since is None else now - since), "warn"),
         )
-        if view.width >= WITH_UNTIL:
-            until = format_iso_datetime(one.expires)[:16] if one.expires else format_message("tui-override-for-ever")
-            cells = (*cells, cell(until, "muted" if one.expires else "warn"))
-        found.append(Row(one.key, cells))
-        found += note_rows(f"why:{one.key}", one.reason, False, view)
-    return found
+        if view.width >= UNTIL_COLUMN_MIN_WIDTH:
+            until = (
+                format_iso_datetime(entry.expires)[:16] if entry.expires else format_message("tui-override-for-ever")
+            )
+            cells = (*cells, cell(until, "muted" if entry.expires else "warn"))
+        rows.append(Row(entry.key, cells))
+        rows += note_rows(f"why:{entry.key}", entry.reason, False, view)
+    return rows

@@ -11,76 +11,106 @@ from collections.abc import Iterator, Mapping, Sequence
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService
 from hbcore.messages import format_message
 from hbtui.views import formatting
-from hbtui.views.glyphs import SERVER, look
-from hbtui.views.rows import EMPTY, Cell, Column, Row, View, cell, note_rows
-from hbtui.views.sparkline import History, spark
+from hbtui.views.glyphs import SERVER_STYLES, get_state_style
+from hbtui.views.rows import EMPTY_CELL, Cell, Column, Row, ViewContext, cell, note_rows
+from hbtui.views.sparkline import SampleSeries, render_sparkline
 
-CURVE = 12  # cells
-MOST = 1e6  # open connections at the top of the curve's scale
-NEVER = float("inf")
-
-
-def columns(width: int) -> tuple[Column, ...]:
-    found = (Column("SERVER", 0), Column("STATE", 8), Column("WEIGHT", 6, right=True), Column("OPEN", 7, right=True))
-    curve = (Column("LAST 60 s", CURVE),) if width >= 60 else ()
-    return (*found, *curve, Column("SINCE", 6, right=True))
+SPARKLINE_WIDTH = 12  # cells
+SCALE_MAX_CONNECTIONS = 1e6  # open connections at the top of the curve's scale
+NO_WARN_THRESHOLD = float("inf")
 
 
-def key_of(service: LvsService, server: LvsServer) -> str:
+def build_columns(width: int) -> tuple[Column, ...]:
+    columns = (
+        Column("SERVER", 0),
+        Column("STATE", 8),
+        Column("WEIGHT", 6, align_right=True),
+        Column("OPEN", 7, align_right=True),
+    )
+    sparkline_column = (Column("LAST 60 s", SPARKLINE_WIDTH),) if width >= 60 else ()
+    return (*columns, *sparkline_column, Column("SINCE", 6, align_right=True))
+
+
+def server_key(service: LvsService, server: LvsServer) -> str:
     """Of its row, and of its curve."""
     return f"server:{service.place} {server.place}"
 
 
-def rows(directors: Sequence[LvsDirector], view: View, curves: Mapping[str, History], now: float) -> list[Row]:
+def build_rows(
+    directors: Sequence[LvsDirector], view: ViewContext, series_by_key: Mapping[str, SampleSeries], now: float
+) -> list[Row]:
     """`now`: unix seconds, by the clock of the nodes."""
-    return [row for one in leading(directors) for row in _of(one, directors, view, curves, now)]
+    return [
+        row
+        for director in primary_directors(directors)
+        for row in _director_rows(director, directors, view, series_by_key, now)
+    ]
 
 
-def leading(directors: Sequence[LvsDirector]) -> list[LvsDirector]:
+def primary_directors(directors: Sequence[LvsDirector]) -> list[LvsDirector]:
     """For each file the node that balances by it, else the one that was asked."""
-    found: dict[str, LvsDirector] = {}
-    for one in directors:
-        if one.file not in found or (one.serving and not found[one.file].serving):
-            found[one.file] = one
-    return list(found.values())
+    by_file: dict[str, LvsDirector] = {}
+    for director in directors:
+        if director.file not in by_file or (director.serving and not by_file[director.file].serving):
+            by_file[director.file] = director
+    return list(by_file.values())
 
 
-def _of(
-    one: LvsDirector, all_: Sequence[LvsDirector], view: View, curves: Mapping[str, History], now: float
+def _director_rows(
+    director: LvsDirector,
+    directors: Sequence[LvsDirector],
+    view: ViewContext,
+    series_by_key: Mapping[str, SampleSeries],
+    now: float,
 ) -> Iterator[Row]:
-    said = format_message("tui-lvs-serves" if one.serving else "tui-lvs-waits", node=one.node)
-    for trouble in one.troubles:
-        yield from note_rows(f"why:{one.file}/{trouble.code}", trouble.text, True, view)
-    for service in one.services:
-        about = "  ".join(filter(None, (service.place, service.title, service.scheduler)))
-        yield Row(f"service:{service.place}", (((about, "strong"), (f"  {said}", "muted")),), note=True)
+    role_text = format_message("tui-lvs-serves" if director.serving else "tui-lvs-waits", node=director.node)
+    for problem in director.troubles:
+        yield from note_rows(f"why:{director.file}/{problem.code}", problem.text, True, view)
+    for service in director.services:
+        title = "  ".join(filter(None, (service.place, service.title, service.scheduler)))
+        yield Row(f"service:{service.place}", (((title, "strong"), (f"  {role_text}", "muted")),), is_note=True)
         for server in service.servers:
-            key = key_of(service, server)
-            yield Row(key, tuple(_cells(server, view, curves.get(key), now)))
+            key = server_key(service, server)
+            yield Row(key, tuple(_server_cells(server, view, series_by_key.get(key), now)))
             if server.state == "down":
                 yield from note_rows(f"why:{key}", server.said, True, view)
-            elsewhere = [two for two in all_ if two.file == one.file and two.node != one.node]
-            yield from _doubts(key, service, server, elsewhere, view)
+            peers = [peer for peer in directors if peer.file == director.file and peer.node != director.node]
+            yield from _disagreement_rows(key, service, server, peers, view)
 
 
-def _cells(server: LvsServer, view: View, curve: History | None, now: float) -> Iterator[Cell]:
-    shown = look(SERVER, server.state)
-    yield ((f"  {view.glyphs[shown.glyph]} ", shown.tone), (server.place, "strong"), (f"  {server.name}", "muted"))
-    yield cell(shown.word, shown.tone)
+def _server_cells(server: LvsServer, view: ViewContext, series: SampleSeries | None, now: float) -> Iterator[Cell]:
+    style = get_state_style(SERVER_STYLES, server.state)
+    yield ((f"  {view.glyphs[style.glyph]} ", style.tone), (server.place, "strong"), (f"  {server.name}", "muted"))
+    yield cell(style.label, style.tone)
     yield cell(str(server.weight))
     yield cell("-" if server.connections is None else str(server.connections))
     if view.width >= 60:
-        yield spark(curve.cells(view.now, CURVE), view.glyphs, NEVER, MOST) if curve else EMPTY
-    yield cell(formatting.duration(now - server.since) if server.since else "-", "muted")
+        yield (
+            render_sparkline(
+                series.recent(view.now, SPARKLINE_WIDTH), view.glyphs, NO_WARN_THRESHOLD, SCALE_MAX_CONNECTIONS
+            )
+            if series
+            else EMPTY_CELL
+        )
+    yield cell(formatting.format_duration(now - server.since) if server.since else "-", "muted")
 
 
-def _doubts(
-    key: str, service: LvsService, server: LvsServer, elsewhere: Sequence[LvsDirector], view: View
+def _disagreement_rows(
+    key: str, service: LvsService, server: LvsServer, peers: Sequence[LvsDirector], view: ViewContext
 ) -> Iterator[Row]:
     """The other directors ask the servers, too: what only one of them reaches is a fault of the network."""
-    for other in elsewhere:
-        servers = [one for two in other.services if two.place == service.place for one in two.servers]
-        found = [one for one in servers if one.place == server.place and one.state != "fallback"]
-        if found and {found[0].state, server.state} == {"up", "down"}:
-            said = format_message(f"tui-lvs-{found[0].state}-there", node=other.node, said=found[0].said)
-            yield from note_rows(f"why:{key}/{other.node}", said, True, view)
+    for peer in peers:
+        servers = [
+            peer_server
+            for peer_service in peer.services
+            if peer_service.place == service.place
+            for peer_server in peer_service.servers
+        ]
+        matches = [
+            peer_server
+            for peer_server in servers
+            if peer_server.place == server.place and peer_server.state != "fallback"
+        ]
+        if matches and {matches[0].state, server.state} == {"up", "down"}:
+            text = format_message(f"tui-lvs-{matches[0].state}-there", node=peer.node, said=matches[0].said)
+            yield from note_rows(f"why:{key}/{peer.node}", text, True, view)

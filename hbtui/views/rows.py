@@ -25,15 +25,25 @@ from hbcore.api.schema import (
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_iso_datetime, format_time
-from hbtui.state.filter import Filter
+from hbtui.state.filter import RowFilter
 from hbtui.views import formatting
-from hbtui.views.glyphs import EVENT, GROUP, HEARD, LINK, NODE, PING, SEVERITY, Glyphs, look
-from hbtui.views.sparkline import History, Run, spark
-from hbtui.views.wrap import wrap
+from hbtui.views.glyphs import (
+    CONTACT_STYLES,
+    EVENT_GLYPHS,
+    GROUP_STYLES,
+    LINK_STYLES,
+    NODE_STYLES,
+    PING_STYLES,
+    SEVERITY_TONES,
+    Glyphs,
+    get_state_style,
+)
+from hbtui.views.sparkline import SampleSeries, TextRun, render_sparkline
+from hbtui.views.wrap import wrap_runs
 
-Cell = tuple[Run, ...]
-EMPTY: Cell = ()
-Times = tuple[float, float]  # of this cluster: warntime and deadtime in ms
+Cell = tuple[TextRun, ...]
+EMPTY_CELL: Cell = ()
+Thresholds = tuple[float, float]  # of this cluster: warntime and deadtime in ms
 
 
 class Row(Struct, frozen=True):
@@ -41,7 +51,7 @@ class Row(Struct, frozen=True):
 
     key: str
     cells: tuple[Cell, ...]
-    note: bool = False
+    is_note: bool = False
 
     @property
     def text(self) -> str:
@@ -53,29 +63,29 @@ class Column(Struct, frozen=True):
 
     title: str
     width: int
-    right: bool = False
+    align_right: bool = False
 
 
-class View(Struct, frozen=True):
+class ViewContext(Struct, frozen=True):
     """What rows depend on besides the status. `now` is monotonic, `lag` the age of the status, both in seconds."""
 
     glyphs: Glyphs
     now: float = 0.0
     lag: float = 0.0
     width: int = 76
-    history: Mapping[str, History] = field(default_factory=dict)
-    folded: Callable[[str], bool] = lambda group: False
-    keep: Filter | None = None
-    cache: dict[str, Kept] = field(default_factory=dict)
+    latencies: Mapping[str, SampleSeries] = field(default_factory=dict)
+    is_folded: Callable[[str], bool] = lambda group: False
+    row_filter: RowFilter | None = None
+    row_cache: dict[str, CachedGroupRows] = field(default_factory=dict)
 
 
-class Kept(Struct, frozen=True):
+class CachedGroupRows(Struct, frozen=True):
     """Rows of one group, and what they were made of: 2,000 resources are not made anew each second."""
 
     group: GroupStatus
     context: object
-    youngest: float  # unix seconds of the latest change in it
-    moment: int
+    changed_at: float  # unix seconds of the latest change in it
+    time_bucket: int
     rows: list[Row]
 
 
@@ -83,41 +93,41 @@ def cell(text: str, tone: str = "text") -> Cell:
     return ((text, tone),)
 
 
-def sayings(said: Sequence[Message]) -> str:
-    return "; ".join(s.text for s in said)
+def join_messages(messages: Sequence[Message]) -> str:
+    return "; ".join(message.text for message in messages)
 
 
-def status_ms(status: ClusterStatus, option: str, otherwise: float) -> float:
+def get_timing_ms(status: ClusterStatus, option: str, default: float) -> float:
     """A timing of this cluster in ms, as its status tells it."""
-    for value in status.values:
-        if value.option == option:
-            return formatting.milliseconds(value.value) or otherwise
-    return otherwise
+    for setting in status.values:
+        if setting.option == option:
+            return formatting.parse_duration_ms(setting.value) or default
+    return default
 
 
-def times_of(status: ClusterStatus) -> Times:
-    return status_ms(status, "warntime", 250.0), status_ms(status, "deadtime", 500.0)
+def get_thresholds(status: ClusterStatus) -> Thresholds:
+    return get_timing_ms(status, "warntime", 250.0), get_timing_ms(status, "deadtime", 500.0)
 
 
 def best_link(links: Iterable[LinkStatus]) -> LinkStatus | None:
     """The fastest link that is not down: its latency stands for the node's."""
-    known = [link for link in links if link.state != "down"]
-    return min(known, key=lambda link: link.rtt_ms if link.rtt_ms is not None else 1e9, default=None)
+    usable = [link for link in links if link.state != "down"]
+    return min(usable, key=lambda link: link.rtt_ms if link.rtt_ms is not None else 1e9, default=None)
 
 
 def link_key(link: LinkStatus) -> str:
     return f"link:{link.peer}/{link.name}"
 
 
-def since_age(status: ClusterStatus, view: View, since: float | None) -> float | None:
+def seconds_since(status: ClusterStatus, view: ViewContext, since: float | None) -> float | None:
     """Seconds since `since`, both by the answering node's clock."""
     return None if since is None else max(0.0, status.at + view.lag - since)
 
 
 # --- nodes, links, ping nodes ---------------------------------------------------------------------------------------
 
-SPARK_CELLS = 12
-WIDE_ROW = 74  # cells: from here rows have one column more
+SPARKLINE_WIDTH = 12
+WIDE_MIN_WIDTH = 74  # cells: from here rows have one column more
 
 
 def node_columns(width: int) -> tuple[Column, ...]:
@@ -125,36 +135,36 @@ def node_columns(width: int) -> tuple[Column, ...]:
         Column("NODE / LINK", 0),
         Column("STATE", 8),
         Column("HEARD", 8),
-        Column("LATENCY 60 s", SPARK_CELLS),
-        Column("LAST", 8, right=True),
+        Column("LATENCY 60 s", SPARKLINE_WIDTH),
+        Column("LAST", 8, align_right=True),
     )
-    return (*columns, Column("RUNS", 18)) if width >= WIDE_ROW else columns
+    return (*columns, Column("RUNS", 18)) if width >= WIDE_MIN_WIDTH else columns
 
 
-def node_rows(status: ClusterStatus, view: View) -> list[Row]:
+def node_rows(status: ClusterStatus, view: ViewContext) -> list[Row]:
     """Each node followed by the links to it, then the ping nodes."""
-    short = formatting.build_short_names([node.name for node in status.nodes])
+    short_names = formatting.build_short_names([node.name for node in status.nodes])
     rows: list[Row] = []
-    times = times_of(status)
-    links_to: dict[str, list[LinkStatus]] = {}
+    thresholds = get_thresholds(status)
+    links_by_peer: dict[str, list[LinkStatus]] = {}
     for link in status.links:
-        links_to.setdefault(link.peer, []).append(link)
+        links_by_peer.setdefault(link.peer, []).append(link)
     for node in status.nodes:
-        links = links_to.get(node.name, [])
-        if view.keep is None or view.keep(node_fields(node)):
-            rows.append(_node_row(status, view, node, links, short, times))
+        links = links_by_peer.get(node.name, [])
+        if view.row_filter is None or view.row_filter(node_fields(node)):
+            rows.append(_node_row(status, view, node, links, short_names, thresholds))
             rows += note_rows(
                 f"why:node:{node.name}",
-                formatting.shorten_node_names(sayings(node.why), short),
+                formatting.shorten_node_names(join_messages(node.why), short_names),
                 node.state not in ("online", "standby"),
                 view,
             )
             for link in links:
-                rows.append(_link_row(view, link, times))
+                rows.append(_link_row(view, link, thresholds))
                 rows += note_rows(f"why:{link_key(link)}", link.reason or "", True, view)
     for ping in status.pings:
-        if view.keep is None or view.keep({"name": ping.name, "state": ping.state, "kind": "ping"}):
-            rows.append(_ping_row(view, ping, times))
+        if view.row_filter is None or view.row_filter({"name": ping.name, "state": ping.state, "kind": "ping"}):
+            rows.append(_ping_row(view, ping, thresholds))
     return rows
 
 
@@ -164,71 +174,73 @@ def node_fields(node: NodeStatus) -> dict[str, str]:
 
 def _node_row(
     status: ClusterStatus,
-    view: View,
+    view: ViewContext,
     node: NodeStatus,
     links: Sequence[LinkStatus],
-    short: Mapping[str, str],
-    times: Times,
+    short_names: Mapping[str, str],
+    thresholds: Thresholds,
 ) -> Row:
-    shown = look(NODE, node.state)
-    tone, heard = HEARD.get(node.heard, ("muted", node.heard))
+    style = get_state_style(NODE_STYLES, node.state)
+    tone, contact = CONTACT_STYLES.get(node.heard, ("muted", node.heard))
     star = " *" if node.name == status.coordinator else ""
-    name: Cell = ((view.glyphs[shown.glyph] + " ", shown.tone), (short[node.name], "strong"), (star, "muted"))
+    name: Cell = ((view.glyphs[style.glyph] + " ", style.tone), (short_names[node.name], "strong"), (star, "muted"))
     best = best_link(links)
-    latency = EMPTY if best is None or len(links) < 2 else _spark(view, times, link_key(best))
-    last = cell(formatting.latency(best.rtt_ms) if best and len(links) > 1 else "", _latency_tone(best, times))
-    cells: tuple[Cell, ...] = (name, cell(shown.word, shown.tone), cell(_(heard), tone), latency, last)
-    if view.width >= WIDE_ROW:
-        runs = [group.name for group in status.groups if node.name in group.nodes]
-        cells = (*cells, cell(" ".join(runs) or "-", "text" if runs else "muted"))
+    sparkline = EMPTY_CELL if best is None or len(links) < 2 else _latency_sparkline(view, thresholds, link_key(best))
+    rtt = cell(
+        formatting.format_latency(best.rtt_ms) if best and len(links) > 1 else "", _latency_tone(best, thresholds)
+    )
+    cells: tuple[Cell, ...] = (name, cell(style.label, style.tone), cell(_(contact), tone), sparkline, rtt)
+    if view.width >= WIDE_MIN_WIDTH:
+        groups = [group.name for group in status.groups if node.name in group.nodes]
+        cells = (*cells, cell(" ".join(groups) or "-", "text" if groups else "muted"))
     return Row(f"node:{node.name}", cells)
 
 
-def _link_row(view: View, link: LinkStatus, times: Times) -> Row:
-    shown = look(LINK, link.state)
-    name: Cell = (("  " + view.glyphs[shown.glyph] + " ", shown.tone), (link.name, "text"), (" " + link.media, "muted"))
-    late = cell(format_message("tui-late", count=link.late), "warn") if link.late else EMPTY
-    latency = _spark(view, times, link_key(link))
-    last = cell(formatting.latency(link.rtt_ms), _latency_tone(link, times))
-    cells = (name, cell(shown.word, shown.tone), late, latency, last)
-    return Row(link_key(link), (*cells, EMPTY) if view.width >= WIDE_ROW else cells)
+def _link_row(view: ViewContext, link: LinkStatus, thresholds: Thresholds) -> Row:
+    style = get_state_style(LINK_STYLES, link.state)
+    name: Cell = (("  " + view.glyphs[style.glyph] + " ", style.tone), (link.name, "text"), (" " + link.media, "muted"))
+    late = cell(format_message("tui-late", count=link.late), "warn") if link.late else EMPTY_CELL
+    sparkline = _latency_sparkline(view, thresholds, link_key(link))
+    rtt = cell(formatting.format_latency(link.rtt_ms), _latency_tone(link, thresholds))
+    cells = (name, cell(style.label, style.tone), late, sparkline, rtt)
+    return Row(link_key(link), (*cells, EMPTY_CELL) if view.width >= WIDE_MIN_WIDTH else cells)
 
 
-def _ping_row(view: View, ping: PingNodeStatus, times: Times) -> Row:
-    shown = look(PING, ping.state)
-    name: Cell = ((view.glyphs[shown.glyph] + " ", shown.tone), (ping.name, "text"))
-    latency = _spark(view, times, f"ping:{ping.name}")
-    last = cell(formatting.latency(ping.rtt_ms), "text" if ping.state == "up" else "bad")
-    cells = (name, cell(shown.word, shown.tone), cell("ping", "muted"), latency, last)
-    return Row(f"ping:{ping.name}", (*cells, EMPTY) if view.width >= WIDE_ROW else cells)
+def _ping_row(view: ViewContext, ping: PingNodeStatus, thresholds: Thresholds) -> Row:
+    style = get_state_style(PING_STYLES, ping.state)
+    name: Cell = ((view.glyphs[style.glyph] + " ", style.tone), (ping.name, "text"))
+    sparkline = _latency_sparkline(view, thresholds, f"ping:{ping.name}")
+    rtt = cell(formatting.format_latency(ping.rtt_ms), "text" if ping.state == "up" else "bad")
+    cells = (name, cell(style.label, style.tone), cell("ping", "muted"), sparkline, rtt)
+    return Row(f"ping:{ping.name}", (*cells, EMPTY_CELL) if view.width >= WIDE_MIN_WIDTH else cells)
 
 
-def _spark(view: View, times: Times, key: str) -> Cell:
-    history = view.history.get(key)
-    if history is None:
-        return EMPTY
-    return spark(history.cells(view.now, SPARK_CELLS), view.glyphs, *times)
+def _latency_sparkline(view: ViewContext, thresholds: Thresholds, key: str) -> Cell:
+    series = view.latencies.get(key)
+    if series is None:
+        return EMPTY_CELL
+    return render_sparkline(series.recent(view.now, SPARKLINE_WIDTH), view.glyphs, *thresholds)
 
 
-def _latency_tone(link: LinkStatus | None, times: Times) -> str:
+def _latency_tone(link: LinkStatus | None, thresholds: Thresholds) -> str:
     if link is None or link.rtt_ms is None:
         return "muted"
-    return "warn" if link.rtt_ms >= times[0] else "text"
+    return "warn" if link.rtt_ms >= thresholds[0] else "text"
 
 
-def note_rows(key: str, text: str, wrong: bool, view: View) -> list[Row]:
+def note_rows(key: str, text: str, is_problem: bool, view: ViewContext) -> list[Row]:
     """A sentence under a row: at most two lines, three where something is wrong; the detail has it whole."""
     if not text:
         return []
-    runs: Cell = (("    ", "text"), (text, "warn" if wrong else "muted"))
-    lines = wrap(runs, max(20, view.width))[: 3 if wrong else 2]
-    return [Row(f"{key}/{number}", (line,), note=True) for number, line in enumerate(lines)]
+    runs: Cell = (("    ", "text"), (text, "warn" if is_problem else "muted"))
+    lines = wrap_runs(runs, max(20, view.width))[: 3 if is_problem else 2]
+    return [Row(f"{key}/{index}", (line,), is_note=True) for index, line in enumerate(lines)]
 
 
-def paragraph(key: str, text: str, view: View, tone: str = "muted") -> list[Row]:
+def paragraph_rows(key: str, text: str, view: ViewContext, tone: str = "muted") -> list[Row]:
     """A sentence between rows, whole."""
-    lines = wrap(((text, tone),), max(20, view.width))
-    return [Row(f"{key}/{number}", (line,), note=True) for number, line in enumerate(lines)]
+    lines = wrap_runs(((text, tone),), max(20, view.width))
+    return [Row(f"{key}/{index}", (line,), is_note=True) for index, line in enumerate(lines)]
 
 
 # --- groups and resources -------------------------------------------------------------------------------------------
@@ -236,74 +248,84 @@ def paragraph(key: str, text: str, view: View, tone: str = "muted") -> list[Row]
 
 def group_columns(width: int, names: Iterable[str]) -> tuple[Column, ...]:
     """`names`: the nodes' short names; ON and HOME take what they need, within reason."""
-    on = min(max([5, *(len(name) for name in names)]), 16 if width >= WIDE_ROW else 8)
+    node_width = min(max([5, *(len(name) for name in names)]), 16 if width >= WIDE_MIN_WIDTH else 8)
     columns = (
-        Column("GROUP / RESOURCE", 20 if width >= WIDE_ROW else 0),
+        Column("GROUP / RESOURCE", 20 if width >= WIDE_MIN_WIDTH else 0),
         Column("STATE", 9),
-        Column("ON", on),
-        Column("HOME", on + 2),
-        Column("FAIL", 4, right=True),
-        Column("SINCE", 6, right=True),
+        Column("ON", node_width),
+        Column("HOME", node_width + 2),
+        Column("FAIL", 4, align_right=True),
+        Column("SINCE", 6, align_right=True),
     )
-    return (*columns, Column("WHAT", 0)) if width >= WIDE_ROW else columns
+    return (*columns, Column("WHAT", 0)) if width >= WIDE_MIN_WIDTH else columns
 
 
-def group_rows(status: ClusterStatus, view: View) -> list[Row]:
-    short = formatting.build_short_names([node.name for node in status.nodes])
-    rules = {rule.group: rule for rule in status.rules}
+def group_rows(status: ClusterStatus, view: ViewContext) -> list[Row]:
+    short_names = formatting.build_short_names([node.name for node in status.nodes])
+    overrides = {override.group: override for override in status.rules}
     rows: list[Row] = []
     now = status.at + view.lag
     for group in status.groups:
-        if view.keep is not None:
-            rows += _rows_of(status, view, group, rules.get(group.name), short)
+        if view.row_filter is not None:
+            rows += _build_group_rows(status, view, group, overrides.get(group.name), short_names)
             continue
-        context = (view.width, view.glyphs, view.folded(group.name), rules.get(group.name), len(short))
-        kept = view.cache.get(group.name)
-        same = kept is not None and (kept.group is group or kept.group == group) and kept.context == context
-        if kept is None or not same or kept.moment != _moment(now, kept.youngest):
-            youngest = max(group.since or 0.0, *(r.since or 0.0 for r in group.resources), 0.0)
-            made = _rows_of(status, view, group, rules.get(group.name), short)
-            kept = view.cache[group.name] = Kept(group, context, youngest, _moment(now, youngest), made)
-        rows += kept.rows
+        context = (view.width, view.glyphs, view.is_folded(group.name), overrides.get(group.name), len(short_names))
+        cached = view.row_cache.get(group.name)
+        unchanged = (
+            cached is not None and (cached.group is group or cached.group == group) and cached.context == context
+        )
+        if cached is None or not unchanged or cached.time_bucket != _time_bucket(now, cached.changed_at):
+            changed_at = max(group.since or 0.0, *(r.since or 0.0 for r in group.resources), 0.0)
+            new_rows = _build_group_rows(status, view, group, overrides.get(group.name), short_names)
+            cached = view.row_cache[group.name] = CachedGroupRows(
+                group, context, changed_at, _time_bucket(now, changed_at), new_rows
+            )
+        rows += cached.rows
     return rows
 
 
-def _moment(now: float, youngest: float) -> int:
+def _time_bucket(now: float, changed_at: float) -> int:
     """How finely SINCE is shown: seconds in the first hour, then minutes."""
-    return int(now) if now - youngest < 3600 else -int(now // 60)
+    return int(now) if now - changed_at < 3600 else -int(now // 60)
 
 
-def _rows_of(
-    status: ClusterStatus, view: View, group: GroupStatus, rule: LocationOverride | None, short: Mapping[str, str]
+def _build_group_rows(
+    status: ClusterStatus,
+    view: ViewContext,
+    group: GroupStatus,
+    override: LocationOverride | None,
+    short_names: Mapping[str, str],
 ) -> list[Row]:
-    kept = [r for r in group.resources if view.keep is None or view.keep(resource_fields(group, r))]
-    if view.keep is not None and not kept and not view.keep(group_fields(group)):
+    resources = [r for r in group.resources if view.row_filter is None or view.row_filter(resource_fields(group, r))]
+    if view.row_filter is not None and not resources and not view.row_filter(group_fields(group)):
         return []
-    rows, why = [_group_row(status, view, group, short)], _why_rows(group, rule, short, view)
-    parts = [] if view.folded(group.name) else [_resource_row(status, view, group, r, short) for r in kept]
-    return [*rows, *why, *parts] if grave(group) else [*rows, *parts, *why]
+    rows, reason_rows = [_group_row(status, view, group, short_names)], _reason_rows(group, override, short_names, view)
+    resource_rows = (
+        [] if view.is_folded(group.name) else [_resource_row(status, view, group, r, short_names) for r in resources]
+    )
+    return [*rows, *reason_rows, *resource_rows] if needs_attention(group) else [*rows, *resource_rows, *reason_rows]
 
 
-def grave(group: GroupStatus) -> bool:
+def needs_attention(group: GroupStatus) -> bool:
     """Whether its "why" must not be overlooked: then it stands above the resources, in colour."""
-    return group.state in ("failed", "blocked", "unknown") or moved(group)
+    return group.state in ("failed", "blocked", "unknown") or is_displaced(group)
 
 
-def moved(group: GroupStatus) -> bool:
+def is_displaced(group: GroupStatus) -> bool:
     """Away from its home node while running."""
     return bool(group.node and group.prefer and group.node != group.prefer[0])
 
 
 def group_fields(group: GroupStatus) -> dict[str, str]:
-    home = group.prefer[0] if group.prefer else ""
-    state = "yes" if moved(group) else "no"
+    preferred = group.prefer[0] if group.prefer else ""
+    displaced = "yes" if is_displaced(group) else "no"
     fields = {
         "name": f"{group.title} {group.name}".strip(),
         "state": group.state,
         "node": " ".join(group.nodes),
-        "home": home,
+        "home": preferred,
     }
-    return {**fields, "moved": state, "kind": "group"}
+    return {**fields, "moved": displaced, "kind": "group"}
 
 
 def resource_fields(group: GroupStatus, resource: ResourceStatus) -> dict[str, str]:
@@ -311,32 +333,32 @@ def resource_fields(group: GroupStatus, resource: ResourceStatus) -> dict[str, s
     return {**group_fields(group), **fields, "kind": "resource"}
 
 
-def _group_row(status: ClusterStatus, view: View, group: GroupStatus, short: Mapping[str, str]) -> Row:
-    shown = look(GROUP, group.state)
-    fold = view.glyphs.shut if view.folded(group.name) else view.glyphs.open
-    away = moved(group)
+def _group_row(status: ClusterStatus, view: ViewContext, group: GroupStatus, short_names: Mapping[str, str]) -> Row:
+    style = get_state_style(GROUP_STYLES, group.state)
+    fold = view.glyphs.collapsed if view.is_folded(group.name) else view.glyphs.expanded
+    displaced = is_displaced(group)
     name: Cell = (
         (fold + " ", "muted"),
-        (view.glyphs[shown.glyph] + " ", shown.tone),
+        (view.glyphs[style.glyph] + " ", style.tone),
         (group.called, "strong"),
     )
-    home = short.get(group.prefer[0], group.prefer[0]) if group.prefer else "-"
-    fails = sum(resource.failcount for resource in group.resources)
+    preferred = short_names.get(group.prefer[0], group.prefer[0]) if group.prefer else "-"
+    failcount = sum(resource.failcount for resource in group.resources)
     cells = (
         name,
-        cell(shown.word, shown.tone),
-        cell(_places(group, short), "warn" if away else "text"),
-        ((view.glyphs.moved + " " if away else "", "warn"), (home, "text" if away else "muted")),
-        cell(str(fails), "warn" if fails else "muted"),
-        cell(formatting.duration(since_age(status, view, group.since)), "muted"),
+        cell(style.label, style.tone),
+        cell(_format_location(group, short_names), "warn" if displaced else "text"),
+        ((view.glyphs.moved + " " if displaced else "", "warn"), (preferred, "text" if displaced else "muted")),
+        cell(str(failcount), "warn" if failcount else "muted"),
+        cell(formatting.format_duration(seconds_since(status, view, group.since)), "muted"),
     )
-    return Row(f"group:{group.name}", _with_what(cells, group.kind or group.weight, view))
+    return Row(f"group:{group.name}", _append_description(cells, group.kind or group.weight, view))
 
 
-def _places(group: GroupStatus, short: Mapping[str, str]) -> str:
+def _format_location(group: GroupStatus, short_names: Mapping[str, str]) -> str:
     nodes = [group.node] if group.node else group.nodes
     return (
-        short.get(nodes[0], nodes[0])
+        short_names.get(nodes[0], nodes[0])
         if len(nodes) == 1
         else format_message("tui-nodes", count=len(nodes))
         if nodes
@@ -345,40 +367,51 @@ def _places(group: GroupStatus, short: Mapping[str, str]) -> str:
 
 
 def _resource_row(
-    status: ClusterStatus, view: View, group: GroupStatus, resource: ResourceStatus, short: Mapping[str, str]
+    status: ClusterStatus,
+    view: ViewContext,
+    group: GroupStatus,
+    resource: ResourceStatus,
+    short_names: Mapping[str, str],
 ) -> Row:
-    shown = look(GROUP, resource.state)
-    name: Cell = (("  " + view.glyphs[shown.glyph] + " ", shown.tone), (resource.name, "text"))
+    style = get_state_style(GROUP_STYLES, resource.state)
+    name: Cell = (("  " + view.glyphs[style.glyph] + " ", style.tone), (resource.name, "text"))
     cells = (
         name,
-        cell(shown.word, shown.tone),
-        cell(short.get(resource.node, resource.node) if resource.node else "-", "muted"),
-        EMPTY,
+        cell(style.label, style.tone),
+        cell(short_names.get(resource.node, resource.node) if resource.node else "-", "muted"),
+        EMPTY_CELL,
         cell(str(resource.failcount), "warn" if resource.failcount else "muted"),
-        cell(formatting.duration(since_age(status, view, resource.since)), "muted"),
+        cell(formatting.format_duration(seconds_since(status, view, resource.since)), "muted"),
     )
-    return Row(f"resource:{group.name}/{resource.name}", _with_what(cells, resource.detail or resource.agent, view))
+    return Row(
+        f"resource:{group.name}/{resource.name}", _append_description(cells, resource.detail or resource.agent, view)
+    )
 
 
-def _with_what(cells: tuple[Cell, ...], what: str, view: View) -> tuple[Cell, ...]:
-    return (*cells, cell(what, "muted")) if view.width >= WIDE_ROW else cells
+def _append_description(cells: tuple[Cell, ...], description: str, view: ViewContext) -> tuple[Cell, ...]:
+    return (*cells, cell(description, "muted")) if view.width >= WIDE_MIN_WIDTH else cells
 
 
-def _why_rows(group: GroupStatus, rule: LocationOverride | None, short: Mapping[str, str], view: View) -> list[Row]:
-    parts = [pin_sentence(rule, short)] if rule is not None else []
-    parts += [said.text for said in group.why if rule is None or "pin" not in said.code]
-    parts += [said.text for resource in group.resources for said in resource.why]
-    if view.folded(group.name) and not grave(group):
+def _reason_rows(
+    group: GroupStatus, override: LocationOverride | None, short_names: Mapping[str, str], view: ViewContext
+) -> list[Row]:
+    reasons = [describe_override(override, short_names)] if override is not None else []
+    reasons += [message.text for message in group.why if override is None or "pin" not in message.code]
+    reasons += [message.text for resource in group.resources for message in resource.why]
+    if view.is_folded(group.name) and not needs_attention(group):
         return []
     return note_rows(
-        f"why:group:{group.name}", formatting.shorten_node_names("; ".join(parts), short), grave(group), view
+        f"why:group:{group.name}",
+        formatting.shorten_node_names("; ".join(reasons), short_names),
+        needs_attention(group),
+        view,
     )
 
 
-def pin_sentence(rule: LocationOverride, short: Mapping[str, str]) -> str:
-    node = short.get(rule.node, rule.node)
-    code = f"tui-{rule.kind}{'' if rule.by else '-by-somebody'}-until-{'time' if rule.expires else 'clear'}"
-    return format_message(code, node=node, by=rule.by, until=format_iso_datetime(rule.expires or "")[:16])
+def describe_override(override: LocationOverride, short_names: Mapping[str, str]) -> str:
+    node = short_names.get(override.node, override.node)
+    code = f"tui-{override.kind}{'' if override.by else '-by-somebody'}-until-{'time' if override.expires else 'clear'}"
+    return format_message(code, node=node, by=override.by, until=format_iso_datetime(override.expires or "")[:16])
 
 
 # --- events ---------------------------------------------------------------------------------------------------------
@@ -394,21 +427,25 @@ def actor_name(event: ClusterEvent) -> str:
     actor = event.actor
     if actor is None:
         return ""
-    who = actor.name or (f"uid {actor.uid}" if actor.uid is not None else "?")
-    return f"{who}, {actor.tool}" if actor.tool else who
+    name = actor.name or (f"uid {actor.uid}" if actor.uid is not None else "?")
+    return f"{name}, {actor.tool}" if actor.tool else name
 
 
-def event_row(event: ClusterEvent, view: View, short: Mapping[str, str]) -> Row:
-    glyph = view.glyphs[EVENT.get(event.kind, "dot")]
-    tone = SEVERITY.get(event.severity, "text")
+def event_row(event: ClusterEvent, view: ViewContext, short_names: Mapping[str, str]) -> Row:
+    glyph = view.glyphs[EVENT_GLYPHS.get(event.kind, "dot")]
+    tone = SEVERITY_TONES.get(event.severity, "text")
     reason = f' "{event.actor.reason}"' if event.actor and event.actor.reason else ""
-    when = cell(format_time(event.at), "muted")
-    text: Cell = ((glyph + " ", tone), (formatting.shorten_node_names(event.text, short), tone), (reason, "muted"))
-    by = actor_name(event)
+    time_cell = cell(format_time(event.at), "muted")
+    text: Cell = (
+        (glyph + " ", tone),
+        (formatting.shorten_node_names(event.text, short_names), tone),
+        (reason, "muted"),
+    )
+    actor = actor_name(event)
     if view.width >= 100:
-        node = cell(short.get(event.node, event.node), "muted")
-        return Row(event_key(event), (when, node, text, cell(by, "calm")))
-    return Row(event_key(event), (when, (*text, (f" ({by})" if by else "", "calm"))))
+        node = cell(short_names.get(event.node, event.node), "muted")
+        return Row(event_key(event), (time_cell, node, text, cell(actor, "calm")))
+    return Row(event_key(event), (time_cell, (*text, (f" ({actor})" if actor else "", "calm"))))
 
 
 def event_key(event: ClusterEvent) -> str:
@@ -424,13 +461,17 @@ def event_fields(event: ClusterEvent) -> dict[str, str]:
     }
 
 
-def event_rows(events: Iterable[ClusterEvent], view: View, names: Sequence[str], about: str | None = None) -> list[Row]:
+def event_rows(
+    events: Iterable[ClusterEvent], view: ViewContext, names: Sequence[str], subject: str | None = None
+) -> list[Row]:
     """Newest first. `about`: only what names this node, group, link or resource."""
-    short = formatting.build_short_names(names)
-    kept = (e for e in events if view.keep is None or view.keep(event_fields(e)))
-    return [event_row(e, view, short) for e in kept if about is None or concerns(e, about)]
+    short_names = formatting.build_short_names(names)
+    matching = (event for event in events if view.row_filter is None or view.row_filter(event_fields(event)))
+    return [
+        event_row(event, view, short_names) for event in matching if subject is None or is_event_about(event, subject)
+    ]
 
 
-def concerns(event: ClusterEvent, about: str) -> bool:
+def is_event_about(event: ClusterEvent, subject: str) -> bool:
     """Whether an event is about the object of that name: said by its node, about it, or naming it."""
-    return about in (event.node, event.about) or about in event.text
+    return subject in (event.node, event.about) or subject in event.text

@@ -9,27 +9,27 @@ from hbcore.api.schema import DraftResult
 from hbcore.messages import format_message
 from hbtui.views.glyphs import Tone
 
-TONE: dict[str, Tone] = {"error": "bad", "warning": "warn", "note": "muted"}  # the worst first
+FINDING_TONES: dict[str, Tone] = {"error": "bad", "warning": "warn", "note": "muted"}  # the worst first
 
 
-def to_read(drafted: DraftResult) -> bool:
+def needs_review(draft: DraftResult) -> bool:
     """Whether there is something to read before the change is made."""
-    return any(tone != "muted" for _, tone in sentences(drafted))
+    return any(tone != "muted" for _, tone in list_messages(draft))
 
 
-def sentences(drafted: DraftResult) -> list[tuple[str, Tone]]:
+def list_messages(draft: DraftResult) -> list[tuple[str, Tone]]:
     """What the change does to groups and nodes, then what the nodes found."""
-    if drafted.refused is not None:
-        return [(format_message("tui-plan-refused", why=drafted.refused.text), "bad")]
-    out = [(format_message("review-stops", group=group), "warn") for group in drafted.stops]
-    out += [(format_message("review-later", group=group), "warn") for group in drafted.later]
-    out += [(format_message("review-down", node=node), "warn") for node in drafted.down]
-    said: dict[tuple[str, str], list[str]] = {}
-    for severity in TONE:
-        for node, there in drafted.found.items():
-            for one in there:
-                if one.severity == severity:
-                    said.setdefault((one.text, TONE[severity]), []).append(node)
-    for (text, tone), nodes in said.items():
-        out.append((text if len(nodes) == len(drafted.found) else f"{', '.join(nodes)}: {text}", tone))
-    return out
+    if draft.refused is not None:
+        return [(format_message("tui-plan-refused", why=draft.refused.text), "bad")]
+    messages = [(format_message("review-stops", group=group), "warn") for group in draft.stops]
+    messages += [(format_message("review-later", group=group), "warn") for group in draft.later]
+    messages += [(format_message("review-down", node=node), "warn") for node in draft.down]
+    nodes_by_message: dict[tuple[str, str], list[str]] = {}
+    for severity in FINDING_TONES:
+        for node, findings in draft.found.items():
+            for finding in findings:
+                if finding.severity == severity:
+                    nodes_by_message.setdefault((finding.text, FINDING_TONES[severity]), []).append(node)
+    for (text, tone), nodes in nodes_by_message.items():
+        messages.append((text if len(nodes) == len(draft.found) else f"{', '.join(nodes)}: {text}", tone))
+    return messages

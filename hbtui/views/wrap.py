@@ -8,31 +8,31 @@ from __future__ import annotations
 from rich.cells import cell_len, chop_cells
 
 from hbcore.messages.text_width import WRAP_TOKEN
-from hbtui.views.sparkline import Run
+from hbtui.views.sparkline import TextRun
 
-MOST_INDENT = 12
+MAX_INDENT = 12
 
 
-def wrap(runs: tuple[Run, ...], width: int) -> list[tuple[Run, ...]]:
+def wrap_runs(runs: tuple[TextRun, ...], width: int) -> list[tuple[TextRun, ...]]:
     """`runs` on lines of at most `width` cells; later lines hang under the end of a short first run (the label)."""
-    first = cell_len(runs[0][0]) if runs else 0
-    indent = first if len(runs) > 1 and first <= MOST_INDENT and first * 3 <= width else 0
-    lines: list[tuple[Run, ...]] = []
-    line: list[Run] = []
+    label_width = cell_len(runs[0][0]) if runs else 0
+    indent = label_width if len(runs) > 1 and label_width <= MAX_INDENT and label_width * 3 <= width else 0
+    lines: list[tuple[TextRun, ...]] = []
+    line: list[TextRun] = []
     used = 0
-    for number, (text, tone) in enumerate(runs):
-        for token in [text] if number == 0 and indent else WRAP_TOKEN.findall(text):
+    for index, (text, tone) in enumerate(runs):
+        for token in [text] if index == 0 and indent else WRAP_TOKEN.findall(text):
             size = cell_len(token)
             if used + size > width and used > indent:
                 lines.append(tuple(line))
                 line, used = [(" " * indent, "text")] if indent else [], indent
                 if token.isspace():
                     continue
-            for piece in chop_cells(token, max(1, width - indent)) if size > width - used else [token]:
-                if used + cell_len(piece) > width and used > indent:
+            for chunk in chop_cells(token, max(1, width - indent)) if size > width - used else [token]:
+                if used + cell_len(chunk) > width and used > indent:
                     lines.append(tuple(line))
                     line, used = [(" " * indent, "text")] if indent else [], indent
-                line.append((piece, tone))
-                used += cell_len(piece)
+                line.append((chunk, tone))
+                used += cell_len(chunk)
     lines.append(tuple(line))
     return lines

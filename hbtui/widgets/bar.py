@@ -15,8 +15,8 @@ from hbtui import theme
 from hbtui.views.rows import Cell
 
 
-def content(runs: Cell, ansi: bool) -> Content:
-    return Content.assemble(*((text, theme.style_of(tone, ansi)) for text, tone in runs))
+def build_content(runs: Cell, ansi: bool) -> Content:
+    return Content.assemble(*((text, theme.get_style(tone, ansi)) for text, tone in runs))
 
 
 class Bar(Static):
@@ -34,4 +34,4 @@ class Bar(Static):
         self.lines = list(lines)
         self.display = bool(lines)
         ansi = self.app.current_theme.ansi
-        self.update(Content("\n").join(content(runs, ansi) for runs in self.lines), layout=layout)
+        self.update(Content("\n").join(build_content(runs, ansi) for runs in self.lines), layout=layout)

@@ -12,21 +12,23 @@ from textual.widgets import Input, Label, Static
 
 from hbcore.messages.i18n import _
 from hbtui.views.glyphs import Tone
-from hbtui.wizard.templates import Field, Part
+from hbtui.wizard.templates import FormField, WizardResource
 
-LONGEST = 1000
+MAX_INPUT_LENGTH = 1000
 
 
 class FieldRow(Horizontal):
     """`number`: of the resource that it begins, "" within one. `part` None: a field of the group itself."""
 
-    def __init__(self, number: str, spec: Field, value: str, part: Part | None = None) -> None:
+    def __init__(self, number: str, field: FormField, value: str, resource: WizardResource | None = None) -> None:
         super().__init__(classes="row")
-        self.number, self.spec, self.part = number, spec, part
-        self.input = Input(value, placeholder=_(spec.hint), compact=True, select_on_focus=False, max_length=LONGEST)
+        self.number, self.field, self.resource = number, field, resource
+        self.input = Input(
+            value, placeholder=_(field.hint), compact=True, select_on_focus=False, max_length=MAX_INPUT_LENGTH
+        )
 
     def compose(self) -> ComposeResult:
-        yield Label(f"{self.number:<2}{_(self.spec.label)}", markup=False)
+        yield Label(f"{self.number:<2}{_(self.field.label)}", markup=False)
         yield self.input
         yield Static("", markup=False, classes="state")
 
@@ -35,14 +37,14 @@ class FieldRow(Horizontal):
         return self.input.value.strip()
 
     @property
-    def wants(self) -> bool:
-        return self.spec.need and not self.value
+    def is_missing(self) -> bool:
+        return self.field.required and not self.value
 
-    def judge(self, state: str, tone: Tone) -> None:
+    def show_validation(self, text: str, tone: Tone) -> None:
         """`state`: what the nodes say of the value, "" while nothing is known."""
-        if self.wants:
-            state, tone = _("needed"), "warn"
-        listed = "F4 " if self.spec.choices else ""
-        self.query_one(".state", Static).update(Content(listed + state))
-        for one in ("warn", "bad"):
-            self.set_class(tone == one, f"-{one}")
+        if self.is_missing:
+            text, tone = _("needed"), "warn"
+        list_hint = "F4 " if self.field.choices else ""
+        self.query_one(".state", Static).update(Content(list_hint + text))
+        for level in ("warn", "bad"):
+            self.set_class(tone == level, f"-{level}")

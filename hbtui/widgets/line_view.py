@@ -33,18 +33,18 @@ class LineView(ScrollView, can_focus=True):
     def __init__(self, title: str, glyphs: Glyphs = UNICODE, *, id: str | None = None) -> None:
         super().__init__(id=id)
         self._title = ""
-        self.entitle(title)
+        self.set_title(title)
         self.glyphs = glyphs
         self.stale = False
-        self.painted = 0  # lines painted so far; tests and the benchmark read it
-        self._styles_of: dict[tuple[str, bool], RichStyle] = {}
+        self.lines_painted = 0  # lines painted so far; tests and the benchmark read it
+        self._tone_styles: dict[tuple[str, bool], RichStyle] = {}
 
     @property
     def text_width(self) -> int:
         """Cells of a line, without the scrollbar where there is one."""
         return self.scrollable_content_region.width
 
-    def entitle(self, text: str) -> None:
+    def set_title(self, text: str) -> None:
         """The border's title. Textual repaints the whole widget for it and reads a str as markup: so neither."""
         if text != self._title:
             self._title = text
@@ -60,7 +60,7 @@ class LineView(ScrollView, can_focus=True):
             self.refresh()
 
     def notify_style_update(self) -> None:
-        self._styles_of.clear()
+        self._tone_styles.clear()
         super().notify_style_update()
 
     def refresh_view_line(self, line: int) -> None:
@@ -68,36 +68,37 @@ class LineView(ScrollView, can_focus=True):
         if 0 <= line < self.size.height:
             self.refresh(Region(0, line, self.size.width, 1))
 
-    def style(self, tone: str, cursor: bool = False) -> RichStyle:
-        found = self._styles_of.get((tone, cursor))
-        if found is None:
+    def resolve_style(self, tone: str, cursor: bool = False) -> RichStyle:
+        resolved = self._tone_styles.get((tone, cursor))
+        if resolved is None:
             ansi = self.app.current_theme.ansi
-            text = theme.style_of(tone, ansi)
+            definition = theme.get_style(tone, ansi)
             if cursor:
-                text = f"{text} {theme.ANSI_CURSOR if ansi else theme.CURSOR}"
-            style = self.visual_style + Style.parse(text.strip()) if text else self.visual_style
-            found = self._styles_of[(tone, cursor)] = style.rich_style
-        return found
+                definition = f"{definition} {theme.ANSI_CURSOR_STYLE if ansi else theme.CURSOR_STYLE}"
+            style = self.visual_style + Style.parse(definition.strip()) if definition else self.visual_style
+            resolved = self._tone_styles[(tone, cursor)] = style.rich_style
+        return resolved
 
-    def line(self, runs: Cell, width: int, cursor: bool = False) -> Strip:
+    def build_strip(self, runs: Cell, width: int, cursor: bool = False) -> Strip:
         """Paint runs of text on one line of at most `width` cells."""
-        segments, left = [], width
+        segments, remaining = [], width
         for text, tone in runs:
             size = cell_len(text)
-            if size > left:
-                text, size = set_cell_size(text, max(0, left - 1)) + "~", left
-            segments.append(Segment(text, self.style("muted" if self.stale else tone, cursor)))
-            left -= size
-            if left <= 0:
+            if size > remaining:
+                text, size = set_cell_size(text, max(0, remaining - 1)) + "~", remaining
+            segments.append(Segment(text, self.resolve_style("muted" if self.stale else tone, cursor)))
+            remaining -= size
+            if remaining <= 0:
                 break
-        return Strip(segments, width - left)
+        return Strip(segments, width - remaining)
 
-    def full_line(self, runs: Cell, width: int, cursor: bool = False) -> Strip:
-        return self.line(runs, width, cursor).adjust_cell_length(width, self.style("text", cursor))
+    def build_padded_strip(self, runs: Cell, width: int, cursor: bool = False) -> Strip:
+        return self.build_strip(runs, width, cursor).adjust_cell_length(width, self.resolve_style("text", cursor))
 
-    def blank(self, width: int) -> Strip:
+    def build_blank_strip(self, width: int) -> Strip:
         if not self.stale:
-            return Strip.blank(width, self.style("text"))
+            return Strip.blank(width, self.resolve_style("text"))
         return Strip(
-            [Segment(set_cell_size((self.glyphs.hatch + " ") * (width // 2 + 1), width), self.style("muted"))], width
+            [Segment(set_cell_size((self.glyphs.hatch + " ") * (width // 2 + 1), width), self.resolve_style("muted"))],
+            width,
         )

@@ -22,13 +22,13 @@ from hbtui.views.glyphs import UNICODE, Glyphs
 from hbtui.views.rows import Cell, Column, Row
 from hbtui.widgets.line_view import LineView
 
-GAP = 1
-_FAR = 1_000_000
+COLUMN_GAP = 1
+_JUMP_ROWS = 1_000_000
 
 
-def fit(columns: Sequence[Column], width: int) -> list[int]:
+def fit_columns(columns: Sequence[Column], width: int) -> list[int]:
     """Widths in cells: fixed ones as asked, what is left to the one of width 0."""
-    fixed = sum(column.width for column in columns) + GAP * (len(columns) - 1)
+    fixed = sum(column.width for column in columns) + COLUMN_GAP * (len(columns) - 1)
     return [column.width or max(4, width - fixed) for column in columns]
 
 
@@ -40,8 +40,8 @@ class LiveTable(LineView):
         Binding("down,j", "move(1)", "Down", show=False, id="table.down"),
         Binding("pageup", "page(-1)", "Page up", show=False, id="table.pageup"),
         Binding("pagedown", "page(1)", "Page down", show=False, id="table.pagedown"),
-        Binding("home,g", f"move(-{_FAR})", "First", show=False, id="table.first"),
-        Binding("end,G", f"move({_FAR})", "Last", show=False, id="table.last"),
+        Binding("home,g", f"move(-{_JUMP_ROWS})", "First", show=False, id="table.first"),
+        Binding("end,G", f"move({_JUMP_ROWS})", "Last", show=False, id="table.last"),
         Binding("enter", "open", "Open", show=False, id="table.open"),
     ]
 
@@ -71,60 +71,60 @@ class LiveTable(LineView):
         self.columns: tuple[Column, ...] = ()
         self.rows: list[Row] = []
         self.cursor_key = ""
-        self.head = 1  # lines of the head; 0 where every line counts
-        self._place: dict[str, int] = {}
+        self.header_height = 1  # lines of the head; 0 where every line counts
+        self._index_by_key: dict[str, int] = {}
 
     # --- data ---
 
     def show(self, columns: tuple[Column, ...], rows: list[Row]) -> None:
         """Replace what is shown; only lines that differ are repainted."""
-        old, before = self.rows, self.cursor_index
-        at_top = self.follow_top and (not old or before == self._selectable(0, 1))
+        old_rows, old_index = self.rows, self.cursor_index
+        at_top = self.follow_top and (not old_rows or old_index == self._nearest_selectable(0, 1))
         self.rows = rows
-        self._place = {row.key: index for index, row in enumerate(rows)}
+        self._index_by_key = {row.key: index for index, row in enumerate(rows)}
         if at_top:
-            self._set_cursor(self._selectable(0, 1), scroll=False)
-        elif self.cursor_key not in self._place:
-            self._set_cursor(self._selectable(before, 1), scroll=False)
-        if columns != self.columns or len(old) != len(rows):
+            self._set_cursor(self._nearest_selectable(0, 1), scroll=False)
+        elif self.cursor_key not in self._index_by_key:
+            self._set_cursor(self._nearest_selectable(old_index, 1), scroll=False)
+        if columns != self.columns or len(old_rows) != len(rows):
             self.columns = columns
-            self._resize()
+            self._update_virtual_size()
             self.refresh(layout=self.styles.is_auto_height)
             return
-        for index, (was, now) in enumerate(zip(old, rows, strict=True)):
-            if was is not now and was != now:
+        for index, (old_row, new_row) in enumerate(zip(old_rows, rows, strict=True)):
+            if old_row is not new_row and old_row != new_row:
                 self._refresh_row(index)
 
-    def set_head(self, shown: bool) -> None:
-        if self.head != int(shown):
-            self.head = int(shown)
-            self._resize()
+    def set_header_visible(self, visible: bool) -> None:
+        if self.header_height != int(visible):
+            self.header_height = int(visible)
+            self._update_virtual_size()
             self.refresh()
 
-    def _resize(self) -> None:
-        self.virtual_size = Size(0, len(self.rows) + self.head)
+    def _update_virtual_size(self) -> None:
+        self.virtual_size = Size(0, len(self.rows) + self.header_height)
 
     # --- cursor ---
 
     @property
     def cursor_index(self) -> int:
-        return self._place.get(self.cursor_key, -1)
+        return self._index_by_key.get(self.cursor_key, -1)
 
     def select(self, key: str) -> None:
-        if key in self._place:
-            self._set_cursor(self._place[key])
+        if key in self._index_by_key:
+            self._set_cursor(self._index_by_key[key])
 
-    def _selectable(self, index: int, way: int) -> int:
+    def _nearest_selectable(self, index: int, direction: int) -> int:
         """The nearest row from `index` on that is no note, looking in the direction `way` first; -1: there is none."""
         if not self.rows:
             return -1
         last = len(self.rows) - 1
         index = max(0, min(index, last))
         ahead, behind = range(index, last + 1), range(index, -1, -1)
-        for places in (ahead, behind) if way > 0 else (behind, ahead):
-            for place in places:
-                if not self.rows[place].note:
-                    return place
+        for candidates in (ahead, behind) if direction > 0 else (behind, ahead):
+            for candidate in candidates:
+                if not self.rows[candidate].is_note:
+                    return candidate
         return -1
 
     def _set_cursor(self, index: int, scroll: bool = True) -> None:
@@ -139,18 +139,18 @@ class LiveTable(LineView):
         self.post_message(self.Highlighted(self, key))
 
     def _scroll_into_view(self, index: int) -> None:
-        height, top = self.size.height - self.head, self.scroll_offset.y
+        height, top = self.size.height - self.header_height, self.scroll_offset.y
         if index < top:
             self.scroll_to(y=index, animate=False, force=True)
         elif index >= top + height:
             self.scroll_to(y=index - height + 1, animate=False, force=True)
 
-    def action_move(self, by: int) -> None:
+    def action_move(self, delta: int) -> None:
         if self.rows:
-            self._set_cursor(self._selectable(self.cursor_index + by, by))
+            self._set_cursor(self._nearest_selectable(self.cursor_index + delta, delta))
 
-    def action_page(self, way: int) -> None:
-        self.action_move(way * max(1, self.size.height - 2))
+    def action_page(self, direction: int) -> None:
+        self.action_move(direction * max(1, self.size.height - 2))
 
     def action_open(self) -> None:
         if self.cursor_key:
@@ -158,8 +158,8 @@ class LiveTable(LineView):
 
     def on_click(self, event: events.Click) -> None:
         offset = event.get_content_offset(self)
-        index = self.scroll_offset.y + offset.y - self.head if offset else -1
-        if 0 <= index < len(self.rows) and not self.rows[index].note:
+        index = self.scroll_offset.y + offset.y - self.header_height if offset else -1
+        if 0 <= index < len(self.rows) and not self.rows[index].is_note:
             self._set_cursor(index)
             if event.chain > 1:
                 self.action_open()
@@ -173,32 +173,36 @@ class LiveTable(LineView):
     # --- painting ---
 
     def get_content_height(self, container: Size, viewport: Size, width: int) -> int:
-        return len(self.rows) + self.head
+        return len(self.rows) + self.header_height
 
     def _refresh_row(self, index: int) -> None:
         if index >= 0 and index >= self.scroll_offset.y:
-            self.refresh_view_line(index + self.head - self.scroll_offset.y)
+            self.refresh_view_line(index + self.header_height - self.scroll_offset.y)
 
     def render_line(self, y: int) -> Strip:
         width = self.text_width
-        self.painted += 1
-        if y < self.head:
-            return self._strip([((_(column.title), "muted"),) for column in self.columns], width, False)
-        index = y - self.head + self.scroll_offset.y
+        self.lines_painted += 1
+        if y < self.header_height:
+            return self._build_row_strip([((_(column.title), "muted"),) for column in self.columns], width, False)
+        index = y - self.header_height + self.scroll_offset.y
         if index < len(self.rows):
             row = self.rows[index]
             cursor = row.key == self.cursor_key and self.has_focus
-            return self.full_line(row.cells[0], width) if row.note else self._strip(row.cells, width, cursor)
-        if not self.rows and y == self.head and self.empty_text:
-            return self.full_line(((self.empty_text, "muted"),), width)
-        return self.blank(width)
+            return (
+                self.build_padded_strip(row.cells[0], width)
+                if row.is_note
+                else self._build_row_strip(row.cells, width, cursor)
+            )
+        if not self.rows and y == self.header_height and self.empty_text:
+            return self.build_padded_strip(((self.empty_text, "muted"),), width)
+        return self.build_blank_strip(width)
 
-    def _strip(self, cells: Sequence[Cell], width: int, cursor: bool) -> Strip:
-        plain = self.style("text", cursor)
-        gap = Segment(" " * GAP, plain)
+    def _build_row_strip(self, cells: Sequence[Cell], width: int, cursor: bool) -> Strip:
+        plain = self.resolve_style("text", cursor)
+        gap = Segment(" " * COLUMN_GAP, plain)
         segments: list[Segment] = []
-        for column, size, runs in zip(self.columns, fit(self.columns, width), cells, strict=True):
-            strip = self.line(runs, size, cursor)
-            pad = [Segment(" " * (size - strip.cell_length), plain)]
-            segments += [*pad, *strip, gap] if column.right else [*strip, *pad, gap]
+        for column, size, runs in zip(self.columns, fit_columns(self.columns, width), cells, strict=True):
+            strip = self.build_strip(runs, size, cursor)
+            padding = [Segment(" " * (size - strip.cell_length), plain)]
+            segments += [*padding, *strip, gap] if column.align_right else [*strip, *padding, gap]
         return Strip(segments[:-1]).adjust_cell_length(width, plain).simplify()

@@ -13,7 +13,7 @@ from textual.strip import Strip
 
 from hbtui.views.glyphs import UNICODE, Glyphs
 from hbtui.views.rows import Cell
-from hbtui.views.wrap import wrap
+from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.line_view import LineView
 
 
@@ -41,19 +41,19 @@ class TextPane(LineView):
 
     def _wrap(self) -> None:
         self._width = self.text_width
-        old = self._wrapped
-        self._wrapped = [line for runs in self._source for line in wrap(runs, max(1, self._width))]
-        if len(old) != len(self._wrapped):
+        old_lines = self._wrapped
+        self._wrapped = [line for runs in self._source for line in wrap_runs(runs, max(1, self._width))]
+        if len(old_lines) != len(self._wrapped):
             self.virtual_size = Size(0, len(self._wrapped))
             self.refresh()
             return
-        for index, (was, now) in enumerate(zip(old, self._wrapped, strict=True)):
-            if was != now:
+        for index, (old_line, new_line) in enumerate(zip(old_lines, self._wrapped, strict=True)):
+            if old_line != new_line:
                 self.refresh_view_line(index - self.scroll_offset.y)
 
     def render_line(self, y: int) -> Strip:
-        self.painted += 1
+        self.lines_painted += 1
         index = y + self.scroll_offset.y
         if index < len(self._wrapped):
-            return self.full_line(self._wrapped[index], self.text_width)
-        return self.blank(self.text_width)
+            return self.build_padded_strip(self._wrapped[index], self.text_width)
+        return self.build_blank_strip(self.text_width)

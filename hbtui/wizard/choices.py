@@ -16,11 +16,11 @@ from hbtui.views import formatting
 WEB_SERVERS = ("apache", "apache2", "httpd", "nginx", "lighttpd", "caddy")
 
 
-def offered(
-    what: str, surveyed: Sequence[NodeInventory], status: ClusterStatus | None, agents: Sequence[str]
+def list_choices(
+    kind: str, inventories: Sequence[NodeInventory], status: ClusterStatus | None, agents: Sequence[str]
 ) -> list[tuple[str, str]]:
     """Each value, with its line in the list. `what`: as Field.choices."""
-    match what:
+    match kind:
         case "nodes":
             return [(node.name, node.name) for node in (status.nodes if status else ())]
         case "groups":
@@ -28,41 +28,53 @@ def offered(
         case "agents" | "fence-agents":
             return [(agent, agent) for agent in agents]
         case "services":
-            return _listed({there.node: {one.word: _service(one) for one in there.services} for there in surveyed})
+            return _merge_choices(
+                {
+                    inventory.node: {item.word: _format_service(item) for item in inventory.services}
+                    for inventory in inventories
+                }
+            )
         case _:
-            return _listed({there.node: {one.path: _disk(one) for one in there.disks} for there in surveyed})
+            return _merge_choices(
+                {
+                    inventory.node: {item.path: _format_disk(item) for item in inventory.disks}
+                    for inventory in inventories
+                }
+            )
 
 
-def web_server(surveyed: Sequence[NodeInventory], used: AbstractSet[str]) -> str:
+def find_web_server(inventories: Sequence[NodeInventory], used: AbstractSet[str]) -> str:
     """The first that every node has and no group uses, "" for none. `used`: names of resources."""
-    taken = {name.removesuffix(".service") for name in used}
-    everywhere = [{one.word for one in there.services} for there in surveyed]
-    for one in surveyed[0].services if surveyed else ():
-        name = one.word.removeprefix("systemd:")
-        if name in WEB_SERVERS and name not in taken and all(one.word in words for words in everywhere):
-            return one.word
+    used_names = {name.removesuffix(".service") for name in used}
+    services_per_node = [{service.word for service in inventory.services} for inventory in inventories]
+    for service in inventories[0].services if inventories else ():
+        name = service.word.removeprefix("systemd:")
+        if name in WEB_SERVERS and name not in used_names and all(service.word in specs for specs in services_per_node):
+            return service.word
     return ""
 
 
-def _listed(there: dict[str, dict[str, str]]) -> list[tuple[str, str]]:
+def _merge_choices(choices_by_node: dict[str, dict[str, str]]) -> list[tuple[str, str]]:
     """`there`: by node, what it has, with its line."""
-    every = {value: line for lines in there.values() for value, line in lines.items()}
-    on = {value: [node for node, lines in there.items() if value in lines] for value in every}
+    labels = {value: label for choices in choices_by_node.values() for value, label in choices.items()}
+    nodes_by_value = {
+        value: [node for node, choices in choices_by_node.items() if value in choices] for value in labels
+    }
     return [
         (
             value,
-            line
-            if len(on[value]) == len(there)
-            else f"{line}   {format_message('tui-only-on', nodes=', '.join(on[value]))}",
+            label
+            if len(nodes_by_value[value]) == len(choices_by_node)
+            else f"{label}   {format_message('tui-only-on', nodes=', '.join(nodes_by_value[value]))}",
         )
-        for value, line in every.items()
+        for value, label in labels.items()
     ]
 
 
-def _service(one: ServiceInfo) -> str:
+def _format_service(service: ServiceInfo) -> str:
     """A service that the machine starts at boot would run there even without the group, so that is said."""
-    return one.word + f"   {_('starts at boot')}" * one.at_boot
+    return service.word + f"   {_('starts at boot')}" * service.at_boot
 
 
-def _disk(one: DiskInfo) -> str:
-    return " ".join(filter(None, (one.device, one.fs, one.label, formatting.size(one.size), one.mounted)))
+def _format_disk(disk: DiskInfo) -> str:
+    return " ".join(filter(None, (disk.device, disk.fs, disk.label, formatting.format_size(disk.size), disk.mounted)))

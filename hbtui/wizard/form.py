@@ -13,82 +13,90 @@ from hbcore.api.schema import GroupConfigInfo
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbtui.wizard import templates
-from hbtui.wizard.templates import Field, Part, Template
+from hbtui.wizard.templates import FormField, GroupTemplate, WizardResource
 
-ABOUT = (  # their keys are options of `hbctl group`
-    Field("home", "home", "The node that runs the group while all is well.", need=False, choices="nodes",
+GROUP_FIELDS = (  # their keys are options of `hbctl group`
+    FormField("home", "home", "The node that runs the group while all is well.", required=False, choices="nodes",
           hint="the node with the fewest groups"),
-    Field("name", "name", "What people call the group, as in `hbctl group move web node2`.", need=False),
-    Field("note", "note", "A comment above the group, for people.", need=False),
-    Field("starts-after", "starts after", "It starts only when these groups run, and stops before them.", need=False,
+    FormField("name", "name", "What people call the group, as in `hbctl group move web node2`.", required=False),
+    FormField("note", "note", "A comment above the group, for people.", required=False),
+    FormField("starts-after", "starts after", "It starts only when these groups run, and stops before them.", required=False,
           choices="groups"),
-    Field("runs-with", "runs with", "It runs on the node of these groups, and nowhere else.", need=False,
+    FormField("runs-with", "runs with", "It runs on the node of these groups, and nowhere else.", required=False,
           choices="groups"),
-    Field("never-with", "never with", "It never runs on the node of these groups.", need=False, choices="groups"),
+    FormField("never-with", "never with", "It never runs on the node of these groups.", required=False, choices="groups"),
 )  # fmt: skip
 
 
-class Sheet(Struct):
+class GroupFormData(Struct):
     """`about`: by key of ABOUT. `group`: the one that is changed, "" for a new one; `before`, `about_before`: as the
     files have it.
     """
 
     title: str
-    parts: list[Part]
-    about: dict[str, str] = field(default_factory=dict)
+    resources: list[WizardResource]
+    options: dict[str, str] = field(default_factory=dict)
     group: str = ""
-    before: Sequence[str] = ()
-    about_before: Mapping[str, str] = field(default_factory=dict)
+    original_specs: Sequence[str] = ()
+    original_options: Mapping[str, str] = field(default_factory=dict)
 
     @classmethod
-    def new(cls, template: Template) -> Sheet:
+    def from_template(cls, template: GroupTemplate) -> GroupFormData:
         return cls(
-            format_message("tui-form-new", what=_(template.title)), [templates.new(kind) for kind in template.kinds]
+            format_message("tui-form-new", what=_(template.title)),
+            [templates.new_resource(kind) for kind in template.kinds],
         )
 
     @classmethod
-    def of(cls, group: str, written: GroupConfigInfo) -> Sheet:
+    def from_config(cls, group: str, config: GroupConfigInfo) -> GroupFormData:
         """A group that is there."""
-        about = {"home": written.home, "name": written.title, "note": written.note, **written.relations}
-        parts = [templates.read(one) for one in written.resources]
-        title = format_message("tui-form-edit", group=written.title or group)
-        return cls(title, parts, dict(about), group, written.resources, about)
+        options = {"home": config.home, "name": config.title, "note": config.note, **config.relations}
+        resources = [templates.parse_spec(spec) for spec in config.resources]
+        title = format_message("tui-form-edit", group=config.title or group)
+        return cls(title, resources, dict(options), group, config.resources, options)
 
     @property
-    def words(self) -> list[str]:
+    def args(self) -> list[str]:
         """Those behind `hbctl group`."""
         if not self.group:
-            return _added(self.parts, self.about)
-        new = {key: value for key, value in self.about.items() if value != self.about_before.get(key, "")}
-        return _edited(self.group, self.before, self.parts, new)
+            return _build_add_args(self.resources, self.options)
+        changed_options = {
+            key: value for key, value in self.options.items() if value != self.original_options.get(key, "")
+        }
+        return _build_edit_args(self.group, self.original_specs, self.resources, changed_options)
 
 
-def _added(parts: Sequence[Part], about: Mapping[str, str]) -> list[str]:
+def _build_add_args(resources: Sequence[WizardResource], group_options: Mapping[str, str]) -> list[str]:
     """The words behind `hbctl group` for a new group. `about`: by option, such as "home"."""
-    given = {**about, **{option: value for part in parts for option, value in part.options.items()}}
-    options = [word for option, value in given.items() if value for word in (f"--{option}", value)]
-    return ["add", *(part.word for part in parts), *options]
+    all_options = {
+        **group_options,
+        **{option: value for resource in resources for option, value in resource.options.items()},
+    }
+    option_args = [arg for option, value in all_options.items() if value for arg in (f"--{option}", value)]
+    return ["add", *(resource.spec for resource in resources), *option_args]
 
 
-def _edited(group: str, before: Sequence[str], parts: Sequence[Part], about: Mapping[str, str]) -> list[str]:
+def _build_edit_args(
+    group: str, original_specs: Sequence[str], resources: Sequence[WizardResource], changed_options: Mapping[str, str]
+) -> list[str]:
     """The words behind `hbctl group` for a changed one. `before`: its resources in the files; `about`: what is new."""
-    moved, last_place = set(), -1
-    for part in parts:
-        if part.was and before.index(part.was) < last_place:
-            moved.add(part.was)
-        elif part.was:
-            last_place = before.index(part.was)
-    words = ["edit", group, *(word for option, value in about.items() for word in (f"--{option}", value))]
-    kept = {part.was for part in parts} - moved
-    for old in before:
-        if old not in kept:
-            words += ["--drop", old]
-    last = ""
-    for part in parts:
-        if not part.was or part.was in moved:
-            words += ["--add", part.word, *(["--after", last] if last else [])]
+    moved, last_index = set(), -1
+    for resource in resources:
+        if resource.original_spec and original_specs.index(resource.original_spec) < last_index:
+            moved.add(resource.original_spec)
+        elif resource.original_spec:
+            last_index = original_specs.index(resource.original_spec)
+    args = ["edit", group, *(arg for option, value in changed_options.items() for arg in (f"--{option}", value))]
+    in_place = {resource.original_spec for resource in resources} - moved
+    for spec in original_specs:
+        if spec not in in_place:
+            args += ["--drop", spec]
+    previous_spec = ""
+    for resource in resources:
+        if not resource.original_spec or resource.original_spec in moved:
+            args += ["--add", resource.spec, *(["--after", previous_spec] if previous_spec else [])]
         else:
-            last = part.was
-            if part.word != part.was:
-                words += ["--set", part.was, part.word]
-    return words
+            previous_spec = resource.original_spec
+            if resource.spec != resource.original_spec:
+                args += ["--set", resource.original_spec, resource.spec]
+    return args

@@ -14,26 +14,26 @@ from msgspec.structs import replace
 
 from hbcore.api.schema import AgentParameter
 
-MOUNT = "/srv/data"  # not /srv itself: what lies there would be covered
-LABEL = 19  # cells of a label
-OF_AGENTS = ("ocf:", "lsb:")
+DEFAULT_MOUNT_POINT = "/srv/data"  # not /srv itself: what lies there would be covered
+LABEL_WIDTH = 19  # cells of a label
+AGENT_PREFIXES = ("ocf:", "lsb:")
 
 
-class Field(Struct, frozen=True):
+class FormField(Struct, frozen=True):
     """`value`: what stands in it at first; `choices`: what the list (F4) offers: nodes, groups, services, disks, agents
     or fence-agents.
     """
 
     key: str
     label: str
-    about: str
-    value: str = ""
+    help: str
+    default: str = ""
     hint: str = ""
-    need: bool = True
+    required: bool = True
     choices: str = ""
 
 
-class Kind(Struct, frozen=True):
+class WizardResourceKind(Struct, frozen=True):
     """`agent`: the beginning of its word in haresources, "" where the only field has the whole word. The values stand
     behind it by their place, or, `named`, as NAME=VALUE. `options`: keys of those fields that are options of
     `hbctl group add` instead.
@@ -42,155 +42,164 @@ class Kind(Struct, frozen=True):
     key: str
     title: str
     agent: str
-    fields: tuple[Field, ...]
-    named: bool = False
-    options: tuple[str, ...] = ()
+    fields: tuple[FormField, ...]
+    named_params: bool = False
+    option_keys: tuple[str, ...] = ()
 
 
-class Part(Struct):
+class WizardResource(Struct):
     """A resource in the form. `was`: its word in the files, "" for a new one."""
 
-    kind: Kind
+    kind: WizardResourceKind
     values: dict[str, str] = field(default_factory=dict)
-    was: str = ""
+    original_spec: str = ""
 
     @property
-    def word(self) -> str:
-        return word(self.kind, self.values)
+    def spec(self) -> str:
+        return format_spec(self.kind, self.values)
 
     @property
     def options(self) -> dict[str, str]:
         """Of `hbctl group add`, with their values."""
-        return {key: value for key in self.kind.options if (value := self.values.get(key, "").strip())}
+        return {key: value for key in self.kind.option_keys if (value := self.values.get(key, "").strip())}
 
 
-class Template(Struct, frozen=True):
+class GroupTemplate(Struct, frozen=True):
     key: str
     title: str
-    about: str
+    description: str
     kinds: tuple[str, ...]
-    needs: str = ""  # an ability of the engine (Source.able)
+    requires: str = ""  # an ability of the engine (Source.able)
 
 
-ADDRESS = Kind("address", "address", "", (
-    Field("address", "address", "The address that clients use. It moves with the group.", hint="192.168.100.101"),
+ADDRESS = WizardResourceKind("address", "address", "", (
+    FormField("address", "address", "The address that clients use. It moves with the group.", hint="192.168.100.101"),
 ))  # fmt: skip
-DISK = Kind("disk", "disk", "Filesystem", (
-    Field("device", "disk or share", "A disk that both nodes reach, or SERVER:/PATH of NFS.", hint="/dev/sdb1",
+DISK = WizardResourceKind("disk", "disk", "Filesystem", (
+    FormField("device", "disk or share", "A disk that both nodes reach, or SERVER:/PATH of NFS.", hint="/dev/sdb1",
           choices="disks"),
-    Field("directory", "mounted at", "The folder in which its files appear.", MOUNT),
-    Field("fstype", "file system", "ext4, xfs; nfs for a share.", "ext4"),
-    Field("options", "options", "Of mount(8), such as noatime.", need=False),
+    FormField("directory", "mounted at", "The folder in which its files appear.", DEFAULT_MOUNT_POINT),
+    FormField("fstype", "file system", "ext4, xfs; nfs for a share.", "ext4"),
+    FormField("options", "options", "Of mount(8), such as noatime.", required=False),
 ))  # fmt: skip
-DATABASE = Kind("database", "database", "ocf:heartbeat:mysql", (
-    Field("datadir", "data in", "The folder of MariaDB's or MySQL's tables, on the disk above.",
-          f"{MOUNT}/mysql"),
-    Field("log", "log", "The agent's own choice is in /var/log/mysql, which MariaDB's package does not make.",
-          "/var/log/mysql.log", need=False),
-), named=True)  # fmt: skip
-SERVICE = Kind("service", "service", "", (
-    Field("service", "service", "A script in resource.d, systemd:UNIT, or an init script. It must not start at boot.",
+DATABASE = WizardResourceKind("database", "database", "ocf:heartbeat:mysql", (
+    FormField("datadir", "data in", "The folder of MariaDB's or MySQL's tables, on the disk above.",
+          f"{DEFAULT_MOUNT_POINT}/mysql"),
+    FormField("log", "log", "The agent's own choice is in /var/log/mysql, which MariaDB's package does not make.",
+          "/var/log/mysql.log", required=False),
+), named_params=True)  # fmt: skip
+SERVICE = WizardResourceKind("service", "service", "", (
+    FormField("service", "service", "A script in resource.d, systemd:UNIT, or an init script. It must not start at boot.",
           choices="services"),
 ))  # fmt: skip
-WEB = replace(SERVICE, key="web", title="web server")
-BALANCER = Kind("balancer", "load balancer", "ldirectord", (
-    Field("servers", "servers", "The machines that do the work, a port behind them if it is not 80.",
+WEB_SERVER = replace(SERVICE, key="web", title="web server")
+LOAD_BALANCER = WizardResourceKind("balancer", "load balancer", "ldirectord", (
+    FormField("servers", "servers", "The machines that do the work, a port behind them if it is not 80.",
           hint="10.0.0.11, 10.0.0.12"),
-    Field("file", "its file", "What it works by, on all nodes.", "ldirectord.cf"),
-), options=("servers",))  # fmt: skip
-OTHER = Kind("other", "resource", "", (
-    Field("word", "resource", "As in haresources: ocf:PROVIDER:TYPE::NAME=VALUE, or a script. F3 shows its parameters.",
+    FormField("file", "its file", "What it works by, on all nodes.", "ldirectord.cf"),
+), option_keys=("servers",))  # fmt: skip
+OTHER = WizardResourceKind("other", "resource", "", (
+    FormField("word", "resource", "As in haresources: ocf:PROVIDER:TYPE::NAME=VALUE, or a script. F3 shows its parameters.",
           hint="ocf:heartbeat:Dummy", choices="agents"),
 ))  # fmt: skip
 
-FENCING = Kind("fencing", "fencing device", "", (
-    Field("word", "fencing device", "What switches a lost node off: stonith:AGENT. F3 shows its parameters.",
+FENCE_DEVICE = WizardResourceKind("fencing", "fencing device", "", (
+    FormField("word", "fencing device", "What switches a lost node off: stonith:AGENT. F3 shows its parameters.",
           hint="stonith:fence_ipmilan", choices="fence-agents"),
 ))  # fmt: skip
 
-KINDS = {kind.key: kind for kind in (ADDRESS, DISK, DATABASE, WEB, SERVICE, BALANCER, OTHER, FENCING)}
+KINDS = {kind.key: kind for kind in (ADDRESS, DISK, DATABASE, WEB_SERVER, SERVICE, LOAD_BALANCER, OTHER, FENCE_DEVICE)}
 TEMPLATES = (
-    Template("web", "web site", "address, web server", ("address", "web")),
-    Template("web-database", "web site with database", "address, disk, MariaDB, web server",
+    GroupTemplate("web", "web site", "address, web server", ("address", "web")),
+    GroupTemplate("web-database", "web site with database", "address, disk, MariaDB, web server",
              ("address", "disk", "database", "web")),
-    Template("database", "database", "address, disk, MariaDB", ("address", "disk", "database")),
-    Template("address", "address", "an address alone", ("address",)),
-    Template("balancer", "load balancer", "address, and the servers behind it", ("address", "balancer"), "directors"),
-    Template("other", "anything else", "address, and a resource as haresources has it", ("address", "other")),
-    Template("fencing", "fencing device", "what switches a lost node off", ("fencing",), "fence-agents"),
+    GroupTemplate("database", "database", "address, disk, MariaDB", ("address", "disk", "database")),
+    GroupTemplate("address", "address", "an address alone", ("address",)),
+    GroupTemplate("balancer", "load balancer", "address, and the servers behind it", ("address", "balancer"), "directors"),
+    GroupTemplate("other", "anything else", "address, and a resource as haresources has it", ("address", "other")),
+    GroupTemplate("fencing", "fencing device", "what switches a lost node off", ("fencing",), "fence-agents"),
 )  # fmt: skip
 
 
-def new(kind: str) -> Part:
-    return Part(KINDS[kind], {one.key: one.value for one in KINDS[kind].fields})
+def new_resource(kind: str) -> WizardResource:
+    return WizardResource(KINDS[kind], {form_field.key: form_field.default for form_field in KINDS[kind].fields})
 
 
-def of_agent(text: str, parameters: Sequence[AgentParameter]) -> Part:
+def resource_from_agent(spec: str, parameters: Sequence[AgentParameter]) -> WizardResource:
     """A resource with a field for each parameter of its agent, those that are given first. `text`: its word, an OCF
     agent with NAME=VALUE behind it.
     """
-    agent, *given = text.split("::")
-    values = dict(one.partition("=")[::2] for one in given)
-    known = {one.name: one for one in parameters}
+    agent, *assignments = spec.split("::")
+    values = dict(item.partition("=")[::2] for item in assignments)
+    by_name = {item.name: item for item in parameters}
     fields = tuple(
-        Field(
+        FormField(
             name,
-            name[:LABEL],
-            f"{name}: {known[name].short}",
-            hint=known[name].default or "",
-            need=known[name].required,
+            name[:LABEL_WIDTH],
+            f"{name}: {by_name[name].short}",
+            hint=by_name[name].default or "",
+            required=by_name[name].required,
         )
-        if name in known
-        else Field(name, name[:LABEL], "The agent does not know this parameter.", need=False)
-        for name in dict.fromkeys([*values, *known])
+        if name in by_name
+        else FormField(name, name[:LABEL_WIDTH], "The agent does not know this parameter.", required=False)
+        for name in dict.fromkeys([*values, *by_name])
     )
-    return Part(Kind("agent", agent, agent, fields, named=True), {one.key: values.get(one.key, "") for one in fields})
+    return WizardResource(
+        WizardResourceKind("agent", agent, agent, fields, named_params=True),
+        {item.key: values.get(item.key, "") for item in fields},
+    )
 
 
-def following(parts: Sequence[Part], part: Part, key: str, value: str) -> Iterator[tuple[Part, str, str]]:
+def dependent_changes(
+    resources: Sequence[WizardResource], resource: WizardResource, key: str, value: str
+) -> Iterator[tuple[WizardResource, str, str]]:
     """What else changes when a person changes a value: a share has a file system of its own, and tables that lie on a
     disk go where it is mounted.
     """
-    if key == "device" and part.values.get("fstype") == ("ext4" if ":/" in value else "nfs"):
-        yield part, "fstype", "nfs" if ":/" in value else "ext4"
-    if key == "directory" and (before := part.values.get("directory")):
-        for one in parts:
-            if one.values.get("datadir") == f"{before}/mysql":
-                yield one, "datadir", f"{value}/mysql"
+    if key == "device" and resource.values.get("fstype") == ("ext4" if ":/" in value else "nfs"):
+        yield resource, "fstype", "nfs" if ":/" in value else "ext4"
+    if key == "directory" and (old_directory := resource.values.get("directory")):
+        for other in resources:
+            if other.values.get("datadir") == f"{old_directory}/mysql":
+                yield other, "datadir", f"{value}/mysql"
 
 
-def word(kind: Kind, values: Mapping[str, str]) -> str:
+def format_spec(kind: WizardResourceKind, values: Mapping[str, str]) -> str:
     """As haresources has it; empty places at the end go."""
-    given = {one.key: values.get(one.key, "").strip() for one in kind.fields if one.key not in kind.options}
-    pieces = [f"{key}={value}" for key, value in given.items() if value] if kind.named else [*given.values()]
-    while pieces and not pieces[-1]:
-        pieces.pop()
-    return "::".join([kind.agent, *pieces] if kind.agent else pieces)
+    params = {
+        form_field.key: values.get(form_field.key, "").strip()
+        for form_field in kind.fields
+        if form_field.key not in kind.option_keys
+    }
+    args = [f"{key}={value}" for key, value in params.items() if value] if kind.named_params else [*params.values()]
+    while args and not args[-1]:
+        args.pop()
+    return "::".join([kind.agent, *args] if kind.agent else args)
 
 
-def read(text: str) -> Part:
+def parse_spec(spec: str) -> WizardResource:
     """The part that a word of the files is."""
     for kind in (ADDRESS, DISK, DATABASE, SERVICE):
-        values = _values(kind, text)
-        if values is not None and word(kind, values) == text:
-            return Part(kind, values, text)
-    return Part(OTHER, {"word": text}, text)
+        values = _parse_values(kind, spec)
+        if values is not None and format_spec(kind, values) == spec:
+            return WizardResource(kind, values, spec)
+    return WizardResource(OTHER, {"word": spec}, spec)
 
 
-def _values(kind: Kind, text: str) -> dict[str, str] | None:
+def _parse_values(kind: WizardResourceKind, spec: str) -> dict[str, str] | None:
     """The fields of a word, None where it is of another kind."""
-    keys = [one.key for one in kind.fields]
-    agent, *pieces = text.split("::")
+    keys = [form_field.key for form_field in kind.fields]
+    agent, *args = spec.split("::")
     if kind is ADDRESS:
-        return {"address": text} if _is_address(text) else None
+        return {"address": spec} if _is_address(spec) else None
     if kind is SERVICE:
-        return None if pieces or text.startswith(OF_AGENTS) else {"service": text}
-    if agent != kind.agent or len(pieces) > len(keys):
+        return None if args or spec.startswith(AGENT_PREFIXES) else {"service": spec}
+    if agent != kind.agent or len(args) > len(keys):
         return None
-    if not kind.named:
-        return dict(zip(keys, [*pieces, *[""] * len(keys)], strict=False))
-    given = {key: value for key, _, value in (piece.partition("=") for piece in pieces)}
-    return {key: given.get(key, "") for key in keys} if set(given) <= set(keys) else None
+    if not kind.named_params:
+        return dict(zip(keys, [*args, *[""] * len(keys)], strict=False))
+    params = {key: value for key, _, value in (arg.partition("=") for arg in args)}
+    return {key: params.get(key, "") for key in keys} if set(params) <= set(keys) else None
 
 
 def _is_address(text: str) -> bool:

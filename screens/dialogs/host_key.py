@@ -16,7 +16,7 @@ from textual.widgets import Button
 from hbcore.api.client.public import UnknownHostKey
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
-from hbtui.terminal.typeahead import unseen
+from hbtui.terminal.typeahead import discard_typeahead
 from hbtui.widgets.bar import Bar
 
 
@@ -52,7 +52,7 @@ class HostKey(ModalScreen[str]):
         compare = format_message("tui-host-compare")
         self.query_one("#question", Bar).show([((text, "text"),), (), key, (), ((compare, "muted"),)])
         self.query_one("#abort").focus()
-        unseen(self)
+        discard_typeahead(self)
 
     def on_button_pressed(self, event: Button.Pressed) -> None:
         self.dismiss(event.button.id or "abort")

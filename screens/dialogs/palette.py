@@ -18,14 +18,14 @@ from hbcore.api.schema import Action, ClusterStatus
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_datetime, parse_timestamp
-from hbtui.keymap import KEYS, keys_of
-from hbtui.state.model import Model
+from hbtui.keymap import KEYS, format_keys
+from hbtui.state.model import AppModel
 
 
 class Acting(Protocol):
     """What the palette needs of the app."""
 
-    model: Model
+    model: AppModel
 
     def propose(self, action: Action) -> None: ...
 
@@ -49,17 +49,17 @@ def commands(app: Acting) -> Iterator[Command]:
     for key in KEYS:
         if app.possible(key.action):
             called = " ".join(dict.fromkeys((_(key.label).lower(), key.label.lower())))  # whatever one types
-            name = f"{called}  ({', '.join(keys_of(key, model.keymap))})"
+            name = f"{called}  ({', '.join(format_keys(key, model.keymap))})"
             yield name, _(key.help), partial(app.run_action, f"app.{key.action}")
     if status is None:
         return
-    if model.forbidden() is None:
+    if model.read_only_reason() is None:
         for name, action in _actions(status):
-            if model.source.able(action.verb):
+            if model.source.supports(action.verb):
                 yield name, _("shows the plan first"), partial(app.propose, action)
     for node in status.nodes:
         yield f"{_('node')} {node.name}", _("show it"), partial(app.show_object, f"node:{node.name}")
-        if model.source.able("if-off"):
+        if model.source.supports("if-off"):
             yield f"what if {node.name} dies", _("changes nothing"), partial(app.forecast, node.name)
     for group in status.groups:
         yield f"{_('group')} {group.called}", _("show it"), partial(app.show_object, f"group:{group.name}")

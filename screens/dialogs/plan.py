@@ -21,14 +21,14 @@ from hbcore.api.schema import Action, ActionPlan, ClusterStatus, PlannedEffect, 
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
-from hbtui.keymap import BY_ID, keys_of
-from hbtui.state.command_log import Ran
-from hbtui.state.model import Model
-from hbtui.terminal.clipboard import copy
-from hbtui.terminal.typeahead import unseen
+from hbtui.keymap import BY_ID, format_keys
+from hbtui.state.command_log import CommandLogEntry
+from hbtui.state.model import AppModel
+from hbtui.terminal.clipboard import copy_to_clipboard
+from hbtui.terminal.typeahead import discard_typeahead
 from hbtui.views import formatting, impact
 from hbtui.views.rows import Cell
-from hbtui.views.wrap import wrap
+from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.bar import Bar
 
 SCOPES: tuple[Scope, ...] = ("all", "local", "foreign", "failback")
@@ -70,7 +70,7 @@ class PlanScreen(ModalScreen[bool]):
         Binding("right", "app.focus_next", show=False, id="plan.right"),
     ]
 
-    def __init__(self, model: Model, action: Action, undoes: bool = False) -> None:
+    def __init__(self, model: AppModel, action: Action, undoes: bool = False) -> None:
         super().__init__()
         self.model = model
         self.action = action
@@ -81,7 +81,7 @@ class PlanScreen(ModalScreen[bool]):
         self.built = False
         self.running_since: float | None = None
         self.settled: SettleResult | None = None
-        self.logged: Ran | None = None  # the command's log entry, once it was accepted
+        self.logged: CommandLogEntry | None = None  # the command's log entry, once it was accepted
         self.over = False  # nothing left to wait for
         self.armed_at: float | None = None
 
@@ -89,7 +89,7 @@ class PlanScreen(ModalScreen[bool]):
 
     @property
     def title_text(self) -> str:
-        names = {"node": self.model.short(self.action.node or ""), "group": self.action.group or ""}
+        names = {"node": self.model.short_name(self.action.node or ""), "group": self.action.group or ""}
         cluster = self.model.status.cluster if self.model.status else ""
         verb = "fence-off" if self.action.verb == "fence" and self.action.confirm_off else self.action.verb
         return f"{format_message(f'tui-title-{verb}', **names)}  ({cluster})"
@@ -101,7 +101,7 @@ class PlanScreen(ModalScreen[bool]):
     @property
     def scopes(self) -> list[Scope]:
         """Those that this order can have, nothing where there is no choice."""
-        able = self.model.source.abilities
+        able = self.model.source.capabilities
         known = [scope for scope in SCOPES if able is None or scope in able.scopes]
         return known if self.action.verb in ("standby", "takeover") and len(known) > 1 else []
 
@@ -110,7 +110,7 @@ class PlanScreen(ModalScreen[bool]):
         """The name to type before it may be applied, "" where none is asked."""
         if self.plan is None or self.plan.level < 3:
             return ""
-        return self.action.group or self.model.short(self.action.node or "")
+        return self.action.group or self.model.short_name(self.action.node or "")
 
     @property
     def name_missing(self) -> bool:
@@ -120,7 +120,7 @@ class PlanScreen(ModalScreen[bool]):
     @property
     def undoable(self) -> bool:
         """The command has ended, and it is the one that the undo key would revert."""
-        is_last = self.logged is not None and self.logged is self.model.log.last
+        is_last = self.logged is not None and self.logged is self.model.log.last_undoable
         return self.settled is not None and is_last and not self.undoes
 
     def compose(self) -> ComposeResult:
@@ -149,7 +149,7 @@ class PlanScreen(ModalScreen[bool]):
         self.cancel.focus()
         self.set_interval(0.2, self.tick)
         self.paint()
-        unseen(self)
+        discard_typeahead(self)
         self.ask()
 
     @work(exclusive=True, group="plan", exit_on_error=False)
@@ -166,7 +166,7 @@ class PlanScreen(ModalScreen[bool]):
         except ControlError as error:
             self.note = ((format_message("tui-plan-failed", why=str(error)), "bad"),)
         self.paint()
-        unseen(self)
+        discard_typeahead(self)
 
     def tick(self) -> None:
         if self.running_since is not None or self.must_type:
@@ -212,8 +212,8 @@ class PlanScreen(ModalScreen[bool]):
         if plan is None:
             return [((" ", "text"),)]
         if plan.refused is not None:
-            said = format_message("tui-plan-refused", why=self.model.shorten(plan.refused.text))
-            return [*wrap(((said, "bad"),), self.about.size.width), *self.command_lines(plan)]
+            said = format_message("tui-plan-refused", why=self.model.shorten_names(plan.refused.text))
+            return [*wrap_runs(((said, "bad"),), self.about.size.width), *self.command_lines(plan)]
         most = max(4, self.size.height - 18)
         lines = [line for effect in plan.effects for line in self.effect_lines(effect)]
         if len(lines) > most:
@@ -223,17 +223,17 @@ class PlanScreen(ModalScreen[bool]):
             return [*lines, (), *self.progress_lines()]
         warnings = [warning.text for warning in plan.warnings]
         if self.action.confirm_off:
-            warnings.insert(0, format_message("tui-fence-why", node=self.model.short(self.action.node or "")))
+            warnings.insert(0, format_message("tui-fence-why", node=self.model.short_name(self.action.node or "")))
         lines.append(())
         for warning in warnings:
-            lines += wrap(((" ! ", "warn"), (self.model.shorten(warning), "warn")), self.about.size.width)
+            lines += wrap_runs(((" ! ", "warn"), (self.model.shorten_names(warning), "warn")), self.about.size.width)
         if self.scopes:
             lines.append(self.scope_line())
         undo = ((pad(_("undo"), 9), "muted"), (plan.undo or _("none"), "text" if plan.undo else "warn"))
-        return [*lines, *wrap(undo, self.about.size.width), *self.command_lines(plan)]
+        return [*lines, *wrap_runs(undo, self.about.size.width), *self.command_lines(plan)]
 
     def command_lines(self, plan: ActionPlan) -> list[Cell]:
-        return wrap(((pad(_("command"), 9), "muted"), (plan.command, "text")), self.about.size.width)
+        return wrap_runs(((pad(_("command"), 9), "muted"), (plan.command, "text")), self.about.size.width)
 
     def scope_line(self) -> Cell:
         runs: list[tuple[str, str]] = [(pad(_("scope"), 9), "muted")]
@@ -244,7 +244,7 @@ class PlanScreen(ModalScreen[bool]):
 
     def effect_lines(self, effect: PlannedEffect) -> list[Cell]:
         mark = self.progress_mark(effect) if self.running_since is not None else ("  ", "text")
-        return impact.lines(effect, self.model, self.about.size.width, mark)
+        return impact.render_effect(effect, self.model, self.about.size.width, mark)
 
     # --- progress ---
 
@@ -262,15 +262,15 @@ class PlanScreen(ModalScreen[bool]):
         assert self.running_since is not None
         settled = self.settled
         if settled is None:
-            elapsed = formatting.age(self.model.clock() - self.running_since)
+            elapsed = formatting.format_age(self.model.clock() - self.running_since)
             return [] if self.over else [((format_message("tui-plan-running", elapsed=elapsed), "busy"),)]
-        elapsed = formatting.latency(max(1.0, settled.elapsed_ms))
+        elapsed = formatting.format_latency(max(1.0, settled.elapsed_ms))
         code, tone = ("tui-plan-timeout", "warn") if not settled.done else ("tui-plan-not-ok", "bad")
         if settled.done and settled.ok:
             code, tone = "tui-plan-done", "ok"
         ended: Cell = ((format_message(code, elapsed=elapsed), tone),)
         if self.undoable:
-            key = keys_of(BY_ID["ui.undo"], self.model.keymap)[0]
+            key = format_keys(BY_ID["ui.undo"], self.model.keymap)[0]
             ended = (*ended, (f"  {format_message('tui-undo-key', key=key)}", "muted"))
         return [ended, *(((f"  {s.text}", tone),) for s in settled.said)]
 
@@ -281,7 +281,9 @@ class PlanScreen(ModalScreen[bool]):
         if self.plan is None or self.plan.refused is not None or self.running_since is not None or not self.plan.level:
             return ""
         if self.plan.level >= 4 and self.model.source.age(self.model.clock()) > MOST_AGE_S:
-            return format_message("tui-plan-stale", age=formatting.age(self.model.source.age(self.model.clock())))
+            return format_message(
+                "tui-plan-stale", age=formatting.format_age(self.model.source.age(self.model.clock()))
+            )
         if self.name_missing:
             self.armed_at = None
             return format_message("tui-plan-type", name=self.must_type)
@@ -325,7 +327,7 @@ class PlanScreen(ModalScreen[bool]):
 
     def action_copy(self) -> None:
         if self.plan is not None:
-            copy(self.app, self.plan.command)
+            copy_to_clipboard(self.app, self.plan.command)
 
     def action_undo(self) -> None:
         if self.undoable:
@@ -346,7 +348,7 @@ class PlanScreen(ModalScreen[bool]):
         self.running_since = self.model.clock()
         self.note = ((format_message("tui-plan-sent"), "muted"),)
         self.paint()
-        unseen(self)
+        discard_typeahead(self)
         try:
             outcome = await self.model.act(self.target, action)
         except ControlError as error:
@@ -372,7 +374,7 @@ class PlanScreen(ModalScreen[bool]):
     async def follow(self, ticket: int) -> None:
         self.paint()
         try:
-            self.settled = await self.model.client(self.target).wait_settled(ticket, SETTLE_S)
+            self.settled = await self.model.get_client(self.target).wait_settled(ticket, SETTLE_S)
         except ControlError as error:
             self.note = ((format_message("tui-plan-unknown", why=str(error)), "warn"),)
         self.over = True

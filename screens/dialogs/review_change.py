@@ -21,12 +21,12 @@ from hbcore.api.schema import DraftResult
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
-from hbtui.state.model import Model
-from hbtui.terminal.clipboard import copy
-from hbtui.terminal.typeahead import unseen
+from hbtui.state.model import AppModel
+from hbtui.terminal.clipboard import copy_to_clipboard
+from hbtui.terminal.typeahead import discard_typeahead
 from hbtui.views import formatting, impact, validation
 from hbtui.views.rows import Cell
-from hbtui.views.wrap import wrap
+from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.bar import Bar
 
 _DIFF = {"+": "ok", "-": "bad"}
@@ -48,7 +48,7 @@ class Change(ModalScreen[bool]):
         Binding("right", "app.focus_next", show=False, id="change.right"),
     ]
 
-    def __init__(self, model: Model, title: str, words: Sequence[str], name: str = "") -> None:
+    def __init__(self, model: AppModel, title: str, words: Sequence[str], name: str = "") -> None:
         super().__init__()
         self.model = model
         self.title_text = title
@@ -95,7 +95,7 @@ class Change(ModalScreen[bool]):
         self.built = True
         (self.typed if self.must_type else self.cancel).focus()
         if self.must_type:
-            unseen(self)  # a name that was typed before the dialog appeared confirms nothing
+            discard_typeahead(self)  # a name that was typed before the dialog appeared confirms nothing
         self.set_interval(0.2, self.tick)
         self.ask()
 
@@ -116,7 +116,7 @@ class Change(ModalScreen[bool]):
             self.cancel.focus()
         elif self.name_missing:
             self.typed.focus()
-        if self.agreed and self.drafted is not None and not validation.to_read(self.drafted):
+        if self.agreed and self.drafted is not None and not validation.needs_review(self.drafted):
             self.action_apply()
         self.agreed = False
 
@@ -136,7 +136,7 @@ class Change(ModalScreen[bool]):
     def tick(self) -> None:
         if self.since is not None and self.took is None:
             if self.made and not self.definition:
-                elapsed = formatting.age(self.model.clock() - self.since)
+                elapsed = formatting.format_age(self.model.clock() - self.since)
                 self.note = ((format_message("tui-plan-running", elapsed=elapsed), "busy"),)
             self.check_loaded()
             self.paint()
@@ -150,10 +150,12 @@ class Change(ModalScreen[bool]):
         up = [node for node in status.nodes if node.state != "offline"]
         if not self.model.stale and all(node.definition == self.definition for node in up):
             self.took = now - self.since
-            self.note = ((format_message("tui-change-done", elapsed=formatting.latency(self.took * 1000)), "ok"),)
+            self.note = (
+                (format_message("tui-change-done", elapsed=formatting.format_latency(self.took * 1000)), "ok"),
+            )
         elif now - self.since > RELOAD_TIMEOUT_S:
             self.took = now - self.since
-            self.note = ((format_message("tui-change-late", elapsed=formatting.age(self.took)), "warn"),)
+            self.note = ((format_message("tui-change-late", elapsed=formatting.format_age(self.took)), "warn"),)
 
     def paint(self) -> None:
         if not self.built:
@@ -180,13 +182,15 @@ class Change(ModalScreen[bool]):
         if drafted is None:
             return [((" ", "text"),)]
         if drafted.refused is not None:
-            return [line for text, tone in validation.sentences(drafted) for line in wrap(((text, tone),), width)]
+            return [
+                line for text, tone in validation.list_messages(drafted) for line in wrap_runs(((text, tone),), width)
+            ]
         told = [
             line
-            for text, tone in validation.sentences(drafted)
-            for line in wrap(((" ! ", tone), (self.model.shorten(text), tone)), width)
+            for text, tone in validation.list_messages(drafted)
+            for line in wrap_runs(((" ! ", tone), (self.model.shorten_names(text), tone)), width)
         ]
-        command = wrap(((pad(_("command"), 9), "muted"), (drafted.command, "text")), width)
+        command = wrap_runs(((pad(_("command"), 9), "muted"), (drafted.command, "text")), width)
         if len(command) > COMMAND_LINES:
             command = [*command[: COMMAND_LINES - 1], ((f"  {format_message('tui-change-command')}", "muted"),)]
         changes: list[Cell] = []
@@ -194,9 +198,9 @@ class Change(ModalScreen[bool]):
             changes.append(((name, "strong"),))
             for text in texts:
                 if not text.startswith("@@"):
-                    changes += wrap(((f" {text}", _DIFF.get(text[:1], "muted")),), width)
+                    changes += wrap_runs(((f" {text}", _DIFF.get(text[:1], "muted")),), width)
         changes = changes or [((format_message("tui-plan-nothing"), "muted"),)]
-        told = [*(line for one in drafted.effects for line in impact.lines(one, self.model, width)), *told]
+        told = [*(line for one in drafted.effects for line in impact.render_effect(one, self.model, width)), *told]
         room = max(3, self.size.height - (OTHER_LINES if self.short else OTHER_LINES_TALL) - len(told) - len(command))
         if len(changes) > room:
             changes = [
@@ -241,7 +245,7 @@ class Change(ModalScreen[bool]):
 
     def action_copy(self) -> None:
         if self.drafted is not None:
-            copy(self.app, self.drafted.command)
+            copy_to_clipboard(self.app, self.drafted.command)
 
     def action_leave(self) -> None:
         self.dismiss(self.made)
@@ -250,14 +254,14 @@ class Change(ModalScreen[bool]):
         """Where the engine itself knows when all runs as it should."""
         assert self.since is not None, "it was sent"
         try:
-            settled = await self.model.client(self.target).wait_settled(ticket, RELOAD_TIMEOUT_S)
+            settled = await self.model.get_client(self.target).wait_settled(ticket, RELOAD_TIMEOUT_S)
         except ControlError as error:
             self.note = ((format_message("tui-plan-unknown", why=str(error)), "warn"),)
             self.took = self.model.clock() - self.since
             return
         self.took = self.model.clock() - self.since
         if settled.ok and not settled.said:
-            self.note = ((format_message("tui-plan-done", elapsed=formatting.latency(self.took * 1000)), "ok"),)
+            self.note = ((format_message("tui-plan-done", elapsed=formatting.format_latency(self.took * 1000)), "ok"),)
         else:
             said = " ".join(one.text for one in settled.said)
             self.note = ((said, "bad" if settled.done and not settled.ok else "warn"),)

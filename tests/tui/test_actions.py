@@ -309,7 +309,7 @@ async def test_connection_lost_while_the_dialog_is_open() -> None:
 async def test_what_the_engine_cannot_do_has_no_key() -> None:
     async with window(WIDE) as it:
         assert it.app.check_action("takeover", ()) is True and it.app.check_action("add_group", ()) is True
-        it.app.model.source.abilities = BackendCapabilities(engine="other", verbs=["standby", "online"])
+        it.app.model.source.capabilities = BackendCapabilities(engine="other", verbs=["standby", "online"])
         assert [it.app.check_action(action, ()) for action in ("takeover", "add_group", "output")] == [False] * 3
         assert it.app.check_action("standby", ()) is True
         it.app.repaint()

@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hbtui.app import FRAME_S, HbApp
+from hbtui.app import FRAME_INTERVAL_S, HbApp
 from hbtui.views.glyphs import ASCII
 from tests.support.tui.memory_cluster import TWO, Cluster, many, serving, troubled, two_nodes
 from tests.support.tui.pilot import NARROW, WIDE, Window, window
@@ -90,7 +90,7 @@ async def test_age_ticks_and_turns_stale_by_itself() -> None:
                 def header_at_age(age_s: float) -> str:
                     """Hold the data at this age, so that a slow machine cannot miss it. Only a timer repaints."""
                     now = real_clock()
-                    model.clock, model.source.received = lambda: now, now - age_s
+                    model.clock, model.source.received_at = lambda: now, now - age_s
                     return it.lines[0]
 
                 await it.until(lambda: "live 1.5 s" in header_at_age(1.5))
@@ -157,13 +157,13 @@ async def test_only_changed_lines_are_painted() -> None:
         await it.pilot.pause(0.3)
         it.app.repaint()
         await it.pilot.pause()
-        before = groups.painted
+        before = groups.lines_painted
         it.app.repaint()
         await it.pilot.pause()
-        assert groups.painted - before <= 1, "nothing changed, nothing painted (but a SINCE may tick)"
+        assert groups.lines_painted - before <= 1, "nothing changed, nothing painted (but a SINCE may tick)"
         it.cluster.set_group("group-001", state="failed")
         await it.until(lambda: "FAILED" in it.text)
-        assert groups.painted - before < 12
+        assert groups.lines_painted - before < 12
 
 
 async def test_cursor_stays_on_its_row_when_rows_come_and_go() -> None:
@@ -258,4 +258,4 @@ async def test_a_burst_of_news_is_few_paints() -> None:
         for _ in range(200):
             it.cluster.say("other", "burst")
         await it.until(lambda: len(it.app.model.store.events) >= 200 and painted > 0)
-        assert painted <= 5 + (time.monotonic() - begun) / FRAME_S
+        assert painted <= 5 + (time.monotonic() - begun) / FRAME_INTERVAL_S

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from hbcore.api.analysis.status_delta import compute_delta, stabilize
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import Action, ClusterEvent, HistoryRecord, HistorySegment
-from hbtui.state.history_cursor import Travel
+from hbtui.state.history_cursor import HistoryCursor
 from tests.support.tui.memory_cluster import ONE, TWO, troubled, two_nodes
 from tests.support.tui.pilot import NARROW, WIDE, Window, window
 
@@ -122,11 +122,11 @@ async def test_while_its_node_was_off_the_window_has_it_from_another_one() -> No
     async def ask(at: float, node: str) -> HistorySegment:
         return next((part for part in parts[node] if part.until is None or at < part.until), parts[node][-1])
 
-    travel = Travel(ask, lambda: [TWO])
+    travel = HistoryCursor(ask, lambda: [TWO])
     seen, at = [], 1300.0
     while (moment := await travel.step(at, -1)) is not None:
         seen.append((moment.at, moment.status.node))
         at = moment.at
     assert seen == [(1199, TWO), (1101, TWO), (1050, ONE)]
-    quiet = await travel.to(1150)
+    quiet = await travel.seek(1150)
     assert quiet is not None and quiet.status.node == TWO

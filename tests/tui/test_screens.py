@@ -90,7 +90,7 @@ async def test_undo_goes_back_step_by_step_and_the_log_has_each_line() -> None:
 @pytest.mark.parametrize("key", ["u", "U"])
 async def test_undo_key_works_in_the_dialog_that_offers_it(key: str) -> None:
     async with window(NARROW) as it:
-        it.app.like(replace(it.app.liked, keys={"ui.undo": key}))
+        it.app.apply_settings(replace(it.app.settings, keys={"ui.undo": key}))
         await it.press("s", "y")
         await it.shows("Done after", f"{key} takes it back")
         await it.press(key)

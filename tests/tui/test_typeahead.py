@@ -12,7 +12,7 @@ from textual.events import Key
 from textual.widgets import Input
 
 from hbcore.api.client.public import UnknownHostKey
-from hbtui.terminal.typeahead import TypedApp
+from hbtui.terminal.typeahead import TypeaheadApp
 from screens.dashboard import Dashboard
 from screens.dialogs.host_key import HostKey
 from screens.dialogs.picker import Choose
@@ -35,7 +35,7 @@ async def in_parts(it: Window, first: str, rest: str, steps: int) -> None:
 
 async def rests(it: Window) -> None:
     """What was typed is through."""
-    await it.until(lambda: not it.app.typing and not it.app.blind)
+    await it.until(lambda: not it.app.is_input_pending and not it.app.is_display_pending)
 
 
 async def test_letters_for_the_filter_reach_the_filter() -> None:
@@ -119,7 +119,7 @@ async def test_what_was_typed_for_a_dialog_does_not_reach_the_dashboard() -> Non
 
 async def test_a_question_that_appears_while_one_types_is_not_answered_by_that() -> None:
     async with window(WIDE) as it:
-        asking = asyncio.create_task(it.app.ask_host_key(UnknownHostKey("node9", 22, "ssh-ed25519", "SHA256:abc")))
+        asking = asyncio.create_task(it.app.prompt_host_key(UnknownHostKey("node9", 22, "ssh-ed25519", "SHA256:abc")))
         await asyncio.sleep(0)  # the question is on its way
         it.type("wow", "enter", "escape")
         await it.shows("Trust once")
@@ -139,7 +139,7 @@ class Slow(Vertical):
         await asyncio.sleep(0.05)
 
 
-class TwoFields(TypedApp):
+class TwoFields(TypeaheadApp):
     """Enter leads from the first to the second."""
 
     def compose(self) -> ComposeResult:
@@ -158,6 +158,6 @@ async def test_letters_behind_enter_reach_the_field_to_which_it_leads() -> None:
             app.post_message(Key(key, key if len(key) == 1 else None))
         await pilot.pause()
         async with asyncio.timeout(10):
-            while app.typing:  # noqa: ASYNC110 - no event tells it
+            while app.is_input_pending:  # noqa: ASYNC110 - no event tells it
                 await asyncio.sleep(0.01)
         assert [field.value for field in app.query(Input)] == ["ab", "cd"]

@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from hbcore.api.client.public import UnknownHostKey
-from hbtui.demo import Demo, LabState, NodeState, Seen
+from hbtui.demo import Demo, DemoClientStats, DemoLabState, DemoNodeState
 from tests.support.processes.tree import alive, children_of
 from tests.support.tui.pilot import window
 from tests.support.tui.terminal import Terminal
@@ -46,46 +46,46 @@ def test_failover_by_keys_and_nothing_left(ending: str) -> None:
     assert not alive(left)
 
 
-def lab(**nodes: NodeState) -> LabState:
-    return LabState(nodes=nodes)
+def lab(**nodes: DemoNodeState) -> DemoLabState:
+    return DemoLabState(nodes=nodes)
 
 
-ON, OFF, FROZEN = NodeState(power="on"), NodeState(power="off"), NodeState(power="on", frozen="ours")
+ON, OFF, FROZEN = DemoNodeState(power="on"), DemoNodeState(power="off"), DemoNodeState(power="on", frozen="ours")
 
 
 def test_keys_say_what_they_would_do_now() -> None:
     demo = Demo()
-    demo.lab, demo.seen = lab(node1=ON, node2=ON), Seen(node="node2", silent_ms=2.0)
-    assert demo.labels()["demo.power"] == "Power off node2"
-    assert demo.labels()["demo.oneway"] == "Cut node1>node2"
-    demo.lab = msgspec.structs.replace(demo.lab, beats_cut=[{"from": "node1", "to": "node2"}])
-    assert demo.labels()["demo.oneway"] == "Cut node2>node1"
-    demo.lab = msgspec.structs.replace(demo.lab, beats_cut=[{"from": "node2", "to": "node1"}], ping=False)
-    assert demo.labels()["demo.oneway"] == "Mend beats" and demo.labels()["demo.ping"] == "Ping node on"
-    demo.lab = lab(node1=FROZEN, node2=OFF)
-    assert demo.labels()["demo.power"] == "Power on node2" and demo.labels()["demo.freeze"] == "Thaw node1"
+    demo.lab_state, demo.client_stats = lab(node1=ON, node2=ON), DemoClientStats(node="node2", silent_ms=2.0)
+    assert demo.key_labels()["demo.power"] == "Power off node2"
+    assert demo.key_labels()["demo.oneway"] == "Cut node1>node2"
+    demo.lab_state = msgspec.structs.replace(demo.lab_state, beats_cut=[{"from": "node1", "to": "node2"}])
+    assert demo.key_labels()["demo.oneway"] == "Cut node2>node1"
+    demo.lab_state = msgspec.structs.replace(demo.lab_state, beats_cut=[{"from": "node2", "to": "node1"}], ping=False)
+    assert demo.key_labels()["demo.oneway"] == "Mend beats" and demo.key_labels()["demo.ping"] == "Ping node on"
+    demo.lab_state = lab(node1=FROZEN, node2=OFF)
+    assert demo.key_labels()["demo.power"] == "Power on node2" and demo.key_labels()["demo.freeze"] == "Thaw node1"
 
 
 @pytest.mark.parametrize("width", [80, 120])
 def test_the_bar_fits_and_says_silence(width: int) -> None:
     demo = Demo()
-    demo.lab, demo.note = lab(node1=ON, node2=ON), None
-    demo.seen = Seen(
+    demo.lab_state, demo.notice = lab(node1=ON, node2=ON), None
+    demo.client_stats = DemoClientStats(
         node="node1", page="node1", answers_per_s=495.0, pages_per_s=67.0, owners=["node1"], silent_ms=2.0,
         outage_ms=666.0, page_outage_ms=723.0,
     )  # fmt: skip
-    lines = ["".join(text for text, _ in line) for line in demo.lines(width)]
+    lines = ["".join(text for text, _ in line) for line in demo.render_bar(width)]
     assert all(len(line) <= width for line in lines), lines
     assert "node1" in lines[0] and "666 ms" in lines[0] and "495/s" in lines[0]
-    demo.seen = msgspec.structs.replace(demo.seen, silent_ms=312.0, node=None)
-    assert "NO ANSWER for 312 ms" in "".join(text for text, _ in demo.lines(width)[0])
+    demo.client_stats = msgspec.structs.replace(demo.client_stats, silent_ms=312.0, node=None)
+    assert "NO ANSWER for 312 ms" in "".join(text for text, _ in demo.render_bar(width)[0])
 
 
 async def test_a_lab_that_cannot_start_is_said() -> None:
     demo = Demo(command=(sys.executable, "-c", "import sys; print('no room \x1b[2J', file=sys.stderr); sys.exit(1)"))
     await demo.start()
-    await async_until(lambda: demo.note is not None and "ended" in demo.note[0])
-    assert demo.note is not None and demo.note[0] == "The lab ended: no room [2J."
+    await async_until(lambda: demo.notice is not None and "ended" in demo.notice[0])
+    assert demo.notice is not None and demo.notice[0] == "The lab ended: no room [2J."
     await demo.close()
 
 
@@ -93,7 +93,7 @@ async def test_an_unknown_host_key_is_asked_and_nothing_is_the_default() -> None
     question = UnknownHostKey(host="hb1", port=22, key_type="ssh-ed25519", fingerprint="SHA256:abc[/x]")
     async with window() as it:
         for keys, answer in ((["enter"], "abort"), (["escape"], "abort"), (["o"], "once"), (["w"], "save")):
-            asked = asyncio.create_task(it.app.ask_host_key(question))
+            asked = asyncio.create_task(it.app.prompt_host_key(question))
             await it.shows("Unknown SSH host", "SHA256:abc[/x]", "[hb1]:22")
             await it.press(*keys)
             assert await asyncio.wait_for(asked, 60) == answer

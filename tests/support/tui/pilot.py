@@ -42,7 +42,7 @@ class Window(Struct):
     async def press(self, *keys: str) -> None:
         """As a person does who looks first, and reads a plan before the answer to it."""
         for key in keys:
-            await self.until(lambda: not self.app.blind and not self._plan_awaited)
+            await self.until(lambda: not self.app.is_display_pending and not self._plan_awaited)
             await self.pilot.press(key)
 
     @property

@@ -16,8 +16,8 @@ pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout")]
 def test_one_sees_all_and_goes_to_the_one_in_trouble(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     with node() as (shop, _), node("troubled") as (mail, _), Tmux([str(shop)], NARROW) as tmux:
-        settings.save(settings.place(), ["cluster", "mail"], [str(mail)])
-        settings.save(settings.place(), ["cluster", "gone"], [str(tmp_path / "none.sock")])
+        settings.save(settings.default_path(), ["cluster", "mail"], [str(mail)])
+        settings.save(settings.default_path(), ["cluster", "gone"], [str(tmp_path / "none.sock")])
         tmux.shows("live", "httpd")
         tmux.press("0")
         tmux.shows("Clusters", "* web", "OK", "CRITICAL", "node2 is heard one-way", "gone", "does not run")
@@ -31,4 +31,4 @@ def test_one_sees_all_and_goes_to_the_one_in_trouble(tmp_path: Path, monkeypatch
         tmux.shows("* mail", "  shop")
         tmux.press("End", "Delete")
         tmux.hides("shop")
-        assert settings.load(settings.place()).clusters.keys() == {"mail", "gone"}
+        assert settings.load(settings.default_path()).clusters.keys() == {"mail", "gone"}

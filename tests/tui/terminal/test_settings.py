@@ -23,15 +23,15 @@ cluster shop root@hb1 root@hb2
 @pytest.fixture
 def path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
-    return settings.place()
+    return settings.default_path()
 
 
 def test_a_change_rewrites_its_own_line(path: Path) -> None:
-    assert settings.load(path) == settings.Settings(), "no file is no problem"
+    assert settings.load(path) == settings.TuiSettings(), "no file is no problem"
     path.parent.mkdir()
     path.write_text(FILE)
     found = settings.load(path)
-    assert (found.glyphs, found.keys, found.problems) == ("ascii", {"node.standby": "f5,B"}, [])
+    assert (found.glyphs, found.keys, found.errors) == ("ascii", {"node.standby": "f5,B"}, [])
     assert found.clusters == {"shop": ["root@hb1", "root@hb2"]}
     settings.save(path, ["key", "node.standby"], ["f8"])
     settings.save(path, ["colours"], ["hbtui-light"])
@@ -44,15 +44,15 @@ def test_what_is_wrong_is_named_and_the_rest_holds(path: Path) -> None:
     path.parent.mkdir()
     path.write_text('glyph ascii\nkey node.stanby f5\nglyphs red\nkey node.standby\n"\ncolours hbtui-light\n')
     found = settings.load(path)
-    assert found.colours == "hbtui-light"
+    assert found.theme == "hbtui-light"
     wanted = (
         ":1: there is no glyph; the nearest is glyphs",
         "nearest is node.standby",
         "auto, unicode, ascii",
         "needs a",
     )
-    assert len(found.problems) == 5
-    for problem, text in zip(found.problems, wanted, strict=False):
+    assert len(found.errors) == 5
+    for problem, text in zip(found.errors, wanted, strict=False):
         assert text in problem
 
 
@@ -75,4 +75,4 @@ def test_chosen_in_the_window_and_there_at_the_next_start(path: Path) -> None:
             tmux.insist("Escape", lambda screen: "w Standby" in screen)
         with Tmux([str(socket)], NARROW) as tmux:
             tmux.shows("httpd", "w Standby", "+- 1 Nodes")
-    assert settings.load(path) == settings.Settings(glyphs="ascii", keys={"node.standby": "w"})
+    assert settings.load(path) == settings.TuiSettings(glyphs="ascii", keys={"node.standby": "w"})

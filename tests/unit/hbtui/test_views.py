@@ -14,13 +14,13 @@ from hbcore.api.client.public import PeerPollState, build_node_view
 from hbcore.api.schema import ClusterStatus, GroupStatus, Message, PlannedEffect
 from hbtui import keymap
 from hbtui.state import filter
-from hbtui.state.node_views import Opinions
-from hbtui.state.store import Source, Store
+from hbtui.state.node_views import NodeViewSet
+from hbtui.state.store import StatusSource, StatusStore
 from hbtui.views import detail, formatting, header
-from hbtui.views.glyphs import ASCII, UNICODE, Glyphs, choose
-from hbtui.views.rows import Row, View, event_rows, group_rows, node_rows
-from hbtui.views.sparkline import CELL_S, CELLS, LOST, History, spark, step
-from hbtui.views.wrap import wrap
+from hbtui.views.glyphs import ASCII, UNICODE, Glyphs, select_glyphs
+from hbtui.views.rows import Row, ViewContext, event_rows, group_rows, node_rows
+from hbtui.views.sparkline import BUCKET_S, LOST_SAMPLE, MAX_BUCKETS, SampleSeries, render_sparkline, scale_step
+from hbtui.views.wrap import wrap_runs
 from screens.dialogs.plan import effect_done
 from tests.support.tui.memory_cluster import ONE, TWO, Cluster, many, troubled, two_nodes
 
@@ -33,30 +33,30 @@ def text_of(rows: list[Row]) -> list[str]:
 
 
 def test_scale_is_fixed_and_logarithmic() -> None:
-    assert step(0.05, 500, 8) == 0 and step(0.1, 500, 8) == 0
-    assert step(500, 500, 8) == 7 and step(90_000, 500, 8) == 7
-    steps = [step(ms, 500, 8) for ms in (0.1, 0.3, 0.9, 2.5, 7.5, 21, 60, 200)]
+    assert scale_step(0.05, 500, 8) == 0 and scale_step(0.1, 500, 8) == 0
+    assert scale_step(500, 500, 8) == 7 and scale_step(90_000, 500, 8) == 7
+    steps = [scale_step(ms, 500, 8) for ms in (0.1, 0.3, 0.9, 2.5, 7.5, 21, 60, 200)]
     assert steps == list(range(8)), "each step is about a factor of 2.9"
     # 1 ms of noise stays low whatever else is in the window
-    assert spark((0.4, 0.5, 0.4), UNICODE, 250, 500) == (("▂▂▂", "ok"),)
+    assert render_sparkline((0.4, 0.5, 0.4), UNICODE, 250, 500) == (("▂▂▂", "ok"),)
 
 
 def test_tones_step_at_warntime_and_deadtime() -> None:
-    runs = spark((None, 1.0, 250.0, 499.0, 500.0, LOST), UNICODE, 250, 500)
+    runs = render_sparkline((None, 1.0, 250.0, 499.0, 500.0, LOST_SAMPLE), UNICODE, 250, 500)
     assert [tone for _, tone in runs] == ["muted", "ok", "warn", "bad"]
     assert runs[0][0] == " " and runs[-1][0] == "█×"
-    assert spark((LOST,), ASCII, 250, 500) == (("x", "bad"),)
+    assert render_sparkline((LOST_SAMPLE,), ASCII, 250, 500) == (("x", "bad"),)
 
 
 def test_history_keeps_the_worst_of_a_window_and_leaves_gaps() -> None:
-    history = History()
-    for at, rtt in ((0.0, 1.0), (1.0, 9.0), (4.9, 2.0), (5.0, 3.0), (15.0, LOST), (16.0, None)):
+    history = SampleSeries()
+    for at, rtt in ((0.0, 1.0), (1.0, 9.0), (4.9, 2.0), (5.0, 3.0), (15.0, LOST_SAMPLE), (16.0, None)):
         history.add(at, rtt)
-    assert history.cells(16.0, 4) == (9.0, 3.0, None, LOST)
-    assert history.cells(100.0, 3) == (None, None, None)
+    assert history.recent(16.0, 4) == (9.0, 3.0, None, LOST_SAMPLE)
+    assert history.recent(100.0, 3) == (None, None, None)
     for number in range(10_000):
-        history.add(number * CELL_S, 1.0)
-    assert len(history.cells(10_000 * CELL_S, CELLS)) == CELLS
+        history.add(number * BUCKET_S, 1.0)
+    assert len(history.recent(10_000 * BUCKET_S, MAX_BUCKETS)) == MAX_BUCKETS
 
 
 # --- figures ---
@@ -67,7 +67,7 @@ def test_history_keeps_the_worst_of_a_window_and_leaves_gaps() -> None:
     [(None, "-"), (-3, "0s"), (8.9, "8s"), (125, "2m05s"), (11_220, "3h07m"), (273_600, "3d04h"), (35_600_000, "412d")],
 )
 def test_durations(seconds: float | None, text: str) -> None:
-    assert formatting.duration(seconds) == text and len(text) <= 6
+    assert formatting.format_duration(seconds) == text and len(text) <= 6
 
 
 @pytest.mark.parametrize(
@@ -75,11 +75,11 @@ def test_durations(seconds: float | None, text: str) -> None:
     [(None, "-"), (0.04, "0.04 ms"), (0.41, "0.4 ms"), (38.12, "38.1 ms"), (412, "412 ms"), (1234, "1.2 s")],
 )
 def test_latencies(ms: float | None, text: str) -> None:
-    assert formatting.latency(ms) == text and len(text) <= 8
+    assert formatting.format_latency(ms) == text and len(text) <= 8
 
 
 def test_a_timing_in_a_status_is_read_back() -> None:
-    assert [formatting.milliseconds(t) for t in ("500 ms", "12 s", "0.5s", "2", "on", "-1 s", "1e9")] == [
+    assert [formatting.parse_duration_ms(t) for t in ("500 ms", "12 s", "0.5s", "2", "on", "-1 s", "1e9")] == [
         500.0, 12_000.0, 500.0, 2000.0, None, None, None,
     ]  # fmt: skip
 
@@ -130,8 +130,8 @@ def test_any_text_is_a_filter(text: str) -> None:
 
 def test_a_group_stays_with_the_resource_that_matches() -> None:
     status = many(4, 6, 3)
-    rows = group_rows(status, View(UNICODE, keep=filter.parse("res-002-1")))
-    assert [row.key for row in rows if not row.note] == ["group:group-002", "resource:group-002/res-002-1"]
+    rows = group_rows(status, ViewContext(UNICODE, row_filter=filter.parse("res-002-1")))
+    assert [row.key for row in rows if not row.is_note] == ["group:group-002", "resource:group-002/res-002-1"]
 
 
 # --- wrapping ---
@@ -142,16 +142,16 @@ def test_a_group_stays_with_the_resource_that_matches() -> None:
     st.integers(min_value=4, max_value=50),
 )
 def test_wrap_loses_nothing_and_stays_inside(runs: list[tuple[str, str]], width: int) -> None:
-    lines = wrap(tuple(runs), width)
+    lines = wrap_runs(tuple(runs), width)
     assert all(cell_len("".join(t for t, _ in line)) <= max(width, 2) for line in lines)
     squeezed = "".join("".join(t for t, _ in line) for line in lines).replace(" ", "")
     assert squeezed == "".join(t for t, _ in runs).replace(" ", "")
 
 
 def test_wrap_hangs_under_the_label() -> None:
-    lines = wrap((("label    ", "muted"), ("one two three four five six", "text")), 27)
+    lines = wrap_runs((("label    ", "muted"), ("one two three four five six", "text")), 27)
     assert ["".join(t for t, _ in line) for line in lines] == ["label    one two three four", "         five six"]
-    lines = wrap((("! ", "warn"), ("it stays there for 8 h at most", "text")), 23)
+    lines = wrap_runs((("! ", "warn"), ("it stays there for 8 h at most", "text")), 23)
     assert ["".join(t for t, _ in line) for line in lines] == ["! it stays there for ", "  8 h at most"]
 
 
@@ -159,7 +159,7 @@ def test_wrap_hangs_under_the_label() -> None:
 
 
 def test_rows_of_the_healthy_cluster() -> None:
-    status, view = two_nodes(), View(UNICODE, width=56)
+    status, view = two_nodes(), ViewContext(UNICODE, width=56)
     nodes = text_of(node_rows(status, view))
     assert nodes[0].startswith("✔ node1") and "self" in nodes[0]
     assert "two-way" in nodes[1] and "✔ eth0 mcast up" in nodes[2] and "0.4 ms" in nodes[2]
@@ -171,31 +171,31 @@ def test_rows_of_the_healthy_cluster() -> None:
 
 
 def test_a_moved_group_shows_home_and_pin() -> None:
-    rows = text_of(group_rows(troubled(), View(UNICODE, width=56)))
+    rows = text_of(group_rows(troubled(), ViewContext(UNICODE, width=56)))
     assert "node2 ⇄ node1" in rows[0]
     assert "pinned to node2 by root until 2026-11-22 17:00" in rows[1]
 
 
 def test_folded_groups_show_one_row_unless_something_is_wrong() -> None:
     status = many(2, 3, 4)
-    assert len(group_rows(status, View(UNICODE, folded=lambda name: True))) == 3
+    assert len(group_rows(status, ViewContext(UNICODE, is_folded=lambda name: True))) == 3
     broken = msgspec.structs.replace(
         status.groups[0], state="blocked", why=[Message(code="w", text="fence or confirm")]
     )
     status = msgspec.structs.replace(status, groups=[broken, *status.groups[1:]])
-    rows = text_of(group_rows(status, View(UNICODE, folded=lambda name: True)))
+    rows = text_of(group_rows(status, ViewContext(UNICODE, is_folded=lambda name: True)))
     assert "BLOCKED" in rows[0] and "fence or confirm" in rows[1]
 
 
 def test_keys_of_rows_are_unique() -> None:
     for status in (two_nodes(), troubled(), many(5, 9, 3)):
-        view = View(UNICODE)
+        view = ViewContext(UNICODE)
         for rows in (node_rows(status, view), group_rows(status, view)):
             assert len({row.key for row in rows}) == len(rows)
     cluster = Cluster(two_nodes())
     for _ in range(3):
         cluster.say("link", "again")
-    assert len({row.key for row in event_rows(cluster.log, View(UNICODE), [])}) == 4
+    assert len({row.key for row in event_rows(cluster.log, ViewContext(UNICODE), [])}) == 4
 
 
 @pytest.mark.parametrize("glyphs", [UNICODE, ASCII])
@@ -217,8 +217,8 @@ def test_every_glyph_is_one_cell(glyphs: Glyphs) -> None:
     ):
         assert cell_len(glyphs[name]) == 1, name
     assert len(glyphs.ramp) == 8
-    assert choose("auto", "ISO-8859-1", {}) is ASCII and choose("auto", "UTF-8", {}) is UNICODE
-    assert choose("auto", "UTF-8", {"HBTUI_GLYPHS": "ascii"}) is ASCII
+    assert select_glyphs("auto", "ISO-8859-1", {}) is ASCII and select_glyphs("auto", "UTF-8", {}) is UNICODE
+    assert select_glyphs("auto", "UTF-8", {"HBTUI_GLYPHS": "ascii"}) is ASCII
 
 
 # --- detail and protection ---
@@ -227,46 +227,50 @@ def test_every_glyph_is_one_cell(glyphs: Glyphs) -> None:
 @pytest.mark.parametrize("make", [two_nodes, troubled])
 def test_every_row_has_a_detail(make: object) -> None:
     status: ClusterStatus = make()  # type: ignore[operator]
-    cluster, view = Cluster(status), View(UNICODE)
+    cluster, view = Cluster(status), ViewContext(UNICODE)
     rows = [*node_rows(status, view), *group_rows(status, view), *event_rows(cluster.log, view, [])]
     for row in rows:
-        if not row.note:
-            lines = detail.page(status, cluster.log, row.key, view)
+        if not row.is_note:
+            lines = detail.render_page(status, cluster.log, row.key, view)
             assert len(lines) >= 3, row.key
             assert "no longer part" not in str(lines)
-    assert "no longer part" in str(detail.detail(status, [], "group:gone", view))
+    assert "no longer part" in str(detail.render_detail(status, [], "group:gone", view))
 
 
 def test_protection_spells_out_holes_and_our_values() -> None:
-    said = "\n".join("".join(t for t, _ in line) for line in detail.protection(two_nodes(), View(UNICODE)))
+    said = "\n".join(
+        "".join(t for t, _ in line) for line in detail.render_protection(two_nodes(), ViewContext(UNICODE))
+    )
     for wanted in ("classic: ", "H1:", "H7:", "keepalive 100 ms (heartbeat 1 s)", "deadtime 500 ms", "mcast eth0"):
         assert wanted in said
     bare = msgspec.structs.replace(two_nodes(), values=[], protection=msgspec.structs.replace(
         two_nodes().protection, level="full", holes=[]))  # fmt: skip
-    assert "no known hole" in str(detail.protection(bare, View(UNICODE)))
+    assert "no known hole" in str(detail.render_protection(bare, ViewContext(UNICODE)))
 
 
 # --- header ---
 
 
 def test_freshness_in_words() -> None:
-    source = Source("x", phase="live", status=two_nodes(), received=100.0)
-    assert header.freshness(source, 100.3) == ("live", "ok")
-    assert header.freshness(source, 102.9)[0] == "live 2.9 s"
-    assert header.freshness(source, 104.2) == ("stale 4.2 s", "alarm")
+    source = StatusSource("x", phase="live", status=two_nodes(), received_at=100.0)
+    assert header.describe_freshness(source, 100.3) == ("live", "ok")
+    assert header.describe_freshness(source, 102.9)[0] == "live 2.9 s"
+    assert header.describe_freshness(source, 104.2) == ("stale 4.2 s", "alarm")
     source.phase, source.retry_at = "lost", 107.0
-    assert header.freshness(source, 105.0)[0] == "reconnecting in 2 s, data 5.0 s old"
-    assert header.freshness(source, 107.0)[0] == "reconnecting now, data 7.0 s old"
+    assert header.describe_freshness(source, 105.0)[0] == "reconnecting in 2 s, data 5.0 s old"
+    assert header.describe_freshness(source, 107.0)[0] == "reconnecting now, data 7.0 s old"
     source.retry_at = math.inf
-    assert header.freshness(source, 107.0)[0].startswith("disconnected")
-    assert header.freshness(Source("x"), 0.0) == ("connecting", "warn")
+    assert header.describe_freshness(source, 107.0)[0].startswith("disconnected")
+    assert header.describe_freshness(StatusSource("x"), 0.0) == ("connecting", "warn")
 
 
 @pytest.mark.parametrize("width", [12, 40, 60, 80, 100, 120, 200])
 def test_the_age_is_never_dropped_from_the_top_line(width: int) -> None:
-    source = Source("x", phase="live", role="operator", node=ONE, transport="ssh", status=two_nodes(), received=100.0)
-    other = Source("y", phase="lost", node=TWO, retry_at=200.0)
-    runs = header.top_line([source, other], source, 100.3, 0.0, UNICODE, width)
+    source = StatusSource(
+        "x", phase="live", role="operator", node=ONE, transport="ssh", status=two_nodes(), received_at=100.0
+    )
+    other = StatusSource("y", phase="lost", node=TWO, retry_at=200.0)
+    runs = header.render_top_line([source, other], source, 100.3, 0.0, UNICODE, width)
     text = "".join(t for t, _ in runs)
     assert "live" in text
     if width >= 60:
@@ -277,9 +281,11 @@ def test_the_age_is_never_dropped_from_the_top_line(width: int) -> None:
 
 @pytest.mark.parametrize("width", range(60, 130))
 def test_the_other_nodes_keep_their_distance(width: int) -> None:
-    source = Source("x", phase="live", role="admin", node=ONE, transport="local", status=two_nodes(), received=100.0)
-    other = Source("y", phase="live", role="admin", node=TWO, status=two_nodes(), received=100.0)
-    text = "".join(t for t, _ in header.top_line([source, other], source, 100.3, 0.0, UNICODE, width))
+    source = StatusSource(
+        "x", phase="live", role="admin", node=ONE, transport="local", status=two_nodes(), received_at=100.0
+    )
+    other = StatusSource("y", phase="live", role="admin", node=TWO, status=two_nodes(), received_at=100.0)
+    text = "".join(t for t, _ in header.render_top_line([source, other], source, 100.3, 0.0, UNICODE, width))
     assert "ADMIN" not in text or "  ADMIN" in text, text
 
 
@@ -287,7 +293,7 @@ def test_alarms_worst_first_and_counted() -> None:
     base = troubled()
     quiet = msgspec.structs.replace(base.alarms[0], text="quiet", severity="warning", since=base.at)
     status = msgspec.structs.replace(base, alarms=[quiet, quiet, *base.alarms])
-    lines = ["".join(t for t, _ in line) for line in header.alarm_lines(status, UNICODE, 0.0, 1, 80)]
+    lines = ["".join(t for t, _ in line) for line in header.render_alarm_lines(status, UNICODE, 0.0, 1, 80)]
     assert "one-way on every link" in lines[0] and "+2 more" in lines[0] and len(lines) == 1
 
 
@@ -326,17 +332,17 @@ def test_ids_are_unique_and_keys_do_not_clash_or_get_eaten() -> None:
 
 
 def test_stale_status_is_unknown_and_the_history_bar_uses_a_live_source() -> None:
-    dead = Source("x", phase="lost", node=ONE, status=two_nodes(), received=50.0)
-    live = Source("y", phase="live", node=TWO, status=troubled(), received=100.0)
-    assert header.judged(dead, 100.3)[1] == "UNKNOWN"
-    ((text, _),) = header.past_line([dead, live], two_nodes(), 100.3, 0.0, 200)
-    assert header.judged(live, 100.3)[1] in text and "OK" not in text
+    dead = StatusSource("x", phase="lost", node=ONE, status=two_nodes(), received_at=50.0)
+    live = StatusSource("y", phase="live", node=TWO, status=troubled(), received_at=100.0)
+    assert header.describe_health(dead, 100.3)[1] == "UNKNOWN"
+    ((text, _),) = header.render_history_line([dead, live], two_nodes(), 100.3, 0.0, 200)
+    assert header.describe_health(live, 100.3)[1] in text and "OK" not in text
 
 
 def test_alarms_of_other_nodes_are_listed_when_the_source_is_stale() -> None:
     other = msgspec.structs.replace(troubled(), node=TWO)
-    opinions = Opinions(beside={TWO: PeerPollState(TWO, build_node_view(other, 100.0))})
-    dead = Source("x", phase="lost", node=ONE, status=two_nodes(), received=50.0)
-    known = opinions.alarms(Store({"x": dead}), dead, 100.3)
+    opinions = NodeViewSet(polled_peers={TWO: PeerPollState(TWO, build_node_view(other, 100.0))})
+    dead = StatusSource("x", phase="lost", node=ONE, status=two_nodes(), received_at=50.0)
+    known = opinions.list_alarms(StatusStore({"x": dead}), dead, 100.3)
     assert [one.alarm.code for one in known] == [alarm.code for alarm in other.alarms] != []
     assert TWO in known[0].alarm.text

@@ -9,49 +9,49 @@ import pytest
 
 from hbcore.api.client.public import ControlError, resolve_node_target
 from hbcore.api.schema import ClusterEvent
-from hbtui.state.store import EVENTS_KEPT, STALE_S, Store
+from hbtui.state.store import MAX_EVENTS, STALE_AFTER_S, StatusStore
 from tests.support.tui.memory_cluster import ONE, TWO, many, two_nodes
 
 
 def test_the_screen_stays_with_its_source_while_that_is_fresh() -> None:
-    store = Store()
+    store = StatusStore()
     for target in ("a", "b"):
-        store.add(target).phase = "live"
+        store.add_source(target).phase = "live"
     store.publish("a", two_nodes(), 100.0)
     store.publish("b", msgspec.structs.replace(two_nodes(), node=TWO), 100.5)
-    looked = store.current(100.6)
+    looked = store.select_source(100.6)
     assert looked is not None
     other = store.sources["b" if looked.target == "a" else "a"]
-    store.publish(other.target, two_nodes(), looked.received + 2.0)
-    assert store.current(looked.received + STALE_S - 0.01) is looked
-    fell_silent = looked.received + STALE_S
-    assert store.current(fell_silent) is other
+    store.publish(other.target, two_nodes(), looked.received_at + 2.0)
+    assert store.select_source(looked.received_at + STALE_AFTER_S - 0.01) is looked
+    fell_silent = looked.received_at + STALE_AFTER_S
+    assert store.select_source(fell_silent) is other
     store.publish(looked.target, two_nodes(), fell_silent + 0.1)
-    assert store.current(fell_silent + 0.2) is other, "no jumping back while this one is fresh"
+    assert store.select_source(fell_silent + 0.2) is other, "no jumping back while this one is fresh"
     other.phase = "lost"
-    assert store.current(fell_silent + 0.3) is looked
+    assert store.select_source(fell_silent + 0.3) is looked
     looked.phase = "lost"
-    assert store.current(fell_silent + 0.4) is looked, "nobody is fresh: what is shown stays"
+    assert store.select_source(fell_silent + 0.4) is looked, "nobody is fresh: what is shown stays"
 
 
 def test_a_source_nobody_heard_of_is_shown_as_it_is() -> None:
-    store = Store()
-    store.add("a")
-    current = store.current(0.0)
-    assert current is not None and current.status is None and not current.fresh(0.0)
+    store = StatusStore()
+    store.add_source("a")
+    current = store.select_source(0.0)
+    assert current is not None and current.status is None and not current.is_fresh(0.0)
 
 
 def test_histories_follow_the_links_that_exist() -> None:
-    store = Store()
-    store.add("a").phase = "live"
+    store = StatusStore()
+    store.add_source("a").phase = "live"
     store.publish("a", many(30, 1, 1), 10.0)
-    assert len(store.curves.of("n01.example.org")) == 30
+    assert len(store.latencies.for_node("n01.example.org")) == 30
     store.publish("a", two_nodes(), 11.0)
-    assert not store.curves.of("n01.example.org"), "a node that is gone is forgotten"
-    assert set(store.curves.of(ONE)) == {f"link:{TWO}/eth0", "ping:192.168.100.254"}
+    assert not store.latencies.for_node("n01.example.org"), "a node that is gone is forgotten"
+    assert set(store.latencies.for_node(ONE)) == {f"link:{TWO}/eth0", "ping:192.168.100.254"}
     down = msgspec.structs.replace(two_nodes().links[0], state="down", rtt_ms=None)
     store.publish("a", msgspec.structs.replace(two_nodes(), links=[down]), 16.0)
-    assert store.curves.of(ONE)[f"link:{TWO}/eth0"].cells(16.0, 2) == (0.41, float("inf"))
+    assert store.latencies.for_node(ONE)[f"link:{TWO}/eth0"].recent(16.0, 2) == (0.41, float("inf"))
 
 
 def event(number: int, at: float, node: str = ONE) -> ClusterEvent:
@@ -59,14 +59,14 @@ def event(number: int, at: float, node: str = ONE) -> ClusterEvent:
 
 
 def test_events_come_once_each_and_in_order_of_time() -> None:
-    store = Store()
+    store = StatusStore()
     assert store.add_events([event(2, 2.0), event(1, 1.0), event(1, 1.5, TWO)]) == 3
     assert store.add_events([event(2, 2.0), event(1, 1.0)]) == 0
     assert store.add_events([event(1, 9.0)]) == 1, "a restarted daemon counts from 1 again"
     assert [(e.id, e.node) for e in store.events] == [(1, ONE), (1, TWO), (2, ONE), (1, ONE)]
-    store.add_events([event(n, 10.0 + n) for n in range(EVENTS_KEPT * 2)])
-    assert len(store.events) == EVENTS_KEPT
-    assert store.events[-1].id == EVENTS_KEPT * 2 - 1
+    store.add_events([event(n, 10.0 + n) for n in range(MAX_EVENTS * 2)])
+    assert len(store.events) == MAX_EVENTS
+    assert store.events[-1].id == MAX_EVENTS * 2 - 1
 
 
 def test_the_way_to_a_node_that_no_target_names() -> None:
