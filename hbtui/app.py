@@ -40,23 +40,23 @@ from hbtui.widgets.line_view import LineView
 from hbtui.wizard import templates
 from hbtui.wizard.form import GroupFormData
 from screens.alarms import AlarmsPage
-from screens.base import ObjectPage, Page
-from screens.clusters import Fleet
-from screens.command_log import RanPage
+from screens.base import BasePage, DetailPage
+from screens.clusters import ClustersPage
+from screens.command_log import CommandLogPage
 from screens.dashboard import Dashboard
-from screens.dialogs.host_key import HostKey
-from screens.dialogs.palette import Commands
-from screens.dialogs.picker import Choose
-from screens.dialogs.plan import PlanScreen
-from screens.dialogs.review_change import Change
+from screens.dialogs.host_key import HostKeyDialog
+from screens.dialogs.palette import PaletteProvider
+from screens.dialogs.picker import PickerDialog
+from screens.dialogs.plan import PlanDialog
+from screens.dialogs.review_change import ReviewDialog
 from screens.group_form import GroupForm
-from screens.links import Links
+from screens.links import LinksPage
 from screens.output import OutputPage
-from screens.overrides import Overrides
-from screens.real_servers import Servers
+from screens.overrides import OverridesPage
+from screens.real_servers import RealServersPage
 from screens.settings import SettingsPage
-from screens.welcome import Welcome
-from screens.what_if import WhatIf
+from screens.welcome import WelcomePage
+from screens.what_if import WhatIfPage
 
 FRAME_INTERVAL_S = 0.1  # a burst of news is one paint
 IDLE_REPAINT_S = 1.5  # nodes speak once a second
@@ -70,7 +70,7 @@ class HbApp(TypeaheadApp):
     """
 
     CSS_PATH = "app.tcss"
-    COMMANDS = App.COMMANDS | {Commands}
+    COMMANDS = App.COMMANDS | {PaletteProvider}
     BINDINGS = list[BindingType](keymap.build_bindings())
     TITLE = "hbtui"
 
@@ -133,11 +133,11 @@ class HbApp(TypeaheadApp):
                 loop.add_signal_handler(signum, self.exit_on_signal, signum)
         self.app_resume_signal.subscribe(self, lambda __: self.refresh(layout=True))  # the shell wrote over all of it
         if self.demo is not None:
-            self.begin_demo(self.demo)
+            self.launch_demo(self.demo)
         else:
             self.feed.start()
             if self.welcome:
-                self.push_screen(Welcome(self.model, list_ssh_hosts()))
+                self.push_screen(WelcomePage(self.model, list_ssh_hosts()))
         self.set_interval(IDLE_REPAINT_S / 3, self.repaint_if_idle)
         self.set_timer(SPLIT_BRAIN_CHECK_S, self.check_split_brain)
 
@@ -197,7 +197,7 @@ class HbApp(TypeaheadApp):
         self._repaint_pending = False
         self._painted_at = self.model.clock()
         for screen in self.screen_stack:
-            if isinstance(screen, Dashboard | Page | PlanScreen):
+            if isinstance(screen, Dashboard | BasePage | PlanDialog):
                 screen.paint()
 
     def check_split_brain(self) -> None:
@@ -234,9 +234,9 @@ class HbApp(TypeaheadApp):
             return False
         if not key.mutates:
             return True
-        if key.id != "ui.undo" and isinstance(self.screen, Page) and not self.screen.STEERS:
+        if key.id != "ui.undo" and isinstance(self.screen, BasePage) and not self.screen.SHOWS_SELECTION:
             return False
-        self.dashboard.take_cursor()
+        self.dashboard.sync_selection()
         enabled = self.model.can_act
         return None if enabled and not self._applies_to_selection(key.id) else enabled
 
@@ -264,7 +264,7 @@ class HbApp(TypeaheadApp):
                 return node is not None and self.model.status is not None and node.name != self.model.status.node
         return node is not None
 
-    def possible(self, action: str) -> bool:
+    def is_action_enabled(self, action: str) -> bool:
         return bool(self.check_action(action.partition("(")[0], ()))
 
     def _move_destinations(self) -> list[str]:
@@ -275,7 +275,7 @@ class HbApp(TypeaheadApp):
 
     # --- verbs: each only opens a plan ---
 
-    def propose(self, action: Action) -> None:
+    def open_plan(self, action: Action) -> None:
         blocker = self.model.read_only_reason()
         if blocker is not None:
             self.notify(format_message(blocker), severity="warning", markup=False)
@@ -284,7 +284,7 @@ class HbApp(TypeaheadApp):
             text = format_message("tui-still-speaks", node=self.model.short_name(action.node or ""))
             self.notify(text, severity="warning", markup=False)
             return
-        self.push_screen(PlanScreen(self.model, action))
+        self.push_screen(PlanDialog(self.model, action))
 
     def _open_node_plan(self, verb: str) -> None:
         node = self.model.selected_node()
@@ -294,14 +294,14 @@ class HbApp(TypeaheadApp):
         if verb == "standby" and node.state == "standby":
             verb = "online"
         unreachable = node.heard not in ("two-way", "one-way", "self")  # else a device has to switch it off
-        self.propose(Action(verb=verb, node=node.name, confirm_off=verb == "fence" and unreachable))
+        self.open_plan(Action(verb=verb, node=node.name, confirm_off=verb == "fence" and unreachable))
 
     def _open_group_plan(self, verb: str) -> None:
         group = self.model.selected_group()
         if group is None:
             self.notify(format_message("tui-select-group"), markup=False)
             return
-        self.propose(Action(verb=verb, group=group.name))
+        self.open_plan(Action(verb=verb, group=group.name))
 
     def action_standby(self) -> None:
         self._open_node_plan("standby")
@@ -324,7 +324,7 @@ class HbApp(TypeaheadApp):
     def action_cleanup(self) -> None:
         group, resource = self.model.selected_group(), self.model.selected_resource()
         if group is not None:
-            self.propose(Action(verb="cleanup", group=group.name, resource=resource))
+            self.open_plan(Action(verb="cleanup", group=group.name, resource=resource))
 
     def action_move(self) -> None:
         group, destinations = self.model.selected_group(), self._move_destinations()
@@ -334,7 +334,7 @@ class HbApp(TypeaheadApp):
             )
             return
         if len(destinations) == 1:
-            self.propose(Action(verb="group-move", group=group.name, node=destinations[0]))
+            self.open_plan(Action(verb="group-move", group=group.name, node=destinations[0]))
             return
         rows = [Row(name, (cell(name),)) for name in destinations]
         hint = (
@@ -343,13 +343,13 @@ class HbApp(TypeaheadApp):
             ("   Esc", "key"),
             (f" {_('back')}", "muted"),
         )
-        picker = Choose(
+        picker = PickerDialog(
             format_message("tui-move-to", group=group.called), (Column("NODE", 0),), rows, self.model.glyphs, hint
         )
 
         def on_pick(name: str | None) -> None:
             if name:
-                self.propose(Action(verb="group-move", group=group.name, node=name))
+                self.open_plan(Action(verb="group-move", group=group.name, node=name))
 
         self.push_screen(picker, on_pick)
 
@@ -359,10 +359,10 @@ class HbApp(TypeaheadApp):
             self.notify(format_message("tui-undo-nothing"), markup=False)
             return
         step = entry.undo_steps[0]
-        dialog: PlanScreen | Change = (
-            PlanScreen(self.model, step, undoes=True)
+        dialog: PlanDialog | ReviewDialog = (
+            PlanDialog(self.model, step, is_undo=True)
             if isinstance(step, Action)
-            else Change(self.model, format_message("tui-undo-files"), step)
+            else ReviewDialog(self.model, format_message("tui-undo-files"), step)
         )
 
         def on_dismiss(sent: bool | None) -> None:
@@ -401,7 +401,9 @@ class HbApp(TypeaheadApp):
             self.open_form()
 
         columns = (Column("", 24), Column("", 0))
-        self.push_screen(Choose(format_message("tui-form-templates"), columns, rows, self.model.glyphs, hint), on_pick)
+        self.push_screen(
+            PickerDialog(format_message("tui-form-templates"), columns, rows, self.model.glyphs, hint), on_pick
+        )
 
     def open_form(self) -> None:
         """For `left`, which stays what it is until the change is made."""
@@ -435,9 +437,9 @@ class HbApp(TypeaheadApp):
             self.notify(format_message("tui-select-group"), markup=False)
             return
         title = format_message("tui-form-delete", group=group.called)
-        self.push_screen(Change(self.model, title, ["delete", group.name], group.called))
+        self.push_screen(ReviewDialog(self.model, title, ["delete", group.name], group.called))
 
-    def go_to(self, targets: Sequence[str]) -> None:
+    def switch_cluster(self, targets: Sequence[str]) -> None:
         """To another cluster."""
         self.run_worker(self.connect_to_cluster(targets), group="turn", exclusive=True, exit_on_error=False)
 
@@ -462,7 +464,7 @@ class HbApp(TypeaheadApp):
     def action_past_trouble(self, direction: int) -> None:
         self.action_past(direction, True)
 
-    def show_past(self, at: float) -> None:
+    def show_history(self, at: float) -> None:
         self.run_worker(self.navigate_history(lambda __: self._history.seek(at), -1), group="past", exit_on_error=False)
 
     async def navigate_history(self, seek: Callable[[float], Awaitable[HistoryPoint | None]], direction: int) -> None:
@@ -496,7 +498,7 @@ class HbApp(TypeaheadApp):
 
     def action_pane_next(self, direction: int) -> None:
         if self.screen is self.dashboard:
-            self.dashboard.next_pane(direction)
+            self.dashboard.cycle_pane(direction)
 
     def action_zoom(self) -> None:
         self.return_to_dashboard()
@@ -506,7 +508,7 @@ class HbApp(TypeaheadApp):
         self.return_to_dashboard()
         self.dashboard.open_filter()
 
-    def open_page(self, page: Page) -> None:
+    def open_page(self, page: BasePage) -> None:
         """One page at a time: Esc leads back to the dashboard."""
         self.return_to_dashboard()
         self.push_screen(page)
@@ -517,7 +519,7 @@ class HbApp(TypeaheadApp):
 
     def action_go_back(self) -> None:
         self.feed.reconnect_now()
-        if isinstance(self.screen, Dashboard | Page) and not self.screen.back():
+        if isinstance(self.screen, Dashboard | BasePage) and not self.screen.go_back():
             self.action_live()
 
     def action_events(self) -> None:
@@ -536,30 +538,30 @@ class HbApp(TypeaheadApp):
             self.open_page(OutputPage(self.model, group.name, names))
 
     def action_servers(self) -> None:
-        self.open_page(Servers(self.model))
+        self.open_page(RealServersPage(self.model))
 
     def action_links(self) -> None:
-        self.open_page(Links(self.model))
+        self.open_page(LinksPage(self.model))
 
     def action_fleet(self) -> None:
-        self.open_page(Fleet(self.model, settings.default_path()))
+        self.open_page(ClustersPage(self.model, settings.default_path()))
 
     def action_settings(self) -> None:
         self.open_page(SettingsPage(self.model, settings.default_path()))
 
     def action_overrides(self) -> None:
-        self.open_page(Overrides(self.model))
+        self.open_page(OverridesPage(self.model))
 
     def action_ran(self) -> None:
-        self.open_page(RanPage(self.model))
+        self.open_page(CommandLogPage(self.model))
 
     def action_what_if(self) -> None:
         node = self.model.selected_node()
         if node is not None:
-            self.forecast(node.name)
+            self.open_what_if(node.name)
 
-    def forecast(self, node: str) -> None:
-        self.open_page(WhatIf(self.model, node))
+    def open_what_if(self, node: str) -> None:
+        self.open_page(WhatIfPage(self.model, node))
 
     def action_fold(self) -> None:
         group = self.model.selected_group()
@@ -581,10 +583,10 @@ class HbApp(TypeaheadApp):
         if not isinstance(self.screen, Dashboard) or not message.key:
             return
         self.model.selection = message.key
-        if self.dashboard.roomy and not self.dashboard.zoomed:
+        if self.dashboard.fits_all_panes and not self.dashboard.zoomed_pane:
             self.dashboard.focus_pane(3)
         else:
-            self.open_page(ObjectPage(self.model, message.key))
+            self.open_page(DetailPage(self.model, message.key))
 
     def action_help(self) -> None:
         columns = (Column("KEY", 5), Column("ALSO", 5), Column("DOES", 0))
@@ -607,15 +609,15 @@ class HbApp(TypeaheadApp):
             if key_id:
                 await self.run_action(f"app.{keymap.BY_ID[key_id].action}")
 
-        self.push_screen(Choose(_("Keys"), columns, rows, self.model.glyphs, hint), on_pick)
+        self.push_screen(PickerDialog(_("Keys"), columns, rows, self.model.glyphs, hint), on_pick)
 
     def action_copy(self) -> None:
         copy_to_clipboard(self, self.build_clipboard_text())
 
     def build_clipboard_text(self) -> str:
         """The hbctl line for what the selection's first key would do, as --dry-run; a row's text for the rest."""
-        if isinstance(self.screen, Page) and not self.screen.STEERS:
-            return self.screen.reading()
+        if isinstance(self.screen, BasePage) and not self.screen.SHOWS_SELECTION:
+            return self.screen.clipboard_text()
         kind, __, name = self.model.selection.partition(":")
         source = self.model.source
         hbctl = ["hbctl", "--host" if source.transport == "ssh" else "--socket", source.target]
@@ -628,11 +630,11 @@ class HbApp(TypeaheadApp):
             args = ["move", group.name, destinations[0]] if destinations else ["stop", group.name]
             return shlex.join([*hbctl, "group", *args, "--dry-run"])
         screen = self.screen
-        return screen.reading() if isinstance(screen, Dashboard | Page) else shlex.join([*hbctl, "status"])
+        return screen.clipboard_text() if isinstance(screen, Dashboard | BasePage) else shlex.join([*hbctl, "status"])
 
     # --- the demo's keys ---
 
-    def begin_demo(self, demo: Demo | None = None) -> None:
+    def launch_demo(self, demo: Demo | None = None) -> None:
         self.demo = demo = demo or Demo()
         demo.on_change, demo.on_ready = self.schedule_repaint, self.connect_to_demo
         self.dashboard.demo = demo
@@ -645,7 +647,7 @@ class HbApp(TypeaheadApp):
         await demo.start()
 
     def connect_to_demo(self, sockets: list[str]) -> None:
-        self.go_to(sockets)
+        self.switch_cluster(sockets)
 
     def _run_demo_action(self, action: str) -> None:
         if self.demo is not None:
@@ -679,7 +681,7 @@ class HbApp(TypeaheadApp):
             if not decision.done():
                 decision.set_result(choice or "abort")
 
-        self.call_later(lambda: self.push_screen(HostKey(host_key), on_dismiss))
+        self.call_later(lambda: self.push_screen(HostKeyDialog(host_key), on_dismiss))
         return await decision
 
 

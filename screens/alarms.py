@@ -17,13 +17,13 @@ from hbtui.state.model import AppModel
 from hbtui.terminal.clipboard import copy_to_clipboard
 from hbtui.views import alarm_list, detail
 from hbtui.views.rows import Cell, ViewContext
-from screens.base import FieldPage, TextPage
-from screens.dialogs.plan import PlanScreen
+from screens.base import InputPage, TextPage
+from screens.dialogs.plan import PlanDialog
 
 
-class AlarmsPage(FieldPage, TextPage):
-    FIELD, LONGEST = "tui-seen-reason", 200
-    CHANGING = ("seen",)
+class AlarmsPage(InputPage, TextPage):
+    PLACEHOLDER_CODE, MAX_INPUT_LENGTH = "tui-seen-reason", 200
+    MUTATING_ACTIONS = ("seen",)
     BINDINGS = [
         *(Binding(str(number), f"choose({number})", "Choose", id=f"alarms.choice{number}") for number in range(1, 6)),
         Binding("a", "seen", "Seen", id="alarms.seen"),
@@ -32,70 +32,72 @@ class AlarmsPage(FieldPage, TextPage):
     def __init__(self, model: AppModel) -> None:
         super().__init__(model, format_message("tui-alarms"))
 
-    def lines(self, view: ViewContext) -> detail.Lines:
-        model, opinions = self.model, self.model.node_views
+    def build_lines(self, view: ViewContext) -> detail.Lines:
+        model, node_views = self.model, self.model.node_views
         if model.status is None:
             return []
         now = model.clock()
         return alarm_list.render_page(
-            model.status, model.list_alarms(), opinions.by_node(model.store), opinions.polled_peers, opinions.contradictions, opinions.dual_run,
+            model.status, model.list_alarms(), node_views.by_node(model.store), node_views.polled_peers, node_views.contradictions, node_views.dual_run,
             model.glyphs, now, max(0.0, model.source.age(now)), stale=not model.source.is_fresh(now),
         )  # fmt: skip
 
-    def keys(self) -> Cell:
-        numbers = len(
+    def render_keys(self) -> Cell:
+        option_count = len(
             alarm_list.list_options(
                 self.model.node_views.by_node(self.model.store), self.model.node_views.contradictions
             )
         )
-        keys = [(f"1-{numbers}", format_message("tui-key-choose"))] if numbers else []
-        able = not self.model.read_only_reason() and self.model.source.supports("acknowledge")
-        if able and any(one.acknowledgment is None for one in self.model.list_alarms()):
+        keys = [(f"1-{option_count}", format_message("tui-key-choose"))] if option_count else []
+        can_acknowledge = not self.model.read_only_reason() and self.model.source.supports("acknowledge")
+        if can_acknowledge and any(entry.acknowledgment is None for entry in self.model.list_alarms()):
             keys.append(("a", format_message("tui-key-seen")))
-        shown = [*keys, ("Esc", format_message("tui-key-back"))]
-        return tuple(run for key, text in shown for run in ((f" {key}", "key"), (f" {text} ", "muted")))
+        hints = [*keys, ("Esc", format_message("tui-key-back"))]
+        return tuple(run for key, text in hints for run in ((f" {key}", "key"), (f" {text} ", "muted")))
 
     # --- the choices ---
 
     def action_choose(self, number: int) -> None:
-        found = alarm_list.list_options(
+        options = alarm_list.list_options(
             self.model.node_views.by_node(self.model.store), self.model.node_views.contradictions
         )
-        if number > len(found):
+        if number > len(options):
             return
-        choice = found[number - 1]
-        if not choice.command:
+        option = options[number - 1]
+        if not option.command:
             return
-        target = next((s.target for s in self.model.store.sources.values() if s.node == choice.via_node), None)
-        if choice.action is None or target is None or self.model.read_only_reason():
-            copy_to_clipboard(self.app, choice.command)
+        target = next((s.target for s in self.model.store.sources.values() if s.node == option.via_node), None)
+        if option.action is None or target is None or self.model.read_only_reason():
+            copy_to_clipboard(self.app, option.command)
             return
-        node = choice.action.node or ""
-        if choice.action.confirm_off and self.model.is_responding(node):
+        node = option.action.node or ""
+        if option.action.confirm_off and self.model.is_responding(node):
             self.notify(
                 format_message("tui-still-speaks", node=self.model.short_name(node)), severity="warning", markup=False
             )
             return
-        plan = PlanScreen(self.model, choice.action)
-        plan.target = target  # the node that stays: the other one would not switch itself off
-        self.app.push_screen(plan)
+        dialog = PlanDialog(self.model, option.action)
+        dialog.target = target  # the node that stays: the other one would not switch itself off
+        self.app.push_screen(dialog)
 
     # --- acknowledging ---
 
     def action_seen(self) -> None:
-        if (why := self.model.read_only_reason()) is not None:
-            self.notify(format_message(why), severity="warning", markup=False)
+        if (blocker := self.model.read_only_reason()) is not None:
+            self.notify(format_message(blocker), severity="warning", markup=False)
         elif self.model.source.supports("acknowledge") and any(
-            one.acknowledgment is None for one in self.model.list_alarms()
+            entry.acknowledgment is None for entry in self.model.list_alarms()
         ):
-            self.open_field()
+            self.open_input()
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
-        self.close_field()
-        self.tell([one.alarm for one in self.model.list_alarms() if one.acknowledgment is None], event.value.strip())
+        self.close_input()
+        self.acknowledge(
+            [entry.alarm for entry in self.model.list_alarms() if entry.acknowledgment is None], event.value.strip()
+        )
 
     @work(group="seen", exit_on_error=False)
-    async def tell(self, alarms: list[Alarm], reason: str) -> None:
+    async def acknowledge(self, alarms: list[Alarm], reason: str) -> None:
         target = self.model.source.target
         try:
             for alarm in alarms:
@@ -107,7 +109,7 @@ class AlarmsPage(FieldPage, TextPage):
         except ControlError as error:
             self.notify(str(error), severity="warning", markup=False)
 
-    def back(self) -> bool:
-        if not self.field.display:
+    def go_back(self) -> bool:
+        if not self.input.display:
             self.model.node_views.dismiss_dual_run()
-        return super().back()
+        return super().go_back()

@@ -23,17 +23,17 @@ from hbtui.state.store import StatusSource
 from hbtui.views import clusters
 from hbtui.views.rows import Column, Row, ViewContext
 from hbtui.widgets.live_table import LiveTable
-from screens.base import FieldPage, TablePage
+from screens.base import InputPage, TablePage
 
 
-class Going(Protocol):
+class ClustersPageHost(Protocol):
     """What it needs of the app."""
 
-    def go_to(self, targets: Sequence[str]) -> None: ...
+    def switch_cluster(self, targets: Sequence[str]) -> None: ...
 
 
-class Fleet(FieldPage, TablePage):
-    FIELD, LONGEST = "tui-fleet-add", 300
+class ClustersPage(InputPage, TablePage):
+    PLACEHOLDER_CODE, MAX_INPUT_LENGTH = "tui-fleet-add", 300
     BINDINGS = [
         Binding("a", "add", "Add", id="fleet.add"),
         Binding("delete", "forget", "Forget", id="fleet.forget"),
@@ -46,21 +46,21 @@ class Fleet(FieldPage, TablePage):
         self.feeds: dict[str, tuple[AppModel, StatusFeed]] = {}
 
     def on_mount(self) -> None:
-        self.read()
+        self.load_clusters()
 
     async def on_unmount(self) -> None:
         await asyncio.gather(*(feed.close() for _, feed in self.feeds.values()))
 
     @property
-    def here(self) -> list[str]:
+    def current_targets(self) -> list[str]:
         """The targets of the cluster that the window shows."""
         return list(self.model.store.sources)
 
-    def read(self) -> None:
+    def load_clusters(self) -> None:
         """The clusters that are kept, and a connection to each new one."""
         self.clusters = settings.load(self.path).clusters
         for name, targets in self.clusters.items():
-            if name not in self.feeds and targets != self.here:
+            if name not in self.feeds and targets != self.current_targets:
                 model = AppModel(clock=self.model.clock)
                 feed = StatusFeed(model, self.paint, role="viewer")
                 try:
@@ -72,53 +72,53 @@ class Fleet(FieldPage, TablePage):
 
     # --- what is shown ---
 
-    def columns(self, view: ViewContext) -> tuple[Column, ...]:
+    def build_columns(self, view: ViewContext) -> tuple[Column, ...]:
         return clusters.COLUMNS
 
-    def rows(self, view: ViewContext) -> list[Row]:
-        found = [
-            clusters.build_row(name, self.source_of(name), targets == self.here, view)
+    def build_rows(self, view: ViewContext) -> list[Row]:
+        rows = [
+            clusters.build_row(name, self.get_source(name), targets == self.current_targets, view)
             for name, targets in self.clusters.items()
         ]
-        if self.here not in self.clusters.values():
+        if self.current_targets not in self.clusters.values():
             name = self.model.status.cluster if self.model.status else format_message("tui-fleet-this")
-            found.insert(0, clusters.build_row(name, self.model.source, True, view))
-        return found
+            rows.insert(0, clusters.build_row(name, self.model.source, True, view))
+        return rows
 
-    def source_of(self, name: str) -> StatusSource:
+    def get_source(self, name: str) -> StatusSource:
         return self.feeds[name][0].source if name in self.feeds else self.model.source
 
     # --- going, adding, forgetting ---
 
     @property
-    def chosen(self) -> str:
+    def selected_cluster(self) -> str:
         """A cluster that is kept, "" where the cursor is on another one."""
         name = self.table.cursor_key.partition(":")[2]
         return name if name in self.clusters else ""
 
     def on_live_table_opened(self, message: LiveTable.Opened) -> None:
-        if self.chosen and self.clusters[self.chosen] != self.here:
-            cast(Going, self.app).go_to(self.clusters[self.chosen])
+        if self.selected_cluster and self.clusters[self.selected_cluster] != self.current_targets:
+            cast(ClustersPageHost, self.app).switch_cluster(self.clusters[self.selected_cluster])
         else:
             self.dismiss()
 
     def action_add(self) -> None:
-        self.open_field()
+        self.open_input()
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
         name, *targets = event.value.split() or [""]
-        self.close_field()
+        self.close_input()
         if name:
-            self.keep(name, targets or self.here)
+            self.save_cluster(name, targets or self.current_targets)
 
     def action_forget(self) -> None:
-        if self.chosen:
-            self.keep(self.chosen, [])
+        if self.selected_cluster:
+            self.save_cluster(self.selected_cluster, [])
 
-    def keep(self, name: str, targets: Sequence[str]) -> None:
+    def save_cluster(self, name: str, targets: Sequence[str]) -> None:
         try:
             settings.save(self.path, ["cluster", name], targets)
         except OSError as error:
             self.notify(str(error), severity="warning", markup=False)
-        self.read()
+        self.load_clusters()
         self.paint()

@@ -14,30 +14,30 @@ from hbtui.views.rows import Column, Row, ViewContext, cell, note_rows
 from screens.base import TablePage
 
 
-class RanPage(TablePage):
-    REFRESH_S = 1.0
+class CommandLogPage(TablePage):
+    POLL_INTERVAL_S = 1.0
     COLUMNS = (Column("TIME", 8), Column("COMMAND", 0))
 
     def __init__(self, model: AppModel) -> None:
         super().__init__(model, format_message("tui-ran"), "tui-ran-none")
 
-    async def ask(self, client: ApiClient) -> None:
+    async def fetch(self, client: ApiClient) -> None:
         """How those ended whose dialog was left before their end. Each node knows its own."""
-        for one in self.model.log.entries:
-            if one.in_progress and one.target in self.model.store.sources:
-                one.result = await self.model.get_client(one.target).wait_settled(one.ticket, 0.0)
+        for entry in self.model.log.entries:
+            if entry.in_progress and entry.target in self.model.store.sources:
+                entry.result = await self.model.get_client(entry.target).wait_settled(entry.ticket, 0.0)
 
-    def rows(self, view: ViewContext) -> list[Row]:
+    def build_rows(self, view: ViewContext) -> list[Row]:
         """The newest first."""
-        found: list[Row] = []
-        for number, one in reversed(list(enumerate(self.model.log.entries))):
-            text, tone = command_log.describe_result(one)
-            text += f'   "{one.reason}"' if one.reason else ""
-            found.append(Row(f"ran:{number}", (cell(format_time(one.at), "muted"), cell(one.command, "strong"))))
-            found += note_rows(f"end:{number}", text, tone == "bad", view)
-        return found
+        rows: list[Row] = []
+        for index, entry in reversed(list(enumerate(self.model.log.entries))):
+            text, tone = command_log.describe_result(entry)
+            text += f'   "{entry.reason}"' if entry.reason else ""
+            rows.append(Row(f"ran:{index}", (cell(format_time(entry.at), "muted"), cell(entry.command, "strong"))))
+            rows += note_rows(f"end:{index}", text, tone == "bad", view)
+        return rows
 
-    def reading(self) -> str:
+    def clipboard_text(self) -> str:
         """The command alone."""
-        _, _, number = self.table.cursor_key.partition(":")
-        return self.model.log.entries[int(number)].command if number else self.pane_title
+        _, _, index = self.table.cursor_key.partition(":")
+        return self.model.log.entries[int(index)].command if index else self.pane_title

@@ -39,14 +39,14 @@ TITLES = {
     "events": "4 Events",
     "protection": "5 Protection",
 }
-WIDE, TALL = 110, 30
-SMALL_W, SMALL_H = 60, 16  # below: one pane at a time
-TINY_W, TINY_H = 40, 10  # below: one line
+WIDE_MIN_WIDTH, TALL_MIN_HEIGHT = 110, 30
+SMALL_WIDTH, SMALL_HEIGHT = 60, 16  # below: one pane at a time
+TINY_WIDTH, TINY_HEIGHT = 40, 10  # below: one line
 
 
-def title(pane: str) -> str:
-    number, __, word = TITLES[pane].partition(" ")
-    return f"{number} {_(word)}"
+def pane_title(pane: str) -> str:
+    number, __, label = TITLES[pane].partition(" ")
+    return f"{number} {_(label)}"
 
 
 class Dashboard(Screen[None]):
@@ -54,12 +54,12 @@ class Dashboard(Screen[None]):
         super().__init__()
         self.model = model
         self.demo = demo
-        self.zoomed = ""
-        self.bottom = "events"  # which of detail, events, protection has the bottom where not all fit
+        self.zoomed_pane = ""
+        self.bottom_pane = "events"  # which of detail, events, protection has the bottom where not all fit
         self.alarm_count = 0
-        self.second = 0  # of the clock, when the top line was painted last
-        self.events_made_of: tuple[object, ...] = ()  # 2,000 of them are not made anew each second
-        self.built = False  # news may come before the widgets do
+        self.painted_second = 0  # of the clock, when the top line was painted last
+        self.events_cache_key: tuple[object, ...] = ()  # 2,000 of them are not made anew each second
+        self.widgets_ready = False  # news may come before the widgets do
 
     # --- building ---
 
@@ -67,11 +67,13 @@ class Dashboard(Screen[None]):
         glyphs = self.model.glyphs
         self.bars = {name: Bar(id=name) for name in ("top", "line", "alarms", "demo", "footer")}
         self.tables = {
-            name: LiveTable(title(name), glyphs, follow_top=name == "events", id=name)
+            name: LiveTable(pane_title(name), glyphs, follow_top=name == "events", id=name)
             for name in ("nodes", "groups", "events")
         }
-        self.texts = {name: TextPane(title(name), glyphs, id=name) for name in ("detail", "protection")}
-        self.field = Input(id="filter", placeholder=_("words  !word  state:failed  node:node2  home:node1  moved:yes"))
+        self.text_panes = {name: TextPane(pane_title(name), glyphs, id=name) for name in ("detail", "protection")}
+        self.filter_input = Input(
+            id="filter", placeholder=_("words  !word  state:failed  node:node2  home:node1  moved:yes")
+        )
         yield self.bars["top"]
         yield self.bars["line"]
         yield self.bars["alarms"]
@@ -80,69 +82,69 @@ class Dashboard(Screen[None]):
                 yield self.tables["nodes"]
                 yield self.tables["groups"]
             with Container(id="lower"):
-                yield self.texts["detail"]
-                yield self.texts["protection"]
+                yield self.text_panes["detail"]
+                yield self.text_panes["protection"]
             yield self.tables["events"]
-        yield self.field
+        yield self.filter_input
         yield self.bars["demo"]
         yield self.bars["footer"]
 
     def on_mount(self) -> None:
         self.set_class(self.model.glyphs.ascii, "-ascii")
-        self.field.display = False
+        self.filter_input.display = False
         self.tables["nodes"].focus()
-        self.built = True
-        self.lay_out()
+        self.widgets_ready = True
+        self.update_layout()
         self.paint()
         self.set_interval(0.25, self.tick)
 
-    def pane(self, name: str) -> LineView:
-        return self.tables[name] if name in self.tables else self.texts[name]
+    def get_pane(self, name: str) -> LineView:
+        return self.tables[name] if name in self.tables else self.text_panes[name]
 
     # --- layout ---
 
     def on_resize(self) -> None:
-        if self.built:
-            self.lay_out()
+        if self.widgets_ready:
+            self.update_layout()
             self.call_after_refresh(self.paint)
 
     @property
-    def wide(self) -> bool:
-        return self.size.width >= WIDE
+    def is_wide(self) -> bool:
+        return self.size.width >= WIDE_MIN_WIDTH
 
     @property
-    def roomy(self) -> bool:
+    def fits_all_panes(self) -> bool:
         """Whether detail and protection have their own row."""
-        return self.wide and self.size.height >= TALL
+        return self.is_wide and self.size.height >= TALL_MIN_HEIGHT
 
     def visible_panes(self) -> list[str]:
         width, height = self.size
-        if width < TINY_W or height < TINY_H:
+        if width < TINY_WIDTH or height < TINY_HEIGHT:
             return []
-        if self.zoomed:
-            return [self.zoomed]
-        if width < SMALL_W or height < SMALL_H:
+        if self.zoomed_pane:
+            return [self.zoomed_pane]
+        if width < SMALL_WIDTH or height < SMALL_HEIGHT:
             focused = self.focused_pane()
             return [focused or "groups"]
-        if self.roomy:
+        if self.fits_all_panes:
             return list(PANES.values())
-        return ["nodes", "groups", self.bottom]
+        return ["nodes", "groups", self.bottom_pane]
 
-    def lay_out(self) -> None:
+    def update_layout(self) -> None:
         """Show what fits; the style sheet gives sizes by the classes set here."""
-        shown = self.visible_panes()
+        visible = self.visible_panes()
         for name in PANES.values():
-            self.pane(name).display = name in shown
-        self.query_one("#upper").display = any(n in shown for n in ("nodes", "groups"))
-        self.query_one("#lower").display = any(n in shown for n in ("detail", "protection"))
-        self.query_one("#body").display = bool(shown)
-        self.tables["events"].set_header_visible(self.roomy or self.zoomed == "events")
-        self.set_class(self.wide, "-wide")
-        self.set_class(self.roomy, "-roomy")
-        self.set_class(len(shown) == 1, "-single")
+            self.get_pane(name).display = name in visible
+        self.query_one("#upper").display = any(n in visible for n in ("nodes", "groups"))
+        self.query_one("#lower").display = any(n in visible for n in ("detail", "protection"))
+        self.query_one("#body").display = bool(visible)
+        self.tables["events"].set_header_visible(self.fits_all_panes or self.zoomed_pane == "events")
+        self.set_class(self.is_wide, "-wide")
+        self.set_class(self.fits_all_panes, "-roomy")
+        self.set_class(len(visible) == 1, "-single")
         focused = self.focused_pane()
-        if shown and focused and focused not in shown:
-            self.pane(shown[0]).focus()
+        if visible and focused and focused not in visible:
+            self.get_pane(visible[0]).focus()
 
     def focused_pane(self) -> str:
         focused = self.focused
@@ -150,43 +152,43 @@ class Dashboard(Screen[None]):
 
     def focus_pane(self, number: int) -> None:
         name = PANES[number]
-        if self.zoomed:
-            self.zoomed = name
+        if self.zoomed_pane:
+            self.zoomed_pane = name
         if name in ("detail", "events", "protection"):
-            self.bottom = name
-        small = len(self.visible_panes()) == 1 and not self.zoomed
+            self.bottom_pane = name
+        small = len(self.visible_panes()) == 1 and not self.zoomed_pane
         if small:
-            self.pane(name).display = True
-        self.pane(name).focus()
+            self.get_pane(name).display = True
+        self.get_pane(name).focus()
         if small:
-            self.call_after_refresh(self.lay_out)
-        self.lay_out()
+            self.call_after_refresh(self.update_layout)
+        self.update_layout()
         self.call_after_refresh(self.paint)
 
-    def next_pane(self, way: int) -> None:
+    def cycle_pane(self, direction: int) -> None:
         order = list(PANES.values())
-        if not self.roomy and not self.zoomed and len(self.visible_panes()) > 1:
+        if not self.fits_all_panes and not self.zoomed_pane and len(self.visible_panes()) > 1:
             order = self.visible_panes()
         focused = self.focused_pane()
-        at = order.index(focused) if focused in order else 0
-        name = order[(at + way) % len(order)]
+        index = order.index(focused) if focused in order else 0
+        name = order[(index + direction) % len(order)]
         self.focus_pane(next(number for number, pane in PANES.items() if pane == name))
 
     def toggle_zoom(self) -> None:
-        self.zoomed = "" if self.zoomed else self.focused_pane() or "groups"
-        self.lay_out()
+        self.zoomed_pane = "" if self.zoomed_pane else self.focused_pane() or "groups"
+        self.update_layout()
         self.call_after_refresh(self.paint)
 
-    def back(self) -> bool:
+    def go_back(self) -> bool:
         """One level back: filter, then the events' selection, then zoom. False where there was none."""
-        if self.model.filter_text or self.field.display:
+        if self.model.filter_text or self.filter_input.display:
             self.set_filter("")
             self.close_filter()
         elif self.model.event_subject is not None:
             self.model.event_subject = None
-        elif self.zoomed:
+        elif self.zoomed_pane:
             self.toggle_zoom()
-        elif not self.roomy and self.bottom != "events":
+        elif not self.fits_all_panes and self.bottom_pane != "events":
             self.focus_pane(4)
         else:
             return False
@@ -196,18 +198,18 @@ class Dashboard(Screen[None]):
     # --- filter ---
 
     def open_filter(self) -> None:
-        field = self.field
+        field = self.filter_input
         field.display = True
         field.value = self.model.filter_text
         field.focus()
 
     def close_filter(self) -> None:
-        field = self.field
+        field = self.filter_input
         had_focus = field.has_focus
         field.display = False
         discard_typeahead(self)
         if had_focus:
-            self.pane(self.visible_panes()[0] if self.visible_panes() else "nodes").focus()
+            self.get_pane(self.visible_panes()[0] if self.visible_panes() else "nodes").focus()
 
     def set_filter(self, text: str) -> None:
         self.model.filter_text = text
@@ -232,10 +234,10 @@ class Dashboard(Screen[None]):
             self.select(message.key)
 
     def on_descendant_focus(self) -> None:
-        self.take_cursor()
+        self.sync_selection()
         self.paint_footer()
 
-    def take_cursor(self) -> None:
+    def sync_selection(self) -> None:
         """Select what is under the cursor now; the message about it may still be on its way."""
         if isinstance(self.focused, LiveTable) and self.focused.cursor_key:
             self.select(self.focused.cursor_key)
@@ -255,15 +257,17 @@ class Dashboard(Screen[None]):
         if self.model.status is None or self.model.stale:
             self.paint_header()
         elif (
-            second != self.second or source.phase != "live" or source.age(self.model.clock()) >= header.SHOW_AGE_AFTER_S
+            second != self.painted_second
+            or source.phase != "live"
+            or source.age(self.model.clock()) >= header.SHOW_AGE_AFTER_S
         ):
             self.paint_top()
-        self.second = second
+        self.painted_second = second
         if self.demo is not None:
             self.bars["demo"].show(self.demo.render_bar(self.size.width))
 
     def paint(self) -> None:
-        if not self.built:
+        if not self.widgets_ready:
             return
         self.paint_header()
         self.paint_tables()
@@ -282,7 +286,7 @@ class Dashboard(Screen[None]):
             width,
             model.split_brain_alarms(),
         )
-        if width < TINY_W or self.size.height < TINY_H:
+        if width < TINY_WIDTH or self.size.height < TINY_HEIGHT:
             top = header.render_tiny_line(source, now, model.split_brain_alarms())
         self.bars["top"].show([top])
 
@@ -295,11 +299,13 @@ class Dashboard(Screen[None]):
             tiny = not self.visible_panes()
             line = header.render_status_line(status, model.glyphs, width)
             line = tuple((text, "muted") for text, __ in line) if stale else line
-            then = render_timeline(model.history_point, model.glyphs, width) if model.history_point is not None else []
-            self.bars["line"].show([] if tiny else [line, *then])
-            most = 2 if self.size.height >= TALL else 1
-            band = header.render_alarm_lines(status, model.glyphs, max(0.0, source.age(now)), most, width)
-            self.bars["alarms"].show([] if tiny else band)
+            timeline_lines = (
+                render_timeline(model.history_point, model.glyphs, width) if model.history_point is not None else []
+            )
+            self.bars["line"].show([] if tiny else [line, *timeline_lines])
+            max_alarms = 2 if self.size.height >= TALL_MIN_HEIGHT else 1
+            alarm_lines = header.render_alarm_lines(status, model.glyphs, max(0.0, source.age(now)), max_alarms, width)
+            self.bars["alarms"].show([] if tiny else alarm_lines)
             if len(status.all_alarms) > self.alarm_count:
                 self.app.bell()
             self.alarm_count = len(status.all_alarms)
@@ -307,13 +313,15 @@ class Dashboard(Screen[None]):
             self.bars["line"].show([((" ", "text"), self.demo.notice or (format_message("tui-demo-starting"), "busy"))])
             self.bars["alarms"].show([])
         else:
-            said = format_message("tui-no-daemon", target=source.target or _("the local daemon"), reason=source.reason)
+            message = format_message(
+                "tui-no-daemon", target=source.target or _("the local daemon"), reason=source.reason
+            )
             if not source.reason:
-                said = format_message("tui-waiting", target=source.target or _("the local daemon"))
-            self.bars["line"].show([((" " + said, "warn" if source.reason else "muted"),)])
+                message = format_message("tui-waiting", target=source.target or _("the local daemon"))
+            self.bars["line"].show([((" " + message, "warn" if source.reason else "muted"),)])
             self.bars["alarms"].show([])
         for name in PANES.values():
-            self.pane(name).set_stale(stale)
+            self.get_pane(name).set_stale(stale)
 
     def paint_tables(self) -> None:
         model, status = self.model, self.model.status
@@ -323,49 +331,49 @@ class Dashboard(Screen[None]):
             view = model.build_view(nodes.text_width)
             nodes.show(rows.node_columns(view.width), rows.node_rows(status, view))
             view = model.build_view(groups.text_width)
-            short = formatting.build_short_names([node.name for node in status.nodes])
-            groups.show(rows.group_columns(view.width, short.values()), rows.group_rows(status, view))
+            short_names = formatting.build_short_names([node.name for node in status.nodes])
+            groups.show(rows.group_columns(view.width, short_names.values()), rows.group_rows(status, view))
             online = sum(node.state == "online" for node in status.nodes)
-            nodes.set_title(f"{title('nodes')} {online}/{len(status.nodes)}")
+            nodes.set_title(f"{pane_title('nodes')} {online}/{len(status.nodes)}")
             started = sum(group.state == "started" for group in status.groups)
-            groups.set_title(f"{title('groups')} {started}/{len(status.groups)}")
+            groups.set_title(f"{pane_title('groups')} {started}/{len(status.groups)}")
         nodes.empty_text, groups.empty_text = empty, empty or (format_message("tui-no-groups") if status else "")
         names = [node.name for node in status.nodes] if status else []
         view = model.build_view(events.text_width)
         events.empty_text = empty or format_message("tui-no-events")
-        then = model.history_point.status.at if model.history_point is not None else None
-        made_of = (then, model.store.event_count, view.width, model.filter_text, model.event_subject, names)
-        if made_of != self.events_made_of:
-            self.events_made_of = made_of
-            shown = rows.event_rows(reversed(model.events), view, names, model.event_subject)
-            events.show(rows.event_columns(view.width), shown)
-        about = f" {format_message('tui-about', name=model.event_subject)}" if model.event_subject else ""
-        more = f"  (/ {model.filter_text})" if model.filter_text else ""
-        others = "" if self.roomy else f"   {title('detail')}  {title('protection')}"
-        events.set_title(f"{title('events')}{about}{more}{others}")
+        history_at = model.history_point.status.at if model.history_point is not None else None
+        cache_key = (history_at, model.store.event_count, view.width, model.filter_text, model.event_subject, names)
+        if cache_key != self.events_cache_key:
+            self.events_cache_key = cache_key
+            event_rows = rows.event_rows(reversed(model.events), view, names, model.event_subject)
+            events.show(rows.event_columns(view.width), event_rows)
+        subject_label = f" {format_message('tui-about', name=model.event_subject)}" if model.event_subject else ""
+        filter_label = f"  (/ {model.filter_text})" if model.filter_text else ""
+        other_panes = "" if self.fits_all_panes else f"   {pane_title('detail')}  {pane_title('protection')}"
+        events.set_title(f"{pane_title('events')}{subject_label}{filter_label}{other_panes}")
 
     def paint_detail(self) -> None:
         model, status = self.model, self.model.status
         if status is None:
             return
-        pane = self.texts["detail"]
+        pane = self.text_panes["detail"]
         if pane.display:
             pane.show(render_detail(status, model.events, model.selection, model.build_view(pane.text_width)))
             kind, __, name = model.selection.partition(":")
-            pane.set_title(f"{title('detail')}: {_(kind)} {name}" if name else title("detail"))
-        pane = self.texts["protection"]
-        pane.set_title(f"{title('protection')}: {header.describe_protection(status)}")
+            pane.set_title(f"{pane_title('detail')}: {_(kind)} {name}" if name else pane_title("detail"))
+        pane = self.text_panes["protection"]
+        pane.set_title(f"{pane_title('protection')}: {header.describe_protection(status)}")
         pane.set_class(PROTECTION_TONES.get(status.protection.level) == "bad", "-bad")
         if pane.display:
             pane.show(render_protection(status, model.build_view(pane.text_width)))
 
     def paint_footer(self) -> None:
-        if self.built:
+        if self.widgets_ready:
             self.bars["footer"].show(
                 [render_footer(self, self.model.keymap, self.size.width)] if self.visible_panes() else []
             )
 
-    def reading(self) -> str:
+    def clipboard_text(self) -> str:
         """What `y` copies where the selection has no command: the row as text."""
         focused = self.focused
         if isinstance(focused, LiveTable) and focused.cursor_index >= 0:

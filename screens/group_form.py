@@ -34,12 +34,12 @@ from hbtui.widgets.bar import Bar
 from hbtui.widgets.field_row import FieldRow
 from hbtui.wizard import choices, templates
 from hbtui.wizard.form import GROUP_FIELDS, GroupFormData
-from screens.dialogs.picker import Choose
-from screens.dialogs.review_change import Change
+from screens.dialogs.picker import PickerDialog
+from screens.dialogs.review_change import ReviewDialog
 
-PAUSE_S = 0.8  # without a key, before the nodes are asked
-SENTENCES = 2  # of theirs, below the form
-Chosen = Callable[[str | None], None] | Callable[[str | None], Awaitable[None]]
+VALIDATION_DELAY_S = 0.8  # without a key, before the nodes are asked
+MAX_MESSAGES = 2  # of theirs, below the form
+PickCallback = Callable[[str | None], None] | Callable[[str | None], Awaitable[None]]
 
 
 class GroupForm(ModalScreen[bool]):
@@ -58,107 +58,113 @@ class GroupForm(ModalScreen[bool]):
         Binding("shift+tab,up", "step(-1)", show=False, id="form.up"),
     ]
 
-    def __init__(self, model: AppModel, sheet: GroupFormData) -> None:
+    def __init__(self, model: AppModel, form_data: GroupFormData) -> None:
         super().__init__()
         self.model = model
-        self.sheet = sheet
-        self.surveyed: list[NodeInventory] = []
-        self.surveying: asyncio.Task[None] | None = None
-        self.drafted: DraftResult | None = None  # what the nodes said of the words as they are now
-        self.pause: Timer | None = None
+        self.form_data = form_data
+        self.inventories: list[NodeInventory] = []
+        self.inventory_task: asyncio.Task[None] | None = None
+        self.draft: DraftResult | None = None  # what the nodes said of the words as they are now
+        self.validation_timer: Timer | None = None
         self.validating = False  # a draft request is in flight
 
     # --- building ---
 
     def compose(self) -> ComposeResult:
-        self.head, self.foot, self.keys = Bar(id="form-title"), Bar(id="form-foot"), Bar(id="form-keys")
+        self.title_bar, self.preview_bar, self.keys_bar = Bar(id="form-title"), Bar(id="form-foot"), Bar(id="form-keys")
         self.fields = VerticalScroll(id="form-fields", can_focus=False)
         with Vertical(id="form"):
-            yield self.head
+            yield self.title_bar
             with self.fields:
-                yield from self.field_rows()
-            yield self.foot
-            yield self.keys
+                yield from self.build_rows()
+            yield self.preview_bar
+            yield self.keys_bar
 
-    def field_rows(self) -> Iterator[FieldRow]:
+    def build_rows(self) -> Iterator[FieldRow]:
         """Of each resource, numbered in the order in which they start; the group's own stand behind the first."""
-        for number, part in enumerate(self.sheet.resources, 1):
-            for place, spec in enumerate(part.kind.fields):
-                yield FieldRow("" if place else str(number), spec, part.values.get(spec.key, ""), part)
+        for number, resource in enumerate(self.form_data.resources, 1):
+            for index, field in enumerate(resource.kind.fields):
+                yield FieldRow("" if index else str(number), field, resource.values.get(field.key, ""), resource)
             if number == 1:
-                known = [spec for spec in GROUP_FIELDS if self.model.source.has_option(spec.key)]
-                yield from (FieldRow("", spec, self.sheet.options.get(spec.key, "")) for spec in known)
+                supported = [field for field in GROUP_FIELDS if self.model.source.has_option(field.key)]
+                yield from (FieldRow("", field, self.form_data.options.get(field.key, "")) for field in supported)
 
     def on_mount(self) -> None:
         self.set_class(self.model.glyphs.ascii, "-ascii")
-        self.head.show([((f" {self.sheet.title}", "strong"),)])
+        self.title_bar.show([((f" {self.form_data.title}", "strong"),)])
         keys = (
             ("Enter", "next"), ("F2", "review"), ("F3", "more"), ("F4", "list"), ("F5 F6", "order"), ("F7", "add"),
             ("F8", "remove"), ("Esc", "back"),
         )  # fmt: skip
-        self.keys.show([render_key_hints([(key, _(text)) for key, text in keys], self.app.size.width, "muted")])
-        self.surveying = asyncio.create_task(self.look_around())
+        self.keys_bar.show([render_key_hints([(key, _(text)) for key, text in keys], self.app.size.width, "muted")])
+        self.inventory_task = asyncio.create_task(self.load_inventories())
         rows = self.rows
         next((row for row in rows if row.is_missing), rows[0]).input.focus()
-        self.look()
+        self.update_preview()
 
     @property
     def rows(self) -> list[FieldRow]:
         return list(self.query(FieldRow))
 
     @property
-    def row(self) -> FieldRow | None:
+    def focused_row(self) -> FieldRow | None:
         """The one with the focus."""
         return next((row for row in self.rows if row.input.has_focus), None)
 
-    async def look_around(self) -> None:
+    async def load_inventories(self) -> None:
         """What the nodes have. The web server that all of them have, and no group uses, is filled in."""
         with contextlib.suppress(ControlError):
-            self.surveyed = await self.model.get_client(self.model.source.target).get_inventory()
-        self.fill_in()
+            self.inventories = await self.model.get_client(self.model.source.target).get_inventory()
+        self.prefill_web_server()
 
-    def fill_in(self) -> None:
+    def prefill_web_server(self) -> None:
         groups = self.model.status.groups if self.model.status else []
-        parts = [one for group in groups for one in group.resources]
-        used = {name for one in parts for name in (one.name, one.agent.partition(":")[2])}
-        known = choices.find_web_server(self.surveyed, used)
+        resources = [resource for group in groups for resource in group.resources]
+        used = {name for resource in resources for name in (resource.name, resource.agent.partition(":")[2])}
+        web_server = choices.find_web_server(self.inventories, used)
         for row in self.rows:
             if row.resource is not None and row.resource.kind is templates.WEB_SERVER and not row.value:
-                row.input.value = known
+                row.input.value = web_server
 
     # --- what it holds ---
 
-    def take(self) -> None:
+    def store_values(self) -> None:
         """Copy the values of the fields into the sheet."""
         for row in self.rows:
-            values = self.sheet.options if row.resource is None else row.resource.values
+            values = self.form_data.options if row.resource is None else row.resource.values
             values[row.field.key] = row.value
 
-    def look(self) -> None:
+    def update_preview(self) -> None:
         """Paint what would be written, and what is to say about it."""
-        self.take()
-        said = {row: self.said_of(row) for row in self.rows}
-        for row, (state, tone) in said.items():
+        self.store_values()
+        results = {row: self.summarize_findings(row) for row in self.rows}
+        for row, (state, tone) in results.items():
             row.show_validation(state, tone)
         width = max(20, self.size.width - 4)
-        present = self.row
+        focused = self.focused_row
         line = " ".join(
-            [self.sheet.options.get("home") or "NODE", *(part.spec or "?" for part in self.sheet.resources)]
+            [
+                self.form_data.options.get("home") or "NODE",
+                *(resource.spec or "?" for resource in self.form_data.resources),
+            ]
         )
-        told = validation.list_messages(self.drafted)[:SENTENCES] if self.drafted else []
-        lines = [(("", "text"), (line, "text")), *(((self.model.shorten_names(text), tone),) for text, tone in told)]
-        self.foot.show([((f" {_(present.field.help) if present else ''}", "muted"),), (),
-                        *(((" ", "text"), *runs) for one in lines for runs in wrap_runs(one, width))])  # fmt: skip
+        messages = validation.list_messages(self.draft)[:MAX_MESSAGES] if self.draft else []
+        lines = [
+            (("", "text"), (line, "text")),
+            *(((self.model.shorten_names(text), tone),) for text, tone in messages),
+        ]
+        self.preview_bar.show([((f" {_(focused.field.help) if focused else ''}", "muted"),), (),
+                        *(((" ", "text"), *runs) for unwrapped in lines for runs in wrap_runs(unwrapped, width))])  # fmt: skip
 
-    def said_of(self, row: FieldRow) -> tuple[str, str]:
+    def summarize_findings(self, row: FieldRow) -> tuple[str, str]:
         """The worst that a node says of a row's value, and which nodes do."""
-        if self.drafted is None or self.drafted.refused is not None or not row.value or row.resource is None:
+        if self.draft is None or self.draft.refused is not None or not row.value or row.resource is None:
             return "", ""
         for severity in ("error", "warning"):
             nodes = [
                 self.model.shorten_names(node)
-                for node, there in self.drafted.found.items()
-                if any(one.severity == severity and self.row_of(one.about) is row for one in there)
+                for node, findings in self.draft.found.items()
+                if any(finding.severity == severity and self.find_row(finding.about) is row for finding in findings)
             ]
             if nodes:
                 return (
@@ -167,21 +173,21 @@ class GroupForm(ModalScreen[bool]):
                 )
         return self.model.glyphs.ok, "ok"
 
-    def row_of(self, about: Sequence[str]) -> FieldRow | None:
+    def find_row(self, values: Sequence[str]) -> FieldRow | None:
         """The field that has one of these values: the last such, since the first address also names the group."""
         return next(
-            (row for row in reversed(self.rows) if row.resource and {row.value, row.resource.spec} & set(about)), None
+            (row for row in reversed(self.rows) if row.resource and {row.value, row.resource.spec} & set(values)), None
         )
 
-    def ask_soon(self) -> None:
+    def schedule_validation(self) -> None:
         """Ask the nodes when no key comes for a moment."""
-        self.drafted = None
-        if self.pause is not None:
-            self.pause.stop()
-        self.pause = self.set_timer(PAUSE_S, self.ask)
+        self.draft = None
+        if self.validation_timer is not None:
+            self.validation_timer.stop()
+        self.validation_timer = self.set_timer(VALIDATION_DELAY_S, self.run_validation)
 
     @work(group="draft", exit_on_error=False)
-    async def ask(self) -> None:
+    async def run_validation(self) -> None:
         """Validate the form on the nodes, one request at a time.
 
         A node finishes a validation even if the request is cancelled, so on a busy cluster superseded requests would
@@ -189,104 +195,106 @@ class GroupForm(ModalScreen[bool]):
         """
         if self.validating or any(row.is_missing for row in self.rows) or not self.is_current:
             return
-        words, drafted = self.sheet.args, None
+        args, draft = self.form_data.args, None
         self.validating = True
         try:
             with contextlib.suppress(ControlError):
-                drafted = await self.model.draft(self.model.source.target, words)
+                draft = await self.model.draft(self.model.source.target, args)
         finally:
             self.validating = False
-        if self.sheet.args != words:
-            self.ask_soon()
+        if self.form_data.args != args:
+            self.schedule_validation()
         else:
-            self.drafted = drafted
-            self.look()
+            self.draft = draft
+            self.update_preview()
 
     def on_input_changed(self, event: Input.Changed) -> None:
         row = next((row for row in self.rows if row.input is event.input), None)
         if row is not None and row.resource is not None:
-            changes = list(templates.dependent_changes(self.sheet.resources, row.resource, row.field.key, row.value))
-            for one in self.rows:
-                for part, key, value in changes:
-                    if one.resource is part and one.field.key == key:
-                        one.input.value = value
-        self.ask_soon()
-        self.look()
+            changes = list(
+                templates.dependent_changes(self.form_data.resources, row.resource, row.field.key, row.value)
+            )
+            for other in self.rows:
+                for resource, key, value in changes:
+                    if other.resource is resource and other.field.key == key:
+                        other.input.value = value
+        self.schedule_validation()
+        self.update_preview()
 
     def on_descendant_focus(self) -> None:
-        self.look()
+        self.update_preview()
 
     # --- moving ---
 
-    def action_step(self, way: int) -> None:
+    def action_step(self, direction: int) -> None:
         rows = self.rows
-        at = rows.index(self.row) if self.row in rows else 0
-        self.set_focus(rows[(at + way) % len(rows)].input)
+        index = rows.index(self.focused_row) if self.focused_row in rows else 0
+        self.set_focus(rows[(index + direction) % len(rows)].input)
 
     async def on_input_submitted(self) -> None:
         """Enter: to the next field that needs something; where none does, to the review."""
-        wanting = self.wanting()
+        missing = self.next_missing_row()
         if (
-            wanting is not None
-            and wanting.resource is not None
-            and wanting.resource.kind is templates.WEB_SERVER
-            and self.surveying
+            missing is not None
+            and missing.resource is not None
+            and missing.resource.kind is templates.WEB_SERVER
+            and self.inventory_task
         ):
-            await self.surveying  # it may fill that in
-            wanting = self.wanting()
-        if wanting is None:
+            await self.inventory_task  # it may fill that in
+            missing = self.next_missing_row()
+        if missing is None:
             self.action_review()
         else:
-            self.set_focus(wanting.input)
+            self.set_focus(missing.input)
 
-    def wanting(self) -> FieldRow | None:
+    def next_missing_row(self) -> FieldRow | None:
         """The next field that needs something, from the present one on."""
         rows = self.rows
-        at = rows.index(self.row) if self.row in rows else 0
-        return next((row for row in [*rows[at:], *rows[:at]] if row.is_missing), None)
+        index = rows.index(self.focused_row) if self.focused_row in rows else 0
+        return next((row for row in [*rows[index:], *rows[:index]] if row.is_missing), None)
 
     def action_review(self) -> None:
-        self.take()
+        self.store_values()
         missing = [_(row.field.label) for row in self.rows if row.is_missing]
         if missing:
             self.notify(format_message("tui-form-missing", fields=", ".join(missing)), severity="warning", markup=False)
             return
 
-        if self.pause is not None:
-            self.pause.stop()  # the review asks the nodes itself
+        if self.validation_timer is not None:
+            self.validation_timer.stop()  # the review asks the nodes itself
         self.workers.cancel_group(self, "draft")
 
-        def reviewed(made: bool | None) -> None:
-            if made:
+        def on_dismiss(applied: bool | None) -> None:
+            if applied:
                 self.dismiss(True)
 
-        self.app.push_screen(Change(self.model, self.sheet.title, self.sheet.args), reviewed)
+        self.app.push_screen(ReviewDialog(self.model, self.form_data.title, self.form_data.args), on_dismiss)
 
     def action_leave(self) -> None:
-        self.take()
+        self.store_values()
         self.dismiss(False)
 
     # --- lists, and more or fewer resources ---
 
     async def action_list(self) -> None:
-        row = self.row
+        row = self.focused_row
         if row is None or not row.field.choices:
             return
-        if self.surveying is not None:
-            await self.surveying
+        if self.inventory_task is not None:
+            await self.inventory_task
         agents: list[str] = []
         if row.field.choices in ("agents", "fence-agents"):
             fencing = row.field.choices == "fence-agents"
             with contextlib.suppress(ControlError):
                 agents = await self.model.get_client(self.model.source.target).list_agents("ocf", fencing=fencing)
-        offered = choices.list_choices(row.field.choices, self.surveyed, self.model.status, agents)
+        options = choices.list_choices(row.field.choices, self.inventories, self.model.status, agents)
 
-        def chosen(name: str | None) -> None:
+        def on_pick(name: str | None) -> None:
             if name:
                 row.input.value = name
 
-        if offered:
-            self.choose(_(row.field.label), offered, chosen)
+        if options:
+            self.open_picker(_(row.field.label), options, on_pick)
         else:
             self.notify(format_message("tui-form-none", what=_(row.field.label)), markup=False)
 
@@ -294,79 +302,79 @@ class GroupForm(ModalScreen[bool]):
         """One more resource: an address behind the last address, anything else to the end."""
         kinds = [(kind.key, _(kind.title)) for kind in templates.KINDS.values() if kind is not templates.FENCE_DEVICE]
 
-        async def chosen(key: str | None) -> None:
+        async def on_pick(key: str | None) -> None:
             if not key:
                 return
-            self.take()
-            parts = self.sheet.resources
-            addresses = [place for place, part in enumerate(parts, 1) if part.kind is templates.ADDRESS]
-            place = max(addresses, default=0) if key == "address" else len(parts)
-            parts.insert(place, templates.new_resource(key))
-            await self.rebuild(place)
+            self.store_values()
+            resources = self.form_data.resources
+            addresses = [index for index, resource in enumerate(resources, 1) if resource.kind is templates.ADDRESS]
+            index = max(addresses, default=0) if key == "address" else len(resources)
+            resources.insert(index, templates.new_resource(key))
+            await self.rebuild_rows(index)
 
-        self.choose(format_message("tui-form-add"), kinds, chosen)
+        self.open_picker(format_message("tui-form-add"), kinds, on_pick)
 
     async def action_more(self) -> None:
         """All parameters of the resource's agent."""
-        row = self.row
+        row = self.focused_row
         if row is None or row.resource is None:
             return
-        self.take()
-        text = row.resource.spec
-        if not text.startswith(("ocf:", "stonith:")):
-            self.notify(format_message("tui-form-no-more", resource=text or _(row.field.label)), markup=False)
+        self.store_values()
+        spec = row.resource.spec
+        if not spec.startswith(("ocf:", "stonith:")):
+            self.notify(format_message("tui-form-no-more", resource=spec or _(row.field.label)), markup=False)
             return
         try:
-            agent = await self.model.get_client(self.model.source.target).describe_agent(text.partition("::")[0])
+            agent = await self.model.get_client(self.model.source.target).describe_agent(spec.partition("::")[0])
         except ControlError as error:
             self.notify(str(error), severity="warning", markup=False)
             return
         if agent.problem is not None:
             self.notify(agent.problem.text, severity="warning", markup=False)
             return
-        place = self.sheet.resources.index(row.resource)
-        self.sheet.resources[place] = replace(
-            templates.resource_from_agent(text, agent.parameters), original_spec=row.resource.original_spec
+        index = self.form_data.resources.index(row.resource)
+        self.form_data.resources[index] = replace(
+            templates.resource_from_agent(spec, agent.parameters), original_spec=row.resource.original_spec
         )
-        await self.rebuild(place)
+        await self.rebuild_rows(index)
 
-    async def action_move(self, way: int) -> None:
+    async def action_move(self, direction: int) -> None:
         """The resource of the present field starts earlier or later. The first one names the group, and stays."""
-        row = self.row
-        parts = self.sheet.resources
+        row = self.focused_row
+        resources = self.form_data.resources
         if row is None or row.resource is None:
             return
-        place = parts.index(row.resource)
-        if place > 0 and 0 < place + way < len(parts):
-            self.take()
-            parts[place], parts[place + way] = parts[place + way], parts[place]
-            await self.rebuild(place + way)
+        index = resources.index(row.resource)
+        if index > 0 and 0 < index + direction < len(resources):
+            self.store_values()
+            resources[index], resources[index + direction] = resources[index + direction], resources[index]
+            await self.rebuild_rows(index + direction)
 
     async def action_remove(self) -> None:
         """The resource of the present field, unless it is the only one."""
-        row = self.row
-        if row is None or row.resource is None or len(self.sheet.resources) == 1:
+        row = self.focused_row
+        if row is None or row.resource is None or len(self.form_data.resources) == 1:
             return
-        self.take()
-        place = self.sheet.resources.index(row.resource)
-        del self.sheet.resources[place]
-        await self.rebuild(min(place, len(self.sheet.resources) - 1))
+        self.store_values()
+        index = self.form_data.resources.index(row.resource)
+        del self.form_data.resources[index]
+        await self.rebuild_rows(min(index, len(self.form_data.resources) - 1))
 
-    async def rebuild(self, place: int) -> None:
+    async def rebuild_rows(self, index: int) -> None:
         """Make the rows again, with the focus on the resource at `place`."""
         await self.fields.remove_children()
-        await self.fields.mount_all(self.field_rows())
-        self.fill_in()
-        part = self.sheet.resources[place]
-        self.set_focus(next(row for row in self.rows if row.resource is part).input)
-        self.look()
+        await self.fields.mount_all(self.build_rows())
+        self.prefill_web_server()
+        resource = self.form_data.resources[index]
+        self.set_focus(next(row for row in self.rows if row.resource is resource).input)
+        self.update_preview()
 
-    def choose(self, title: str, names: Sequence[tuple[str, str]], chosen: Chosen) -> None:
-        rows = [Row(name, (cell(title or name),)) for name, title in names]
+    def open_picker(self, title: str, options: Sequence[tuple[str, str]], on_pick: PickCallback) -> None:
+        rows = [Row(name, (cell(title or name),)) for name, title in options]
         hint = (
             (" Enter", "key"),
             (f" {_('takes the line')}", "muted"),
             ("   Esc", "key"),
             (f" {_('back')}", "muted"),
         )
-        self.app.push_screen(Choose(title, (Column("", 0),), rows, self.model.glyphs, hint), chosen)
+        self.app.push_screen(PickerDialog(title, (Column("", 0),), rows, self.model.glyphs, hint), on_pick)

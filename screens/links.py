@@ -10,22 +10,22 @@ from hbtui.state.model import AppModel
 from hbtui.views import link_matrix
 from hbtui.views.detail import Lines
 from hbtui.views.rows import Column, Row, ViewContext
-from screens.base import ChoicePage
+from screens.base import TableDetailPage
 
 
-class Links(ChoicePage):
+class LinksPage(TableDetailPage):
     def __init__(self, model: AppModel) -> None:
         super().__init__(model, format_message("tui-links"), "tui-links-none", "")
 
-    def columns(self, view: ViewContext) -> tuple[Column, ...]:
+    def build_columns(self, view: ViewContext) -> tuple[Column, ...]:
         return link_matrix.build_columns(self.model.statuses_by_node(), view.width)
 
-    def rows(self, view: ViewContext) -> list[Row]:
+    def build_rows(self, view: ViewContext) -> list[Row]:
         return link_matrix.build_rows(self.model.statuses_by_node(), view)
 
-    def below(self, view: ViewContext) -> Lines:
+    def build_detail(self, view: ViewContext) -> Lines:
         node = self.table.cursor_key.partition(":")[2]
-        self.text.set_title(format_message("tui-links-of", node=self.model.short_name(node)))
+        self.detail_pane.set_title(format_message("tui-links-of", node=self.model.short_name(node)))
         return (
             link_matrix.render_node_links(self.model.statuses_by_node(), node, self.model.store.latencies, view)
             if node

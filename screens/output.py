@@ -16,17 +16,17 @@ from screens.base import TextPage
 
 
 class OutputPage(TextPage):
-    STEERS = True
-    REFRESH_S = 2.0
+    SHOWS_SELECTION = True
+    POLL_INTERVAL_S = 2.0
 
     def __init__(self, model: AppModel, group: str, resources: Sequence[str]) -> None:
         super().__init__(model, f"output {group}/{resources[0]}" if len(resources) == 1 else f"output {group}")
         self.group, self.resources = group, resources
-        self.printed: detail.Lines = [((format_message("tui-output-asking"), "muted"),)]
+        self.output_lines: detail.Lines = [((format_message("tui-output-asking"), "muted"),)]
 
-    async def ask(self, client: ApiClient) -> None:
-        found = [one for resource in self.resources for one in await client.get_output(self.group, resource)]
-        self.printed = detail.render_output(found, self.model.shorten_names)
+    async def fetch(self, client: ApiClient) -> None:
+        outputs = [output for resource in self.resources for output in await client.get_output(self.group, resource)]
+        self.output_lines = detail.render_output(outputs, self.model.shorten_names)
 
-    def lines(self, view: ViewContext) -> detail.Lines:
-        return [((self.trouble, "warn"),)] if self.trouble else self.printed
+    def build_lines(self, view: ViewContext) -> detail.Lines:
+        return [((self.error, "warn"),)] if self.error else self.output_lines

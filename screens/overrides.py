@@ -13,11 +13,11 @@ from hbtui.views import overrides
 from hbtui.views.rows import Column, Row, ViewContext
 from hbtui.widgets.live_table import LiveTable
 from screens.base import TablePage
-from screens.dialogs.plan import PlanScreen
+from screens.dialogs.plan import PlanDialog
 
 
-class Overrides(TablePage):
-    CHANGING = ("clear",)
+class OverridesPage(TablePage):
+    MUTATING_ACTIONS = ("clear",)
     BINDINGS = [  # and not Delete, which deletes a group elsewhere
         Binding("c", "clear", "Clear", id="override.clear")
     ]
@@ -25,10 +25,10 @@ class Overrides(TablePage):
     def __init__(self, model: AppModel) -> None:
         super().__init__(model, format_message("tui-overrides"), "tui-overrides-none")
 
-    def columns(self, view: ViewContext) -> tuple[Column, ...]:
+    def build_columns(self, view: ViewContext) -> tuple[Column, ...]:
         return overrides.build_columns(view.width)
 
-    def rows(self, view: ViewContext) -> list[Row]:
+    def build_rows(self, view: ViewContext) -> list[Row]:
         return overrides.build_rows(self.model.status, view) if self.model.status else []
 
     def on_live_table_opened(self, message: LiveTable.Opened) -> None:
@@ -36,7 +36,7 @@ class Overrides(TablePage):
             self.action_clear()
 
     def action_clear(self) -> None:
-        known = overrides.list_overrides(self.model.status) if self.model.status else []
-        chosen = next((one for one in known if one.key == self.table.cursor_key), None)
-        if chosen is not None:
-            self.app.push_screen(PlanScreen(self.model, chosen.clear_action))
+        entries = overrides.list_overrides(self.model.status) if self.model.status else []
+        selected = next((entry for entry in entries if entry.key == self.table.cursor_key), None)
+        if selected is not None:
+            self.app.push_screen(PlanDialog(self.model, selected.clear_action))

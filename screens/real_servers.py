@@ -19,14 +19,14 @@ from hbtui.state.model import AppModel
 from hbtui.views import real_servers
 from hbtui.views.rows import Column, Row, ViewContext
 from hbtui.views.sparkline import SampleSeries
-from screens.base import FieldPage, TablePage
-from screens.dialogs.review_change import Change
+from screens.base import InputPage, TablePage
+from screens.dialogs.review_change import ReviewDialog
 
 
-class Servers(FieldPage, TablePage):
-    FIELD = "tui-lvs-new"
-    REFRESH_S = 2.0
-    CHANGING = ("drain", "add", "remove")
+class RealServersPage(InputPage, TablePage):
+    PLACEHOLDER_CODE = "tui-lvs-new"
+    POLL_INTERVAL_S = 2.0
+    MUTATING_ACTIONS = ("drain", "add", "remove")
     BINDINGS = [
         Binding("d", "drain", "Drain, or put back", id="server.drain"),
         Binding("a", "add", "Add", id="server.add"),
@@ -36,69 +36,69 @@ class Servers(FieldPage, TablePage):
     def __init__(self, model: AppModel) -> None:
         super().__init__(model, format_message("tui-lvs-title"), "tui-lvs-asking")
         self.directors: list[LvsDirector] = []
-        self.curves: dict[str, SampleSeries] = {}
+        self.connection_series: dict[str, SampleSeries] = {}
 
-    async def ask(self, client: ApiClient) -> None:
-        found = await client.get_directors()
-        self.directors = [replace(one, node=self.model.short_name(one.node)) for one in found]
-        self.empty = "lvs-none"
+    async def fetch(self, client: ApiClient) -> None:
+        directors = await client.get_directors()
+        self.directors = [replace(director, node=self.model.short_name(director.node)) for director in directors]
+        self.empty_code = "lvs-none"
         now = self.model.clock()
-        open_ = {
+        connections = {
             real_servers.server_key(service, server): server.connections
-            for one in real_servers.primary_directors(self.directors)
-            for service in one.services
+            for director in real_servers.primary_directors(self.directors)
+            for service in director.services
             for server in service.servers
         }
-        self.curves = {key: self.curves.get(key, SampleSeries()) for key in open_}
-        for key, count in open_.items():
-            self.curves[key].add(now, count)
+        self.connection_series = {key: self.connection_series.get(key, SampleSeries()) for key in connections}
+        for key, count in connections.items():
+            self.connection_series[key].add(now, count)
 
-    def columns(self, view: ViewContext) -> tuple[Column, ...]:
+    def build_columns(self, view: ViewContext) -> tuple[Column, ...]:
         return real_servers.build_columns(view.width)
 
-    def rows(self, view: ViewContext) -> list[Row]:
+    def build_rows(self, view: ViewContext) -> list[Row]:
         now = self.model.status.at + view.lag if self.model.status else time.time()
-        return real_servers.build_rows([] if self.trouble else self.directors, view, self.curves, now)
+        return real_servers.build_rows([] if self.error else self.directors, view, self.connection_series, now)
 
     # --- acting ---
 
     @property
-    def chosen(self) -> tuple[LvsService, LvsServer] | None:
+    def selected_server(self) -> tuple[LvsService, LvsServer] | None:
         """What is under the cursor."""
         return next(
             (
                 (service, server)
-                for one in real_servers.primary_directors(self.directors)
-                for service in one.services
+                for director in real_servers.primary_directors(self.directors)
+                for service in director.services
                 for server in service.servers
                 if real_servers.server_key(service, server) == self.table.cursor_key
             ),
             None,
         )
 
-    def review(self, act: str, server: str, service: LvsService, name: str = "") -> None:
-        title = format_message(f"tui-lvs-{act}", server=server, service=service.place)
-        words = ["lvs", act, server, "--service", service.name or service.place]
-        self.app.push_screen(Change(self.model, title, words, name))
+    def open_review(self, verb: str, server: str, service: LvsService, confirm_name: str = "") -> None:
+        title = format_message(f"tui-lvs-{verb}", server=server, service=service.place)
+        args = ["lvs", verb, server, "--service", service.name or service.place]
+        self.app.push_screen(ReviewDialog(self.model, title, args, confirm_name))
 
     def action_drain(self) -> None:
-        if self.chosen is not None:
-            service, server = self.chosen
-            self.review("restore" if server.weight == 0 else "drain", server.name or server.place, service)
+        if self.selected_server is not None:
+            service, server = self.selected_server
+            self.open_review("restore" if server.weight == 0 else "drain", server.name or server.place, service)
 
     def action_remove(self) -> None:
-        if self.chosen is not None:
-            service, server = self.chosen
-            self.review("remove", server.name or server.place, service, server.place)
+        if self.selected_server is not None:
+            service, server = self.selected_server
+            self.open_review("remove", server.name or server.place, service, server.place)
 
     def action_add(self) -> None:
-        if self.chosen is not None:
-            self.open_field()
+        if self.selected_server is not None:
+            self.open_input()
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
-        self.close_field()
-        if self.chosen is not None and event.value.strip():
-            self.review("add", event.value.strip(), self.chosen[0])
+        self.close_input()
+        if self.selected_server is not None and event.value.strip():
+            self.open_review("add", event.value.strip(), self.selected_server[0])
 
-    def reading(self) -> str:
+    def clipboard_text(self) -> str:
         return " ".join(["hbctl", "lvs", "status"])

@@ -26,12 +26,12 @@ from hbtui.views.rows import Column, Row, ViewContext, cell, paragraph_rows
 from hbtui.widgets.bar import Bar
 from hbtui.widgets.live_table import LiveTable
 from screens.base import TablePage
-from screens.dialogs.picker import Choose
+from screens.dialogs.picker import PickerDialog
 
-WITH_IDS = 100  # cells: from here there is room for the names of keys in the file
+KEY_IDS_MIN_WIDTH = 100  # cells: from here there is room for the names of keys in the file
 
 
-class Liked(Protocol):
+class SettingsPageHost(Protocol):
     """What it needs of the app."""
 
     available_themes: dict[str, Any]
@@ -40,7 +40,7 @@ class Liked(Protocol):
     def like(self, liked: TuiSettings) -> None: ...
 
 
-class PressKey(ModalScreen[str]):
+class KeyCaptureDialog(ModalScreen[str]):
     """Dismissed with the next key, "" for Esc."""
 
     def __init__(self, label: str) -> None:
@@ -70,22 +70,22 @@ class SettingsPage(TablePage):
         super().__init__(model, format_message("tui-settings"), "tui-settings")
         self.path = path
 
-    def rows(self, view: ViewContext) -> list[Row]:
-        liked = settings.load(self.path)
-        theme = cast(Liked, self.app).theme
+    def build_rows(self, view: ViewContext) -> list[Row]:
+        user_settings = settings.load(self.path)
+        theme = cast(SettingsPageHost, self.app).theme
         rows = [
             *paragraph_rows("file", format_message("tui-settings-file", path=self.path), view),
-            *(row for one in liked.errors for row in paragraph_rows(one, one, view, "warn")),
+            *(row for error in user_settings.errors for row in paragraph_rows(error, error, view, "warn")),
             Row("colours", (cell(format_message("tui-settings-colours"), "strong"), cell(theme))),
-            Row("glyphs", (cell(format_message("tui-settings-glyphs"), "strong"), cell(liked.glyphs))),
+            Row("glyphs", (cell(format_message("tui-settings-glyphs"), "strong"), cell(user_settings.glyphs))),
             *paragraph_rows("keys", format_message("tui-settings-keys"), view),
         ]
-        wide = view.width >= WITH_IDS
+        wide = view.width >= KEY_IDS_MIN_WIDTH
         for key in KEYS:
             names = " ".join(format_keys(key, self.model.keymap))
-            own = "key" if key.id in self.model.keymap else "text"
-            does = ((_(key.help), "text"), (f"   {key.id}" * wide, "muted"))
-            rows.append(Row(f"key:{key.id}", (cell(names, own), does)))
+            tone = "key" if key.id in self.model.keymap else "text"
+            description = ((_(key.help), "text"), (f"   {key.id}" * wide, "muted"))
+            rows.append(Row(f"key:{key.id}", (cell(names, tone), description)))
         return rows
 
     # --- changing ---
@@ -94,44 +94,46 @@ class SettingsPage(TablePage):
         kind, __, name = message.key.partition(":")
         match kind:
             case "colours":
-                self.choose_colours()
+                self.open_theme_picker()
             case "glyphs":
-                now = GLYPH_MODES.index(settings.load(self.path).glyphs)
-                self.keep(["glyphs"], [GLYPH_MODES[(now + 1) % len(GLYPH_MODES)]])
+                index = GLYPH_MODES.index(settings.load(self.path).glyphs)
+                self.save_setting(["glyphs"], [GLYPH_MODES[(index + 1) % len(GLYPH_MODES)]])
             case "key":
-                self.app.push_screen(PressKey(_(BY_ID[name].label)), lambda pressed: self.take_key(name, pressed or ""))
+                self.app.push_screen(
+                    KeyCaptureDialog(_(BY_ID[name].label)), lambda pressed: self.rebind_key(name, pressed or "")
+                )
 
-    def choose_colours(self) -> None:
-        rows = [Row(name, (cell(name),)) for name in sorted(cast(Liked, self.app).available_themes)]
-        chooser = Choose(format_message("tui-settings-colours"), (Column("", 0),), rows, self.model.glyphs, ())
-        self.app.push_screen(chooser, lambda chosen: self.keep(["colours"], [chosen]) if chosen else None)
+    def open_theme_picker(self) -> None:
+        rows = [Row(name, (cell(name),)) for name in sorted(cast(SettingsPageHost, self.app).available_themes)]
+        picker = PickerDialog(format_message("tui-settings-colours"), (Column("", 0),), rows, self.model.glyphs, ())
+        self.app.push_screen(picker, lambda theme: self.save_setting(["colours"], [theme]) if theme else None)
 
-    def take_key(self, name: str, pressed: str) -> None:
+    def rebind_key(self, key_id: str, pressed: str) -> None:
         """Not one that is in use, nor one that moves the cursor."""
         used = {
-            key: _(one.label) for one in KEYS if one.id != name
-            for key in self.model.keymap.get(one.id, one.keys).split(",")
+            key: _(binding.label) for binding in KEYS if binding.id != key_id
+            for key in self.model.keymap.get(binding.id, binding.keys).split(",")
         }  # fmt: skip
-        moving = [one for one in LiveTable.BINDINGS if isinstance(one, Binding)]
-        used |= {key: one.description for one in moving for key in one.key.split(",")}
+        table_bindings = [binding for binding in LiveTable.BINDINGS if isinstance(binding, Binding)]
+        used |= {key: binding.description for binding in table_bindings for key in binding.key.split(",")}
         if pressed in used:
-            said = format_message("tui-settings-taken", key=pressed, label=used[pressed])
-            self.notify(said, severity="warning", markup=False)
+            text = format_message("tui-settings-taken", key=pressed, label=used[pressed])
+            self.notify(text, severity="warning", markup=False)
         elif pressed:
-            self.keep(["key", name], [pressed])
+            self.save_setting(["key", key_id], [pressed])
 
     def action_usual(self) -> None:
         kind, __, name = self.table.cursor_key.partition(":")
         if kind in ("colours", "glyphs", "key"):
-            self.keep([kind, name] if name else [kind], [])
+            self.save_setting([kind, name] if name else [kind], [])
 
-    def keep(self, begin: list[str], values: list[str]) -> None:
+    def save_setting(self, prefix: list[str], values: list[str]) -> None:
         try:
-            settings.save(self.path, begin, values)
+            settings.save(self.path, prefix, values)
         except OSError as error:
             self.notify(format_message("tui-settings-unsaved", why=error), severity="warning", markup=False)
-        cast(Liked, self.app).like(settings.load(self.path))
+        cast(SettingsPageHost, self.app).like(settings.load(self.path))
         self.paint()
 
-    def reading(self) -> str:
+    def clipboard_text(self) -> str:
         return str(self.path)

@@ -17,71 +17,71 @@ from hbtui.state.model import AppModel
 from hbtui.terminal.clipboard import copy_to_clipboard
 from hbtui.views.rows import Column, Row, ViewContext, cell, paragraph_rows
 from hbtui.widgets.live_table import LiveTable
-from screens.base import FieldPage, TablePage
+from screens.base import InputPage, TablePage
 
-INIT = "hbctl init"
+INIT_COMMAND = "hbctl init"
 
 
-class Going(Protocol):
+class WelcomePageHost(Protocol):
     """What it needs of the app."""
 
-    def go_to(self, targets: Sequence[str]) -> None: ...
+    def switch_cluster(self, targets: Sequence[str]) -> None: ...
 
-    def begin_demo(self) -> None: ...
+    def launch_demo(self) -> None: ...
 
 
-class Welcome(FieldPage, TablePage):
+class WelcomePage(InputPage, TablePage):
     """`hosts`: those that SSH knows by name."""
 
-    FIELD = "tui-welcome-host"
+    PLACEHOLDER_CODE = "tui-welcome-host"
     COLUMNS = (Column("", 26), Column("", 0))
 
     def __init__(self, model: AppModel, hosts: Sequence[str]) -> None:
         super().__init__(model, format_message("tui-welcome"), "tui-welcome")
         self.hosts = hosts
 
-    def rows(self, view: ViewContext) -> list[Row]:
-        def notes(code: str) -> list[Row]:
+    def build_rows(self, view: ViewContext) -> list[Row]:
+        def section_rows(code: str) -> list[Row]:
             gap = Row(f"gap:{code}", (((" ", "text"),),), is_note=True)
             return [gap, *paragraph_rows(code, format_message(code, socket=parse_target(None)), view, "text")]
 
-        def line(key: str, title: str, command: str) -> Row:
+        def option_row(key: str, title: str, command: str) -> Row:
             return Row(key, (cell(f"  {title}", "strong"), cell(command, "key")))
 
         return [
-            *notes("tui-welcome-none"),
-            *notes("tui-welcome-ssh"),
-            *(line(f"host:{host}", host, f"hbtui {host}") for host in self.hosts),
-            line("other:", format_message("tui-welcome-other"), "hbtui root@HOST"),
-            *notes("tui-welcome-demo"),
-            line("demo:", format_message("tui-welcome-try"), "hbtui --demo"),
-            *notes("tui-welcome-new"),
-            line("init:", format_message("tui-welcome-init"), INIT),
+            *section_rows("tui-welcome-none"),
+            *section_rows("tui-welcome-ssh"),
+            *(option_row(f"host:{host}", host, f"hbtui {host}") for host in self.hosts),
+            option_row("other:", format_message("tui-welcome-other"), "hbtui root@HOST"),
+            *section_rows("tui-welcome-demo"),
+            option_row("demo:", format_message("tui-welcome-try"), "hbtui --demo"),
+            *section_rows("tui-welcome-new"),
+            option_row("init:", format_message("tui-welcome-init"), INIT_COMMAND),
         ]
 
-    def fill(self) -> None:
+    def update_content(self) -> None:
         if self.model.status is not None and self.is_current:
             self.dismiss()
-        super().fill()
+        super().update_content()
 
     def on_live_table_opened(self, message: LiveTable.Opened) -> None:
-        app = cast(Going, self.app)
+        app = cast(WelcomePageHost, self.app)
         kind, _, host = message.key.partition(":")
         match kind:
             case "host":
-                app.go_to([host])
+                app.switch_cluster([host])
             case "other":
-                self.open_field()
+                self.open_input()
             case "demo":
-                app.begin_demo()
+                app.launch_demo()
             case "init":
-                copy_to_clipboard(self.app, INIT)
+                copy_to_clipboard(self.app, INIT_COMMAND)
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
-        self.close_field()
+        self.close_input()
         if event.value.strip():
-            cast(Going, self.app).go_to(event.value.split())
+            cast(WelcomePageHost, self.app).switch_cluster(event.value.split())
 
-    def reading(self) -> str:
-        at = self.table.cursor_index
-        return "".join(text for text, _ in self.table.rows[at].cells[1]) if at >= 0 else INIT
+    def clipboard_text(self) -> str:
+        index = self.table.cursor_index
+        return "".join(text for text, _ in self.table.rows[index].cells[1]) if index >= 0 else INIT_COMMAND

@@ -16,70 +16,70 @@ from hbtui.views.glyphs import NODE_STYLES, get_state_style
 from hbtui.views.rows import Cell, Column, Row, ViewContext, cell
 from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.live_table import LiveTable
-from screens.base import ChoicePage
+from screens.base import TableDetailPage
 
 
-class WhatIf(ChoicePage):
-    REFRESH_S = 3.0  # the forecast follows the cluster
+class WhatIfPage(TableDetailPage):
+    POLL_INTERVAL_S = 3.0  # the forecast follows the cluster
     BINDINGS = [Binding("space", "mark", "This one besides", id="whatif.mark")]
     COLUMNS = (Column("IF THIS NODE DIES", 0), Column("STATE", 8), Column("RUNS NOW", 40))
 
     def __init__(self, model: AppModel, node: str) -> None:
         super().__init__(model, format_message("tui-whatif"), "tui-whatif-asking", format_message("tui-whatif-then"))
-        self.first = node
+        self.initial_node = node
         self.marked: set[str] = set()
         self.plan: ActionPlan | None = None
 
     # --- which ---
 
     @property
-    def lost(self) -> list[str]:
-        here = self.table.cursor_key.partition(":")[2] or self.first
-        return [here, *sorted(self.marked - {here})]
+    def failed_nodes(self) -> list[str]:
+        selected = self.table.cursor_key.partition(":")[2] or self.initial_node
+        return [selected, *sorted(self.marked - {selected})]
 
     def action_mark(self) -> None:
-        self.marked ^= {self.lost[0]}
-        self.keep_asking()
+        self.marked ^= {self.failed_nodes[0]}
+        self.start_polling()
 
     def on_live_table_opened(self, message: LiveTable.Opened) -> None:
         self.action_mark()
 
     def on_live_table_highlighted(self, message: LiveTable.Highlighted) -> None:
         self.plan = None
-        self.keep_asking()
+        self.start_polling()
 
-    async def ask(self, client: ApiClient) -> None:
-        node, *also = self.lost
-        self.plan = await client.plan_action(Action(verb="if-off", node=node, also=also))
+    async def fetch(self, client: ApiClient) -> None:
+        node, *others = self.failed_nodes
+        self.plan = await client.plan_action(Action(verb="if-off", node=node, also=others))
 
     # --- what then ---
 
-    def fill(self) -> None:
-        super().fill()
-        if self.first:  # the rows are there now
-            self.table.select(f"node:{self.first}")
-            self.first = ""
+    def update_content(self) -> None:
+        super().update_content()
+        if self.initial_node:  # the rows are there now
+            self.table.select(f"node:{self.initial_node}")
+            self.initial_node = ""
 
-    def columns(self, view: ViewContext) -> tuple[Column, ...]:
+    def build_columns(self, view: ViewContext) -> tuple[Column, ...]:
         return self.COLUMNS if view.width >= 70 else self.COLUMNS[:2]
 
-    def rows(self, view: ViewContext) -> list[Row]:
+    def build_rows(self, view: ViewContext) -> list[Row]:
         status = self.model.status
-        made = []
+        rows = []
         for node in status.nodes if status else ():
-            shown = get_state_style(NODE_STYLES, node.state)
-            mark = view.glyphs.bad if node.name in self.lost else " "
-            runs = " ".join(group.called for group in status.groups if node.name in group.nodes) if status else ""
+            style = get_state_style(NODE_STYLES, node.state)
+            mark = view.glyphs.bad if node.name in self.failed_nodes else " "
+            groups = " ".join(group.called for group in status.groups if node.name in group.nodes) if status else ""
             cells: tuple[Cell, ...] = (
-                ((f"{mark} ", "bad"), (self.model.short_name(node.name), "strong")), cell(shown.label, shown.tone),
-                cell(runs or "-", "text" if runs else "muted"),
+                ((f"{mark} ", "bad"), (self.model.short_name(node.name), "strong")), cell(style.label, style.tone),
+                cell(groups or "-", "text" if groups else "muted"),
             )  # fmt: skip
-            made.append(Row(f"node:{node.name}", cells[: len(self.columns(view))]))
-        return made
+            rows.append(Row(f"node:{node.name}", cells[: len(self.build_columns(view))]))
+        return rows
 
-    def below(self, view: ViewContext) -> list[Cell]:
-        if self.trouble:
-            return [((self.trouble, "warn"),)]
+    def build_detail(self, view: ViewContext) -> list[Cell]:
+        if self.error:
+            return [((self.error, "warn"),)]
         plan, width = self.plan, view.width
         if plan is None:
             return [((format_message("tui-whatif-asking"), "muted"),)]
@@ -91,5 +91,5 @@ class WhatIf(ChoicePage):
             lines += wrap_runs(((" ! ", "warn"), (self.model.shorten_names(warning.text), "warn")), width)
         return lines
 
-    def reading(self) -> str:
+    def clipboard_text(self) -> str:
         return self.plan.command if self.plan else self.pane_title

@@ -20,7 +20,7 @@ from hbtui.terminal.typeahead import discard_typeahead
 from hbtui.widgets.bar import Bar
 
 
-class HostKey(ModalScreen[str]):
+class HostKeyDialog(ModalScreen[str]):
     """Dismissed with "once", "save" or "abort"."""
 
     BINDINGS = [
@@ -31,9 +31,9 @@ class HostKey(ModalScreen[str]):
         Binding("right", "app.focus_next", id="hostkey.right"),
     ]
 
-    def __init__(self, question: UnknownHostKey) -> None:
+    def __init__(self, host_key: UnknownHostKey) -> None:
         super().__init__()
-        self.question = question
+        self.host_key = host_key
 
     def compose(self) -> ComposeResult:
         with Vertical(id="dialog") as dialog:
@@ -45,12 +45,12 @@ class HostKey(ModalScreen[str]):
                 yield Button(_("w Write to hbtui's known_hosts"), id="save", compact=True)
 
     def on_mount(self) -> None:
-        asked = self.question
-        where = f"[{asked.host}]:{asked.port}"
-        text = format_message("tui-host-unknown", where=where)
-        key = ((asked.key_type + " ", "muted"), (asked.fingerprint, "strong"))
-        compare = format_message("tui-host-compare")
-        self.query_one("#question", Bar).show([((text, "text"),), (), key, (), ((compare, "muted"),)])
+        host_key = self.host_key
+        endpoint = f"[{host_key.host}]:{host_key.port}"
+        text = format_message("tui-host-unknown", where=endpoint)
+        key = ((host_key.key_type + " ", "muted"), (host_key.fingerprint, "strong"))
+        advice = format_message("tui-host-compare")
+        self.query_one("#question", Bar).show([((text, "text"),), (), key, (), ((advice, "muted"),)])
         self.query_one("#abort").focus()
         discard_typeahead(self)
 

@@ -22,58 +22,58 @@ from hbtui.keymap import KEYS, format_keys
 from hbtui.state.model import AppModel
 
 
-class Acting(Protocol):
+class PaletteHost(Protocol):
     """What the palette needs of the app."""
 
     model: AppModel
 
-    def propose(self, action: Action) -> None: ...
+    def open_plan(self, action: Action) -> None: ...
 
     def show_object(self, key: str) -> None: ...
 
-    def forecast(self, node: str) -> None: ...
-    def show_past(self, at: float) -> None: ...
+    def open_what_if(self, node: str) -> None: ...
+    def show_history(self, at: float) -> None: ...
 
-    def possible(self, action: str) -> bool: ...
+    def is_action_enabled(self, action: str) -> bool: ...
 
     async def run_action(self, action: Any) -> bool: ...
 
 
-Command = tuple[str, str, Callable[[], Any]]
+PaletteEntry = tuple[str, str, Callable[[], Any]]
 
 
-def commands(app: Acting) -> Iterator[Command]:
+def iter_commands(app: PaletteHost) -> Iterator[PaletteEntry]:
     """(what to type, what it does, how)."""
     model = app.model
     status = model.status
     for key in KEYS:
-        if app.possible(key.action):
-            called = " ".join(dict.fromkeys((_(key.label).lower(), key.label.lower())))  # whatever one types
-            name = f"{called}  ({', '.join(format_keys(key, model.keymap))})"
+        if app.is_action_enabled(key.action):
+            label = " ".join(dict.fromkeys((_(key.label).lower(), key.label.lower())))  # whatever one types
+            name = f"{label}  ({', '.join(format_keys(key, model.keymap))})"
             yield name, _(key.help), partial(app.run_action, f"app.{key.action}")
     if status is None:
         return
     if model.read_only_reason() is None:
-        for name, action in _actions(status):
+        for name, action in _iter_actions(status):
             if model.source.supports(action.verb):
-                yield name, _("shows the plan first"), partial(app.propose, action)
+                yield name, _("shows the plan first"), partial(app.open_plan, action)
     for node in status.nodes:
         yield f"{_('node')} {node.name}", _("show it"), partial(app.show_object, f"node:{node.name}")
         if model.source.supports("if-off"):
-            yield f"what if {node.name} dies", _("changes nothing"), partial(app.forecast, node.name)
+            yield f"what if {node.name} dies", _("changes nothing"), partial(app.open_what_if, node.name)
     for group in status.groups:
         yield f"{_('group')} {group.called}", _("show it"), partial(app.show_object, f"group:{group.name}")
 
 
-def _actions(status: ClusterStatus) -> Iterator[tuple[str, Action]]:
+def _iter_actions(status: ClusterStatus) -> Iterator[tuple[str, Action]]:
     for node in status.nodes:
         verb = "online" if node.state == "standby" else "standby"
         yield f"{verb} {node.name}", Action(verb=verb, node=node.name)
         yield f"takeover {node.name}", Action(verb="takeover", node=node.name)
-        way = "off" if node.state == "maintenance" else "on"
-        yield f"maintenance {way} {node.name}", Action(verb=f"maintenance-{way}", node=node.name)
-    for way in ("on", "off"):
-        yield f"maintenance {way}", Action(verb=f"maintenance-{way}")
+        mode = "off" if node.state == "maintenance" else "on"
+        yield f"maintenance {mode} {node.name}", Action(verb=f"maintenance-{mode}", node=node.name)
+    for mode in ("on", "off"):
+        yield f"maintenance {mode}", Action(verb=f"maintenance-{mode}")
     for group in status.groups:
         name = group.called
         for verb in ("start", "stop", "clear", "restart", "unmanage", "manage"):
@@ -85,24 +85,28 @@ def _actions(status: ClusterStatus) -> Iterator[tuple[str, Action]]:
             yield f"ban {name} {node.name}", Action(verb="group-ban", group=group.name, node=node.name)
 
 
-class Commands(Provider):
+class PaletteProvider(Provider):
     @property
-    def _acting(self) -> Acting:
-        return cast(Acting, self.app)
+    def _host(self) -> PaletteHost:
+        return cast(PaletteHost, self.app)
 
     async def discover(self) -> Hits:
-        for name, text, run in list(commands(self._acting))[:30]:
+        for name, text, run in list(iter_commands(self._host))[:30]:
             yield DiscoveryHit(Content(name), run, text=name, help=text)
 
     async def search(self, query: str) -> Hits:
         at = parse_timestamp(query, time.time())
-        if at is not None and self._acting.possible("past"):
+        if at is not None and self._host.is_action_enabled("past"):
             name = format_message("tui-past-to", at=format_datetime(at))
             yield Hit(
-                1.0, Content(name), partial(self._acting.show_past, at), text=name, help=format_message("tui-past-help")
+                1.0,
+                Content(name),
+                partial(self._host.show_history, at),
+                text=name,
+                help=format_message("tui-past-help"),
             )
         matcher = self.matcher(query)
-        for name, text, run in commands(self._acting):
+        for name, text, run in iter_commands(self._host):
             score = matcher.match(name)
             if score > 0:
                 yield Hit(score, matcher.highlight(name), run, text=name, help=text)

@@ -17,14 +17,14 @@ from hbtui.widgets.bar import Bar
 from hbtui.widgets.live_table import LiveTable
 
 
-class Choose(ModalScreen[str]):
+class PickerDialog(ModalScreen[str]):
     """Dismissed with the chosen row's key, or ""."""
 
     BINDINGS = [Binding("escape,q,question_mark,f1", "leave", "Close", id="choose.leave")]
 
     def __init__(self, title: str, columns: tuple[Column, ...], rows: list[Row], glyphs: Glyphs, hint: Cell) -> None:
         super().__init__()
-        self.leads_on = True  # TypedApp.pop_screen: what is typed after a choice is for what the choice opens
+        self.keeps_typeahead = True  # TypedApp.pop_screen: what is typed after a choice is for what the choice opens
         self.list_title = title
         self.columns = columns
         self.rows = rows
@@ -48,5 +48,5 @@ class Choose(ModalScreen[str]):
         self.dismiss(message.key)
 
     def action_leave(self) -> None:
-        self.leads_on = False
+        self.keeps_typeahead = False
         self.dismiss("")

@@ -32,13 +32,13 @@ from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.bar import Bar
 
 SCOPES: tuple[Scope, ...] = ("all", "local", "foreign", "failback")
-SETTLE_S = 60.0
-ARM_S = 3.0
-MOST_AGE_S = 5.0  # a dead node is declared by what is seen now
-REASON_LENGTH = 200
+SETTLE_TIMEOUT_S = 60.0
+CONFIRM_DELAY_S = 3.0
+MAX_STATUS_AGE_S = 5.0  # a dead node is declared by what is seen now
+MAX_REASON_LENGTH = 200
 
 
-def effect_done(effect: PlannedEffect, status: ClusterStatus) -> bool | None:
+def is_effect_done(effect: PlannedEffect, status: ClusterStatus) -> bool | None:
     """Whether the status shows the effect: True, False (not yet), None where it cannot show."""
     group = next((g for g in status.groups if g.name == effect.subject), None)
     if group is None:
@@ -56,7 +56,7 @@ def effect_done(effect: PlannedEffect, status: ClusterStatus) -> bool | None:
     return None
 
 
-class PlanScreen(ModalScreen[bool]):
+class PlanDialog(ModalScreen[bool]):
     """Dismissed with True where something was sent. `undoes`: it takes an order back, and is not taken back itself."""
 
     BINDINGS = [
@@ -70,19 +70,19 @@ class PlanScreen(ModalScreen[bool]):
         Binding("right", "app.focus_next", show=False, id="plan.right"),
     ]
 
-    def __init__(self, model: AppModel, action: Action, undoes: bool = False) -> None:
+    def __init__(self, model: AppModel, action: Action, is_undo: bool = False) -> None:
         super().__init__()
         self.model = model
         self.action = action
-        self.undoes = undoes
+        self.is_undo = is_undo
         self.target = model.source.target
         self.plan: ActionPlan | None = None
         self.note: Cell = ()
-        self.built = False
+        self.widgets_ready = False
         self.running_since: float | None = None
-        self.settled: SettleResult | None = None
-        self.logged: CommandLogEntry | None = None  # the command's log entry, once it was accepted
-        self.over = False  # nothing left to wait for
+        self.settle_result: SettleResult | None = None
+        self.log_entry: CommandLogEntry | None = None  # the command's log entry, once it was accepted
+        self.finished = False  # nothing left to wait for
         self.armed_at: float | None = None
 
     # --- what is on the screen ---
@@ -101,12 +101,12 @@ class PlanScreen(ModalScreen[bool]):
     @property
     def scopes(self) -> list[Scope]:
         """Those that this order can have, nothing where there is no choice."""
-        able = self.model.source.capabilities
-        known = [scope for scope in SCOPES if able is None or scope in able.scopes]
-        return known if self.action.verb in ("standby", "takeover") and len(known) > 1 else []
+        capabilities = self.model.source.capabilities
+        supported = [scope for scope in SCOPES if capabilities is None or scope in capabilities.scopes]
+        return supported if self.action.verb in ("standby", "takeover") and len(supported) > 1 else []
 
     @property
-    def must_type(self) -> str:
+    def confirm_name(self) -> str:
         """The name to type before it may be applied, "" where none is asked."""
         if self.plan is None or self.plan.level < 3:
             return ""
@@ -115,45 +115,48 @@ class PlanScreen(ModalScreen[bool]):
     @property
     def name_missing(self) -> bool:
         """A confirmation name is required and has not been typed correctly yet."""
-        return bool(self.must_type) and self.typed.value.strip() != self.must_type
+        return bool(self.confirm_name) and self.name_input.value.strip() != self.confirm_name
 
     @property
     def undoable(self) -> bool:
         """The command has ended, and it is the one that the undo key would revert."""
-        is_last = self.logged is not None and self.logged is self.model.log.last_undoable
-        return self.settled is not None and is_last and not self.undoes
+        is_last = self.log_entry is not None and self.log_entry is self.model.log.last_undoable
+        return self.settle_result is not None and is_last and not self.is_undo
 
     def compose(self) -> ComposeResult:
-        self.about, self.said, self.hints = Bar(id="plan-lines"), Bar(id="plan-note"), Bar(id="plan-keys")
-        self.typed = Input(
+        self.details_bar, self.note_bar, self.keys_bar = Bar(id="plan-lines"), Bar(id="plan-note"), Bar(id="plan-keys")
+        self.name_input = Input(
             id="typed", placeholder=format_message("tui-plan-name"), max_length=100, select_on_focus=False
         )
-        self.reason = Input(
-            id="reason", placeholder=format_message("tui-plan-reason"), max_length=REASON_LENGTH, select_on_focus=False
+        self.reason_input = Input(
+            id="reason",
+            placeholder=format_message("tui-plan-reason"),
+            max_length=MAX_REASON_LENGTH,
+            select_on_focus=False,
         )
-        self.cancel = Button(_("Cancel"), id="cancel", compact=True)
-        self.go = Button(_("y Apply"), id="apply", compact=True, disabled=True)
+        self.cancel_button = Button(_("Cancel"), id="cancel", compact=True)
+        self.apply_button = Button(_("y Apply"), id="apply", compact=True, disabled=True)
         with Vertical(id="dialog") as dialog:
             dialog.border_title = Content(self.title_text)
-            yield self.about
-            yield self.typed
-            yield self.reason
-            yield self.said
+            yield self.details_bar
+            yield self.name_input
+            yield self.reason_input
+            yield self.note_bar
             with Horizontal(id="buttons"):
-                yield self.cancel
-                yield self.go
-            yield self.hints
+                yield self.cancel_button
+                yield self.apply_button
+            yield self.keys_bar
 
     def on_mount(self) -> None:
-        self.built = True
-        self.cancel.focus()
+        self.widgets_ready = True
+        self.cancel_button.focus()
         self.set_interval(0.2, self.tick)
         self.paint()
         discard_typeahead(self)
-        self.ask()
+        self.fetch_plan()
 
     @work(exclusive=True, group="plan", exit_on_error=False)
-    async def ask(self, note: Cell = ()) -> None:
+    async def fetch_plan(self, note: Cell = ()) -> None:
         """Fetch the plan for the action as it stands now."""
         self.plan = None
         self.note = ((format_message("tui-plan-asking", node=self.model.source.name), "muted"),)
@@ -161,63 +164,66 @@ class PlanScreen(ModalScreen[bool]):
         try:
             self.plan = await self.model.plan(self.target, msgspec.structs.replace(self.action, generation=None))
             self.note = note
-            if self.must_type:
-                self.call_after_refresh(self.typed.focus)  # it can have the cursor only once it is shown
+            if self.confirm_name:
+                self.call_after_refresh(self.name_input.focus)  # it can have the cursor only once it is shown
         except ControlError as error:
             self.note = ((format_message("tui-plan-failed", why=str(error)), "bad"),)
         self.paint()
         discard_typeahead(self)
 
     def tick(self) -> None:
-        if self.running_since is not None or self.must_type:
+        if self.running_since is not None or self.confirm_name:
             self.paint()
 
     def paint(self) -> None:
-        if not self.built:
+        if not self.widgets_ready:
             return
         running = self.running_since is not None
-        open_plan = self.plan is not None and self.plan.refused is None and not running and self.plan.level > 0
-        hint = self.blocked_by()
-        self.about.show(self.lines())
-        self.typed.display = open_plan and bool(self.must_type)
-        self.reason.display = self.go.display = open_plan
-        self.go.disabled = hint is not None
+        confirmable = self.plan is not None and self.plan.refused is None and not running and self.plan.level > 0
+        blocker = self.find_blocker()
+        self.details_bar.show(self.build_lines())
+        self.name_input.display = confirmable and bool(self.confirm_name)
+        self.reason_input.display = self.apply_button.display = confirmable
+        self.apply_button.disabled = blocker is not None
         self.set_class(self.plan is not None and self.plan.level >= 3, "-grave")
         self.set_class(self.size.height < 30, "-short")
-        self.cancel.label = _("Cancel" if open_plan else "Close")
-        note = self.note or (((hint, "warn"),) if hint and open_plan else ())
-        self.said.show([note] if note else [])
-        self.hints.show([self.keys()])
+        self.cancel_button.label = _("Cancel" if confirmable else "Close")
+        note = self.note or (((blocker, "warn"),) if blocker and confirmable else ())
+        self.note_bar.show([note] if note else [])
+        self.keys_bar.show([self.render_keys()])
 
-    def keys(self) -> Cell:
+    def render_keys(self) -> Cell:
         if self.running_since is not None:
-            shown = [("Esc", "close" if self.over else "leave it running")]
+            hints = [("Esc", "close" if self.finished else "leave it running")]
         elif self.plan is None or self.plan.refused is not None or not self.plan.level:
-            shown = [("Esc", "close")]
+            hints = [("Esc", "close")]
         elif isinstance(self.focused, Input):  # letter keys go into the field
-            shown = [("Enter", "next"), ("Esc", "cancel")]
+            hints = [("Enter", "next"), ("Esc", "cancel")]
         else:
-            shown = [("y", "apply"), ("r", "reason"), ("c", "copy command"), ("Esc", "cancel")]
+            hints = [("y", "apply"), ("r", "reason"), ("c", "copy command"), ("Esc", "cancel")]
             if self.scopes:
-                shown.insert(1, ("o", "scope"))
-        able = self.blocked_by() is None
+                hints.insert(1, ("o", "scope"))
+        can_apply = self.find_blocker() is None
         return tuple(
             run
-            for key, label in shown
-            for run in ((f" {key}", "key" if key != "y" or able else "muted"), (f" {_(label)} ", "muted"))
+            for key, label in hints
+            for run in ((f" {key}", "key" if key != "y" or can_apply else "muted"), (f" {_(label)} ", "muted"))
         )
 
-    def lines(self) -> list[Cell]:
+    def build_lines(self) -> list[Cell]:
         plan = self.plan
         if plan is None:
             return [((" ", "text"),)]
         if plan.refused is not None:
-            said = format_message("tui-plan-refused", why=self.model.shorten_names(plan.refused.text))
-            return [*wrap_runs(((said, "bad"),), self.about.size.width), *self.command_lines(plan)]
-        most = max(4, self.size.height - 18)
+            text = format_message("tui-plan-refused", why=self.model.shorten_names(plan.refused.text))
+            return [*wrap_runs(((text, "bad"),), self.details_bar.size.width), *self.command_lines(plan)]
+        max_lines = max(4, self.size.height - 18)
         lines = [line for effect in plan.effects for line in self.effect_lines(effect)]
-        if len(lines) > most:
-            lines = [*lines[:most], (("  " + format_message("tui-plan-more", lines=len(lines) - most), "muted"),)]
+        if len(lines) > max_lines:
+            lines = [
+                *lines[:max_lines],
+                (("  " + format_message("tui-plan-more", lines=len(lines) - max_lines), "muted"),),
+            ]
         lines = lines or [((format_message("tui-plan-nothing"), "muted"),)]
         if self.running_since is not None:
             return [*lines, (), *self.progress_lines()]
@@ -226,77 +232,79 @@ class PlanScreen(ModalScreen[bool]):
             warnings.insert(0, format_message("tui-fence-why", node=self.model.short_name(self.action.node or "")))
         lines.append(())
         for warning in warnings:
-            lines += wrap_runs(((" ! ", "warn"), (self.model.shorten_names(warning), "warn")), self.about.size.width)
+            lines += wrap_runs(
+                ((" ! ", "warn"), (self.model.shorten_names(warning), "warn")), self.details_bar.size.width
+            )
         if self.scopes:
             lines.append(self.scope_line())
         undo = ((pad(_("undo"), 9), "muted"), (plan.undo or _("none"), "text" if plan.undo else "warn"))
-        return [*lines, *wrap_runs(undo, self.about.size.width), *self.command_lines(plan)]
+        return [*lines, *wrap_runs(undo, self.details_bar.size.width), *self.command_lines(plan)]
 
     def command_lines(self, plan: ActionPlan) -> list[Cell]:
-        return wrap_runs(((pad(_("command"), 9), "muted"), (plan.command, "text")), self.about.size.width)
+        return wrap_runs(((pad(_("command"), 9), "muted"), (plan.command, "text")), self.details_bar.size.width)
 
     def scope_line(self) -> Cell:
         runs: list[tuple[str, str]] = [(pad(_("scope"), 9), "muted")]
         for scope in self.scopes:
-            chosen = scope == self.action.scope
-            runs.append((f"({'*' if chosen else ' '}) {scope}   ", "strong" if chosen else "muted"))
+            selected = scope == self.action.scope
+            runs.append((f"({'*' if selected else ' '}) {scope}   ", "strong" if selected else "muted"))
         return (*runs, (format_message(f"tui-scope-{self.action.scope}"), "muted"))
 
     def effect_lines(self, effect: PlannedEffect) -> list[Cell]:
         mark = self.progress_mark(effect) if self.running_since is not None else ("  ", "text")
-        return impact.render_effect(effect, self.model, self.about.size.width, mark)
+        return impact.render_effect(effect, self.model, self.details_bar.size.width, mark)
 
     # --- progress ---
 
     def progress_mark(self, effect: PlannedEffect) -> tuple[str, str]:
         glyphs = self.model.glyphs
         status = self.model.status
-        done = effect_done(effect, status) if status is not None else None
-        if done or (done is None and self.settled is not None and self.settled.ok):
+        done = is_effect_done(effect, status) if status is not None else None
+        if done or (done is None and self.settle_result is not None and self.settle_result.ok):
             return glyphs.ok + " ", "ok"
-        if self.settled is not None and self.settled.done:
+        if self.settle_result is not None and self.settle_result.done:
             return glyphs.bad + " ", "bad"
         return (glyphs.busy + " ", "busy") if effect.kind != "keep" else ("  ", "text")
 
     def progress_lines(self) -> list[Cell]:
         assert self.running_since is not None
-        settled = self.settled
-        if settled is None:
+        result = self.settle_result
+        if result is None:
             elapsed = formatting.format_age(self.model.clock() - self.running_since)
-            return [] if self.over else [((format_message("tui-plan-running", elapsed=elapsed), "busy"),)]
-        elapsed = formatting.format_latency(max(1.0, settled.elapsed_ms))
-        code, tone = ("tui-plan-timeout", "warn") if not settled.done else ("tui-plan-not-ok", "bad")
-        if settled.done and settled.ok:
+            return [] if self.finished else [((format_message("tui-plan-running", elapsed=elapsed), "busy"),)]
+        elapsed = formatting.format_latency(max(1.0, result.elapsed_ms))
+        code, tone = ("tui-plan-timeout", "warn") if not result.done else ("tui-plan-not-ok", "bad")
+        if result.done and result.ok:
             code, tone = "tui-plan-done", "ok"
-        ended: Cell = ((format_message(code, elapsed=elapsed), tone),)
+        summary: Cell = ((format_message(code, elapsed=elapsed), tone),)
         if self.undoable:
             key = format_keys(BY_ID["ui.undo"], self.model.keymap)[0]
-            ended = (*ended, (f"  {format_message('tui-undo-key', key=key)}", "muted"))
-        return [ended, *(((f"  {s.text}", tone),) for s in settled.said)]
+            summary = (*summary, (f"  {format_message('tui-undo-key', key=key)}", "muted"))
+        return [summary, *(((f"  {message.text}", tone),) for message in result.said)]
 
     # --- confirming ---
 
-    def blocked_by(self) -> str | None:
+    def find_blocker(self) -> str | None:
         """Why `y` would do nothing now, as a sentence; None where it would apply."""
         if self.plan is None or self.plan.refused is not None or self.running_since is not None or not self.plan.level:
             return ""
-        if self.plan.level >= 4 and self.model.source.age(self.model.clock()) > MOST_AGE_S:
+        if self.plan.level >= 4 and self.model.source.age(self.model.clock()) > MAX_STATUS_AGE_S:
             return format_message(
                 "tui-plan-stale", age=formatting.format_age(self.model.source.age(self.model.clock()))
             )
         if self.name_missing:
             self.armed_at = None
-            return format_message("tui-plan-type", name=self.must_type)
+            return format_message("tui-plan-type", name=self.confirm_name)
         if self.plan.level >= 4:
             now = self.model.clock()
-            self.armed_at = self.armed_at or now + ARM_S
+            self.armed_at = self.armed_at or now + CONFIRM_DELAY_S
             if now < self.armed_at:
                 return format_message("tui-plan-armed", seconds=f"{self.armed_at - now:.0f}")
         return None
 
     def action_apply(self) -> None:
-        if self.blocked_by() is None:
-            self.apply()
+        if self.find_blocker() is None:
+            self.apply_plan()
 
     def on_button_pressed(self, event: Button.Pressed) -> None:
         if event.button.id == "cancel":
@@ -306,8 +314,8 @@ class PlanScreen(ModalScreen[bool]):
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
         """Enter only moves the focus: to the name field until the name is correct, then to Apply or Cancel."""
-        ready = event.input.id == "typed" and self.blocked_by() is None
-        (self.typed if self.name_missing else self.go if ready else self.cancel).focus()
+        ready = event.input.id == "typed" and self.find_blocker() is None
+        (self.name_input if self.name_missing else self.apply_button if ready else self.cancel_button).focus()
 
     def on_descendant_focus(self) -> None:
         self.paint()
@@ -317,13 +325,13 @@ class PlanScreen(ModalScreen[bool]):
             self.paint()
 
     def action_reason(self) -> None:
-        self.reason.focus()
+        self.reason_input.focus()
 
     def action_scope(self) -> None:
         if self.scopes and self.running_since is None:
             scope = self.scopes[(self.scopes.index(self.action.scope) + 1) % len(self.scopes)]
             self.action = msgspec.structs.replace(self.action, scope=scope)
-            self.ask()
+            self.fetch_plan()
 
     def action_copy(self) -> None:
         if self.plan is not None:
@@ -335,15 +343,15 @@ class PlanScreen(ModalScreen[bool]):
             self.app.call_later(self.app.run_action, "undo")
 
     def action_leave(self) -> None:
-        if self.running_since is not None and not self.over:
+        if self.running_since is not None and not self.finished:
             self.notify(format_message("tui-settling"))
         self.dismiss(self.running_since is not None)
 
     @work(exclusive=True, group="apply", exit_on_error=False)
-    async def apply(self) -> None:
+    async def apply_plan(self) -> None:
         """Send exactly the plan on the screen. A stale one comes back refused: then the new one is shown, not run."""
         assert self.plan is not None
-        reason = self.reason.value.strip()
+        reason = self.reason_input.value.strip()
         action = msgspec.structs.replace(self.action, generation=self.plan.generation, reason=reason)
         self.running_since = self.model.clock()
         self.note = ((format_message("tui-plan-sent"), "muted"),)
@@ -358,24 +366,24 @@ class PlanScreen(ModalScreen[bool]):
             return
         if not outcome.accepted:
             self.running_since = None
-            refused = outcome.plan.refused
-            if refused is not None and refused.code == "state-changed":
-                self.typed.value = ""
-                self.ask(((format_message("tui-plan-changed"), "warn"),))
+            refusal = outcome.plan.refused
+            if refusal is not None and refusal.code == "state-changed":
+                self.name_input.value = ""
+                self.fetch_plan(((format_message("tui-plan-changed"), "warn"),))
             else:
                 self.plan, self.note = outcome.plan, ()
                 self.paint()
             return
         self.plan, self.note = outcome.plan, ()
-        self.logged = self.model.log.entries[-1]
-        self.cancel.focus()
-        await self.follow(outcome.ticket)
+        self.log_entry = self.model.log.entries[-1]
+        self.cancel_button.focus()
+        await self.wait_until_settled(outcome.ticket)
 
-    async def follow(self, ticket: int) -> None:
+    async def wait_until_settled(self, ticket: int) -> None:
         self.paint()
         try:
-            self.settled = await self.model.get_client(self.target).wait_settled(ticket, SETTLE_S)
+            self.settle_result = await self.model.get_client(self.target).wait_settled(ticket, SETTLE_TIMEOUT_S)
         except ControlError as error:
             self.note = ((format_message("tui-plan-unknown", why=str(error)), "warn"),)
-        self.over = True
+        self.finished = True
         self.paint()

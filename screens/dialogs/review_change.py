@@ -29,12 +29,15 @@ from hbtui.views.rows import Cell
 from hbtui.views.wrap import wrap_runs
 from hbtui.widgets.bar import Bar
 
-_DIFF = {"+": "ok", "-": "bad"}
-COMMAND_LINES = 4
-OTHER_LINES, OTHER_LINES_TALL = 8, 17  # of the terminal: frame, name to type, note, buttons and keys, in a short one
+_DIFF_TONES = {"+": "ok", "-": "bad"}
+MAX_COMMAND_LINES = 4
+RESERVED_LINES_SHORT, RESERVED_LINES_TALL = (
+    8,
+    17,
+)  # of the terminal: frame, name to type, note, buttons and keys, in a short one
 
 
-class Change(ModalScreen[bool]):
+class ReviewDialog(ModalScreen[bool]):
     """`words`: those behind `hbctl group`. `name`: has to be typed first, "" for none. Dismissed with True where all
     nodes have the change.
     """
@@ -48,95 +51,95 @@ class Change(ModalScreen[bool]):
         Binding("right", "app.focus_next", show=False, id="change.right"),
     ]
 
-    def __init__(self, model: AppModel, title: str, words: Sequence[str], name: str = "") -> None:
+    def __init__(self, model: AppModel, title: str, args: Sequence[str], confirm_name: str = "") -> None:
         super().__init__()
         self.model = model
         self.title_text = title
-        self.words = list(words)
-        self.must_type = name
+        self.args = list(args)
+        self.confirm_name = confirm_name
         self.target = model.source.target
-        self.drafted: DraftResult | None = None
+        self.draft: DraftResult | None = None
         self.note: Cell = ()
-        self.unanswered = False  # the draft request failed
-        self.agreed = False  # `y` came before the answer
-        self.since: float | None = None  # when it was sent
-        self.took: float | None = None
-        self.definition = ""
-        self.made = False
-        self.built = False
+        self.draft_failed = False  # the draft request failed
+        self.confirmed_early = False  # `y` came before the answer
+        self.sent_at: float | None = None  # when it was sent
+        self.elapsed_s: float | None = None
+        self.config_digest = ""
+        self.applied = False
+        self.widgets_ready = False
 
     @property
     def refused(self) -> bool:
-        return self.drafted is not None and self.drafted.refused is not None
+        return self.draft is not None and self.draft.refused is not None
 
     @property
     def name_missing(self) -> bool:
         """A confirmation name is required and has not been typed correctly yet."""
-        return bool(self.must_type) and self.typed.value.strip() != self.must_type
+        return bool(self.confirm_name) and self.name_input.value.strip() != self.confirm_name
 
     def compose(self) -> ComposeResult:
-        self.about, self.said, self.hints = Bar(id="plan-lines"), Bar(id="plan-note"), Bar(id="plan-keys")
-        self.typed = Input(
+        self.details_bar, self.note_bar, self.keys_bar = Bar(id="plan-lines"), Bar(id="plan-note"), Bar(id="plan-keys")
+        self.name_input = Input(
             id="typed", placeholder=format_message("tui-plan-name"), max_length=100, select_on_focus=False
         )
-        self.cancel = Button(_("Back"), id="cancel", compact=True)
-        self.go = Button(_("y Apply"), id="apply", compact=True, disabled=True)
+        self.cancel_button = Button(_("Back"), id="cancel", compact=True)
+        self.apply_button = Button(_("y Apply"), id="apply", compact=True, disabled=True)
         with Vertical(id="dialog") as dialog:
             dialog.border_title = Content(self.title_text)
-            yield self.about
-            yield self.typed
-            yield self.said
+            yield self.details_bar
+            yield self.name_input
+            yield self.note_bar
             with Horizontal(id="buttons"):
-                yield self.cancel
-                yield self.go
-            yield self.hints
+                yield self.cancel_button
+                yield self.apply_button
+            yield self.keys_bar
 
     def on_mount(self) -> None:
-        self.built = True
-        (self.typed if self.must_type else self.cancel).focus()
-        if self.must_type:
+        self.widgets_ready = True
+        (self.name_input if self.confirm_name else self.cancel_button).focus()
+        if self.confirm_name:
             discard_typeahead(self)  # a name that was typed before the dialog appeared confirms nothing
         self.set_interval(0.2, self.tick)
-        self.ask()
+        self.fetch_draft()
 
     @work(exclusive=True, group="draft", exit_on_error=False)
-    async def ask(self, note: Cell = ()) -> None:
+    async def fetch_draft(self, note: Cell = ()) -> None:
         """What the change does, as things stand now. `note`: to be read beside it."""
         self.note = ((format_message("tui-change-asking"), "muted"),)
-        self.unanswered = False
+        self.draft_failed = False
         self.paint()
         try:
-            self.drafted = await self.model.draft(self.target, self.words)
+            self.draft = await self.model.draft(self.target, self.args)
             self.note = note
         except ControlError as error:
             self.note = ((format_message("tui-plan-failed", why=str(error)), "bad"),)
-            self.unanswered = True
+            self.draft_failed = True
         self.paint()
-        if not self.typed.display:
-            self.cancel.focus()
+        if not self.name_input.display:
+            self.cancel_button.focus()
         elif self.name_missing:
-            self.typed.focus()
-        if self.agreed and self.drafted is not None and not validation.needs_review(self.drafted):
+            self.name_input.focus()
+        if self.confirmed_early and self.draft is not None and not validation.needs_review(self.draft):
             self.action_apply()
-        self.agreed = False
+        self.confirmed_early = False
 
-    def blocked_by(self) -> str | None:
+    def find_blocker(self) -> str | None:
         """Why `y` would do nothing now, None where it would apply."""
-        drafted = self.drafted
-        if drafted is None or drafted.refused is not None or self.since is not None or not drafted.files:
+        draft = self.draft
+        if draft is None or draft.refused is not None or self.sent_at is not None or not draft.files:
             return ""
-        if any(one.severity == "error" for there in drafted.found.values() for one in there):
+        if any(finding.severity == "error" for findings in draft.found.values() for finding in findings):
             return format_message("tui-change-errors")
         if self.name_missing:
-            return format_message("tui-plan-type", name=self.must_type)
+            return format_message("tui-plan-type", name=self.confirm_name)
         return None
 
     # --- painting ---
 
     def tick(self) -> None:
-        if self.since is not None and self.took is None:
-            if self.made and not self.definition:
-                elapsed = formatting.format_age(self.model.clock() - self.since)
+        if self.sent_at is not None and self.elapsed_s is None:
+            if self.applied and not self.config_digest:
+                elapsed = formatting.format_age(self.model.clock() - self.sent_at)
                 self.note = ((format_message("tui-plan-running", elapsed=elapsed), "busy"),)
             self.check_loaded()
             self.paint()
@@ -144,83 +147,96 @@ class Change(ModalScreen[bool]):
     def check_loaded(self) -> None:
         """Whether all nodes that are up run by the new files."""
         status, now = self.model.status, self.model.clock()
-        assert self.since is not None
-        if status is None or not self.definition:
+        assert self.sent_at is not None
+        if status is None or not self.config_digest:
             return
-        up = [node for node in status.nodes if node.state != "offline"]
-        if not self.model.stale and all(node.definition == self.definition for node in up):
-            self.took = now - self.since
+        online_nodes = [node for node in status.nodes if node.state != "offline"]
+        if not self.model.stale and all(node.definition == self.config_digest for node in online_nodes):
+            self.elapsed_s = now - self.sent_at
             self.note = (
-                (format_message("tui-change-done", elapsed=formatting.format_latency(self.took * 1000)), "ok"),
+                (format_message("tui-change-done", elapsed=formatting.format_latency(self.elapsed_s * 1000)), "ok"),
             )
-        elif now - self.since > RELOAD_TIMEOUT_S:
-            self.took = now - self.since
-            self.note = ((format_message("tui-change-late", elapsed=formatting.format_age(self.took)), "warn"),)
+        elif now - self.sent_at > RELOAD_TIMEOUT_S:
+            self.elapsed_s = now - self.sent_at
+            self.note = ((format_message("tui-change-late", elapsed=formatting.format_age(self.elapsed_s)), "warn"),)
 
     def paint(self) -> None:
-        if not self.built:
+        if not self.widgets_ready:
             return
-        hint = self.blocked_by()
-        open_ = self.since is None and self.drafted is not None and self.drafted.refused is None
-        self.about.show(self.lines())
-        self.typed.display = bool(self.must_type) and self.since is None and not (self.refused or self.unanswered)
-        self.go.display = open_
-        self.go.disabled = hint is not None
-        self.cancel.label = _("Back" if self.since is None else "Close")
-        self.set_class(self.short, "-short")
-        note = self.note or (((hint, "warn"),) if hint and open_ else ())
-        self.said.show([note] if note else [])
-        keys = [("y", "apply"), ("c", "copy command"), ("Esc", "back")] if open_ else [("Esc", "close")]
-        if open_ and self.focused is self.typed:  # letter keys go into the field
+        blocker = self.find_blocker()
+        confirmable = self.sent_at is None and self.draft is not None and self.draft.refused is None
+        self.details_bar.show(self.build_lines())
+        self.name_input.display = (
+            bool(self.confirm_name) and self.sent_at is None and not (self.refused or self.draft_failed)
+        )
+        self.apply_button.display = confirmable
+        self.apply_button.disabled = blocker is not None
+        self.cancel_button.label = _("Back" if self.sent_at is None else "Close")
+        self.set_class(self.is_short, "-short")
+        note = self.note or (((blocker, "warn"),) if blocker and confirmable else ())
+        self.note_bar.show([note] if note else [])
+        keys = [("y", "apply"), ("c", "copy command"), ("Esc", "back")] if confirmable else [("Esc", "close")]
+        if confirmable and self.focused is self.name_input:  # letter keys go into the field
             keys = [("Enter", "next"), ("Esc", "back")]
-        elif self.unanswered:
+        elif self.draft_failed:
             keys = [("r", "retry"), ("Esc", "back")]
-        self.hints.show([tuple(run for key, text in keys for run in ((f" {key}", "key"), (f" {_(text)} ", "muted")))])
+        self.keys_bar.show(
+            [tuple(run for key, text in keys for run in ((f" {key}", "key"), (f" {_(text)} ", "muted")))]
+        )
 
-    def lines(self) -> list[Cell]:
-        drafted, width = self.drafted, self.about.size.width or 76
-        if drafted is None:
+    def build_lines(self) -> list[Cell]:
+        draft, width = self.draft, self.details_bar.size.width or 76
+        if draft is None:
             return [((" ", "text"),)]
-        if drafted.refused is not None:
+        if draft.refused is not None:
             return [
-                line for text, tone in validation.list_messages(drafted) for line in wrap_runs(((text, tone),), width)
+                line for text, tone in validation.list_messages(draft) for line in wrap_runs(((text, tone),), width)
             ]
-        told = [
+        messages = [
             line
-            for text, tone in validation.list_messages(drafted)
+            for text, tone in validation.list_messages(draft)
             for line in wrap_runs(((" ! ", tone), (self.model.shorten_names(text), tone)), width)
         ]
-        command = wrap_runs(((pad(_("command"), 9), "muted"), (drafted.command, "text")), width)
-        if len(command) > COMMAND_LINES:
-            command = [*command[: COMMAND_LINES - 1], ((f"  {format_message('tui-change-command')}", "muted"),)]
+        command = wrap_runs(((pad(_("command"), 9), "muted"), (draft.command, "text")), width)
+        if len(command) > MAX_COMMAND_LINES:
+            command = [*command[: MAX_COMMAND_LINES - 1], ((f"  {format_message('tui-change-command')}", "muted"),)]
         changes: list[Cell] = []
-        for name, texts in drafted.files.items():
+        for name, diff in draft.files.items():
             changes.append(((name, "strong"),))
-            for text in texts:
+            for text in diff:
                 if not text.startswith("@@"):
-                    changes += wrap_runs(((f" {text}", _DIFF.get(text[:1], "muted")),), width)
+                    changes += wrap_runs(((f" {text}", _DIFF_TONES.get(text[:1], "muted")),), width)
         changes = changes or [((format_message("tui-plan-nothing"), "muted"),)]
-        told = [*(line for one in drafted.effects for line in impact.render_effect(one, self.model, width)), *told]
-        room = max(3, self.size.height - (OTHER_LINES if self.short else OTHER_LINES_TALL) - len(told) - len(command))
-        if len(changes) > room:
+        messages = [
+            *(line for effect in draft.effects for line in impact.render_effect(effect, self.model, width)),
+            *messages,
+        ]
+        max_lines = max(
+            3,
+            self.size.height
+            - (RESERVED_LINES_SHORT if self.is_short else RESERVED_LINES_TALL)
+            - len(messages)
+            - len(command),
+        )
+        if len(changes) > max_lines:
             changes = [
-                *changes[: room - 1],
-                ((f"  {format_message('tui-plan-more', lines=len(changes) - room + 1)}", "muted"),),
+                *changes[: max_lines - 1],
+                ((f"  {format_message('tui-plan-more', lines=len(changes) - max_lines + 1)}", "muted"),),
             ]
-        return [*changes, *told, *command]
+        return [*changes, *messages, *command]
 
     @property
-    def short(self) -> bool:
+    def is_short(self) -> bool:
         """The dialog has no room to spare."""
         return self.size.height < 30
 
     # --- acting ---
 
     def action_apply(self) -> None:
-        if self.drafted is None:
-            self.agreed = True
-        elif self.blocked_by() is None:
-            self.send()
+        if self.draft is None:
+            self.confirmed_early = True
+        elif self.find_blocker() is None:
+            self.apply_change()
 
     def on_button_pressed(self, event: Button.Pressed) -> None:
         if event.button.id == "cancel":
@@ -237,54 +253,56 @@ class Change(ModalScreen[bool]):
     def on_input_submitted(self) -> None:
         """Enter leaves the field only when the name is correct, so that a typo can be fixed."""
         if not self.name_missing:
-            (self.go if self.blocked_by() is None else self.cancel).focus()
+            (self.apply_button if self.find_blocker() is None else self.cancel_button).focus()
 
     def action_retry(self) -> None:
-        if self.unanswered:
-            self.ask()
+        if self.draft_failed:
+            self.fetch_draft()
 
     def action_copy(self) -> None:
-        if self.drafted is not None:
-            copy_to_clipboard(self.app, self.drafted.command)
+        if self.draft is not None:
+            copy_to_clipboard(self.app, self.draft.command)
 
     def action_leave(self) -> None:
-        self.dismiss(self.made)
+        self.dismiss(self.applied)
 
-    async def follow(self, ticket: int) -> None:
+    async def wait_until_settled(self, ticket: int) -> None:
         """Where the engine itself knows when all runs as it should."""
-        assert self.since is not None, "it was sent"
+        assert self.sent_at is not None, "it was sent"
         try:
-            settled = await self.model.get_client(self.target).wait_settled(ticket, RELOAD_TIMEOUT_S)
+            result = await self.model.get_client(self.target).wait_settled(ticket, RELOAD_TIMEOUT_S)
         except ControlError as error:
             self.note = ((format_message("tui-plan-unknown", why=str(error)), "warn"),)
-            self.took = self.model.clock() - self.since
+            self.elapsed_s = self.model.clock() - self.sent_at
             return
-        self.took = self.model.clock() - self.since
-        if settled.ok and not settled.said:
-            self.note = ((format_message("tui-plan-done", elapsed=formatting.format_latency(self.took * 1000)), "ok"),)
+        self.elapsed_s = self.model.clock() - self.sent_at
+        if result.ok and not result.said:
+            self.note = (
+                (format_message("tui-plan-done", elapsed=formatting.format_latency(self.elapsed_s * 1000)), "ok"),
+            )
         else:
-            said = " ".join(one.text for one in settled.said)
-            self.note = ((said, "bad" if settled.done and not settled.ok else "warn"),)
+            text = " ".join(message.text for message in result.said)
+            self.note = ((text, "bad" if result.done and not result.ok else "warn"),)
 
     @work(exclusive=True, group="apply", exit_on_error=False)
-    async def send(self) -> None:
-        assert self.drafted is not None
-        self.since = self.model.clock()
+    async def apply_change(self) -> None:
+        assert self.draft is not None
+        self.sent_at = self.model.clock()
         self.note = ((format_message("tui-change-sent"), "busy"),)
         self.paint()
         try:
-            applied = await self.model.apply(self.target, self.words, self.drafted)
-            refused = applied.refused
+            result = await self.model.apply(self.target, self.args, self.draft)
+            refusal = result.refused
         except ControlError as error:
-            refused = error.message
-        if refused is None:
-            self.made = True
-            self.definition = applied.definition
+            refusal = error.message
+        if refusal is None:
+            self.applied = True
+            self.config_digest = result.definition
             self.note = ((format_message("tui-change-loading"), "busy"),)
-            self.cancel.focus()
-            if applied.ticket:
-                await self.follow(applied.ticket)
+            self.cancel_button.focus()
+            if result.ticket:
+                await self.wait_until_settled(result.ticket)
         else:
-            self.since = self.drafted = None
-            self.ask(((refused.text, "bad"),))
+            self.sent_at = self.draft = None
+            self.fetch_draft(((refusal.text, "bad"),))
         self.paint()

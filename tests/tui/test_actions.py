@@ -10,9 +10,9 @@ import pytest
 from hbcore.api.client.public import ControlError
 from hbcore.api.schema import Action, ActionPlan, BackendCapabilities, ClusterStatus, Message
 from hbtui.keymap import KEYS
-from screens.dialogs.palette import commands
-from screens.dialogs.plan import ARM_S, PlanScreen
-from screens.dialogs.review_change import Change
+from screens.dialogs.palette import iter_commands
+from screens.dialogs.plan import CONFIRM_DELAY_S, PlanDialog
+from screens.dialogs.review_change import ReviewDialog
 from tests.support.tui.memory_cluster import ONE, TWO, two_nodes
 from tests.support.tui.pilot import NARROW, WIDE, Window, window
 
@@ -63,7 +63,7 @@ async def test_a_ping_node_is_no_node_to_steer() -> None:
         it.app.dashboard.tables["nodes"].select("ping:192.168.100.254")
         await it.press("s")
         await it.pilot.pause(0.3)
-        assert not isinstance(it.app.screen, PlanScreen)
+        assert not isinstance(it.app.screen, PlanDialog)
 
 
 async def test_enter_and_escape_are_harmless() -> None:
@@ -164,10 +164,10 @@ async def test_review_can_be_retried_after_a_failed_request() -> None:
         await it.shows("Delete 192.168.100.100", "r retry")
         assert "type the name here" not in it.text
         dialog = it.app.screen
-        assert isinstance(dialog, Change)
+        assert isinstance(dialog, ReviewDialog)
         failure = dialog.note
         await it.press("r")
-        await it.until(lambda: dialog.unanswered and dialog.note is not failure)
+        await it.until(lambda: dialog.draft_failed and dialog.note is not failure)
 
 
 def one_lost() -> ClusterStatus:
@@ -188,7 +188,7 @@ async def test_fence_needs_the_name_and_three_seconds() -> None:
     async with window(WIDE, one_lost()) as it:
         await it.press("F")
         await asyncio.sleep(0.1)
-        assert not isinstance(it.app.screen, PlanScreen), "a node does not fence itself"
+        assert not isinstance(it.app.screen, PlanDialog), "a node does not fence itself"
         await it.press("j", "F")
         await it.shows("Confirm that node2 is off", "seen that node2 is powered off")
         await it.press("shift+tab")
@@ -200,7 +200,7 @@ async def test_fence_needs_the_name_and_three_seconds() -> None:
         await it.shows("y works in 3")
         await asyncio.sleep(0.3)
         assert it.cluster.acted == []
-        it.app.model.clock = lambda: now + ARM_S
+        it.app.model.clock = lambda: now + CONFIRM_DELAY_S
         await it.hides("y works in")
         it.app.screen.query_one("#apply").focus()
         await it.press("y")
@@ -227,7 +227,7 @@ async def test_keys_are_remapped_by_id() -> None:
     async with window(WIDE, keys={"node.standby": "f5,B", "ui.quit": "Q"}) as it:
         await it.press("s")
         await asyncio.sleep(0.1)
-        assert not isinstance(it.app.screen, PlanScreen)
+        assert not isinstance(it.app.screen, PlanDialog)
         assert "F5 Standby" in it.lines[-1] and "Q Quit" in it.lines[-1]
         await it.press("B")
         await it.shows("Standby node1")
@@ -267,7 +267,7 @@ async def test_viewer_presses_every_key_everywhere_and_changes_nothing() -> None
             assert error.code == "tui-viewer"
         else:
             raise AssertionError("the gate let a viewer act")
-        for name, _, _ in commands(it.app):
+        for name, _, _ in iter_commands(it.app):
             assert not name.startswith(("standby", "takeover", "stop ", "start ", "move ", "fence"))
 
 
@@ -314,4 +314,4 @@ async def test_what_the_engine_cannot_do_has_no_key() -> None:
         assert it.app.check_action("standby", ()) is True
         it.app.repaint()
         await it.until(lambda: "Takeover" not in it.text and "Standby" in it.text)
-        assert not [title for title, *_ in commands(it.app) if title.startswith(("takeover", "move"))]
+        assert not [title for title, *_ in iter_commands(it.app) if title.startswith(("takeover", "move"))]

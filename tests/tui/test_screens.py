@@ -106,7 +106,7 @@ async def test_another_cluster_is_not_asked_to_take_back_what_this_one_did() -> 
         await it.press("escape")
         assert it.app.check_action("undo", ()) is True
         first = it.app.model.store
-        it.app.go_to([f"{it.socket.parent}/./{it.socket.name}"])
+        it.app.switch_cluster([f"{it.socket.parent}/./{it.socket.name}"])
         await it.until(lambda: it.app.model.store is not first and it.app.model.status is not None)
         await it.press("u")
         await it.pilot.pause()

@@ -14,9 +14,9 @@ from textual.widgets import Input
 from hbcore.api.client.public import UnknownHostKey
 from hbtui.terminal.typeahead import TypeaheadApp
 from screens.dashboard import Dashboard
-from screens.dialogs.host_key import HostKey
-from screens.dialogs.picker import Choose
-from screens.dialogs.plan import PlanScreen
+from screens.dialogs.host_key import HostKeyDialog
+from screens.dialogs.picker import PickerDialog
+from screens.dialogs.plan import PlanDialog
 from tests.support.tui.pilot import WIDE, Window, window
 
 pytestmark = pytest.mark.system
@@ -43,10 +43,10 @@ async def test_letters_for_the_filter_reach_the_filter() -> None:
         for steps in STEPS:
             await in_parts(it, "/", "standbyqX", steps)
             assert it.app.screen is it.app.dashboard
-            assert it.app.dashboard.field.value == "standbyqX" == it.app.model.filter_text
+            assert it.app.dashboard.filter_input.value == "standbyqX" == it.app.model.filter_text
             it.type("escape")
             await rests(it)
-            assert not it.app.dashboard.field.display
+            assert not it.app.dashboard.filter_input.display
         assert it.cluster.acted == []
 
 
@@ -71,7 +71,7 @@ async def test_keys_for_the_help_do_not_pass_through_it() -> None:
     async with window(WIDE) as it:
         for steps in STEPS:
             await in_parts(it, "?", "sjjj", steps)
-            assert [type(screen) for screen in it.app.screen_stack] == [Dashboard, Choose]
+            assert [type(screen) for screen in it.app.screen_stack] == [Dashboard, PickerDialog]
             await in_parts(it, "q", "q", steps)
             assert it.app.is_running and it.app.screen is it.app.dashboard, "the second q was for the help, too"
 
@@ -85,7 +85,7 @@ async def test_a_plan_that_nobody_saw_is_neither_confirmed_nor_closed(steps: int
         it.type("enter", "y", "escape", "y")
         await it.shows("Standby node1", "Apply")
         await rests(it)
-        assert isinstance(it.app.screen, PlanScreen) and len(it.app.screen_stack) == 2
+        assert isinstance(it.app.screen, PlanDialog) and len(it.app.screen_stack) == 2
         assert it.cluster.acted == []
         await it.press("y")
         await it.shows("Done after")
@@ -124,7 +124,7 @@ async def test_a_question_that_appears_while_one_types_is_not_answered_by_that()
         it.type("wow", "enter", "escape")
         await it.shows("Trust once")
         await rests(it)
-        assert not asking.done() and isinstance(it.app.screen, HostKey)
+        assert not asking.done() and isinstance(it.app.screen, HostKeyDialog)
         await it.press("o")
         assert await asking == "once"
 

@@ -58,7 +58,7 @@ def test_the_demo_is_a_key_away(nowhere: Path) -> None:
 
 async def test_a_wrong_host_is_said_and_changes_nothing() -> None:
     async with window(NARROW) as it:
-        it.app.go_to(["-oProxyCommand=x"])
+        it.app.switch_cluster(["-oProxyCommand=x"])
         await it.shows("httpd")
         await it.until(lambda: any("-oProxyCommand" in str(one.message) for one in it.app._notifications))
         assert it.app.model.source.target == str(it.socket)

@@ -21,7 +21,7 @@ from hbtui.views.glyphs import ASCII, UNICODE, Glyphs, select_glyphs
 from hbtui.views.rows import Row, ViewContext, event_rows, group_rows, node_rows
 from hbtui.views.sparkline import BUCKET_S, LOST_SAMPLE, MAX_BUCKETS, SampleSeries, render_sparkline, scale_step
 from hbtui.views.wrap import wrap_runs
-from screens.dialogs.plan import effect_done
+from screens.dialogs.plan import is_effect_done
 from tests.support.tui.memory_cluster import ONE, TWO, Cluster, many, troubled, two_nodes
 
 
@@ -308,12 +308,12 @@ def test_effects_are_done_when_the_status_shows_them() -> None:
         PlannedEffect(kind="start", subject=group.name, node=TWO),
     )
     move = PlannedEffect(kind="move", subject=group.name, node=ONE, to=TWO)
-    assert [effect_done(e, status) for e in (stop, start, move)] == [False, False, False]
+    assert [is_effect_done(e, status) for e in (stop, start, move)] == [False, False, False]
     on_two = msgspec.structs.replace(status, groups=[msgspec.structs.replace(group, node=TWO)])
-    assert [effect_done(e, on_two) for e in (stop, start, move)] == [True, True, True]
+    assert [is_effect_done(e, on_two) for e in (stop, start, move)] == [True, True, True]
     unknown = msgspec.structs.replace(status, groups=[msgspec.structs.replace(group, state="unknown", node=TWO)])
-    assert effect_done(move, unknown) is False, "unknown is not started"
-    assert effect_done(PlannedEffect(kind="rule", subject=group.name), status) is None
+    assert is_effect_done(move, unknown) is False, "unknown is not started"
+    assert is_effect_done(PlannedEffect(kind="rule", subject=group.name), status) is None
 
 
 # --- keymap ---
