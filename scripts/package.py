@@ -21,173 +21,189 @@ from tempfile import TemporaryDirectory
 from hbcore import __version__
 from hbcore.cli.install import service
 
-TREE = Path(__file__).resolve().parents[1]
-OURS = TREE / "scripts/package"
-PYTHONS = ("3.11", "3.12", "3.13", "3.14")  # one package runs on each: Debian 12 and 13, Ubuntu 24.04, Red Hat 8 to 10
-GLIBC = "2.28"  # Red Hat's 8; libraries are taken as their authors built them for it
+SOURCE_ROOT = Path(__file__).resolve().parents[1]
+PACKAGING_DIR = SOURCE_ROOT / "scripts/package"
+PYTHON_VERSIONS = (
+    "3.11",
+    "3.12",
+    "3.13",
+    "3.14",
+)  # one package runs on each: Debian 12 and 13, Ubuntu 24.04, Red Hat 8 to 10
+GLIBC_VERSION = "2.28"  # Red Hat's 8; libraries are taken as their authors built them for it
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}  # the kernel's name and Debian's
-ROOMS = ("hbcore", "hbtui", "screens")
+SOURCE_PACKAGES = ("hbcore", "hbtui", "screens")
 PROGRAMS = {
     "hbctl": ("bin", "hbcore.cli.hbctl"),
     "hbcored": ("sbin", "hbcore.cli.hbcored"),
     "hbtui": ("bin", "hbtui.__main__"),
 }
-HERE = "usr/lib/hbtui"
+INSTALL_DIR = "usr/lib/hbtui"
 
 
 def main(kind: str, version: str = "") -> None:
     program, package = {"deb": ("dpkg-deb", "dpkg"), "rpm": ("rpmbuild", "rpm")}[kind]
     if shutil.which(program) is None:
         sys.exit(f"This takes the program {program}: apt-get install {package}")
-    place = TREE / "build/package"
-    shutil.rmtree(place, ignore_errors=True)
-    root = place / "root"
-    packages = root / HERE / f"lib/python{PYTHONS[0]}/site-packages"
-    shutil.copytree(libraries(), packages)
-    for room in ROOMS:
-        shutil.copytree(TREE / room, packages / room, ignore=shutil.ignore_patterns("__pycache__"))
-    for python in PYTHONS[1:]:
-        (root / HERE / f"lib/python{python}").symlink_to(f"python{PYTHONS[0]}")
-    number, born = commit()
-    version = version or __version__ + number
-    own = packages / "hbcore/__init__.py"  # `hbctl status` shows which package each node runs
-    own.write_text(own.read_text().replace(f'__version__ = "{__version__}"', f'__version__ = "{version}"'))
-    programs(root)
-    for path, text in service.render_package_files(f"/{HERE}/bin").items():
-        write(root / path.lstrip("/"), text)
-    for folder, mode in (("etc/ha.d/resource.d", 0o755), ("var/lib/hbcore", 0o750)):
-        (root / folder).mkdir(parents=True)
-        (root / folder).chmod(mode)
-    (TREE / "dist").mkdir(exist_ok=True)
-    made = {"deb": deb, "rpm": rpm}[kind](root, place, version, born)
-    print(f"{made.relative_to(TREE)}  {made.stat().st_size >> 20} MB")
+    build_dir = SOURCE_ROOT / "build/package"
+    shutil.rmtree(build_dir, ignore_errors=True)
+    root = build_dir / "root"
+    site_packages = root / INSTALL_DIR / f"lib/python{PYTHON_VERSIONS[0]}/site-packages"
+    shutil.copytree(prepare_libraries(), site_packages)
+    for name in SOURCE_PACKAGES:
+        shutil.copytree(SOURCE_ROOT / name, site_packages / name, ignore=shutil.ignore_patterns("__pycache__"))
+    for python in PYTHON_VERSIONS[1:]:
+        (root / INSTALL_DIR / f"lib/python{python}").symlink_to(f"python{PYTHON_VERSIONS[0]}")
+    suffix, commit_time = read_commit_info()
+    version = version or __version__ + suffix
+    init_file = site_packages / "hbcore/__init__.py"  # `hbctl status` shows which package each node runs
+    init_file.write_text(init_file.read_text().replace(f'__version__ = "{__version__}"', f'__version__ = "{version}"'))
+    create_launchers(root)
+    for path, text in service.render_package_files(f"/{INSTALL_DIR}/bin").items():
+        write_file(root / path.lstrip("/"), text)
+    for directory, mode in (("etc/ha.d/resource.d", 0o755), ("var/lib/hbcore", 0o750)):
+        (root / directory).mkdir(parents=True)
+        (root / directory).chmod(mode)
+    (SOURCE_ROOT / "dist").mkdir(exist_ok=True)
+    artifact = {"deb": build_deb, "rpm": build_rpm}[kind](root, build_dir, version, commit_time)
+    print(f"{artifact.relative_to(SOURCE_ROOT)}  {artifact.stat().st_size >> 20} MB")
 
 
-def libraries() -> Path:
+def prepare_libraries() -> Path:
     """One folder for all Pythons: what is compiled for one of them has its name, and the rest is the same for all. Kept
     as long as the lock stays as it is.
     """
-    lock = (TREE / "requirements.lock").read_text()
-    made = TREE / "build/libraries" / hashlib.sha256(f"{lock}{PYTHONS}".encode()).hexdigest()[:16]
-    if made.exists():
-        return made
-    shutil.rmtree(made.parent, ignore_errors=True)
+    lock = (SOURCE_ROOT / "requirements.lock").read_text()
+    cache_dir = SOURCE_ROOT / "build/libraries" / hashlib.sha256(f"{lock}{PYTHON_VERSIONS}".encode()).hexdigest()[:16]
+    if cache_dir.exists():
+        return cache_dir
+    shutil.rmtree(cache_dir.parent, ignore_errors=True)
     pins = {pin.partition("==")[0]: pin for pin in re.findall(r"^\S+==.*\n(?: .*\n)*", lock, re.MULTILINE)}
     del pins["setuptools"]  # only installs a tree
-    with TemporaryDirectory(dir=TREE / "build") as folder:
-        whole = fetched(Path(folder), PYTHONS[0], pins)
-        tag = f"cp{PYTHONS[0].replace('.', '')}"
-        wheels = [path for path in whole.glob("*/WHEEL") if f"{tag}-{tag}" in path.read_text()]
-        own = [path.parent.name.partition("-")[0].replace("_", "-").lower() for path in wheels]
-        for python in PYTHONS[1:]:
-            more = fetched(Path(folder), python, {name: pins[name] for name in own})
-            for path in files(more):
-                there = whole / path.relative_to(more)
-                if not there.exists():
-                    path.rename(there)
-                elif there.read_bytes() != path.read_bytes() and path.parent.suffix != ".dist-info":
+    with TemporaryDirectory(dir=SOURCE_ROOT / "build") as temp_dir:
+        merged = fetch_wheels(Path(temp_dir), PYTHON_VERSIONS[0], pins)
+        tag = f"cp{PYTHON_VERSIONS[0].replace('.', '')}"
+        wheels = [path for path in merged.glob("*/WHEEL") if f"{tag}-{tag}" in path.read_text()]
+        version_specific = [path.parent.name.partition("-")[0].replace("_", "-").lower() for path in wheels]
+        for python in PYTHON_VERSIONS[1:]:
+            extra = fetch_wheels(Path(temp_dir), python, {name: pins[name] for name in version_specific})
+            for path in iter_files(extra):
+                target = merged / path.relative_to(extra)
+                if not target.exists():
+                    path.rename(target)
+                elif target.read_bytes() != path.read_bytes() and path.parent.suffix != ".dist-info":
                     sys.exit(
-                        f"{path.relative_to(more)} is another one for Python {python}: one folder cannot have both"
+                        f"{path.relative_to(extra)} is another one for Python {python}: one folder cannot have both"
                     )
-        for path in whole.glob("yaml/_yaml.*.so"):  # a copy of libyaml that nobody needs: yaml does without
+        for path in merged.glob("yaml/_yaml.*.so"):  # a copy of libyaml that nobody needs: yaml does without
             path.unlink()
-        made.parent.mkdir()
-        whole.rename(made)
-    return made
+        cache_dir.parent.mkdir()
+        merged.rename(cache_dir)
+    return cache_dir
 
 
-def fetched(folder: Path, python: str, pins: Mapping[str, str]) -> Path:
+def fetch_wheels(directory: Path, python: str, pins: Mapping[str, str]) -> Path:
     """These, by their hashes, as their authors built them for that Python."""
-    lock, target, machine = folder / "lock", folder / python, platform.machine()
+    lock, target, machine = directory / "lock", directory / python, platform.machine()
     lock.write_text("".join(pins.values()))
     pip = [sys.executable, "-m", "pip", "install", "-qq", "--disable-pip-version-check", "--no-deps", "--no-compile"]
-    built = [f"--platform={tag}_{machine}" for tag in ("manylinux_2_28", "manylinux_2_17", "manylinux2014")]
-    chosen = ["--only-binary=:all:", f"--python-version={python}", *built, f"--target={target}"]
-    subprocess.run([*pip, *chosen, "--require-hashes", "-r", str(lock)], check=True)
+    platforms = [f"--platform={tag}_{machine}" for tag in ("manylinux_2_28", "manylinux_2_17", "manylinux2014")]
+    options = ["--only-binary=:all:", f"--python-version={python}", *platforms, f"--target={target}"]
+    subprocess.run([*pip, *options, "--require-hashes", "-r", str(lock)], check=True)
     shutil.rmtree(target / "bin", ignore_errors=True)  # programs of theirs, for the Python that runs this
     return target
 
 
-def programs(root: Path) -> None:
+def create_launchers(root: Path) -> None:
     """A virtual environment (PEP 405) of the system's Python, which needs no more than these two files."""
-    write(root / HERE / "pyvenv.cfg", "home = /usr/bin\ninclude-system-site-packages = false\n")
-    (root / HERE / "bin").mkdir()
-    (root / HERE / "bin/python").symlink_to("../../../bin/python3")
-    for name, (folder, module) in PROGRAMS.items():
-        text = f"#!/{HERE}/bin/python -P\nimport sys\n\nfrom {module} import main\n\nsys.exit(main())\n"
-        write(root / HERE / "bin" / name, text, 0o755)
-        (root / "usr" / folder).mkdir(exist_ok=True)
-        (root / "usr" / folder / name).symlink_to(f"../lib/hbtui/bin/{name}")
-    shutil.copy(OURS / "steps", root / HERE / "steps")
+    write_file(root / INSTALL_DIR / "pyvenv.cfg", "home = /usr/bin\ninclude-system-site-packages = false\n")
+    (root / INSTALL_DIR / "bin").mkdir()
+    (root / INSTALL_DIR / "bin/python").symlink_to("../../../bin/python3")
+    for name, (bin_dir, module) in PROGRAMS.items():
+        text = f"#!/{INSTALL_DIR}/bin/python -P\nimport sys\n\nfrom {module} import main\n\nsys.exit(main())\n"
+        write_file(root / INSTALL_DIR / "bin" / name, text, 0o755)
+        (root / "usr" / bin_dir).mkdir(exist_ok=True)
+        (root / "usr" / bin_dir / name).symlink_to(f"../lib/hbtui/bin/{name}")
+    shutil.copy(PACKAGING_DIR / "steps", root / INSTALL_DIR / "steps")
 
 
-def write(path: Path, text: str, mode: int = 0o644) -> None:
+def write_file(path: Path, text: str, mode: int = 0o644) -> None:
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(text)
     path.chmod(mode)
 
 
-def files(folder: Path) -> Iterator[Path]:
-    return (path for path in sorted(folder.rglob("*")) if path.is_symlink() or path.is_file())
+def iter_files(directory: Path) -> Iterator[Path]:
+    return (path for path in sorted(directory.rglob("*")) if path.is_symlink() or path.is_file())
 
 
-def commit() -> tuple[str, int]:
+def read_commit_info() -> tuple[str, int]:
     """What stands behind the version, so that a later commit is an upgrade; and when that was, in unix seconds."""
-    done = subprocess.run(["git", "log", "--format=%ct"], cwd=TREE, capture_output=True, text=True, check=False)
-    if not (lines := done.stdout.splitlines()):
-        return "", int((TREE / "pyproject.toml").stat().st_mtime)
+    result = subprocess.run(
+        ["git", "log", "--format=%ct"], cwd=SOURCE_ROOT, capture_output=True, text=True, check=False
+    )
+    if not (lines := result.stdout.splitlines()):
+        return "", int((SOURCE_ROOT / "pyproject.toml").stat().st_mtime)
     return f"+{len(lines)}", int(lines[0])
 
 
-def compressed(root: Path, born: int) -> None:
+def finalize_tree(root: Path, commit_time: int) -> None:
     """The manual as both families want it; and all as old as the commit."""
-    for page in files(root / "usr/share/man"):
+    for page in iter_files(root / "usr/share/man"):
         Path(f"{page}.gz").write_bytes(gzip.compress(page.read_bytes(), mtime=0))
         page.unlink()
     for path in root.rglob("*"):
-        os.utime(path, (born, born), follow_symlinks=False)
+        os.utime(path, (commit_time, commit_time), follow_symlinks=False)
 
 
-def filled(name: str, **values: object) -> str:
-    known = {"FIRST": PYTHONS[0], "AFTER": f"3.{int(PYTHONS[-1][2:]) + 1}", "LIBC": GLIBC, **values}
-    return re.sub(r"@([A-Z]+)@", lambda found: str(known[found[1]]), (OURS / name).read_text())
+def fill_template(name: str, **values: object) -> str:
+    substitutions = {
+        "FIRST": PYTHON_VERSIONS[0],
+        "AFTER": f"3.{int(PYTHON_VERSIONS[-1][2:]) + 1}",
+        "LIBC": GLIBC_VERSION,
+        **values,
+    }
+    return re.sub(r"@([A-Z]+)@", lambda match: str(substitutions[match[1]]), (PACKAGING_DIR / name).read_text())
 
 
-def deb(root: Path, place: Path, version: str, born: int) -> Path:
+def build_deb(root: Path, build_dir: Path, version: str, commit_time: int) -> Path:
     architecture = ARCHITECTURES[platform.machine()]
-    zsh, rotation = root / "usr/share/zsh", root / "etc/logrotate.d/hbtui"
+    zsh, logrotate = root / "usr/share/zsh", root / "etc/logrotate.d/hbtui"
     (zsh / "site-functions").rename(zsh / "vendor-completions")
     # Debian's package heartbeat names the same log files; logrotate would call that an error.
-    rotation.write_text(rotation.read_text().replace("    missingok\n", "    missingok\n    ignoreduplicates\n"))
-    documents = root / "usr/share/doc/hbtui"
-    write(documents / "copyright", (OURS / "copyright").read_text())
-    write(root / "usr/share/lintian/overrides/hbtui", (OURS / "overrides").read_text())
-    (documents / "changelog.gz").write_bytes(gzip.compress((TREE / "CHANGELOG.md").read_bytes(), mtime=0))
-    compressed(root, born)
-    inside = [path for path in files(root) if not path.is_symlink()]
-    sums = "".join(f"{hashlib.md5(path.read_bytes()).hexdigest()}  {path.relative_to(root)}\n" for path in inside)
-    size = sum(path.lstat().st_size + 1023 >> 10 for path in inside)
-    write(root / "DEBIAN/md5sums", sums)
-    write(root / "DEBIAN/control", filled("control", VERSION=version, ARCHITECTURE=architecture, SIZE=size))
-    write(root / "DEBIAN/conffiles", "".join(f"/{path.relative_to(root)}\n" for path in files(root / "etc")))
-    write(root / "DEBIAN/triggers", (OURS / "triggers").read_text())
+    logrotate.write_text(logrotate.read_text().replace("    missingok\n", "    missingok\n    ignoreduplicates\n"))
+    doc_dir = root / "usr/share/doc/hbtui"
+    write_file(doc_dir / "copyright", (PACKAGING_DIR / "copyright").read_text())
+    write_file(root / "usr/share/lintian/overrides/hbtui", (PACKAGING_DIR / "overrides").read_text())
+    (doc_dir / "changelog.gz").write_bytes(gzip.compress((SOURCE_ROOT / "CHANGELOG.md").read_bytes(), mtime=0))
+    finalize_tree(root, commit_time)
+    regular_files = [path for path in iter_files(root) if not path.is_symlink()]
+    sums = "".join(
+        f"{hashlib.md5(path.read_bytes()).hexdigest()}  {path.relative_to(root)}\n" for path in regular_files
+    )
+    size = sum(path.lstat().st_size + 1023 >> 10 for path in regular_files)
+    write_file(root / "DEBIAN/md5sums", sums)
+    write_file(root / "DEBIAN/control", fill_template("control", VERSION=version, ARCHITECTURE=architecture, SIZE=size))
+    write_file(root / "DEBIAN/conffiles", "".join(f"/{path.relative_to(root)}\n" for path in iter_files(root / "etc")))
+    write_file(root / "DEBIAN/triggers", (PACKAGING_DIR / "triggers").read_text())
     for script in ("postinst", "prerm", "postrm"):
-        write(root / "DEBIAN" / script, (OURS / script).read_text(), 0o755)
-    made = TREE / f"dist/hbtui_{version}_{architecture}.deb"
-    argv = ["dpkg-deb", "--root-owner-group", "-Zgzip", "-z6", "--build", str(root), str(made)]
-    subprocess.run(argv, check=True, stdout=subprocess.DEVNULL, env={**os.environ, "SOURCE_DATE_EPOCH": str(born)})
-    return made
+        write_file(root / "DEBIAN" / script, (PACKAGING_DIR / script).read_text(), 0o755)
+    artifact = SOURCE_ROOT / f"dist/hbtui_{version}_{architecture}.deb"
+    argv = ["dpkg-deb", "--root-owner-group", "-Zgzip", "-z6", "--build", str(root), str(artifact)]
+    subprocess.run(
+        argv, check=True, stdout=subprocess.DEVNULL, env={**os.environ, "SOURCE_DATE_EPOCH": str(commit_time)}
+    )
+    return artifact
 
 
-def rpm(root: Path, place: Path, version: str, born: int) -> Path:
-    compressed(root, born)
-    spec = place / "hbtui.spec"
-    write(spec, filled("hbtui.spec", VERSION=version, ROOT=root))
-    settings = {"_topdir": place / "rpm", "_buildhost": "hbtui", "use_source_date_epoch_as_buildtime": 1}
+def build_rpm(root: Path, build_dir: Path, version: str, commit_time: int) -> Path:
+    finalize_tree(root, commit_time)
+    spec = build_dir / "hbtui.spec"
+    write_file(spec, fill_template("hbtui.spec", VERSION=version, ROOT=root))
+    settings = {"_topdir": build_dir / "rpm", "_buildhost": "hbtui", "use_source_date_epoch_as_buildtime": 1}
     argv = ["rpmbuild", "-bb", "--quiet", *(f"--define={name} {value}" for name, value in settings.items()), str(spec)]
-    subprocess.run(argv, check=True, env={**os.environ, "SOURCE_DATE_EPOCH": str(born)})
-    (made,) = (place / "rpm/RPMS").rglob("*.rpm")
-    return made.rename(TREE / "dist" / made.name)
+    subprocess.run(argv, check=True, env={**os.environ, "SOURCE_DATE_EPOCH": str(commit_time)})
+    (artifact,) = (build_dir / "rpm/RPMS").rglob("*.rpm")
+    return artifact.rename(SOURCE_ROOT / "dist" / artifact.name)
 
 
 if __name__ == "__main__":

@@ -27,15 +27,22 @@ from typing import IO, NoReturn
 ROOT = Path(__file__).resolve().parent.parent
 VENV = ROOT / ".venv"
 LEVELS = ("venv", "demo", "test", "bench", "test-system", "test-all")  # each includes the ones before it
-LOCKS = dict.fromkeys(LEVELS[:2], "requirements.lock") | dict.fromkeys(LEVELS[2:], "requirements-dev.lock")
-SEARCH = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/local/sbin", "/usr/sbin", "/sbin"])
-POLICY = Path("/usr/sbin/policy-rc.d")
-ASIDE = POLICY.with_name("policy-rc.d.before-hbtui")
-OURS = "#!/bin/sh\n# hbtui's set-up: no service starts while its packages are installed\nexit 101\n"
-PROGRESS_S = 5.0  # a step that takes longer shows that it goes on
-STOPS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-LEAKS = ("PYTHONHOME", "PYTHONPATH", "VIRTUAL_ENV", "PIP_USER", "PIP_TARGET", "PIP_PREFIX")  # of someone else's Python
-UNITS = {
+LOCK_FILES = dict.fromkeys(LEVELS[:2], "requirements.lock") | dict.fromkeys(LEVELS[2:], "requirements-dev.lock")
+SEARCH_PATH = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/local/sbin", "/usr/sbin", "/sbin"])
+POLICY_PATH = Path("/usr/sbin/policy-rc.d")
+POLICY_BACKUP_PATH = POLICY_PATH.with_name("policy-rc.d.before-hbtui")
+DENY_POLICY = "#!/bin/sh\n# hbtui's set-up: no service starts while its packages are installed\nexit 101\n"
+PROGRESS_INTERVAL_S = 5.0  # a step that takes longer shows that it goes on
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+IGNORED_ENV_VARS = (
+    "PYTHONHOME",
+    "PYTHONPATH",
+    "VIRTUAL_ENV",
+    "PIP_USER",
+    "PIP_TARGET",
+    "PIP_PREFIX",
+)  # of someone else's Python
+PACKAGE_SERVICES = {
     "keepalived": ("keepalived",),
     "lighttpd": ("lighttpd",),
     "openssh-server": ("ssh",),
@@ -48,213 +55,220 @@ UNITS = {
 
 
 @dataclass(frozen=True)
-class Package:
+class AptPackage:
     """One line of packages.apt."""
 
     name: str
     program: str
     level: str
-    why: str
+    purpose: str
 
-    def present(self) -> bool:
+    def is_installed(self) -> bool:
         if self.program == "ensurepip":  # Debian splits it from python3; without it venv cannot put pip in
             return all(importlib.util.find_spec(module) for module in ("venv", "ensurepip"))
         return all(
-            any(os.path.exists(name) if name.startswith("/") else shutil.which(name, path=SEARCH) for name in choices)
+            any(
+                os.path.exists(name) if name.startswith("/") else shutil.which(name, path=SEARCH_PATH)
+                for name in choices
+            )
             for choices in (required.split("|") for required in self.program.split(","))
         )
 
 
-def fail(sentence: str) -> NoReturn:
-    sys.exit(f"hbtui set-up: {sentence}")
+def fail(message: str) -> NoReturn:
+    sys.exit(f"hbtui set-up: {message}")
 
 
-def packages(level: str) -> list[Package]:
+def list_packages(level: str) -> list[AptPackage]:
     """What `level` needs, in the order of the file. Raises ValueError for a line that is not of its shape."""
-    found = []
+    packages = []
     for line in (ROOT / "packages.apt").read_text().splitlines():
         if line and not line.startswith("#"):
-            name, program, first, why = line.split(maxsplit=3)
-            if LEVELS.index(first) <= LEVELS.index(level):
-                found.append(Package(name, program, first, why))
-    return found
+            name, program, min_level, purpose = line.split(maxsplit=3)
+            if LEVELS.index(min_level) <= LEVELS.index(level):
+                packages.append(AptPackage(name, program, min_level, purpose))
+    return packages
 
 
-def provide(level: str) -> None:
+def ensure_apt_packages(level: str) -> None:
     """Installs missing packages as root. Otherwise it names them, and fails unless only a user's tests need them."""
-    missing = [p for p in packages(level) if not p.present()]
+    missing = [p for p in list_packages(level) if not p.is_installed()]
     if not missing:
         return
     names = [p.name for p in missing]
-    line = f"apt-get install --no-install-recommends {' '.join(names)}"
-    if os.geteuid() == 0 and shutil.which("apt-get", path=SEARCH):
-        install(names, line)
+    command_line = f"apt-get install --no-install-recommends {' '.join(names)}"
+    if os.geteuid() == 0 and shutil.which("apt-get", path=SEARCH_PATH):
+        install_apt_packages(names, command_line)
         importlib.invalidate_caches()
-        left = [f"{p.name} ({p.program})" for p in packages(level) if not p.present()]
-        if left:
-            fail(f"installed, yet not found: {', '.join(left)}")
+        still_missing = [f"{p.name} ({p.program})" for p in list_packages(level) if not p.is_installed()]
+        if still_missing:
+            fail(f"installed, yet not found: {', '.join(still_missing)}")
         return
     for package in missing:
-        print(f"hbtui set-up: missing {package.name} (program {package.program}): {package.why}", file=sys.stderr)
-    stops = [p for p in missing if p.level in LEVELS[:2]]
-    if stops or os.geteuid() == 0:
-        fail(f"{', '.join(names)} missing; as root: {line}")
-    print(f"hbtui set-up: going on; tests that need them will not be run. As root: {line}", file=sys.stderr)
+        print(f"hbtui set-up: missing {package.name} (program {package.program}): {package.purpose}", file=sys.stderr)
+    required = [p for p in missing if p.level in LEVELS[:2]]
+    if required or os.geteuid() == 0:
+        fail(f"{', '.join(names)} missing; as root: {command_line}")
+    print(f"hbtui set-up: going on; tests that need them will not be run. As root: {command_line}", file=sys.stderr)
 
 
-def install(names: list[str], line: str) -> None:
-    print(f"hbtui set-up: {line}", flush=True)
-    quiet = {**os.environ, "DEBIAN_FRONTEND": "noninteractive", "LC_ALL": "C.UTF-8"}
+def install_apt_packages(names: list[str], command_line: str) -> None:
+    print(f"hbtui set-up: {command_line}", flush=True)
+    env = {**os.environ, "DEBIAN_FRONTEND": "noninteractive", "LC_ALL": "C.UTF-8"}
     apt = ["apt-get", "-q", "-y", "-o", "DPkg::Lock::Timeout=120", "-o", "Dpkg::Use-Pty=0"]
-    step([*apt, "update"], quiet, "apt-get has no package lists")
-    fetch = [*apt, "install", "--no-install-recommends", *names]
-    step([*fetch, "--download-only"], quiet, f"as root: {line}")
-    with no_services(), uninterrupted():
-        step([*fetch, "--no-download"], quiet, f"as root: {line}")
-        for unit in (u for name in names for u in UNITS.get(name, ())):
-            step(["update-rc.d", unit, "disable"], quiet, f"{unit} would start at the next boot")
+    run_step([*apt, "update"], env, "apt-get has no package lists")
+    apt_install = [*apt, "install", "--no-install-recommends", *names]
+    run_step([*apt_install, "--download-only"], env, f"as root: {command_line}")
+    with inhibit_service_start(), block_stop_signals():
+        run_step([*apt_install, "--no-download"], env, f"as root: {command_line}")
+        for unit in (u for name in names for u in PACKAGE_SERVICES.get(name, ())):
+            run_step(["update-rc.d", unit, "disable"], env, f"{unit} would start at the next boot")
 
 
 @contextmanager
-def uninterrupted() -> Iterator[None]:
+def block_stop_signals() -> Iterator[None]:
     """A dpkg that has begun is not cut: it would leave half a package, and go on without our policy. Signals wait."""
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, STOPS)
+    previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
     try:
         yield
     finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+        signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
 
 
 @contextmanager
-def alone(directory: Path) -> Iterator[None]:
+def lock_directory(directory: Path) -> Iterator[None]:
     """One set-up at a time, by a lock on `directory` itself: nothing to leave behind."""
-    handle = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+    fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        fcntl.flock(handle, fcntl.LOCK_EX)
+        fcntl.flock(fd, fcntl.LOCK_EX)
         yield
     finally:
-        os.close(handle)
+        os.close(fd)
 
 
 @contextmanager
-def no_services() -> Iterator[None]:
+def inhibit_service_start() -> Iterator[None]:
     """Debian's way to keep packages from starting services: policy-rc.d says 101. An administrator's own comes back."""
-    with alone(POLICY.parent):
-        restore()  # what a kill -9 left behind
-        if POLICY.exists() or POLICY.is_symlink():
-            POLICY.rename(ASIDE)
+    with lock_directory(POLICY_PATH.parent):
+        restore_policy()  # what a kill -9 left behind
+        if POLICY_PATH.exists() or POLICY_PATH.is_symlink():
+            POLICY_PATH.rename(POLICY_BACKUP_PATH)
         try:
-            POLICY.write_text(OURS)
-            POLICY.chmod(0o755)
+            POLICY_PATH.write_text(DENY_POLICY)
+            POLICY_PATH.chmod(0o755)
             yield
         finally:
-            restore()
+            restore_policy()
 
 
-def restore() -> None:
-    if POLICY.exists() and POLICY.read_text(errors="replace") == OURS:
-        POLICY.unlink()
-    if ASIDE.exists() or ASIDE.is_symlink():
-        ASIDE.rename(POLICY)
+def restore_policy() -> None:
+    if POLICY_PATH.exists() and POLICY_PATH.read_text(errors="replace") == DENY_POLICY:
+        POLICY_PATH.unlink()
+    if POLICY_BACKUP_PATH.exists() or POLICY_BACKUP_PATH.is_symlink():
+        POLICY_BACKUP_PATH.rename(POLICY_PATH)
 
 
-def stamp(lock: str) -> str:
+def compute_stamp(lock: str) -> str:
     """What a finished set-up of `lock` depends on: the pins, the project, the place, the interpreter."""
-    text = hashlib.sha256(str(ROOT).encode())
+    digest = hashlib.sha256(str(ROOT).encode())
     for file in (ROOT / lock, ROOT / "pyproject.toml", VENV / "pyvenv.cfg"):
-        text.update(file.read_bytes() if file.exists() else b"-")
-    return text.hexdigest()
+        digest.update(file.read_bytes() if file.exists() else b"-")
+    return digest.hexdigest()
 
 
-def ready(lock: str) -> bool:
-    mark = VENV / f".{lock}.done"
-    return os.access(VENV / "bin/python", os.X_OK) and mark.exists() and mark.read_text() == stamp(lock)
+def is_up_to_date(lock: str) -> bool:
+    stamp_file = VENV / f".{lock}.done"
+    return (
+        os.access(VENV / "bin/python", os.X_OK)
+        and stamp_file.exists()
+        and stamp_file.read_text() == compute_stamp(lock)
+    )
 
 
-def python_packages(lock: str) -> None:
+def ensure_python_packages(lock: str) -> None:
     """Makes .venv hold exactly pinned packages (by hash) and this tree, editable. Needs a package index once."""
-    if ready(lock):
+    if is_up_to_date(lock):
         return
     if not os.access(ROOT, os.W_OK):
         fail(f"cannot write {ROOT}; .venv belongs there")
     if VENV.is_symlink():  # emptying it would empty somebody else's
         fail(f"{VENV} is a link to {os.readlink(VENV)}, and a set-up belongs to one tree: rm {VENV}")
-    with alone(ROOT):  # two makes at once: the second finds it done
-        if ready(lock):
+    with lock_directory(ROOT):  # two makes at once: the second finds it done
+        if is_up_to_date(lock):
             return
-        clean = {k: v for k, v in os.environ.items() if k not in LEAKS}
-        if not healthy():
+        env = {k: v for k, v in os.environ.items() if k not in IGNORED_ENV_VARS}
+        if not is_venv_usable():
             print(f"hbtui set-up: .venv with Python {sys.version.split()[0]}", flush=True)
-            step([sys.executable, "-m", "venv", "--clear", str(VENV)], clean, "no virtual environment can be made")
+            run_step([sys.executable, "-m", "venv", "--clear", str(VENV)], env, "no virtual environment can be made")
         print(f"hbtui set-up: packages of {lock} (once)", flush=True)
         pip = [str(VENV / "bin/python"), "-m", "pip", "--disable-pip-version-check", "--no-input"]
         # --no-deps: the lock file names all. pip would resolve the extras anew, and meet versions without a hash.
-        fill = [*pip, "install", "--progress-bar=off", "--no-deps"]
-        pinned = [*fill, "--require-hashes", "-r", str(ROOT / lock)]
-        step(pinned, clean, "the first set-up needs a package index (PyPI)")
-        step([*fill, "--no-build-isolation", "-e", str(ROOT)], clean, "this tree itself does not install")
-        step([*pip, "check"], clean, f"{lock} lacks what its packages need: make lock")
-        for done in {lock, LOCKS["venv"]}:  # the development lock holds the other, version for version
-            (VENV / f".{done}.done").write_text(stamp(done))
+        pip_install = [*pip, "install", "--progress-bar=off", "--no-deps"]
+        pinned = [*pip_install, "--require-hashes", "-r", str(ROOT / lock)]
+        run_step(pinned, env, "the first set-up needs a package index (PyPI)")
+        run_step([*pip_install, "--no-build-isolation", "-e", str(ROOT)], env, "this tree itself does not install")
+        run_step([*pip, "check"], env, f"{lock} lacks what its packages need: make lock")
+        for lock_file in {lock, LOCK_FILES["venv"]}:  # the development lock holds the other, version for version
+            (VENV / f".{lock_file}.done").write_text(compute_stamp(lock_file))
 
 
-def healthy() -> bool:
+def is_venv_usable() -> bool:
     """Whether .venv's interpreter runs, is new enough and lives here (a moved tree keeps its old paths)."""
     code = "import pip, sys; print(sys.version_info >= (3, 11), sys.prefix)"
     try:
-        done = subprocess.run([VENV / "bin/python", "-I", "-c", code], capture_output=True, text=True, check=False)
+        result = subprocess.run([VENV / "bin/python", "-I", "-c", code], capture_output=True, text=True, check=False)
     except OSError:
         return False
     activate = VENV / "bin/activate"
-    return done.stdout.strip() == f"True {VENV}" and activate.exists() and str(VENV) in activate.read_text()
+    return result.stdout.strip() == f"True {VENV}" and activate.exists() and str(VENV) in activate.read_text()
 
 
-def step(command: list[str], env: dict[str, str], meaning: str) -> None:
+def run_step(command: list[str], env: dict[str, str], failure_hint: str) -> None:
     """Runs one step of a set-up. If it takes long, its newest line is shown. If it fails, its last 30 lines are."""
-    begun = time.monotonic()
+    started = time.monotonic()
     with tempfile.TemporaryFile() as out:
         try:
             process = subprocess.Popen(command, env=env, stdin=subprocess.DEVNULL, stdout=out, stderr=subprocess.STDOUT)
         except OSError as error:
-            fail(f"{command[0]}: {error.strerror}; {meaning}")
+            fail(f"{command[0]}: {error.strerror}; {failure_hint}")
         try:
-            while (code := ended(process)) is None:
-                newest = said(out)[-1:] or [" ".join(command[:6])]
-                print(f"hbtui set-up: {time.monotonic() - begun:3.0f} s: {newest[0][:90]}", flush=True)
+            while (exit_code := wait_for_exit(process)) is None:
+                newest = read_output(out)[-1:] or [" ".join(command[:6])]
+                print(f"hbtui set-up: {time.monotonic() - started:3.0f} s: {newest[0][:90]}", flush=True)
         except BaseException:
             process.kill()
             process.wait()
             raise
-        if code:
-            print("\n".join(said(out)[-30:]), file=sys.stderr)
-            fail(f"{' '.join(command[:6])} ... failed (see above); {meaning}")
+        if exit_code:
+            print("\n".join(read_output(out)[-30:]), file=sys.stderr)
+            fail(f"{' '.join(command[:6])} ... failed (see above); {failure_hint}")
 
 
-def ended(process: subprocess.Popen[bytes]) -> int | None:
+def wait_for_exit(process: subprocess.Popen[bytes]) -> int | None:
     """The exit code, or None where it goes on after PROGRESS_S."""
     try:
-        return process.wait(PROGRESS_S)
+        return process.wait(PROGRESS_INTERVAL_S)
     except subprocess.TimeoutExpired:
         return None
 
 
-def said(out: IO[bytes]) -> list[str]:
+def read_output(out: IO[bytes]) -> list[str]:
     """What a program printed, by lines, without pip's warnings: they are about the machine's package indexes."""
     text = os.pread(out.fileno(), 1 << 20, max(0, os.fstat(out.fileno()).st_size - (1 << 20))).decode(errors="replace")
     return [line for line in text.splitlines() if line.strip() and not line.startswith("WARNING: ")]
 
 
-def stop(number: int, _frame: FrameType | None) -> NoReturn:
-    raise SystemExit(128 + number)  # so that no_services() puts things back
+def exit_on_signal(signum: int, _frame: FrameType | None) -> NoReturn:
+    raise SystemExit(128 + signum)  # so that no_services() puts things back
 
 
 def main(arguments: list[str]) -> None:
     if len(arguments) != 1 or arguments[0] not in LEVELS:
         fail(f"usage: setup {'|'.join(LEVELS)}")
-    for number in STOPS:
-        signal.signal(number, stop)
-    provide(arguments[0])
-    python_packages(LOCKS[arguments[0]])
+    for signum in STOP_SIGNALS:
+        signal.signal(signum, exit_on_signal)
+    ensure_apt_packages(arguments[0])
+    ensure_python_packages(LOCK_FILES[arguments[0]])
 
 
 if __name__ == "__main__":

@@ -24,7 +24,7 @@ def level_of(program: str) -> str | None:
     """Return the level of packages.apt that provides a command or file, or None if no package is listed for it."""
     if program in BASE_PROGRAMS:
         return setup.LEVELS[0]
-    for package in setup.packages(setup.LEVELS[-1]):
+    for package in setup.list_packages(setup.LEVELS[-1]):
         for listed in package.program.replace("|", ",").split(","):
             if program == listed or program.startswith(f"{listed}/"):
                 return package.level
