@@ -20,11 +20,11 @@ from _pytest.unraisableexception import collect_unraisable
 from tests.support import programs, safety_rules, tiers
 from tests.support.exclusive import MachineLock
 
-ROOT = os.geteuid() == 0
+IS_ROOT = os.geteuid() == 0
 
 # xdist gives its workers the size of our terminal; the windows under test have their own.
-for size in ("COLUMNS", "LINES"):
-    os.environ.pop(size, None)
+for variable in ("COLUMNS", "LINES"):
+    os.environ.pop(variable, None)
 
 os.environ["HBCORE_LANG"] = "en"  # whatever the locale here is; tests of other languages ask for them
 
@@ -41,9 +41,9 @@ hypothesis.settings.register_profile(
 )
 hypothesis.settings.load_profile("repeatable")
 
-_not_run: Counter[str] = Counter()
-_seconds: defaultdict[str, float] = defaultdict(float)
-_tests: Counter[str] = Counter()
+_skip_reasons: Counter[str] = Counter()
+_seconds_by_suite: defaultdict[str, float] = defaultdict(float)
+_tests_by_suite: Counter[str] = Counter()
 _MACHINE_LOCK = pytest.StashKey[MachineLock]()
 
 
@@ -78,7 +78,7 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 def pytest_collection_finish(session: pytest.Session) -> None:
     if session.config.getoption("--rules"):
-        print(*safety_rules.table(session.items), sep="\n")
+        print(*safety_rules.format_table(session.items), sep="\n")
         if uncovered := safety_rules.missing_from_first_tier(session.items):
             pytest.exit(f"`make test` has no test for these rules: {', '.join(uncovered)}", 1)
         pytest.exit("no test was run", 0)
@@ -107,7 +107,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     needed = tiers.needed_programs(item)
     if unlisted := [program for program in needed if tiers.level_of(program) is None]:
         pytest.fail(f"add {', '.join(unlisted)} to packages.apt: its level decides the tier of this test")
-    if missing := [program for program in needed if programs.found(program) is None]:
+    if missing := [program for program in needed if programs.find_program(program) is None]:
         pytest.skip(f"missing {', '.join(missing)} (packages.apt)")
 
 
@@ -123,7 +123,7 @@ def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> 
     collect_unraisable(item.config)
 
 
-def _reason(report: pytest.CollectReport | pytest.TestReport) -> str:
+def _skip_reason(report: pytest.CollectReport | pytest.TestReport) -> str:
     if isinstance(report.longrepr, tuple):  # (file, line, "Skipped: why")
         return report.longrepr[2].removeprefix("Skipped: ")
     return str(getattr(report, "wasxfail", "")) or "no reason given"
@@ -131,27 +131,27 @@ def _reason(report: pytest.CollectReport | pytest.TestReport) -> str:
 
 def pytest_collectreport(report: pytest.CollectReport) -> None:
     if report.skipped:
-        _not_run[_reason(report)] += 1
+        _skip_reasons[_skip_reason(report)] += 1
 
 
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:
-    kind = "/".join(report.nodeid.split("/")[:2])
-    _seconds[kind] += report.duration
-    _tests[kind] += report.when == "call"
+    suite = "/".join(report.nodeid.split("/")[:2])
+    _seconds_by_suite[suite] += report.duration
+    _tests_by_suite[suite] += report.when == "call"
     if report.skipped:
-        _not_run[_reason(report)] += 1
+        _skip_reasons[_skip_reason(report)] += 1
 
 
 def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
-    if ROOT and _not_run and exitstatus == pytest.ExitCode.OK:
+    if IS_ROOT and _skip_reasons and exitstatus == pytest.ExitCode.OK:
         session.exitstatus = pytest.ExitCode.TESTS_FAILED
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    line = terminalreporter.write_line
-    for kind in sorted(_tests):
-        line(f"{kind}: {_tests[kind]} tests, {_seconds[kind]:.0f} s")
-    for reason, count in _not_run.most_common():
-        line(f"not run: {count}: {reason}", yellow=not ROOT, red=ROOT)
-    if ROOT and _not_run:
-        line("as root every test runs: this run has failed", red=True)
+    write_line = terminalreporter.write_line
+    for suite in sorted(_tests_by_suite):
+        write_line(f"{suite}: {_tests_by_suite[suite]} tests, {_seconds_by_suite[suite]:.0f} s")
+    for reason, count in _skip_reasons.most_common():
+        write_line(f"not run: {count}: {reason}", yellow=not IS_ROOT, red=IS_ROOT)
+    if IS_ROOT and _skip_reasons:
+        write_line("as root every test runs: this run has failed", red=True)

@@ -14,7 +14,7 @@ import pytest
 
 from tests.support.cluster.audit import Auditor
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import at_home
+from tests.support.cluster.queries import reset_cluster
 
 
 @pytest.hookimpl(wrapper=True)
@@ -62,5 +62,5 @@ def shared() -> Iterator[tuple[Cluster, Auditor]]:
     """One tutorial's cluster for all tests of a file, and what it was like at rest."""
     with Cluster() as c:
         c.start()
-        at_home(c)
+        reset_cluster(c)
         yield c, Auditor(c)

@@ -21,7 +21,7 @@ from hbcore.model.config import ClusterConfig
 from hbcore.model.effects import Effect, StoredState
 from hbcore.model.events import Event
 from hbcore.model.keys import Keyring
-from tests.tools.golden import FILES, FOLDER, HEARTBEAT, KEY, by_tag, example
+from tests.tools.golden import FILES, GOLDEN_DIR, HEARTBEAT, KEY, build_example, index_by_tag
 
 # Fields that the configuration digest leaves out. A new field must go into the digest or into this set.
 NOT_IN_DIGEST = {
@@ -35,7 +35,7 @@ NOT_IN_DIGEST = {
 
 
 def golden_lines(name: str) -> list[str]:
-    return (FOLDER / name).read_text(encoding="utf-8").splitlines()
+    return (GOLDEN_DIR / name).read_text(encoding="utf-8").splitlines()
 
 
 def golden_bytes(name: str, label: str) -> bytes:
@@ -62,8 +62,8 @@ def test_golden_heartbeat_decodes() -> None:
 
 
 def test_golden_ipc_messages_decode() -> None:
-    for tag, kind in by_tag(protocol.IpcMessage).items():
-        assert protocol.decode(golden_bytes("ipc.txt", tag)) == example(kind)
+    for tag, kind in index_by_tag(protocol.IpcMessage).items():
+        assert protocol.decode(golden_bytes("ipc.txt", tag)) == build_example(kind)
 
 
 def test_unknown_ipc_tag_is_rejected() -> None:
@@ -74,18 +74,20 @@ def test_unknown_ipc_tag_is_rejected() -> None:
 def test_golden_recording_decodes_and_tolerates_an_unknown_effect(tmp_path: Path) -> None:
     path = tmp_path / "recording.gz"
     unknown = b'{"at_ns":4,"events":[],"effects":[{"type":"from-the-future"}]}\n'
-    path.write_bytes(gzip.compress((FOLDER / "recording.jsonl").read_bytes() + unknown))
+    path.write_bytes(gzip.compress((GOLDEN_DIR / "recording.jsonl").read_bytes() + unknown))
     steps = list(recording_format.read_recording(path)[1])
-    assert [event for step in steps for event in step.events] == [example(kind) for kind in by_tag(Event).values()]
+    assert [event for step in steps for event in step.events] == [
+        build_example(kind) for kind in index_by_tag(Event).values()
+    ]
     assert [type(effect) for step in steps for effect in step.effects] == [
-        *by_tag(Effect).values(),
+        *index_by_tag(Effect).values(),
         recording_format.UnknownEffect,
     ]
 
 
 def test_golden_state_file_loads(tmp_path: Path) -> None:
-    (tmp_path / "state.json").write_bytes((FOLDER / "state.json").read_bytes())
-    assert node_state.load(tmp_path, 0) == (example(StoredState), None)
+    (tmp_path / "state.json").write_bytes((GOLDEN_DIR / "state.json").read_bytes())
+    assert node_state.load(tmp_path, 0) == (build_example(StoredState), None)
 
 
 def variants(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
@@ -106,7 +108,7 @@ def variants(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
 
 
 def test_digest_covers_every_field_that_is_not_listed_as_excluded() -> None:
-    config = example(ClusterConfig)
+    config = build_example(ClusterConfig)
     changed = list(variants(config))
     assert len(changed) > 60
     for path, other in changed:

@@ -8,16 +8,16 @@ import sys
 import pytest
 
 from tests.support.paths import ROOT
-from tests.tools.heartbeat_cases import PAGE, TEXT, page, read
+from tests.tools.heartbeat_cases import CASES_FILE, PAGE, parse_cases, render_page
 
-PARTS = read(TEXT.read_text())
+PARTS = parse_cases(CASES_FILE.read_text())
 CASES = [case for cases in PARTS.values() for case in cases]
 
 
 def test_nothing_is_left_out() -> None:
     assert [heading.split()[0] for heading in PARTS] == ["B", *(f"E{n}" for n in range(1, 17)), "R"]
     assert all(case.tests for case in CASES)
-    assert len({(case.part, case.title) for case in CASES}) == len(CASES)
+    assert len({(case.section, case.title) for case in CASES}) == len(CASES)
 
 
 def test_every_named_test_is_collected() -> None:
@@ -34,12 +34,12 @@ def test_every_named_test_is_collected() -> None:
 
 
 def test_the_page_is_in_step() -> None:
-    assert PAGE.read_text() == page(PARTS), "python -m tests.tools.heartbeat_cases"
+    assert PAGE.read_text() == render_page(PARTS), "python -m tests.tools.heartbeat_cases"
 
 
 def test_every_test_written_for_a_case_is_named() -> None:
     """test_e5_... belongs to E5, wherever it stands."""
-    named = {(case.part, test.partition("::")[2].partition("[")[0]) for case in CASES for test in case.tests}
+    named = {(case.section, test.partition("::")[2].partition("[")[0]) for case in CASES for test in case.tests}
     written = {
         (f"E{name.split('_')[1][1:]}", name)
         for path in sorted((ROOT / "tests").rglob("test_*spec*.py"))
@@ -52,4 +52,4 @@ def test_every_test_written_for_a_case_is_named() -> None:
 @pytest.mark.parametrize("line", ["unit/test_x no_test", "unit/test_x test_a, test_b"])
 def test_a_line_of_another_shape_is_an_error(line: str) -> None:
     with pytest.raises(ValueError, match=r"no_test|test_b"):
-        read(f"== E1 x\n- a case\nheartbeat: x\nhere: y\n{line}\n")
+        parse_cases(f"== E1 x\n- a case\nheartbeat: x\nhere: y\n{line}\n")

@@ -23,23 +23,26 @@ def main() -> int:
     parser.add_argument("--shrink", action="store_true")
     parser.add_argument("--all", action="store_true")
     options = parser.parse_args()
-    one = draw_plan(options.seed)
+    seed_plan = draw_plan(options.seed)
     if options.shrink:
-        one = shrink_plan(one)
+        seed_plan = shrink_plan(seed_plan)
     worlds: list[SimWorld] = []
-    result = run_plan(one, on_start=worlds.append)
-    config = one.config
+    result = run_plan(seed_plan, on_start=worlds.append)
+    config = seed_plan.config
     print(f"groups {[(g.name, g.prefer) for g in config.groups]} links {[link.device for link in config.links]}")
     print(f"ping {config.pings} deadtime {config.timing.deadtime_ns // 10**6} ms, failback {config.auto_failback}")
     print(
-        f"boots {one.boot_times_ns} ppm {one.ppm} noise {one.noise} neighbours {one.has_neighbors} capable {one.supports_guard}"
+        f"boots {seed_plan.boot_times_ns} ppm {seed_plan.ppm} noise {seed_plan.noise} neighbours {seed_plan.has_neighbors} capable {seed_plan.supports_guard}"
     )
-    print(*drill_transcript.format_faults(one), sep="\n")
-    happened: list[SimLogEntry] = worlds[0].log
+    print(*drill_transcript.format_faults(seed_plan), sep="\n")
+    events: list[SimLogEntry] = worlds[0].log
     if result.violations and not options.all:
-        happened = [h for h in happened if h.at_ns <= result.violations[0].at_ns][-60:]
-    print(*drill_transcript.format_entries(happened if result.violations or options.all else []), sep="\n")
-    print("BROKEN" if result.violations else "held", [(b.invariant, b.text) for b in result.violations[:3]])
+        events = [event for event in events if event.at_ns <= result.violations[0].at_ns][-60:]
+    print(*drill_transcript.format_entries(events if result.violations or options.all else []), sep="\n")
+    print(
+        "BROKEN" if result.violations else "held",
+        [(violation.invariant, violation.text) for violation in result.violations[:3]],
+    )
     return 1 if result.violations else 0
 
 

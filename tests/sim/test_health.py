@@ -15,7 +15,7 @@ from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.majority import MajorityChecker
 from hbcore.sim.majority_scenario import build_cluster, with_fence_devices, with_ping_node
 from hbcore.sim.run import run_plan
-from tests.support.daemon.incidents import Watch
+from tests.support.daemon.incidents import IncidentCollector
 from tests.support.sim.health_observer import HealthObserver, status_of
 
 
@@ -46,11 +46,11 @@ def codes(result: ClusterHealth) -> set[tuple[str, str]]:
 
 def alerts(world: SimWorld, seconds: int, planned: tuple[str, ...] = (), sender: int = 0) -> list[Incident]:
     """Run the cluster, and return the alerts that machine number `sender` sends meanwhile."""
-    watch, sent = Watch(planned), list[Incident]()
+    watch, sent = IncidentCollector(planned), list[Incident]()
     for _ in range(seconds):
         world.run(1)
         if status := status_of(world.machines[sender]):
-            sent += [incident for _, incident in watch.see(status, 1)]
+            sent += [incident for _, incident in watch.observe(status, 1)]
     return sent
 
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.tools.record_incidents import FOLDER, INCIDENTS, played
+from tests.tools.record_incidents import INCIDENTS, INCIDENTS_DIR, replay_recordings
 
-NAMES = sorted(path.name for path in FOLDER.iterdir())
+NAMES = sorted(path.name for path in INCIDENTS_DIR.iterdir())
 
 
 def test_there_are_ten_at_least() -> None:
@@ -19,10 +19,10 @@ def test_there_are_ten_at_least() -> None:
 
 @pytest.mark.parametrize("name", NAMES)
 def test_the_same_decisions_every_time(name: str) -> None:
-    first = played(FOLDER / name)
+    first = replay_recordings(INCIDENTS_DIR / name)
     for path, one in first.items():
         assert one.is_identical, f"{name}/{path}: {one.first or one.broke}"
-    assert played(FOLDER / name) == first
+    assert replay_recordings(INCIDENTS_DIR / name) == first
     if incident := INCIDENTS.get(name):
         decided = [one.code for path, told in first.items() if path.startswith(incident.node) for one in told.decisions]
         assert incident.code in decided

@@ -21,15 +21,15 @@ from hbcore.model.timing import LeaseEvidence, compute_lease_timing
 from hbcore.sim import scenario_file
 from hbcore.sim.cluster.kernel import SimKernel
 from tests.sim.model import pair as pairs
-from tests.sim.model.fields import NOW, OLD, unknown_fields
-from tests.sim.model.node import TICK, TIMING, Node, Running
-from tests.sim.model.pair import Event, Known, Pair, play
-from tests.sim.model.replay import replay
-from tests.sim.model.runs import QUICK, Run, each
-from tests.sim.model.search import Finding, Result
+from tests.sim.model.fields import MAX_AGE_TICKS, NOW_NS, find_unknown_fields
+from tests.sim.model.node import TICK_NS, TIMING, ModelNode, RunState
+from tests.sim.model.pair import FaultEvent, PairModel, TransitionCache, tick_nodes
+from tests.sim.model.replay import replay_path
+from tests.sim.model.runs import QUICK_SEARCHES, SearchSpec, build_specs
+from tests.sim.model.search import Finding, SearchResult
 
 
-def found(result: Result) -> list[str]:
+def found(result: SearchResult) -> list[str]:
     return [f"{f.hole or 'NO HOLE'} {f.what}: " + " ".join(f"t{t} {e}" for t, e in f.path) for f in result.findings]
 
 
@@ -37,25 +37,25 @@ def found(result: Result) -> list[str]:
 
 
 @pytest.fixture(scope="module")
-def asked() -> dict[object, Known]:
+def asked() -> dict[object, TransitionCache]:
     """What the searches of a family asked of the engine, as it is."""
-    return defaultdict(Known)
+    return defaultdict(TransitionCache)
 
 
-def tier(run: Run) -> list[pytest.MarkDecorator]:
+def tier(run: SearchSpec) -> list[pytest.MarkDecorator]:
     """Searches with two faults take much longer, so `make test-system` runs them for one topology only."""
     return [pytest.mark.system if run.faults <= 1 or run.topology == "T1" else pytest.mark.slow]
 
 
 @pytest.mark.parametrize(
     "run",
-    [pytest.param(run, marks=tier(run)) for run in QUICK],
-    ids=[run.name for run in QUICK],
+    [pytest.param(run, marks=tier(run)) for run in QUICK_SEARCHES],
+    ids=[run.name for run in QUICK_SEARCHES],
 )
-def test_only_the_holes_are_found(run: Run, asked: dict[object, Known]) -> None:
+def test_only_the_holes_are_found(run: SearchSpec, asked: dict[object, TransitionCache]) -> None:
     result = run.search(asked[run.family])
     assert result.states > 700
-    assert {f.hole for f in result.findings} <= run.excused, found(result)
+    assert {f.hole for f in result.findings} <= run.excused_gaps, found(result)
     if run.kind != "light" and run.faults == 2:
         assert {"H1", "H4"} <= {f.hole for f in result.findings}, "the known holes must be seen"
 
@@ -66,20 +66,22 @@ def test_what_is_given_away_unheard_is_not_taken_back_before_the_other_can_notic
     assert not result.findings, found(result)
 
 
-GIVEN_UNHEARD = replace(Run("T1", "web", 2, 1), allowed=frozenset({"break wire A>B", "break card A", "heal card A"}))
+GIVEN_UNHEARD = replace(
+    SearchSpec("T1", "web", 2, 1), allowed=frozenset({"break wire A>B", "break card A", "heal card A"})
+)
 CUTS = frozenset({"break wire A>B", "break wire B>A", "break pair"})
 
 
 @pytest.mark.system
 def test_three_cuts_split_a_light_group_and_that_is_h2() -> None:
     """All direct paths cut while both reach the ping node."""
-    result = replace(Run("T1", "light", 3, 0), allowed=CUTS).search()
+    result = replace(SearchSpec("T1", "light", 3, 0), allowed=CUTS).search()
     assert {f.hole for f in result.findings} == {"H2"}, found(result)
 
 
 @pytest.mark.system
 def test_without_a_ping_node_a_full_cut_splits_and_that_is_h3() -> None:
-    for run in each("light", 2, 0, controlled=False):
+    for run in build_specs("light", 2, 0, has_ping_node=False):
         result = run.search()
         assert {f.hole for f in result.findings} == {"H3"}, found(result)
 
@@ -128,16 +130,16 @@ def gate_always_open(monkeypatch: pytest.MonkeyPatch) -> None:
 
 MENDED = CUTS | {"heal wire A>B", "heal wire B>A"}
 MUTANTS = {
-    "no O2": (without("O2"), replace(Run("T1", "light", 3, 2, failback=False), allowed=MENDED), "two-for-ever"),
-    "no O3": (without("O3"), Run("T1", "light", 1, 0), "idle"),
-    "no O4": (without("O4"), Run("T1", "light", 1, 0), "idle"),
-    "no S4": (no_control_asked, Run("T2", "light", 1, 0), "outage"),
-    "no S6": (without("S6"), Run("T3b", "light", 2, 0), "two-apart"),
-    "no S7": (without("S7"), Run("T2", "bare", 1, 0), "two-visible"),
-    "S5 waits": (never_claims, Run("T1", "light", 1, 0), "idle"),
+    "no O2": (without("O2"), replace(SearchSpec("T1", "light", 3, 2, failback=False), allowed=MENDED), "two-for-ever"),
+    "no O3": (without("O3"), SearchSpec("T1", "light", 1, 0), "idle"),
+    "no O4": (without("O4"), SearchSpec("T1", "light", 1, 0), "idle"),
+    "no S4": (no_control_asked, SearchSpec("T2", "light", 1, 0), "outage"),
+    "no S6": (without("S6"), SearchSpec("T3b", "light", 2, 0), "two-apart"),
+    "no S7": (without("S7"), SearchSpec("T2", "bare", 1, 0), "two-visible"),
+    "S5 waits": (never_claims, SearchSpec("T1", "light", 1, 0), "idle"),
     "taken back at once": (taken_back_at_once, GIVEN_UNHEARD, "restless"),
-    "lease without end": (lease_without_end, Run("T3b", "light", 2, 0), "two-apart"),
-    "gate always open": (gate_always_open, Run("T1", "light", 2, 0), "two-apart"),
+    "lease without end": (lease_without_end, SearchSpec("T3b", "light", 2, 0), "two-apart"),
+    "gate always open": (gate_always_open, SearchSpec("T1", "light", 2, 0), "two-apart"),
 }
 
 
@@ -146,7 +148,7 @@ MUTANTS = {
 def test_a_rule_taken_away_is_missed(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     patch, run, what = MUTANTS[name]
     patch(monkeypatch)
-    bad = run.first_bad()
+    bad = run.find_first_violation()
     assert bad is not None and bad.what == what, bad
 
 
@@ -154,69 +156,74 @@ def test_a_rule_taken_away_is_missed(monkeypatch: pytest.MonkeyPatch, name: str)
 
 
 def test_no_field_of_the_engine_is_forgotten() -> None:
-    assert not unknown_fields(), "say in tests/sim/model/fields.py how it is written down"
+    assert not find_unknown_fields(), "say in tests/sim/model/fields.py how it is written down"
 
 
 def test_the_timing_is_one_that_the_lease_accepts_and_a_tick_is_a_beat() -> None:
     lease = compute_lease_timing(TIMING)
-    assert lease.keepalive_ns == TICK and lease.lease_ns % TICK and lease.deadtime_ns % TICK
-    assert (lease.lease_ns // TICK, lease.deadtime_ns // TICK) == (2, 4)  # the first tick after each: 3 and 5
+    assert lease.keepalive_ns == TICK_NS and lease.lease_ns % TICK_NS and lease.deadtime_ns % TICK_NS
+    assert (lease.lease_ns // TICK_NS, lease.deadtime_ns // TICK_NS) == (2, 4)  # the first tick after each: 3 and 5
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("run", [Run("T1", "light", 0, 0), Run("T2", "heavy", 0, 0, first=1), Run("T3b", "bare", 0, 0)])
-def test_a_pair_made_anew_each_tick_does_what_a_living_pair_does(run: Run) -> None:
+@pytest.mark.parametrize(
+    "run",
+    [SearchSpec("T1", "light", 0, 0), SearchSpec("T2", "heavy", 0, 0, first_node=1), SearchSpec("T3b", "bare", 0, 0)],
+)
+def test_a_pair_made_anew_each_tick_does_what_a_living_pair_does(run: SearchSpec) -> None:
     """Both play the same random faults: after each tick the living nodes, written down, are the states of the model."""
-    with run.settings().in_force():
-        pair = run.pair()
+    with run.build_settings().patch_engine():
+        pair = run.build_pair()
         for seed in range(25):
             _walk(pair, random.Random(seed))
 
 
-def _walk(pair: Pair, chance: random.Random, ticks: int = 120) -> None:
-    nodes, now, state = pair.settle(), NOW, pair.start
-    said = list(nodes[1 - pair.first].sent)
+def _walk(pair: PairModel, chance: random.Random, ticks: int = 120) -> None:
+    nodes, now, state = pair.settle(), NOW_NS, pair.start
+    said = list(nodes[1 - pair.first_node].sent)
     stopped = [0, 0]
     for _ in range(ticks):
         event = _event(pair, state, chance, stopped)
         if event is not None:
-            state = pair.strike(state, event)
+            state = pair.apply_event(state, event)
             said = _strike(pair, nodes, event, now, said)
         state = pair.tick(state)
-        now += TICK
-        play(nodes, now, pair.first, pair.topology.reach(state.broken), said)
-        said = list(nodes[1 - pair.first].sent)
+        now += TICK_NS
+        tick_nodes(nodes, now, pair.first_node, pair.topology.reachability(state.broken), said)
+        said = list(nodes[1 - pair.first_node].sent)
         for number, node in enumerate(nodes):
-            code, _ = pair.codec.put(node)
+            code, _ = pair.codec.encode(node)
             assert code == pair.codes[state[number]]
-            stopped[number] = stopped[number] + 1 if node.run is Running.FROZEN else 0
+            stopped[number] = stopped[number] + 1 if node.run_state is RunState.FROZEN else 0
 
 
-def _event(pair: Pair, state: pairs.State, chance: random.Random, stopped: list[int]) -> Event | None:
+def _event(pair: PairModel, state: pairs.PairState, chance: random.Random, stopped: list[int]) -> FaultEvent | None:
     """None is kept stopped for so long that it only counts as long."""
     for number, length in enumerate(stopped):
-        if length > OLD - 4:
-            return Event("thaw", number)
+        if length > MAX_AGE_TICKS - 4:
+            return FaultEvent("thaw", number)
     if chance.random() > 0.12:
         return None
-    return chance.choice([*pair.faults(state), *pair.heals(state), *pair.heals(state)])
+    return chance.choice([*pair.possible_faults(state), *pair.possible_heals(state), *pair.possible_heals(state)])
 
 
-def _strike(pair: Pair, nodes: tuple[Node, Node], event: Event, now: int, said: list[Heartbeat]) -> list[Heartbeat]:
+def _strike(
+    pair: PairModel, nodes: tuple[ModelNode, ModelNode], event: FaultEvent, now: int, said: list[Heartbeat]
+) -> list[Heartbeat]:
     what, which = event
     if what in ("break", "heal"):
         return said
     node, other = nodes[which], nodes[1 - which]
     if what == "off":
-        node.off()
+        node.power_off()
     elif what == "boot":
         node.boot(now)
-        if other.heart is not None:
-            pair.codec.elder(other)
-        if which == pair.first:  # what is on its way speaks to the life before
+        if other.pulse is not None:
+            pair.codec.apply_peer_reboot(other)
+        if which == pair.first_node:  # what is on its way speaks to the life before
             return [replace(b, header=replace(b.header, echoes=tuple(map(_before, b.header.echoes)))) for b in said]
     else:
-        node.run = {"freeze": Running.FROZEN, "thaw": Running.PULSE_FIRST}.get(what, Running.DAEMON_FIRST)
+        node.run_state = {"freeze": RunState.FROZEN, "thaw": RunState.PULSE_FIRST}.get(what, RunState.DAEMON_FIRST)
     return said
 
 
@@ -227,9 +234,12 @@ def _before(echo: Echo) -> Echo:
 # -- and what is found happens in the simulator, too -------------------------------------------------------------------
 
 PLAYED = [
-    (replace(Run("T1", "heavy", 2, 0), allowed=frozenset({"freeze A", "break pair", "break card A"})), {"H1", "H4"}),
-    (Run("T2", "bare", 2, 0), {"H4"}),  # its H1 path needs a takeover that does not wait for the owner to stop
-    (replace(Run("T1", "light", 3, 0), allowed=CUTS), {"H2"}),
+    (
+        replace(SearchSpec("T1", "heavy", 2, 0), allowed=frozenset({"freeze A", "break pair", "break card A"})),
+        {"H1", "H4"},
+    ),
+    (SearchSpec("T2", "bare", 2, 0), {"H4"}),  # its H1 path needs a takeover that does not wait for the owner to stop
+    (replace(SearchSpec("T1", "light", 3, 0), allowed=CUTS), {"H2"}),
 ]
 
 
@@ -239,7 +249,7 @@ PLAYED = [
     [pytest.param(run, holes, marks=pytest.mark.slow if run.topology == "T2" else ()) for run, holes in PLAYED],
     ids=[run.name for run, _ in PLAYED],
 )
-def test_a_path_to_each_hole_splits_the_simulated_cluster(run: Run, holes: set[str]) -> None:
+def test_a_path_to_each_hole_splits_the_simulated_cluster(run: SearchSpec, holes: set[str]) -> None:
     """At one of ten moments between two beats: a tick of the model is all that time. The last event may have to come a
     tick sooner: an urgent beat is heard at once there, and in the next tick here.
     """
@@ -248,9 +258,9 @@ def test_a_path_to_each_hole_splits_the_simulated_cluster(run: Run, holes: set[s
     assert {f.hole for f in splits if any(_overlaps(run, f, *moment) for moment in moments)} == holes
 
 
-def _overlaps(run: Run, finding: Finding, early: int, tenth: int) -> bool:
+def _overlaps(run: SearchSpec, finding: Finding, early: int, tenth: int) -> bool:
     *before, (tick, event) = finding.path
-    _, judge = replay(run, [*before, (tick - early, event)], offset_ns=tenth * TICK // 10, seconds=6)
+    _, judge = replay_path(run, [*before, (tick - early, event)], offset_ns=tenth * TICK_NS // 10, seconds=6)
     return bool(judge.overlaps) and not judge.violations
 
 

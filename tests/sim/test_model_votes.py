@@ -4,27 +4,27 @@ from __future__ import annotations
 
 import pytest
 
-from tests.sim.model.votes import HEAVY_RULES, LEASE, LIGHT_RULES, heavy, light
+from tests.sim.model.votes import HEAVY_RULES, LEASE_TICKS, LIGHT_RULES, check_heavy, check_light
 
 pytestmark = pytest.mark.system
 
 
 def test_no_voter_votes_for_another_node_while_the_first_one_counts_its_vote() -> None:
-    states, broken = light()
+    states, broken = check_light()
     assert states > 50_000 and broken == []
-    states, broken = heavy()
+    states, broken = check_heavy()
     assert states > 50_000 and broken == []
 
 
 @pytest.mark.parametrize("rule", LIGHT_RULES)
 def test_without_this_rule_a_light_group_runs_twice(rule: str) -> None:
-    assert light({rule})[1] != []
+    assert check_light({rule})[1] != []
 
 
 @pytest.mark.parametrize("rule", HEAVY_RULES)
 def test_without_this_rule_a_heavy_group_runs_twice(rule: str) -> None:
-    assert heavy({rule})[1] != []
+    assert check_heavy({rule})[1] != []
 
 
 def test_a_deadtime_shorter_than_lease_and_ticket_is_too_short() -> None:
-    assert light(deadtime=LEASE)[1] != []
+    assert check_light(deadtime=LEASE_TICKS)[1] != []

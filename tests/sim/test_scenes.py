@@ -13,7 +13,7 @@ from _pytest.mark import ParameterSet
 
 from hbcore.sim.run import run_plan
 from hbcore.sim.scenario_file import parse_scenario
-from tests.support.safety_rules import GUARDS, case
+from tests.support.safety_rules import GUARDS_LINE, scenario_param
 
 # a name, then a scenario as hbcore.sim.scenario_file reads it
 SCENE = re.compile(r"^\[([\w-]+)\]\n((?:.+\n)+)", re.MULTILINE)
@@ -21,7 +21,7 @@ SCENES = SCENE.findall(Path(__file__).with_name("scenes.txt").read_text())
 
 
 def scenes(*, guarding: bool) -> list[ParameterSet]:
-    return [case(name, text) for name, text in SCENES if bool(GUARDS.search(text)) is guarding]
+    return [scenario_param(name, text) for name, text in SCENES if bool(GUARDS_LINE.search(text)) is guarding]
 
 
 @pytest.mark.system

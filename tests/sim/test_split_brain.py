@@ -18,7 +18,7 @@ from hbcore.sim.invariants.checker import InvariantChecker
 from hbcore.sim.invariants.majority import MajorityChecker
 from hbcore.sim.rng import RandomStream
 from hbcore.sim.run import boot_machine, build_world
-from tests.support.sim.status_observer import LATE_NS, Window
+from tests.support.sim.status_observer import MAX_DELAY_NS, StatusObserver
 
 pytestmark = pytest.mark.system
 
@@ -82,7 +82,7 @@ def ordinary(seed: int) -> Course:
     world = build_world(plan, InvariantChecker(check_accuracy=False))
     for number, at in enumerate(plan.boot_times_ns):
         world.schedule(at, partial(boot_machine, world, number))
-    window = Window(world, seed)
+    window = StatusObserver(world, seed)
     world.run(8)
     takeovers = 0
     group = plan.config.groups[0].name
@@ -93,7 +93,7 @@ def ordinary(seed: int) -> Course:
         moved = world.active_nodes(group)
         world.run(s.uniform(2, 5))
         takeovers += (moved != owners) + (world.active_nodes(group) != moved)
-    return Course(takeovers, window.seen, [f"seed {seed}: {key}" for key in window.sure])
+    return Course(takeovers, window.seen_count, [f"seed {seed}: {key}" for key in window.confirmed])
 
 
 @pytest.mark.timeout(3600)
@@ -111,12 +111,12 @@ def test_ordinary_takeovers_raise_no_alarm(runs: int, soak: bool) -> None:
 def test_a_cut_is_told_in_time(seed: int) -> None:
     """Hole H2: every path between two nodes is cut, and both run the group then."""
     plan, _ = scenario_file.parse_scenario("cluster light\nlinks eth0 eth1\n10.0 all-beats\n10.0 pair eth0\n")
-    windows: list[Window] = []
-    world, _ = scenario_file.run_scenario(plan, 20, on_start=lambda world: windows.append(Window(world, seed)))
+    windows: list[StatusObserver] = []
+    world, _ = scenario_file.run_scenario(plan, 20, on_start=lambda world: windows.append(StatusObserver(world, seed)))
     (window,) = windows
     cut_ns = world.started_ns + 10 * SECOND
     bound_ns = cut_ns + plan.config.timing.deadtime_ns + 2 * SECOND
-    told = {kind: at for (kind, _, _), at in window.sure.items()}
+    told = {kind: at for (kind, _, _), at in window.confirmed.items()}
     assert cut_ns < told["cut"] <= bound_ns
     assert cut_ns < told["owners"] <= bound_ns + SECOND // 2, "the second owner starts half a deadtime later"
 
@@ -124,19 +124,19 @@ def test_a_cut_is_told_in_time(seed: int) -> None:
 def test_of_five_nodes_those_that_are_cut_off_are_one_side() -> None:
     config = majority_scenario.build_cluster(5)
     world = SimWorld(config, MajorityChecker(), seed=1)
-    window = Window(world, 1)
+    window = StatusObserver(world, 1)
     for machine in world.machines:
         machine.boot()
     world.run(10)
-    assert not window.sure
+    assert not window.confirmed
     for machine in world.machines:
         for other in machine.peers:
             if (machine.index < 2) != (other.index < 2):
                 world.network.heartbeats_cut |= {
                     (device, machine.index, other.index) for device in world.network.link_interfaces
                 }
-    world.run(config.timing.deadtime_ns / SECOND + 2 + LATE_NS / SECOND)
-    assert {nodes for kind, nodes, _ in window.sure if kind == "cut"} == {
+    world.run(config.timing.deadtime_ns / SECOND + 2 + MAX_DELAY_NS / SECOND)
+    assert {nodes for kind, nodes, _ in window.confirmed if kind == "cut"} == {
         (f"node{one}", f"node{other}") for one in (1, 2) for other in (3, 4, 5)
     }
 
@@ -144,6 +144,6 @@ def test_of_five_nodes_those_that_are_cut_off_are_one_side() -> None:
 @pytest.mark.parametrize("seed", range(3))
 def test_whatever_broke_nobody_contradicts_once_all_is_mended(seed: int) -> None:
     """Runs of three nodes and more with all kinds of faults."""
-    windows: list[Window] = []
-    majority_scenario.run_seed(seed, lambda world: windows.append(Window(world, seed)))
-    assert windows[0].views and [one for one in windows[0].found if one.confirmed] == []
+    windows: list[StatusObserver] = []
+    majority_scenario.run_seed(seed, lambda world: windows.append(StatusObserver(world, seed)))
+    assert windows[0].views and [one for one in windows[0].contradictions if one.confirmed] == []

@@ -6,15 +6,15 @@ import re
 
 import pytest
 
-from tests.sim.stories.__main__ import FOLDER, told
-from tests.support.safety_rules import case
+from tests.sim.stories.__main__ import STORIES_DIR, render_story
+from tests.support.safety_rules import scenario_param
 
-STORIES = {path.stem: path.read_text() for path in sorted(FOLDER.glob("*.story"))}
+STORIES = {path.stem: path.read_text() for path in sorted(STORIES_DIR.glob("*.story"))}
 
 
-@pytest.mark.parametrize("text", [case(*story) for story in STORIES.items()])
+@pytest.mark.parametrize("text", [scenario_param(*story) for story in STORIES.items()])
 def test_a_story_is_told_as_it_was_read(text: str) -> None:
-    assert told(text) == text, "the tale changed: `make stories`, then read `git diff tests/sim/stories`"
+    assert render_story(text) == text, "the tale changed: `make stories`, then read `git diff tests/sim/stories`"
 
 
 @pytest.mark.parametrize("name", STORIES)

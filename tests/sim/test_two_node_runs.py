@@ -10,7 +10,7 @@ from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.fault_spec import FaultSpec
 from hbcore.sim.run import run_plan
 from hbcore.sim.scenario import NODE_NAMES, PING_NODE_IP, RunPlan, build_group, draw_plan
-from tests.support.sim.batch import play
+from tests.support.sim.batch import run_batch
 
 
 @pytest.mark.timeout(900)
@@ -18,10 +18,10 @@ from tests.support.sim.batch import play
     "runs", [3, pytest.param(20, marks=pytest.mark.system), pytest.param(300, marks=pytest.mark.slow)]
 )
 def test_drawn_runs(runs: int) -> None:
-    batch = play(range(runs))
+    batch = run_batch(range(runs))
     print(f"{batch.runs} runs, {batch.hours:.1f} simulated hours, {batch.speed:.0f} x real time")
-    assert not batch.broken, "`python -m tests.sim SEED` tells and shortens it"
-    assert not batch.scarce()
+    assert not batch.violations, "`python -m tests.sim SEED` tells and shortens it"
+    assert not batch.below_minimum()
 
 
 def test_a_daemon_that_dies_ten_times_is_silent_by_rule_and_lost_rightly() -> None:

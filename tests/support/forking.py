@@ -26,7 +26,7 @@ def run_forked(body: Callable[[], object]) -> int:
     if child == 0:
         code = 1
         try:
-            code = _exit_status(body)
+            code = _run_for_exit_status(body)
             sys.stdout.flush()
             sys.stderr.flush()
         finally:
@@ -39,13 +39,13 @@ def run_forked(body: Callable[[], object]) -> int:
         raise
 
 
-def _exit_status(body: Callable[[], object]) -> int:
+def _run_for_exit_status(body: Callable[[], object]) -> int:
     try:
         body()
-    except SystemExit as stop:
-        if stop.code is None or isinstance(stop.code, int):
-            return stop.code or 0
-        print(stop.code, file=sys.stderr)
+    except SystemExit as exit_request:
+        if exit_request.code is None or isinstance(exit_request.code, int):
+            return exit_request.code or 0
+        print(exit_request.code, file=sys.stderr)
     except BaseException:
         traceback.print_exc()
     else:
@@ -66,13 +66,13 @@ def run_module(
         streams[0].seek(0)
 
         def main() -> None:
-            for number, name in enumerate(("stdin", "stdout", "stderr")):
-                os.dup2(streams[number].fileno(), number)
-                setattr(sys, name, open(number, "w" if number else "r", encoding="utf-8", closefd=False))  # noqa: SIM115
+            for fd, name in enumerate(("stdin", "stdout", "stderr")):
+                os.dup2(streams[fd].fileno(), fd)
+                setattr(sys, name, open(fd, "w" if fd else "r", encoding="utf-8", closefd=False))  # noqa: SIM115
             if env is not None:
-                wanted = dict(env)
+                child_env = dict(env)
                 os.environ.clear()
-                os.environ.update(wanted)
+                os.environ.update(child_env)
             sys.argv = [module, *arguments]
             sys.modules.pop(module, None)  # runpy warns about a module that is already imported
             runpy.run_module(module, run_name="__main__", alter_sys=True)

@@ -9,11 +9,11 @@ from __future__ import annotations
 import os
 import shutil
 
-_PLACES = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/local/sbin", "/usr/sbin", "/sbin"])
+_SEARCH_PATH = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/local/sbin", "/usr/sbin", "/sbin"])
 
 
-def found(program: str) -> str | None:
+def find_program(program: str) -> str | None:
     """Its path, or None."""
     if program.startswith("/"):
         return program if os.path.exists(program) else None
-    return shutil.which(program, path=_PLACES)
+    return shutil.which(program, path=_SEARCH_PATH)

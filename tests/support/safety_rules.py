@@ -14,14 +14,16 @@ from collections.abc import Iterable, Iterator
 import pytest
 from _pytest.mark import ParameterSet
 
-from tests.support.tiers import in_first_tier
+from tests.support.tiers import is_in_first_tier
 
-GUARDS = re.compile(r"^# Guards: (.+)$", re.MULTILINE)
+GUARDS_LINE = re.compile(r"^# Guards: (.+)$", re.MULTILINE)
 
 
-def case(name: str, text: str) -> ParameterSet:
+def scenario_param(name: str, text: str) -> ParameterSet:
     """A scenario as the only parameter of a test, with the rules that it says it guards."""
-    return pytest.param(text, id=name, marks=[pytest.mark.rule(*found[1].split()) for found in GUARDS.finditer(text)])
+    return pytest.param(
+        text, id=name, marks=[pytest.mark.rule(*match[1].split()) for match in GUARDS_LINE.finditer(text)]
+    )
 
 
 def _tests_by_rule(items: Iterable[pytest.Item]) -> list[tuple[str, list[pytest.Item]]]:
@@ -33,7 +35,7 @@ def _tests_by_rule(items: Iterable[pytest.Item]) -> list[tuple[str, list[pytest.
     return sorted(tests.items())
 
 
-def table(items: Iterable[pytest.Item]) -> Iterator[str]:
+def format_table(items: Iterable[pytest.Item]) -> Iterator[str]:
     """A line for each rule: its name, how many tests guard it, and one of them."""
     for rule, tests in _tests_by_rule(items):
         yield f"{rule:10} {len(tests):3}  {tests[0].nodeid}"
@@ -41,4 +43,4 @@ def table(items: Iterable[pytest.Item]) -> Iterator[str]:
 
 def missing_from_first_tier(items: Iterable[pytest.Item]) -> list[str]:
     """Return the rules that only `system` or `slow` tests cover."""
-    return [rule for rule, tests in _tests_by_rule(items) if not any(map(in_first_tier, tests))]
+    return [rule for rule, tests in _tests_by_rule(items) if not any(map(is_in_first_tier, tests))]

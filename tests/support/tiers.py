@@ -44,6 +44,6 @@ def add_tier_markers(item: pytest.Item) -> None:
             item.add_marker(marker)
 
 
-def in_first_tier(item: pytest.Item) -> bool:
+def is_in_first_tier(item: pytest.Item) -> bool:
     """Return whether `make test` runs this test."""
     return not any(item.get_closest_marker(marker) for marker in MARKER_BY_LEVEL.values())

@@ -14,7 +14,10 @@ T = TypeVar("T")
 
 
 def until(
-    what: Callable[[], T | None], timeout: float = 60, every: float = 0.005, retry_on: tuple[type[Exception], ...] = ()
+    condition: Callable[[], T | None],
+    timeout: float = 60,
+    interval: float = 0.005,
+    retry_on: tuple[type[Exception], ...] = (),
 ) -> T:
     """Poll `what` and return its first true result. Times are in seconds.
 
@@ -24,21 +27,21 @@ def until(
     while True:
         error = None
         try:
-            if result := what():
+            if result := condition():
                 return result
         except retry_on as raised:
             error = raised
-        assert time.monotonic() < end, f"not within {timeout} s: {error or what}"
-        time.sleep(every)
+        assert time.monotonic() < end, f"not within {timeout} s: {error or condition}"
+        time.sleep(interval)
 
 
-async def async_until(true: Callable[[], object], seconds: float = 60) -> None:
+async def async_until(condition: Callable[[], object], seconds: float = 60) -> None:
     async with asyncio.timeout(seconds):
-        while not true():  # noqa: ASYNC110 - other processes and the kernel have no event for us
+        while not condition():  # noqa: ASYNC110 - other processes and the kernel have no event for us
             await asyncio.sleep(0.01)
 
 
-def later(seconds: float) -> None:
+def advance_loop_clock(seconds: float) -> None:
     """Put the clock of the running loop forward."""
     loop = asyncio.get_running_loop()
     now = loop.time

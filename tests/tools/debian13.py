@@ -14,7 +14,7 @@ import sys
 from tests.support.paths import ROOT
 
 CHROOT = ROOT / "build/debian13"
-PAGE = ROOT / "build/measurements/debian13.txt"
+RESULT_FILE = ROOT / "build/measurements/debian13.txt"
 MIRROR = "deb http://deb.debian.org/debian trixie main"
 PACKAGES = (
     "apache2", "ca-certificates", "corosync", "e2fsprogs", "iproute2", "kmod", "libapache2-mod-php", "lighttpd",
@@ -22,8 +22,8 @@ PACKAGES = (
     "resource-agents", "tmux",
 )  # fmt: skip
 TESTS = ("tests/cluster/pacemaker/test_backend.py", "tests/cluster/pacemaker/test_groups.py")
-SITE = "tests/cluster/terminal/test_pacemaker.py"  # the tutorial's site, by keys
-ENTER = """
+TERMINAL_TEST = "tests/cluster/terminal/test_pacemaker.py"  # the tutorial's site, by keys
+ENTER_SCRIPT = """
 mount --make-rprivate /
 mount --bind "$0" "$0"
 cd "$0"
@@ -41,7 +41,7 @@ cd /hbtui
 umount -l /old
 exec "$@"
 """
-RUN = """
+TEST_SCRIPT = """
 HBTUI_PYTHON=/usr/bin/python3 scripts/setup venv
 .venv/bin/pip install -q -r requirements-dev.lock
 crm_mon --version | head -1
@@ -61,14 +61,26 @@ def main() -> int:
         subprocess.run(["mmdebstrap", "--variant=minbase", packages, "trixie", str(CHROOT), MIRROR], check=True)
     subprocess.run(["rm", "-rf", str(CHROOT / "hbtui")], check=True)
     subprocess.run(["git", "clone", "-q", str(ROOT), str(CHROOT / "hbtui")], check=True)
-    argv = ["unshare", "--mount", "sh", "-ec", ENTER, str(CHROOT), "sh", "-ec", RUN, SITE, *TESTS]
-    done = subprocess.run(argv, stdout=subprocess.PIPE, text=True, check=False)
-    told = re.findall(r"^(?:Pacemaker \S+|tests/.*|\d+ (?:passed|failed).*|FAILED.*)$", done.stdout, re.M)
-    text = "\n".join(told) + "\n"
-    PAGE.parent.mkdir(parents=True, exist_ok=True)
-    PAGE.write_text(text)
-    print(text if done.returncode == 0 else done.stdout)
-    return done.returncode
+    argv = [
+        "unshare",
+        "--mount",
+        "sh",
+        "-ec",
+        ENTER_SCRIPT,
+        str(CHROOT),
+        "sh",
+        "-ec",
+        TEST_SCRIPT,
+        TERMINAL_TEST,
+        *TESTS,
+    ]
+    result = subprocess.run(argv, stdout=subprocess.PIPE, text=True, check=False)
+    summary_lines = re.findall(r"^(?:Pacemaker \S+|tests/.*|\d+ (?:passed|failed).*|FAILED.*)$", result.stdout, re.M)
+    text = "\n".join(summary_lines) + "\n"
+    RESULT_FILE.parent.mkdir(parents=True, exist_ok=True)
+    RESULT_FILE.write_text(text)
+    print(text if result.returncode == 0 else result.stdout)
+    return result.returncode
 
 
 if __name__ == "__main__":

@@ -21,36 +21,38 @@ from typing import Any, NamedTuple
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import HBCORED, HOST, at_home, repair
+from tests.support.cluster.queries import HBCORED, HOST, repair, reset_cluster
 from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs/guide/troubleshooting.md"
-KEY = "auth 1\n1 sha256 6b1f0c9a7e2d4f58b3a1c0d9e8f70615\n"
-CARE = """schema: 1
+AUTHKEYS_TEXT = "auth 1\n1 sha256 6b1f0c9a7e2d4f58b3a1c0d9e8f70615\n"
+POLICY_YAML = """schema: 1
 groups:
   192.168.100.100:
     resources:
       httpd: {monitor: 1, start: 3, stop: 3, status: 3}
 """
-PATIENCE_S, MONITOR_S = 15.0, 1.0
+DIAGNOSIS_TIMEOUT_S, MONITOR_S = 15.0, 1.0
 HTTPD = "/etc/ha.d/resource.d/httpd"
-HA_CF, RESOURCES, KEYS, YAML = (f"/etc/ha.d/{name}" for name in ("ha.cf", "haresources", "authkeys", "hbcore.yaml"))
+HA_CF, HARESOURCES, AUTHKEYS, YAML = (
+    f"/etc/ha.d/{name}" for name in ("ha.cf", "haresources", "authkeys", "hbcore.yaml")
+)
 RESTART = ("hbctl", "restart")
 CHECK = ("hbctl", "check")
 
 
-def script(**lines: str) -> str:
+def write_httpd(**commands: str) -> str:
     """A shell line that writes another httpd. `lines`: by operation."""
-    cases = {"start": "exit 0", "stop": "exit 0", "status": "echo running", **lines}
-    text = "".join(f"{operation}) {line} ;;\n" for operation, line in cases.items())
+    cases = {"start": "exit 0", "stop": "exit 0", "status": "echo running", **commands}
+    text = "".join(f"{operation}) {command} ;;\n" for operation, command in cases.items())
     return f"cat >{HTTPD} <<'END'\n#!/bin/sh\ncase $1 in\n{text}esac\nEND\n"
 
 
-def edit(path: str, *expressions: str) -> str:
-    return "sed -i " + " ".join(f"-e '{one}'" for one in expressions) + f" {path}\n"
+def edit_file(path: str, *expressions: str) -> str:
+    return "sed -i " + " ".join(f"-e '{expression}'" for expression in expressions) + f" {path}\n"
 
 
-def drop(port: int, protocol: str = "udp") -> str:
+def block_port(port: int, protocol: str = "udp") -> str:
     """The firewall drops what comes in to that port; WALL takes the rule away."""
     rules = (
         "table inet w",
@@ -60,7 +62,7 @@ def drop(port: int, protocol: str = "udp") -> str:
     return "".join(f"nft 'add {rule}'\n" for rule in rules)
 
 
-def start(*options: str) -> str:
+def relaunch(*options: str) -> str:
     """hbcored anew, in the place of the one that runs."""
     return "pkill hbcored; sleep 1; setsid " + " ".join((*HBCORED, *options)) + " </dev/null >/dev/null 2>&1 &"
 
@@ -80,34 +82,34 @@ class Fault(NamedTuple):
     """
 
     kind: str
-    what: str
-    make: str
+    description: str
+    inject: str
     cause: str
     node: str = "node1"
-    ask: str = "node1"
-    by: tuple[str, ...] = ("hbctl", "status")
+    observer: str = "node1"
+    command: tuple[str, ...] = ("hbctl", "status")
     undo: str = ""
 
 
-SYNTAX = "echo Syntax error on line 12 of /etc/httpd.conf; exit 1"
+SYNTAX_ERROR = "echo Syntax error on line 12 of /etc/httpd.conf; exit 1"
 BOTH = "both"
-WALL = "nft delete table inet w"
-OCCUPY = """pkill hbcored; sleep 1
+UNBLOCK = "nft delete table inet w"
+OCCUPY_PORT = """pkill hbcored; sleep 1
 python3 -c 'import socket, time
 s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); s.bind(("", 694)); time.sleep(60)' >/dev/null 2>&1 &
 sleep 0.5
 """
-MOUNT = f"echo 'node1.xiaofei.com Filesystem::/dev/sdq1::{{}}::ext4' >>{RESOURCES}"
-SECOND = f"echo 'mcast eth0 225.100.0.1 695 1 0' >>{HA_CF}; hbctl restart; sleep 6\n"
-OTHER = "echo 'node2.xiaofei.com 192.168.100.101/24/eth0'"
+MOUNT = f"echo 'node1.xiaofei.com Filesystem::/dev/sdq1::{{}}::ext4' >>{HARESOURCES}"
+ADD_LINK = f"echo 'mcast eth0 225.100.0.1 695 1 0' >>{HA_CF}; hbctl restart; sleep 6\n"
+ECHO_GROUP = "echo 'node2.xiaofei.com 192.168.100.101/24/eth0'"
 FAULTS = [
-    Fault("service", "It does not start on any node.", script(start=SYNTAX, status="exit 3"), "Syntax error", BOTH),
-    Fault("service", "It does not start on node1.", script(start=SYNTAX, status="exit 3"), "Syntax error"),
-    Fault("service", "It is killed, again and again.", script(status="exit 3"), "httpd failed", BOTH),
-    Fault("service", "Its start hangs.", script(start="sleep 60", status="exit 3"), "killed after 3 s", BOTH),
-    Fault("service", "Its stop fails.", script(stop="exit 1", status="echo running; exit 0")
+    Fault("service", "It does not start on any node.", write_httpd(start=SYNTAX_ERROR, status="exit 3"), "Syntax error", BOTH),
+    Fault("service", "It does not start on node1.", write_httpd(start=SYNTAX_ERROR, status="exit 3"), "Syntax error"),
+    Fault("service", "It is killed, again and again.", write_httpd(status="exit 3"), "httpd failed", BOTH),
+    Fault("service", "Its start hangs.", write_httpd(start="sleep 60", status="exit 3"), "killed after 3 s", BOTH),
+    Fault("service", "Its stop fails.", write_httpd(stop="exit 1", status="echo running; exit 0")
           + "hbctl standby --no-wait", "did not stop"),
-    Fault("service", "Its stop hangs.", script(stop="sleep 60", status="echo running") + "hbctl standby --no-wait",
+    Fault("service", "Its stop hangs.", write_httpd(stop="sleep 60", status="echo running") + "hbctl standby --no-wait",
           "did not stop"),
     Fault("service", "Its script is gone on node2.", f"rm {HTTPD}", "script", "node2", "node2"),
     Fault("service", "Its script may not be run on node2.", f"chmod -x {HTTPD}", "script", "node2", "node2"),
@@ -125,209 +127,216 @@ FAULTS = [
     Fault("link", "node2's cable is pulled.", 'lab:cut {"what": "link", "node": "node2"}', "lost"),
     Fault("link", "node2's network card is switched off.", "ip link set eth0 down", "switched off", "node2", "node2",
           undo="ip link set eth0 up"),
-    Fault("link", "The firewall of node2 drops heartbeats.", drop(694), "firewall", "node2", "node2",
-          undo=WALL),
-    Fault("link", "The second of two paths is silent.", SECOND + drop(695), "[Nn]o heartbeat of", BOTH, undo=WALL),
+    Fault("link", "The firewall of node2 drops heartbeats.", block_port(694), "firewall", "node2", "node2",
+          undo=UNBLOCK),
+    Fault("link", "The second of two paths is silent.", ADD_LINK + block_port(695), "[Nn]o heartbeat of", BOTH, undo=UNBLOCK),
     Fault("link", "The ping node is off.", "lab:ping_off {}", "192.168.100.254", undo="lab:ping_on {}"),
     Fault("link", "node2 loses its power.", 'lab:power_off {"node": "node2"}', "lost"),
     Fault("link", "node1, which runs the service, loses its power.", 'lab:power_off {"node": "node1"}', "lost",
-          ask="node2"),
+          observer="node2"),
     Fault("link", "All of hbcored on node2 is frozen.", 'lab:freeze {"node": "node2"}', "lost"),
     Fault("link", "All of hbcored on node2 is killed.", "pkill -9 hbcored", "lost", "node2"),
     Fault("link", "hbcored is killed here.", "pkill -9 hbcored", "does not run on this machine"),
     Fault("link", "hbcored is stopped on node2.", "hbctl stop", "was stopped on node2", "node2"),
     Fault("link", "The service's address is removed.", "ip addr del 192.168.100.100/24 dev eth0", "removed",
-          by=("hbctl", "events")),
+          command=("hbctl", "events")),
     Fault("link", "Another machine has the service's address.", "lab:foreign_on {}", "hardware address",
           undo="lab:foreign_off {}"),
-    Fault("link", "Somebody removes the kernel's rules.", "nft flush ruleset", "kernel", by=("hbctl", "events")),
-    Fault("key", "authkeys differs on node2.", edit(KEYS, "s/6b1f/0000/") + "pkill -HUP -x hbcored",
+    Fault("link", "Somebody removes the kernel's rules.", "nft flush ruleset", "kernel", command=("hbctl", "events")),
+    Fault("key", "authkeys differs on node2.", edit_file(AUTHKEYS, "s/6b1f/0000/") + "pkill -HUP -x hbcored",
           "signed with a key", "node2"),
-    Fault("key", "node2 signs with a number that node1 does not have.", edit(KEYS, "s/^1 /7 /", "s/auth 1/auth 7/")
+    Fault("key", "node2 signs with a number that node1 does not have.", edit_file(AUTHKEYS, "s/^1 /7 /", "s/auth 1/auth 7/")
           + "pkill -HUP -x hbcored", "key 7", "node2"),
-    Fault("key", "authkeys is readable for all.", f"chmod 644 {KEYS}", "chmod 600", by=RESTART),
-    Fault("key", "authkeys is empty.", f": >{KEYS}", "key", by=RESTART),
-    Fault("key", "authkeys is missing.", f"rm {KEYS}", "authkeys", by=RESTART),
-    Fault("key", "The key is too short.", f"printf 'auth 1\\n1 sha1 0576e27920f46d92\\n' >{KEYS}",
-          "64 bits", by=CHECK),
-    Fault("file", "haresources differs on node2.", f"{OTHER} >>{RESOURCES}; hbctl restart",
+    Fault("key", "authkeys is readable for all.", f"chmod 644 {AUTHKEYS}", "chmod 600", command=RESTART),
+    Fault("key", "authkeys is empty.", f": >{AUTHKEYS}", "key", command=RESTART),
+    Fault("key", "authkeys is missing.", f"rm {AUTHKEYS}", "authkeys", command=RESTART),
+    Fault("key", "The key is too short.", f"printf 'auth 1\\n1 sha1 0576e27920f46d92\\n' >{AUTHKEYS}",
+          "64 bits", command=CHECK),
+    Fault("file", "haresources differs on node2.", f"{ECHO_GROUP} >>{HARESOURCES}; hbctl restart",
           "differ", "node2"),
     Fault("file", "ha.cf differs on node2.", f"echo 'deadtime 2' >>{HA_CF}; hbctl restart", "differ", "node2"),
-    Fault("file", "A directive is misspelt.", f"echo 'keepalve 2' >>{HA_CF}", "keepalive", by=RESTART),
-    Fault("file", "ha.cf is missing.", f"rm {HA_CF}", "ha.cf", by=RESTART),
-    Fault("file", "A value is missing.", f"echo deadtime >>{HA_CF}", "has no value", by=RESTART),
-    Fault("file", "A unit is wrong.", f"echo 'deadtime 2s' >>{HA_CF}", "no unit", by=RESTART),
-    Fault("file", "A group names an unknown node.", f"echo 'nod1 192.168.100.101' >>{RESOURCES}", "nod1", by=RESTART),
-    Fault("file", "An address has a typing error.", edit(RESOURCES, "s/100.100/100.300/"), "300", by=RESTART),
-    Fault("file", "The script's name has a typing error.", edit(RESOURCES, "s/httpd/htpd/"), "httpd", by=RESTART),
-    Fault("file", "Another address was put in front.", edit(RESOURCES, "s/192/192.168.100.101 192/"), "named after its",
-          by=CHECK),
-    Fault("file", "The running group was deleted from haresources.", f"{OTHER} >{RESOURCES}",
-          "192.168.100.100", by=RESTART),
-    Fault("file", "hbcore.yaml is no YAML.", f"echo 'x: [' >>{YAML}", "YAML", by=RESTART),
+    Fault("file", "A directive is misspelt.", f"echo 'keepalve 2' >>{HA_CF}", "keepalive", command=RESTART),
+    Fault("file", "ha.cf is missing.", f"rm {HA_CF}", "ha.cf", command=RESTART),
+    Fault("file", "A value is missing.", f"echo deadtime >>{HA_CF}", "has no value", command=RESTART),
+    Fault("file", "A unit is wrong.", f"echo 'deadtime 2s' >>{HA_CF}", "no unit", command=RESTART),
+    Fault("file", "A group names an unknown node.", f"echo 'nod1 192.168.100.101' >>{HARESOURCES}", "nod1", command=RESTART),
+    Fault("file", "An address has a typing error.", edit_file(HARESOURCES, "s/100.100/100.300/"), "300", command=RESTART),
+    Fault("file", "The script's name has a typing error.", edit_file(HARESOURCES, "s/httpd/htpd/"), "httpd", command=RESTART),
+    Fault("file", "Another address was put in front.", edit_file(HARESOURCES, "s/192/192.168.100.101 192/"), "named after its",
+          command=CHECK),
+    Fault("file", "The running group was deleted from haresources.", f"{ECHO_GROUP} >{HARESOURCES}",
+          "192.168.100.100", command=RESTART),
+    Fault("file", "hbcore.yaml is no YAML.", f"echo 'x: [' >>{YAML}", "YAML", command=RESTART),
     Fault("file", "A quotation mark came with pasted text.", f"printf 'logfacility \\xe2\\x80\\x9clocal0\\n' >>{HA_CF}",
-          "local0", by=RESTART),
-    Fault("name", "ha.cf has another name for this machine.", edit(HA_CF, "s/node1.xiaofei/web1.xiaofei/"),
-          "this machine is called", by=RESTART),
+          "local0", command=RESTART),
+    Fault("name", "ha.cf has another name for this machine.", edit_file(HA_CF, "s/node1.xiaofei/web1.xiaofei/"),
+          "this machine is called", command=RESTART),
     Fault("name", "The machine's name is a loopback address.", 'sed -i "1i 127.0.1.1 $(uname -n)" /etc/hosts',
           "127.0.1.1", undo="sed -i /127.0.1.1/d /etc/hosts"),
-    Fault("name", "node2 is started with node1's name.", start("--node", HOST["node1"]), "this node's name", "node2",
+    Fault("name", "node2 is started with node1's name.", relaunch("--node", HOST["node1"]), "this node's name", "node2",
           undo="pkill hbcored"),
-    Fault("name", "The device of the address is misspelt.", edit(RESOURCES, "s/eth0/eht0/") + "hbctl restart", "eht0"),
+    Fault("name", "The device of the address is misspelt.", edit_file(HARESOURCES, "s/eth0/eht0/") + "hbctl restart", "eht0"),
     Fault("disk", "The disk of the state is full.", "mount -t tmpfs -o size=4k none /var/lib/hbcore; "
           "cat /dev/zero >/var/lib/hbcore/x 2>/dev/null; hbctl standby node2 --no-wait", "No space left",
           undo="umount /var/lib/hbcore; hbctl online node2 --yes"),
-    Fault("disk", "The disk that a group mounts is missing.", MOUNT.format("/srv"), "/dev/sdq1", by=CHECK),
-    Fault("disk", "The mount point is missing.", MOUNT.format("/no/where"), "/no/where", by=("hbctl", "doctor")),
-    Fault("port", "Another program has the port of the heartbeats.", OCCUPY + start(), "694",
+    Fault("disk", "The disk that a group mounts is missing.", MOUNT.format("/srv"), "/dev/sdq1", command=CHECK),
+    Fault("disk", "The mount point is missing.", MOUNT.format("/no/where"), "/no/where", command=("hbctl", "doctor")),
+    Fault("port", "Another program has the port of the heartbeats.", OCCUPY_PORT + relaunch(), "694",
           "node2", "node2",
           undo="pkill python3"),
-    Fault("port", "The firewall drops what the other node asks.", drop(694, "tcp"), "firewall",
-          by=("hbctl", "doctor"), undo=WALL),
+    Fault("port", "The firewall drops what the other node asks.", block_port(694, "tcp"), "firewall",
+          command=("hbctl", "doctor"), undo=UNBLOCK),
     Fault("port", "keepalived runs, too.", "cp /bin/sleep /run/keepalived; /run/keepalived 900 >/dev/null 2>&1 &",
           "keepalived"),
     Fault("port", "The control socket is gone.", "rm /run/hbcore/hbcore.sock", "hbcore.sock"),
 ]  # fmt: skip
 
 
-class Read(NamedTuple):
+class Diagnosis(NamedTuple):
     """`first`: what the command says first, `doctor`: what doctor does."""
 
     fault: Fault
-    first: str
-    doctor: str
+    first_message: str
+    doctor_finding: str
 
 
-def main(word: str = "") -> None:
+def main(keyword: str = "") -> None:
     rows = []
-    with tempfile.TemporaryDirectory() as place:
-        config = Path(place) / "ha.d"
+    with tempfile.TemporaryDirectory() as directory:
+        config = Path(directory) / "ha.d"
         shutil.copytree(TEMPLATE_DIR, config)
-        for name, text in (("authkeys", KEY), ("hbcore.yaml", CARE)):
+        for name, text in (("authkeys", AUTHKEYS_TEXT), ("hbcore.yaml", POLICY_YAML)):
             (config / name).write_text(text)
             (config / name).chmod(0o600)
-        with Cluster(config=config) as c:
-            c.start()
-            at_home(c)
-            for fault in (one for one in FAULTS if word.lower() in one.what.lower()):
-                rows.append(read(c, fault, config))
-                print(*rows[-1][1:], named(rows[-1]), sep="\n    ", end="\n\n", flush=True)
-    if not word:
-        PAGE.write_text("\n".join(page(rows)) + "\n")
+        with Cluster(config=config) as cluster:
+            cluster.start()
+            reset_cluster(cluster)
+            for fault in (candidate for candidate in FAULTS if keyword.lower() in candidate.description.lower()):
+                rows.append(diagnose_fault(cluster, fault, config))
+                print(*rows[-1][1:], format_cause_sources(rows[-1]), sep="\n    ", end="\n\n", flush=True)
+    if not keyword:
+        PAGE.write_text("\n".join(render_page(rows)) + "\n")
 
 
-def read(c: Cluster, fault: Fault, config: Path) -> Read:
+def diagnose_fault(cluster: Cluster, fault: Fault, config: Path) -> Diagnosis:
     """Makes it, reads, and mends it."""
-    print(fault.what, flush=True)
+    print(fault.description, flush=True)
     time.sleep(2 * MONITOR_S)  # a status is believed once it has said that the service runs
     for node in HOST if fault.node == BOTH else (fault.node,):
-        do(c, node, fault.make)
-    end = time.monotonic() + PATIENCE_S
-    while not re.search(fault.cause, first := said(c, fault)) and time.monotonic() < end:
+        run_step(cluster, node, fault.inject)
+    deadline = time.monotonic() + DIAGNOSIS_TIMEOUT_S
+    while not re.search(fault.cause, message := read_first_message(cluster, fault)) and time.monotonic() < deadline:
         time.sleep(0.5)
-    looked = shell(c, fault.ask, "hbctl doctor")
-    mend(c, fault, config)
-    return Read(fault, first, _lines(looked, "nothing is wrong"))
+    doctor_output = run_shell(cluster, fault.observer, "hbctl doctor")
+    restore_cluster(cluster, fault, config)
+    return Diagnosis(fault, message, _extract_first_finding(doctor_output, "nothing is wrong"))
 
 
-def said(c: Cluster, fault: Fault) -> str:
-    if fault.by != ("hbctl", "status"):
-        text = shell(c, fault.ask, " ".join(fault.by))
-        if fault.by == ("hbctl", "events"):  # the newest is what one looks at
+def read_first_message(cluster: Cluster, fault: Fault) -> str:
+    if fault.command != ("hbctl", "status"):
+        text = run_shell(cluster, fault.observer, " ".join(fault.command))
+        if fault.command == ("hbctl", "events"):  # the newest is what one looks at
             return next((line for line in reversed(text.splitlines()) if re.search(fault.cause, line)), "-")
-        found = [line for line in text.splitlines() if "note: " not in line]
-        return next((line for line in found if re.search(fault.cause, line)), found[0] if found else "-")
+        lines = [line for line in text.splitlines() if "note: " not in line]
+        return next((line for line in lines if re.search(fault.cause, line)), lines[0] if lines else "-")
     try:
-        return from_status(c.status(fault.ask))
+        return extract_status_message(cluster.status(fault.observer))
     except (OSError, ConnectionError):
-        text = shell(c, fault.ask, "hbctl status").strip()
+        text = run_shell(cluster, fault.observer, "hbctl status").strip()
         return text if text.startswith("hbctl: ") else "-"  # it came back in that moment
 
 
-def from_status(status: dict[str, Any]) -> str:
+def extract_status_message(status: dict[str, Any]) -> str:
     """What stands out: the first alarm, in the window the red line; else why a group or a node is as it is."""
-    told = [alarm["text"] for alarm in status["alarms"]]
-    told += [why["text"] for group in status["groups"] for why in group["why"]]
-    told += [why["text"] for node in status["nodes"] for why in node["why"]]
-    return str(told[0]) if told else "-"
+    messages = [alarm["text"] for alarm in status["alarms"]]
+    messages += [reason["text"] for group in status["groups"] for reason in group["why"]]
+    messages += [reason["text"] for node in status["nodes"] for reason in node["why"]]
+    return str(messages[0]) if messages else "-"
 
 
-def do(c: Cluster, node: str, line: str) -> None:
+def run_step(cluster: Cluster, node: str, line: str) -> None:
     if line.startswith("lab:"):
         command, _, arguments = line.removeprefix("lab:").partition(" ")
-        c.do(command, **json.loads(arguments))
+        cluster.call_lab(command, **json.loads(arguments))
     elif line:
-        shell(c, node, line)
+        run_shell(cluster, node, line)
 
 
-def shell(c: Cluster, node: str, line: str) -> str:
+def run_shell(cluster: Cluster, node: str, line: str) -> str:
     hbctl = f'hbctl() {{ "{sys.executable}" -m hbcore.cli.hbctl "$@"; }}\n'
-    done = c.run(node, "sh", "-c", f"cd /; export PYTHONPATH={ROOT}\n{hbctl}{line}", timeout=60)
-    return done.out + done.err
+    result = cluster.run(node, "sh", "-c", f"cd /; export PYTHONPATH={ROOT}\n{hbctl}{line}", timeout=60)
+    return result.out + result.err
 
 
-def mend(c: Cluster, fault: Fault, config: Path) -> None:
+def restore_cluster(cluster: Cluster, fault: Fault, config: Path) -> None:
     """All as before: the files, hbcored where it is gone, the service at home."""
     for node in HOST if fault.node == BOTH else (fault.node,):
-        do(c, node, fault.undo)
-    repair(c)
+        run_step(cluster, node, fault.undo)
+    repair(cluster)
     for node in HOST:
         changed = False
-        for path in (p for p in config.rglob("*") if p.is_file()):
-            there = c.folder(node, "config") / path.relative_to(config)
+        for path in (entry for entry in config.rglob("*") if entry.is_file()):
+            node_path = cluster.directory(node, "config") / path.relative_to(config)
             if (
-                not there.exists()
-                or there.read_bytes() != path.read_bytes()
-                or there.stat().st_mode != path.stat().st_mode
+                not node_path.exists()
+                or node_path.read_bytes() != path.read_bytes()
+                or node_path.stat().st_mode != path.stat().st_mode
             ):
-                shutil.copy2(path, there)
+                shutil.copy2(path, node_path)
                 changed = True
-        shell(c, node, "pkill apache2; pkill keepalived; true")
-        if not c.pids(node, "ours"):
-            shell(c, node, f"setsid {' '.join(HBCORED)} </dev/null >>/var/log/hbcored.err 2>&1 &")
+        run_shell(cluster, node, "pkill apache2; pkill keepalived; true")
+        if not cluster.pids(node, "ours"):
+            run_shell(cluster, node, f"setsid {' '.join(HBCORED)} </dev/null >>/var/log/hbcored.err 2>&1 &")
         elif changed:
-            shell(c, node, "pkill -HUP -x hbcored; hbctl restart")
+            run_shell(cluster, node, "pkill -HUP -x hbcored; hbctl restart")
     try:
-        at_home(c)
+        reset_cluster(cluster)
     except (AssertionError, OSError):  # two of one name refuse each other until they are started anew
         for node in HOST:
-            shell(c, node, start())
-        at_home(c)
+            run_shell(cluster, node, relaunch())
+        reset_cluster(cluster)
 
 
-def _what(path: Path) -> tuple[bytes, int]:
+def _read_content_and_mode(path: Path) -> tuple[bytes, int]:
     return path.read_bytes(), path.stat().st_mode
 
 
-def named(row: Read) -> str:
+def format_cause_sources(row: Diagnosis) -> str:
     """Which of the two names the cause."""
-    by = [name for name, text in (("first", row.first), ("doctor", row.doctor)) if re.search(row.fault.cause, text)]
-    return " and ".join(by) or "NEITHER"
+    sources = [
+        name
+        for name, text in (("first", row.first_message), ("doctor", row.doctor_finding))
+        if re.search(row.fault.cause, text)
+    ]
+    return " and ".join(sources) or "NEITHER"
 
 
-def _lines(text: str, good: str) -> str:
+def _extract_first_finding(text: str, default: str) -> str:
     """The first finding with its way out; a note is none."""
     lines = text.splitlines()
-    at = next((n for n, line in enumerate(lines) if ": error: " in line or ": warning: " in line), None)
-    if at is None:
-        return good
-    fix = lines[at + 1].strip() if len(lines) > at + 1 and lines[at + 1].startswith("  fix: ") else ""
-    return " ".join((re.sub(r"^\S+ (error|warning): ", "", lines[at]), fix)).strip()
+    index = next((n for n, line in enumerate(lines) if ": error: " in line or ": warning: " in line), None)
+    if index is None:
+        return default
+    fix = lines[index + 1].strip() if len(lines) > index + 1 and lines[index + 1].startswith("  fix: ") else ""
+    return " ".join((re.sub(r"^\S+ (error|warning): ", "", lines[index]), fix)).strip()
 
 
-def page(rows: list[Read]) -> Iterator[str]:
+def render_page(rows: list[Diagnosis]) -> Iterator[str]:
     yield "# Sixty faults, and what you read first"
     yield ""
     yield INTRODUCTION
-    first, either = sum("first" in named(r) for r in rows), sum(named(r) != "NEITHER" for r in rows)
-    yield f"The first sentence names the cause in {first} of {len(rows)} faults; it or doctor's does in {either}."
+    first_count, either_count = (
+        sum("first" in format_cause_sources(r) for r in rows),
+        sum(format_cause_sources(r) != "NEITHER" for r in rows),
+    )
+    yield f"The first sentence names the cause in {first_count} of {len(rows)} faults; it or doctor's does in {either_count}."
     kind = ""
     for row in rows:
         if row.fault.kind != kind:
             kind = row.fault.kind
             yield from ("", f"## A {kind}", "", "| fault | said first | by `doctor` |", "|---|---|---|")
-        by = "" if row.fault.by == ("hbctl", "status") else f"`{' '.join(row.fault.by)}`: "
-        cells = (row.fault.what, by + row.first, row.doctor)
+        prefix = "" if row.fault.command == ("hbctl", "status") else f"`{' '.join(row.fault.command)}`: "
+        cells = (row.fault.description, prefix + row.first_message, row.doctor_finding)
         yield "| " + " | ".join(cell.replace("|", "\\|").replace("\n", " ") for cell in cells) + " |"
 
 

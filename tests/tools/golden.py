@@ -55,9 +55,9 @@ from hbcore.model.tcp_flows import Flow
 from hbcore.tunnel.protocol import PeerAddresses, TunnelProblem, TunnelSetup
 from tests.support.paths import ROOT
 
-FOLDER = ROOT / "tests/data/golden"
+GOLDEN_DIR = ROOT / "tests/data/golden"
 
-RULES = (
+OVERRIDES = (
     Override("mode", "node1", "standby", 1, 1_753_000_000, 1_753_003_600, "anna", "kernel update"),
     Override("run", "web", "stopped", 2),
     Override("pin", "web", "node2", 3),
@@ -79,7 +79,9 @@ GROUPS = (  # every value of every enumeration, and every flag
 INTERFACES = (InterfaceInfo(b"\2\0\0\0\0\1", "192.0.2.1"), InterfaceInfo(b"\2\0\0\0\0\2", "2001:db8::1"))
 HEARTBEAT = Heartbeat(
     HeartbeatHeader(b"cluster1", 1, 1_753_000_000, 3, 5, 2**63 + 5, (Echo(0, 2**62 + 77, 4, 45_000),)),
-    NodeReport(NodeMode.ONLINE, 0xABCDEF12, GROUPS, INTERFACES, 0xABCDEF01, RULES, "1.2.3", 500, alarm_flags=0x2345),
+    NodeReport(
+        NodeMode.ONLINE, 0xABCDEF12, GROUPS, INTERFACES, 0xABCDEF01, OVERRIDES, "1.2.3", 500, alarm_flags=0x2345
+    ),
     tuple(range(100, 107)),
 )
 KEY = AuthKey(1, AuthMethod.SHA256, b"secret")
@@ -114,26 +116,28 @@ CONFIG = ClusterConfig(
 )
 
 
-def example(kind: Any) -> Any:
+def build_example(kind: Any) -> Any:
     """Build a value of a type with every field filled. Each value is derived from the field's serialised key."""
-    return _example(inspect.type_info(kind), "")
+    return _build_example(inspect.type_info(kind), "")
 
 
-def _example(kind: inspect.Type, key: str) -> Any:
+def _build_example(kind: inspect.Type, key: str) -> Any:
     value: Any
     match kind:
         case inspect.StructType():
-            value = kind.cls(**{field.name: _example(field.type, field.encode_name) for field in kind.fields})
+            value = kind.cls(**{field.name: _build_example(field.type, field.encode_name) for field in kind.fields})
         case inspect.NamedTupleType():
-            value = kind.cls(*(_example(field.type, f"{key}{n}") for n, field in enumerate(kind.fields)))
+            value = kind.cls(*(_build_example(field.type, f"{key}{n}") for n, field in enumerate(kind.fields)))
         case inspect.UnionType():
-            value = _example(next(one for one in kind.types if not isinstance(one, inspect.NoneType)), key)
+            value = _build_example(
+                next(variant for variant in kind.types if not isinstance(variant, inspect.NoneType)), key
+            )
         case inspect.TupleType():
-            value = tuple(_example(item, f"{key}{n}") for n, item in enumerate(kind.item_types))
+            value = tuple(_build_example(item, f"{key}{n}") for n, item in enumerate(kind.item_types))
         case inspect.VarTupleType():
-            value = (_example(kind.item_type, key),)
+            value = (_build_example(kind.item_type, key),)
         case inspect.DictType():
-            value = {_example(kind.key_type, "key"): _example(kind.value_type, key)}
+            value = {_build_example(kind.key_type, "key"): _build_example(kind.value_type, key)}
         case inspect.EnumType():
             value = max(kind.cls, key=lambda member: member.value)
         case inspect.LiteralType():
@@ -151,7 +155,7 @@ def _example(kind: inspect.Type, key: str) -> Any:
     return value
 
 
-def by_tag(union: Any) -> dict[str, Any]:
+def index_by_tag(union: Any) -> dict[str, Any]:
     """Map each tag of a union of structs to its class, sorted by tag."""
     return dict(sorted((kind.__struct_config__.tag, kind) for kind in get_args(union)))
 
@@ -182,14 +186,14 @@ def heartbeats() -> Iterator[str]:
 
 def digests() -> Iterator[str]:
     """Yield the digests that nodes compare with each other."""
-    plain = GroupDef("web", ("node1",), (Resource("httpd", "script", "httpd"),))
+    default_group = GroupDef("web", ("node1",), (Resource("httpd", "script", "httpd"),))
     yield f"cluster-id {CONFIG.cluster_id.hex()}"
     yield f"cluster {CONFIG.digest():08x}"
-    yield f"cluster-defaults {ClusterConfig('cluster1', ('node1', 'node2'), (), (), (plain,)).digest():08x}"
+    yield f"cluster-defaults {ClusterConfig('cluster1', ('node1', 'node2'), (), (), (default_group,)).digest():08x}"
     yield f"group {GROUP.digest():08x}"
-    yield f"group-defaults {plain.digest():08x}"
-    yield f"group-guard-off {replace(plain, guard=GuardMode.OFF).digest():08x}"
-    yield f"overrides {OverrideSet(RULES).digest():08x}"
+    yield f"group-defaults {default_group.digest():08x}"
+    yield f"group-guard-off {replace(default_group, guard=GuardMode.OFF).digest():08x}"
+    yield f"overrides {OverrideSet(OVERRIDES).digest():08x}"
     yield f"files {config_versions.compute_shared_digest({name: name.encode() for name in config_versions.VERSIONED_FILES})}"
 
 
@@ -197,8 +201,8 @@ def ipc() -> Iterator[str]:
     """Yield one packet of each message between pulse, the daemon and a successor, in hex."""
     yield f"version {protocol.VERSION}"
     yield f"life-sign {protocol.ALIVE_PACKET.hex()}"
-    for tag, kind in by_tag(protocol.IpcMessage).items():
-        yield f"{tag} {protocol.encode(example(kind)).hex()}"
+    for tag, kind in index_by_tag(protocol.IpcMessage).items():
+        yield f"{tag} {protocol.encode(build_example(kind)).hex()}"
 
 
 def recording_lines() -> Iterator[str]:
@@ -206,18 +210,18 @@ def recording_lines() -> Iterator[str]:
     items: list[recording_format.RecordingHeader | recording_format.RecordedStep] = [
         recording_format.RecordingHeader("1.2.3", "node1", 5, msgspec.Raw(b"{}"))
     ]
-    items += [recording_format.RecordedStep(1, [example(kind)]) for kind in by_tag(Event).values()]
-    items += [recording_format.RecordedStep(2, [], [example(kind)]) for kind in by_tag(Effect).values()]
+    items += [recording_format.RecordedStep(1, [build_example(kind)]) for kind in index_by_tag(Event).values()]
+    items += [recording_format.RecordedStep(2, [], [build_example(kind)]) for kind in index_by_tag(Effect).values()]
     items.append(recording_format.RecordedStep(3, [], [], "ValueError"))
     data = recording_format.RecordingEncoder(salt=b"fixed").encode(items)
     yield from zlib.decompressobj(recording_format.GZIP_WBITS).decompress(data).decode().splitlines()
 
 
-def _state_file(name: str) -> Iterator[str]:
-    with TemporaryDirectory() as folder:
-        node_state.save(Path(folder), example(StoredState))
-        node_state.save_incarnation(Path(folder), 1_753_000_000)
-        yield (Path(folder) / name).read_text().rstrip()  # without the reserved space
+def _generate_state_file(name: str) -> Iterator[str]:
+    with TemporaryDirectory() as directory:
+        node_state.save(Path(directory), build_example(StoredState))
+        node_state.save_incarnation(Path(directory), 1_753_000_000)
+        yield (Path(directory) / name).read_text().rstrip()  # without the reserved space
 
 
 def schema() -> Iterator[str]:
@@ -227,7 +231,7 @@ def schema() -> Iterator[str]:
         "state-envelope": atomic_file.FileEnvelope,
         "state-lost": atomic_file.QuarantinedFile,
         "config-version": config_versions.StoredVersion,
-        **by_tag(protocol.IpcMessage | Event | Effect),
+        **index_by_tag(protocol.IpcMessage | Event | Effect),
         "checkpoint": Checkpoint,
         "tunnel-setup": TunnelSetup,
         "tunnel-addresses": PeerAddresses,
@@ -254,8 +258,8 @@ def _describe(kind: inspect.Type, path: str, seen: dict[type, str]) -> Iterator[
             for number, item in enumerate(items):
                 yield from _describe(item, f"{path}[{number}]", seen)
         case inspect.UnionType():
-            for one in kind.types:
-                yield from _describe(one, path, seen)
+            for variant in kind.types:
+                yield from _describe(variant, path, seen)
         case inspect.CollectionType():
             yield from _describe(kind.item_type, f"{path}[]", seen)
         case inspect.DictType():
@@ -274,17 +278,17 @@ FILES: dict[str, Callable[[], Iterator[str]]] = {
     "digests.txt": digests,
     "ipc.txt": ipc,
     "recording.jsonl": recording_lines,
-    "state.json": lambda: _state_file("state.json"),
-    "incarnation.json": lambda: _state_file("incarnation.json"),
+    "state.json": lambda: _generate_state_file("state.json"),
+    "incarnation.json": lambda: _generate_state_file("incarnation.json"),
     "schema.txt": schema,
 }
 
 
 def main() -> None:
     """Rewrite all golden files."""
-    FOLDER.mkdir(exist_ok=True)
+    GOLDEN_DIR.mkdir(exist_ok=True)
     for name, lines in FILES.items():
-        (FOLDER / name).write_text("".join(f"{line}\n" for line in lines()), encoding="utf-8")
+        (GOLDEN_DIR / name).write_text("".join(f"{line}\n" for line in lines()), encoding="utf-8")
 
 
 if __name__ == "__main__":

@@ -15,9 +15,9 @@ from msgspec import Struct
 
 from tests.support.paths import ROOT
 
-TEXT, PAGE = ROOT / "tests/data/heartbeat-cases.txt", ROOT / "docs/reference/heartbeat-cases.md"
-STORY = "tests/sim/test_stories.py::test_a_story_is_told_as_it_was_read[{}]"
-HEAD = """# What heartbeat did in each case, and what is done here
+CASES_FILE, PAGE = ROOT / "tests/data/heartbeat-cases.txt", ROOT / "docs/reference/heartbeat-cases.md"
+STORY_TEST_ID = "tests/sim/test_stories.py::test_a_story_is_told_as_it_was_read[{}]"
+HEADER = """# What heartbeat did in each case, and what is done here
 
 The rows of heartbeat's own BasicSanityCheck (B) and the cases that our notes on it derive from its source (E1 to E16),
 each with the tests that show what happens here. *later* is not built yet, *differs* is another behaviour on purpose.
@@ -28,56 +28,59 @@ Made of `tests/data/heartbeat-cases.txt` by `python -m tests.tools.heartbeat_cas
 class Case(Struct, frozen=True):
     """`part`: "E5". `tests`: as pytest names them, with or without an id."""
 
-    part: str
+    section: str
     title: str
-    heartbeat: str
-    here: str
+    heartbeat_behavior: str
+    hbcore_behavior: str
     tests: tuple[str, ...]
 
 
-def read(text: str) -> dict[str, list[Case]]:
+def parse_cases(text: str) -> dict[str, list[Case]]:
     """The cases of each heading, in order. Raises ValueError for a line or a case that is not of the shape."""
-    found: dict[str, list[Case]] = {}
+    sections: dict[str, list[Case]] = {}
     for block in re.split(r"^== ", text, flags=re.MULTILINE)[1:]:
-        heading, _, rest = block.partition("\n")
-        cases = re.split(r"^- ", rest, flags=re.MULTILINE)[1:]
-        found[heading] = [_case(heading.split()[0], case.strip().splitlines()) for case in cases]
-    return found
+        heading, _, body = block.partition("\n")
+        cases = re.split(r"^- ", body, flags=re.MULTILINE)[1:]
+        sections[heading] = [_parse_case(heading.split()[0], case.strip().splitlines()) for case in cases]
+    return sections
 
 
-def _case(part: str, lines: list[str]) -> Case:
-    title, heartbeat, here, *shown = lines
-    if not (heartbeat.startswith("heartbeat: ") and here.startswith("here: ")):
+def _parse_case(section: str, lines: list[str]) -> Case:
+    title, heartbeat_line, hbcore_line, *test_lines = lines
+    if not (heartbeat_line.startswith("heartbeat: ") and hbcore_line.startswith("here: ")):
         raise ValueError(title)
-    tests = tuple(test for line in shown for test in _tests(line))
-    return Case(part, title, heartbeat.removeprefix("heartbeat: "), here.removeprefix("here: "), tests)
+    tests = tuple(test for line in test_lines for test in _parse_test_ids(line))
+    return Case(section, title, heartbeat_line.removeprefix("heartbeat: "), hbcore_line.removeprefix("here: "), tests)
 
 
-def _tests(line: str) -> list[str]:
-    where, _, names = line.partition(" ")
-    if where == "story":
-        return [STORY.format(names)]
-    found = re.findall(r"test_\w+(?:\[[^\]]*\])?", names)
-    if " ".join(found) != names:
+def _parse_test_ids(line: str) -> list[str]:
+    location, _, names = line.partition(" ")
+    if location == "story":
+        return [STORY_TEST_ID.format(names)]
+    test_names = re.findall(r"test_\w+(?:\[[^\]]*\])?", names)
+    if " ".join(test_names) != names:
         raise ValueError(line)
-    return [f"tests/{where}.py::{name}" for name in found]
+    return [f"tests/{location}.py::{name}" for name in test_names]
 
 
-def page(parts: dict[str, list[Case]]) -> str:
-    out = [HEAD]
-    for heading, cases in parts.items():
-        theirs = "there" if heading.startswith("R ") else "heartbeat"
-        out += [f"## {heading}\n", f"| case | {theirs} | here | shown by |", "|---|---|---|---|"]
-        out += [f"| {c.title} | {c.heartbeat} | {_marked(c.here)} | {_shown(c.tests)} |" for c in cases]
-        out.append("")
-    return "\n".join(out)
+def render_page(sections: dict[str, list[Case]]) -> str:
+    lines = [HEADER]
+    for heading, cases in sections.items():
+        reference_title = "there" if heading.startswith("R ") else "heartbeat"
+        lines += [f"## {heading}\n", f"| case | {reference_title} | here | shown by |", "|---|---|---|---|"]
+        lines += [
+            f"| {case.title} | {case.heartbeat_behavior} | {_emphasize_status(case.hbcore_behavior)} | {_format_tests(case.tests)} |"
+            for case in cases
+        ]
+        lines.append("")
+    return "\n".join(lines)
 
 
-def _marked(here: str) -> str:
-    return re.sub(r"^(later|differs):", r"*\1*:", here)
+def _emphasize_status(behavior: str) -> str:
+    return re.sub(r"^(later|differs):", r"*\1*:", behavior)
 
 
-def _shown(tests: tuple[str, ...]) -> str:
+def _format_tests(tests: tuple[str, ...]) -> str:
     """By file, without what all have in common."""
     files: dict[str, list[str]] = {}
     for test in tests:
@@ -90,4 +93,4 @@ def _shown(tests: tuple[str, ...]) -> str:
 
 
 if __name__ == "__main__":
-    PAGE.write_text(page(read(TEXT.read_text())))
+    PAGE.write_text(render_page(parse_cases(CASES_FILE.read_text())))

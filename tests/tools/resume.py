@@ -48,7 +48,7 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(recorder.selector)
 
 
-def without_group(nodeid: str) -> str:
+def strip_xdist_group(nodeid: str) -> str:
     """Remove the "@group" that `--dist loadgroup` appends to a test's id."""
     return re.sub(r"@[^\[\]:/]*$", "", nodeid)
 
@@ -93,18 +93,18 @@ class Selector:
 
     def __init__(self, passed: Iterable[str]) -> None:
         self.passed = set(passed)
-        self.left_out: list[str] = []
+        self.deselected: list[str] = []
 
     @pytest.hookimpl(trylast=True)  # after -k and -m
     def pytest_collection_modifyitems(self, config: pytest.Config, items: list[pytest.Item]) -> None:
-        done = {item for item in items if without_group(item.nodeid) in self.passed}
+        done = {item for item in items if strip_xdist_group(item.nodeid) in self.passed}
         unfinished_files = {item.path for item in items if item not in done and _shares_module_fixture(item)}
         done -= {item for item in done if item.path in unfinished_files and _shares_module_fixture(item)}
         items[:] = [item for item in items if item not in done]
-        self.left_out = [without_group(item.nodeid) for item in done]
+        self.deselected = [strip_xdist_group(item.nodeid) for item in done]
         config.hook.pytest_deselected(items=list(done))
         if hasattr(config, "workeroutput"):
-            config.workeroutput["resume_left_out"] = self.left_out
+            config.workeroutput["resume_left_out"] = self.deselected
 
 
 class Recorder:
@@ -116,12 +116,12 @@ class Recorder:
 
     def __init__(self, config: pytest.Config) -> None:
         self.config = config
-        self.begun = self.last_progress = time.monotonic()
+        self.started = self.last_progress = time.monotonic()
         self.commit, self.tree = identify_tree(config.rootpath)
         self.path = config.rootpath / JOURNAL
-        self.entries, self.greeting = self._load()
+        self.entries, self.start_message = self._load()
         self.session = max((entry["session"] for entry in self.entries), default=0) + 1
-        self.selector = Selector(test for test, outcome in self._outcomes().items() if outcome == "passed")
+        self.selector = Selector(test for test, outcome in self._latest_outcomes().items() if outcome == "passed")
         self.pending: set[str] = set()
         self.finished: set[str] = set()
         self.not_passed: set[str] = set()
@@ -133,19 +133,19 @@ class Recorder:
         """Return the entries to resume from and a line that explains the choice."""
         entries, option = read_journal(self.path), self.config.option
         self.path.parent.mkdir(parents=True, exist_ok=True)
-        greeting = "starting a new run"
+        message = "starting a new run"
         if entries and "closed" not in entries[-1] and not option.fresh:
             if option.across_commits or entries[-1]["tree"] == self.tree:
                 with self.path.open("a") as file:
                     file.write("\n")  # the last line may be incomplete
                 return entries, f"resuming the run in {JOURNAL} (--fresh starts a new one)"
-            greeting += f": the tree changed since the unfinished run at {entries[-1]['commit']} (see --across-commits)"
+            message += f": the tree changed since the unfinished run at {entries[-1]['commit']} (see --across-commits)"
         if entries:
             previous = self.path.replace(self.path.with_name("previous.jsonl"))
-            greeting += f"; the old journal is now {previous.name}"
-        return [], greeting
+            message += f"; the old journal is now {previous.name}"
+        return [], message
 
-    def _outcomes(self) -> dict[str, str]:
+    def _latest_outcomes(self) -> dict[str, str]:
         """Return the latest outcome of each test."""
         return {entry["test"]: entry["outcome"] for entry in self.entries}
 
@@ -154,7 +154,7 @@ class Recorder:
             file.write(json.dumps(entry) + "\n")
 
     def _record(self, test: str, outcome: str) -> None:
-        elapsed_s = round(time.monotonic() - self.begun, 2)
+        elapsed_s = round(time.monotonic() - self.started, 2)
         entry = {"commit": self.commit, "tree": self.tree, "session": self.session, "elapsed_s": elapsed_s}
         self.entries.append({**entry, "test": test, "outcome": outcome})
         self._append(self.entries[-1])
@@ -165,10 +165,10 @@ class Recorder:
         terminal.write(f"\ntest-all: {text}\n", flush=True)
 
     def pytest_sessionstart(self) -> None:
-        self._print(f"{self.greeting}; {len(self.selector.passed)} tests have passed so far")
+        self._print(f"{self.start_message}; {len(self.selector.passed)} tests have passed so far")
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
-        self.pending = {without_group(item.nodeid) for item in session.items}
+        self.pending = {strip_xdist_group(item.nodeid) for item in session.items}
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
         self.collection_failed |= report.failed
@@ -179,15 +179,15 @@ class Recorder:
 
     @pytest.hookimpl(optionalhook=True)
     def pytest_xdist_node_collection_finished(self, ids: list[str]) -> None:
-        self.pending = set(map(without_group, ids))
+        self.pending = set(map(strip_xdist_group, ids))
 
     @pytest.hookimpl(optionalhook=True)
     def pytest_testnodedown(self, node: Any) -> None:
         output = getattr(node, "workeroutput", {})  # a crashed worker has none
-        self.selector.left_out = output.get("resume_left_out", self.selector.left_out)
+        self.selector.deselected = output.get("resume_left_out", self.selector.deselected)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        test = without_group(report.nodeid)
+        test = strip_xdist_group(report.nodeid)
         if not report.passed:
             self.not_passed.add(test)
             self._record(test, report.outcome)
@@ -202,29 +202,29 @@ class Recorder:
         if time.monotonic() - self.last_progress >= PROGRESS_INTERVAL_S:
             self.last_progress = time.monotonic()
             self._print(
-                f"{len(self.finished)} of {len(self.pending)} tests after {(self.last_progress - self.begun) / 60:.0f}"
+                f"{len(self.finished)} of {len(self.pending)} tests after {(self.last_progress - self.started) / 60:.0f}"
                 f" min, {len(self.not_passed)} failed or skipped; now in {report.location[0]}"
             )
 
     @pytest.hookimpl(trylast=True)  # other plugins may change the exit status
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
-        if session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and self.selector.left_out:
+        if session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and self.selector.deselected:
             session.exitstatus = pytest.ExitCode.OK
         option = self.config.option
         selected = option.keyword or option.markexpr or option.deselect or option.ignore or option.ignore_glob
         ran_to_end = session.exitstatus in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED)
         if selected or option.file_or_dir or self.collection_failed or not ran_to_end or self.pending - self.finished:
             return
-        self.summary = self._summarize(self.pending | set(self.selector.left_out))
+        self.summary = self._summarize(self.pending | set(self.selector.deselected))
         page = self.config.rootpath / SUMMARY
         page.parent.mkdir(parents=True, exist_ok=True)
         page.write_text("\n".join(["# Last complete run of `make test-all`", "", *self.summary, ""]))
         if session.exitstatus == pytest.ExitCode.OK:
             self._append({"closed": True})
 
-    def _failed_earlier(self) -> list[str]:
+    def _describe_earlier_failures(self) -> list[str]:
         """Describe each test that failed in this run and passed later."""
-        outcomes = self._outcomes()
+        outcomes = self._latest_outcomes()
         failures = {entry["test"]: entry["commit"] for entry in self.entries if entry["outcome"] == "failed"}
         return [
             f"- failed earlier at {commit}, then passed: `{test}`"
@@ -233,7 +233,7 @@ class Recorder:
         ]
 
     def _summarize(self, tests: set[str]) -> list[str]:
-        outcomes = {test: outcome for test, outcome in self._outcomes().items() if test in tests}
+        outcomes = {test: outcome for test, outcome in self._latest_outcomes().items() if test in tests}
         counts = Counter(outcomes.values())
         durations_s = {entry["session"]: entry["elapsed_s"] for entry in self.entries}
         return [
@@ -242,11 +242,11 @@ class Recorder:
             f"- result: {counts['passed']} passed, {counts['failed']} failed, {counts['skipped']} skipped",
             f"- duration: {sum(durations_s.values()) / 60:.0f} min; invocations: {len(durations_s)}",
             *(f"- {outcome}: `{test}`" for test, outcome in sorted(outcomes.items()) if outcome != "passed"),
-            *self._failed_earlier(),
+            *self._describe_earlier_failures(),
         ]
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
         title = f"recorded in {SUMMARY}" if self.summary else "incomplete run: `make test-all` resumes it"
         terminalreporter.section(title)
-        for line in self.summary or self._failed_earlier():
+        for line in self.summary or self._describe_earlier_failures():
             terminalreporter.write_line(line)

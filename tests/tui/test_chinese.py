@@ -8,9 +8,9 @@ import pytest
 from rich.cells import cell_len
 
 from hbcore.messages import i18n
-from tests.support.tui.memory_cluster import troubled
-from tests.support.tui.pilot import NARROW, WIDE, window
-from tests.support.tui.terminal import node
+from tests.support.tui.memory_cluster import degraded_status
+from tests.support.tui.pilot import NARROW, WIDE, running_tui
+from tests.support.tui.terminal import fake_node
 from tests.support.tui.tmux import Tmux
 
 pytestmark = pytest.mark.system
@@ -34,7 +34,7 @@ def straight(lines: list[str], width: int) -> None:
 
 @pytest.mark.parametrize("size", [NARROW, WIDE])
 async def test_tables_stay_straight(size: tuple[int, int]) -> None:
-    async with window(size, status=troubled()) as it:
+    async with running_tui(size, status=degraded_status()) as it:
         await it.shows("1 节点", "2 资源组", "单向", "运行中", "? 帮助", "q 退出")
         straight(it.lines, size[0])
         await it.press("question_mark")
@@ -46,6 +46,6 @@ async def test_tables_stay_straight(size: tuple[int, int]) -> None:
 
 @pytest.mark.needs("tmux", "timeout")
 def test_a_real_terminal_agrees() -> None:
-    with node("troubled") as (socket, _), Tmux([str(socket)], NARROW, language="zh") as tmux:
+    with fake_node("troubled") as (socket, _), Tmux([str(socket)], NARROW, language="zh") as tmux:
         tmux.shows("1 节点", "资源组 / 资源", "严重")
         straight(tmux.screen().splitlines(), NARROW[0])

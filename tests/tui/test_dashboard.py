@@ -14,12 +14,12 @@ import pytest
 
 from hbtui.app import FRAME_INTERVAL_S, HbApp
 from hbtui.views.glyphs import ASCII
-from tests.support.tui.memory_cluster import TWO, Cluster, many, serving, troubled, two_nodes
-from tests.support.tui.pilot import NARROW, WIDE, Window, window
+from tests.support.tui.memory_cluster import NODE2, FakeCluster, degraded_status, healthy_status, large_status, serving
+from tests.support.tui.pilot import NARROW, WIDE, TuiDriver, running_tui
 
 
 async def test_wide_shows_all_of_it() -> None:
-    async with window(WIDE) as it:
+    async with running_tui(WIDE) as it:
         await it.shows("latency".upper(), "0.4 ms")
         text = it.text
         for wanted in (
@@ -35,7 +35,7 @@ async def test_wide_shows_all_of_it() -> None:
 
 
 async def test_narrow_shows_the_same_in_less_room() -> None:
-    async with window(NARROW) as it:
+    async with running_tui(NARROW) as it:
         await it.shows("0.4 ms")
         for wanted in ("web", "live", "classic, 4 holes", "node2", "two-way", "eth0", "httpd", "4 Events", "? Help"):
             assert wanted in it.text, wanted
@@ -50,14 +50,14 @@ async def test_narrow_shows_the_same_in_less_room() -> None:
 
 
 async def test_no_line_is_left_empty_where_a_longer_one_was() -> None:
-    async with window(WIDE) as it:
+    async with running_tui(WIDE) as it:
         await it.pilot.resize_terminal(*NARROW)
         await it.until(lambda: len(it.lines) == 24 and "1 Nodes" in it.lines[2])
 
 
 async def test_trouble_is_spelled_out() -> None:
     for size in (WIDE, NARROW):
-        async with window(size, troubled()) as it:
+        async with running_tui(size, degraded_status()) as it:
             await it.shows("is heard one-way on every link", "CRITICAL", "one-way", "node2 does not hear us", "12 late")
             assert "⇄ node1" in it.text and "pinned to node2 by root" in it.text
             band = next(line for line in it.lines if "heard one-way on every link" in line)
@@ -65,7 +65,7 @@ async def test_trouble_is_spelled_out() -> None:
 
 
 async def test_actor_and_reason_stand_with_the_event() -> None:
-    async with window(WIDE) as it:
+    async with running_tui(WIDE) as it:
         await it.press("s")
         await it.shows("Apply")
         await it.press("r", *"kernel", "tab", "y")
@@ -78,11 +78,11 @@ async def test_age_ticks_and_turns_stale_by_itself() -> None:
     """No news at all after the first status: the header must say so, in words, within a second each."""
     with tempfile.TemporaryDirectory() as folder:
         socket = Path(folder) / "hbcore.sock"
-        cluster = Cluster(two_nodes())
+        cluster = FakeCluster(healthy_status())
         async with serving(cluster, socket):
             app = HbApp([str(socket)])
             async with app.run_test(size=WIDE) as pilot:
-                it = Window(app, pilot, cluster, socket)
+                it = TuiDriver(app, pilot, cluster, socket)
                 await it.shows("live", "started")
                 server, cluster.server = cluster.server, None  # connected, but silent: as a stopped daemon
                 model, real_clock = app.model, app.model.clock
@@ -105,12 +105,12 @@ async def test_age_ticks_and_turns_stale_by_itself() -> None:
 async def test_it_reconnects_by_itself() -> None:
     with tempfile.TemporaryDirectory() as folder:
         socket = Path(folder) / "hbcore.sock"
-        cluster = Cluster(two_nodes())
+        cluster = FakeCluster(healthy_status())
         async with serving(cluster, socket):
             app = HbApp([str(socket)])
             running = app.run_test(size=NARROW)
             pilot = await running.__aenter__()
-            it = Window(app, pilot, cluster, socket)
+            it = TuiDriver(app, pilot, cluster, socket)
             await it.shows("live", "started")
         await it.shows("reconnecting", "data", "old")
         assert "httpd" in it.text, "the last known state stays"
@@ -123,7 +123,7 @@ async def test_no_daemon_is_said_and_waited_for() -> None:
     with tempfile.TemporaryDirectory() as folder:  # a short name, which is on one line
         app = HbApp([f"{folder}/none.sock"])
         async with app.run_test(size=NARROW) as pilot:
-            it = Window(app, pilot, Cluster(two_nodes()), Path(folder))
+            it = TuiDriver(app, pilot, FakeCluster(healthy_status()), Path(folder))
             await it.shows("reconnecting", "none.sock")
 
 
@@ -133,7 +133,10 @@ PAIRS = (("node1", "node2"), ("node2", "node1"))
 async def test_another_node_takes_over_the_screen() -> None:
     """Whichever it shows first: on a busy machine the second one may answer first."""
     with tempfile.TemporaryDirectory() as folder:
-        clusters = {"node1": Cluster(two_nodes()), "node2": Cluster(msgspec.structs.replace(two_nodes(), node=TWO))}
+        clusters = {
+            "node1": FakeCluster(healthy_status()),
+            "node2": FakeCluster(msgspec.structs.replace(healthy_status(), node=NODE2)),
+        }
         sockets = {name: Path(folder) / f"{name}.sock" for name in clusters}
         async with AsyncExitStack() as both:
             served = {}
@@ -142,7 +145,7 @@ async def test_another_node_takes_over_the_screen() -> None:
                 await served[name].enter_async_context(serving(cluster, sockets[name]))
             app = HbApp([str(path) for path in sockets.values()])
             running = app.run_test(size=WIDE)
-            it = Window(app, await running.__aenter__(), clusters["node1"], sockets["node1"])
+            it = TuiDriver(app, await running.__aenter__(), clusters["node1"], sockets["node1"])
             await it.until(lambda: any(f"local {one}" in it.text and f"{two} live" in it.text for one, two in PAIRS))
             one, two = next((one, two) for one, two in PAIRS if f"local {one}" in it.text)
             await served[one].aclose()
@@ -152,7 +155,7 @@ async def test_another_node_takes_over_the_screen() -> None:
 
 
 async def test_only_changed_lines_are_painted() -> None:
-    async with window(WIDE, many(8, 20, 3)) as it:
+    async with running_tui(WIDE, large_status(8, 20, 3)) as it:
         groups = it.app.dashboard.tables["groups"]
         await it.pilot.pause(0.3)
         it.app.repaint()
@@ -167,11 +170,11 @@ async def test_only_changed_lines_are_painted() -> None:
 
 
 async def test_cursor_stays_on_its_row_when_rows_come_and_go() -> None:
-    async with window(WIDE, many(4, 6, 2)) as it:
+    async with running_tui(WIDE, large_status(4, 6, 2)) as it:
         await it.press("2", "j", "j", "j")
         groups = it.app.dashboard.tables["groups"]
         key = groups.cursor_key
-        it.cluster.change(groups=it.cluster.now.groups[1:])
+        it.cluster.update_status(groups=it.cluster.current_status.groups[1:])
         await it.hides("group-000")
         assert groups.cursor_key == key
         assert it.app.model.selection == key
@@ -179,7 +182,7 @@ async def test_cursor_stays_on_its_row_when_rows_come_and_go() -> None:
 
 async def test_filter_zoom_fold_and_help() -> None:
     """ClusterLabs/pacemaker#345: many resources did not fit on the screen."""
-    async with window(WIDE) as it:
+    async with running_tui(WIDE) as it:
         await it.press("slash", *"state:failed")
         await it.shows("keeps nothing")
         await it.press("escape")
@@ -199,12 +202,12 @@ async def test_filter_zoom_fold_and_help() -> None:
 
 
 async def test_events_of_the_selection() -> None:
-    async with window(WIDE) as it:
-        it.cluster.say("node", "unrelated news", about="elsewhere")
-        it.cluster.say("node", f"{TWO} answers", about=TWO)
+    async with running_tui(WIDE) as it:
+        it.cluster.emit_event("node", "unrelated news", about="elsewhere")
+        it.cluster.emit_event("node", f"{NODE2} answers", about=NODE2)
         await it.shows("unrelated news")
         await it.press("j", "l")
-        await it.shows(f"about {TWO}")
+        await it.shows(f"about {NODE2}")
         await it.hides("unrelated news")
         await it.press("escape")
         await it.shows("unrelated news")
@@ -212,7 +215,7 @@ async def test_events_of_the_selection() -> None:
 
 @pytest.mark.parametrize("size", [(200, 60), (100, 30), (120, 20), (60, 16), (50, 12), (40, 10), (30, 5), (12, 3)])
 async def test_every_size_shows_something_true(size: tuple[int, int]) -> None:
-    async with window(size) as it:
+    async with running_tui(size) as it:
         await it.press("2", "tab", "tab", "z", "z", "3", "4")
         await it.pilot.pause()
         assert [len(line) for line in it.lines] == [size[0]] * size[1]
@@ -220,7 +223,7 @@ async def test_every_size_shows_something_true(size: tuple[int, int]) -> None:
 
 
 async def test_resizing_keeps_going() -> None:
-    async with window(WIDE) as it:
+    async with running_tui(WIDE) as it:
         for size in (NARROW, (50, 12), (30, 5), WIDE):
             await it.pilot.resize_terminal(*size)
             await it.pilot.pause(0.1)
@@ -228,7 +231,7 @@ async def test_resizing_keeps_going() -> None:
 
 
 async def test_mouse_selects_and_an_input_method_is_noticed() -> None:
-    async with window(WIDE) as it:
+    async with running_tui(WIDE) as it:
         await it.pilot.click("#groups", offset=(6, 3))
         await it.until(lambda: it.app.model.selection.startswith("resource:"))
         await it.press("节")
@@ -237,14 +240,14 @@ async def test_mouse_selects_and_an_input_method_is_noticed() -> None:
 
 async def test_ascii_glyphs_only() -> None:
     for size in (WIDE, NARROW):
-        async with window(size, glyphs=ASCII) as it:
+        async with running_tui(size, glyphs=ASCII) as it:
             await it.shows("started")
             strange = {char for char in it.text if ord(char) > 126 and char != "\n"}
             assert not strange, strange
 
 
 async def test_a_burst_of_news_is_few_paints() -> None:
-    async with window(WIDE) as it:
+    async with running_tui(WIDE) as it:
         painted = 0
         original = it.app.dashboard.paint_tables
 
@@ -256,6 +259,6 @@ async def test_a_burst_of_news_is_few_paints() -> None:
         it.app.dashboard.paint_tables = counting  # type: ignore[method-assign]
         begun = time.monotonic()
         for _ in range(200):
-            it.cluster.say("other", "burst")
+            it.cluster.emit_event("other", "burst")
         await it.until(lambda: len(it.app.model.store.events) >= 200 and painted > 0)
         assert painted <= 5 + (time.monotonic() - begun) / FRAME_INTERVAL_S

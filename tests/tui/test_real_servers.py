@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from hbcore.api.schema import LvsDirector, LvsServer, LvsService, Message
 from hbtui.widgets.live_table import LiveTable
-from tests.support.tui.memory_cluster import ONE, TWO
-from tests.support.tui.pilot import NARROW, WIDE, window
+from tests.support.tui.memory_cluster import NODE1, NODE2
+from tests.support.tui.pilot import NARROW, WIDE, running_tui
 
 WEB = "192.168.100.100:80"
 SILENT = "It gave no answer within 2 s."
@@ -25,10 +25,10 @@ async def test_the_node_that_balances_is_shown_with_the_other_ones_doubts() -> N
     first = LvsServer(place="10.0.0.1:80", weight=5, state="up", since=since, connections=12)
     second = LvsServer(place="10.0.0.2:80", state="down", since=since, said=SILENT, connections=0)
     for size in (WIDE, NARROW):
-        async with window(size) as it:
-            it.cluster.balanced = [
-                director(TWO, False, replace(first, connections=None), replace(second, state="up")),
-                director(ONE, True, first, second),
+        async with running_tui(size) as it:
+            it.cluster.lvs_directors = [
+                director(NODE2, False, replace(first, connections=None), replace(second, state="up")),
+                director(NODE1, True, first, second),
             ]
             await it.press("b")
             await it.shows(WEB, "shop", "node1 balances", "10.0.0.1:80", "1d01h")
@@ -40,21 +40,21 @@ async def test_the_node_that_balances_is_shown_with_the_other_ones_doubts() -> N
 
 
 async def test_what_keeps_it_from_balancing_stands_there() -> None:
-    async with window(NARROW) as it:
+    async with running_tui(NARROW) as it:
         trouble = Message(code="lvs-no-kernel", text="the kernel has no IPVS")
-        it.cluster.balanced = [replace(director(ONE, False), troubles=[trouble])]
+        it.cluster.lvs_directors = [replace(director(NODE1, False), troubles=[trouble])]
         await it.press("b")
         await it.shows("the kernel has no IPVS", "no node balances now")
 
 
 async def test_without_a_load_balancer_it_is_said_how_to_have_one() -> None:
-    async with window(NARROW) as it:
+    async with running_tui(NARROW) as it:
         await it.press("b")
         await it.shows("ldirectord::ldirectord.cf in haresources")
 
 
 async def test_empty_table_is_repainted_when_only_its_placeholder_changes() -> None:
-    async with window(NARROW) as it:
+    async with running_tui(NARROW) as it:
         await it.press("b")
         await it.shows("ldirectord::ldirectord.cf in haresources")
         table = it.app.screen.query_one(LiveTable)

@@ -17,14 +17,14 @@ from screens.dashboard import Dashboard
 from screens.dialogs.host_key import HostKeyDialog
 from screens.dialogs.picker import PickerDialog
 from screens.dialogs.plan import PlanDialog
-from tests.support.tui.pilot import WIDE, Window, window
+from tests.support.tui.pilot import WIDE, TuiDriver, running_tui
 
 pytestmark = pytest.mark.system
 
 STEPS = (0, 5)  # turns of the event loop, while something opens
 
 
-async def in_parts(it: Window, first: str, rest: str, steps: int) -> None:
+async def in_parts(it: TuiDriver, first: str, rest: str, steps: int) -> None:
     """`rest` arrives so many turns of the event loop after `first`; then all has had its effect."""
     it.type(first)
     for _ in range(steps):
@@ -33,13 +33,13 @@ async def in_parts(it: Window, first: str, rest: str, steps: int) -> None:
     await rests(it)
 
 
-async def rests(it: Window) -> None:
+async def rests(it: TuiDriver) -> None:
     """What was typed is through."""
     await it.until(lambda: not it.app.is_input_pending and not it.app.is_display_pending)
 
 
 async def test_letters_for_the_filter_reach_the_filter() -> None:
-    async with window(WIDE) as it:
+    async with running_tui(WIDE) as it:
         for steps in STEPS:
             await in_parts(it, "/", "standbyqX", steps)
             assert it.app.screen is it.app.dashboard
@@ -47,11 +47,11 @@ async def test_letters_for_the_filter_reach_the_filter() -> None:
             it.type("escape")
             await rests(it)
             assert not it.app.dashboard.filter_input.display
-        assert it.cluster.acted == []
+        assert it.cluster.actions == []
 
 
 async def test_letters_for_the_palette_reach_the_palette() -> None:
-    async with window(WIDE) as it:
+    async with running_tui(WIDE) as it:
         for steps in STEPS:
             await in_parts(it, ":", "stop", steps)
             palette = it.app.screen
@@ -62,13 +62,13 @@ async def test_letters_for_the_palette_reach_the_palette() -> None:
 
 
 async def test_enter_in_the_palette_takes_what_was_typed_before_it() -> None:
-    async with window(WIDE) as it:
+    async with running_tui(WIDE) as it:
         it.type(":", "takeover node2", "enter")
         await it.shows("Takeover by node2", "Apply")
 
 
 async def test_keys_for_the_help_do_not_pass_through_it() -> None:
-    async with window(WIDE) as it:
+    async with running_tui(WIDE) as it:
         for steps in STEPS:
             await in_parts(it, "?", "sjjj", steps)
             assert [type(screen) for screen in it.app.screen_stack] == [Dashboard, PickerDialog]
@@ -78,7 +78,7 @@ async def test_keys_for_the_help_do_not_pass_through_it() -> None:
 
 @pytest.mark.parametrize("steps", [0, 5])
 async def test_a_plan_that_nobody_saw_is_neither_confirmed_nor_closed(steps: int) -> None:
-    async with window(WIDE) as it:
+    async with running_tui(WIDE) as it:
         it.type("s")
         for _ in range(steps):
             await asyncio.sleep(0)
@@ -86,31 +86,31 @@ async def test_a_plan_that_nobody_saw_is_neither_confirmed_nor_closed(steps: int
         await it.shows("Standby node1", "Apply")
         await rests(it)
         assert isinstance(it.app.screen, PlanDialog) and len(it.app.screen_stack) == 2
-        assert it.cluster.acted == []
+        assert it.cluster.actions == []
         await it.press("y")
         await it.shows("Done after")
-        assert len(it.cluster.acted) == 1
+        assert len(it.cluster.actions) == 1
 
 
 async def test_a_name_typed_before_it_was_asked_for_allows_nothing() -> None:
-    async with window(WIDE) as it:
+    async with running_tui(WIDE) as it:
         await it.press("2")
         it.type("X", "tab", "192.168.100.100", "enter", "y")
         await it.shows("Type 192.168.100.100 to allow it")
         await rests(it)
         assert it.app.screen.query_one("#typed", Input).value == ""
-        assert it.cluster.acted == []
+        assert it.cluster.actions == []
 
 
 async def test_what_was_typed_for_a_dialog_does_not_reach_the_dashboard() -> None:
-    async with window(WIDE) as it:
+    async with running_tui(WIDE) as it:
         await it.press("s")
         await it.shows("Apply")
         await rests(it)
         it.type("escape", "t", "q", "y")
         await rests(it)
         assert it.app.is_running and it.app.screen is it.app.dashboard
-        assert it.cluster.acted == []
+        assert it.cluster.actions == []
         await it.press("/")
         it.type("node", "enter", "s", "q")
         await rests(it)
@@ -118,7 +118,7 @@ async def test_what_was_typed_for_a_dialog_does_not_reach_the_dashboard() -> Non
 
 
 async def test_a_question_that_appears_while_one_types_is_not_answered_by_that() -> None:
-    async with window(WIDE) as it:
+    async with running_tui(WIDE) as it:
         asking = asyncio.create_task(it.app.prompt_host_key(UnknownHostKey("node9", 22, "ssh-ed25519", "SHA256:abc")))
         await asyncio.sleep(0)  # the question is on its way
         it.type("wow", "enter", "escape")

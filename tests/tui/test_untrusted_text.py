@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from hbcore.api.schema import Action, ActionPlan
-from tests.support.tui.memory_cluster import troubled
-from tests.support.tui.pilot import NARROW, WIDE, window
+from tests.support.tui.memory_cluster import degraded_status
+from tests.support.tui.pilot import NARROW, WIDE, running_tui
 from tests.support.tui.untrusted_status import hostile_status
 
 HOSTILE = {
@@ -24,8 +24,8 @@ HOSTILE = {
 )
 async def test_hostile_text_is_shown_as_text(name: str) -> None:
     text = HOSTILE[name]
-    async with window(WIDE if len(name) % 2 else NARROW, hostile_status(text)) as it:
-        it.cluster.say("node", text + "event", about=text)
+    async with running_tui(WIDE if len(name) % 2 else NARROW, hostile_status(text)) as it:
+        it.cluster.emit_event("node", text + "event", about=text)
         original = it.cluster.plan_action
 
         async def plan(action: Action) -> ActionPlan:
@@ -50,10 +50,10 @@ async def test_hostile_text_is_shown_as_text(name: str) -> None:
 
 
 async def test_unknown_words_are_shown_as_unknown() -> None:
-    status = troubled()
+    status = degraded_status()
     group = msgspec.structs.replace(
         status.groups[0], resources=[msgspec.structs.replace(status.groups[0].resources[0], state="promoted")]
     )
     node = msgspec.structs.replace(status.nodes[0], heard="by-rumour", control="maybe")
-    async with window(WIDE, msgspec.structs.replace(status, groups=[group], nodes=[node, status.nodes[1]])) as it:
+    async with running_tui(WIDE, msgspec.structs.replace(status, groups=[group], nodes=[node, status.nodes[1]])) as it:
         await it.shows("? 192.168.100.100", "promoted", "by-rumo")

@@ -20,7 +20,7 @@ import pytest
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support import programs
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import HBCORED, HOST, alarms, at_home, codes, heard, until
+from tests.support.cluster.queries import HBCORED, HOST, alarms, event_codes, peer_contact, reset_cluster, until
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
@@ -51,7 +51,7 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     (config / "authkeys").chmod(0o600)
     with Cluster(config=config) as made:
         made.start()
-        at_home(made)
+        reset_cluster(made)
         for node in HOST:
             done = made.run(node, "sh", "-ec", QUIET)
             assert done.code == 0, done.err
@@ -80,7 +80,7 @@ def broken(c: Cluster) -> Cluster:
     """The same, and from then on all that is wrong on node2, which has noticed that it hears nothing."""
     done = c.run("node2", "sh", "-ec", WRONG)
     assert done.code == 0, done.err
-    until(lambda: heard(c, "node2") == "lost")
+    until(lambda: peer_contact(c, "node2") == "lost")
     return c
 
 
@@ -97,7 +97,9 @@ def let_in(c: Cluster, folder: Path) -> None:
     for name in ("host", "key"):
         argv = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "test", "-f", str(folder / name)]
         subprocess.run(argv, check=True, stdin=subprocess.DEVNULL)
-    here, there = (c.folder(node, "log") / "ssh" for node in HOST)  # a folder: what lies beside it is shown on failure
+    here, there = (
+        c.directory(node, "log") / "ssh" for node in HOST
+    )  # a folder: what lies beside it is shown on failure
     for place in (here, there):
         place.mkdir()
     (there / "sshd_config").write_text(SSHD)
@@ -106,7 +108,7 @@ def let_in(c: Cluster, folder: Path) -> None:
     (here / "ssh_config").write_text(SSH)
     shutil.copy(folder / "key", here)
     (here / "known").write_text(f"{HOST['node2']} {(folder / 'host.pub').read_text()}")
-    sshd = programs.found("sshd")
+    sshd = programs.find_program("sshd")
     done = c.run("node2", "sh", "-ec", f"mkdir -p -m 755 /run/sshd && {sshd} -f /var/log/ssh/sshd_config")
     assert done.code == 0, done.err
 
@@ -171,7 +173,7 @@ def named(c: Cluster, node: str) -> str:
 def test_two_live_machines_of_one_name_both_say_so_with_the_other_ones_card(c: Cluster) -> None:
     """node2's hbcored is started again, but told that it is node1."""
     c.run("node2", "nft", "delete", "table", "inet", "wall")
-    shutil.copy(TEMPLATE_DIR / "resource.d/httpd", c.folder("node2", "config") / "resource.d")
+    shutil.copy(TEMPLATE_DIR / "resource.d/httpd", c.directory("node2", "config") / "resource.d")
     c.kill("node2", "pulse", "TERM")
     until(lambda: not c.pids("node2", "ours"))
     name = HOST["node1"]
@@ -184,4 +186,4 @@ def test_two_live_machines_of_one_name_both_say_so_with_the_other_ones_card(c: C
         code, found = doctor(c, node)
         heard = [one for (_, code), one in found.items() if code in NAMESAKE]
         assert code == 1 and mac in heard[0]["text"] and "hostnamectl" in heard[0]["fix"]
-        assert NAMESAKE & set(codes(c, node))
+        assert NAMESAKE & set(event_codes(c, node))

@@ -9,15 +9,15 @@ import sys
 
 import pytest
 
-from tests.support.cluster.harness import Cluster, Ran
-from tests.support.cluster.queries import HOST, at_home, own_ms, until
+from tests.support.cluster.harness import Cluster, RunResult
+from tests.support.cluster.queries import HOST, net_outage_ms, reset_cluster, until
 
 pytestmark = pytest.mark.system
 
 HOME, AWAY = HOST["node1"], HOST["node2"]
 
 
-def old(c: Cluster, node: str, *words: str) -> Ran:
+def old(c: Cluster, node: str, *words: str) -> RunResult:
     return c.run(node, sys.executable, "-m", "hbcore.cli.compat.main", *words)
 
 
@@ -29,7 +29,7 @@ def said(c: Cluster, node: str, *words: str) -> tuple[int, str]:
 def test_away_and_back_and_what_cl_status_says_of_it() -> None:
     with Cluster() as c:
         c.start()
-        at_home(c)
+        reset_cluster(c)
         assert said(c, "node1", "hbstatus") == (0, "Heartbeat is running on this machine.\n")
         assert said(c, "node1", "listnodes") == (0, f"{HOME}\n{AWAY}\n192.168.100.254\n")
         assert said(c, "node1", "nodestatus", AWAY) == (0, "active\n")
@@ -64,4 +64,4 @@ def test_away_and_back_and_what_cl_status_says_of_it() -> None:
         until(lambda: said(c, "node1", "rscstatus") == (0, "all\n"))
         refused = old(c, "node1", "hb_standby")
         assert refused.code == 1 and "refused: " in refused.err
-        assert own_ms(c, c.report(off)["echo"]) < 500  # and nothing was given to nobody
+        assert net_outage_ms(c, c.report(off)["echo"]) < 500  # and nothing was given to nobody

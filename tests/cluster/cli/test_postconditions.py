@@ -8,8 +8,16 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.membership import HA_CF, KEY, files, together
-from tests.support.cluster.queries import GROUP, codes, group, has_address, newest, until, write
+from tests.support.cluster.membership import AUTHKEYS, HA_CF, wait_members, write_config
+from tests.support.cluster.queries import (
+    GROUP,
+    event_codes,
+    group_status,
+    has_address,
+    last_event_id,
+    until,
+    write_file,
+)
 
 pytestmark = pytest.mark.system
 
@@ -26,17 +34,24 @@ esac
 @pytest.fixture
 def c() -> Iterator[Cluster]:
     with Cluster(nodes=NODES) as cluster:
-        files(cluster, NODES, HA_CF + "deadtime 2\n")
+        write_config(cluster, NODES, HA_CF + "deadtime 2\n")
         for node in NODES:
-            folder = cluster.folder(node, "config")
-            write(folder / "authkeys", KEY)
-            write(folder / "haresources", f"node1 {GROUP}/24/eth0 db\n")
-            write(folder / "resource.d/db", SERVICE, 0o755)
-            write(folder / "resource.d/bad", "#!/bin/sh\ncase $1 in start) exit 1;; status) exit 3;; esac\n", 0o755)
+            folder = cluster.directory(node, "config")
+            write_file(folder / "authkeys", AUTHKEYS)
+            write_file(folder / "haresources", f"node1 {GROUP}/24/eth0 db\n")
+            write_file(folder / "resource.d/db", SERVICE, 0o755)
+            write_file(
+                folder / "resource.d/bad", "#!/bin/sh\ncase $1 in start) exit 1;; status) exit 3;; esac\n", 0o755
+            )
         cluster.start()
-        together(cluster, *NODES)
-        until(lambda: (group(cluster, "node2")["node"], group(cluster, "node2")["state"]) == ("node1", "started"))
-        assert group(cluster, "node1")["weight"] == "heavy"
+        wait_members(cluster, *NODES)
+        until(
+            lambda: (
+                (group_status(cluster, "node2")["node"], group_status(cluster, "node2")["state"])
+                == ("node1", "started")
+            )
+        )
+        assert group_status(cluster, "node1")["weight"] == "heavy"
         yield cluster
 
 
@@ -70,11 +85,11 @@ def test_confirmation_that_the_peer_is_off_survives_a_hot_restart(c: Cluster) ->
 
 
 def test_stray_address_and_service_are_stopped_on_the_standby(c: Cluster) -> None:
-    after = newest(c, "node1")
+    after = last_event_id(c, "node1")
     assert c.run("node2", "sh", "-c", f"touch /run/db; ip addr add {GROUP}/24 dev eth0").code == 0
     until(lambda: not has_address(c, "node2") and not runs_database(c, "node2"))
     assert runs_database(c, "node1") and has_address(c, "node1")
-    assert "group-stopped" not in codes(c, "node1", after)
+    assert "group-stopped" not in event_codes(c, "node1", after)
 
 
 def test_stray_copy_of_a_stopped_group_does_not_become_a_second_writer(c: Cluster) -> None:

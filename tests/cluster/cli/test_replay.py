@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import until
-from tests.tools.record_incidents import INCIDENTS, played, record
+from tests.tools.record_incidents import INCIDENTS, record_incident, replay_recordings
 
 pytestmark = pytest.mark.system
 
@@ -19,13 +19,13 @@ def test_a_takeover_is_told_and_played_where_it_happened(cluster: Cluster) -> No
     until(lambda: "takes it over, since" in cluster.hbctl("node2", "replay").out)
     done = cluster.hbctl("node2", "replay", "--since", "10m")
     assert done.code == 0 and done.out.rstrip().endswith("the same"), done
-    files = list((cluster.folder("node2", "state") / "recordings").iterdir())
+    files = list((cluster.directory("node2", "state") / "recordings").iterdir())
     assert {oct(path.stat().st_mode & 0o777) for path in files} == {"0o600"}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", INCIDENTS)
 def test_each_incident_is_decided_the_same(name: str, tmp_path: Path) -> None:
-    record(name, tmp_path / name)
-    for path, one in played(tmp_path / name).items():
+    record_incident(name, tmp_path / name)
+    for path, one in replay_recordings(tmp_path / name).items():
         assert one.is_identical, f"{path}: {one.first or one.broke}"

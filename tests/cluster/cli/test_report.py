@@ -13,9 +13,9 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.hotplug import WIRE, cable
-from tests.support.cluster.queries import HOST, acquainted, told, until, write
-from tests.support.cluster.tutorial_setups import strong
+from tests.support.cluster.hotplug import VETH, add_second_link
+from tests.support.cluster.queries import HOST, until, wait_event, wait_events_shared, write_file
+from tests.support.cluster.tutorial_setups import copy_with_strong_key
 
 DATABASE = """#!/bin/sh
 pid=/run/database.pid
@@ -41,18 +41,18 @@ groups:
 @pytest.fixture
 def pair(tmp_path: Path) -> Iterator[Cluster]:
     """With a website, a database, and two ways for the heartbeats."""
-    config = strong(tmp_path, TEMPLATE_DIR)
+    config = copy_with_strong_key(tmp_path, TEMPLATE_DIR)
     with (config / "ha.cf").open("a") as file:
-        file.write(f"mcast {WIRE} 225.100.0.2 694 1 0\n")
+        file.write(f"mcast {VETH} 225.100.0.2 694 1 0\n")
     with (config / "haresources").open("a") as file:
         file.write(f"{HOST['node1']} 192.168.100.101/24/eth0 database\n")
-    write(config / "resource.d/database", DATABASE, 0o755)
-    write(config / "hbcore.yaml", YAML)
+    write_file(config / "resource.d/database", DATABASE, 0o755)
+    write_file(config / "hbcore.yaml", YAML)
     with Cluster(config=config) as cluster:
         cluster.start()
         cluster.wait_served(by="node1")
-        cable(cluster)
-        acquainted(cluster)
+        add_second_link(cluster)
+        wait_events_shared(cluster)
         for node in HOST:
             until(lambda node=node: all(one["state"] == "up" for one in cluster.status(node)["links"]))  # type: ignore[misc]
         yield cluster
@@ -69,11 +69,11 @@ def in_order(page: str, *parts: str) -> None:
 @pytest.mark.slow
 @pytest.mark.needs("ip", "nsenter")
 def test_three_faults_in_a_row_are_one_story(pair: Cluster) -> None:
-    assert pair.run("node1", "ip", "link", "set", WIRE, "down").code == 0
-    told(pair, "node2", "link-lost")
+    assert pair.run("node1", "ip", "link", "set", VETH, "down").code == 0
+    wait_event(pair, "node2", "link-lost")
     until(lambda: "has no carrier" in pair.hbctl("node2", "report").out)
     assert pair.run("node1", "sh", "-c", "touch /etc/ha.d/full; kill $(cat /run/database.pid)").code == 0
-    told(pair, "node1", "start-failed")
+    wait_event(pair, "node1", "start-failed")
     until(lambda: {one["state"] for one in pair.status("node2")["groups"]} == {"started"})
     pair.power_off("node1")
     pair.wait_served(by="node2")
@@ -82,13 +82,13 @@ def test_three_faults_in_a_row_are_one_story(pair: Cluster) -> None:
     in_order(
         page,
         "All services run. But something is still broken", "3 faults, the first one first",
-        "1. ", f"Heartbeats no longer came by {WIRE}", f"node2 says: {WIRE} has no carrier",
+        "1. ", f"Heartbeats no longer came by {VETH}", f"node2 says: {VETH} has no carrier",
         "No service was interrupted",
         "2. ", "database failed on node1, and did not start there again", "Disk is full", "until node2 had started it",
         "3. ", "node1 was lost", "website could not be used from", "until node2 had started it",
         "WHAT WAS LOST", "database could not be used for", "website could not be used for",
         "website (192.168.100.100) runs on node2", "database (192.168.100.101) runs on node2",
-        "WHAT TO DO 1. Look at node1: has it power", "made database fail on node1", f"switch of {WIRE}",
+        "WHAT TO DO 1. Look at node1: has it power", "made database fail on node1", f"switch of {VETH}",
         "EVIDENCE", "What node1 wrote down is missing here",
     )  # fmt: skip
     assert "wordofsecrecy" not in page
@@ -98,7 +98,7 @@ def test_three_faults_in_a_row_are_one_story(pair: Cluster) -> None:
     until(lambda: "missing here" not in pair.hbctl("node2", "report").out, 30)
     page = " ".join(pair.hbctl("node2", "report").out.split())
     in_order(
-        page, "3 faults", f"node1 says: {WIRE} is switched off", "The machine node1 stopped, and was started again"
+        page, "3 faults", f"node1 says: {VETH} is switched off", "The machine node1 stopped, and was started again"
     )
     text = pair.hbctl("node1", "report", "--json").out
     assert "wordofsecrecy" not in text

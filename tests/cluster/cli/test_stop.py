@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import until, write
+from tests.support.cluster.queries import until, write_file
 
 pytestmark = pytest.mark.system
 
@@ -23,13 +23,15 @@ def running(nodes: tuple[str, ...], settings: str = "", resource: str = "httpd")
     """Start a cluster and wait until node1 runs its only group and could hand it over."""
     with Cluster(nodes=nodes) as c:
         for node in nodes:
-            config = c.folder(node, "config")
-            write(config / "ha.cf", f"mcast eth0 225.100.0.1 694 1 0\nnode {' '.join(nodes)}\nping 192.168.100.254\n")
-            write(config / "haresources", f"node1 {VIP}/24/eth0 {resource}\n")
-            write(config / "hbcore.yaml", f"schema: 1\nprofile: vm\n{settings}")
+            config = c.directory(node, "config")
+            write_file(
+                config / "ha.cf", f"mcast eth0 225.100.0.1 694 1 0\nnode {' '.join(nodes)}\nping 192.168.100.254\n"
+            )
+            write_file(config / "haresources", f"node1 {VIP}/24/eth0 {resource}\n")
+            write_file(config / "hbcore.yaml", f"schema: 1\nprofile: vm\n{settings}")
             (config / "authkeys").write_text("auth 1\n1 sha256 00112233445566778899aabbccddeeff\n")
             script = config / "resource.d/only-node1"
-            write(
+            write_file(
                 script,
                 f"#!/bin/sh\ncase $1 in\nstart) [ {node} = node1 ] && touch /run/up ;;\nstop) rm -f /run/up ;;\n"
                 "status) [ -e /run/up ] && echo running || echo stopped ;;\nesac\n",
@@ -95,5 +97,5 @@ def test_stop_fails_if_the_group_does_not_start_elsewhere() -> None:
 def test_stop_fails_if_the_takeover_is_not_confirmed_in_time() -> None:
     with running(THREE[:2], resource="only-node1") as c:
         script = "#!/bin/sh\n[ $1 != start ] || exec sleep 600\necho stopped\n"
-        write(c.folder("node2", "config") / "resource.d/only-node1", script, 0o755)
+        write_file(c.directory("node2", "config") / "resource.d/only-node1", script, 0o755)
         assert stop(c, "node1", "--timeout", "8", code=1)["state"] == "starting"

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import told, until
+from tests.support.cluster.queries import until, wait_event
 
 pytestmark = pytest.mark.system
 
@@ -18,7 +18,7 @@ ENGLISH = re.compile(r"\b(the|is|was|not|and|of|it|has)\b")
 def test_failover_is_shown_in_chinese(cluster: Cluster) -> None:
     cluster.power_off("node1")
     cluster.wait_served(by="node2")
-    told(cluster, "node2", "group-started")
+    wait_event(cluster, "node2", "group-started")
     hbctl = "env", "HBCORE_LANG=zh", sys.executable, "-m", "hbcore.cli.hbctl"
     for command in (["status"], ["events"], ["standby", "--dry-run"], ["report"]):
         done = cluster.run("node2", *hbctl, *command)

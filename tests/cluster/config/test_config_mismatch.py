@@ -13,7 +13,16 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster.harness import VIP, Cluster
-from tests.support.cluster.queries import HOST, at_home, both_hear, group, start_again, told, until, write
+from tests.support.cluster.queries import (
+    HOST,
+    group_status,
+    reset_cluster,
+    start_hbcored,
+    until,
+    wait_event,
+    wait_two_way,
+    write_file,
+)
 from tests.support.cluster.switchover_scenario import TEMPLATE
 
 SECOND_VIP, ANOTHER = "192.168.100.101", "192.168.100.102"
@@ -33,15 +42,15 @@ def test_the_definition_last_agreed_is_guarded_and_refreshed_by_itself(tmp_path:
     (config / "haresources").write_text(f"{HOST['node1']} {VIP}/24/eth0 {SECOND_VIP}/24/eth0 httpd\n")
     with Cluster(config=config) as c:
         c.start()
-        at_home(c)
+        reset_cluster(c)
         c.kill("node2", "pulse", "TERM")
         until(lambda: not c.pids("node2", "ours"))
-        files = c.folder("node2", "config")
+        files = c.directory("node2", "config")
         (files / "hbcore.yaml").unlink()
-        write(files / "haresources", f"{HOST['node1']} {VIP}/23/eth0 {ANOTHER}/24/eth0 httpd\n", 0o644)
-        start_again(c, "node2")
-        both_hear(c)
-        told(c, "node2", "config-differs-now")
+        write_file(files / "haresources", f"{HOST['node1']} {VIP}/23/eth0 {ANOTHER}/24/eth0 httpd\n", 0o644)
+        start_hbcored(c, "node2")
+        wait_two_way(c)
+        wait_event(c, "node2", "config-differs-now")
         c.power_off("node1")
         c.wait_served(by="node2")
         time.sleep(LIVES_S + 2.5)  # past the lease, and past the life of what is not refreshed
@@ -49,7 +58,7 @@ def test_the_definition_last_agreed_is_guarded_and_refreshed_by_itself(tmp_path:
         there = put(c, "node2")
         assert f" {VIP}/24 " in there and f" {SECOND_VIP}/24 " in there and ANOTHER not in there, there
         assert not c.run("node2", "nft", "list", "tables").out
-        assert group(c, "node2")["state"] == "started"
+        assert group_status(c, "node2")["state"] == "started"
         daemon = c.pids("node2", "daemon")
         c.kill("node2", "daemon")
         until(lambda: c.pids("node2", "daemon") not in ([], daemon))

@@ -15,23 +15,23 @@ from pathlib import Path
 import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
-from tests.support.cluster.harness import Cluster, Ran, Refused
-from tests.support.cluster.queries import HOST, acquainted, start_again, until
-from tests.support.cluster.tutorial_setups import strong
+from tests.support.cluster.harness import Cluster, LabError, RunResult
+from tests.support.cluster.queries import HOST, start_hbcored, until, wait_events_shared
+from tests.support.cluster.tutorial_setups import copy_with_strong_key
 
 LONGEST_S = 5.0  # of a change on this machine
 GROUP = "192.168.100.101"
 
 
-def _change(c: Cluster, words: list[str]) -> Ran:
+def _change(c: Cluster, words: list[str]) -> RunResult:
     try:
         return c.hbctl("node1", "group", *words)
-    except Refused as error:  # its node is off
-        return Ran(1, "", str(error))
+    except LabError as error:  # its node is off
+        return RunResult(1, "", str(error))
 
 
 def _texts(c: Cluster) -> list[str]:
-    return [(c.folder(node, "config") / "haresources").read_text() for node in HOST]
+    return [(c.directory(node, "config") / "haresources").read_text() for node in HOST]
 
 
 def _agree(c: Cluster) -> bool:
@@ -44,12 +44,12 @@ def _agree(c: Cluster) -> bool:
 @pytest.mark.slow
 @pytest.mark.timeout(900)
 def test_a_change_that_is_cut_off_is_whole_or_never_was(tmp_path: Path, soak: bool) -> None:
-    config = strong(tmp_path, TEMPLATE_DIR)
+    config = copy_with_strong_key(tmp_path, TEMPLATE_DIR)
     done, rounds = 0, 20 if soak else 10
     with Cluster(config=config) as c, ThreadPoolExecutor(1) as pool:
         c.start()
         for number in range(rounds):
-            acquainted(c)
+            wait_events_shared(c)
             until(lambda: _agree(c), 60)
             before = GROUP in _texts(c)[0]
             draw = random.Random(number)
@@ -64,14 +64,14 @@ def test_a_change_that_is_cut_off_is_whole_or_never_was(tmp_path: Path, soak: bo
             if power:
                 c.power_on(victim)
             else:
-                start_again(c, victim)
+                start_hbcored(c, victim)
             until(lambda: _agree(c), 90)
             after = GROUP in _texts(c)[0]
             if ran.code == 0:
                 assert after is not before, f"round {number}: {ran}"
             if after is not before:
                 done += 1
-                newest = c.ask("node2", "versions", 20)[0]  # type: ignore[index]
+                newest = c.call_api("node2", "versions", 20)[0]  # type: ignore[index]
                 assert GROUP in newest["what"] and newest["by"] == "root", newest
             how = f"{victim} {'off' if power else 'killed'} after {wait_s:.1f} s"
             print(f"{number}: {how}, exit {ran.code}, in the files: {after}")

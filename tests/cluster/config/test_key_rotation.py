@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import HOST, assert_no_event, codes, logged
+from tests.support.cluster.queries import HOST, assert_no_event, event_codes, read_ha_log
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.needs("sshd", "ssh", "ssh-keygen")
@@ -30,7 +30,7 @@ $(command -v sshd || echo /usr/sbin/sshd) -f {DIR}/sshd_config
 
 def _log_in(c: Cluster) -> None:
     """root of node1 may run commands on node2."""
-    one, two = (c.folder(node, "config") for node in HOST)
+    one, two = (c.directory(node, "config") for node in HOST)
     assert c.run("node1", "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", f"{DIR}/id").code == 0
     (two / "authorized_keys").write_text((one / "id.pub").read_text())
     done = c.run("node2", "sh", "-c", PREPARE)
@@ -51,10 +51,10 @@ def test_a_weak_key_is_replaced_on_both_nodes_while_they_beat() -> None:
         settings = [f"HBCORE_SSH_CONFIG={DIR}/ssh_config", f"HBCORE_REMOTE={remote}"]
         done = c.run("node1", "env", *settings, sys.executable, "-m", "hbcore.cli.hbctl", "key", "renew", timeout=60)
         assert done.code == 0 and len(done.out.splitlines()) == 3, done
-        texts = {(c.folder(node, "config") / "authkeys").read_text() for node in HOST}
+        texts = {(c.directory(node, "config") / "authkeys").read_text() for node in HOST}
         (text,) = texts
         assert text.startswith("auth 1\n1 sha256 ") and len(text.split()[-1]) == 64 and len(text.splitlines()) == 2
         for node in HOST:
-            assert codes(c, node).count("keys-taken") == 3
+            assert event_codes(c, node).count("keys-taken") == 3
             assert_no_event(c, node, {"peer-lost"})
-            assert text.split()[-1] not in logged(c, node) + done.out + done.err
+            assert text.split()[-1] not in read_ha_log(c, node) + done.out + done.err

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.membership import HA_CF, KEY, NODES, files, together
+from tests.support.cluster.membership import AUTHKEYS, HA_CF, NODES, wait_members, write_config
 from tests.support.cluster.queries import until
 
 pytestmark = pytest.mark.system
@@ -16,11 +16,11 @@ ADDRESS = "192.168.100.101"
 
 
 def start(c: Cluster, nodes: tuple[str, ...]) -> None:
-    files(c, nodes, HA_CF + "deadtime 2\n")
+    write_config(c, nodes, HA_CF + "deadtime 2\n")
     for node in nodes:
-        (c.folder(node, "config") / "authkeys").write_text(KEY)
+        (c.directory(node, "config") / "authkeys").write_text(AUTHKEYS)
     c.start()
-    together(c, *nodes)
+    wait_members(c, *nodes)
 
 
 def power_off(c: Cluster, node: str) -> None:
@@ -30,11 +30,11 @@ def power_off(c: Cluster, node: str) -> None:
 
 def assert_refused(c: Cluster, code: str, *words: str) -> None:
     """Both hbctl and the API that the TUI uses refuse the change, and nothing is written."""
-    haresources = c.folder("node1", "config") / "haresources"
+    haresources = c.directory("node1", "config") / "haresources"
     before = haresources.read_text()
     ran = c.hbctl("node1", "group", *words, "--json")
     assert (ran.code, json.loads(ran.out).get("error", {}).get("code")) == (1, code), ran
-    assert c.ask("node1", "draft", 20, words=list(words))["refused"]["code"] == code
+    assert c.call_api("node1", "draft", 20, words=list(words))["refused"]["code"] == code
     assert haresources.read_text() == before
 
 

@@ -18,8 +18,8 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import HOST, acquainted, until
-from tests.support.cluster.tutorial_setups import strong
+from tests.support.cluster.queries import HOST, until, wait_events_shared
+from tests.support.cluster.tutorial_setups import copy_with_strong_key
 from tests.support.paths import ROOT
 
 ASKERS = ROOT / "tests/support/processes/echo_client.py"
@@ -29,11 +29,11 @@ SECOND, THIRD = "192.168.100.101", "192.168.100.102"
 
 @pytest.fixture(scope="module")
 def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    config = strong(tmp_path_factory.mktemp("changes"), TEMPLATE_DIR)
+    config = copy_with_strong_key(tmp_path_factory.mktemp("changes"), TEMPLATE_DIR)
     with Cluster(config=config) as cluster:
         cluster.start()
         cluster.wait_served(by="node1")
-        acquainted(cluster)
+        wait_events_shared(cluster)
         yield cluster
 
 
@@ -43,7 +43,7 @@ def _where(c: Cluster, asked: str, group: str) -> str:
 
 
 def _haresources(c: Cluster) -> set[str]:
-    return {(c.folder(node, "config") / "haresources").read_text() for node in HOST}
+    return {(c.directory(node, "config") / "haresources").read_text() for node in HOST}
 
 
 def _deleted(c: Cluster, group: str) -> None:
@@ -89,7 +89,7 @@ def test_a_group_that_was_stopped_stays_so_under_another_name(c: Cluster) -> Non
 @pytest.mark.slow
 def test_a_group_that_did_not_start_can_be_deleted(c: Cluster) -> None:
     for node in HOST:
-        script = c.folder(node, "config") / "resource.d/bad"
+        script = c.directory(node, "config") / "resource.d/bad"
         script.write_text("#!/bin/sh\n[ $1 != start ] || exit 1\n[ $1 != status ] || exit 3\n")
         script.chmod(0o755)
     added = c.hbctl("node1", "group", "add", SECOND, "bad", "--json")
@@ -118,10 +118,10 @@ def test_a_node_that_was_down_takes_the_change_on_its_return(c: Cluster) -> None
 @pytest.mark.slow
 def test_a_change_that_died_on_its_way_reaches_the_other_node_all_the_same(c: Cluster) -> None:
     (text,) = _haresources(c)
-    base = c.ask("node1", "draft", 20, words=["add", SECOND])["base"]
+    base = c.call_api("node1", "draft", 20, words=["add", SECOND])["base"]
     files = {"haresources": b64encode(f"{text}{HOST['node1']} {SECOND}\n".encode()).decode()}
     version = {"id": "made by a test", "digest": "", "what": "hbctl", "by": "root", "files": files}
-    assert c.ask("node1", "take", 20, version=version, onto=base)["refused"] is None
+    assert c.call_api("node1", "take", 20, version=version, onto=base)["refused"] is None
     until(lambda: len(_haresources(c)) == 1 and (_haresources(c) != {text}), 40)
     _deleted(c, SECOND)
 
@@ -142,32 +142,32 @@ def test_of_two_administrators_at_once_one_wins_and_the_other_is_told_by_whom(c:
 @pytest.mark.system
 def test_a_window_sees_what_a_change_does_and_makes_exactly_that(c: Cluster) -> None:
     words = ["add", SECOND, "--home", HOST["node2"]]
-    drafted = c.ask("node1", "draft", 20, words=words)
+    drafted = c.call_api("node1", "draft", 20, words=words)
     assert drafted["files"]["haresources"][-1] == f"+{HOST['node2']} {SECOND}"
     assert set(drafted["found"]) == set(HOST.values())
-    applied = c.ask("node1", "apply", 60, words=words, base=drafted["base"], reason="ticket 7")
+    applied = c.call_api("node1", "apply", 60, words=words, base=drafted["base"], reason="ticket 7")
     assert applied["refused"] is None and applied["version"] > 1
     until(lambda: {n["definition"] for n in c.status("node1")["nodes"]} == {applied["definition"]}, 20)
     until(lambda: _where(c, "node1", SECOND) == HOST["node2"])
-    assert c.ask("node2", "written", 20, group=SECOND)["resources"] == [SECOND]
-    listed: Any = c.ask("node2", "versions", 20)
+    assert c.call_api("node2", "written", 20, group=SECOND)["resources"] == [SECOND]
+    listed: Any = c.call_api("node2", "versions", 20)
     assert listed[0]["reason"] == "ticket 7"
-    late = c.ask("node1", "apply", 60, words=["delete", SECOND], base=drafted["base"])
+    late = c.call_api("node1", "apply", 60, words=["delete", SECOND], base=drafted["base"])
     assert late["refused"]["code"] == "review-changed", "it was made from other files"
-    assert c.ask("node1", "draft", 20, words=["add", "--nonsense"])["refused"]["code"] == "draft-words"
+    assert c.call_api("node1", "draft", 20, words=["add", "--nonsense"])["refused"]["code"] == "draft-words"
 
 
 @pytest.mark.slow
 def test_one_group_changes_while_five_others_run(tmp_path: Path) -> None:
     """It gets a second address: no answer of any of them is lost, its own first one included."""
     addresses = [f"192.168.100.{number}" for number in range(100, 106)]
-    config = strong(tmp_path, TEMPLATE_DIR)
+    config = copy_with_strong_key(tmp_path, TEMPLATE_DIR)
     lines = [f"{HOST[f'node{place % 2 + 1}']} {address}\n" for place, address in enumerate(addresses)]
     (config / "haresources").write_text("".join(lines))
     stop = tmp_path / "stop"
     with Cluster(config=config) as c, ThreadPoolExecutor(1) as pool:
         c.start()
-        acquainted(c)
+        wait_events_shared(c)
         until(lambda: all(g["state"] == "started" for g in c.status("node1")["groups"]), 30)
         asking = pool.submit(c.run, "client", sys.executable, str(ASKERS), str(stop), *addresses, timeout=150)
         time.sleep(0.5)

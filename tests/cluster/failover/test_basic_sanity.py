@@ -27,9 +27,9 @@ from hbcore.links.link_set import decode_datagram
 from hbcore.model.heartbeat import Heartbeat
 from hbcore.model.keys import Keyring
 from hbcore.model.tcp_flows import FlowPage
-from tests.support.cluster.harness import Cluster, Ran
-from tests.support.cluster.queries import logged, until, write
-from tests.support.cluster.source_copy import copied
+from tests.support.cluster.harness import Cluster, RunResult
+from tests.support.cluster.queries import read_ha_log, until, write_file
+from tests.support.cluster.source_copy import copy_source
 from tests.support.paths import ROOT
 
 ME, DUMMY = "vm.xiaofei.com", "dummy"
@@ -97,10 +97,10 @@ class Lab:
     def __init__(self, cluster: Cluster, python: str, loaded: LoadResult, files: dict[str, str]) -> None:
         self.cluster, self._python, self.loaded, self.files = cluster, python, loaded, files
 
-    def python(self, *words: str) -> Ran:
+    def python(self, *words: str) -> RunResult:
         return self.cluster.run("node1", self._python, *words, timeout=120)
 
-    def hbctl(self, *words: str) -> Ran:
+    def hbctl(self, *words: str) -> RunResult:
         return self.python("-m", "hbcore.cli.hbctl", *words)
 
     def cl_status(self, *words: str) -> tuple[int, str]:
@@ -150,15 +150,15 @@ def lab(request: pytest.FixtureRequest, for_all: Path) -> Iterator[Lab]:
     config.mkdir()
     files = {**FILES, "ha.cf": OURS.replace(" 5\n", f" {request.param[1]}\n")}
     for name, text in files.items():
-        write(config / name, text, 0o644)  # the lab gives its nodes a key file of mode 600
+        write_file(config / name, text, 0o644)  # the lab gives its nodes a key file of mode 600
     (config / "authkeys").chmod(0o600)
     loaded = load_config(config, ME)
     (config / "authkeys").chmod(0o644)
     prefix: tuple[str, ...] = ()
     python, code = sys.executable, ROOT
     if request.param[0] == "an ordinary user" and os.geteuid() == 0:
-        prefix, python, code = NOBODY, PYTHON, copied(for_all / "copy")
-    with Cluster((), config, (ME, DUMMY), prefix=prefix, python=python, code=code) as c:
+        prefix, python, code = NOBODY, PYTHON, copy_source(for_all / "copy")
+    with Cluster((), config, (ME, DUMMY), prefix=prefix, python=python, source_dir=code) as c:
         c.start("node1")
         assert c.run("node1", "ip", "addr", "add", f"{BASE}/30", "dev", "eth0").code == 0
         yield Lab(c, python, loaded, files)
@@ -168,7 +168,7 @@ def addresses(c: Cluster) -> str:
     return c.run("node1", "ip", "-o", "-4", "addr", "show", "eth0").out
 
 
-def ip_addr(c: Cluster, operation: str) -> Ran:
+def ip_addr(c: Cluster, operation: str) -> RunResult:
     """Debian's own agent, as another judge."""
     agent = "/usr/lib/ocf/resource.d/heartbeat/IPaddr2"
     env = ("env", "OCF_ROOT=/usr/lib/ocf", f"OCF_RESKEY_ip={IP}", "OCF_RESKEY_cidr_netmask=30")
@@ -186,7 +186,7 @@ def kept(c: Cluster) -> Iterator[None]:
     assert c.run("node1", "sh", "-c", f"setsid ip monitor address dev eth0 >{log} 2>&1 & echo $! >{log}.pid").code == 0
     yield
     assert c.run("node1", "sh", "-c", f"kill $(cat {log}.pid)").code == 0
-    said = (c.folder("node1", "log") / "addresses").read_text()
+    said = (c.directory("node1", "log") / "addresses").read_text()
     assert IP in addresses(c) and not [line for line in said.splitlines() if line.startswith("Deleted") and IP in line]
 
 
@@ -208,7 +208,7 @@ def signers(datagrams: list[str], loaded: LoadResult) -> list[tuple[int, int]]:
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/IPaddr2")
 def test_one_node_beside_a_peer_that_is_never_there(lab: Lab) -> None:
     c, cl_status = lab.cluster, lab.cl_status
-    log = c.folder("node1", "log")
+    log = c.directory("node1", "log")
 
     # config: what is not had here is refused line by line, and nothing else is
     lab.write("/etc/ha.d/ha.cf", THEIRS)
@@ -240,7 +240,7 @@ def test_one_node_beside_a_peer_that_is_never_there(lab: Lab) -> None:
         f": error: peer-not-met: {DUMMY} has not been heard",
         f"taken-over: {IP}: this node takes it over, since {DUMMY}",
     ):
-        until(lambda: line in logged(c, "node1"))  # noqa: B023  (a thread writes the log, a little later)
+        until(lambda: line in read_ha_log(c, "node1"))  # noqa: B023  (a thread writes the log, a little later)
 
     # ha.cf changed, and a reload: told, not taken (heartbeat executed itself anew); one restart takes it, all is kept
     first = ours(c)
@@ -259,7 +259,7 @@ def test_one_node_beside_a_peer_that_is_never_there(lab: Lab) -> None:
     # Wait for that claim, or its events would appear during the key change below.
     until(lambda: "group-started" in dropwhile(lambda code: code != "daemon-resumed", lab.events()), 90)
     until(lambda: cl_status("rscstatus") == (0, "all"))
-    assert logged(c, "node1").count(": daemon-resumed: ") == 1
+    assert read_ha_log(c, "node1").count(": daemon-resumed: ") == 1
 
     # auth 1 to 2, and a reload: read once, nothing restarts, no beat is missing, and from then on the new key signs
     before = lab.events()
@@ -287,6 +287,6 @@ def test_one_node_beside_a_peer_that_is_never_there(lab: Lab) -> None:
 
     # extras: no core file, and nothing in the log that is an error but the death of the one who never was
     assert c.run("node1", "find", *CORES).out == ""
-    errors = [line for line in logged(c, "node1").splitlines() if ": error: " in line]
+    errors = [line for line in read_ha_log(c, "node1").splitlines() if ": error: " in line]
     assert errors and all(": peer-not-met: " in line for line in errors), errors
     assert "Traceback" not in (log / "hbcored.err").read_text()

@@ -13,22 +13,22 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster.failover_scenario import away_and_home
+from tests.support.cluster.failover_scenario import fail_over_and_back
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import (
     HOST,
-    MOVES,
+    MOVE_CODES,
     alarms,
+    assert_no_split_brain,
     assert_nothing_lost,
     assert_one_owner,
-    both_hear,
-    codes,
-    group,
-    judged,
-    newest,
-    told,
+    event_codes,
+    group_status,
+    last_event_id,
+    placement_reasons,
     until,
-    why,
+    wait_event,
+    wait_two_way,
 )
 from tests.support.cluster.switchover_scenario import TEMPLATE
 
@@ -44,21 +44,23 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     with Cluster(config=config, address=VIP) as cluster:
         cluster.start()
         cluster.wait_served(by="node1", timeout=40)
-        both_hear(cluster)
+        wait_two_way(cluster)
         yield cluster
 
 
 @pytest.mark.system
 def test_power_loss_moves_the_address_and_power_brings_it_home(c: Cluster) -> None:
-    away_and_home(c)
-    until(lambda: group(c, "node2")["node"] == HOST["node1"])
-    assert "taken-over" in codes(c, "node2")
-    assert not [code for code in codes(c, "node2") if code in ("yielded", "both-hold", "vip-conflict", "address-gone")]
+    fail_over_and_back(c)
+    until(lambda: group_status(c, "node2")["node"] == HOST["node1"])
+    assert "taken-over" in event_codes(c, "node2")
+    assert not [
+        code for code in event_codes(c, "node2") if code in ("yielded", "both-hold", "vip-conflict", "address-gone")
+    ]
 
 
 @pytest.mark.slow
 def test_it_is_shown_as_it_is(c: Cluster) -> None:
-    seen = group(c, "node1")
+    seen = group_status(c, "node1")
     assert (seen["name"], seen["weight"], seen["state"]) == (VIP, "light", "started")
     address, web = seen["resources"]
     assert (address["name"], address["agent"], address["detail"]) == (VIP, "address", f"{VIP}/64 eth0")
@@ -72,49 +74,49 @@ def test_it_is_shown_as_it_is(c: Cluster) -> None:
 @pytest.mark.slow
 def test_a_living_owner_answers_and_nothing_moves(c: Cluster) -> None:
     """All heartbeats are cut: what vetoes is the answer to the other node's solicitation."""
-    after = {node: newest(c, node) for node in HOST}
-    with judged(c):
-        cut = c.cut_beats()["at"]
-        said = until(lambda: why(c, "node2").get("why-vip-answers"))
+    after = {node: last_event_id(c, node) for node in HOST}
+    with assert_no_split_brain(c):
+        cut = c.cut_heartbeats()["at"]
+        said = until(lambda: placement_reasons(c, "node2").get("why-vip-answers"))
         assert VIP in said
         time.sleep(5)
-        assert "why-vip-answers" in why(c, "node2")
+        assert "why-vip-answers" in placement_reasons(c, "node2")
         assert_nothing_lost(c.report(cut))
         c.heal()
-        both_hear(c)
+        wait_two_way(c)
         time.sleep(1.5)
         assert_nothing_lost(c.report(cut))
     for node in HOST:
-        assert not MOVES & set(codes(c, node, after[node])), codes(c, node)
+        assert not MOVE_CODES & set(event_codes(c, node, after[node])), event_codes(c, node)
 
 
 @pytest.mark.slow
 @pytest.mark.needs("nft")
 def test_a_frozen_owner_falls_silent_before_the_other_answers(c: Cluster) -> None:
     """The kernel's gate covers IPv6 and its Neighbour Discovery as well."""
-    with judged(c):
+    with assert_no_split_brain(c):
         c.freeze("node1")
         c.wait_served(by="node2")
         c.thaw("node1")
         c.wait_served(by="node1", timeout=30)
-    both_hear(c)
+    wait_two_way(c)
 
 
 @pytest.mark.slow
 def test_one_that_takes_it_off_by_hand_is_undone(c: Cluster) -> None:
-    after = newest(c, "node1")
+    after = last_event_id(c, "node1")
     assert c.run("node1", "ip", "addr", "del", f"{VIP}/64", "dev", "eth0").code == 0
-    assert VIP in told(c, "node1", "address-gone", after)["text"]
+    assert VIP in wait_event(c, "node1", "address-gone", after)["text"]
     c.wait_served(by="node1")
 
 
 @pytest.mark.slow
 def test_a_foreign_host_with_the_address_is_named(c: Cluster) -> None:
-    after = newest(c, "node1")
-    c.foreign(True)
-    event = told(c, "node1", "vip-conflict", after)
+    after = last_event_id(c, "node1")
+    c.set_foreign_host(True)
+    event = wait_event(c, "node1", "vip-conflict", after)
     assert FOREIGN_MAC in event["text"] and VIP in event["text"]
     assert FOREIGN_MAC in until(lambda: alarms(c, "node1").get("vip-conflict"))
-    c.foreign(False)
+    c.set_foreign_host(False)
     until(lambda: "vip-conflict" not in alarms(c, "node1"), 30)
     assert_one_owner(c.watch(1))

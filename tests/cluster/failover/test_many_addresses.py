@@ -9,9 +9,9 @@ import pytest
 
 from hbcore.host.process import realtime
 from tests.support.cluster.harness import TUTORIAL, Cluster
-from tests.support.cluster.queries import HOST, codes, logged, until
-from tests.support.cluster.tutorial_setups import strong
-from tests.support.processes.load import busy
+from tests.support.cluster.queries import HOST, event_codes, read_ha_log, until
+from tests.support.cluster.tutorial_setups import copy_with_strong_key
+from tests.support.processes.load import cpu_load
 
 ADDRESSES = [f"192.168.100.{number}" for number in range(110, 150)]
 
@@ -19,14 +19,14 @@ ADDRESSES = [f"192.168.100.{number}" for number in range(110, 150)]
 @pytest.mark.slow
 @pytest.mark.parametrize("lines", [40, 1])
 def test_all_come_up_and_stay(lines: int, tmp_path: Path) -> None:
-    config = strong(tmp_path, TUTORIAL)
+    config = copy_with_strong_key(tmp_path, TUTORIAL)
     each = len(ADDRESSES) // lines
     groups = [ADDRESSES[at : at + each] for at in range(0, len(ADDRESSES), each)]
     (config / "haresources").write_text("".join(f"{HOST['node1']} {' '.join(group)}\n" for group in groups))
-    with busy(2), Cluster(config=config) as c:
+    with cpu_load(2), Cluster(config=config) as c:
         c.start()
-        until(lambda: _up(c) == len(ADDRESSES), 100, every=0.2)
-        assert not {"group-stopped", "moving", "start-failed"} & {*codes(c, "node1"), *codes(c, "node2")}
+        until(lambda: _up(c) == len(ADDRESSES), 100, interval=0.2)
+        assert not {"group-stopped", "moving", "start-failed"} & {*event_codes(c, "node1"), *event_codes(c, "node2")}
 
 
 @pytest.mark.slow
@@ -34,20 +34,20 @@ def test_fifty_groups_start_on_a_starved_daemon(tmp_path: Path) -> None:
     """With a small share of one core, the daemon cannot start 500 addresses before one start deadline."""
     if realtime.probe_scheduling():
         pytest.skip("needs real-time scheduling")
-    config = strong(tmp_path, TUTORIAL)
+    config = copy_with_strong_key(tmp_path, TUTORIAL)
     groups = [" ".join(f"10.0.{group}.{host}/16/eth0" for host in range(1, 11)) for group in range(50)]
     (config / "haresources").write_text("".join(f"{HOST['node1']} {group}\n" for group in groups))
     with Cluster(config=config) as c:
         c.start("node1")
-        until(lambda: "daemon-started" in logged(c, "node1"))
+        until(lambda: "daemon-started" in read_ha_log(c, "node1"))
         (daemon,) = c.pids("node1", "daemon")
         core = {min(os.sched_getaffinity(0))}
         os.sched_setaffinity(daemon, core)
-        with busy(12) as loops:
+        with cpu_load(12) as loops:
             for loop in loops:
                 os.sched_setaffinity(loop, core)
             c.start("node2")
-            until(lambda: logged(c, "node1").count("group-started") >= len(groups), 50, every=0.5)
+            until(lambda: read_ha_log(c, "node1").count("group-started") >= len(groups), 50, interval=0.5)
         until(lambda: _up(c) == 500 and os.sched_getscheduler(daemon) & ~os.SCHED_RESET_ON_FORK == os.SCHED_OTHER)
 
 

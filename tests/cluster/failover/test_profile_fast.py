@@ -13,7 +13,7 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import assert_one_owner, codes, until
+from tests.support.cluster.queries import assert_one_owner, event_codes, until
 
 MAY = "import os; os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(10))"
 OUTAGE_MS = 1500.0
@@ -27,7 +27,7 @@ def test_it_serves_and_takes_over_or_says_what_it_lacks(tmp_path: Path) -> None:
     with Cluster(config=config) as c:
         c.start()
         if c.run("node1", sys.executable, "-c", MAY).code != 0:
-            log = c.folder("node1", "log") / "hbcored.err"
+            log = c.directory("node1", "log") / "hbcored.err"
             until(lambda: "profile fast needs real-time scheduling" in log.read_text())
             assert until(lambda: not c.pids("node1", "ours")) and "not started" in log.read_text()
             return
@@ -40,4 +40,4 @@ def test_it_serves_and_takes_over_or_says_what_it_lacks(tmp_path: Path) -> None:
         report = c.report(off)
         assert_one_owner(report)
         assert report["echo"]["ms"] <= OUTAGE_MS, report["echo"]
-        assert "taken-over" in codes(c, "node2")
+        assert "taken-over" in event_codes(c, "node2")

@@ -19,9 +19,9 @@ from typing import Any
 
 import pytest
 
-from tests.support.cluster.harness import VIP, Cluster, Ran
-from tests.support.cluster.queries import HOST, both_hear, events, group, newest, told, until
-from tests.support.cluster.web_site import HURRY, NEEDS, at, site
+from tests.support.cluster.harness import VIP, Cluster, RunResult
+from tests.support.cluster.queries import HOST, events, group_status, last_event_id, until, wait_event, wait_two_way
+from tests.support.cluster.web_site import DATABASE_TIMEOUT_S, NEEDED_PROGRAMS, running_site, site_owner
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
@@ -58,7 +58,7 @@ def c(tmp_path: Path) -> Iterator[Cluster]:
     with Cluster(config=config) as cluster:
         cluster.start()
         cluster.wait_served(by="node1", timeout=40, page=False)
-        both_hear(cluster)
+        wait_two_way(cluster)
         for node in HOST:
             serve = f"setsid {sys.executable} {PROGRAM} serve {PORT} </dev/null >/dev/null 2>&1 &"
             assert cluster.run(node, "sh", "-c", serve).code == 0
@@ -76,7 +76,7 @@ def wait(c: Cluster, address: str, source_port: int, seconds: float = 60) -> dic
 @pytest.mark.needs("nft", "ss")
 def test_clients_that_wait_are_reset_after_a_planned_move(c: Cluster) -> None:
     """Also those that connected just before it, over IPv4 and IPv6; and one that cannot be reached at first, later."""
-    after = newest(c, "node2")
+    after = last_event_id(c, "node2")
     # no port that the kernel gives to the lab's own client
     clients = {20001: VIP, 20002: VIP, 20003: SIX}
     with ThreadPoolExecutor(3) as pool:
@@ -84,7 +84,7 @@ def test_clients_that_wait_are_reset_after_a_planned_move(c: Cluster) -> None:
             waits = {port: pool.submit(wait, c, ip, port) for port, ip in clients.items()}
             until(lambda: len(connections(c)) == 3)
             begun = time.monotonic()
-            c.ask("node1", "act", verb="group-move", group=VIP, node=HOST["node2"])
+            c.call_api("node1", "act", verb="group-move", group=VIP, node=HOST["node2"])
             ends = {port: waits[port].result() for port in (20001, 20003)}
             over = max(until(partial(clients_told, c, after))) - time.time() + time.monotonic()
             time.sleep(max(0.0, over + HANGS_S - time.monotonic()))
@@ -96,7 +96,7 @@ def test_clients_that_wait_are_reset_after_a_planned_move(c: Cluster) -> None:
     assert max(end["at"] for end in ends.values()) - over < SOON_S + c.stalls.longest_ms(begun) / 1000
     for port, ip in clients.items():
         assert wait(c, ip, port + 10, 0.1) | {"at": 0} == {"server": HOST["node2"], "ended": "", "at": 0}
-    assert group(c, "node2")["node"] == HOST["node2"]
+    assert group_status(c, "node2")["node"] == HOST["node2"]
     assert len(clients_told(c, after)) == 2, "once for each address"
 
 
@@ -113,7 +113,7 @@ def connections(c: Cluster) -> list[str]:
 # -- a server without power --------------------------------------------------------------------------------------------
 
 
-def ask_for_long(c: Cluster) -> tuple[Ran, float]:
+def ask_for_long(c: Cluster) -> tuple[RunResult, float]:
     """A statement that takes 300 s; when it ended."""
     done = c.run("client", "mariadb", "-h", VIP, "-u", "app", "site", "-e", "SELECT SLEEP(300)", timeout=100)
     return done, time.monotonic()
@@ -137,21 +137,21 @@ def wait_for_connection_list(c: Cluster) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.needs(*NEEDS, "nft", "ss")
+@pytest.mark.needs(*NEEDED_PROGRAMS, "nft", "ss")
 @pytest.mark.timeout(200)
 @pytest.mark.skipif(os.geteuid() != 0, reason="a loop device and its file system are root's to mount")
 def test_a_database_client_whose_server_lost_power_gets_its_error(tmp_path: Path) -> None:
-    with site("c", tmp_path) as (c, _), ThreadPoolExecutor(2) as pool:
-        runs: list[Future[tuple[Ran, float]]] = []
+    with running_site("c", tmp_path) as (c, _), ThreadPoolExecutor(2) as pool:
+        runs: list[Future[tuple[RunResult, float]]] = []
         ports: list[int] = []
         for _ in range(2):
             runs.append(pool.submit(ask_for_long, c))
             ports += until(lambda: statements(c) - set(ports))  # noqa: B023
         wait_for_connection_list(c)
-        after = newest(c, "node2")
+        after = last_event_id(c, "node2")
         with untold(c, "node2", ports[1]):
             off = c.power_off("node1")["at"]
-            over = told(c, "node2", "clients-told", after)["at"] - time.time() + time.monotonic()
+            over = wait_event(c, "node2", "clients-told", after)["at"] - time.time() + time.monotonic()
             done, ended = runs[0].result(10)
             time.sleep(HANGS_S)
             assert not runs[1].done(), "nothing else tells it"
@@ -161,6 +161,6 @@ def test_a_database_client_whose_server_lost_power_gets_its_error(tmp_path: Path
         assert ended - over < SOON_S
         late, _ = runs[1].result(10)
         assert "ERROR 2013" in late.err
-        until(lambda: at(c) == "node2", HURRY)
+        until(lambda: site_owner(c) == "node2", DATABASE_TIMEOUT_S)
         one = c.run("client", "mariadb", "-h", VIP, "-u", "app", "-N", "-B", "site", "-e", "SELECT 1 + 1")
         assert one.out.strip() == "2"

@@ -41,24 +41,24 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.cluster.audit import Auditor, command
+from tests.support.cluster.audit import Auditor, read_cmdline
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import (
     GROUP,
     HOST,
     alarms,
+    assert_no_split_brain,
     assert_nothing_lost,
-    at_home,
-    both_hear,
-    codes,
-    group,
-    judged,
-    newest,
-    start_again,
-    told,
+    event_codes,
+    group_status,
+    last_event_id,
+    placement_reasons,
+    reset_cluster,
+    start_hbcored,
     until,
-    web,
-    why,
+    wait_event,
+    wait_two_way,
+    web_pids,
 )
 from tests.support.cluster.switchover_scenario import TEMPLATE
 
@@ -113,14 +113,14 @@ def faulty(folder: Path, haresources: str = "", toys: tuple[str, ...] = ()) -> P
 
 
 def faults(c: Cluster, node: str, *lines: str) -> None:
-    (c.folder(node, "config") / "faults").write_text("".join(f"{line}\n" for line in lines))
+    (c.directory(node, "config") / "faults").write_text("".join(f"{line}\n" for line in lines))
 
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, Auditor]]:
     with Cluster(config=faulty(tmp_path_factory.mktemp("chaos"))) as c:
         c.start()
-        at_home(c)
+        reset_cluster(c)
         yield c, Auditor(c)
 
 
@@ -129,12 +129,12 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, 
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_chaos(shared: tuple[Cluster, Auditor], name: str) -> None:
     c, auditor = shared
-    at_home(c)
-    with judged(c):
+    reset_cluster(c)
+    with assert_no_split_brain(c):
         SCENARIOS[name](c)
         for node in HOST:
             faults(c, node)
-        at_home(c)
+        reset_cluster(c)
     auditor.check()
 
 
@@ -163,7 +163,7 @@ def both_booted_at_once(c: Cluster) -> None:
     both_off(c)
     c.start()
     c.wait_served(by="node1", timeout=15)
-    assert "claiming" not in codes(c, "node1"), "they heard each other"
+    assert "claiming" not in event_codes(c, "node1"), "they heard each other"
 
 
 @scenario
@@ -171,9 +171,9 @@ def boot_alone(c: Cluster) -> None:
     both_off(c)
     on = c.power_on("node1")["at"]
     c.wait_served(by="node1", timeout=20)
-    assert c.report(on)["echo"]["to"] - on > INITDEAD_S and "claiming" in codes(c, "node1")
+    assert c.report(on)["echo"]["to"] - on > INITDEAD_S and "claiming" in event_codes(c, "node1")
     c.power_on("node2")
-    both_hear(c)
+    wait_two_way(c)
 
 
 @scenario
@@ -181,8 +181,8 @@ def power_fails_in_the_middle_of_the_failback(c: Cluster) -> None:
     c.power_off("node1")
     c.wait_served(by="node2")
     c.power_on("node1")
-    told_moving = newest(c, "node2")
-    told(c, "node2", "moving", told_moving, timeout=20)
+    told_moving = last_event_id(c, "node2")
+    wait_event(c, "node2", "moving", told_moving, timeout=20)
     c.power_off("node1")
     c.wait_served(by="node2", timeout=15)
 
@@ -233,22 +233,22 @@ def both_heartbeat_processes_killed(c: Cluster) -> None:
         c.kill(node, "pulse")
     until(lambda: all(set(c.pids(node, "daemon")).isdisjoint(old[node]) for node in HOST))
     for node in HOST:
-        told(c, node, "daemon-resumed")
-    both_hear(c)
+        wait_event(c, node, "daemon-resumed")
+    wait_two_way(c)
     c.wait_served()
 
 
 @scenario
 def all_of_ours_killed_on_both(c: Cluster) -> None:
     """Nobody is left who could tell whose it is, but what runs: it is adopted once they hear each other."""
-    served = web(c)
+    served = web_pids(c)
     for node in HOST:
         c.kill(node, "ours")
     time.sleep(0.5)
     for node in HOST:
-        start_again(c, node)
+        start_hbcored(c, node)
     c.wait_served(by="node1", timeout=15)
-    assert web(c) == served
+    assert web_pids(c) == served
 
 
 @scenario
@@ -260,8 +260,8 @@ def daemons_killed_again_and_again(c: Cluster) -> None:
             old = c.pids(node, "daemon")
             c.kill(node, "daemon")
             until(lambda: c.pids(node, "daemon") not in ([], old))  # noqa: B023
-            told(c, node, "daemon-resumed")
-    until(lambda: group(c, "node1")["state"] == "started")
+            wait_event(c, node, "daemon-resumed")
+    until(lambda: group_status(c, "node1")["state"] == "started")
     assert_nothing_lost(c.report(begun))
 
 
@@ -271,10 +271,10 @@ def restarted_ten_times(c: Cluster) -> None:
     for turn in range(10):
         c.kill("node1", "pulse", "TERM")
         until(lambda: not c.pids("node1", "ours"), 15)
-        start_again(c, "node1")
+        start_hbcored(c, "node1")
         until(lambda: c.pids("node1", "daemon"))
         time.sleep(0.1 * turn)
-    both_hear(c)
+    wait_two_way(c)
 
 
 # -- the network -------------------------------------------------------------------------------------------------------
@@ -294,20 +294,20 @@ def flapping_link(c: Cluster) -> None:
 def flapping_heartbeats_and_ping_node(c: Cluster) -> None:
     """The group stays as long as its lease holds. It may not hold: an outage that costs two pings lasts one lease."""
     begun = time.monotonic()
-    after = newest(c, "node1")
+    after = last_event_id(c, "node1")
     for length in (0.1, 0.4, 0.6, 0.3):
-        c.cut_beats("node1", "node2")
+        c.cut_heartbeats("node1", "node2")
         time.sleep(length)
-        c.ping(False)
+        c.set_ping_node(False)
         time.sleep(0.15)
         c.heal()
-        c.cut_beats("node2", "node1")
-        c.ping(True)
+        c.cut_heartbeats("node2", "node1")
+        c.set_ping_node(True)
         time.sleep(length)
         c.heal()
         time.sleep(0.2)
     if {owner["node"] for owner in c.report(begun)["owners"]} != {"node1"}:
-        assert {"lapsed", "lapsed-late"} & set(codes(c, "node1", after)), "it moved although its lease held"
+        assert {"lapsed", "lapsed-late"} & set(event_codes(c, "node1", after)), "it moved although its lease held"
 
 
 # -- the kernel --------------------------------------------------------------------------------------------------------
@@ -317,11 +317,11 @@ def flapping_heartbeats_and_ping_node(c: Cluster) -> None:
 def flushed_again_and_again_by_somebody(c: Cluster) -> None:
     flush = "for n in 1 2 3 4 5 6 7 8 9 10 11 12; do nft flush ruleset; sleep 0.0$n; done"
     begun = time.monotonic()
-    after = newest(c, "node1")
+    after = last_event_id(c, "node1")
     assert c.run("node1", "sh", "-c", flush).code == 0
     time.sleep(0.3)
     assert {owner["node"] for owner in c.report(begun)["owners"]} == {"node1"}
-    assert {"guard-lost", "guard-restored"} <= set(codes(c, "node1", after))
+    assert {"guard-lost", "guard-restored"} <= set(event_codes(c, "node1", after))
 
 
 @scenario
@@ -340,7 +340,7 @@ def address_put_on_the_other_node_by_hand(c: Cluster) -> None:
     begun = time.monotonic()
     assert c.run("node2", "sh", "-c", f"{set_to.format(1, 2)}; ip addr add {VIP}/32 dev lo").code == 0
     time.sleep(1.5)
-    assert group(c, "node2")["node"] == HOST["node1"]
+    assert group_status(c, "node2")["node"] == HOST["node1"]
     assert c.run("node2", "sh", "-c", f"ip addr del {VIP}/32 dev lo; {set_to.format(0, 0)}").code == 0
     assert_nothing_lost(c.report(begun))
 
@@ -352,7 +352,7 @@ def full_disks(c: Cluster) -> None:
     for node in HOST:
         assert c.run(node, "sh", "-c", fill).code == 0
     c.kill("node1", "daemon")
-    told(c, "node1", "daemon-resumed")
+    wait_event(c, "node1", "daemon-resumed")
     c.freeze("node1")
     c.wait_served(by="node2")
     assert "No space left" in until(lambda: alarms(c, "node2").get("alarm-disk"))
@@ -363,9 +363,11 @@ def full_disks(c: Cluster) -> None:
     until(lambda: all("alarm-disk" not in alarms(c, node) for node in HOST), 20)
     for node in HOST:
         assert c.run(node, "umount", "/var/lib/hbcore").code == 0
-        after = c.ask(node, "act", verb="standby", node=HOST["node2"])  # something to write where the disk is again
+        after = c.call_api(
+            node, "act", verb="standby", node=HOST["node2"]
+        )  # something to write where the disk is again
         assert after is not None
-        c.ask(node, "act", verb="online", node=HOST["node2"])
+        c.call_api(node, "act", verb="online", node=HOST["node2"])
 
 
 # -- scripts -----------------------------------------------------------------------------------------------------------
@@ -379,9 +381,9 @@ def a_start_that_fails_at_home(c: Cluster) -> None:
     c.wait_served(by="node2")
     c.power_on("node1")
     # At first it knows only that the start failed; the reason comes with node1's events.
-    until(lambda: "httpd did not start" in why(c, "node2").get("why-start-failed-peer", ""), 20)
+    until(lambda: "httpd did not start" in placement_reasons(c, "node2").get("why-start-failed-peer", ""), 20)
     c.wait_served(by="node2", timeout=15)
-    assert "start-failed" in codes(c, "node1")
+    assert "start-failed" in event_codes(c, "node1")
     faults(c, "node1")
 
 
@@ -389,11 +391,11 @@ def a_start_that_fails_at_home(c: Cluster) -> None:
 def a_stop_that_fails_for_a_while(c: Cluster) -> None:
     """It is asked what is true and tried again, and the move goes on."""
     faults(c, "node1", "httpd stop fail")
-    order = c.ask("node1", "act", verb="group-move", group=GROUP, node=HOST["node2"])
+    order = c.call_api("node1", "act", verb="group-move", group=GROUP, node=HOST["node2"])
     assert order["accepted"], order
-    told(c, "node1", "stop-failed")
+    wait_event(c, "node1", "stop-failed")
     time.sleep(0.5)
-    assert group(c, "node2")["state"] != "started", "not while it runs there"
+    assert group_status(c, "node2")["state"] != "started", "not while it runs there"
     faults(c, "node1")
     c.wait_served(by="node2", timeout=20)
 
@@ -441,7 +443,7 @@ def groups(c: Cluster, node: str) -> dict[str, tuple[str, str | None]]:
 
 def hangs(c: Cluster, node: str) -> set[str]:
     """Scripts that hang there now, by name and word."""
-    lines = [command(pid) for pid in c.pids(node, "all")]
+    lines = [read_cmdline(pid) for pid in c.pids(node, "all")]
     return {line.partition(b"-hangs")[0].decode() for line in lines if b"-hangs\0" in line}
 
 
@@ -461,15 +463,15 @@ def test_scripts_that_hang(tmp_path: Path) -> None:
         c.start()
         c.wait_served(by="node1", timeout=20)
         until(lambda: [groups(c, "node2")[g][0] for g in (VIP, *GROUPS[1:])] == ["started"] * 4, 20)
-        both_hear(c)
+        wait_two_way(c)
         begun = time.monotonic()
-        with judged(c):
+        with assert_no_split_brain(c):
             faults(c, "node1", "nginx start hang", "haproxy stop hang")
-            c.ask("node1", "act", verb="group-move", group=GROUPS[1], node=HOST["node2"])
+            c.call_api("node1", "act", verb="group-move", group=GROUPS[1], node=HOST["node2"])
             faults(c, "node2", "squid status hang")
             asked = pool.submit(c.run, "node1", sys.executable, "-c", ASK, GROUPS[2], "15")
             c.kill("node2", "daemon")
-            told(c, "node2", "daemon-resumed")
+            wait_event(c, "node2", "daemon-resumed")
             for node in HOST:
                 until(lambda: groups(c, node)[GROUPS[2]] == ("unknown", None))  # noqa: B023
             assert hangs(c, "node1") == {"nginx-start", "haproxy-stop"} and hangs(c, "node2") == {"squid-status"}
@@ -477,19 +479,19 @@ def test_scripts_that_hang(tmp_path: Path) -> None:
             print(f"the address whose state nobody knows: longest gap {gap} ms")
             assert gap < 100 + c.stalls.longest_ms(begun), "it runs, and pulse keeps its lease"
 
-            said = told(c, "node2", "status-unknown", timeout=40)
+            said = wait_event(c, "node2", "status-unknown", timeout=40)
             assert time.monotonic() - begun > 19 and "squid" in said["text"]
             faults(c, "node2")
             until(lambda: groups(c, "node1")[GROUPS[2]] == ("started", HOST["node2"]), 20)
 
-            failed = told(c, "node1", "start-failed", timeout=60)
+            failed = wait_event(c, "node1", "start-failed", timeout=60)
             assert "nginx" in failed["text"] and time.monotonic() - begun > 45
             until(lambda: groups(c, "node2")[GROUPS[0]] == ("started", HOST["node2"]), 10)
-            assert "haproxy" in told(c, "node1", "stop-failed", timeout=30)["text"]
+            assert "haproxy" in wait_event(c, "node1", "stop-failed", timeout=30)["text"]
             faults(c, "node1")
             until(lambda: groups(c, "node2")[GROUPS[1]] == ("started", HOST["node2"]), 15)
         until(lambda: not hangs(c, "node1") and not hangs(c, "node2"))
         assert_nothing_lost(c.report(begun))
         assert (toys(c, "node1"), toys(c, "node2")) == (set(), set(TOYS))
         for node in HOST:
-            assert "Traceback" not in (c.folder(node, "log") / "hbcored.err").read_text()
+            assert "Traceback" not in (c.directory(node, "log") / "hbcored.err").read_text()

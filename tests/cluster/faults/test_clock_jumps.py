@@ -15,18 +15,18 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster.harness import TUTORIAL
-from tests.support.cluster.queries import MOVES, until
-from tests.support.cluster.uml import HA_CF, HBCORED, OWN, Machines
+from tests.support.cluster.queries import MOVE_CODES, until
+from tests.support.cluster.uml import COPY_CONFIG, HA_CF, HBCORED, UmlCluster
 
 VIP = "192.168.100.100"
-START = f"{OWN}\nsetsid {HBCORED} >>/run/host/hbcored.err 2>&1 &\necho $! >/run/host/pid\n"
-BAD = {*MOVES, "peer-lost", "lapsed", "lapsed-late", "stalled", "peer-one-way"}
+START = f"{COPY_CONFIG}\nsetsid {HBCORED} >>/run/host/hbcored.err 2>&1 &\necho $! >/run/host/pid\n"
+BAD = {*MOVE_CODES, "peer-lost", "lapsed", "lapsed-late", "stalled", "peer-one-way"}
 JUMPS = ("+1 day", "-2 days")
 STAYS_S = 3.2  # the deadtime is 3 s
 
 
 @pytest.fixture
-def two(tmp_path: Path) -> Iterator[Machines]:
+def two(tmp_path: Path) -> Iterator[UmlCluster]:
     for name in ("one", "two"):
         config = tmp_path / name / "ha.d"
         config.mkdir(parents=True)
@@ -35,19 +35,19 @@ def two(tmp_path: Path) -> Iterator[Machines]:
         (config / "hbcore.yaml").write_text("schema: 1\nprofile: vm\n")
         shutil.copy(TUTORIAL / "authkeys", config)
         (config / "authkeys").chmod(0o600)
-    with Machines(("one", "two"), tmp_path, VIP) as machines:
+    with UmlCluster(("one", "two"), tmp_path, VIP) as machines:
         yield machines
 
 
 @pytest.mark.slow
 @pytest.mark.needs("linux.uml", "cc")
-def test_a_clock_that_jumps_moves_nothing(two: Machines) -> None:
+def test_a_clock_that_jumps_moves_nothing(two: UmlCluster) -> None:
     begun = time.monotonic()
     for name in ("one", "two"):
         two.run(name, START)
-    two.served("one", 40)
-    until(lambda: all("peer-two-way" in two.codes(name) for name in ("one", "two")))
-    seen = {name: len(two.codes(name)) for name in ("one", "two")}
+    two.wait_served("one", 40)
+    until(lambda: all("peer-two-way" in two.event_codes(name) for name in ("one", "two")))
+    seen = {name: len(two.event_codes(name)) for name in ("one", "two")}
     calm = time.monotonic()
     for name in ("one", "two"):
         for jump in JUMPS:
@@ -56,18 +56,18 @@ def test_a_clock_that_jumps_moves_nothing(two: Machines) -> None:
             assert abs(after - before) > 1, "it is the guest's own"
             time.sleep(STAYS_S)
     for name in ("one", "two"):
-        assert not BAD & set(two.codes(name)[seen[name] :]), two.codes(name)
+        assert not BAD & set(two.event_codes(name)[seen[name] :]), two.event_codes(name)
     silence = two.longest_silence(calm)
     print(f"longest silence while it jumped: {silence * 1000:.0f} ms")
     assert silence < 2.5, "shorter than a takeover"
 
     two.run("one", "date -s '-3 days'; kill $(cat /run/host/pid)")  # and starts in its own past
-    two.served("two", 30)
+    two.wait_served("two", 30)
     two.run("one", START)
-    two.served("one", 60)
+    two.wait_served("one", 60)
     two.run("two", "date -s '+4 days'")
     two.power_off("one")
-    two.served("two", 30)
+    two.wait_served("two", 30)
     judged = two.owners(begun)
     assert not judged["two_owners"], judged["conflicts"]
-    assert "Traceback" not in "".join((two.folder(name) / "hbcored.err").read_text() for name in ("one", "two"))
+    assert "Traceback" not in "".join((two.directory(name) / "hbcored.err").read_text() for name in ("one", "two"))

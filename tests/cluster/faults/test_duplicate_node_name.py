@@ -18,16 +18,16 @@ from tests.support.cluster.queries import (
     HBCORED,
     HOST,
     alarms,
+    assert_no_split_brain,
     assert_nothing_lost,
-    at_home,
-    both_hear,
-    codes,
-    group,
+    event_codes,
+    group_status,
     has_address,
-    judged,
-    newest,
+    last_event_id,
+    reset_cluster,
     until,
-    web,
+    wait_two_way,
+    web_pids,
 )
 from tests.support.cluster.switchover_scenario import TEMPLATE
 
@@ -40,8 +40,8 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     of_two = shutil.copytree(TEMPLATE, tmp_path_factory.mktemp("namesakes") / "ha.d")
     with Cluster(nodes=(*HOST.values(), "clone.xiaofei.com"), config=of_two) as made:
         made.start()  # on the clone hbcored ends: no machine of its own name is configured
-        at_home(made)
-        shutil.copytree(made.folder("node1", "state"), made.folder(CLONE, "state"), dirs_exist_ok=True)
+        reset_cluster(made)
+        shutil.copytree(made.directory("node1", "state"), made.directory(CLONE, "state"), dirs_exist_ok=True)
         yield made
 
 
@@ -62,22 +62,22 @@ def refuses(c: Cluster) -> str:
 @pytest.mark.slow
 def test_a_clone_takes_no_part_and_both_say_so(c: Cluster) -> None:
     begun = time.monotonic()
-    with judged(c):
+    with assert_no_split_brain(c):
         run(c, CLONE)
         assert mac(c, "node1") in until(partial(refuses, c), 20)
         assert mac(c, CLONE) in until(lambda: alarms(c, "node1").get("alarm-namesake", ""), 20)
         assert mac(c, CLONE) in until(lambda: alarms(c, "node2").get("alarm-beside", ""), 20)
-        both_hear(c, 1)
-        refused = c.ask(CLONE, "act", verb="takeover", node=NAME)
+        wait_two_way(c, 1)
+        refused = c.call_api(CLONE, "act", verb="takeover", node=NAME)
         c.watch(3)
-    assert "alarm-refused" in codes(c, CLONE) and "alarm-namesake" in codes(c, "node1")
-    assert not web(c, CLONE) and not has_address(c, CLONE) and group(c, CLONE)["node"] != NAME, refused
+    assert "alarm-refused" in event_codes(c, CLONE) and "alarm-namesake" in event_codes(c, "node1")
+    assert not web_pids(c, CLONE) and not has_address(c, CLONE) and group_status(c, CLONE)["node"] != NAME, refused
     assert_nothing_lost(c.report(begun))
 
 
 @pytest.mark.slow
 def test_the_others_go_on_as_if_it_were_not_there(c: Cluster) -> None:
-    with judged(c):
+    with assert_no_split_brain(c):
         assert c.hbctl("node1", "standby", NAME, "--wait").code == 0
         c.wait_served(by="node2")
         assert c.hbctl("node1", "online", NAME, "--wait").code == 0
@@ -89,7 +89,7 @@ def test_the_others_go_on_as_if_it_were_not_there(c: Cluster) -> None:
         c.power_on("node1")  # it listens, hears one that refuses, and takes its place
         c.wait_served(by="node1", timeout=60)
     assert outage_ms < 1000 + c.stalls.longest_ms(begun), outage_ms
-    assert refuses(c) and not web(c, CLONE)
+    assert refuses(c) and not web_pids(c, CLONE)
 
 
 @pytest.mark.slow
@@ -104,7 +104,7 @@ def test_it_leaves_as_it_came(c: Cluster) -> None:
     c.kill(CLONE, "pulse", "TERM")
     until(lambda: not c.pids(CLONE, "ours"))
     until(lambda: "alarm-namesake" not in alarms(c, "node1") and "alarm-beside" not in alarms(c, "node2"), 20)
-    both_hear(c, 1)
+    wait_two_way(c, 1)
     assert_nothing_lost(c.report(begun))
     assert {g["name"] for g in c.status("node2")["groups"]} == {GROUP}
 
@@ -113,20 +113,20 @@ def test_it_leaves_as_it_came(c: Cluster) -> None:
 def test_where_the_peer_alone_hears_both_it_says_so(c: Cluster) -> None:
     """By unicast: neither node1 nor its clone hears the other one, and the clone hears nobody."""
     for node, address in ONE_WIRE.items():
-        ha_cf = c.folder(node, "config") / "ha.cf"
+        ha_cf = c.directory(node, "config") / "ha.cf"
         ha_cf.write_text(ha_cf.read_text().replace("mcast eth0 225.100.0.1 694 1 0", f"ucast eth0 {address}"))
     for node in HOST:
         c.power_off(node)
     for node in HOST:
         c.power_on(node)
-    at_home(c)
-    both_hear(c, 1)
-    begun, after = time.monotonic(), newest(c, "node1")
-    with judged(c):
+    reset_cluster(c)
+    wait_two_way(c, 1)
+    begun, after = time.monotonic(), last_event_id(c, "node1")
+    with assert_no_split_brain(c):
         run(c, CLONE)
         assert mac(c, CLONE) in until(lambda: alarms(c, "node2").get("alarm-beside", ""), 20)
         assert mac(c, "node1") in until(lambda: alarms(c, CLONE).get("why-vip-answers", ""), 60)  # node2 is lost to it
         c.watch(2)
-    assert "alarm-beside" in codes(c, "node2") and "alarm-namesake" not in codes(c, "node1", after)
-    assert not web(c, CLONE) and not has_address(c, CLONE)
+    assert "alarm-beside" in event_codes(c, "node2") and "alarm-namesake" not in event_codes(c, "node1", after)
+    assert not web_pids(c, CLONE) and not has_address(c, CLONE)
     assert_nothing_lost(c.report(begun))

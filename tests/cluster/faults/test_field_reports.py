@@ -13,7 +13,7 @@ import pytest
 
 from tests.support.cluster.audit import Auditor
 from tests.support.cluster.harness import VIP, Cluster
-from tests.support.cluster.queries import GROUP, assert_one_owner, at_home, own_ms, start_again, until
+from tests.support.cluster.queries import GROUP, assert_one_owner, net_outage_ms, reset_cluster, start_hbcored, until
 
 pytestmark = pytest.mark.system
 
@@ -47,7 +47,7 @@ def card_down_and_up_then_the_other_node_leaves(c: Cluster) -> None:
     time.sleep(3)
     c.kill("node2", "pulse", "TERM")
     c.wait_served(by="node1")
-    start_again(c, "node2")
+    start_hbcored(c, "node2")
 
 
 def address_put_on_the_other_node_by_hand(c: Cluster) -> None:
@@ -81,7 +81,7 @@ def card_is_down_when_the_node_starts(c: Cluster) -> None:
     c.kill("node1", "pulse", "TERM")
     c.wait_served(by="node2")
     sh(c, "node1", "ip link set eth0 down")
-    start_again(c, "node1")
+    start_hbcored(c, "node1")
     time.sleep(5)
     sh(c, "node1", f"ip link set eth0 up; {ROUTE}")
 
@@ -107,9 +107,9 @@ TWO_ANSWER = (  # for a moment, and from one machine
 @pytest.fixture
 def c(shared: tuple[Cluster, Auditor]) -> Iterator[Cluster]:
     cluster, auditor = shared
-    at_home(cluster)
+    reset_cluster(cluster)
     yield cluster
-    at_home(cluster)
+    reset_cluster(cluster)
     auditor.check()
 
 
@@ -119,11 +119,11 @@ def c(shared: tuple[Cluster, Auditor]) -> Iterator[Cluster]:
 def test_report(c: Cluster, case: Callable[[Cluster], None]) -> None:
     begun = time.monotonic()
     case(c)
-    at_home(c)
+    reset_cluster(c)
     report = c.report(begun)
     if case not in TWO_ANSWER:
         assert_one_owner(report)
     gap = report["echo"]
     assert gap is not None, report
     if case not in STOPPED:
-        assert own_ms(c, gap) < AWAY_MS, gap
+        assert net_outage_ms(c, gap) < AWAY_MS, gap

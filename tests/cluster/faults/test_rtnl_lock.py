@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import codes
+from tests.support.cluster.queries import event_codes
 
 LEAST_S = 1.5  # three deadtimes
 DELETES = """
@@ -56,4 +56,4 @@ def test_nobody_waits_for_whoever_deletes_many_interfaces(spare_cpu: int) -> Non
         held_s = hold_lock(spare_cpu)
         c.wait_served(by="node1")
         assert c.outage_ms(since=begun) < held_s * 1000 / 2
-        assert not {"lapsed", "abandoned", "claiming"} & {*codes(c, "node1"), *codes(c, "node2")}
+        assert not {"lapsed", "abandoned", "claiming"} & {*event_codes(c, "node1"), *event_codes(c, "node2")}

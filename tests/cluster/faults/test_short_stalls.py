@@ -32,7 +32,7 @@ def c(request: pytest.FixtureRequest) -> Iterator[DatabaseCluster]:
 def owner(c: DatabaseCluster) -> str:
     c.repair()
     c.wait_healthy()
-    return until(c.writer)
+    return until(c.sole_writer)
 
 
 def watch(c: DatabaseCluster) -> None:
@@ -69,9 +69,9 @@ def packet_loss(c: DatabaseCluster, owner: str) -> None:
 
 
 def gateway_reboots(c: DatabaseCluster, owner: str) -> None:
-    c.ping(on=False)
+    c.set_ping_node(on=False)
     time.sleep(LONG_FAULT_S)
-    c.ping(on=True)
+    c.set_ping_node(on=True)
 
 
 def gateway_limits_pings(c: DatabaseCluster, owner: str) -> None:
@@ -100,15 +100,15 @@ def test_switch_reboot_causes_no_fencing(c: DatabaseCluster, owner: str, late: s
     starts, fences = c.starts(), c.fence_count()
     for node in c.nodes:
         c.cut_link(node)
-    c.ping(on=False)
+    c.set_ping_node(on=False)
     time.sleep(LONG_FAULT_S)
-    c.ping(on=True)
+    c.set_ping_node(on=True)
     for node in c.nodes:
         if (node == owner) != (late == "owner"):
             c.restore_link(node)
     time.sleep(STALL_S)
     c.heal()
     watch(c)
-    c.wait_serving(until(c.writer))
+    c.wait_serving(until(c.sole_writer))
     assert c.fence_count() == fences
     assert len(c.starts()) <= len(starts) + (1 if len(c.nodes) == 2 else 0)

@@ -13,18 +13,18 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support.cluster.audit import Auditor
-from tests.support.cluster.guard_scenarios import freeze_and_thaw, remove_guard, spoke
+from tests.support.cluster.guard_scenarios import freeze_and_thaw, read_frame_times, remove_guard
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import (
     assert_no_event,
+    assert_no_split_brain,
     assert_one_owner,
-    at_home,
-    both_hear,
-    codes,
-    judged,
-    logged,
-    newest,
-    told,
+    event_codes,
+    last_event_id,
+    read_ha_log,
+    reset_cluster,
+    wait_event,
+    wait_two_way,
 )
 
 SILENT_MS = 400.0  # L + W + 50 ms, profile standard
@@ -43,9 +43,9 @@ HURTS = {
 @pytest.fixture
 def c(shared: tuple[Cluster, Auditor]) -> Iterator[Cluster]:
     c, auditor = shared
-    at_home(c)
+    reset_cluster(c)
     yield c
-    at_home(c)
+    reset_cluster(c)
     auditor.check()
 
 
@@ -66,7 +66,7 @@ def test_a_frozen_owner_falls_silent_and_the_other_answers(c: Cluster, turn: int
 def test_a_daemon_that_goes_on_without_pulse_announces_nothing(c: Cluster) -> None:
     """It still has the address, and its round of announcements was not over: frames that no gate of nf_tables stops."""
     assert c.run("node1", "ip", "addr", "del", f"{VIP}/24", "dev", "eth0").code == 0  # a new round begins
-    told(c, "node1", "address-gone")
+    wait_event(c, "node1", "address-gone")
     c.wait_served(by="node1", steady=0.2)
     with c.capture() as seen:
         frozen = c.freeze("node1")["at"]
@@ -76,9 +76,9 @@ def test_a_daemon_that_goes_on_without_pulse_announces_nothing(c: Cluster) -> No
         alone = time.monotonic()
         c.thaw("node1")
         c.wait_served(by="node1", timeout=30)
-        both_hear(c)
+        wait_two_way(c)
     assert_one_owner(seen)
-    mine = [round(t - frozen, 3) for t in spoke(c, seen["file"], "node1") if t < alone]
+    mine = [round(t - frozen, 3) for t in read_frame_times(c, seen["file"], "node1") if t < alone]
     assert max(mine) < (SILENT_MS + 100 + c.stalls.longest_ms(frozen)) / 1000, mine[-10:]
     assert [owner["node"] for owner in seen["owners"]] == ["node1", "node2", "node1"]
 
@@ -91,17 +91,17 @@ LEASE_MS = 300  # profile standard
 @pytest.mark.parametrize("kind", ["rule", "gate", *(pytest.param(k, marks=pytest.mark.slow) for k in list(HURTS)[:3])])
 def test_a_guard_that_somebody_removes_is_back_at_once(c: Cluster, kind: str) -> None:
     """And a freeze one second later still ends silent."""
-    after = newest(c, "node1")
+    after = last_event_id(c, "node1")
     begun = time.monotonic()
-    with judged(c):
+    with assert_no_split_brain(c):
         took = remove_guard(c, HURTS[kind])
     # The 120 ms are promised with real-time scheduling only. Without it, pulse waits for a CPU after each netlink call.
-    limit_ms = LEASE_MS if "realtime-refused" in logged(c, "node1") else RESTORED_MS
-    assert took.away_ms <= limit_ms + took.stalled_ms, took
+    limit_ms = LEASE_MS if "realtime-refused" in read_ha_log(c, "node1") else RESTORED_MS
+    assert took.missing_ms <= limit_ms + took.stalled_ms, took
     gap = c.report(begun)["echo"]  # 30 ms on an idle machine
     assert sum(b - a for a, b in c.stalls.undisturbed(gap["from"], gap["to"])) <= LEASE_MS / 1000, gap
     for code, severity in (("guard-lost", "error"), ("guard-restored", "info")):
-        assert told(c, "node1", code, after)["severity"] == severity
+        assert wait_event(c, "node1", code, after)["severity"] == severity
     assert_no_event(c, "node1", {"lapsed", "lapsed-late"}, after)
     time.sleep(0.6)  # one second after it was hurt
     frozen_in_time(c)
@@ -111,15 +111,15 @@ def test_a_guard_that_somebody_removes_is_back_at_once(c: Cluster, kind: str) ->
 @pytest.mark.needs("nft")
 def test_a_guard_that_cannot_be_rebuilt_is_tried_until_it_stands(c: Cluster) -> None:
     """Somebody's table under our name that nobody else may change, for two seconds."""
-    after = newest(c, "node1")
+    after = last_event_id(c, "node1")
     foreign = "(echo 'flush ruleset'; echo 'add table inet hbcore_guard { flags owner; }'; sleep 2) | nft -i"
-    with judged(c):
+    with assert_no_split_brain(c):
         assert c.run("node1", "sh", "-c", foreign).code == 0
-        told(c, "node1", "guard-restored", after)
+        wait_event(c, "node1", "guard-restored", after)
         c.wait_served(by="node1")
-    assert codes(c, "node1", after).count("guard-none") == 1, "told once"
+    assert event_codes(c, "node1", after).count("guard-none") == 1, "told once"
     assert VIP in c.run("node1", "nft", "list", "set", "inet", "hbcore_guard", "gated4").out
-    at_home(c)
+    reset_cluster(c)
     frozen_in_time(c)
 
 
@@ -127,13 +127,13 @@ def test_a_guard_that_cannot_be_rebuilt_is_tried_until_it_stands(c: Cluster) -> 
 @pytest.mark.needs("nft")
 def test_a_gate_that_somebody_shuts_is_a_lapse_and_opens_by_proof(c: Cluster) -> None:
     """The kernel refuses the renewal, as after a pause: the address goes, and comes back once the other is heard."""
-    after = newest(c, "node1")
-    with judged(c):
+    after = last_event_id(c, "node1")
+    with assert_no_split_brain(c):
         took = remove_guard(c, f"nft delete element inet hbcore_guard open4 '{{ {VIP} }}'")
         print(took)
-        told(c, "node1", "lapse-reopened", after)
+        wait_event(c, "node1", "lapse-reopened", after)
         c.wait_served(by="node1")
-    assert "lapsed-late" in codes(c, "node1", after)
+    assert "lapsed-late" in event_codes(c, "node1", after)
 
 
 @pytest.mark.slow
@@ -143,13 +143,13 @@ def test_a_foreign_load_beside_a_running_owner_never_makes_two(c: Cluster) -> No
     many = 200_000 if os.geteuid() == 0 else 2_000  # an ordinary user's nft may not have a larger socket buffer
     elements = ",".join(f"10.{n >> 16}.{n >> 8 & 255}.{n & 255}" for n in range(many))
     text = f"table ip foreign {{\nset many {{\ntype ipv4_addr;\nelements = {{ {elements} }}\n}}\n}}\n"
-    (c.folder("node1", "config") / "many.nft").write_text(text)
+    (c.directory("node1", "config") / "many.nft").write_text(text)
     begun = time.monotonic()
-    with judged(c):
+    with assert_no_split_brain(c):
         for command in ("nft -f /etc/ha.d/many.nft", "nft delete table ip foreign"):
             assert c.run("node1", "sh", "-c", command, timeout=60).code == 0
             time.sleep(1)
-            at_home(c)
+            reset_cluster(c)
     gap = c.report(begun)["echo"]
     print(f"longest gap {gap['ms']} ms; the machine stood still for {c.stalls.longest_ms(begun)} ms")
     assert gap["ms"] < 3000 + 2 * c.stalls.longest_ms(begun), gap

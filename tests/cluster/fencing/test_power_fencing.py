@@ -12,8 +12,17 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import HOST, alarms, codes, judged, until, write
-from tests.support.cluster.web_site import HURRY, NEEDS, QUICK, Writer, at, rows, site, told_rows
+from tests.support.cluster.queries import HOST, alarms, assert_no_split_brain, event_codes, until, write_file
+from tests.support.cluster.web_site import (
+    DATABASE_TIMEOUT_S,
+    FAST_MONITOR,
+    NEEDED_PROGRAMS,
+    RowWriter,
+    assert_no_rows_lost,
+    read_rows,
+    running_site,
+    site_owner,
+)
 
 HA_CF = "logfile /var/log/ha-log\nmcast eth0 225.100.0.1 694 1 0\nnode {nodes}\nping 192.168.100.254\n"
 WEB = "node1 192.168.100.100/24/eth0 httpd\n"
@@ -31,9 +40,9 @@ AGENT = (sys.executable, "-c", "from hbcore.lab.pacemaker import agent; agent()"
 def begun(c: Cluster, nodes: Sequence[str], port: str = "node1") -> None:
     """The agent is installed, and everybody runs by the files that name it."""
     for node in nodes:
-        write(c.folder(node, "config") / "ha.cf", HA_CF.format(nodes=" ".join(nodes)))
-        write(c.folder(node, "config") / "haresources", WEB)
-        write(c.folder(node, "config") / "hbcore.yaml", YAML.format(port=port))
+        write_file(c.directory(node, "config") / "ha.cf", HA_CF.format(nodes=" ".join(nodes)))
+        write_file(c.directory(node, "config") / "haresources", WEB)
+        write_file(c.directory(node, "config") / "hbcore.yaml", YAML.format(port=port))
     c.start()
     for node in nodes:
         assert c.run(node, *AGENT).code == 0
@@ -57,11 +66,11 @@ def c(request: pytest.FixtureRequest) -> Iterator[Cluster]:
 def test_a_frozen_owner_is_switched_off_and_its_database_starts_elsewhere(c: Cluster) -> None:
     nodes = list(c.ready["nodes"])
     begun(c, nodes)
-    with judged(c):
+    with assert_no_split_brain(c):
         frozen = c.freeze("node1")["at"]
         c.wait_served(by="node2")
-        print(c.outage_ms(since=frozen), codes(c, "node2"))
-        assert "fenced" in codes(c, "node2")
+        print(c.outage_ms(since=frozen), event_codes(c, "node2"))
+        assert "fenced" in event_codes(c, "node2")
         assert not c.report(frozen)["two_owners"]
 
 
@@ -69,10 +78,10 @@ def test_a_frozen_owner_is_switched_off_and_its_database_starts_elsewhere(c: Clu
 def test_owner_that_drops_all_input_is_fenced(c: Cluster) -> None:
     begun(c, list(c.ready["nodes"]))
     firewall = "add table inet oops; add chain inet oops input { type filter hook input priority 0; policy drop; }"
-    with judged(c):
+    with assert_no_split_brain(c):
         assert c.run("node1", "nft", firewall).code == 0
         c.wait_served(by="node2")
-        assert codes(c, "node2").count("fencing-deaf") == codes(c, "node2").count("fenced") == 1
+        assert event_codes(c, "node2").count("fencing-deaf") == event_codes(c, "node2").count("fenced") == 1
 
 
 @pytest.mark.system
@@ -84,7 +93,7 @@ def test_a_person_asks_what_would_follow_and_then_has_a_machine_switched_off() -
         assert told.code == 0 and "node1 -> node2" in told.out and "2 of 3 votes are left" in told.out
         refused = c.hbctl("node2", "fence", "node3", "--yes")
         assert refused.code == 1 and "no device switches node3 off" in refused.err
-        with judged(c):
+        with assert_no_split_brain(c):
             done = c.hbctl("node2", "fence", "node1", "--yes", "--wait")
             assert done.code == 0 and "done in" in done.out
             c.wait_served(by="node2")
@@ -112,29 +121,32 @@ FAULTS: dict[str, Callable[[Cluster], object]] = {
 }
 
 
-@pytest.mark.needs(*NEEDS)
+@pytest.mark.needs(*NEEDED_PROGRAMS)
 @pytest.mark.timeout(900)
 @pytest.mark.skipif(os.geteuid() != 0, reason="a loop device and its file system are root's to mount")
 @pytest.mark.slow
 @pytest.mark.parametrize("rounds", [4])
 def test_a_database_on_a_shared_disk_loses_no_row_and_is_never_mounted_twice(rounds: int, tmp_path: Path) -> None:
     """`site` looks at the mounts all the while."""
-    with site("c", tmp_path, f"      mysql: {QUICK}\n{SWITCHES}") as (c, _), Writer(c, "database", tmp_path) as writer:
+    with (
+        running_site("c", tmp_path, f"      mysql: {FAST_MONITOR}\n{SWITCHES}") as (c, _),
+        RowWriter(c, "database", tmp_path) as writer,
+    ):
         for node in HOST:
             assert c.run(node, *AGENT).code == 0
         for number in range(rounds):
             for name, strike in FAULTS.items():
                 begun = time.monotonic()
                 strike(c)
-                until(lambda: at(c) == "node2", HURRY)
+                until(lambda: site_owner(c) == "node2", DATABASE_TIMEOUT_S)
                 took = time.monotonic() - begun
                 c.heal()
                 c.power_on("node1")
                 c.hbctl("node2", "group", "clear", "192.168.100.100", "--no-wait")  # resets failback damping
-                until(lambda: at(c) == "node1", HURRY)
+                until(lambda: site_owner(c) == "node1", DATABASE_TIMEOUT_S)
                 print(f"{number} {name}: on node2 after {took:.1f} s")
                 time.sleep(1)
-        assert codes(c, "node2").count("fenced") == rounds * len(FAULTS)
+        assert event_codes(c, "node2").count("fenced") == rounds * len(FAULTS)
         writer.finish()
-        found = rows(c)
-    told_rows(writer, found)
+        found = read_rows(c)
+    assert_no_rows_lost(writer, found)

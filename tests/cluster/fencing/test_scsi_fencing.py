@@ -13,13 +13,13 @@ import pytest
 
 from tests.support.cluster.harness import TUTORIAL
 from tests.support.cluster.queries import until
-from tests.support.cluster.uml import FREEZE, HA_CF, HBCORED, MODULES, NET, SOFTDOG, Machines
+from tests.support.cluster.uml import FREEZE, HA_CF, HBCORED, LOAD_MODULES, LOAD_SOFTDOG, NET, UmlCluster
 
 VIP = f"{NET}.100"
 NAMES = ("one", "two", "disk")
 TARGET = "iqn.2026-12.lab"
 SERVE = (
-    MODULES % "configfs target_core_mod target_core_file iscsi_target_mod"
+    LOAD_MODULES % "configfs target_core_mod target_core_file iscsi_target_mod"
     + f"""mount -t configfs none /sys/kernel/config
 cores=/sys/kernel/config/target/core
 portal=/sys/kernel/config/target/iscsi/{TARGET}:disks/tpgt_1
@@ -38,7 +38,7 @@ echo 1 >$portal/enable && cat $portal/enable
 """
 )
 JOIN = (
-    MODULES % "sd_mod iscsi_tcp"
+    LOAD_MODULES % "sd_mod iscsi_tcp"
     + f"""iscsistart -i {TARGET}:$(hostname) -t {TARGET}:disks -g 1 -a {NET}.3 >/dev/null
 mkdir -p /srv/data && cp -r /run/host/ha.d /run/ && chown -R root: /run/ha.d
 export HBCORE_CONFIG=/run/ha.d HBCORE_STATE=/run/state
@@ -96,23 +96,23 @@ def test_a_lost_node_cannot_write_any_more_and_comes_back_by_itself(tmp_path: Pa
         )
         shutil.copy(TUTORIAL / "authkeys", config)
         (config / "authkeys").chmod(0o600)
-    start = SOFTDOG + JOIN + case.first + START
-    with Machines(NAMES, tmp_path, VIP) as machines:
+    start = LOAD_SOFTDOG + JOIN + case.first + START
+    with UmlCluster(NAMES, tmp_path, VIP) as machines:
         assert machines.run("disk", SERVE).strip() == "1"
         for node in NAMES[:2]:
             machines.run(node, start)
-        machines.served("one", 60)
-        until(lambda: all("peer-two-way" in machines.codes(node) for node in NAMES[:2]), 30)
+        machines.wait_served("one", 60)
+        until(lambda: all("peer-two-way" in machines.event_codes(node) for node in NAMES[:2]), 30)
         until(lambda: machines.run("one", WRITE).strip() == "1", 30)
         begun = time.monotonic()
         assert machines.run("one", case.fault) == ""
-        machines.served("two", 60)
+        machines.wait_served("two", 60)
         print(f"{name}: served by two after {time.monotonic() - begun:.1f} s")
         until(lambda: machines.run("two", WRITE).strip() == "2", 30)
-        assert machines.ended("one")
+        assert machines.has_exited("one")
         machines.power_on("one")
         machines.run("one", start)
-        machines.served("one", 60)
+        machines.wait_served("one", 60)
         until(lambda: machines.run("one", WRITE).strip() == "3", 30)
         judged = machines.owners(begun)
         assert not judged["two_owners"], judged["conflicts"]

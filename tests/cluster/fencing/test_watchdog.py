@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster.harness import TUTORIAL
-from tests.support.cluster.ledger import SERVICE
-from tests.support.cluster.queries import until, write
-from tests.support.cluster.uml import FREEZE, HA_CF, HBCORED, NET, OWN, SOFTDOG, Machines
+from tests.support.cluster.ledger import SERVICE_SCRIPT
+from tests.support.cluster.queries import until, write_file
+from tests.support.cluster.uml import COPY_CONFIG, FREEZE, HA_CF, HBCORED, LOAD_SOFTDOG, NET, UmlCluster
 
 VIP = f"{NET}.100"
 NAMES = ("one", "two", "three")
-START = f"{SOFTDOG}{OWN}\nsetsid {HBCORED} >>/run/host/hbcored.err 2>&1 &\n"
+START = f"{LOAD_SOFTDOG}{COPY_CONFIG}\nsetsid {HBCORED} >>/run/host/hbcored.err 2>&1 &\n"
 TAKEOVER_S = 30  # deadtime, grace period and the wait for the watchdog
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("linux.uml", "cc")]
@@ -25,7 +25,7 @@ def configure(place: Path, resources: str, yaml: str) -> None:
     for name in NAMES:
         config = place / name / "ha.d"
         (config / "resource.d").mkdir(parents=True)
-        write(config / "resource.d/db", SERVICE, 0o755)
+        write_file(config / "resource.d/db", SERVICE_SCRIPT, 0o755)
         (config / "ha.cf").write_text(HA_CF + "node three\nwatchdog /dev/watchdog1\n")  # the first one is UML's own
         (config / "haresources").write_text(f"one {resources}\n")
         (config / "hbcore.yaml").write_text(f"schema: 1\n{yaml}")
@@ -35,16 +35,16 @@ def configure(place: Path, resources: str, yaml: str) -> None:
 
 def test_a_frozen_owner_restarts_itself_and_the_others_take_its_database(tmp_path: Path) -> None:
     configure(tmp_path, f"{VIP}/24/vec0", f"profile: vm\ngroups: {{{VIP}: {{weight: heavy}}}}\n")
-    with Machines(NAMES, tmp_path, VIP) as machines:
+    with UmlCluster(NAMES, tmp_path, VIP) as machines:
         begun = time.monotonic()
         for name in NAMES:
             machines.run(name, START)
-        machines.served("one", 60)
-        until(lambda: all(machines.codes(name).count("peer-two-way") == 2 for name in NAMES), 30)
+        machines.wait_served("one", 60)
+        until(lambda: all(machines.event_codes(name).count("peer-two-way") == 2 for name in NAMES), 30)
         time.sleep(5)
         frozen = time.monotonic()
         machines.run("one", FREEZE)
-        machines.served("two", 60)
+        machines.wait_served("two", 60)
         took = time.monotonic() - frozen
         print(f"served by two {took:.1f} s after one was frozen")
         assert took > 10, "not before its watchdog struck"
@@ -56,7 +56,7 @@ def test_a_frozen_owner_restarts_itself_and_the_others_take_its_database(tmp_pat
 @pytest.mark.timeout(600)
 def test_short_faults_cause_no_reset_and_no_database_restart(tmp_path: Path) -> None:
     configure(tmp_path, f"{VIP}/24/vec0 db", f"witness: [three]\ngroups: {{{VIP}: {{failback: manual}}}}\n")
-    with Machines(NAMES, tmp_path, VIP) as machines:
+    with UmlCluster(NAMES, tmp_path, VIP) as machines:
 
         def starts() -> list[int]:
             """Count each guest's database instances. Fails if a guest has been reset."""
@@ -65,11 +65,11 @@ def test_short_faults_cause_no_reset_and_no_database_restart(tmp_path: Path) -> 
         for name in NAMES:
             machines.run(name, f"mkdir -p /var/log; touch /var/log/db.ledger; ln -s /proc/self/fd /dev/fd\n{START}")
         until(lambda: sum(starts()), 120)
-        until(lambda: all(machines.codes(name).count("peer-two-way") >= 2 for name in NAMES), 60)
+        until(lambda: all(machines.event_codes(name).count("peer-two-way") >= 2 for name in NAMES), 60)
         time.sleep(5)
-        before, begun, wire = starts(), time.monotonic(), machines.wire
+        before, begun, wire = starts(), time.monotonic(), machines.hub
         owner = NAMES[before.index(1)]
-        assert "watchdog-runs" in machines.codes(owner)
+        assert "watchdog-runs" in machines.event_codes(owner)
 
         machines.pause(owner, 3)
         for setting, value, seconds in (
@@ -85,7 +85,7 @@ def test_short_faults_cause_no_reset_and_no_database_restart(tmp_path: Path) -> 
             setattr(wire, setting, normal)
         time.sleep(TAKEOVER_S)
         assert starts() == before
-        machines.served(owner, 10)
+        machines.wait_served(owner, 10)
 
         # A switch reboot that outlasts the watchdog: the owner may stop the database, but must not be reset.
         machines.unplug(*NAMES)
@@ -95,5 +95,5 @@ def test_short_faults_cause_no_reset_and_no_database_restart(tmp_path: Path) -> 
         machines.unplug()
         time.sleep(TAKEOVER_S)
         (running,) = (name for name in NAMES if machines.run(name, "/run/ha.d/resource.d/db status") == "running\n")
-        machines.served(running, 10)
+        machines.wait_served(running, 10)
         assert not machines.owners(begun)["two_owners"]

@@ -17,22 +17,22 @@ import pytest
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import (
     HBCORED,
-    MOVES,
+    MOVE_CODES,
     alarms,
+    assert_no_split_brain,
     assert_nothing_lost,
-    at_home,
-    both_hear,
-    codes,
-    group,
+    event_codes,
+    group_status,
     has_address,
-    judged,
-    logged,
-    newest,
-    start_again,
-    told,
+    last_event_id,
+    placement_reasons,
+    read_ha_log,
+    reset_cluster,
+    start_hbcored,
     until,
-    web,
-    why,
+    wait_event,
+    wait_two_way,
+    web_pids,
 )
 from tests.support.cluster.switchover_scenario import TEMPLATE
 
@@ -51,27 +51,27 @@ def config(folder: Path, guard: str) -> Path:
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     with Cluster(config=config(tmp_path_factory.mktemp("unguarded"), "off")) as c:
         c.start()
-        at_home(c)
+        reset_cluster(c)
         yield c
 
 
 @pytest.fixture
 def c(shared: Cluster) -> Cluster:
-    for node, state in shared.do("state")["nodes"].items():
+    for node, state in shared.call_lab("state")["nodes"].items():
         if state["power"] == "on" and not shared.pids(node, "pulse"):
             shared.power_off(node)
-    at_home(shared)
+    reset_cluster(shared)
     return shared
 
 
 def hole(c: Cluster, node: str = "node1") -> str:
     """The sentence of H6 there, "" where it is not shown."""
-    return "".join(h["text"] for h in group(c, node)["protection"]["holes"] if h["code"] == "H6")
+    return "".join(h["text"] for h in group_status(c, node)["protection"]["holes"] if h["code"] == "H6")
 
 
 def just_refreshed(c: Cluster) -> None:
     """Wait until the address has 5 s to live. Pulse refreshes it every 2 s (`address_refresh_ns`)."""
-    until(lambda: "valid_lft 5sec" in c.run("node1", "ip", "-o", "addr", "show", "eth0").out, every=0.02)
+    until(lambda: "valid_lft 5sec" in c.run("node1", "ip", "-o", "addr", "show", "eth0").out, interval=0.02)
 
 
 @pytest.mark.slow
@@ -79,31 +79,31 @@ def test_the_hole_is_shown_and_nothing_is_gated(c: Cluster) -> None:
     assert "(guard: off)" in hole(c) and "waits for that time" in hole(c)
     assert hole(c) in c.hbctl("node1", "status").out.replace("\n   ", "")
     assert not c.run("node1", "nft", "list", "tables").out
-    assert "guard-none" not in codes(c, "node1"), "it was not asked for"
+    assert "guard-none" not in event_codes(c, "node1"), "it was not asked for"
 
 
 @pytest.mark.slow
 def test_a_killed_pulse_is_replaced_and_the_service_stays(c: Cluster) -> None:
     """The new one cannot know whether the lease lapsed: the address goes until the other node is heard."""
-    pulse, daemon, served = c.pids("node1", "pulse"), c.pids("node1", "daemon"), web(c)
-    after = newest(c, "node2")
-    with judged(c):
+    pulse, daemon, served = c.pids("node1", "pulse"), c.pids("node1", "daemon"), web_pids(c)
+    after = last_event_id(c, "node2")
+    with assert_no_split_brain(c):
         killed = c.kill("node1", "pulse")["at"]
         until(lambda: c.pids("node1", "daemon") not in ([], daemon))
-        until(lambda: group(c, "node1")["state"] == "started")
-        both_hear(c)
+        until(lambda: group_status(c, "node1")["state"] == "started")
+        wait_two_way(c)
         time.sleep(0.5)
         report = c.report(killed)
         assert {owner["node"] for owner in report["owners"]} == {"node1"} and report["echo"]["ms"] < 500, report
-    assert c.pids("node1", "pulse") not in ([], pulse) and web(c) == served
-    assert not MOVES & set(codes(c, "node2", after))
-    assert "pulse-died" in logged(c, "node1")
+    assert c.pids("node1", "pulse") not in ([], pulse) and web_pids(c) == served
+    assert not MOVE_CODES & set(event_codes(c, "node2", after))
+    assert "pulse-died" in read_ha_log(c, "node1")
 
 
 @pytest.mark.slow
 def test_all_of_ours_killed_is_alarmed_and_a_new_start_adopts(c: Cluster) -> None:
-    served = web(c)
-    with judged(c):
+    served = web_pids(c)
+    with assert_no_split_brain(c):
         just_refreshed(c)
         killed = c.kill("node1", "ours")["at"]
         said = until(lambda: alarms(c, "node2").get("why-vip-answers"))
@@ -111,26 +111,26 @@ def test_all_of_ours_killed_is_alarmed_and_a_new_start_adopts(c: Cluster) -> Non
         assert "alarm-lost" in alarms(c, "node2")
         time.sleep(2)
         assert_nothing_lost(c.report(killed))
-        assert "why-vip-answers" in why(c, "node2")
+        assert "why-vip-answers" in placement_reasons(c, "node2")
 
         again = time.monotonic()
-        start_again(c, "node1")
-        until(lambda: group(c, "node1")["state"] == "started", 15)
-        both_hear(c)
-        told(c, "node1", "group-found")
+        start_hbcored(c, "node1")
+        until(lambda: group_status(c, "node1")["state"] == "started", 15)
+        wait_two_way(c)
+        wait_event(c, "node1", "group-found")
         time.sleep(0.5)
         assert_nothing_lost(c.report(again))
-    assert web(c) == served
+    assert web_pids(c) == served
     until(lambda: not alarms(c, "node2"))
 
 
 @pytest.mark.slow
 def test_all_of_ours_killed_then_its_power_lost(c: Cluster) -> None:
     """The veto ends when the address falls silent, and has been for a deadtime."""
-    with judged(c):
+    with assert_no_split_brain(c):
         just_refreshed(c)
         c.kill("node1", "ours")
-        until(lambda: "why-vip-answers" in why(c, "node2"))
+        until(lambda: "why-vip-answers" in placement_reasons(c, "node2"))
         time.sleep(0.5)  # it has answered a question asked after its node was lost
         off = c.power_off("node1")["at"]
         c.wait_served(by="node2", timeout=15)
@@ -142,7 +142,7 @@ def test_all_of_ours_killed_then_its_power_lost(c: Cluster) -> None:
 @pytest.mark.slow
 def test_after_five_seconds_the_kernel_takes_the_address_off_and_the_other_has_it(c: Cluster) -> None:
     """The slow second layer (valid_lft) is there without the guard, too."""
-    with judged(c):
+    with assert_no_split_brain(c):
         just_refreshed(c)
         killed = c.kill("node1", "ours")["at"]
         c.wait_served(by="node2", timeout=15)
@@ -154,22 +154,22 @@ def test_after_five_seconds_the_kernel_takes_the_address_off_and_the_other_has_i
 
 @pytest.mark.slow
 def test_all_of_ours_frozen_the_other_node_is_held_back(c: Cluster) -> None:
-    served = web(c)
-    with judged(c):
+    served = web_pids(c)
+    with assert_no_split_brain(c):
         just_refreshed(c)
         frozen = c.freeze("node1")["at"]
         until(lambda: "why-vip-answers" in alarms(c, "node2"))
         time.sleep(max(0.0, 3 - (time.monotonic() - frozen)))
-        assert "why-vip-answers" in why(c, "node2")
+        assert "why-vip-answers" in placement_reasons(c, "node2")
         assert_nothing_lost(c.report(frozen))
         thawed = c.thaw("node1")["at"]
-        both_hear(c)
-        until(lambda: group(c, "node1")["state"] == "started")
+        wait_two_way(c)
+        until(lambda: group_status(c, "node1")["state"] == "started")
         c.wait_served(by="node1")
         report = c.report(thawed)
         assert {owner["node"] for owner in report["owners"]} == {"node1"} and report["echo"]["ms"] < 1000
         print(f"after the thaw: {report['echo']['ms']} ms, page {report['page']['ms']} ms")
-    assert web(c) == served or "lapsed" in codes(c, "node1")
+    assert web_pids(c) == served or "lapsed" in event_codes(c, "node1")
 
 
 # -- a kernel without nf_tables ----------------------------------------------------------------------------------------
@@ -179,15 +179,15 @@ def test_all_of_ours_frozen_the_other_node_is_held_back(c: Cluster) -> None:
 def test_a_kernel_without_nf_tables_is_named_and_runs(tmp_path: Path) -> None:
     with Cluster(command=NO_NFTABLES, config=config(tmp_path, "auto")) as c:
         c.start()
-        at_home(c)
+        reset_cluster(c)
         assert "(EPROTONOSUPPORT)" in hole(c), hole(c)
-        said = told(c, "node1", "guard-none")
+        said = wait_event(c, "node1", "guard-none")
         assert said["severity"] == "warning" and "EPROTONOSUPPORT" in said["text"] and "H6" in said["text"]
-        with judged(c):
+        with assert_no_split_brain(c):
             c.freeze("node1")
             until(lambda: "why-vip-answers" in alarms(c, "node2"))
             c.thaw("node1")
-            both_hear(c)
+            wait_two_way(c)
 
 
 @pytest.mark.slow
@@ -203,7 +203,7 @@ def test_where_the_guard_is_required_such_a_kernel_is_refused(tmp_path: Path) ->
 
 def ended(c: Cluster) -> list[str]:
     """What node1's hbcored said, once it did not start."""
-    told = (c.folder("node1", "log") / "hbcored.err").read_text().splitlines()
+    told = (c.directory("node1", "log") / "hbcored.err").read_text().splitlines()
     return told if told and told[-1].startswith("hbcored did not start") and not c.pids("node1", "ours") else []
 
 

@@ -17,9 +17,15 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.lab_checks import assert_gone, assert_silent, family, outside, table
+from tests.support.cluster.lab_checks import (
+    assert_cleaned_up,
+    assert_silent,
+    process_tree,
+    read_process_table,
+    snapshot_host,
+)
 from tests.support.cluster.queries import until
-from tests.support.cluster.source_copy import copied
+from tests.support.cluster.source_copy import copy_source
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
@@ -43,7 +49,7 @@ def alone() -> Iterator[list[str]]:
 @pytest.mark.slow
 def test_a_kill_9_at_any_moment_leaves_nothing(alone: list[str]) -> None:
     """Kill the lab at each stage of its start, measured by its number of processes. With 13, the nodes are on."""
-    before = outside(alone)
+    before = snapshot_host(alone)
     for size in range(1, 14):
         child = subprocess.Popen(
             [*alone, sys.executable, "-m", "hbcore.lab", "--command", ""],
@@ -56,17 +62,17 @@ def test_a_kill_9_at_any_moment_leaves_nothing(alone: list[str]) -> None:
         child.stdin.write(b'{"cmd": "start"}\n{"cmd": "capture_start"}\n')
         child.stdin.flush()
         try:
-            members = until(lambda: found if len(found := family(child.pid)) >= size else None, every=0.005)  # noqa: B023
+            members = until(lambda: found if len(found := process_tree(child.pid)) >= size else None, interval=0.005)  # noqa: B023
         finally:
             child.kill()
             child.wait()
-        assert_gone(members, before, alone)
+        assert_cleaned_up(members, before, alone)
         child.stdin.close()
 
 
 def test_it_ends_with_whoever_started_it(alone: list[str]) -> None:
     """As when `hbtui --demo` gets a kill -9: the lab's stdin ends, or its parent is gone."""
-    before = outside(alone)
+    before = snapshot_host(alone)
     for arguments in ([], ["--once"]):
         script = (
             "import subprocess, sys, time\n"
@@ -81,22 +87,22 @@ def test_it_ends_with_whoever_started_it(alone: list[str]) -> None:
         )
         assert parent.stdout is not None
         lab = int(parent.stdout.readline())
-        members = until(lambda: found if len(found := family(parent.pid)) > 5 else None)  # noqa: B023
+        members = until(lambda: found if len(found := process_tree(parent.pid)) > 5 else None)  # noqa: B023
         assert lab in {pid for pid, _ in members}
         parent.kill()
         parent.wait()
         parent.stdout.close()
-        assert_gone(members, before, alone)
+        assert_cleaned_up(members, before, alone)
 
 
 def test_a_clean_end_is_complete_when_it_returns(alone: list[str]) -> None:
-    before = outside(alone)
+    before = snapshot_host(alone)
     with Cluster(command=(), prefix=alone) as c:
         c.start()
-        members = family(c.process.pid)
-    now = table()
+        members = process_tree(c.process.pid)
+    now = read_process_table()
     assert not [pid for pid, start in members if pid in now and now[pid][2] == start and now[pid][1] != "Z"]
-    assert outside(alone) == before
+    assert snapshot_host(alone) == before
 
 
 def test_an_ordinary_user_gets_the_same_lab(for_all: Path) -> None:
@@ -105,10 +111,10 @@ def test_an_ordinary_user_gets_the_same_lab(for_all: Path) -> None:
     python, code = sys.executable, ROOT
     if os.geteuid() == 0:
         prefix = ["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"]
-        code = copied(for_all / "copy")
+        code = copy_source(for_all / "copy")
         (code / "hbcore/lab/ha.d/authkeys").chmod(0o644)  # the lab gives its nodes 600
         python = "/usr/bin/python3"
-    with Cluster(command=(), prefix=prefix, python=python, code=code) as c:
+    with Cluster(command=(), prefix=prefix, python=python, source_dir=code) as c:
         c.start()
         assert c.run("node1", "id", "-u").out == "0\n"
         script = "ip addr add 192.168.100.100/24 dev eth0 && /etc/ha.d/resource.d/httpd start"
@@ -118,9 +124,9 @@ def test_an_ordinary_user_gets_the_same_lab(for_all: Path) -> None:
             kind = "SOCK_DGRAM" if low == "udp 694" else "SOCK_RAW, socket.IPPROTO_ICMP"
             ask = f"import socket; socket.socket(socket.AF_INET, socket.{kind}).bind(('', 694))"
             assert c.run("node1", "/usr/bin/python3", "-c", ask).code == 0, low
-        c.cut_beats("node1", "node2")
-        assert c.lab["beats_cut"] == [{"from": "node1", "to": "node2"}]
-        os.listdir(c.folder("node1", "log"))
+        c.cut_heartbeats("node1", "node2")
+        assert c.lab_event["beats_cut"] == [{"from": "node1", "to": "node2"}]
+        os.listdir(c.directory("node1", "log"))
         with c.capture() as seen:
             begun = time.monotonic()
             until(lambda: c.report(begun)["answered"])  # or it may go before the client asked once
@@ -147,9 +153,9 @@ def test_without_namespaces_it_says_what_to_allow() -> None:
 
 
 def test_the_end_of_a_signal_is_clean(alone: list[str]) -> None:
-    before = outside(alone)
+    before = snapshot_host(alone)
     with Cluster(command=(), prefix=alone) as c:
-        members = family(c.process.pid)
+        members = process_tree(c.process.pid)
         c.process.send_signal(signal.SIGTERM)
         assert c.process.wait(30) == 0
-    assert_gone(members, before, alone)
+    assert_cleaned_up(members, before, alone)

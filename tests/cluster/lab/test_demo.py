@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.cluster.lab_checks import PYTHON, TAKE
+from tests.support.cluster.lab_checks import PYTHON, TAKE_ADDRESS
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
@@ -51,7 +51,7 @@ def test_a_service_that_stays_down_is_told_as_such() -> None:
     """What every node starts serves on node1 only: no takeover."""
     serve = f"""
 import subprocess, time
-exec({TAKE!r})
+exec({TAKE_ADDRESS!r})
 subprocess.run(["/etc/ha.d/resource.d/httpd", "start"], check=True)
 time.sleep(600)
 """
@@ -63,6 +63,6 @@ time.sleep(600)
 
 def test_two_owners_are_no_success() -> None:
     """Both serve from the beginning: whoever answers, the client saw two."""
-    both = f"import subprocess\nexec({TAKE!r})\nsubprocess.run(['/etc/ha.d/resource.d/httpd', 'start'])\n"
+    both = f"import subprocess\nexec({TAKE_ADDRESS!r})\nsubprocess.run(['/etc/ha.d/resource.d/httpd', 'start'])\n"
     code, told = play("--patience", "4", "--command", shlex.join([PYTHON, "-c", both]))
     assert code == 1 and told["two_owners"] and not told["ok"], told

@@ -14,9 +14,9 @@ from typing import Any
 
 import pytest
 
-from tests.support.cluster.harness import VIP, Cluster, Refused
-from tests.support.cluster.lab_checks import PYTHON, TAKE, assert_silent
-from tests.support.cluster.queries import own_ms, until
+from tests.support.cluster.harness import VIP, Cluster, LabError
+from tests.support.cluster.lab_checks import PYTHON, TAKE_ADDRESS, assert_silent
+from tests.support.cluster.queries import net_outage_ms, until
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
@@ -74,7 +74,7 @@ def pings(c: Cluster, node: str, address: str) -> bool:
 
 
 def take(c: Cluster, node: str) -> None:
-    done = c.run(node, PYTHON, "-I", "-S", "-c", TAKE)
+    done = c.run(node, PYTHON, "-I", "-S", "-c", TAKE_ADDRESS)
     assert done.code == 0, done.err
     done = c.run(node, "/etc/ha.d/resource.d/httpd", "start")
     assert done.code == 0, done.err
@@ -118,7 +118,7 @@ def test_a_node_is_a_machine_of_its_own(lab: Cluster) -> None:
 def test_the_tutorials_files_are_the_configuration(lab: Cluster) -> None:
     for name in ("ha.cf", "authkeys", "haresources"):
         wanted = (ROOT / "tests/data/tutorial/1-httpd/ha.d" / name).read_bytes()
-        assert (lab.folder("node1", "config") / name).read_bytes() == wanted
+        assert (lab.directory("node1", "config") / name).read_bytes() == wanted
 
 
 def test_a_socket_is_reachable_from_outside(lab: Cluster) -> None:
@@ -145,7 +145,7 @@ def test_power_off_is_at_once_and_the_disk_lasts(lab: Cluster) -> None:
     report = lab.watch(0.5, since=off["at"])
     assert_silent(off, report)
     assert report["echo"]["open"] and report["page"]["open"]
-    with pytest.raises(Refused, match="powered off"):
+    with pytest.raises(LabError, match="powered off"):
         lab.run("node1", "true")
     lab.power_on("node1")
     assert lab.run("node1", "cat", "/var/lib/hbcore/a", "/var/log/c").out == "kept\nkept\n"
@@ -170,7 +170,9 @@ def test_an_outage_is_measured_as_long_as_it_was(lab: Cluster) -> None:
     begun = time.monotonic()
     until(lambda: (quiet := lab.report(begun))["sent"] >= 300 and quiet["pages"] >= 40)
     quiet = lab.report(begun)
-    assert own_ms(lab, quiet["echo"]) - quiet["echo"]["stall_ms"] < slept_ms / 2, quiet  # two cores, and others on them
+    assert net_outage_ms(lab, quiet["echo"]) - quiet["echo"]["stall_ms"] < slept_ms / 2, (
+        quiet
+    )  # two cores, and others on them
     assert quiet["lost"] <= 1 and [o["node"] for o in quiet["owners"]] == ["node1"]
     away = f"ip addr del {VIP}/24 dev eth0; sleep {slept_ms / 1000}; ip addr add {VIP}/24 dev eth0"
     script = f"s=$(date +%s%N); {away}; echo $(($(date +%s%N) - s))"
@@ -206,13 +208,13 @@ def test_two_owners_are_seen_by_the_client_and_by_the_capture(lab: Cluster) -> N
         until(lambda: lab.report(begun)["two_owners"])
     assert lab.report(begun)["conflicts"][0]["nodes"] == ["node1", "node2"]
     assert seen["two_owners"] and seen["conflicts"][0]["nodes"] == ["node1", "node2"]
-    until(lambda: lab.clients[-1]["two_owners"])
+    until(lambda: lab.client_events[-1]["two_owners"])
 
 
 @pytest.mark.parametrize(("source", "target"), [("node1", "node2"), ("node2", "node1")])
 def test_beats_are_cut_in_one_direction_only(lab: Cluster, source: str, target: str) -> None:
     assert heard(lab, source, target, 694, "225.100.0.1") == 10
-    lab.cut_beats(source, target)
+    lab.cut_heartbeats(source, target)
     assert heard(lab, source, target, 694, "225.100.0.1") == 0
     assert heard(lab, source, target, 694) == 0
     assert heard(lab, target, source, 694, "225.100.0.1") == 10
@@ -224,7 +226,7 @@ def test_beats_are_cut_in_one_direction_only(lab: Cluster, source: str, target: 
 def test_a_link_is_cut_with_and_without_carrier(lab: Cluster) -> None:
     for silent, flag in ((False, "NO-CARRIER"), (True, "LOWER_UP")):
         lab.cut_link("node1", silent)
-        assert lab.lab["nodes"]["node1"]["link"] == ("silent" if silent else "down")
+        assert lab.lab_event["nodes"]["node1"]["link"] == ("silent" if silent else "down")
         assert flag in lab.run("node1", "ip", "link", "show", "eth0").out
         assert not pings(lab, "node2", "192.168.100.1")
         lab.heal()
@@ -233,13 +235,13 @@ def test_a_link_is_cut_with_and_without_carrier(lab: Cluster) -> None:
 
 def test_ping_node_and_foreign_host(lab: Cluster) -> None:
     until(lambda: pings(lab, "node1", "192.168.100.254"))
-    lab.ping(False)
+    lab.set_ping_node(False)
     assert not pings(lab, "node1", "192.168.100.254")
-    lab.ping(True)
+    lab.set_ping_node(True)
     until(lambda: pings(lab, "node1", "192.168.100.254"))
-    lab.foreign(True)
+    lab.set_foreign_host(True)
     until(lambda: [o["node"] for o in lab.watch(0.3)["owners"]] == ["foreign"])
-    lab.foreign(False)
+    lab.set_foreign_host(False)
     until(lambda: lab.watch(0.3)["owners"] == [])
 
 
@@ -259,10 +261,12 @@ def test_freezing_and_killing_hit_whom_they_name() -> None:
         assert len(daemon) == len(pulse) == 1 and daemon != pulse
 
         assert len(c.freeze("node1")["pids"]) == 2
-        assert c.lab["nodes"]["node1"]["frozen"] == "ours"
+        assert c.lab_event["nodes"]["node1"]["frozen"] == "ours"
         assert states([*daemon, *pulse]) == ["T", "T"]
         frozen = c.watch(0.5)
-        assert own_ms(c, frozen["echo"]) < 100 and frozen["answered"], "the kernel and the script go on answering"
+        assert net_outage_ms(c, frozen["echo"]) < 100 and frozen["answered"], (
+            "the kernel and the script go on answering"
+        )
         c.thaw("node1")
         until(lambda: states([*daemon, *pulse]) == ["S", "S"])
 
@@ -277,7 +281,7 @@ def test_freezing_and_killing_hit_whom_they_name() -> None:
         assert c.pids("node1", "pulse") == pulse
         c.kill("node1", "pulse")
         until(lambda: not c.pids("node1", "pulse"))
-        with pytest.raises(Refused, match="No ours process"):
+        with pytest.raises(LabError, match="No ours process"):
             c.kill("node1", "ours")
 
 
@@ -335,10 +339,10 @@ def test_start_and_stop_of_the_script_are_quick(lab: Cluster) -> None:
     ],
 )
 def test_what_makes_no_sense_is_refused_with_a_sentence(lab: Cluster, command: dict[str, Any], code: str) -> None:
-    with pytest.raises(Refused) as refused:
-        lab.do(command.pop("cmd"), **command)
+    with pytest.raises(LabError) as refused:
+        lab.call_lab(command.pop("cmd"), **command)
     assert refused.value.code == code
-    assert lab.do("state")["nodes"]["node1"]["power"] == "on"
+    assert lab.call_lab("state")["nodes"]["node1"]["power"] == "on"
 
 
 def test_more_nodes_than_two(tmp_path: Path) -> None:
@@ -346,7 +350,7 @@ def test_more_nodes_than_two(tmp_path: Path) -> None:
         c.start()
         assert c.run("n4.example", "uname", "-n").out == "n4.example\n"
         assert heard(c, "node1", "node4", 694, "225.100.0.1") == 10
-        c.cut_beats("node1", "node4")
+        c.cut_heartbeats("node1", "node4")
         assert heard(c, "node1", "node3", 694, "225.100.0.1") == 10
         assert heard(c, "node1", "node4", 694, "225.100.0.1") == 0
         c.run("node4", "sh", "-c", "echo kept >/var/lib/hbcore/a")

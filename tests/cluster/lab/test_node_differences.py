@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from tests.support.cluster.database import INTERFACES, PAIR, SLOW_DISK, STATE, DatabaseCluster
+from tests.support.cluster.database import INTERFACES, PAIR, SLOW_DISK, STATE_DIR, DatabaseCluster
 from tests.support.cluster.queries import until
 
 pytestmark = pytest.mark.system
@@ -22,18 +22,18 @@ def test_nodes_differ_in_interfaces_and_disks() -> None:
 
         c.configure("node2", "fsync-ms", 500)
         begun = time.monotonic()
-        assert c.run("node2", "sh", "-c", f"{SLOW_DISK} dd if=/dev/zero of={STATE}/a count=1 conv=fsync").code == 0
+        assert c.run("node2", "sh", "-c", f"{SLOW_DISK} dd if=/dev/zero of={STATE_DIR}/a count=1 conv=fsync").code == 0
         assert time.monotonic() - begun > 0.5
 
         c.save_state("node2")
         c.fill_disk("node2")
-        assert [c.run(node, "sh", "-c", f"echo x >{STATE}/b").code == 0 for node in c.nodes] == [True, False]
+        assert [c.run(node, "sh", "-c", f"echo x >{STATE_DIR}/b").code == 0 for node in c.nodes] == [True, False]
 
         c.roll_back_at_next_boot("node2")
         c.power_off("node2")
         c.power_on("node2")
-        until(lambda: c.run("node2", "ls", STATE).out == "a\n")
+        until(lambda: c.run("node2", "ls", STATE_DIR).out == "a\n")
         c.make_disk_read_only("node2")
-        assert c.run("node2", "touch", f"{STATE}/c").code != 0
+        assert c.run("node2", "touch", f"{STATE_DIR}/c").code != 0
         c.repair()
-        assert c.run("node2", "touch", f"{STATE}/c").code == 0
+        assert c.run("node2", "touch", f"{STATE_DIR}/c").code == 0

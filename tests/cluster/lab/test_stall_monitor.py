@@ -7,12 +7,12 @@ import time
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import assert_no_event, assert_nothing_lost, told
-from tests.support.cluster.stall_monitor import Stalls
+from tests.support.cluster.queries import assert_no_event, assert_nothing_lost, wait_event
+from tests.support.cluster.stall_monitor import StallMonitor
 
 
 def test_only_disruptive_stalls_and_their_recovery_are_excluded() -> None:
-    stalls = Stalls()
+    stalls = StallMonitor()
     for period in ((30, 31), (5, 5.03125), (10, 10.25), (10.5, 10.75)):
         stalls.add(*period)
     assert stalls.undisturbed(0, 40) == [(0, 10), (11.75, 30), (36, 40)]
@@ -25,9 +25,9 @@ def test_outage_is_detected_despite_an_earlier_stall(cluster: Cluster, monkeypat
     begun = time.monotonic()
     cluster.power_off("node1")
     cluster.wait_served(by="node2")
-    told(cluster, "node2", "peer-lost")
+    wait_event(cluster, "node2", "peer-lost")
     with monkeypatch.context() as patch:
-        patch.setattr(cluster, "stalls", Stalls())  # without the stalls that this machine happened to have
+        patch.setattr(cluster, "stalls", StallMonitor())  # without the stalls that this machine happened to have
         cluster.stalls.add(begun - 2, begun - 1.9)
         with pytest.raises(AssertionError):
             assert_nothing_lost(cluster.report(begun - 2))

@@ -12,8 +12,8 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import HOST, acquainted, until
-from tests.support.cluster.tutorial_setups import strong
+from tests.support.cluster.queries import HOST, until, wait_events_shared
+from tests.support.cluster.tutorial_setups import copy_with_strong_key
 from tests.support.tui.tmux import NARROW, Tmux
 
 pytestmark = pytest.mark.system
@@ -28,13 +28,13 @@ FILE = f"""virtual=192.168.100.101:80
 
 @pytest.fixture(scope="module")
 def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    config = strong(tmp_path_factory.mktemp("balanced"), TEMPLATE_DIR)
+    config = copy_with_strong_key(tmp_path_factory.mktemp("balanced"), TEMPLATE_DIR)
     (config / "ldirectord.cf").write_text(FILE)
     with (config / "haresources").open("a") as file:
         file.write(f"{HOST['node1']} 192.168.100.101 ldirectord::ldirectord.cf\n")
     with Cluster(config=config) as cluster:
         cluster.start()
-        acquainted(cluster)
+        wait_events_shared(cluster)
         yield cluster
 
 
@@ -63,7 +63,7 @@ def test_a_server_is_drained_and_comes_back_on_both_nodes(pair: Cluster) -> None
     assert told == [f"{place} 1.0", f"{place} 0.0"], "it passes its checks, and has no weight"
     assert pair.hbctl("node2", "lvs", "restore", "10.9.0.1").code == 0
     both(pair, "up", "up")
-    assert {(pair.folder(node, "config") / "ldirectord.cf").read_text() for node in ("node1", "node2")} == {FILE}
+    assert {(pair.directory(node, "config") / "ldirectord.cf").read_text() for node in ("node1", "node2")} == {FILE}
     done = pair.hbctl("node2", "lvs", "drain", "10.9.0.7")
     assert done.code == 1 and "it has 10.9.0.1, 10.9.0.2" in done.err, done
 
@@ -73,17 +73,17 @@ def test_the_window_does_the_same_by_keys(pair: Cluster) -> None:
     both(pair, "up", "up")
     with Tmux([pair.socket("node1")], NARROW) as tmux:
         tmux.until(lambda screen: "live" in screen)
-        tmux.insist("b", lambda screen: ONE in screen and TWO in screen)
-        tmux.insist("d", lambda screen: "drained, weight 5 before" in screen)
+        tmux.press_until("b", lambda screen: ONE in screen and TWO in screen)
+        tmux.press_until("d", lambda screen: "drained, weight 5 before" in screen)
         tmux.press("y")
         both(pair, "drained", "up")
-        tmux.leave()
+        tmux.close_dialog()
         tmux.until(lambda screen: any(ONE in line and " drained " in line for line in screen.splitlines()))
-        tmux.insist("d", lambda screen: f"Put {ONE} back" in screen and "y Apply" in screen)
+        tmux.press_until("d", lambda screen: f"Put {ONE} back" in screen and "y Apply" in screen)
         tmux.press("y")
         both(pair, "up", "up")
-        tmux.leave()
-        tmux.insist("a", lambda screen: "address of the new server" in screen)
+        tmux.close_dialog()
+        tmux.press_until("a", lambda screen: "address of the new server" in screen)
         tmux.press("C-u", *"10.9.0.3", "Enter")  # a repeated "a" may have reached the field
         tmux.shows("+    real=10.9.0.3:80 gate")
 

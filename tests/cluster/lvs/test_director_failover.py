@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster.queries import until
-from tests.support.cluster.uml import HA_CF, HBCORED, MODULES, NET, OWN, Machines
+from tests.support.cluster.uml import COPY_CONFIG, HA_CF, HBCORED, LOAD_MODULES, NET, UmlCluster
 
 pytestmark = [
     pytest.mark.slow,
@@ -46,17 +46,17 @@ connection.kbytes-per-second = 1000
 END
 """
 SORRY = "mkdir -p /srv/www && echo Sorry >/srv/www/index.html\n"
-JOIN = f"""{MODULES % "ip_vs ip_vs_rr ip_vs_wrr"}{OWN}
+JOIN = f"""{LOAD_MODULES % "ip_vs ip_vs_rr ip_vs_wrr"}{COPY_CONFIG}
 setsid {HBCORED} >>/run/host/hbcored.err 2>&1 &
 """
 ASK = f"for n in 1 2 3 4 5 6 7 8 9 10; do wget -q -T 1 -t 1 -O - http://{VIP}/index.html || echo none; done"
 
 
 @pytest.fixture
-def pair(tmp_path: Path) -> Iterator[Machines]:
-    machines = Machines(["one", "two", "web1", "web2", "client"], tmp_path, VIP)
+def pair(tmp_path: Path) -> Iterator[UmlCluster]:
+    machines = UmlCluster(["one", "two", "web1", "web2", "client"], tmp_path, VIP)
     for name in ("one", "two"):
-        files = machines.folder(name) / "ha.d"
+        files = machines.directory(name) / "ha.d"
         files.mkdir(parents=True)
         (files / "authkeys").write_text(f"auth 1\n1 sha256 {'5a' * 32}\n")
         (files / "authkeys").chmod(0o600)
@@ -73,11 +73,11 @@ def pair(tmp_path: Path) -> Iterator[Machines]:
         yield machines
 
 
-def pages(machines: Machines) -> set[str]:
+def pages(machines: UmlCluster) -> set[str]:
     return set(machines.run("client", ASK).split("\n")) - {""}
 
 
-def test_the_pair_balances_and_a_download_survives_the_loss_of_a_director(pair: Machines) -> None:
+def test_the_pair_balances_and_a_download_survives_the_loss_of_a_director(pair: UmlCluster) -> None:
     until(lambda: pages(pair) == {"Test Page web1", "Test Page web2"}, 150)
     pair.run("web1", STOP)
     until(lambda: pages(pair) == {"Test Page web2"}, 30)
@@ -93,7 +93,7 @@ def test_the_pair_balances_and_a_download_survives_the_loss_of_a_director(pair: 
     until(lambda: re.search(known, pair.run("two", "cat /proc/net/ip_vs_conn")), 30)  # copied after 3 s at the latest
     lost = time.monotonic()
     pair.power_off("one")
-    pair.served("two", 30)
+    pair.wait_served("two", 30)
     print(f"silent for {pair.longest_silence(lost):.2f} s")
     assert pages(pair) == {"Test Page web1", "Test Page web2"}
     until(lambda: pair.run("client", "cat /run/ended; stat -c %s /run/large").split() == ["0", str(20 << 20)], 60)

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster.queries import until
-from tests.support.cluster.uml import MODULES, Machines
+from tests.support.cluster.uml import LOAD_MODULES, UmlCluster
 
 pytestmark = [pytest.mark.needs("linux.uml", "cc", "lighttpd"), pytest.mark.timeout(900)]
 WAIT_S = 300.0  # on a busy host the director needs more than a minute to start in the guest
@@ -36,7 +36,7 @@ serve() {
     lighttpd -f /run/$1.conf
 }
 """
-BEGIN = f"""{MODULES % "ip_vs ip_vs_rr ip_vs_wrr"}{WEB}
+BEGIN = f"""{LOAD_MODULES % "ip_vs ip_vs_rr ip_vs_wrr"}{WEB}
 serve 127.0.0.2; serve 127.0.0.3
 python - <<END
 from hbcore.host.netlink.ipvs import Balancer, Manner, Service
@@ -47,12 +47,12 @@ setsid python -m hbcore.lvs /run/host/ldirectord.cf >/run/host/director.err 2>&1
 
 
 @pytest.fixture
-def machine(tmp_path: Path) -> Iterator[Machines]:
-    with Machines(["one"], tmp_path, "192.168.100.100") as machines:
+def machine(tmp_path: Path) -> Iterator[UmlCluster]:
+    with UmlCluster(["one"], tmp_path, "192.168.100.100") as machines:
         yield machines
 
 
-def table(machine: Machines) -> dict[str, dict[str, int]]:
+def table(machine: UmlCluster) -> dict[str, dict[str, int]]:
     """Servers with their weight, by service."""
     found: dict[str, dict[str, int]] = {}
     for line in machine.run("one", "cat /proc/net/ip_vs").splitlines():
@@ -63,8 +63,8 @@ def table(machine: Machines) -> dict[str, dict[str, int]]:
     return found
 
 
-def test_the_kernels_table_follows_the_file_and_the_servers(machine: Machines) -> None:
-    file, said = machine.folder("one") / "ldirectord.cf", machine.folder("one") / "director.err"
+def test_the_kernels_table_follows_the_file_and_the_servers(machine: UmlCluster) -> None:
+    file, said = machine.directory("one") / "ldirectord.cf", machine.directory("one") / "director.err"
 
     def becomes(servers: dict[str, int]) -> None:
         until(lambda: table(machine) == {THEIRS: {}, OURS: servers}, WAIT_S, POLL_S)

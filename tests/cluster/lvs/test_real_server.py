@@ -17,9 +17,19 @@ import pytest
 from hbcore.host.net.real_server import SCRIPT_PATH
 from hbcore.lab.machines.node import ECHO_PORT
 from tests.support.cluster.harness import VIP, Cluster
-from tests.support.cluster.queries import HOST, alarms, both_hear, codes, judged, newest, start_again, told, until
+from tests.support.cluster.queries import (
+    HOST,
+    alarms,
+    assert_no_split_brain,
+    event_codes,
+    last_event_id,
+    start_hbcored,
+    until,
+    wait_event,
+    wait_two_way,
+)
 from tests.support.cluster.switchover_scenario import TEMPLATE
-from tests.support.cluster.uml import Machines
+from tests.support.cluster.uml import UmlCluster
 
 pytestmark = pytest.mark.system
 
@@ -165,7 +175,7 @@ def test_it_asks_on_a_terminal_and_refuses_what_is_no_balancers(lab: Cluster) ->
 @pytest.mark.timeout(200)
 def test_systemd_sets_it_at_boot(tmp_path: Path) -> None:
     unit = "lvs-real-server.service"
-    with Machines(("one",), tmp_path, VIP, systemd=True) as machines:
+    with UmlCluster(("one",), tmp_path, VIP, systemd=True) as machines:
         said = machines.run("one", f"python -m hbcore.cli.hbctl lvs real-server {VIP}")
         assert unit in said and "rc.local" not in said
         assert machines.run("one", f"systemctl is-enabled {unit}").strip() == "enabled"
@@ -197,7 +207,7 @@ def both(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
     with Cluster(config=config, address=ip) as c:
         c.start()
         c.wait_served(by="node1", timeout=40)
-        both_hear(c)
+        wait_two_way(c)
         assert "is on eth0, too" in real_server(c, "node1", ip)
         real_server(c, "node2", ip)
         yield c, ip
@@ -209,16 +219,16 @@ def devices(c: Cluster, node: str, ip: str) -> set[str]:
 
 def there_and_back(c: Cluster, ip: str) -> None:
     """Nobody is taken for a second owner on the way."""
-    after = {node: newest(c, node) for node in HOST}
+    after = {node: last_event_id(c, node) for node in HOST}
     assert [devices(c, node, ip) for node in HOST] == [{"lo", "eth0"}, {"lo"}]
-    with judged(c):
+    with assert_no_split_brain(c):
         assert c.hbctl("node1", "standby", "--wait").code == 0
         c.wait_served(by="node2")
         assert [devices(c, node, ip) for node in HOST] == [{"lo"}, {"lo", "eth0"}]
         assert c.hbctl("node1", "online").code == 0
         c.wait_served(by="node1")
     assert [devices(c, node, ip) for node in HOST] == [{"lo", "eth0"}, {"lo"}]
-    assert not [code for node in HOST for code in codes(c, node, after[node]) if code in RIVALS]
+    assert not [code for node in HOST for code in event_codes(c, node, after[node]) if code in RIVALS]
 
 
 def test_the_address_moves_between_real_servers(both: tuple[Cluster, str]) -> None:
@@ -229,35 +239,35 @@ def test_the_address_moves_between_real_servers(both: tuple[Cluster, str]) -> No
 def test_a_new_daemon_finds_that_a_real_server_runs_no_group(both: tuple[Cluster, str]) -> None:
     c, ip = both
     c.kill("node2", "ours")
-    start_again(c, "node2")
-    both_hear(c)
+    start_hbcored(c, "node2")
+    wait_two_way(c)
     there_and_back(c, ip)
-    assert "group-found" not in codes(c, "node2")
+    assert "group-found" not in event_codes(c, "node2")
 
 
 @pytest.mark.needs("nft")
 def test_a_real_server_takes_over_from_a_frozen_one(both: tuple[Cluster, str]) -> None:
     c, ip = both
-    after = newest(c, "node2")
-    with judged(c):
+    after = last_event_id(c, "node2")
+    with assert_no_split_brain(c):
         c.freeze("node1")
         c.wait_served(by="node2")
         c.thaw("node1")
         c.wait_served(by="node1", timeout=40)
-    both_hear(c)
-    assert "taken-over" in codes(c, "node2", after)
+    wait_two_way(c)
+    assert "taken-over" in event_codes(c, "node2", after)
     assert devices(c, "node2", ip) == {"lo"}
 
 
 def test_a_real_server_that_answers_is_named_with_the_cure(both: tuple[Cluster, str]) -> None:
     c, ip = both
-    after, director = newest(c, "node1"), ip == VIP
+    after, director = last_event_id(c, "node1"), ip == VIP
     code = "vip-conflict-director" if director else "vip-conflict"
-    c.foreign(True)
-    text = told(c, "node1", code, after)["text"]
+    c.set_foreign_host(True)
+    text = wait_event(c, "node1", code, after)["text"]
     assert FOREIGN in text and (f"hbctl lvs real-server {ip}" in text) is director
     assert FOREIGN in until(lambda: alarms(c, "node1").get(code))
-    c.foreign(False)
+    c.set_foreign_host(False)
     until(lambda: code not in alarms(c, "node1"), 30)
 
 
@@ -265,12 +275,12 @@ def test_a_real_server_that_answers_is_named_with_the_cure(both: tuple[Cluster, 
 def test_a_node_that_answers_from_lo_is_named_with_the_cure_and_the_group_stays(both: tuple[Cluster, str]) -> None:
     c, ip = both
     real_server(c, "node2", ip, "--undo")
-    after = newest(c, "node1")
+    after = last_event_id(c, "node1")
     sh(c, "node2", f"ip addr add {ip}/32 dev lo")
-    assert f"`hbctl lvs real-server {ip}` there" in told(c, "node1", "vip-conflict-director", after)["text"]
+    assert f"`hbctl lvs real-server {ip}` there" in wait_event(c, "node1", "vip-conflict-director", after)["text"]
     assert f"`hbctl lvs real-server {ip}`" in c.hbctl("node2", "check").out
     real_server(c, "node2", ip)
     assert f"`hbctl lvs real-server {ip}`" not in c.hbctl("node2", "check").out
     until(lambda: "vip-conflict-director" not in alarms(c, "node1"), 30)
-    assert "group-stopped" not in codes(c, "node1", after), "a load balancer has nothing to gain from a move"
+    assert "group-stopped" not in event_codes(c, "node1", after), "a load balancer has nothing to gain from a move"
     there_and_back(c, ip)

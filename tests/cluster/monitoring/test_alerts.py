@@ -18,10 +18,10 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import VIP, Cluster
-from tests.support.cluster.queries import HOST, alarms, events, heard, until
-from tests.support.cluster.tutorial_setups import strong
+from tests.support.cluster.queries import HOST, alarms, events, peer_contact, until
+from tests.support.cluster.tutorial_setups import copy_with_strong_key
 from tests.support.paths import ROOT
-from tests.support.processes.alert_receiver import letters
+from tests.support.processes.alert_receiver import read_alerts
 
 pytestmark = pytest.mark.system
 
@@ -43,7 +43,7 @@ DELIVERY_TIMEOUT_S = 120
 @contextmanager
 def told_by_letter(folder: Path) -> Iterator[tuple[Cluster, Path]]:
     """A pair that runs, and the file in which its messages arrive."""
-    config, box = strong(folder, TEMPLATE_DIR), folder / "letters"
+    config, box = copy_with_strong_key(folder, TEMPLATE_DIR), folder / "letters"
     (config / "hbcore.yaml").write_text(YAML)
     (config / "alerts.secret").write_text(HOOK)
     (config / "alerts.secret").chmod(0o600)
@@ -68,7 +68,7 @@ def told(tmp_path: Path) -> Iterator[tuple[Cluster, Path]]:
 
 def titles(box: Path, word: str) -> list[list[str]]:
     """Of the messages with this word that came by mail, and by the webhook, in order."""
-    said = [(one["by"], one["title"]) for one in letters(box) if word in one["title"]]
+    said = [(one["by"], one["title"]) for one in read_alerts(box) if word in one["title"]]
     return [[title for by, title in said if by == way] for way in ("mail", "hook")]
 
 
@@ -82,11 +82,11 @@ def test_a_person_is_told_once_of_a_fault_and_of_its_end_and_never_of_planned_wo
     assert pair.hbctl("node1", "standby", "--wait").code == 0
     pair.power_off("node1")
     until(lambda: "alarm-lost" in alarms(pair, "node2"))
-    pair.foreign(True)
+    pair.set_foreign_host(True)
     until(lambda: all(titles(box, "conflict")), DELIVERY_TIMEOUT_S)
-    pair.foreign(False)
+    pair.set_foreign_host(False)
     pair.power_on("node1")
-    until(lambda: heard(pair, "node2") == "two-way", 30)
+    until(lambda: peer_contact(pair, "node2") == "two-way", 30)
     assert titles(box, "lost") == [[], []]
     assert pair.hbctl("node1", "online", "--wait").code == 0
     pair.wait_served(by="node1")
@@ -95,7 +95,7 @@ def test_a_person_is_told_once_of_a_fault_and_of_its_end_and_never_of_planned_wo
     off = pair.power_off("node1")["at"]
     pair.wait_served(by="node2")
     until(lambda: titles(box, "lost") == [[LOST], [LOST]], DELIVERY_TIMEOUT_S)
-    letter = next(one for one in letters(box) if one["title"] == LOST)
+    letter = next(one for one in read_alerts(box) if one["title"] == LOST)
     print(f"{float(letter['at']) - off:.1f} s after the loss of power:\n{letter['title']}\n{letter['text']}")
     assert f"{VIP} runs on {HOST['node2']}." in letter["text"] and "hbctl status" in letter["text"]
 
@@ -115,14 +115,14 @@ def test_power_is_lost_at_any_moment_and_one_message_comes_within_five_seconds(t
         folder = tmp_path / str(number)
         folder.mkdir()
         with told_by_letter(folder) as (pair, box):
-            until(lambda: heard(pair, "node2") == "two-way", 30)
+            until(lambda: peer_contact(pair, "node2") == "two-way", 30)
             time.sleep(random.uniform(0, 3))
             off = pair.power_off("node1")["at"]
-            until(lambda: len(letters(box)) == 2, 30)
+            until(lambda: len(read_alerts(box)) == 2, 30)
             taken = next(e["at"] for e in events(pair, "node2") if e["code"] == "taken-over")
             taken += time.monotonic() - time.time()
             stood_s = pair.report(since=off)["machine_ms"] / 1000
-            took += [float(letter["at"]) - taken - stood_s for letter in letters(box)]
+            took += [float(letter["at"]) - taken - stood_s for letter in read_alerts(box)]
             assert titles(box, "") == [[LOST], [LOST]]
     print(f"after the takeover: {min(took):.1f} to {max(took):.1f} s")
     assert max(took) <= 5

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import GROUP, HBCORED, HOST, alarms, group, until, write
+from tests.support.cluster.queries import GROUP, HBCORED, HOST, alarms, group_status, until, write_file
 
 pytestmark = pytest.mark.system
 
@@ -44,12 +44,12 @@ BOOT = ("sh", "-c", f'mount -t tmpfs -o size=2m,mode=700 tmpfs {STATE}; exec "$@
 def c() -> Iterator[Cluster]:
     with Cluster(nodes=NODES, command=BOOT) as cluster:
         for node in NODES:
-            folder = cluster.folder(node, "config")
-            write(folder / "ha.cf", HA_CF)
-            write(folder / "hbcore.yaml", "schema: 1\nwitness: [node3]\n")
-            write(folder / "haresources", f"node1 {GROUP}/24/eth0 db\n")
-            write(folder / "authkeys", f"auth 1\n1 sha256 {'5d9a8133' * 2}0e52d4c7b1a98e00d1f2a32b\n")
-            write(folder / "resource.d/db", SERVICE, 0o755)
+            folder = cluster.directory(node, "config")
+            write_file(folder / "ha.cf", HA_CF)
+            write_file(folder / "hbcore.yaml", "schema: 1\nwitness: [node3]\n")
+            write_file(folder / "haresources", f"node1 {GROUP}/24/eth0 db\n")
+            write_file(folder / "authkeys", f"auth 1\n1 sha256 {'5d9a8133' * 2}0e52d4c7b1a98e00d1f2a32b\n")
+            write_file(folder / "resource.d/db", SERVICE, 0o755)
         cluster.start()
         wait_health(cluster, "OK")
         yield cluster
@@ -81,15 +81,15 @@ def test_read_only_disk_is_reported_everywhere_and_full_disks_still_vote(c: Clus
     c.power_off("node1")
     until(lambda: "alarm-lost-of-many" in alarms(c, "node2"))
     assert c.hbctl("node2", "fence", "node1", "--confirm-off", "--yes").code == 0
-    until(lambda: (group(c, "node2")["node"], group(c, "node2")["state"]) == ("node2", "started"), 60)
+    until(lambda: (group_status(c, "node2")["node"], group_status(c, "node2")["state"]) == ("node2", "started"), 60)
 
 
 def test_failed_real_server_is_found_by_polling_the_load_balancer() -> None:
     """The kernel may lack IPVS, so the group is never started; a standby checks its real servers all the same."""
     with Cluster() as pair:
         for node in NODES[:2]:
-            folder = pair.folder(node, "config")
-            write(folder / "haresources", f"{HOST['node1']} 10.9.9.9/24/absent0 ldirectord::lb.cf\n")
-            write(folder / "lb.cf", DIRECTOR)
+            folder = pair.directory(node, "config")
+            write_file(folder / "haresources", f"{HOST['node1']} 10.9.9.9/24/absent0 ldirectord::lb.cf\n")
+            write_file(folder / "lb.cf", DIRECTOR)
         pair.start()
         until(lambda: "alarm-no-real-server-standby" in alarms(pair, "node2"), 60, 0.5)

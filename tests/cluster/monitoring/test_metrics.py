@@ -14,7 +14,7 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import HOST, acquainted, group, until
+from tests.support.cluster.queries import HOST, group_status, until, wait_events_shared
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
@@ -45,7 +45,7 @@ def test_metrics_and_check_follow_a_takeover() -> None:
 
         c.power_off("node1")
         c.wait_served(by="node2")
-        until(lambda: group(c, "node2")["state"] == "started")
+        until(lambda: group_status(c, "node2")["state"] == "started")
         check = c.hbctl("node2", "health")
         assert check.code == 1 and "node1.xiaofei.com is lost" in check.out.partition(" | ")[0], check
         now = c.hbctl("node2", "metrics").out
@@ -67,10 +67,10 @@ def watched(tmp_path: Path) -> Iterator[Cluster]:
         file.write(f"{HOST['node1']} 192.168.100.101 ldirectord::ldirectord.cf\n")
     with Cluster(config=config) as c:
         c.start()
-        acquainted(c)
+        wait_events_shared(c)
         for node, place in zip(HOST, NODES, strict=True):
             background(c, node, sys.executable, "-m", "hbcore.cli.hbctl", "metrics", "--listen", place)
-        logs = c.folder("node1", "log")
+        logs = c.directory("node1", "log")
         shutil.copy(FILES / "prometheus-rules.yml", logs)
         (logs / "prometheus.yml").write_text(CONFIG)
         options = ("--config.file=/var/log/prometheus.yml", "--storage.tsdb.path=/run/prometheus")
@@ -97,7 +97,7 @@ def series(c: Cluster, expression: str) -> list[tuple[set[str], float]]:
 def test_each_panel_of_the_dashboard_has_data_from_a_real_prometheus(watched: Cluster) -> None:
     """Grafana itself is in no registry that we may use: its part here is to write the cluster's name for $cluster."""
     watched.kill("node1", "web")  # a failure
-    watched.ping(False)  # an alarm
+    watched.set_ping_node(False)  # an alarm
     until(lambda: len(series(watched, f'hbcore_info{{cluster="{HOST["node1"]}"}}')) == 2, 20)
     for panel in DASHBOARD["panels"]:
         for target in panel["targets"]:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.membership import NODES, files, together
-from tests.support.cluster.queries import until, write
+from tests.support.cluster.membership import NODES, wait_members, write_config
+from tests.support.cluster.queries import until, write_file
 
 
 def ip(c: Cluster, node: str, line: str) -> None:
@@ -19,14 +19,16 @@ def ip(c: Cluster, node: str, line: str) -> None:
 def test_group_moves_when_its_second_interface_loses_carrier() -> None:
     nodes = NODES[:2]
     with Cluster(nodes=nodes) as c:
-        files(c, nodes)
+        write_config(c, nodes)
         for node in nodes:
-            write(c.folder(node, "config") / "haresources", "node1 192.168.100.100/24/eth0 10.8.1.100/24/back httpd\n")
+            write_file(
+                c.directory(node, "config") / "haresources", "node1 192.168.100.100/24/eth0 10.8.1.100/24/back httpd\n"
+            )
         c.start()
         for node in nodes:
             for line in ("link add back type veth peer name port", "link set port up", "link set back up"):
                 ip(c, node, line)
-        together(c, *nodes)
+        wait_members(c, *nodes)
         c.wait_served(by="node1")
         ip(c, "node1", "link set port down")
         c.wait_served(by="node2")

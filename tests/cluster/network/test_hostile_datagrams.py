@@ -23,14 +23,14 @@ from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import (
     HOST,
     alarms,
+    assert_no_split_brain,
     assert_nothing_lost,
     assert_one_owner,
-    at_home,
     events,
-    group,
-    heard,
-    judged,
-    newest,
+    group_status,
+    last_event_id,
+    peer_contact,
+    reset_cluster,
     until,
 )
 from tests.support.cluster.switchover_scenario import TEMPLATE
@@ -49,13 +49,13 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     of_two = shutil.copytree(TEMPLATE, tmp_path_factory.mktemp("datagrams") / "ha.d")
     with Cluster(nodes=NODES, config=of_two) as c:
         c.start()
-        at_home(c)
+        reset_cluster(c)
         yield c
 
 
 @pytest.fixture
 def c(shared: Cluster) -> Cluster:
-    at_home(shared)
+    reset_cluster(shared)
     return shared
 
 
@@ -129,7 +129,7 @@ def standing(c: Cluster, node: str) -> tuple[Any, ...]:
     (g,) = status["groups"]
     return (
         g["node"], g["state"], g["epoch"], g["wanted"], status["rules"], shown,
-        [(n["name"], n["state"], n["heard"], n["incarnation"]) for n in status["nodes"]], heard(c, node),
+        [(n["name"], n["state"], n["heard"], n["incarnation"]) for n in status["nodes"]], peer_contact(c, node),
         c.pids(node, "pulse"), sorted(c.pids(node, "web")),
         min(c.pids(node, "daemon")),  # a child looks like the daemon between fork and exec
     )  # fmt: skip
@@ -138,9 +138,9 @@ def standing(c: Cluster, node: str) -> tuple[Any, ...]:
 @contextmanager
 def nothing_changes(c: Cluster) -> Iterator[None]:
     """Status, epochs, rules, processes and events of both nodes; and every echo is answered."""
-    before = {node: (standing(c, node), newest(c, node)) for node in HOST}
-    with judged(c):
-        begun = c.do("heal")["at"]
+    before = {node: (standing(c, node), last_event_id(c, node)) for node in HOST}
+    with assert_no_split_brain(c):
+        begun = c.call_lab("heal")["at"]
         yield
         assert_nothing_lost(c.report(begun))
     for node, (stood, after) in before.items():
@@ -176,7 +176,7 @@ def test_what_was_recorded_is_replayed(c: Cluster, restart: bool) -> None:
         c.power_off("node1")
         c.wait_served(by="node2")
         c.power_on("node1")
-        at_home(c)
+        reset_cluster(c)
     with nothing_changes(c), counting(c) as seen:
         said = attack(c, "replay", "/tmp/kept", 20, RATE)
     for node in HOST:
@@ -194,11 +194,11 @@ def test_a_dead_owner_cannot_be_replayed_alive(c: Cluster) -> None:
     attack(c, "record", 3, "/tmp/kept")
     line = f"{sys.executable} -m tests.support.processes.attacker replay /tmp/kept 60 300"
     assert c.run("node3", "sh", "-c", f"setsid {line} >/tmp/replayed 2>&1 &").code == 0
-    with judged(c):
+    with assert_no_split_brain(c):
         off = c.power_off("node1")["at"]
         c.wait_served(by="node2")
         assert c.report(off)["echo"]["ms"] < 2000
-        assert heard(c, "node2") == "lost"
+        assert peer_contact(c, "node2") == "lost"
         on = c.power_on("node1")["at"]
         c.wait_served(by="node1", timeout=20)
         print(f"home after {time.monotonic() - on:.1f} s under replay")
@@ -224,10 +224,10 @@ def test_who_has_the_key_and_hears_the_nonce_kills_nobody(c: Cluster, seed: int)
     )
     c.power_off("node2")
     c.power_on("node2")
-    at_home(c)
+    reset_cluster(c)
     until(lambda: not alarms(c, "node1") and not alarms(c, "node2"), 15)
-    assert group(c, "node2")["node"] == HOST["node1"]
+    assert group_status(c, "node2")["node"] == HOST["node1"]
     assert_one_owner(c.watch(1))
     for node in HOST:
-        text = (c.folder(node, "log") / "hbcored.err").read_text()
+        text = (c.directory(node, "log") / "hbcored.err").read_text()
         assert "Traceback" not in text, text[-2000:]

@@ -13,8 +13,8 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.hotplug import BRIDGE, WIRE, cable
-from tests.support.cluster.queries import HOST, codes, until
+from tests.support.cluster.hotplug import BRIDGE, VETH, add_second_link
+from tests.support.cluster.queries import HOST, event_codes, until
 
 pytestmark = pytest.mark.system
 
@@ -45,23 +45,23 @@ def test_a_device_is_used_as_soon_as_it_appears(tmp_path: Path) -> None:
     config = tmp_path / "ha.d"
     shutil.copytree(TEMPLATE_DIR, config)
     with (config / "ha.cf").open("a") as file:
-        file.write(f"mcast {WIRE} 225.100.0.2 694 1 0\n")
+        file.write(f"mcast {VETH} 225.100.0.2 694 1 0\n")
     with (config / "haresources").open("a") as file:
         file.write(f"{HOST['node1']} {LATE}/24/{BRIDGE}\n")
     with Cluster(config=config) as c:
         c.start()
         c.wait_served(by="node1")  # all else is served
         for node in HOST:
-            until(lambda node=node: awaited(c, node) == {BRIDGE, WIRE})  # type: ignore[misc]
-            said = (c.folder(node, "log") / "hbcored.err").read_text()
+            until(lambda node=node: awaited(c, node) == {BRIDGE, VETH})  # type: ignore[misc]
+            said = (c.directory(node, "log") / "hbcored.err").read_text()
             assert f"device-awaited: there is no network device {BRIDGE}" in said
         assert late(c, "node1")["state"] == "stopped"
 
         bridge(c, "node2")
         until(lambda: runs(c, "node2"))  # node1 would have it, and cannot
-        cable(c)
+        add_second_link(c)
         for node in HOST:
-            until(lambda node=node: {k["name"]: k["state"] for k in c.status(node)["links"]}[WIRE] == "up")  # type: ignore[misc]
+            until(lambda node=node: {k["name"]: k["state"] for k in c.status(node)["links"]}[VETH] == "up")  # type: ignore[misc]
         bridge(c, "node1")
         until(lambda: runs(c, "node1"))
         until(lambda: not awaited(c, "node1") | awaited(c, "node2"))
@@ -71,7 +71,7 @@ def test_a_device_is_used_as_soon_as_it_appears(tmp_path: Path) -> None:
         until(lambda: late(c, "node1")["state"] == "stopped")
         bridge(c, "node1")  # of the same name, with another index
         until(lambda: runs(c, "node1"))
-        assert not {"start-failed", "stop-failed"} & set(codes(c, "node1"))
+        assert not {"start-failed", "stop-failed"} & set(event_codes(c, "node1"))
 
 
 @pytest.mark.needs("ip")
@@ -96,4 +96,4 @@ def test_a_card_that_becomes_a_port_of_a_bridge_is_named_and_causes_no_takeover(
 
         until(told)
         assert "eth0 is a port of br7" in c.hbctl("node2", "check").out
-        assert not {"claiming", "taken-over"} & set(codes(c, "node2"))
+        assert not {"claiming", "taken-over"} & set(event_codes(c, "node2"))

@@ -13,7 +13,16 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import HOST, alarms, at_home, both_hear, group, heard, until, write
+from tests.support.cluster.queries import (
+    HOST,
+    alarms,
+    group_status,
+    peer_contact,
+    reset_cluster,
+    until,
+    wait_two_way,
+    write_file,
+)
 
 pytestmark = pytest.mark.system
 
@@ -47,7 +56,7 @@ def joined(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture
 def c(joined: Cluster) -> Cluster:
-    at_home(joined)
+    reset_cluster(joined)
     until(lambda: all(up(joined, node) for node in HOST))
     return joined
 
@@ -97,12 +106,12 @@ def test_a_group_of_ping_nodes_is_one_control(c: Cluster) -> None:
     for node in HOST:
         assert [ping["name"] for ping in c.status(node)["pings"]] == ["routers"], "the gateway is not asked beside it"
     until(lambda: all(c.status(node)["pings"][0]["state"] == "up" for node in HOST))
-    c.ping(False)
+    c.set_ping_node(False)
     until(lambda: all("alarm-control" in alarms(c, node) for node in HOST))
     assert "routers" in alarms(c, "node1")["alarm-control"]
-    c.ping(True)
+    c.set_ping_node(True)
     until(lambda: not any("alarm-control" in alarms(c, node) for node in HOST))
-    assert group(c, "node1")["state"] == "started"
+    assert group_status(c, "node1")["state"] == "started"
 
 
 def test_a_rule_of_this_machine_is_named(c: Cluster) -> None:
@@ -111,7 +120,7 @@ def test_a_rule_of_this_machine_is_named(c: Cluster) -> None:
     said(c, "node2", "`inet fw input`", "UDP port 694")
     until(lambda: all("ours do not arrive" in reason for reason in reasons(c, "node1")))
     assert c.run("node2", "nft", "delete", "table", "inet", "fw").code == 0
-    both_hear(c)
+    wait_two_way(c)
 
 
 @pytest.mark.slow
@@ -125,11 +134,11 @@ def test_a_rule_of_the_old_iptables_is_named_too(c: Cluster) -> None:
     said(c, "node2", "tables-legacy -t filter INPUT`", "UDP port 694")
     for family in ("ip", "ip6"):
         assert c.run("node2", f"{family}tables-legacy", "-D", *rule).code == 0
-    both_hear(c)
+    wait_two_way(c)
 
 
 def test_what_is_lost_on_the_way_is_not_blamed_on_this_machine(c: Cluster) -> None:
-    c.cut_beats()
+    c.cut_heartbeats()
     said(c, "node1", "The firewall here does not drop them")
 
 
@@ -140,12 +149,12 @@ def test_a_cable_that_is_out(c: Cluster) -> None:
 
 
 def test_another_key(c: Cluster) -> None:
-    keys = c.folder("node2", "config") / "authkeys"
+    keys = c.directory("node2", "config") / "authkeys"
     old = keys.read_text()
-    write(keys, KEYS.format("anotherkeyanotherkey"))
+    write_file(keys, KEYS.format("anotherkeyanotherkey"))
     c.kill("node2", "pulse", "HUP")
-    until(lambda: heard(c, "node1") == "lost")
+    until(lambda: peer_contact(c, "node1") == "lost")
     said(c, "node1", "signed with a key 2 that differs")
-    write(keys, old)
+    write_file(keys, old)
     c.kill("node2", "pulse", "HUP")
-    both_hear(c)
+    wait_two_way(c)

@@ -16,19 +16,19 @@ from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import (
     HOST,
-    MOVES,
-    acquainted,
+    MOVE_CODES,
     alarms,
+    assert_no_split_brain,
     assert_nothing_lost,
-    at_home,
-    both_hear,
-    codes,
-    heard,
-    judged,
-    newest,
+    event_codes,
+    last_event_id,
+    peer_contact,
+    reset_cluster,
     until,
+    wait_events_shared,
+    wait_two_way,
 )
-from tests.support.net.null_modem import Cable
+from tests.support.net.null_modem import NullModem
 
 pytestmark = pytest.mark.system
 
@@ -38,28 +38,28 @@ CUT_S = 8.0
 
 
 @pytest.fixture(scope="module")
-def joined(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, Cable]]:
+def joined(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, NullModem]]:
     config: Path = tmp_path_factory.mktemp("serial") / "ha.d"
     shutil.copytree(TEMPLATE_DIR, config)
     (config / "ha.cf").write_text((config / "ha.cf").read_text() + f"baud {BAUD}\nserial {LINE}\n")
     with Cluster(config=config) as c:
-        a, b = (c.folder(node, "config") / "line" for node in HOST)
-        with Cable(a, b, BAUD) as cable:
+        a, b = (c.directory(node, "config") / "line" for node in HOST)
+        with NullModem(a, b, BAUD) as cable:
             c.start()
             c.wait_served(by="node1", timeout=40)
             yield c, cable
 
 
 @pytest.fixture
-def c(joined: tuple[Cluster, Cable]) -> Cluster:
-    at_home(joined[0])
-    acquainted(joined[0])  # the process of the channel has started: the emulated line gets its processor again
+def c(joined: tuple[Cluster, NullModem]) -> Cluster:
+    reset_cluster(joined[0])
+    wait_events_shared(joined[0])  # the process of the channel has started: the emulated line gets its processor again
     until(lambda: all(links(joined[0], node)["line"]["state"] == "up" for node in HOST))
     return joined[0]
 
 
 @pytest.fixture
-def cable(joined: tuple[Cluster, Cable]) -> Cable:
+def cable(joined: tuple[Cluster, NullModem]) -> NullModem:
     return joined[1]
 
 
@@ -71,7 +71,7 @@ def stays_whole(c: Cluster, seconds: float = CUT_S) -> None:
     """All the time both hear each other two-way, by the line alone."""
     end = time.monotonic() + seconds
     while time.monotonic() < end:
-        assert [heard(c, node) for node in HOST] == ["two-way"] * 2
+        assert [peer_contact(c, node) for node in HOST] == ["two-way"] * 2
         time.sleep(0.2)
     for node in HOST:
         assert {name: link["state"] for name, link in links(c, node).items()} == {"eth0": "down", "line": "up"}
@@ -79,46 +79,46 @@ def stays_whole(c: Cluster, seconds: float = CUT_S) -> None:
 
 @pytest.mark.slow
 def test_heartbeats_on_the_network_are_cut_and_nobody_minds(c: Cluster) -> None:
-    after = {node: newest(c, node) for node in HOST}
-    with judged(c):
-        cut = c.cut_beats()["at"]
+    after = {node: last_event_id(c, node) for node in HOST}
+    with assert_no_split_brain(c):
+        cut = c.cut_heartbeats()["at"]
         until(lambda: all(links(c, node)["eth0"]["state"] == "down" for node in HOST))
         stays_whole(c)
         assert_nothing_lost(c.report(cut))
     for node in HOST:
-        assert not MOVES & set(codes(c, node, after[node])), codes(c, node)
+        assert not MOVE_CODES & set(event_codes(c, node, after[node])), event_codes(c, node)
         assert alarms(c, node).keys() == {"alarm-link"}, "only one way is left"
 
 
 def test_every_network_link_is_cut_and_the_cluster_stays_whole(c: Cluster) -> None:
     """Neither reaches the ping node: nothing moves, and nothing has moved when the cables are back."""
-    after = {node: newest(c, node) for node in HOST}
-    with judged(c):
+    after = {node: last_event_id(c, node) for node in HOST}
+    with assert_no_split_brain(c):
         for node in HOST:
             c.cut_link(node)
         until(lambda: all(links(c, node)["eth0"]["state"] == "down" for node in HOST))
         stays_whole(c)
         c.heal()
         c.wait_served(by="node1", timeout=10)
-        both_hear(c)
+        wait_two_way(c)
     for node in HOST:
-        assert not MOVES & set(codes(c, node, after[node])), codes(c, node)
+        assert not MOVE_CODES & set(event_codes(c, node, after[node])), event_codes(c, node)
 
 
 @pytest.mark.slow
 def test_the_owners_cable_is_out_and_it_hands_over(c: Cluster) -> None:
     """By the line it is told that the other node reaches the ping node: a planned move, no deadtime to wait for."""
-    with judged(c):
+    with assert_no_split_brain(c):
         cut = c.cut_link("node1")["at"]
         c.wait_served(by="node2")
-        assert [heard(c, node) for node in HOST] == ["two-way"] * 2
+        assert [peer_contact(c, node) for node in HOST] == ["two-way"] * 2
         assert c.report(cut)["echo"]["ms"] < 3000
         c.heal()
         c.wait_served(by="node1", timeout=30)
 
 
 def test_orders_go_over_the_line(c: Cluster) -> None:
-    c.cut_beats()
+    c.cut_heartbeats()
     assert c.hbctl("node2", "standby", "node1", "--wait").code == 0
     c.wait_served(by="node2")
     assert c.hbctl("node1", "online", "node1").code == 0
@@ -126,11 +126,11 @@ def test_orders_go_over_the_line(c: Cluster) -> None:
 
 
 @pytest.mark.slow
-def test_the_cable_is_unplugged_and_plugged_in(c: Cluster, cable: Cable) -> None:
-    cable.do("unplug")
+def test_the_cable_is_unplugged_and_plugged_in(c: Cluster, cable: NullModem) -> None:
+    cable.send_command("unplug")
     until(lambda: links(c, "node1")["line"]["state"] == "down")
     until(lambda: f"there is no {LINE}" in str(links(c, "node1")["line"]["reason"]))
-    assert [heard(c, node) for node in HOST] == ["two-way"] * 2
-    cable.do("plug")
+    assert [peer_contact(c, node) for node in HOST] == ["two-way"] * 2
+    cable.send_command("plug")
     until(lambda: all(links(c, node)["line"]["state"] == "up" for node in HOST))
     until(lambda: links(c, "node1")["line"]["reason"] is None)

@@ -46,7 +46,7 @@ ONLINE = '{"jsonrpc": "2.0", "id": 1, "method": "act", "params": {"verb": "onlin
 
 
 def _codes(c: Cluster, asked: str, of: str) -> list[str]:
-    found: Any = c.ask(asked, "events", limit=1000)
+    found: Any = c.call_api(asked, "events", limit=1000)
     return [event["code"] for event in found if event["node"] == HOST[of]]
 
 
@@ -79,7 +79,7 @@ def test_each_node_knows_what_happened_on_the_other_and_strangers_learn_nothing(
         assert c.run("node2", sys.executable, "-c", CONNECT, there, "1000", own).out in ("tls 0\n", "closed SSLError\n")
 
         for node in HOST:
-            (c.folder(node, "config") / "authkeys").write_text(STRONG)
+            (c.directory(node, "config") / "authkeys").write_text(STRONG)
         for node in HOST:
             c.kill(node, "pulse", "HUP")
         until(lambda: _asked(c) == ("admin", "done"))

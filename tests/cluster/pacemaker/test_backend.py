@@ -14,8 +14,8 @@ from typing import Any
 
 import pytest
 
-from tests.support.cluster.harness import Cluster, Ran
-from tests.support.cluster.pacemaker import NODES, REQUIREMENTS, START_S, online, status, where
+from tests.support.cluster.harness import Cluster, RunResult
+from tests.support.cluster.pacemaker import NODES, REQUIREMENTS, START_TIMEOUT_S, online_nodes, status, website_owner
 from tests.support.cluster.queries import until
 
 pytestmark = REQUIREMENTS
@@ -25,7 +25,7 @@ pytestmark = REQUIREMENTS
 def c() -> Iterator[Cluster]:
     with Cluster(command=(sys.executable, "-m", "hbcore.lab.pacemaker"), nodes=NODES) as cluster:
         cluster.start()
-        until(lambda: where(cluster) and len(online(cluster)) == 3, START_S, 0.5)
+        until(lambda: website_owner(cluster) and len(online_nodes(cluster)) == 3, START_TIMEOUT_S, 0.5)
         yield cluster
 
 
@@ -41,7 +41,7 @@ def test_all_that_is_there_is_shown(c: Cluster) -> None:
     assert found["quorum"] == {"quorate": True, "votes": 3, "expected": 3, "mode": "stop", "forced": False}
     assert {(link["peer"], link["state"]) for link in found["links"]} == {("node2", "up"), ("node3", "up")}
     group = website(c)
-    assert (group["kind"], group["state"], group["node"]) == ("group", "started", where(c))
+    assert (group["kind"], group["state"], group["node"]) == ("group", "started", website_owner(c))
     assert [(one["name"], one["state"]) for one in group["resources"]] == [
         ("website-ip", "started"), ("website-httpd", "started")
     ]  # fmt: skip
@@ -51,7 +51,10 @@ def test_all_that_is_there_is_shown(c: Cluster) -> None:
 def test_other_monitoring_is_told_the_same(c: Cluster) -> None:
     lines = c.hbctl("node2", "metrics").out.splitlines()
     assert 'hbcore_group_state{cluster="demo",group="website",state="started"} 1.0' in lines
-    assert f'hbcore_group_here{{cluster="demo",group="website",node="node2"}} {float(where(c) == "node2")}' in lines
+    assert (
+        f'hbcore_group_here{{cluster="demo",group="website",node="node2"}} {float(website_owner(c) == "node2")}'
+        in lines
+    )
     check = c.hbctl("node2", "health")
     assert check.code == 0 and check.out.startswith("HBTUI OK - 3 of 3 nodes online"), check
 
@@ -66,16 +69,16 @@ def test_a_window_on_three_nodes_shows_each_event_once(c: Cluster) -> None:
         )
 
     # one more may come between the questions
-    until(lambda: len(told := {done(node) for node in NODES}) == 1 and told != {frozenset()}, START_S)
+    until(lambda: len(told := {done(node) for node in NODES}) == 1 and told != {frozenset()}, START_TIMEOUT_S)
 
 
 def test_a_group_is_moved_and_sent_home(c: Cluster) -> None:
     """ClusterLabs/pcs#697: a move left a rule behind for ever, and nothing told of it."""
-    to = next(node for node in NODES if node != where(c))
+    to = next(node for node in NODES if node != website_owner(c))
     plan = c.hbctl("node1", "group", "move", "website", to, "--dry-run").out
     assert f"-> {to}" in plan and "crm_resource --resource website --move" in plan
     assert c.hbctl("node1", "group", "move", "website", to, "--yes", "--wait").code == 0
-    assert where(c) == to
+    assert website_owner(c) == to
     (rule,) = status(c)["rules"]
     assert (rule["kind"], rule["node"]) == ("pin", to) and rule["expires"]
     assert c.hbctl("node1", "group", "clear", "website", "--yes", "--wait").code == 0
@@ -83,12 +86,12 @@ def test_a_group_is_moved_and_sent_home(c: Cluster) -> None:
 
 
 def test_a_node_is_put_to_standby_and_back(c: Cluster) -> None:
-    node = where(c)
+    node = website_owner(c)
     assert c.hbctl("node1", "standby", node, "--yes", "--wait").code == 0
-    assert where(c) not in ("", node)
+    assert website_owner(c) not in ("", node)
     assert next(one["state"] for one in status(c)["nodes"] if one["name"] == node) == "standby"
     assert c.hbctl("node1", "online", node, "--yes", "--wait").code == 0
-    assert online(c) == set(NODES)
+    assert online_nodes(c) == set(NODES)
 
 
 def test_a_group_is_stopped_and_the_reason_is_said(c: Cluster) -> None:
@@ -98,17 +101,17 @@ def test_a_group_is_stopped_and_the_reason_is_said(c: Cluster) -> None:
     assert (group["state"], group["wanted"]) == ("stopped", "stopped")
     assert group["why"][0]["text"] == "website was stopped on request. Start it: hbctl group start website"
     assert c.hbctl("node1", "group", "start", "website", "--yes", "--wait").code == 0
-    assert where(c)
+    assert website_owner(c)
 
 
 def test_a_restart_a_ban_and_maintenance(c: Cluster) -> None:
-    here, began = where(c), website(c)["since"]
+    here, began = website_owner(c), website(c)["since"]
     time.sleep(1)  # Pacemaker counts in seconds
     assert c.hbctl("node1", "group", "restart", "website", "--yes", "--wait").code == 0
-    assert where(c) == here and website(c)["since"] > began
+    assert website_owner(c) == here and website(c)["since"] > began
     assert "Name the node" in c.hbctl("node1", "group", "ban", "website", "--yes").err
     assert c.hbctl("node1", "group", "ban", "website", here, "--yes", "--wait").code == 0
-    assert where(c) not in ("", here)
+    assert website_owner(c) not in ("", here)
     assert c.hbctl("node1", "group", "clear", "website", "--yes", "--wait").code == 0
     assert c.hbctl("node1", "maintenance", "on", "--yes", "--wait").code == 0
     assert "The cluster is in maintenance mode" in status(c)["alarms"][0]["text"]
@@ -119,28 +122,28 @@ def test_a_restart_a_ban_and_maintenance(c: Cluster) -> None:
 
 
 def test_what_if_a_machine_dies_is_answered_and_changes_nothing(c: Cluster) -> None:
-    before = where(c)
+    before = website_owner(c)
     said = c.hbctl("node1", "whatif", before).out
     assert f"move  website  {before} -> " in said and "A majority remains: 2 votes of the 2" in said, said
     other = next(node for node in NODES if node not in (before, "node1")) if before != "node1" else "node2"
     said = c.hbctl("node1", "whatif", before, other).out
     assert "No majority remains: 1 vote, and it takes 2" in said and "no quorum" in said, said
-    assert (where(c), online(c)) == (before, set(NODES))
+    assert (website_owner(c), online_nodes(c)) == (before, set(NODES))
 
 
 def test_what_runs_nowhere_says_why_for_each_node(c: Cluster) -> None:
     """ClusterLabs/pcs#18: it was told to start, nothing happened, and nothing said why. Here each node has a reason."""
-    here = where(c)
+    here = website_owner(c)
     one, two = (node for node in NODES if node != here)
     ban = f"crm_resource --ban -r website -N {two} --lifetime=PT1H"
     for line in (f"crm_attribute -t nodes -N {one} -n maintenance -v true", ban, f"crm_standby -N {here} -v on"):
         assert c.run("node1", *line.split()).code == 0
     parts = (f"{one} is in maintenance", f"keeps it off {two} until", f"{here} is in standby")
-    until(lambda: (why := website(c)["why"]) and all(part in why[0]["text"] for part in parts), START_S, 0.3)
+    until(lambda: (why := website(c)["why"]) and all(part in why[0]["text"] for part in parts), START_TIMEOUT_S, 0.3)
     for line in (f"crm_standby -N {here} -D", "crm_resource --clear -r website",
                  f"crm_attribute -t nodes -N {one} -n maintenance -D"):  # fmt: skip
         assert c.run("node1", *line.split()).code == 0
-    until(lambda: where(c), START_S, 0.3)
+    until(lambda: website_owner(c), START_TIMEOUT_S, 0.3)
 
 
 FOLLOW = """
@@ -165,7 +168,7 @@ def test_a_change_made_elsewhere_is_seen_and_an_older_plan_refused(c: Cluster) -
     done = c.run("node1", sys.executable, "-c", FOLLOW, timeout=90)
     assert done.out.split() == ["False", "state-changed"], done
     assert c.run("node1", *["crm_standby", "-N", "node3", "-D"]).code == 0
-    until(lambda: online(c) == set(NODES) and where(c), START_S, 0.3)
+    until(lambda: online_nodes(c) == set(NODES) and website_owner(c), START_TIMEOUT_S, 0.3)
 
 
 TOGETHER = """
@@ -250,10 +253,12 @@ def test_a_part_without_a_majority_says_so(c: Cluster) -> None:
     fencing = "crm_attribute", "--type", "crm_config", "--name", "stonith-enabled", "--update"
     assert c.run("node1", *fencing, "false").code == 0  # else it is off before it can say anything
     c.cut_link("node3")
-    until(lambda: any(one["code"] == "pcmk-why-no-quorum" for one in status(c, "node3")["alarms"]), START_S, 0.3)
+    until(
+        lambda: any(one["code"] == "pcmk-why-no-quorum" for one in status(c, "node3")["alarms"]), START_TIMEOUT_S, 0.3
+    )
     assert status(c)["quorum"]["quorate"] and not status(c, "node3")["quorum"]["quorate"]
     c.heal()
-    until(lambda: online(c) == set(NODES) and where(c), START_S, 0.5)
+    until(lambda: online_nodes(c) == set(NODES) and website_owner(c), START_TIMEOUT_S, 0.5)
     assert c.run("node1", *fencing, "true").code == 0
 
 
@@ -261,21 +266,25 @@ def test_a_part_without_a_majority_says_so(c: Cluster) -> None:
 def test_a_frozen_machine_holds_up_no_answer(c: Cluster) -> None:
     """ClusterLabs/pcs#52: the status hung for minutes, since it asked a machine that hung."""
     c.freeze("node3", whole=True)
-    until(lambda: next(one for one in status(c)["nodes"] if one["name"] == "node3")["state"] == "offline", START_S, 0.3)
+    until(
+        lambda: next(one for one in status(c)["nodes"] if one["name"] == "node3")["state"] == "offline",
+        START_TIMEOUT_S,
+        0.3,
+    )
     c.power_on("node3")  # it was fenced
-    until(lambda: online(c) == set(NODES) and where(c), START_S, 0.5)
+    until(lambda: online_nodes(c) == set(NODES) and website_owner(c), START_TIMEOUT_S, 0.5)
 
 
 def test_a_machine_is_switched_off_by_its_device_and_its_group_starts_elsewhere(c: Cluster) -> None:
-    node = next(node for node in ("node2", "node3") if node != where(c))
+    node = next(node for node in ("node2", "node3") if node != website_owner(c))
     assert c.hbctl("node1", "group", "move", "website", node, "--yes", "--wait").code == 0
     plan = c.hbctl("node1", "fence", node, "--dry-run").out
     assert f"{node} loses its power at once" in plan and re.search("move +website", plan), plan
     assert c.hbctl("node1", "fence", node, "--yes", "--wait").code == 0
-    assert where(c) not in ("", node)
+    assert website_owner(c) not in ("", node)
     assert any(f"{node}: off asked for by node1: success" in line for line in events(c))
     c.power_on(node)
-    until(lambda: online(c) == set(NODES), START_S, 0.5)
+    until(lambda: online_nodes(c) == set(NODES), START_TIMEOUT_S, 0.5)
     assert c.hbctl("node1", "group", "clear", "website", "--yes", "--wait").code == 0
     done = c.hbctl("node1", "fence", "node1", "--yes")
     assert done.code and "node1 is this node" in done.err, done
@@ -291,34 +300,40 @@ DEAF = "stonith:fence_legacy::plugin=none"
 def test_a_machine_whose_switch_does_not_answer_is_confirmed_off_by_hand(c: Cluster) -> None:
     assert c.hbctl("node1", "group", "delete", "power", "--yes").code == 0
     c.hbctl("node1", "group", "add", DEAF, "--name", "deaf", "--yes")
-    if where(c) != "node2":
+    if website_owner(c) != "node2":
         assert c.hbctl("node1", "group", "move", "website", "node2", "--yes", "--wait").code == 0
     done = c.hbctl("node1", "fence", "node2", "--confirm-off")
     assert done.code and "Nothing waits for node2" in done.err, done
     c.power_off("node2")
-    until(lambda: any("hbctl fence node2 --confirm-off" in alarm["text"] for alarm in status(c)["alarms"]), every=0.3)
+    until(
+        lambda: any("hbctl fence node2 --confirm-off" in alarm["text"] for alarm in status(c)["alarms"]), interval=0.3
+    )
     time.sleep(3)
-    assert where(c) == "node2"  # as far as anyone knows
+    assert website_owner(c) == "node2"  # as far as anyone knows
     done = c.hbctl("node1", "fence", "node2", "--confirm-off", "--no-wait")
     assert done.code == 0, done
-    until(lambda: where(c) in ("node1", "node3"), START_S, 0.3)
+    until(lambda: website_owner(c) in ("node1", "node3"), START_TIMEOUT_S, 0.3)
     assert c.hbctl("node1", "group", "delete", "deaf", "--yes").code == 0
     assert c.hbctl("node1", "group", "add", "stonith:fence_lab", "--name", "power", "--yes").code == 0
     c.power_on("node2")
-    until(lambda: online(c) == set(NODES), START_S, 0.5)
+    until(lambda: online_nodes(c) == set(NODES), START_TIMEOUT_S, 0.5)
 
 
 def test_a_lost_machine_is_seen_on_the_links_before_pacemaker_knows_it(c: Cluster) -> None:
-    gone = next(node for node in ("node2", "node3") if node != where(c))
+    gone = next(node for node in ("node2", "node3") if node != website_owner(c))
     living = [node for node in NODES if node != gone]
     for node in living:  # Pacemaker learns of it a second later; here only when it may
         assert c.run(node, "pkill", "-STOP", "-x", "pacemaker-contr").code == 0
     c.power_off(gone)
-    until(lambda: any(link["state"] == "down" for link in status(c)["links"]), every=0.1)
-    assert gone in online(c)
+    until(lambda: any(link["state"] == "down" for link in status(c)["links"]), interval=0.1)
+    assert gone in online_nodes(c)
     for node in living:
         assert c.run(node, "pkill", "-CONT", "-x", "pacemaker-contr").code == 0
-    until(lambda: next(one for one in status(c)["nodes"] if one["name"] == gone)["state"] == "offline", START_S, 0.3)
+    until(
+        lambda: next(one for one in status(c)["nodes"] if one["name"] == gone)["state"] == "offline",
+        START_TIMEOUT_S,
+        0.3,
+    )
 
 
 def test_where_pacemaker_does_not_run_one_sentence_says_so(c: Cluster) -> None:
@@ -328,6 +343,6 @@ def test_where_pacemaker_does_not_run_one_sentence_says_so(c: Cluster) -> None:
         until(lambda program=program: c.run("node1", "pgrep", "-x", program).code, 60, 0.3)  # type: ignore[misc]
         time.sleep(0.1)
     # what is asked at the very moment only loses its connection
-    done = until(lambda: "start pacemaker" in (run := c.hbctl("node1", "status")).err and run, START_S, 0.5)
-    assert isinstance(done, Ran) and done.code, done
+    done = until(lambda: "start pacemaker" in (run := c.hbctl("node1", "status")).err and run, START_TIMEOUT_S, 0.5)
+    assert isinstance(done, RunResult) and done.code, done
     assert len(done.err.strip().splitlines()) == 1, done

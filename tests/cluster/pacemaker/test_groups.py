@@ -13,9 +13,17 @@ from functools import partial
 
 import pytest
 
-from tests.support.api.client_probe import PROBE
+from tests.support.api.client_probe import PROBE_SOURCE
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.pacemaker import NODES, REQUIREMENTS, START_S, mon, online, status, where
+from tests.support.cluster.pacemaker import (
+    NODES,
+    REQUIREMENTS,
+    START_TIMEOUT_S,
+    crm_mon,
+    online_nodes,
+    status,
+    website_owner,
+)
 from tests.support.cluster.queries import until
 
 pytestmark = REQUIREMENTS
@@ -28,7 +36,7 @@ NOTE = "crm_attribute", "--type", "crm_config", "--name", "note", "--update"
 def c() -> Iterator[Cluster]:
     with Cluster(command=(sys.executable, "-m", "hbcore.lab.pacemaker"), nodes=NODES) as cluster:
         cluster.start()
-        until(lambda: where(cluster) and len(online(cluster)) == 3, START_S, 0.5)
+        until(lambda: website_owner(cluster) and len(online_nodes(cluster)) == 3, START_TIMEOUT_S, 0.5)
         yield cluster
 
 
@@ -56,7 +64,7 @@ def test_a_group_comes_changes_and_goes(c: Cluster) -> None:
     assert "inet 192.168.100.102/24" in c.run("node2", "ip", "address").out
 
     assert c.hbctl("node1", "group", "delete", "shop", "--yes").code == 0
-    assert list(groups(c)) == ["website"] and "shop" not in mon(c)
+    assert list(groups(c)) == ["website"] and "shop" not in crm_mon(c)
     left = c.run("node2", "ip", "address").out  # the website's own address may be there
     assert "inet 192.168.100.101" not in left and "inet 192.168.100.102" not in left
 
@@ -83,16 +91,16 @@ def test_a_dry_run_and_a_wrong_word_change_nothing(c: Cluster) -> None:
 def test_what_others_change_meanwhile_stays(c: Cluster) -> None:
     """ClusterLabs/crmsh#1201: one tool wrote back the whole configuration, and with it what it had been before."""
     words = ["add", IP, DUMMY, "--name", "shop"]
-    shown = c.ask("node1", "draft", timeout=START_S, words=words)
+    shown = c.call_api("node1", "draft", timeout=START_TIMEOUT_S, words=words)
     assert c.run("node1", *NOTE, "1").code == 0
-    assert c.ask("node1", "apply", timeout=START_S, words=words, base=shown["base"])["refused"] is None
+    assert c.call_api("node1", "apply", timeout=START_TIMEOUT_S, words=words, base=shown["base"])["refused"] is None
     assert c.run("node1", *NOTE[:-1], "--query", "--quiet").out.strip() == "1"
 
     words = ["edit", "shop", "--set", "shop-ip", "192.168.100.103/24"]
-    shown = c.ask("node1", "draft", timeout=START_S, words=words)
+    shown = c.call_api("node1", "draft", timeout=START_TIMEOUT_S, words=words)
     address = "crm_resource", "--resource", "shop-ip", "--set-parameter", "ip", "--parameter-value", "192.168.100.104"
     assert c.run("node1", *address).code == 0
-    refused = c.ask("node1", "apply", timeout=START_S, words=words, base=shown["base"])["refused"]
+    refused = c.call_api("node1", "apply", timeout=START_TIMEOUT_S, words=words, base=shown["base"])["refused"]
     assert refused["code"] == "state-changed"
     assert c.hbctl("node1", "group", "delete", "shop", "--yes").code == 0
 
@@ -114,26 +122,30 @@ def test_what_is_taken_away_interrupts_no_more_than_the_review_says(c: Cluster) 
 def test_a_clone_is_stopped_before_it_is_deleted(c: Cluster) -> None:
     clone = '<clone id="many"><primitive id="one" class="ocf" provider="heartbeat" type="Dummy"/></clone>'
     assert c.run("node1", "cibadmin", "--create", "--scope", "resources", "--xml-text", clone).code == 0
-    until(lambda: [len(one["placements"]) for one in status(c)["groups"] if one["name"] == "many"] == [3], START_S, 0.3)
+    until(
+        lambda: [len(one["placements"]) for one in status(c)["groups"] if one["name"] == "many"] == [3],
+        START_TIMEOUT_S,
+        0.3,
+    )
     done = c.hbctl("node1", "group", "delete", "many", "--yes")
     assert done.code == 0 and "many is stopped first" in done.out, done
-    assert 'id="one"' not in mon(c)
+    assert 'id="one"' not in crm_mon(c)
 
 
 def test_no_word_of_a_caller_reaches_a_tool(c: Cluster) -> None:
     """crm_standby is a shell script that splits its arguments, and a viewer may ask for plans."""
     for node in ("node2 --output-to=/run/evil --", "--output-to=/run/evil"):
         for verb in ("standby", "fence", "if-off", "maintenance-on"):
-            plan = c.ask("node1", "plan", timeout=START_S, verb=verb, node=node)
+            plan = c.call_api("node1", "plan", timeout=START_TIMEOUT_S, verb=verb, node=node)
             assert plan["refused"]["code"] == "pcmk-not-there", plan
-    plan = c.ask("node1", "plan", timeout=START_S, verb="cleanup", group="website", resource="--help")
+    plan = c.call_api("node1", "plan", timeout=START_TIMEOUT_S, verb="cleanup", group="website", resource="--help")
     assert plan["refused"]["code"] == "pcmk-no-group"
     assert c.run("node1", "test", "-e", "/run/evil").code == 1
 
 
 def test_what_would_be_in_vain_is_refused_with_its_reason(c: Cluster) -> None:
     """ClusterLabs/pacemaker#3210 and pcs#954: the tools said that it was done, and nothing had happened."""
-    here = where(c)
+    here = website_owner(c)
     done = c.hbctl("node1", "group", "move", "website", here, "--yes")
     assert done.code == 1 and f"website runs on {here} already" in done.err, done
     assert c.hbctl("node1", "group", "unmanage", "website", "--yes", "--wait").code == 0
@@ -149,12 +161,12 @@ def test_a_node_that_no_device_can_switch_off_is_named(c: Cluster) -> None:
     agent = "stonith:fence_lab"
     assert c.hbctl("node1", "group", "edit", "power", "--set", agent, f"{agent}::pcmk_host_list=node1 node2",
                    "--yes").code == 0  # fmt: skip
-    holes = until(lambda: status(c)["protection"]["holes"], START_S, 0.3)
+    holes = until(lambda: status(c)["protection"]["holes"], START_TIMEOUT_S, 0.3)
     assert "No fencing device can switch these nodes off: node3" in holes[0]["text"]
     done = c.hbctl("node1", "group", "edit", "power", "--set", "power", f"{agent}::pcmk_host_lst=node1", "--dry-run")
     assert "Pacemaker knows no parameter pcmk_host_lst" in done.out, done
     assert c.hbctl("node1", "group", "edit", "power", "--set", "power", agent, "--yes").code == 0
-    until(lambda: status(c)["protection"]["holes"] == [], START_S, 0.3)
+    until(lambda: status(c)["protection"]["holes"] == [], START_TIMEOUT_S, 0.3)
 
 
 def test_a_group_made_in_maintenance_is_made(c: Cluster) -> None:
@@ -163,7 +175,7 @@ def test_a_group_made_in_maintenance_is_made(c: Cluster) -> None:
     done = c.hbctl("node1", "group", "add", IP, DUMMY, "--name", "later", "--yes")
     assert done.code == 0 and "The cluster is in maintenance mode" in done.out, done
     assert c.hbctl("node1", "maintenance", "off", "--yes", "--wait").code == 0
-    until(lambda: "later" in groups(c), START_S, 0.3)
+    until(lambda: "later" in groups(c), START_TIMEOUT_S, 0.3)
     assert c.hbctl("node1", "group", "delete", "later", "--yes").code == 0
 
 
@@ -201,8 +213,8 @@ def test_the_service_keeps_the_history_and_lets_viewers_only_look(c: Cluster) ->
     assert "shop-dummy: start on" in events().out
     done = c.run("node1", "sh", "-ec", AGAIN)
     assert done.code == 0, done
-    until(lambda: c.run("node1", "test", "-S", "/run/hbcore/hbcore.sock").code == 0, START_S)
+    until(lambda: c.run("node1", "test", "-S", "/run/hbcore/hbcore.sock").code == 0, START_TIMEOUT_S)
     assert "shop-dummy: start on" in events().out
-    done = c.run("node1", *AS_VIEWER, PROBE, "/run/hbcore/hbcore.sock")
+    done = c.run("node1", *AS_VIEWER, PROBE_SOURCE, "/run/hbcore/hbcore.sock")
     hello, answer = map(json.loads, done.out.splitlines())
     assert (hello["role"], answer["error"]["data"]) == ("viewer", "role-too-low"), done

@@ -16,22 +16,22 @@ from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.queries import (
     GROUP,
     HOST,
+    assert_no_split_brain,
     assert_nothing_lost,
     assert_one_owner,
-    at_home,
-    both_hear,
-    codes,
+    event_codes,
     events,
-    group,
+    group_status,
     has_address,
-    heard,
-    judged,
-    logged,
-    newest,
-    told,
+    last_event_id,
+    peer_contact,
+    read_ha_log,
+    reset_cluster,
     until,
-    web,
-    write,
+    wait_event,
+    wait_two_way,
+    web_pids,
+    write_file,
 )
 
 pytestmark = pytest.mark.needs("nft")
@@ -41,9 +41,9 @@ TURNS = 20
 @pytest.fixture
 def c(shared: tuple[Cluster, Auditor]) -> Iterator[Cluster]:
     c, auditor = shared
-    at_home(c)
+    reset_cluster(c)
     yield c
-    at_home(c)
+    reset_cluster(c)
     auditor.check()
 
 
@@ -53,7 +53,7 @@ def succeed(c: Cluster, node: str) -> None:
     c.kill(node, "pulse", "USR2")
     until(lambda: len(c.pids(node, "pulse")) == 1 and old not in c.pids(node, "pulse"))
     until(lambda: c.pids(node, "daemon") not in ([], daemon))
-    told(c, node, "daemon-resumed")
+    wait_event(c, node, "daemon-resumed")
 
 
 @pytest.mark.slow
@@ -62,10 +62,10 @@ def test_twenty_restarts_lose_no_answer(c: Cluster) -> None:
     """On both nodes in turn: the page stays up, no address changes its owner, no group moves, no beat comes late."""
     peers = {node: next(n for n in HOST if n != node) for node in HOST}
     begun = time.monotonic()
-    with judged(c):
+    with assert_no_split_brain(c):
         for turn in range(TURNS):
             node = ("node1", "node2")[turn % 2]
-            after = newest(c, peers[node])
+            after = last_event_id(c, peers[node])
             succeed(c, node)
             seen = {e["code"] for e in events(c, peers[node], after)}
             assert not seen & {"peer-lost", "peer-one-way", "peer-restarted", "taken-over"}, seen
@@ -76,29 +76,29 @@ def test_twenty_restarts_lose_no_answer(c: Cluster) -> None:
         f"{report['echo']['ms']} ms; {report['pages_lost']} of {report['fetches']} pages lost"
     )
     assert_nothing_lost(report)
-    assert not {"lapsed", "lapsed-late", "moving"} & set(codes(c, "node1"))
-    assert group(c, "node1")["node"] == HOST["node1"]
+    assert not {"lapsed", "lapsed-late", "moving"} & set(event_codes(c, "node1"))
+    assert group_status(c, "node1")["node"] == HOST["node1"]
 
 
 @pytest.mark.system
 def test_new_files_are_taken_and_bad_ones_change_nothing(c: Cluster) -> None:
-    ha_cf = c.folder("node2", "config") / "ha.cf"
+    ha_cf = c.directory("node2", "config") / "ha.cf"
     good = ha_cf.read_text()
-    before = newest(c, "node1")
+    before = last_event_id(c, "node1")
     try:
-        write(ha_cf, good + "keepalive 200ms\n")
+        write_file(ha_cf, good + "keepalive 200ms\n")
         succeed(c, "node2")
-        told(c, "node1", "config-differs-now", before)
-        write(ha_cf, good + "keepalve 200ms\n")
+        wait_event(c, "node1", "config-differs-now", before)
+        write_file(ha_cf, good + "keepalve 200ms\n")
         (pulse,) = c.pids("node2", "pulse")
-        after = newest(c, "node2")
+        after = last_event_id(c, "node2")
         c.kill("node2", "pulse", "USR2")
-        told(c, "node2", "successor-failed", after)
+        wait_event(c, "node2", "successor-failed", after)
         assert c.pids("node2", "pulse") == [pulse]
     finally:
-        write(ha_cf, good)
+        write_file(ha_cf, good)
         succeed(c, "node2")
-    both_hear(c)
+    wait_two_way(c)
 
 
 @pytest.mark.system
@@ -106,32 +106,32 @@ def test_what_runs_is_never_left_to_nobody(c: Cluster) -> None:
     """A service of a group is gone from the files: it runs on until the group's next start. The group itself is gone: a
     restart is refused, and what to do is said.
     """
-    haresources = c.folder("node1", "config") / "haresources"
+    haresources = c.directory("node1", "config") / "haresources"
     good, home = haresources.read_text(), HOST["node1"]
     begun = time.monotonic()
     try:
-        write(haresources, good.replace(" httpd", ""), 0o644)
-        served = web(c)
+        write_file(haresources, good.replace(" httpd", ""), 0o644)
+        served = web_pids(c)
         assert c.hbctl("node1", "restart").code == 0
-        until(lambda: group(c, "node1")["state"] == "started")
-        assert served and web(c) == served and len(group(c, "node1")["resources"]) == 2
-        assert "takes effect at its next start" in logged(c, "node1")
+        until(lambda: group_status(c, "node1")["state"] == "started")
+        assert served and web_pids(c) == served and len(group_status(c, "node1")["resources"]) == 2
+        assert "takes effect at its next start" in read_ha_log(c, "node1")
 
-        write(haresources, good.replace(VIP, "192.168.100.123"), 0o644)
-        (pulse,), after = c.pids("node1", "pulse"), newest(c, "node1")
+        write_file(haresources, good.replace(VIP, "192.168.100.123"), 0o644)
+        (pulse,), after = c.pids("node1", "pulse"), last_event_id(c, "node1")
         done = c.hbctl("node1", "restart")
         assert done.code == 1 and "they no longer have" in done.err
-        said = told(c, "node1", "successor-orphans", after)["text"]
+        said = wait_event(c, "node1", "successor-orphans", after)["text"]
         assert f"no longer have {VIP}, httpd in group {GROUP}" in said and f"hbctl group stop {GROUP}" in said
-        assert c.pids("node1", "pulse") == [pulse] and group(c, "node1")["node"] == home
+        assert c.pids("node1", "pulse") == [pulse] and group_status(c, "node1")["node"] == home
         assert_nothing_lost(c.report(begun))
         # the last of the two files, as it was told
         assert c.hbctl("node1", "group", "stop", GROUP, "--wait").code == 0
         assert c.hbctl("node1", "restart").code == 0
-        until(lambda: group(c, "node1")["name"] == "192.168.100.123", 20)
-        assert not web(c) and not has_address(c, "node1")
+        until(lambda: group_status(c, "node1")["name"] == "192.168.100.123", 20)
+        assert not web_pids(c) and not has_address(c, "node1")
     finally:
-        write(haresources, good, 0o644)
+        write_file(haresources, good, 0o644)
         until(lambda: len(c.pids("node1", "pulse")) == 1)  # the former pulse ends last
         succeed(c, "node1")
 
@@ -155,7 +155,7 @@ def stop_daemon_beside_successor(c: Cluster, pulse: int, daemon: int) -> int:
     A daemon that is stopped is vouched for five seconds: the successor loads its own one before that, however long it
     takes here."""
     c.kill("node1", "pulse", "USR2")
-    until(lambda: len(c.pids("node1", "daemon")) == 2, every=0.005)
+    until(lambda: len(c.pids("node1", "daemon")) == 2, interval=0.005)
     (successor,) = set(c.pids("node1", "pulse")) - {pulse}
     os.kill(successor, signal.SIGSTOP)
     until(lambda: rests(c, {pulse, daemon}), 60)
@@ -168,19 +168,21 @@ def stop_daemon_beside_successor(c: Cluster, pulse: int, daemon: int) -> int:
 @pytest.mark.system
 def test_a_daemon_that_dies_beside_a_successor_ends_the_succession(c: Cluster) -> None:
     """The successor is ready and its files lack what runs; the daemon is killed before it could say so."""
-    haresources = c.folder("node1", "config") / "haresources"
+    haresources = c.directory("node1", "config") / "haresources"
     good, begun = haresources.read_text(), time.monotonic()
     try:
-        write(haresources, good.replace(" httpd", ""), 0o644)
+        write_file(haresources, good.replace(" httpd", ""), 0o644)
         (pulse,) = c.pids("node1", "pulse")
         (daemon,) = c.pids("node1", "daemon")
         stop_daemon_beside_successor(c, pulse, daemon)
         os.kill(daemon, signal.SIGKILL)
-        assert "70 MB" in told(c, "node1", "successor-dropped")["text"], "the next daemon, whose events begin anew"
+        assert "70 MB" in wait_event(c, "node1", "successor-dropped")["text"], (
+            "the next daemon, whose events begin anew"
+        )
         until(lambda: c.pids("node1", "pulse") == [pulse])
         assert_nothing_lost(c.report(begun))
     finally:
-        write(haresources, good, 0o644)
+        write_file(haresources, good, 0o644)
 
 
 @pytest.mark.system
@@ -188,26 +190,26 @@ def test_hbctl_restart_says_who_goes_on_or_that_nobody_came(c: Cluster) -> None:
     done = c.hbctl("node1", "restart", "--json")
     said = json.loads(done.out)
     assert done.code == 0 and c.run("node1", "cat", "/run/hbcore/hbcored.lock").out.strip() == str(said["new"])
-    told(c, "node1", "daemon-resumed")
-    ha_cf = c.folder("node1", "config") / "ha.cf"
+    wait_event(c, "node1", "daemon-resumed")
+    ha_cf = c.directory("node1", "config") / "ha.cf"
     good = ha_cf.read_text()
     try:
-        write(ha_cf, good + "keepalve 200ms\n")
+        write_file(ha_cf, good + "keepalve 200ms\n")
         done = c.hbctl("node1", "restart")
         assert done.code == 1 and "hbcored was not replaced" in done.err
     finally:
-        write(ha_cf, good)
+        write_file(ha_cf, good)
 
 
 @pytest.mark.slow
 def test_a_successor_that_is_killed_changes_nothing(c: Cluster) -> None:
     begun = time.monotonic()
     (pulse,) = c.pids("node1", "pulse")
-    after = newest(c, "node1")
+    after = last_event_id(c, "node1")
     c.kill("node1", "pulse", "USR2")
-    (successor,) = until(lambda: [p for p in c.pids("node1", "pulse") if p != pulse], every=0.005)
+    (successor,) = until(lambda: [p for p in c.pids("node1", "pulse") if p != pulse], interval=0.005)
     os.kill(successor, 9)
-    told(c, "node1", "successor-failed", after)
+    wait_event(c, "node1", "successor-failed", after)
     assert c.pids("node1", "pulse") == [pulse]
     assert_nothing_lost(c.watch(0.5, since=begun))
 
@@ -218,16 +220,16 @@ def test_what_was_agreed_with_a_successor_that_died_gives_the_next_one_nothing(c
     begun = time.monotonic()
     (pulse,), (daemon,) = c.pids("node1", "pulse"), c.pids("node1", "daemon")
     os.kill(stop_daemon_beside_successor(c, pulse, daemon), signal.SIGKILL)
-    until(lambda: c.pids("node1", "pulse") == [pulse], every=0.005)
+    until(lambda: c.pids("node1", "pulse") == [pulse], interval=0.005)
     c.kill("node1", "pulse", "USR2")
-    (second,) = until(lambda: set(c.pids("node1", "pulse")) - {pulse}, every=0.005)
+    (second,) = until(lambda: set(c.pids("node1", "pulse")) - {pulse}, interval=0.005)
     os.kill(second, signal.SIGSTOP)
     os.kill(daemon, signal.SIGCONT)
     until(lambda: daemon not in c.pids("node1", "daemon"))
     until(lambda: c.pids("node1", "daemon"))
     os.kill(second, signal.SIGKILL)
     until(lambda: c.pids("node1", "pulse") == [pulse])
-    told(c, "node1", "successor-dropped")
+    wait_event(c, "node1", "successor-dropped")
     assert_nothing_lost(c.report(begun))
 
 
@@ -240,8 +242,8 @@ def test_an_order_to_load_ends_nobody_however_often_it_comes() -> None:
         c.wait_served(by="node1")
         begun = time.monotonic()
         c.run("node1", "sh", "-c", often)
-        until(lambda: heard(c, "node1") == "two-way", 30)
-        until(lambda: "daemon-resumed" in codes(c, "node1"))
+        until(lambda: peer_contact(c, "node1") == "two-way", 30)
+        until(lambda: "daemon-resumed" in event_codes(c, "node1"))
         assert_one_owner(c.report(begun))
-        until(lambda: group(c, "node1")["node"] == HOST["node1"])
-        assert "taken-over" not in codes(c, "node2")
+        until(lambda: group_status(c, "node1")["node"] == HOST["node1"])
+        assert "taken-over" not in event_codes(c, "node2")

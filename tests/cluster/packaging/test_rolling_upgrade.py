@@ -17,14 +17,14 @@ from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import (
     HOST,
     assert_no_event,
+    assert_no_split_brain,
     assert_nothing_lost,
-    at_home,
-    both_hear,
-    judged,
-    newest,
-    told,
+    last_event_id,
+    reset_cluster,
     until,
-    write,
+    wait_event,
+    wait_two_way,
+    write_file,
 )
 from tests.support.paths import ROOT
 
@@ -84,20 +84,20 @@ def releases() -> Iterator[Releases]:
 def replace_pulse(c: Cluster, node: str) -> None:
     """Hot-restart into the release that is installed now, and assert that the other node raises no alarm."""
     (other,) = (n for n in HOST if n != node)
-    (old,), after = c.pids(node, "pulse"), newest(c, other)
+    (old,), after = c.pids(node, "pulse"), last_event_id(c, other)
     c.kill(node, "pulse", "USR2")
     until(lambda: len(c.pids(node, "pulse")) == 1 and old not in c.pids(node, "pulse"), 20)
-    told(c, node, "daemon-resumed", timeout=20)
-    both_hear(c)
+    wait_event(c, node, "daemon-resumed", timeout=20)
+    wait_two_way(c)
     assert_no_event(c, other, ALARMING, after)
 
 
 def test_an_upgrade_and_the_way_back_cost_no_answer(releases: Releases) -> None:
     with Cluster(command=releases.command) as c:
         c.start()
-        at_home(c)
+        reset_cluster(c)
         begun = time.monotonic()
-        with judged(c):
+        with assert_no_split_brain(c):
             for former in (False, True):
                 for node in ("node2", "node1"):
                     releases.install(HOST[node], former=former)
@@ -110,13 +110,13 @@ def test_a_node_that_boots_with_the_former_release_hears_this_one(releases: Rele
         releases.install(host, former=False)
     with Cluster(command=releases.command) as c:
         c.start()
-        at_home(c)
+        reset_cluster(c)
         begun = time.monotonic()
-        with judged(c):
+        with assert_no_split_brain(c):
             c.power_off("node2")
             releases.install(HOST["node2"], former=True)
             c.power_on("node2")
-            both_hear(c)
+            wait_two_way(c)
         assert_nothing_lost(c.report(begun))
 
 
@@ -124,18 +124,18 @@ def test_three_nodes_are_upgraded_one_after_the_other() -> None:
     """No answer is lost, and in the middle of it a node may lose its power."""
     with installed(THREE) as releases, Cluster(nodes=THREE, command=releases.command) as c:
         for node in THREE:
-            write(c.folder(node, "config") / "ha.cf", HA_CF)
-            write(c.folder(node, "config") / "haresources", "node1 192.168.100.100/24/eth0 httpd\n")
+            write_file(c.directory(node, "config") / "ha.cf", HA_CF)
+            write_file(c.directory(node, "config") / "haresources", "node1 192.168.100.100/24/eth0 httpd\n")
         c.start()
         c.wait_served(by="node1")
         until(lambda: votes(c) == [3, 3, 3])
         begun = time.monotonic()
-        with judged(c):
+        with assert_no_split_brain(c):
             for node in reversed(THREE):
                 releases.install(node, former=False)
                 (old,) = c.pids(node, "pulse")
                 c.kill(node, "pulse", "USR2")
-                told(c, node, "daemon-resumed", timeout=20)
+                wait_event(c, node, "daemon-resumed", timeout=20)
                 until(partial(renewed, c, node, old), 20)
                 if node == "node2":  # it and node3 are new, the owner is not
                     assert_nothing_lost(c.report(begun))

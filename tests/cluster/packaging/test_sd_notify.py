@@ -12,7 +12,7 @@ import time
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import HBCORED, at_home, until
+from tests.support.cluster.queries import HBCORED, reset_cluster, until
 
 pytestmark = pytest.mark.system
 
@@ -22,7 +22,7 @@ MANAGED = ("env", "NOTIFY_SOCKET=/var/log/notify", f"WATCHDOG_USEC={WATCHDOG_S}0
 
 def test_ready_well_reloading_succeeded_and_stopping() -> None:
     with Cluster(command=MANAGED) as c, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as ear:
-        ear.bind(str(c.folder("node1", "log") / "notify"))
+        ear.bind(str(c.directory("node1", "log") / "notify"))
         ear.setblocking(False)
         heard: list[str] = []
 
@@ -38,7 +38,7 @@ def test_ready_well_reloading_succeeded_and_stopping() -> None:
         c.start()
         ready = until(lambda: told("READY=1"))
         assert heard[ready - 1 :].count("READY=1") == 1, heard
-        at_home(c)
+        reset_cluster(c)
         seen = len(heard)
         begun = time.monotonic()
         for _ in range(3):

@@ -16,7 +16,7 @@ import pytest
 
 from tests.support.cluster.harness import TUTORIAL
 from tests.support.cluster.queries import until
-from tests.support.cluster.uml import HA_CF, Machines
+from tests.support.cluster.uml import HA_CF, UmlCluster
 
 pytestmark = [pytest.mark.needs("linux.uml", "/lib/systemd/systemd", "dbus-daemon"), pytest.mark.timeout(300)]
 VIP = "192.168.100.100"
@@ -45,7 +45,7 @@ socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(b"MAINPID=1\\nSTOPPING=1
 
 
 @pytest.fixture
-def two(tmp_path: Path) -> Iterator[Machines]:
+def two(tmp_path: Path) -> Iterator[UmlCluster]:
     for name in ("one", "two"):
         config = tmp_path / name / "ha.d"
         config.mkdir(parents=True)
@@ -54,15 +54,15 @@ def two(tmp_path: Path) -> Iterator[Machines]:
         (config / "hbcore.yaml").write_text(f"schema: 1\nprofile: vm\ngroups:\n  {VIP}: {{weight: light}}\n")
         shutil.copy(TUTORIAL / "authkeys", config)
         (config / "authkeys").chmod(0o600)
-    with Machines(("one", "two"), tmp_path, VIP, systemd=True) as machines:
+    with UmlCluster(("one", "two"), tmp_path, VIP, systemd=True) as machines:
         yield machines
 
 
-def show(m: Machines, name: str, what: str) -> str:
+def show(m: UmlCluster, name: str, what: str) -> str:
     return m.run(name, f"systemctl show --property={what} --value hbcored").strip()
 
 
-def watched(m: Machines, name: str) -> str:
+def watched(m: UmlCluster, name: str) -> str:
     """The process that systemd watches, once that is pulse: the second one, which says so, has to go first."""
     pid = show(m, name, "MainPID")
     return pid if pid == m.run(name, "cat /run/hbcore/hbcored.lock").strip() else ""
@@ -70,21 +70,21 @@ def watched(m: Machines, name: str) -> str:
 
 @pytest.mark.slow
 @pytest.mark.exclusive  # in a guest that lacks CPU time, systemd times out on the system bus
-def test_restart_keeps_stop_releases_and_units_end_before_us(two: Machines) -> None:
+def test_restart_keeps_stop_releases_and_units_end_before_us(two: UmlCluster) -> None:
     for name in ("one", "two"):
         assert two.run(name, SERVE).strip() == "active"
-    two.served("one", 60)
-    until(lambda: "group-started" in two.codes("one"), 30)
+    two.wait_served("one", 60)
+    until(lambda: "group-started" in two.event_codes("one"), 30)
     assert two.run("one", "systemctl is-active web").strip() == "active"
     web = two.run("one", "systemctl show --property=MainPID --value web")
 
-    before = {name: len(two.codes(name)) for name in ("one", "two")}
+    before = {name: len(two.event_codes(name)) for name in ("one", "two")}
     begun, pid = time.monotonic(), show(two, "one", "MainPID")
     for turn in range(1, RESTARTS + 1):
         assert two.run("one", "systemctl restart hbcored && systemctl is-active hbcored").strip() == "active"
         was, pid = pid, until(lambda: watched(two, "one"), 20)
         assert pid not in (was, "0") and two.run("one", f"tr '\\0' ' ' </proc/{pid}/cmdline").count("hbcored")
-        until(lambda: two.codes("one").count("daemon-resumed") >= turn, 20)  # noqa: B023
+        until(lambda: two.event_codes("one").count("daemon-resumed") >= turn, 20)  # noqa: B023
         time.sleep(1)
     silent = two.longest_silence(begun)
     print(f"{RESTARTS} restarts by systemd: longest silence {silent:.3f} s")
@@ -92,7 +92,7 @@ def test_restart_keeps_stop_releases_and_units_end_before_us(two: Machines) -> N
     assert two.run("one", "systemctl show --property=MainPID --value web") == web, "the service was not touched"
     assert show(two, "one", "NRestarts") == "0"
     for name, known in before.items():
-        assert not {"lapsed", "lapsed-late", "moving", "peer-lost", "abandoned"} & set(two.codes(name)[known:])
+        assert not {"lapsed", "lapsed-late", "moving", "peer-lost", "abandoned"} & set(two.event_codes(name)[known:])
     assert "hbcored.service" in two.run("one", "systemctl show --property=Before --value web"), "stopped after us"
 
     two.run("one", FORGE)
@@ -100,14 +100,14 @@ def test_restart_keeps_stop_releases_and_units_end_before_us(two: Machines) -> N
     assert watched(two, "one") == pid and two.run("one", "systemctl is-active hbcored").strip() == "active"
     two.run("one", f"kill -9 {pid}")  # its daemon goes on as the next one
     until(lambda: watched(two, "one") not in ("", pid), 40)
-    assert not two.owners(begun)["two_owners"] and "moving" not in two.codes("two")
+    assert not two.owners(begun)["two_owners"] and "moving" not in two.event_codes("two")
 
     two.run("one", "python -m hbcore.cli.hbctl stop")
-    two.served("two", 60)
+    two.wait_served("two", 60)
     time.sleep(4)  # the unit has Restart=always, RestartSec=3
     assert two.run("one", "systemctl is-active hbcored").strip() == "inactive"
     assert two.run("one", "systemctl is-active web").strip() == "inactive"
     until(lambda: two.run("two", "systemctl is-active web").strip() == "active", 30)  # its address comes first
     assert two.run("one", "pgrep -fc hbcore.daemon").strip() == "0"
     two.run("one", "systemctl start hbcored")
-    two.served("one", 90)
+    two.wait_served("one", 90)

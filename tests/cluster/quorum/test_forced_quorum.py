@@ -7,7 +7,7 @@ import json
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.membership import HA_CF, KEY, NODES, changed, files, together
+from tests.support.cluster.membership import AUTHKEYS, HA_CF, NODES, change_membership, wait_members, write_config
 from tests.support.cluster.queries import until
 
 
@@ -19,12 +19,12 @@ def severities(c: Cluster) -> dict[str, str]:
 def test_last_survivor_serves_and_removes_a_destroyed_node() -> None:
     nodes = NODES[:3]
     with Cluster(nodes=nodes) as c:
-        files(c, nodes, HA_CF + "deadtime 2\n")
+        write_config(c, nodes, HA_CF + "deadtime 2\n")
         for node in nodes:
-            (c.folder(node, "config") / "authkeys").write_text(KEY)
+            (c.directory(node, "config") / "authkeys").write_text(AUTHKEYS)
         c.start()
         c.wait_served(by="node1")
-        together(c, *nodes)
+        wait_members(c, *nodes)
         c.power_off("node3")
         c.power_off("node1")
         until(lambda: [node["state"] for node in c.status("node2")["nodes"]].count("offline") == 2)
@@ -42,7 +42,7 @@ def test_last_survivor_serves_and_removes_a_destroyed_node() -> None:
         assert c.hbctl("node2", "fence", "node3", "--confirm-off").code == 0
         assert c.hbctl("node2", "node", "remove", "node3", "--yes").code == 1, "node1 may be running"
         assert c.hbctl("node2", "fence", "node1", "--confirm-off").code == 0
-        changed(c, "node2", "remove", "node3")
+        change_membership(c, "node2", "remove", "node3")
         assert c.status("node2")["quorum"]["mode"] == "classic"
         assert "alarm-forced-quorum" not in severities(c)
         c.wait_served(by="node2")

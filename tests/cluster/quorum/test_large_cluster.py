@@ -10,7 +10,7 @@ import time
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import until, write
+from tests.support.cluster.queries import until, write_file
 
 NODES = tuple(f"node{number}" for number in range(1, 33))
 HA_CF = f"""logfile /var/log/ha-log
@@ -30,11 +30,11 @@ ping 192.168.100.254
 def test_seventeen_of_thirty_two_serve_when_the_others_lose_their_power() -> None:
     with Cluster(nodes=NODES) as c:
         for node in NODES:
-            write(c.folder(node, "config") / "ha.cf", HA_CF)
-            write(c.folder(node, "config") / "haresources", "node1 192.168.100.100/24/eth0 httpd\n")
-        c.do("start", nodes=[], wait_s=120)  # the first nodes slow down the boot of the others
+            write_file(c.directory(node, "config") / "ha.cf", HA_CF)
+            write_file(c.directory(node, "config") / "haresources", "node1 192.168.100.100/24/eth0 httpd\n")
+        c.call_lab("start", nodes=[], wait_s=120)  # the first nodes slow down the boot of the others
         c.wait_served(by="node1", timeout=60)
-        until(lambda: c.status("node32")["quorum"]["votes"] == len(NODES), 60, every=1)
+        until(lambda: c.status("node32")["quorum"]["votes"] == len(NODES), 60, interval=1)
         begun = time.monotonic()
         for node in NODES[:15]:
             c.power_off(node)

@@ -14,21 +14,23 @@ from tests.support.cluster.database import (
     LONGEST_TAKEOVER_S,
     MANUAL_FAILBACK,
     PAIR,
-    THREE,
+    PAIR_WITH_WITNESS,
+    THREE_NODES,
     TOPOLOGIES,
-    WITNESS,
     DatabaseCluster,
     Topology,
 )
 from tests.support.cluster.harness import VIP
-from tests.support.cluster.queries import alarms, codes, group, until, write
+from tests.support.cluster.queries import alarms, event_codes, group_status, until, write_file
 
 pytestmark = pytest.mark.slow
 
 SECOND_VIP = "192.168.100.101"
 FIVE = Topology("five nodes", ("node1", "node2", "node3", "node4", "node5"))
 every_topology = pytest.mark.parametrize("topology", TOPOLOGIES, ids=lambda topology: topology.name)
-with_majority = pytest.mark.parametrize("topology", [WITNESS, THREE], ids=lambda topology: topology.name)
+with_majority = pytest.mark.parametrize(
+    "topology", [PAIR_WITH_WITNESS, THREE_NODES], ids=lambda topology: topology.name
+)
 
 
 def start(c: DatabaseCluster) -> None:
@@ -68,8 +70,8 @@ def test_fenced_owner_that_boots_with_a_service_running_does_not_start_the_datab
         start(c)
         c.start_at_next_boot("node1", "proxy")
         for node in c.nodes[1:]:
-            c.cut_beats("node1", node)
-            c.cut_beats(node, "node1")
+            c.cut_heartbeats("node1", node)
+            c.cut_heartbeats(node, "node1")
         assert_outcome(c, ["node1", "node2"], fences=1)
 
 
@@ -93,7 +95,7 @@ def test_changing_the_first_address_never_runs_the_database_twice(topology: Topo
         start(c)
         for old, new in ((VIP, "192.168.100.102"), ("192.168.100.102", VIP)):
             hbctl(c, "node2", "group", "edit", old, "--set", f"{old}/24", f"{new}/24")
-            until(lambda: c.writer() == "node1", 90)
+            until(lambda: c.sole_writer() == "node1", 90)
         assert_outcome(c, ["node1"] * 3, fences=0)
 
 
@@ -106,9 +108,9 @@ def test_database_dropped_from_a_group_runs_only_in_its_new_group(topology: Topo
         hbctl(c, "node1", "group", "add", "192.168.100.101/24", "db", "--home", "node2")
         hbctl(c, "node1", "group", "clear", VIP)  # the first group returns to node1, without the database
         c.wait_served(by="node1", page=False)
-        until(lambda: c.writer() == "node2")
+        until(lambda: c.sole_writer() == "node2")
         time.sleep(LONGEST_TAKEOVER_S)
-        assert (c.starts(), c.writer()) == (["node1", "node2"], "node2")
+        assert (c.starts(), c.sole_writer()) == (["node1", "node2"], "node2")
 
 
 @every_topology
@@ -116,18 +118,18 @@ def test_database_moved_by_hand_to_a_non_exclusive_group_is_refused_until_it_sto
     with DatabaseCluster(topology) as c:
         start(c)
         for node in c.nodes:
-            config = c.folder(node, "config")
-            write(config / "haresources", f"node1 {VIP}/24 proxy\nnode2 192.168.100.101/24 db\n")
+            config = c.directory(node, "config")
+            write_file(config / "haresources", f"node1 {VIP}/24 proxy\nnode2 192.168.100.101/24 db\n")
             with (config / "hbcore.yaml").open("a") as file:
                 file.write("groups:\n  192.168.100.101: {weight: light}\n")
         for node in c.nodes:
             assert c.hbctl(node, "restart").code == 1
-            assert "successor-exclusive" in codes(c, node)
-        assert (c.starts(), c.writer()) == (["node1"], "node1")
+            assert "successor-exclusive" in event_codes(c, node)
+        assert (c.starts(), c.sole_writer()) == (["node1"], "node1")
         hbctl(c, "node1", "group", "stop", VIP)
         for node in c.nodes:
             assert c.hbctl(node, "restart").code == 0
-        until(lambda: c.writer() == "node2")
+        until(lambda: c.sole_writer() == "node2")
         assert c.starts() == ["node1", "node2"]
 
 
@@ -151,11 +153,11 @@ def test_node_that_missed_a_rename_stops_its_leftovers_and_catches_up(topology: 
         c.start_at_next_boot("node2", "proxy")
         c.configure("node2", "boot-seconds", 5)
         c.start()
-        until(c.writer, 60)
+        until(c.sole_writer, 60)
         c.wait_healthy()
-        assert group(c, "node2")["name"] == "192.168.100.102"
+        assert group_status(c, "node2")["name"] == "192.168.100.102"
         time.sleep(LONGEST_TAKEOVER_S)
-        assert (c.starts(), c.writer(), c.fence_count()) == (["node1"], "node1", 0)
+        assert (c.starts(), c.sole_writer(), c.fence_count()) == (["node1"], "node1", 0)
 
 
 def test_unplugged_owner_of_an_unfenced_pair_stops_before_its_peer_starts() -> None:
@@ -182,7 +184,7 @@ def test_former_owner_that_hangs_in_its_boot_is_fenced_after_a_power_failure(top
 
 def test_rolled_back_voters_fence_the_owner_that_they_do_not_know() -> None:
     """The witness misses a move, and node1 is restored from a snapshot, while node2 runs on behind a partition."""
-    with DatabaseCluster(WITNESS, yaml=MANUAL_FAILBACK) as c:
+    with DatabaseCluster(PAIR_WITH_WITNESS, yaml=MANUAL_FAILBACK) as c:
         start(c)
         c.save_state("node1")
         c.power_off("node3")
@@ -201,20 +203,20 @@ def test_owner_that_serves_clients_cannot_be_confirmed_off(topology: Topology) -
     with DatabaseCluster(topology, fencing=False) as c:
         start(c)
         for node in c.nodes[1:]:
-            c.cut_beats("node1", node)
-            c.cut_beats(node, "node1")
+            c.cut_heartbeats("node1", node)
+            c.cut_heartbeats(node, "node1")
         until(lambda: any(code.startswith("alarm-lost") for code in alarms(c, "node2")))
         assert c.hbctl("node2", "fence", "node1", "--confirm-off", "--yes").code == 1
         assert_outcome(c, ["node1"], fences=0)
 
 
 def test_rebooted_nodes_cannot_confirm_off_an_owner_that_serves_clients() -> None:
-    with DatabaseCluster(WITNESS, fencing=False) as c:
+    with DatabaseCluster(PAIR_WITH_WITNESS, fencing=False) as c:
         start(c)
         for node in c.nodes[1:]:
             c.power_off(node)
-            c.cut_beats("node1", node)
-            c.cut_beats(node, "node1")
+            c.cut_heartbeats("node1", node)
+            c.cut_heartbeats(node, "node1")
         c.start()
         time.sleep(LONGEST_TAKEOVER_S)
         assert c.hbctl("node2", "fence", "node1", "--confirm-off", "--yes").code == 1
@@ -240,13 +242,13 @@ def test_waiting_group_made_non_exclusive_does_not_take_the_running_database() -
     with DatabaseCluster(PAIR) as c:
         start(c)
         for node in c.nodes:
-            write(c.folder(node, "config") / "haresources", f"node1 {VIP}/24 proxy\nnode2 {SECOND_VIP}/24 db\n")
+            write_file(c.directory(node, "config") / "haresources", f"node1 {VIP}/24 proxy\nnode2 {SECOND_VIP}/24 db\n")
         for node in c.nodes:
             assert c.hbctl(node, "restart").code == 0
         time.sleep(3)
         assert c.starts() == ["node1"]
         for node in c.nodes:
-            with (c.folder(node, "config") / "hbcore.yaml").open("a") as file:
+            with (c.directory(node, "config") / "hbcore.yaml").open("a") as file:
                 file.write(f"groups:\n  {SECOND_VIP}: {{weight: light}}\n")
         for node in c.nodes:
             c.hbctl(node, "restart")
@@ -259,7 +261,7 @@ def test_node_that_missed_a_move_to_a_non_exclusive_group_catches_up() -> None:
     with DatabaseCluster(PAIR, yaml=MANUAL_FAILBACK) as c:
         start(c)
         c.power_off("node2")
-        until(lambda: c.hbctl("node1", "fence", "node2", "--confirm-off", "--yes").code == 0, 30, every=2)
+        until(lambda: c.hbctl("node1", "fence", "node2", "--confirm-off", "--yes").code == 0, 30, interval=2)
         hbctl(c, "node1", "group", "stop", VIP, "--wait")
         hbctl(c, "node1", "group", "edit", VIP, "--drop", "proxy")
         hbctl(c, "node1", "group", "start", VIP, "--wait")
@@ -267,9 +269,9 @@ def test_node_that_missed_a_move_to_a_non_exclusive_group_catches_up() -> None:
         c.wait_serving("node1")
         c.start()
         time.sleep(LONGEST_TAKEOVER_S)
-        assert "files-caught" in codes(c, "node2")
+        assert "files-caught" in event_codes(c, "node2")
         restart = c.hbctl("node2", "restart")
-        assert "successor-exclusive" not in codes(c, "node2"), (restart, c.hbctl("node1", "health"))
+        assert "successor-exclusive" not in event_codes(c, "node2"), (restart, c.hbctl("node1", "health"))
         c.wait_healthy(20)
 
 
@@ -283,5 +285,5 @@ def test_node_that_missed_a_rename_catches_up_although_its_database_stops_slowly
         c.configure("node2", "boot-seconds", 5)
         c.start()
         until(lambda: "group-stopped" in c.read_logs("ha-log", ["node2"]), 70)
-        until(lambda: c.writer() == "node1", 60)
-        assert group(c, "node2")["name"] == "192.168.100.102"
+        until(lambda: c.sole_writer() == "node1", 60)
+        assert group_status(c, "node2")["name"] == "192.168.100.102"

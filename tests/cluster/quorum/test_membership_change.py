@@ -9,8 +9,16 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.membership import HA_CF, KEY, NODES, changed, copy, files, together
-from tests.support.cluster.queries import judged, until
+from tests.support.cluster.membership import (
+    AUTHKEYS,
+    HA_CF,
+    NODES,
+    change_membership,
+    copy_config,
+    wait_members,
+    write_config,
+)
+from tests.support.cluster.queries import assert_no_split_brain, until
 
 pytestmark = pytest.mark.system
 
@@ -22,47 +30,47 @@ UCAST = HA_CF.replace("mcast eth0 225.100.0.1 694 1 0\n", "deadtime 2\n") + "".j
 @pytest.fixture
 def c() -> Iterator[Cluster]:
     with Cluster(nodes=NODES) as cluster:
-        files(cluster, NODES[:2])
+        write_config(cluster, NODES[:2])
         for node in NODES:
-            (cluster.folder(node, "config") / "authkeys").write_text(KEY)
+            (cluster.directory(node, "config") / "authkeys").write_text(AUTHKEYS)
         yield cluster
 
 
 def test_a_running_pair_gets_a_witness_and_then_a_third_node(c: Cluster) -> None:
     c.start("node1", "node2")
     c.wait_served(by="node1")
-    together(c, "node1", "node2")
-    with judged(c):
+    wait_members(c, "node1", "node2")
+    with assert_no_split_brain(c):
         for new, options in (("node3", ("--witness",)), ("node4", ())):
-            changed(c, "node2", "add", new, "--no-copy", *options)
-            copy(c, "node1", new)
+            change_membership(c, "node2", "add", new, "--no-copy", *options)
+            copy_config(c, "node1", new)
             c.start(new)
-            together(c, *(node["name"] for node in c.status("node1")["nodes"]))
+            wait_members(c, *(node["name"] for node in c.status("node1")["nodes"]))
         c.power_off("node1")
         c.wait_served(by="node2")
 
 
 def test_a_node_goes_and_another_one_is_replaced(c: Cluster) -> None:
     """Three nodes become two, and the one of them that lost its power gets new hardware. Heartbeats go by ucast."""
-    files(c, NODES[:3], ha_cf=UCAST)
+    write_config(c, NODES[:3], ha_cf=UCAST)
     c.start(*NODES[:3])
     c.wait_served(by="node1")
-    together(c, *NODES[:3])
-    with judged(c):
+    wait_members(c, *NODES[:3])
+    with assert_no_split_brain(c):
         assert "hbctl stop" in c.hbctl("node1", "node", "remove", "node3", "--yes").err
         assert c.hbctl("node3", "stop").code == 0
-        changed(c, "node1", "remove", "node3")
-        together(c, "node1", "node2")
+        change_membership(c, "node1", "remove", "node3")
+        wait_members(c, "node1", "node2")
         assert c.status("node1")["quorum"]["mode"] == "classic"
         c.power_off("node2")
         until(lambda: "offline" in {node["state"] for node in c.status("node1")["nodes"]})
         replace = ("replace", "node2", "node4", "--no-copy", "--ucast", "eth0", "192.168.100.4")
         assert "--confirm-off" in c.hbctl("node1", "node", *replace, "--yes").err
         assert c.hbctl("node1", "fence", "node2", "--confirm-off", "--yes").code == 0
-        changed(c, "node1", *replace)
-        copy(c, "node1", "node4")
+        change_membership(c, "node1", *replace)
+        copy_config(c, "node1", "node4")
         c.start("node4")
-        together(c, "node1", "node4")
+        wait_members(c, "node1", "node4")
         c.power_off("node1")
         c.wait_served(by="node4")
 
@@ -71,13 +79,13 @@ def test_a_node_goes_and_another_one_is_replaced(c: Cluster) -> None:
 def test_a_replaced_node_that_comes_back_leaves_the_address_alone(c: Cluster) -> None:
     c.start("node1", "node2")
     c.wait_served(by="node1")
-    together(c, "node1", "node2")
+    wait_members(c, "node1", "node2")
     c.power_off("node2")
     until(lambda: c.hbctl("node1", "fence", "node2", "--confirm-off", "--yes").code == 0)
-    changed(c, "node1", "replace", "node2", "node4", "--no-copy")
-    copy(c, "node1", "node4")
+    change_membership(c, "node1", "replace", "node2", "node4", "--no-copy")
+    copy_config(c, "node1", "node4")
     c.start("node4")
-    together(c, "node1", "node4")
+    wait_members(c, "node1", "node4")
     begun = c.power_on("node2")["at"]
     time.sleep(16)  # initdead, and some more
     c.power_off("node1")
@@ -91,15 +99,15 @@ def test_a_node_that_dies_in_the_middle_leaves_the_other_one_serving(c: Cluster)
     """Both have to agree for a moment, and then one is gone."""
     c.start("node1", "node2")
     c.wait_served(by="node1")
-    together(c, "node1", "node2")
+    wait_members(c, "node1", "node2")
     with ThreadPoolExecutor(1) as pool:
         adding = pool.submit(c.hbctl, "node1", "node", "add", "node3", "--no-copy", "--yes")
-        until(lambda: c.status("node1")["quorum"]["mode"] == "majority", every=0.01)
+        until(lambda: c.status("node1")["quorum"]["mode"] == "majority", interval=0.01)
         c.power_off("node2")
         assert "stays as it was" in adding.result().err
     c.wait_served(by="node1")
     c.power_on("node2")
-    together(c, "node1", "node2")
+    wait_members(c, "node1", "node2")
     until(lambda: c.status("node2")["quorum"]["mode"] == "classic", 60)  # it caught up
-    together(c, "node1", "node2")
-    changed(c, "node2", "add", "node3", "--no-copy")
+    wait_members(c, "node1", "node2")
+    change_membership(c, "node2", "add", "node3", "--no-copy")

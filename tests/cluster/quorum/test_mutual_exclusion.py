@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import GROUP, HBCORED, alarms, group, until, write
+from tests.support.cluster.queries import GROUP, HBCORED, alarms, group_status, until, write_file
 
 NODES = ("node1", "node2", "node3")
 HA_CF = "logfile /var/log/ha-log\nmcast eth0 225.100.0.1 694 1 0\nnode node1 node2 node3\nping 192.168.100.254\n"
@@ -30,19 +30,19 @@ def c() -> Iterator[Cluster]:
     with Cluster(nodes=NODES, command=BOOT) as cluster:
         ledger_file(cluster).touch()
         for node in NODES:
-            folder = cluster.folder(node, "config")
-            write(folder / "ha.cf", HA_CF + TIMING)
-            write(folder / "haresources", f"node1 {GROUP}/24/eth0 db proxy\n")
-            write(folder / "authkeys", f"auth 1\n1 sha256 {'5d9a8133' * 2}{'0e52d4c7b1a98e00d1f2a32b'}\n")
+            folder = cluster.directory(node, "config")
+            write_file(folder / "ha.cf", HA_CF + TIMING)
+            write_file(folder / "haresources", f"node1 {GROUP}/24/eth0 db proxy\n")
+            write_file(folder / "authkeys", f"auth 1\n1 sha256 {'5d9a8133' * 2}{'0e52d4c7b1a98e00d1f2a32b'}\n")
             for name in ("db", "db2", "proxy"):
-                write(folder / "resource.d" / name, SERVICE, 0o755)
+                write_file(folder / "resource.d" / name, SERVICE, 0o755)
             if node != "node1":
-                os.link(ledger_file(cluster), cluster.folder(node, "log") / "ledger")
+                os.link(ledger_file(cluster), cluster.directory(node, "log") / "ledger")
         yield cluster
 
 
 def ledger_file(c: Cluster) -> Path:
-    return c.folder("node1", "log") / "ledger"
+    return c.directory("node1", "log") / "ledger"
 
 
 def ledger(c: Cluster, service: str = "db") -> list[str]:
@@ -52,17 +52,17 @@ def ledger(c: Cluster, service: str = "db") -> list[str]:
 
 
 def start_at_boot(c: Cluster, node: str, service: str) -> None:
-    write(c.folder(node, "log") / "at-boot", f"/etc/ha.d/resource.d/{service} start\n")
+    write_file(c.directory(node, "log") / "at-boot", f"/etc/ha.d/resource.d/{service} start\n")
 
 
 def wait_started(c: Cluster, node: str) -> None:
-    until(lambda: (group(c, node)["node"], group(c, node)["state"]) == (node, "started"), 60)
+    until(lambda: (group_status(c, node)["node"], group_status(c, node)["state"]) == (node, "started"), 60)
 
 
 def test_witness_without_the_services_votes_and_keeps_its_own(c: Cluster) -> None:
     for node in NODES:
-        write(c.folder(node, "config") / "hbcore.yaml", "schema: 1\nwitness: [node3]\n")
-    (c.folder("node3", "config") / "resource.d/db").unlink()
+        write_file(c.directory(node, "config") / "hbcore.yaml", "schema: 1\nwitness: [node3]\n")
+    (c.directory("node3", "config") / "resource.d/db").unlink()
     start_at_boot(c, "node3", "proxy")
     c.start()
     wait_started(c, "node1")

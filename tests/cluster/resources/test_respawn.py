@@ -12,7 +12,7 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import at_home, codes, until, write
+from tests.support.cluster.queries import event_codes, reset_cluster, until, write_file
 
 pytestmark = pytest.mark.system
 
@@ -31,15 +31,15 @@ while :; do sleep 0.05; done
 def test_one_copy_over_a_death_of_the_daemon_and_a_last_word_after_the_release(tmp_path: Path) -> None:
     config = tmp_path / "ha.d"
     shutil.copytree(TEMPLATE_DIR, config)
-    write(config / "child", PROGRAM, 0o755)
+    write_file(config / "child", PROGRAM, 0o755)
     ha_cf = (config / "ha.cf").read_text()
     (config / "ha.cf").write_text(
         ha_cf + "respawn root /etc/ha.d/child hello\nrespawn hacluster /usr/lib/heartbeat/ipfail\n"
     )
     with Cluster(config=config) as c:
         c.start()
-        at_home(c)
-        said = c.folder("node1", "log") / "child"
+        reset_cluster(c)
+        said = c.directory("node1", "log") / "child"
         may_end = said.with_name("may-end")
         may_end.touch()
 
@@ -47,7 +47,7 @@ def test_one_copy_over_a_death_of_the_daemon_and_a_last_word_after_the_release(t
             return said.read_text().splitlines() if said.exists() else []
 
         until(lambda: told() == ["begin hello"])
-        assert "respawn-started" in codes(c, "node1")
+        assert "respawn-started" in event_codes(c, "node1")
         c.kill("node1", "daemon")
         until(lambda: told() == ["begin hello", "end 1", "begin hello"])
         may_end.unlink()

@@ -16,13 +16,32 @@ from typing import Any
 import pytest
 
 from tests.support.cluster.harness import VIP, Cluster
-from tests.support.cluster.queries import HOST, alarms, assert_one_owner, both_hear, codes, group, newest, told, until
+from tests.support.cluster.queries import (
+    HOST,
+    alarms,
+    assert_one_owner,
+    event_codes,
+    group_status,
+    last_event_id,
+    until,
+    wait_event,
+    wait_two_way,
+)
 from tests.support.cluster.shared_disk import SharedDisk
-from tests.support.cluster.tutorial_setups import SECOND, SETUPS, configuration, fill
-from tests.support.cluster.web_site import HURRY, NEEDS, QUICK, Writer, at, rows, site, told_rows
+from tests.support.cluster.tutorial_setups import SECOND_VIP, SETUPS, populate_disk, write_setup_config
+from tests.support.cluster.web_site import (
+    DATABASE_TIMEOUT_S,
+    FAST_MONITOR,
+    NEEDED_PROGRAMS,
+    RowWriter,
+    assert_no_rows_lost,
+    read_rows,
+    running_site,
+    site_owner,
+)
 
 pytestmark = [
-    pytest.mark.needs(*NEEDS),
+    pytest.mark.needs(*NEEDED_PROGRAMS),
     pytest.mark.timeout(400),
     pytest.mark.skipif(os.geteuid() != 0, reason="a loop device and its file system are root's to mount"),
 ]
@@ -30,7 +49,7 @@ ROWS = 60  # written before each failover, and after the last
 
 
 def resource(c: Cluster, node: str, name: str) -> dict[str, Any]:
-    return next(dict(r) for r in group(c, node)["resources"] if r["name"] == name)
+    return next(dict(r) for r in group_status(c, node)["resources"] if r["name"] == name)
 
 
 def kill(c: Cluster, node: str, programs: str) -> None:
@@ -43,13 +62,13 @@ def kill(c: Cluster, node: str, programs: str) -> None:
 
 @pytest.mark.parametrize("name", ["a", pytest.param("b", marks=pytest.mark.slow)])
 def test_a_web_server_fails_over_and_home(name: str, tmp_path: Path) -> None:
-    with site(name, tmp_path) as (c, _):
+    with running_site(name, tmp_path) as (c, _):
         c.wait_served(by="node1", timeout=20)
         off = c.power_off("node1")["at"]
-        c.wait_served(by="node2", timeout=HURRY)
+        c.wait_served(by="node2", timeout=DATABASE_TIMEOUT_S)
         away = c.report(off)
         on = c.power_on("node1")["at"]
-        c.wait_served(by="node1", timeout=HURRY)
+        c.wait_served(by="node1", timeout=DATABASE_TIMEOUT_S)
         back = c.report(on)
         print(f"{name}: power off: page away {away['page']['ms']} ms, failback: {back['page']['ms']} ms")
         assert_one_owner(away)
@@ -58,22 +77,22 @@ def test_a_web_server_fails_over_and_home(name: str, tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_a_killed_apache_is_started_again_and_moved_when_that_does_not_help(tmp_path: Path) -> None:
-    with site("b", tmp_path, f"      apache: {QUICK}\n") as (c, _):
+    with running_site("b", tmp_path, f"      apache: {FAST_MONITOR}\n") as (c, _):
         c.wait_served(by="node1", timeout=20)
         for count in range(1, 4):
-            after = newest(c, "node1")
+            after = last_event_id(c, "node1")
             kill(c, "node1", "apache2")
-            failed = told(c, "node1", "resource-failed", after)
+            failed = wait_event(c, "node1", "resource-failed", after)
             assert f"(failure {count})" in failed["text"]
-            told(c, "node1", "group-started", after, 20)
+            wait_event(c, "node1", "group-started", after, 20)
             assert resource(c, "node1", "apache")["failcount"] == count
         c.wait_served(by="node1", timeout=20)
         kill(c, "node1", "apache2")
-        until(lambda: at(c) == "node2", HURRY)
+        until(lambda: site_owner(c) == "node2", DATABASE_TIMEOUT_S)
         c.wait_served(by="node2", timeout=20)
-        assert "moving" in codes(c, "node1")
+        assert "moving" in event_codes(c, "node1")
         assert c.hbctl("node1", "group", "clear", VIP, "--yes").code == 0
-        until(lambda: at(c) == "node1", HURRY)
+        until(lambda: site_owner(c) == "node1", DATABASE_TIMEOUT_S)
 
 
 @pytest.mark.slow
@@ -82,17 +101,17 @@ def test_two_nodes_active_each_with_a_service_of_its_own(tmp_path: Path) -> None
         code = "import sys, urllib.request as u; print(u.urlopen(f'http://{sys.argv[1]}/', timeout=2).read().decode())"
         return c.run("client", sys.executable, "-c", code, address).out
 
-    with site("d", tmp_path) as (c, _):
-        until(lambda: HOST["node1"] in served(VIP) and HOST["node2"] in served(SECOND), 20)
+    with running_site("d", tmp_path) as (c, _):
+        until(lambda: HOST["node1"] in served(VIP) and HOST["node2"] in served(SECOND_VIP), 20)
         c.power_off("node1")
         until(lambda: HOST["node2"] in served(VIP), 20)
-        assert HOST["node2"] in served(SECOND), "it was never away"
+        assert HOST["node2"] in served(SECOND_VIP), "it was never away"
         c.power_on("node1")
-        until(lambda: HOST["node1"] in served(VIP), HURRY)
+        until(lambda: HOST["node1"] in served(VIP), DATABASE_TIMEOUT_S)
         c.power_off("node2")
-        until(lambda: HOST["node1"] in served(SECOND), 20)
+        until(lambda: HOST["node1"] in served(SECOND_VIP), 20)
         c.power_on("node2")
-        until(lambda: HOST["node2"] in served(SECOND), HURRY)
+        until(lambda: HOST["node2"] in served(SECOND_VIP), DATABASE_TIMEOUT_S)
 
 
 # -- a stop that hangs -------------------------------------------------------------------------------------------------
@@ -110,8 +129,8 @@ esac
 def test_a_stop_that_hangs_is_killed_and_blocks_and_nothing_is_mounted_twice(tmp_path: Path) -> None:
     setup = SETUPS["b"]
     with SharedDisk(tmp_path) as disk:
-        fill(setup, disk)
-        config = configuration(setup, tmp_path)
+        populate_disk(setup, disk)
+        config = write_setup_config(setup, tmp_path)
         line = (config / "haresources").read_text().rstrip()
         (config / "haresources").write_text(f"{line} stuck\n")
         (config / "hbcore.yaml").write_text(
@@ -123,15 +142,15 @@ def test_a_stop_that_hangs_is_killed_and_blocks_and_nothing_is_mounted_twice(tmp
         with Cluster(config=config) as c:
             disk.attach(c)
             c.start()
-            until(lambda: at(c) == "node1", HURRY)
-            c.ask("node1", "act", verb="standby", node=HOST["node1"])
-            told(c, "node1", "stop-failed", timeout=20)
-            told(c, "node1", "stop-blocked", timeout=60)
-            assert "blocked" in str(alarms(c, "node1")) and disk.mounted() == ["node1"]
-            assert at(c) == "", "node2 does not take what node1 could not let go"
+            until(lambda: site_owner(c) == "node1", DATABASE_TIMEOUT_S)
+            c.call_api("node1", "act", verb="standby", node=HOST["node1"])
+            wait_event(c, "node1", "stop-failed", timeout=20)
+            wait_event(c, "node1", "stop-blocked", timeout=60)
+            assert "blocked" in str(alarms(c, "node1")) and disk.mounted_on() == ["node1"]
+            assert site_owner(c) == "", "node2 does not take what node1 could not let go"
             c.power_off("node1")
-            until(lambda: at(c) == "node2", HURRY)
-            assert disk.double == []
+            until(lambda: site_owner(c) == "node2", DATABASE_TIMEOUT_S)
+            assert disk.double_mounts == []
 
 
 # -- databases ---------------------------------------------------------------------------------------------------------
@@ -139,15 +158,15 @@ def test_a_stop_that_hangs_is_killed_and_blocks_and_nothing_is_mounted_twice(tmp
 
 def written(c: Cluster) -> None:
     """Returns when the table has ROWS more."""
-    before = len(rows(c))
-    until(lambda: len(rows(c)) >= before + ROWS, HURRY, 0.2)
+    before = len(read_rows(c))
+    until(lambda: len(read_rows(c)) >= before + ROWS, DATABASE_TIMEOUT_S, 0.2)
 
 
 def moved(c: Cluster, to: str) -> None:
-    until(lambda: at(c) == to, HURRY)
-    both = [node for node in HOST if c.do("state")["nodes"][node]["power"] == "on"]
+    until(lambda: site_owner(c) == to, DATABASE_TIMEOUT_S)
+    both = [node for node in HOST if c.call_lab("state")["nodes"][node]["power"] == "on"]
     if len(both) == 2:
-        both_hear(c)
+        wait_two_way(c)
 
 
 def power(c: Cluster) -> None:
@@ -158,23 +177,23 @@ def power(c: Cluster) -> None:
 
 
 def standby(c: Cluster) -> None:
-    c.ask("node1", "act", verb="standby", node=HOST["node1"])
+    c.call_api("node1", "act", verb="standby", node=HOST["node1"])
     moved(c, "node2")
-    c.ask("node1", "act", verb="online", node=HOST["node1"])
+    c.call_api("node1", "act", verb="online", node=HOST["node1"])
     moved(c, "node1")
 
 
 def by_hand(c: Cluster) -> None:
-    c.ask("node1", "act", verb="group-move", group=VIP, node=HOST["node2"])
+    c.call_api("node1", "act", verb="group-move", group=VIP, node=HOST["node2"])
     moved(c, "node2")
-    c.ask("node2", "act", verb="group-clear", group=VIP)
+    c.call_api("node2", "act", verb="group-clear", group=VIP)
     moved(c, "node1")
 
 
 def clean_stop(c: Cluster) -> None:
     c.kill("node1", "pulse", "TERM")
-    until(lambda: at(c) == "node2", HURRY)
-    until(lambda: not c.pids("node1", "ours"), HURRY)
+    until(lambda: site_owner(c) == "node2", DATABASE_TIMEOUT_S)
+    until(lambda: not c.pids("node1", "ours"), DATABASE_TIMEOUT_S)
     c.power_off("node1")
     c.power_on("node1")
     moved(c, "node1")
@@ -183,10 +202,10 @@ def clean_stop(c: Cluster) -> None:
 def killed(c: Cluster) -> None:
     for count in range(1, 5):
         kill(c, "node1", "mysqld_safe|mariadbd")  # the first would start the second again by itself
-        until(lambda: resource(c, "node1", "mysql")["failcount"] == count or at(c) == "node2", 20)  # noqa: B023
-        until(lambda: at(c) != "", HURRY)
+        until(lambda: resource(c, "node1", "mysql")["failcount"] == count or site_owner(c) == "node2", 20)  # noqa: B023
+        until(lambda: site_owner(c) != "", DATABASE_TIMEOUT_S)
     moved(c, "node2")
-    c.ask("node2", "act", verb="group-clear", group=VIP)
+    c.call_api("node2", "act", verb="group-clear", group=VIP)
     moved(c, "node1")
 
 
@@ -197,7 +216,10 @@ FAILOVERS: tuple[Callable[[Cluster], None], ...] = (power, standby, by_hand, cle
 def test_a_database_keeps_every_acknowledged_row_over_failovers(
     failovers: tuple[Callable[[Cluster], None], ...], tmp_path: Path
 ) -> None:
-    with site("c", tmp_path, f"      mysql: {QUICK}\n") as (c, _), Writer(c, "database", tmp_path) as writer:
+    with (
+        running_site("c", tmp_path, f"      mysql: {FAST_MONITOR}\n") as (c, _),
+        RowWriter(c, "database", tmp_path) as writer,
+    ):
         begun = time.monotonic()
         for fail in failovers:
             written(c)
@@ -205,18 +227,18 @@ def test_a_database_keeps_every_acknowledged_row_over_failovers(
             print(f"{fail.__name__}: there and home, {time.monotonic() - begun:.0f} s")
         written(c)
         writer.finish()
-        found = rows(c)
-    told_rows(writer, found)
+        found = read_rows(c)
+    assert_no_rows_lost(writer, found)
 
 
 @pytest.mark.slow
 def test_a_page_that_writes_to_its_database_over_failovers(tmp_path: Path) -> None:
-    with site("e", tmp_path) as (c, _), Writer(c, "page", tmp_path) as writer:
+    with running_site("e", tmp_path) as (c, _), RowWriter(c, "page", tmp_path) as writer:
         c.wait_served(by="node1", timeout=30)
         for fail in (power, standby):
             written(c)
             fail(c)
         written(c)
         writer.finish()
-        found = rows(c)
-    told_rows(writer, found)
+        found = read_rows(c)
+    assert_no_rows_lost(writer, found)

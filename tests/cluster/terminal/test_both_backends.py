@@ -15,10 +15,10 @@ from msgspec import Struct
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import acquainted, until
-from tests.support.cluster.tutorial_setups import strong
-from tests.support.tui.group_form import ADD, SECOND, open_last, open_templates
-from tests.support.tui.switchover import page_moves
+from tests.support.cluster.queries import until, wait_events_shared
+from tests.support.cluster.tutorial_setups import copy_with_strong_key
+from tests.support.tui.group_form import ADD_GROUP_KEYS, SECOND_VIP, open_last_group, open_templates
+from tests.support.tui.switchover import assert_switchover
 from tests.support.tui.tmux import WIDE, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
@@ -39,11 +39,11 @@ class Engine(Struct):
 @pytest.fixture(params=["hbcore", PACEMAKER])
 def engine(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Engine]:
     if request.param == "hbcore":
-        with Cluster(config=strong(tmp_path, TEMPLATE_DIR)) as c:
+        with Cluster(config=copy_with_strong_key(tmp_path, TEMPLATE_DIR)) as c:
             c.start()
             c.wait_served()
-            acquainted(c)
-            yield Engine(c, "192.168.100.100", SECOND)
+            wait_events_shared(c)
+            yield Engine(c, "192.168.100.100", SECOND_VIP)
     else:
         command = sys.executable, "-m", "hbcore.lab.pacemaker"
         with Cluster(command=command, nodes=("node1", "node2")) as c:
@@ -68,30 +68,30 @@ def test_the_same_keys_do_the_same(engine: Engine) -> None:
     other = "node2" if node == "node1" else "node1"
     with Tmux([c.socket("node1")], WIDE) as tmux:
         tmux.shows("live", "httpd")
-        page_moves(c, tmux, other, ("1", "s", f"Standby {node}"), f"{node} > {other}")
-        tmux.propose("1", "s", f"Online {node}")
+        assert_switchover(c, tmux, other, ("1", "s", f"Standby {node}"), f"{node} > {other}")
+        tmux.open_plan("1", "s", f"Online {node}")
         tmux.confirm()
         if where(c, site) != node:  # hbcored sends it home by itself
-            page_moves(c, tmux, node, ("2", "m", f"Move {site} to {node}"), f"{other} > {node}")
+            assert_switchover(c, tmux, node, ("2", "m", f"Move {site} to {node}"), f"{other} > {node}")
 
         until(lambda: groups(c)[site] == "started", 20)  # a plan is refused where its group has gone on since
-        tmux.propose("2", "X", f"Stop {site}")
+        tmux.open_plan("2", "X", f"Stop {site}")
         tmux.type_name(site)
         tmux.press("Enter")
         until(lambda: groups(c)[site] == "stopped", 20)
-        tmux.leave()
-        tmux.propose("2", "S", f"Start {site}")
+        tmux.close_dialog()
+        tmux.open_plan("2", "S", f"Start {site}")
         tmux.confirm()
         c.wait_served(by=node)
 
         open_templates(tmux)
-        tmux.press(*ADD[1:-1])
+        tmux.press(*ADD_GROUP_KEYS[1:-1])
         tmux.shows("y Apply")
-        tmux.insist("y", lambda screen: "y Apply" not in screen)
+        tmux.press_until("y", lambda screen: "y Apply" not in screen)
         tmux.until(lambda screen: "run by the new files" in screen or "Done after" in screen, 60)
         assert groups(c)[new] == "started"
-        tmux.leave()
-        open_last(tmux, "DC", f"Delete {new}")
+        tmux.close_dialog()
+        open_last_group(tmux, "DC", f"Delete {new}")
         tmux.type_name(new)
         tmux.press("Enter")
         until(lambda: new not in groups(c), 60)

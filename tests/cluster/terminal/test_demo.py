@@ -11,8 +11,8 @@ import pytest
 
 from hbcore.api.client.public import UnknownHostKey
 from hbtui.demo import Demo, DemoClientStats, DemoLabState, DemoNodeState
-from tests.support.processes.tree import alive, children_of
-from tests.support.tui.pilot import window
+from tests.support.processes.tree import descendant_pids, running_pids
+from tests.support.tui.pilot import running_tui
 from tests.support.tui.terminal import Terminal
 from tests.support.wait import async_until
 
@@ -32,18 +32,18 @@ def test_failover_by_keys_and_nothing_left(ending: str) -> None:
             terminal.until(b"answers from", after=terminal.out.rindex(b"Power on node1"))
             terminal.type("P")
             terminal.until(b"Power off node1", after=mark)
-        left = children_of(terminal.process.pid)
+        left = descendant_pids(terminal.process.pid)
         assert len(left) > 5, "the lab's processes hang under the window's"
         if ending == "quit":
             terminal.type("q")
-            assert terminal.end() == 0
+            assert terminal.wait_exit() == 0
         else:
             terminal.process.kill()
             terminal.process.wait()
     end = time.monotonic() + 60.0
-    while alive(left) and time.monotonic() < end:
+    while running_pids(left) and time.monotonic() < end:
         time.sleep(0.05)
-    assert not alive(left)
+    assert not running_pids(left)
 
 
 def lab(**nodes: DemoNodeState) -> DemoLabState:
@@ -91,7 +91,7 @@ async def test_a_lab_that_cannot_start_is_said() -> None:
 
 async def test_an_unknown_host_key_is_asked_and_nothing_is_the_default() -> None:
     question = UnknownHostKey(host="hb1", port=22, key_type="ssh-ed25519", fingerprint="SHA256:abc[/x]")
-    async with window() as it:
+    async with running_tui() as it:
         for keys, answer in ((["enter"], "abort"), (["escape"], "abort"), (["o"], "once"), (["w"], "save")):
             asked = asyncio.create_task(it.app.prompt_host_key(question))
             await it.shows("Unknown SSH host", "SHA256:abc[/x]", "[hb1]:22")

@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster.queries import until
-from tests.support.processes.tree import alive, children_of
-from tests.support.tui.tmux import DIALOG, NARROW, Tmux
+from tests.support.processes.tree import descendant_pids, running_pids
+from tests.support.tui.tmux import DIALOG_CORNER, NARROW, Tmux
 
 pytestmark = [pytest.mark.needs("tmux", "timeout", "ip", "nsenter", "lighttpd"), pytest.mark.timeout(1200)]
 
@@ -31,7 +31,7 @@ FETCH += "print(c.getresponse().read())"
 def find_nodes(tmux: Tmux) -> dict[str, int]:
     """Map each node's host name to the PID of its echo server, which lives as long as the node."""
     nodes = {}
-    for pid in children_of(tmux.pid):
+    for pid in descendant_pids(tmux.pid):
         with contextlib.suppress(OSError):
             if re.search(rb"\0node\d+\x007007\0$", Path(f"/proc/{pid}/cmdline").read_bytes()):
                 nodes[Path(f"/proc/{pid}/root/etc/hostname").read_text().strip()] = pid
@@ -68,7 +68,7 @@ def verify(nodes: dict[str, int], shipped: list[str], addresses: list[str]) -> N
         client = next((pid for name, pid in nodes.items() if name not in owners), 0)
         return len(owners) == 1 and f"<h1>{owners[0]}</h1>" in fetch(client, f"{address}:{port}")
 
-    until(lambda: served(SHIPPED, 80) and all(served(address, 8080) for address in addresses), WAIT_S, every=0.5)
+    until(lambda: served(SHIPPED, 80) and all(served(address, 8080) for address in addresses), WAIT_S, interval=0.5)
 
 
 def wait_healthy(tmux: Tmux, groups: int) -> None:
@@ -77,7 +77,7 @@ def wait_healthy(tmux: Tmux, groups: int) -> None:
 
 def press_until(tmux: Tmux, keys: tuple[str, ...], text: str) -> None:
     """Press the keys until `text` is shown. The TUI drops keys that are typed while a dialog is closing."""
-    tmux.insist(keys, lambda screen: text in screen, WAIT_S)
+    tmux.press_until(keys, lambda screen: text in screen, WAIT_S)
 
 
 def fill_in(tmux: Tmux, text: str) -> None:
@@ -105,7 +105,7 @@ def apply(tmux: Tmux) -> None:
     wait_for_review(tmux, " y apply ")
     tmux.press("y")
     tmux.shows("run by the new files", " Esc close ", seconds=WAIT_S)
-    tmux.insist("Escape", lambda screen: "2 Groups" in screen and DIALOG not in screen, WAIT_S)
+    tmux.press_until("Escape", lambda screen: "2 Groups" in screen and DIALOG_CORNER not in screen, WAIT_S)
 
 
 def open_last_group(tmux: Tmux, key: str, hint: str, title: str) -> None:
@@ -119,7 +119,7 @@ def open_last_group(tmux: Tmux, key: str, hint: str, title: str) -> None:
 @pytest.mark.parametrize("count", [2, 3])
 def test_group_is_added_edited_and_deleted(count: int) -> None:
     arguments = [] if count == 2 else [f"ARGS=--nodes {count}"]  # as in README.md
-    with Tmux(arguments, NARROW, program=MAKE_DEMO, life_s=1200) as tmux:
+    with Tmux(arguments, NARROW, program=MAKE_DEMO, max_runtime_s=1200) as tmux:
         frames: list[str] = []
 
         def booted(screen: str) -> bool:
@@ -172,5 +172,5 @@ def test_group_is_added_edited_and_deleted(count: int) -> None:
         verify(nodes, shipped, [])
 
         wait_healthy(tmux, 1)
-        processes = children_of(tmux.pid)
-    until(lambda: not alive(processes), WAIT_S)
+        processes = descendant_pids(tmux.pid)
+    until(lambda: not running_pids(processes), WAIT_S)

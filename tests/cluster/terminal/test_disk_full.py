@@ -12,8 +12,8 @@ import pytest
 
 from tests.support.cluster.harness import VIP
 from tests.support.cluster.queries import HOST, until
-from tests.support.cluster.tutorial_setups import MOUNT
-from tests.support.cluster.web_site import HURRY, at, site
+from tests.support.cluster.tutorial_setups import MOUNT_POINT
+from tests.support.cluster.web_site import DATABASE_TIMEOUT_S, running_site, site_owner
 from tests.support.tui.tmux import WIDE, Tmux
 
 
@@ -21,16 +21,16 @@ from tests.support.tui.tmux import WIDE, Tmux
 @pytest.mark.needs("tmux", "mariadbd", "mkfs.ext4", "losetup", "/usr/lib/ocf/resource.d/heartbeat/mysql")
 @pytest.mark.skipif(os.geteuid() != 0, reason="a loop device and its file system are root's to mount")
 def test_the_alarm_names_the_disk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    with site("c", tmp_path) as (c, _), Tmux([c.socket(node) for node in HOST], WIDE) as tmux:
+    with running_site("c", tmp_path) as (c, _), Tmux([c.socket(node) for node in HOST], WIDE) as tmux:
         tmux.shows("live", "mysql")
-        c.run("node1", "sh", "-c", f"cat /dev/zero > {MOUNT}/backup; pkill -KILL mariadbd")
-        tmux.shows(*(f"start on {node}: no room is left on {MOUNT}" for node in HOST), seconds=90)
-        tmux.keys, begun = 0, time.monotonic()
+        c.run("node1", "sh", "-c", f"cat /dev/zero > {MOUNT_POINT}/backup; pkill -KILL mariadbd")
+        tmux.shows(*(f"start on {node}: no room is left on {MOUNT_POINT}" for node in HOST), seconds=90)
+        tmux.key_count, begun = 0, time.monotonic()
         done = c.run("node1", "sh", "-c", "mount /etc/ha.d/disk /mnt && rm /mnt/backup; umount /mnt")
         assert done.code == 0, done
-        assert f"start    {VIP}" in tmux.propose("2", "c", f"Forget failures of {VIP}")
+        assert f"start    {VIP}" in tmux.open_plan("2", "c", f"Forget failures of {VIP}")
         tmux.confirm(60)
-        until(lambda: bool(at(c)), HURRY)
+        until(lambda: bool(site_owner(c)), DATABASE_TIMEOUT_S)
         tmux.shows("OK")
         with capsys.disabled():
-            print(f"\ndatabase, disk full: {tmux.keys} keys, {time.monotonic() - begun:.0f} s")
+            print(f"\ndatabase, disk full: {tmux.key_count} keys, {time.monotonic() - begun:.0f} s")

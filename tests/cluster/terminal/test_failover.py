@@ -10,9 +10,9 @@ import time
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import own_ms
-from tests.support.tui.switchover import page_moves
-from tests.support.tui.tmux import NARROW, WIDE, Header, Tmux, header_of
+from tests.support.cluster.queries import net_outage_ms
+from tests.support.tui.switchover import assert_switchover
+from tests.support.tui.tmux import NARROW, WIDE, Header, Tmux, parse_header
 
 pytestmark = pytest.mark.needs("tmux", "timeout", "ip", "nsenter")
 
@@ -31,8 +31,8 @@ def stopped(c: Cluster, tmux: Tmux, seconds: float) -> tuple[str, list[tuple[flo
 
     Less than 4 s, since pulse gives the groups away after 5 s. The daemon runs again at the end.
     """
-    tmux.until(lambda screen: header_of(screen) is not None)
-    header = header_of(tmux.screen())
+    tmux.until(lambda screen: parse_header(screen) is not None)
+    header = parse_header(tmux.screen())
     assert header is not None
     node, seen = header.node, list[tuple[float, Header]]()
     at = c.kill(node, "daemon", "STOP")["at"]
@@ -40,7 +40,7 @@ def stopped(c: Cluster, tmux: Tmux, seconds: float) -> tuple[str, list[tuple[flo
         elapsed = 0.0
         while elapsed < seconds:
             elapsed = time.monotonic() - at
-            said = header_of(tmux.screen())
+            said = parse_header(tmux.screen())
             assert said is not None, tmux.screen()
             assert said.node == node, f"the window looks at {said.node} after {elapsed:.2f} s"
             seen.append((elapsed, said))
@@ -52,7 +52,7 @@ def stopped(c: Cluster, tmux: Tmux, seconds: float) -> tuple[str, list[tuple[flo
 
 def judge(c: Cluster, tmux: Tmux, node: str, seen: list[tuple[float, Header]]) -> None:
     """The age was on the screen all the time, and the data is live again."""
-    back = tmux.until(lambda screen: (h := header_of(screen)) is not None and h.phase == "live" and h.age < 1.0)
+    back = tmux.until(lambda screen: (h := parse_header(screen)) is not None and h.phase == "live" and h.age < 1.0)
     lag = max(elapsed - said.age for elapsed, said in seen)
     second = next((elapsed for elapsed, said in seen if said.age >= 1.0), 99.0)
     said = ", ".join(f"{at:.1f}: {h.phase} {h.age:.1f}" for at, h in seen[:: max(1, len(seen) // 8)])
@@ -69,20 +69,20 @@ def test_steered_by_keys_and_a_stopped_daemon() -> None:
     with Cluster() as c, Tmux([c.socket("node1"), c.socket("node2")], WIDE) as tmux:
         started(c)
         tmux.shows("ADMIN", "OK", "httpd")
-        page_moves(c, tmux, "node2", ("1", "s", "Standby node1"), "node1 > node2")
+        assert_switchover(c, tmux, "node2", ("1", "s", "Standby node1"), "node1 > node2")
         tmux.shows("standby by root", "WARNING")
         # Back from standby the group goes home by itself.
-        page_moves(c, tmux, "node1", ("1", "s", "Online node1"), "node1")
-        page_moves(c, tmux, "node2", ("1", "t", "Takeover by node2"), "node1 > node2")
+        assert_switchover(c, tmux, "node1", ("1", "s", "Online node1"), "node1")
+        assert_switchover(c, tmux, "node2", ("1", "t", "Takeover by node2"), "node1 > node2")
         tmux.shows("⇄ node1")
-        page_moves(c, tmux, "node1", ("2", "H", f"Send {GROUP} home"), "node2 > node1")
+        assert_switchover(c, tmux, "node1", ("2", "H", f"Send {GROUP} home"), "node2 > node1")
         tmux.hides("⇄ node1")
         since = time.monotonic()
         node, seen = stopped(c, tmux, 1.8)  # at an age of 3 s the window would turn to the other node
         assert all(said.phase == "live" for _, said in seen), "stale begins at 3 s"
         judge(c, tmux, node, seen)
         c.wait_served(by="node1")
-        assert own_ms(c, c.report(since)["page"]) < 1000, "the page is not the daemon's"
+        assert net_outage_ms(c, c.report(since)["page"]) < 1000, "the page is not the daemon's"
 
 
 @pytest.mark.slow
@@ -90,7 +90,7 @@ def test_small_and_attached_to_one_node_only() -> None:
     with Cluster() as c, Tmux([c.socket("node1")], NARROW) as tmux:
         started(c)
         tmux.shows("live", "OK", "httpd")
-        page_moves(c, tmux, "node2", ("1", "s", "Standby node1"), "node1 > node2")
+        assert_switchover(c, tmux, "node2", ("1", "s", "Standby node1"), "node1 > node2")
         node, seen = stopped(c, tmux, 3.7)
         assert node == "node1"
         assert seen[-1][1].phase == "stale", "older than 3 s is stale"

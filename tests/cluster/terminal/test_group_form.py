@@ -16,17 +16,17 @@ import pytest
 
 from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import TUTORIAL, VIP, Cluster
-from tests.support.cluster.queries import HOST, acquainted, until
+from tests.support.cluster.queries import HOST, until, wait_events_shared
 from tests.support.cluster.shared_disk import SharedDisk
-from tests.support.cluster.tutorial_setups import FILES, strong, tables
+from tests.support.cluster.tutorial_setups import DATA_DIR, copy_with_strong_key, init_database
 from tests.support.tui.group_form import (
-    ADD,
+    ADD_GROUP_KEYS,
+    ADD_SITE_KEYS,
     DISK,
-    INSTALLED,
-    SECOND,
-    SITE_WITH_DATABASE,
-    THIRD,
-    open_last,
+    MAKE_APACHE_DIRS,
+    SECOND_VIP,
+    THIRD_VIP,
+    open_last_group,
     open_templates,
 )
 from tests.support.tui.tmux import NARROW, WIDE, Tmux
@@ -40,11 +40,13 @@ PACE_S = 0.15  # of a quick typist
 
 @pytest.fixture
 def c(tmp_path: Path) -> Iterator[Cluster]:
-    config = strong(tmp_path, TEMPLATE_DIR)
+    config = copy_with_strong_key(tmp_path, TEMPLATE_DIR)
     with Cluster(config=config) as cluster:
         cluster.start()
         cluster.wait_served(by="node1")
-        acquainted(cluster)  # else the review has something to read, and a `y` that came before it does not count
+        wait_events_shared(
+            cluster
+        )  # else the review has something to read, and a `y` that came before it does not count
         yield cluster
 
 
@@ -62,26 +64,26 @@ def _groups(c: Cluster) -> dict[str, list[str]]:
 def test_a_group_comes_changes_and_goes_by_keys_alone(c: Cluster, size: tuple[int, int]) -> None:
     with Tmux([c.socket("node1")], size) as tmux:
         tmux.until(lambda screen: "httpd" in screen and "live" in screen)
-        tmux.press(*ADD)  # in one burst, as a slow line delivers them
+        tmux.press(*ADD_GROUP_KEYS)  # in one burst, as a slow line delivers them
         tmux.shows("run by the new files")
-        until(lambda: _groups(c).get(SECOND) == [SECOND], 30)
-        tmux.leave()
+        until(lambda: _groups(c).get(SECOND_VIP) == [SECOND_VIP], 30)
+        tmux.close_dialog()
 
-        open_last(tmux, "e", f"Change {SECOND}")
-        tmux.press("End", "C-u", *SECOND)  # repeats of the keys that opened the form may have reached the field
-        tmux.insist("F7", lambda screen: "One more resource" in screen)
-        tmux.press("Enter", *THIRD, "F2")
-        tmux.shows(f"+{HOST['node2']} {SECOND} {THIRD}", "y Apply")
+        open_last_group(tmux, "e", f"Change {SECOND_VIP}")
+        tmux.press("End", "C-u", *SECOND_VIP)  # repeats of the keys that opened the form may have reached the field
+        tmux.press_until("F7", lambda screen: "One more resource" in screen)
+        tmux.press("Enter", *THIRD_VIP, "F2")
+        tmux.shows(f"+{HOST['node2']} {SECOND_VIP} {THIRD_VIP}", "y Apply")
         tmux.press("y")
-        until(lambda: _groups(c).get(SECOND) == [SECOND, THIRD], 30)
+        until(lambda: _groups(c).get(SECOND_VIP) == [SECOND_VIP, THIRD_VIP], 30)
         tmux.shows("run by the new files")
-        tmux.leave()
+        tmux.close_dialog()
 
-        open_last(tmux, "DC", f"Delete {SECOND}")
-        tmux.type_name(SECOND)
+        open_last_group(tmux, "DC", f"Delete {SECOND_VIP}")
+        tmux.type_name(SECOND_VIP)
         tmux.press("Enter")
         good = (TEMPLATE_DIR / "haresources").read_text()
-        until(lambda: {(c.folder(node, "config") / "haresources").read_text() for node in HOST} == {good}, 30)
+        until(lambda: {(c.directory(node, "config") / "haresources").read_text() for node in HOST} == {good}, 30)
         until(lambda: list(_groups(c)) == ["192.168.100.100"], 30)
 
 
@@ -95,7 +97,7 @@ def _type(tmux: Tmux, keys: tuple[str, ...], *, burst: bool) -> None:
         tmux.press(key)
         time.sleep(PACE_S)
     tmux.shows("y Apply")
-    tmux.insist(keys[-1], lambda screen: "y Apply" not in screen)
+    tmux.press_until(keys[-1], lambda screen: "y Apply" not in screen)
 
 
 def _page(c: Cluster, name: str) -> str:
@@ -109,33 +111,33 @@ def _page(c: Cluster, name: str) -> str:
 @pytest.mark.parametrize(("size", "burst"), [(NARROW, True), (WIDE, False)], ids=["narrow-burst", "wide"])
 def test_the_tutorials_sites_from_nothing_in_few_keys(size: tuple[int, int], burst: bool, tmp_path: Path) -> None:
     """A plain web site, then one with its database: Debian's own Apache and MariaDB, as they are configured there."""
-    assert len(SITE) <= 20 and len(SITE_WITH_DATABASE) <= 32
-    config = strong(tmp_path, TUTORIAL)
+    assert len(SITE) <= 20 and len(ADD_SITE_KEYS) <= 32
+    config = copy_with_strong_key(tmp_path, TUTORIAL)
     (config / "haresources").write_text("")
     for page in ("index.php", "index.html"):
-        shutil.copy(FILES / page, config)
+        shutil.copy(DATA_DIR / page, config)
     with SharedDisk(tmp_path) as disk:
-        with disk.filled() as place:
-            tables(place / "mysql")
+        with disk.mount_locally() as place:
+            init_database(place / "mysql")
         with Cluster(config=config) as c:
             c.start()
             for node, device in disk.devices.items():
                 prepare = f"ln -s {device} {DISK}; cp /etc/ha.d/index.* /var/www/html"
-                assert c.run(node, "sh", "-c", f"{INSTALLED}; {prepare}").code == 0
-            acquainted(c)
+                assert c.run(node, "sh", "-c", f"{MAKE_APACHE_DIRS}; {prepare}").code == 0
+            wait_events_shared(c)
             with Tmux([c.socket("node1")], size) as tmux:
                 tmux.until(lambda screen: "live" in screen)
                 _type(tmux, SITE, burst=burst)
                 until(lambda: _groups(c) == {VIP: [VIP, "apache2"]}, 60)
                 until(lambda: "<h1>" in _page(c, "index.html"), 20)
-                tmux.leave()
-                open_last(tmux, "DC", f"Delete {VIP}")
+                tmux.close_dialog()
+                open_last_group(tmux, "DC", f"Delete {VIP}")
                 tmux.type_name(VIP)
                 tmux.press("Enter")
                 tmux.shows("run by the new files")
-                tmux.leave()
+                tmux.close_dialog()
 
-                _type(tmux, SITE_WITH_DATABASE, burst=burst)
+                _type(tmux, ADD_SITE_KEYS, burst=burst)
                 tmux.shows("run by the new files", seconds=90)
                 until(lambda: len(_groups(c).get(VIP, ())) == 4, 90)
                 until(lambda: "<title>0 posts</title>" in _page(c, "index.php"), 20)

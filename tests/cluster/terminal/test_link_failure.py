@@ -24,7 +24,7 @@ def test_which_end_does_not_hear() -> None:
         tmux.shows("live", "OK", "httpd")
         tmux.press("x")
         tmux.until(lambda screen: [row.count("✔") for row in hears(screen).values()] == [1, 1])
-        c.cut_beats("node1", "node2")
+        c.cut_heartbeats("node1", "node2")
         tmux.until(lambda screen: [row.count("✔") for row in hears(screen).values()] == [0, 0])
         tmux.shows("node2      eth0", "one-way", "node2 says: DOWN")
         rows = hears(tmux.screen())

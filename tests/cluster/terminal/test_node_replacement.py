@@ -11,7 +11,7 @@ import time
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.membership import NODES, changed, copy, files, together
+from tests.support.cluster.membership import NODES, change_membership, copy_config, wait_members, write_config
 from tests.support.tui.tmux import WIDE, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
@@ -21,28 +21,28 @@ KEY = "auth 1\n1 sha256 00112233445566778899aabbccddeeff\n"
 
 def test_the_new_machine_takes_over_when_it_is_needed(capsys: pytest.CaptureFixture[str]) -> None:
     with Cluster(nodes=NODES) as c:
-        files(c, NODES[:2])
+        write_config(c, NODES[:2])
         for node in NODES:
-            (c.folder(node, "config") / "authkeys").write_text(KEY)
+            (c.directory(node, "config") / "authkeys").write_text(KEY)
         c.start("node1", "node2")
         c.wait_served(by="node1")
-        together(c, "node1", "node2")
+        wait_members(c, "node1", "node2")
         with Tmux([c.socket("node1")], WIDE) as tmux:
             tmux.shows("live", "OK", "httpd")
             c.power_off("node2")  # for good
             tmux.shows("LOST")
-            tmux.keys, begun = 0, time.monotonic()
+            tmux.key_count, begun = 0, time.monotonic()
 
-            tmux.insist(("1", "g", "Down", "F"), lambda screen: "Confirm that node2 is off" in screen)
+            tmux.press_until(("1", "g", "Down", "F"), lambda screen: "Confirm that node2 is off" in screen)
             tmux.type_name("node2")
             tmux.hides("y works in")
             tmux.confirm()
-            changed(c, "node1", "replace", "node2", "node4", "--no-copy")
-            copy(c, "node1", "node4")
+            change_membership(c, "node1", "replace", "node2", "node4", "--no-copy")
+            copy_config(c, "node1", "node4")
             c.start("node4")
             tmux.shows("node4", "two-way", "2/2")
             tmux.until(lambda screen: not re.search("│. node2 ", screen))  # events still name it
             with capsys.disabled():
-                print(f"\na node replaced by new hardware: {tmux.keys} keys, {time.monotonic() - begun:.0f} s")
+                print(f"\na node replaced by new hardware: {tmux.key_count} keys, {time.monotonic() - begun:.0f} s")
         c.power_off("node1")
         c.wait_served(by="node4")

@@ -16,11 +16,11 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster.harness import TUTORIAL, VIP, Cluster
-from tests.support.cluster.pacemaker import NODES, START_S, mon, online
+from tests.support.cluster.pacemaker import NODES, START_TIMEOUT_S, crm_mon, online_nodes
 from tests.support.cluster.queries import until
 from tests.support.cluster.shared_disk import SharedDisk
-from tests.support.cluster.tutorial_setups import FILES, strong, tables
-from tests.support.tui.group_form import DISK, INSTALLED, SITE_WITH_DATABASE, open_last
+from tests.support.cluster.tutorial_setups import DATA_DIR, copy_with_strong_key, init_database
+from tests.support.tui.group_form import ADD_SITE_KEYS, DISK, MAKE_APACHE_DIRS, open_last_group
 from tests.support.tui.tmux import WIDE, Tmux
 
 pytestmark = [
@@ -37,26 +37,26 @@ PARTS = ["apache2-ip", "apache2-disk", "apache2-mysql", "apache2-service"]
 @pytest.fixture
 def c(tmp_path: Path) -> Iterator[Cluster]:
     """Three nodes with a disk that all can mount, a database's tables on it, and no group."""
-    config = strong(tmp_path, TUTORIAL)
+    config = copy_with_strong_key(tmp_path, TUTORIAL)
     for page in ("index.php", "index.html"):
-        shutil.copy(FILES / page, config)
+        shutil.copy(DATA_DIR / page, config)
     with SharedDisk(tmp_path, NODES) as disk:
-        with disk.filled() as place:
-            tables(place / "mysql")
+        with disk.mount_locally() as place:
+            init_database(place / "mysql")
         with Cluster(config=config, command=(sys.executable, "-m", "hbcore.lab.pacemaker"), nodes=NODES) as cluster:
             cluster.start()
             for node, device in disk.devices.items():
                 prepare = f"ln -s {device} {DISK}; cp /etc/ha.d/index.* /var/www/html"
-                assert cluster.run(node, "sh", "-c", f"{INSTALLED}; {prepare}").code == 0
-            until(lambda: len(online(cluster)) == 3, START_S, 0.5)
+                assert cluster.run(node, "sh", "-c", f"{MAKE_APACHE_DIRS}; {prepare}").code == 0
+            until(lambda: len(online_nodes(cluster)) == 3, START_TIMEOUT_S, 0.5)
             assert cluster.hbctl("node1", "group", "delete", "website", "--yes").code == 0
             yield cluster
-        assert disk.double == [], "it was mounted twice"
+        assert disk.double_mounts == [], "it was mounted twice"
 
 
 def at(c: Cluster) -> str:
     """The node that runs all four, by Pacemaker's own word; "" while they do not all run."""
-    found = re.findall(r'<resource id="(apache2[^"]*)"[^>]*role="Started".*?<node name="([^"]*)"', mon(c), re.S)
+    found = re.findall(r'<resource id="(apache2[^"]*)"[^>]*role="Started".*?<node name="([^"]*)"', crm_mon(c), re.S)
     nodes = {node for _, node in found}
     return nodes.pop() if [name for name, _ in found] == PARTS and len(nodes) == 1 else ""
 
@@ -70,7 +70,7 @@ def page(c: Cluster) -> str:
 def test_the_tutorials_site_comes_moves_and_is_mended_by_keys_alone(c: Cluster) -> None:
     with Tmux([c.socket("node1")], WIDE) as tmux:
         tmux.until(lambda screen: "live" in screen)
-        for key in SITE_WITH_DATABASE[:-1]:
+        for key in ADD_SITE_KEYS[:-1]:
             tmux.press(key)
             time.sleep(0.15)
         tmux.shows("y Apply")
@@ -78,21 +78,21 @@ def test_the_tutorials_site_comes_moves_and_is_mended_by_keys_alone(c: Cluster) 
         first = at(c)
         assert first and "<title>0 posts</title>" in page(c)
 
-        open_last(tmux, "m", "Move apache2 to")
+        open_last_group(tmux, "m", "Move apache2 to")
         tmux.press("Enter")  # once: a second one would cancel the plan
         tmux.shows("Move apache2 to node")
         tmux.confirm(90)
         second = at(c)
         assert second not in ("", first) and "<title>" in page(c)
 
-        tmux.propose("1", "s", f"Standby {second}")
+        tmux.open_plan("1", "s", f"Standby {second}")
         tmux.confirm(90)
         assert at(c) not in ("", second) and "<title>" in page(c)
-        tmux.propose("1", "s", f"Online {second}")
+        tmux.open_plan("1", "s", f"Online {second}")
         tmux.confirm(90)
 
         assert c.run(at(c), "pkill", "-KILL", "maria|mysql").code == 0
-        until(lambda: 'fail-count="1"' in mon(c) and at(c), 90, 0.5)
-        open_last(tmux, "c", "Forget failures of apache2")
+        until(lambda: 'fail-count="1"' in crm_mon(c) and at(c), 90, 0.5)
+        open_last_group(tmux, "c", "Forget failures of apache2")
         tmux.confirm()
-        assert "fail-count" not in mon(c) and "<title>" in page(c)
+        assert "fail-count" not in crm_mon(c) and "<title>" in page(c)

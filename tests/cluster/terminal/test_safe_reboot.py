@@ -9,7 +9,7 @@ import time
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import own_ms
+from tests.support.cluster.queries import net_outage_ms
 from tests.support.tui.tmux import NARROW, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
@@ -22,24 +22,24 @@ def test_away_and_back(capsys: pytest.CaptureFixture[str]) -> None:
         c.start()
         c.wait_served(by="node1", timeout=40)
         tmux.shows("live", "OK", "httpd")
-        tmux.keys, begun = 0, time.monotonic()
+        tmux.key_count, begun = 0, time.monotonic()
 
-        assert "node1 > node2" in tmux.propose("1", "s", "Standby node1")
+        assert "node1 > node2" in tmux.open_plan("1", "s", "Standby node1")
         tmux.confirm()
         c.wait_served(by="node2")
-        tmux.insist("Enter", lambda screen: "2 Groups" not in screen)
+        tmux.press_until("Enter", lambda screen: "2 Groups" not in screen)
         tmux.shows(HARMLESS)
-        tmux.insist("Escape", lambda screen: "2 Groups" in screen)
+        tmux.press_until("Escape", lambda screen: "2 Groups" in screen)
         c.power_off("node1")
         tmux.shows("LOST")
         c.power_on("node1")
         tmux.shows("standby by root", "two-way")  # it takes nothing yet: who restarts a machine may want to look first
         assert c.wait_served(by="node2")
 
-        tmux.propose("1", "s", "Online node1")
+        tmux.open_plan("1", "s", "Online node1")
         tmux.confirm()
         c.wait_served(by="node1")
         tmux.shows("OK")
         with capsys.disabled():
-            print(f"\nreboot a node safely: {tmux.keys} keys, {time.monotonic() - begun:.0f} s")
-        assert own_ms(c, c.report(begun)["page"]) < 1000, "each way is a planned move"
+            print(f"\nreboot a node safely: {tmux.key_count} keys, {time.monotonic() - begun:.0f} s")
+        assert net_outage_ms(c, c.report(begun)["page"]) < 1000, "each way is a planned move"

@@ -8,7 +8,7 @@ import time
 import pytest
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import GROUP, HOST, alarms, at_home, until
+from tests.support.cluster.queries import GROUP, HOST, alarms, reset_cluster, until
 from tests.support.tui.tmux import NARROW, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter", "nft")]
@@ -37,7 +37,7 @@ def join(c: Cluster) -> None:
 def test_a_cut_raises_the_band_in_time_and_says_what_to_do() -> None:
     with Cluster() as c, Tmux([c.socket("node1"), c.socket("node2")], NARROW) as tmux:
         c.start()
-        at_home(c)
+        reset_cluster(c)
         tmux.shows("live", "OK", "httpd")
         cut = part(c)
         tmux.until(lambda screen: "██ CUT" in screen or "██ SPLIT-BRAIN" in screen)
@@ -45,15 +45,15 @@ def test_a_cut_raises_the_band_in_time_and_says_what_to_do() -> None:
         print(f"the band came {took:.2f} s after the cut; the bound is {BOUND_S} s")
         assert took <= BOUND_S * BUSY + 2 * c.stalls.longest_ms(cut) / 1000
         tmux.shows(f"SPLIT-BRAIN: {GROUP} runs on node1 AND node2")
-        tmux.insist("!", lambda screen: "node2 hears" in screen)
+        tmux.press_until("!", lambda screen: "node2 hears" in screen)
         tmux.shows("██ SPLIT-BRAIN", "LOST", "What you can do", "Mend the network")
-        tmux.insist("a", lambda screen: "optional" in screen)
+        tmux.press_until("a", lambda screen: "optional" in screen)
         tmux.press("-l", REASON)  # behind a second "a", where the window was slow to show the field
         tmux.press("Enter")
         tmux.shows("acknowledged by root", REASON, "██ SPLIT-BRAIN")
         join(c)
         tmux.shows(f"It is over: {GROUP} ran on node1 and node2 for", "The nodes agree again")
-        tmux.insist("Escape", lambda screen: "██" not in screen)
+        tmux.press_until("Escape", lambda screen: "██" not in screen)
         for node in HOST:
             until(lambda node=node: any(REASON in seen["reason"] for seen in c.status(node)["acknowledged"]), 30)  # type: ignore[misc]
 
@@ -61,9 +61,9 @@ def test_a_cut_raises_the_band_in_time_and_says_what_to_do() -> None:
 def test_from_one_node_alone_the_other_ones_view_comes_through_the_channel() -> None:
     with Cluster() as c, Tmux([c.socket("node1")], NARROW) as tmux:
         c.start()
-        at_home(c)
+        reset_cluster(c)
         tmux.shows("live", "OK", "httpd")
-        c.cut_beats()
+        c.cut_heartbeats()
         tmux.shows("██ CUT: node1 | node2", "node1 runs")
         assert c.hbctl("node1", "ack", "--reason", REASON).code == 0
         assert f": {REASON}" in c.hbctl("node1", "status").out

@@ -15,7 +15,7 @@ from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.script import ScriptResult, ScriptRun, build_environment
 from hbcore.model.config import SECOND
 from hbcore.model.events import OperationOutcome
-from tests.support.wait import async_until, later
+from tests.support.wait import advance_loop_clock, async_until
 
 ENV = build_environment("node1.xiaofei.com", Path("/etc/ha.d"), {"logfile": "/var/log/ha-log", "debugfile": None})
 
@@ -100,7 +100,7 @@ async def test_timeout_kills_the_whole_group_and_is_unknown(scripts: Scripts) ->
     body = f"echo begun; sleep 300 & echo $! >> {scripts.folder}/pids; echo $$ >> {scripts.folder}/pids; wait"
     running = asyncio.create_task(scripts.run(body, "stop", timeout_ns=60 * SECOND))
     await async_until(lambda: len(scripts.pids()) == 2)
-    later(60)
+    advance_loop_clock(60)
     result = await running
     assert (result.outcome, result.exit_code, result.reason, result.output) == (
         OperationOutcome.UNKNOWN,
@@ -119,7 +119,7 @@ async def test_what_a_script_gave_a_process_group_of_its_own_is_killed_with_it(s
     body = f"timeout 300 sh -c 'echo $$ >> {scripts.folder}/pids; sleep 300'"
     running = asyncio.create_task(scripts.run(body, "start", timeout_ns=60 * SECOND))
     await async_until(scripts.pids)
-    later(60)
+    advance_loop_clock(60)
     assert (await running).reason == "timeout"
     assert not any(map(alive, scripts.pids()))
 

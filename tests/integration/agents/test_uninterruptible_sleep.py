@@ -20,10 +20,10 @@ from hbcore.agents.systemd import SystemdDriver
 from hbcore.host.netlink.client import NetlinkClient
 from hbcore.model.config import SECOND
 from hbcore.model.events import OperationOutcome
-from tests.support.agents.fake_systemd import UNIT, StandIn, address, there, units
-from tests.support.agents.runner import Place
+from tests.support.agents.fake_systemd import UNIT, FakeSystemd, address, there, units
+from tests.support.agents.runner import RunnerSandbox
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import GROUP, HOST, at_home, codes, group, own_ms, until
+from tests.support.cluster.queries import GROUP, HOST, event_codes, group_status, net_outage_ms, reset_cluster, until
 from tests.support.cluster.shared_disk import run
 from tests.support.cluster.switchover_scenario import TEMPLATE
 
@@ -89,9 +89,9 @@ async def test_what_hangs_in_the_kernel_is_unknown_until_it_ends(
     how: str, tmp_path: Path, disk: Path, netlink: NetlinkClient
 ) -> None:
     (tmp_path / "etc").mkdir()
-    place = Place(tmp_path / "etc", netlink)
+    place = RunnerSandbox(tmp_path / "etc", netlink)
     calls = tmp_path / "calls"
-    web = place.script(
+    web = place.add_script(
         "web", f'echo "$*" >>{calls}\ncase "$1" in stop) {WRITES[how].format(disk=disk)};; status) echo stopped;; esac'
     )
     ask = place.runner.run
@@ -117,7 +117,7 @@ async def test_what_hangs_in_the_kernel_is_unknown_until_it_ends(
         other = replace(web, args=("other",))
         assert (await ask(6, other, "start", LIMIT)).outcome is OperationOutcome.OK, "another service is not held up"
 
-        again = place.again()
+        again = place.new_runner()
         assert again.kill_orphans() == 1
         assert (await again.run(1, web, "status", LIMIT)).outcome is OperationOutcome.UNKNOWN, (
             "the next daemon knows, too"
@@ -136,7 +136,7 @@ async def test_what_hangs_in_the_kernel_is_unknown_until_it_ends(
 @pytest.mark.needs("dbus-daemon")
 async def test_a_unit_that_systemd_gave_up_is_unknown_while_a_process_of_it_hangs(
     units: SystemdDriver,
-    there: StandIn,
+    there: FakeSystemd,
     disk: Path,
 ) -> None:
     there.state = "failed"
@@ -172,28 +172,33 @@ def test_a_group_whose_stop_hangs_is_not_passed_on_until_it_ended(tmp_path: Path
     (config / "hbcore.yaml").write_text(YAML)
     with Cluster(config=config) as c:
         c.start()
-        at_home(c)
+        reset_cluster(c)
         device = run("findmnt", "-n", "-o", "SOURCE", str(disk))
         mounted = c.run("node1", "mount", "--mkdir", device, "/mnt/disk")
         assert mounted.code == 0, "the same file system, seen by the node"
-        lie = c.folder("node1", "config") / "lie"
+        lie = c.directory("node1", "config") / "lie"
         lie.touch()
         run("fsfreeze", "-f", str(disk))
         try:
             assert c.hbctl("node1", "group", "move", GROUP, HOST["node2"]).code == 0
-            until(lambda: group(c, "node1")["state"] == "blocked", 40)
+            until(lambda: group_status(c, "node1")["state"] == "blocked", 40)
             shown = c.hbctl("node1", "output", "httpd", "--operation", "stop").out
             assert "unknown" in shown
             assert "hangs in the kernel" in c.hbctl("node1", "status").out
             assert c.hbctl("node1", "cleanup", "httpd").code == 0
             for _ in range(20):
                 time.sleep(0.1)
-                assert group(c, "node1")["state"] not in ("stopped", "started")
-                assert group(c, "node2")["node"] != HOST["node2"]
+                assert group_status(c, "node1")["state"] not in ("stopped", "started")
+                assert group_status(c, "node2")["node"] != HOST["node2"]
             lie.unlink()
         finally:
             thaw(disk)
-        until(lambda: group(c, "node2")["node"] == HOST["node2"] and group(c, "node2")["state"] == "started", 40)
+        until(
+            lambda: (
+                group_status(c, "node2")["node"] == HOST["node2"] and group_status(c, "node2")["state"] == "started"
+            ),
+            40,
+        )
 
 
 @pytest.mark.slow
@@ -201,7 +206,7 @@ def test_a_node_whose_log_stands_still_takes_over_as_usual(disk: Path) -> None:
     """Each line that is written there hangs in the kernel, for 15 s around the other node's end."""
     with Cluster() as c:
         c.start()
-        at_home(c)
+        reset_cluster(c)
         device = run("findmnt", "-n", "-o", "SOURCE", str(disk))
         assert c.run("node2", "mount", device, "/var/log").code == 0
         run("fsfreeze", "-f", str(disk))
@@ -212,9 +217,9 @@ def test_a_node_whose_log_stands_still_takes_over_as_usual(disk: Path) -> None:
             off = c.power_off("node1")["at"]
             c.wait_served(by="node2", page=False)  # the web server has its own log there
             gap = c.report(off)["echo"]
-            assert own_ms(c, gap) < AWAY_MS, gap
+            assert net_outage_ms(c, gap) < AWAY_MS, gap
             time.sleep(max(0.0, frozen + 15 - time.monotonic()))
-            assert {"keys-taken", "taken-over"} <= set(codes(c, "node2")), "the window has it"
+            assert {"keys-taken", "taken-over"} <= set(event_codes(c, "node2")), "the window has it"
         finally:
             thaw(disk)
         until(lambda: "taken-over" in (disk / "ha-log").read_text())

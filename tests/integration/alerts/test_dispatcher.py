@@ -20,9 +20,9 @@ from hbcore.api.schema import Acknowledgment, Alarm, ClusterEvent, ClusterStatus
 from hbcore.config.parsers import hbcore_yaml
 from hbcore.model.config import AlertTarget, Severity, SourceLocation
 from hbcore.model.effects import LogEvent
-from tests.support.daemon.incidents import Watch
-from tests.support.lvs.servers import reserved
-from tests.support.processes.alert_receiver import Letterbox, letters
+from tests.support.daemon.incidents import IncidentCollector
+from tests.support.lvs.servers import reserved_port
+from tests.support.processes.alert_receiver import AlertReceiver, read_alerts
 from tests.support.wait import async_until
 
 PAIR = {"node1": "two-way", "node2": "self"}
@@ -63,33 +63,35 @@ def status(
 
 
 def test_a_lost_node_is_told_once_and_once_that_it_is_back() -> None:
-    watch = Watch()
-    assert not watch.see(status(PAIR), 5)
-    ((at, begun),) = watch.see(status(GONE, LOST, alarm("why-control-lost", "web")), 3600)
+    watch = IncidentCollector()
+    assert not watch.observe(status(PAIR), 5)
+    ((at, begun),) = watch.observe(status(GONE, LOST, alarm("why-control-lost", "web")), 3600)
     assert at <= 3 and not begun.resolved and [one.code for one in begun.alarms] == ["alarm-lost", "why-control-lost"]
-    assert not watch.see(status(GONE, LOST, alarm("why-takeover-waits", "web")), 100), "that follows from it"
-    ((at, ended),) = watch.see(status(PAIR), 3600)
+    assert not watch.observe(status(GONE, LOST, alarm("why-takeover-waits", "web")), 100), "that follows from it"
+    ((at, ended),) = watch.observe(status(PAIR), 3600)
     assert RESOLVE_DELAY_S <= at <= RESOLVE_DELAY_S + 1 and ended.resolved and ended.subject == begun.subject
 
 
 def test_a_node_that_comes_and_goes_for_hours_fills_no_letterbox() -> None:
-    watch = Watch()
-    told = [one for _ in range(4 * 60) for one in (*watch.see(status(GONE, LOST), 30), *watch.see(status(PAIR), 30))]
+    watch = IncidentCollector()
+    told = [
+        one for _ in range(4 * 60) for one in (*watch.observe(status(GONE, LOST), 30), *watch.observe(status(PAIR), 30))
+    ]
     assert 4 <= len(told) <= 8
 
 
 def test_a_takeover_is_told_also_where_the_node_was_back_at_once() -> None:
-    watch = Watch()
+    watch = IncidentCollector()
     taken = alarm(TAKEN_OVER, "web")
-    ((at, begun), (_, ended)) = watch.see(status(PAIR), 60, taken=[taken])
+    ((at, begun), (_, ended)) = watch.observe(status(PAIR), 60, new_alarms=[taken])
     assert at <= 3 and begun.alarms == (taken,) and ended.resolved
 
 
 def test_of_two_nodes_that_live_and_hear_nothing_the_owner_tells_it() -> None:
     """The other one finds that the owner's address answers. It tells what nobody else does."""
-    watch, answers = Watch(), alarm("why-vip-answers", "web")
-    assert not watch.see(status(GONE, LOST, answers), int(NODE_STAGGER_S))
-    ((_, one),) = watch.see(status(GONE, LOST, answers), 60)
+    watch, answers = IncidentCollector(), alarm("why-vip-answers", "web")
+    assert not watch.observe(status(GONE, LOST, answers), int(NODE_STAGGER_S))
+    ((_, one),) = watch.observe(status(GONE, LOST, answers), 60)
     for first, second in (("node1", "node2"), ("node2", "node1")):
         told = {one.subject: msgspec.structs.replace(one, notified_by=first)}
         book = incidents.record_peer_notification(told, one.subject, LOST, second, watch.now, resolved=False)
@@ -98,64 +100,64 @@ def test_of_two_nodes_that_live_and_hear_nothing_the_owner_tells_it() -> None:
 
 def test_a_fault_is_told_anew_only_where_the_service_stops_by_it() -> None:
     """It failed on one node, and then on the other one too."""
-    watch = Watch()
+    watch = IncidentCollector()
     failed, spare = alarm("why-start-failed-here", "web"), alarm("alarm-no-spare", "web", "warning")
-    assert [one.level for _, one in watch.see(status(PAIR, spare), 100)] == [incidents.WARNING]
-    assert [one.level for _, one in watch.see(status(PAIR, failed, spare), 100)] == [incidents.CRITICAL]
-    assert not watch.see(status(PAIR, failed, group="stopped"), 3), "it is on its way to the other node"
-    assert not watch.see(status(PAIR, failed), 100)
+    assert [one.level for _, one in watch.observe(status(PAIR, spare), 100)] == [incidents.WARNING]
+    assert [one.level for _, one in watch.observe(status(PAIR, failed, spare), 100)] == [incidents.CRITICAL]
+    assert not watch.observe(status(PAIR, failed, group="stopped"), 3), "it is on its way to the other node"
+    assert not watch.observe(status(PAIR, failed), 100)
     down = alarm("why-start-failed-peer", "web")
-    ((_, one),) = watch.see(status(PAIR, down, group="failed"), 100)
+    ((_, one),) = watch.observe(status(PAIR, down, group="failed"), 100)
     assert one.level == incidents.DOWN and one.alarms[0] == down
-    assert [one.resolved for _, one in watch.see(status(PAIR), 100)] == [True]
+    assert [one.resolved for _, one in watch.observe(status(PAIR), 100)] == [True]
 
 
 def test_a_lost_node_that_cannot_be_switched_off_is_told_by_itself() -> None:
-    watch, three = Watch(), {"node1": "lost", "node2": "self", "node3": "two-way"}
+    watch, three = IncidentCollector(), {"node1": "lost", "node2": "self", "node3": "two-way"}
     lost = alarm("alarm-lost-of-many", "node1")
-    assert len(watch.see(status(three, lost), 100)) == 1
-    ((_, one),) = watch.see(status(three, lost, alarm("alarm-fence-failed", "node1")), 100)
+    assert len(watch.observe(status(three, lost), 100)) == 1
+    ((_, one),) = watch.observe(status(three, lost, alarm("alarm-fence-failed", "node1")), 100)
     assert one.alarms[0].code == "alarm-fence-failed"
 
 
 def test_planned_work_is_quiet() -> None:
-    watch = Watch(planned=["node1"])
+    watch = IncidentCollector(planned=["node1"])
     seen = status(GONE, LOST, alarm("alarm-unheard", "eth0"), alarm("alarm-control", "10.0.0.1", "warning"))
-    assert not watch.see(seen, 3600, taken=[alarm(TAKEN_OVER, "web")])
+    assert not watch.observe(seen, 3600, new_alarms=[alarm(TAKEN_OVER, "web")])
     watch.planned = []
-    assert watch.see(seen, 5), "it was to be in service again"
+    assert watch.observe(seen, 5), "it was to be in service again"
 
 
 def test_what_lasts_for_a_moment_only_is_not_told() -> None:
-    watch = Watch()
-    assert not watch.see(status(PAIR, alarm("both-hold", "web")), 3)
-    assert not watch.see(status(PAIR, alarm("alarm-control", "10.0.0.1", "warning")), 50)
-    assert not watch.see(status(PAIR), 60)
-    assert not watch.see(status({"node1": "never", "node2": "self"}, LOST), 60), "this node has just started"
+    watch = IncidentCollector()
+    assert not watch.observe(status(PAIR, alarm("both-hold", "web")), 3)
+    assert not watch.observe(status(PAIR, alarm("alarm-control", "10.0.0.1", "warning")), 50)
+    assert not watch.observe(status(PAIR), 60)
+    assert not watch.observe(status({"node1": "never", "node2": "self"}, LOST), 60), "this node has just started"
 
 
 def test_of_nodes_that_see_the_same_the_first_one_tells_it_and_another_one_where_that_fails() -> None:
     seen = {"node1": "two-way", "node2": "two-way", "node3": "two-way"}
     failed = alarm("group-blocked", "web")
 
-    def on(node: str, seconds: int, others: dict[str, str] = seen) -> tuple[Watch, list[int]]:
-        watch = Watch()
-        return watch, [at for at, _ in watch.see(status({**others, node: "self"}, failed), seconds)]
+    def on(node: str, seconds: int, others: dict[str, str] = seen) -> tuple[IncidentCollector, list[int]]:
+        watch = IncidentCollector()
+        return watch, [at for at, _ in watch.observe(status({**others, node: "self"}, failed), seconds)]
 
     assert on("node1", 3600)[1] == [6]
     assert on("node2", 3600)[1] == [6 + NODE_STAGGER_S], "node1 told nobody"
     assert on("node2", 3600, {**seen, "node1": "lost"})[1] == [6]
     second, told = on("node2", 10)
-    second.book = incidents.record_peer_notification(second.book, "web", failed, "node1", second.now, resolved=False)
-    assert not told and not second.see(status({**seen, "node2": "self"}, failed), 3600)
-    assert not second.see(status({**seen, "node2": "self"}), 3600), "node1 tells that it is over"
+    second.state = incidents.record_peer_notification(second.state, "web", failed, "node1", second.now, resolved=False)
+    assert not told and not second.observe(status({**seen, "node2": "self"}, failed), 3600)
+    assert not second.observe(status({**seen, "node2": "self"}), 3600), "node1 tells that it is over"
     gone = status({**seen, "node2": "self", "node1": "lost"})
-    assert [one.resolved for _, one in second.see(gone, 60) if one.subject == "web"] == [True], "it is dead now"
+    assert [one.resolved for _, one in second.observe(gone, 60) if one.subject == "web"] == [True], "it is dead now"
 
 
 def test_two_nodes_that_lost_each_other_have_one_incident_and_so_has_a_minority() -> None:
     def about(seen: ClusterStatus) -> str:
-        ((_, one),) = Watch().see(seen, 5)
+        ((_, one),) = IncidentCollector().observe(seen, 5)
         return one.subject
 
     assert about(status(GONE, LOST)) == about(status({"node1": "self", "node2": "lost"}, alarm("alarm-lost", "node2")))
@@ -166,7 +168,9 @@ def test_two_nodes_that_lost_each_other_have_one_incident_and_so_has_a_minority(
 
 
 def test_the_cause_comes_first_and_then_the_service() -> None:
-    ((_, one),) = Watch().see(status(GONE, alarm("alarm-unheard", "eth0", text="its cable is out"), LOST), 5)
+    ((_, one),) = IncidentCollector().observe(
+        status(GONE, alarm("alarm-unheard", "eth0", text="its cable is out"), LOST), 5
+    )
     message = compose_alert(one, status(GONE, group="failed"))
     assert message.title == "its cable is out"
     assert message.lines[0].startswith("Since ") and message.lines[1].startswith("web does not run")
@@ -213,7 +217,7 @@ def hurry(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture
 def port() -> Iterator[int]:
-    with reserved() as number:
+    with reserved_port() as number:
         yield number
 
 
@@ -227,8 +231,8 @@ def secret(tmp_path: Path) -> Iterator[Path]:
 async def test_what_could_not_be_sent_comes_later_and_says_so_also_after_a_restart(
     tmp_path: Path, secret: Path, port: int, hurry: None
 ) -> None:
-    box, notes = Letterbox(tmp_path / "letters"), list[LogEvent]()
-    servers = [await asyncio.start_server(box._hook, "127.0.0.1", 0)]
+    box, notes = AlertReceiver(tmp_path / "letters"), list[LogEvent]()
+    servers = [await asyncio.start_server(box._handle_webhook, "127.0.0.1", 0)]
     hook = servers[0].sockets[0].getsockname()[1]
     target = AlertTarget(
         f"mailto://127.0.0.1:{port}/ops@example.com?from=cluster@example.com", SourceLocation("hbcore.yaml", 4)
@@ -245,10 +249,10 @@ async def test_what_could_not_be_sent_comes_later_and_says_so_also_after_a_resta
     await async_until(lambda: {note.code for note in notes} == {"alert-failed", "alert-sent"})
     first.cancel()
     await asyncio.gather(first, return_exceptions=True)
-    assert [one["by"] for one in letters(tmp_path / "letters")] == ["hook"]
+    assert [one["by"] for one in read_alerts(tmp_path / "letters")] == ["hook"]
     assert "Connection refused" in str(notes) and "wordofsecrecy" not in str(notes)
 
-    servers.append(await asyncio.start_server(box._mail, "127.0.0.1", port))
+    servers.append(await asyncio.start_server(box._handle_smtp, "127.0.0.1", port))
     second = asyncio.create_task(daemon().run())
     kept = tmp_path / "alerts.json"
     await async_until(lambda: not msgspec.json.decode(kept.read_bytes(), type=AlertState).queue)
@@ -256,7 +260,7 @@ async def test_what_could_not_be_sent_comes_later_and_says_so_also_after_a_resta
     await asyncio.gather(second, return_exceptions=True)
     for server in servers:
         server.close()
-    by_hook, by_mail = letters(tmp_path / "letters")
+    by_hook, by_mail = read_alerts(tmp_path / "letters")
     assert by_hook["title"] == by_mail["title"] == "alarm-lost" and "late" in by_mail["text"]
     assert [note.code for note in notes].count("alert-sent") == 1
     assert kept.stat().st_mode & 0o077 == 0
@@ -299,7 +303,7 @@ def test_what_somebody_has_acknowledged_is_told_only_where_a_service_stops_by_it
     failed = alarm("why-start-failed-here", "web")
     seen = Acknowledgment(code=failed.code, about=failed.about, by="root", at=failed.since + 2, reason="disk is full")
     for mark, told in ((seen, 0), (msgspec.structs.replace(seen, at=failed.since - 60), 1)):
-        watch = Watch()
-        assert len(watch.see(msgspec.structs.replace(status(PAIR, failed), acknowledged=[mark]), 600)) == told
+        watch = IncidentCollector()
+        assert len(watch.observe(msgspec.structs.replace(status(PAIR, failed), acknowledged=[mark]), 600)) == told
         down = msgspec.structs.replace(status(PAIR, failed, group="stopped"), acknowledged=[mark])
-        assert [one.level for _, one in watch.see(down, 600)] == [incidents.DOWN]
+        assert [one.level for _, one in watch.observe(down, 600)] == [incidents.DOWN]

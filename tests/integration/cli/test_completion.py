@@ -12,7 +12,7 @@ import pytest
 
 from hbcore.cli import completion
 from hbcore.cli.parser import build_parser
-from tests.support.api.hbctl import NODE1, Served, runtime, served
+from tests.support.api.hbctl import NODE1, ServerThread, runtime, served
 from tests.support.paths import ROOT
 from tests.support.tui.tmux import Tmux
 
@@ -29,7 +29,7 @@ Ask = Callable[[str], tuple[int, list[str]]]
 
 
 @pytest.fixture
-def ask(served: Served, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Ask:
+def ask(served: ServerThread, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Ask:
     monkeypatch.setenv("HBCORE_RUNTIME", str(served.runtime))
     monkeypatch.setattr(completion, "TIMEOUT_S", 60)
 
@@ -54,8 +54,8 @@ def test_what_may_come_next(ask: Ask) -> None:
     assert ask("hbctl frob ")[0] == 0
 
 
-def test_names_of_groups_and_resources_come_from_the_cluster(served: Served, ask: Ask) -> None:
-    groups = [group.name for group in served.cluster.now.groups]
+def test_names_of_groups_and_resources_come_from_the_cluster(served: ServerThread, ask: Ask) -> None:
+    groups = [group.name for group in served.cluster.current_status.groups]
     assert groups and ask("hbctl group stop ") == (0, groups)
     assert "httpd" in ask("hbctl output ")[1]
     assert ask("hbctl group add ") == (0, []), "what is new has no name yet"
@@ -90,7 +90,7 @@ def test_no_command_is_forgotten(ask: Ask) -> None:
 
 @pytest.mark.needs("tmux", "zsh", "fish")
 @pytest.mark.parametrize("shell", SHELLS)
-def test_a_tab_completes_it(served: Served, tmp_path: Path, shell: str) -> None:
+def test_a_tab_completes_it(served: ServerThread, tmp_path: Path, shell: str) -> None:
     argv, first = SHELLS[shell]
     (tmp_path / "_hbctl").write_text((FILES / "hbctl.zsh").read_text())
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
@@ -102,6 +102,6 @@ def test_a_tab_completes_it(served: Served, tmp_path: Path, shell: str) -> None:
         tmux.press("hbctl stan", "Tab")
         tmux.shows("hbctl standby")
         tmux.press("node1")
-        tmux.insist("Tab", lambda screen: f"hbctl standby {NODE1}" in screen)  # nobody waits for a slow daemon
+        tmux.press_until("Tab", lambda screen: f"hbctl standby {NODE1}" in screen)  # nobody waits for a slow daemon
         tmux.press("C-u", "hbctl group edit g --weight=he", "Tab")
         tmux.shows("edit g --weight=heavy")

@@ -15,7 +15,7 @@ import pytest
 from hbcore.admin.doctor import rules
 from hbcore.admin.doctor.facts import ConfigProblemFact, NodeFacts
 from hbcore.messages import format_message
-from tests.support.config.invalid_configs import BASE, write
+from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
@@ -106,13 +106,13 @@ def test_a_directory_that_only_root_may_enter(words: list[str], locked: Path) ->
 
 
 def test_the_directory_need_not_be_typed(tmp_path: Path) -> None:
-    place = write(tmp_path / "ha.d", BASE)
+    place = write_config(tmp_path / "ha.d", BASE)
     by_name, by_default = hbctl("check", str(place), HBCORE_CONFIG=str(place)), hbctl("check", HBCORE_CONFIG=str(place))
     assert by_default.stdout == by_name.stdout != ""
 
 
 def test_the_way_to_a_wrong_file_is_told_once(tmp_path: Path) -> None:
-    place = write(tmp_path / "ha.d", BASE)
+    place = write_config(tmp_path / "ha.d", BASE)
     (place / "authkeys").unlink()
     text = said(hbctl("firewall", "--config", str(place)))
     assert text.startswith(f"hbctl: {place}/authkeys: there is no such file") and f"hbctl check {place}" in text
@@ -122,7 +122,7 @@ def test_the_way_to_a_wrong_file_is_told_once(tmp_path: Path) -> None:
 
 
 def test_what_is_there_stays_whatever_else_is_wrong_with_the_line(tmp_path: Path) -> None:
-    place = write(tmp_path / "ha.d", BASE)
+    place = write_config(tmp_path / "ha.d", BASE)
     done = hbctl("init", str(place))
     assert "already" in said(done) and "--peer" not in done.stderr
 

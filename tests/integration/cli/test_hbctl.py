@@ -19,14 +19,14 @@ from msgspec.structs import replace
 
 from hbcore.api.server.server import ApiServer
 from hbcore.messages import command_aliases
-from tests.support.api.hbctl import HBCTL, NODE1, NODE2, Served, runtime, served
-from tests.support.api.memory_backend import Cluster, status
+from tests.support.api.hbctl import HBCTL, NODE1, NODE2, ServerThread, runtime, served
+from tests.support.api.memory_backend import FakeBackend, sample_status
 from tests.support.paths import ROOT
 
 __all__ = ["runtime", "served"]  # fixtures
 
 
-def test_status_says_what_matters(served: Served) -> None:
+def test_status_says_what_matters(served: ServerThread) -> None:
     done = served.hbctl("status")
     assert done.returncode == 0 and done.stderr == ""
     for word in (
@@ -45,21 +45,21 @@ def test_status_says_what_matters(served: Served) -> None:
     assert "\x1b" not in done.stdout
 
 
-def test_status_json_is_the_api(served: Served) -> None:
+def test_status_json_is_the_api(served: ServerThread) -> None:
     found = json.loads(served.hbctl("status", "--json").stdout)
-    want = msgspec.to_builtins(served.cluster.now)
+    want = msgspec.to_builtins(served.cluster.current_status)
     assert {**found, "at": 0} == {**want, "at": 0}
 
 
 @pytest.mark.parametrize("words", [["--json", "status"], ["status", "--json"]])
-def test_global_flags_stand_before_and_after(served: Served, words: list[str]) -> None:
+def test_global_flags_stand_before_and_after(served: ServerThread, words: list[str]) -> None:
     assert json.loads(served.hbctl(*words).stdout)["cluster"] == "web"
     elsewhere = {**served.env, "HBCORE_RUNTIME": "/nowhere"}
     for line in (["--socket", str(served.server.path), *words], [*words, "--socket", str(served.server.path)]):
         assert subprocess.run([*HBCTL, *line], env=elsewhere, capture_output=True, check=False).returncode == 0
 
 
-def test_nothing_slow_is_imported(served: Served) -> None:
+def test_nothing_slow_is_imported(served: ServerThread) -> None:
     code = "import sys\nfrom hbcore.cli.hbctl import main\nmain(['status'])\nprint(*sys.modules)"
     done = subprocess.run([sys.executable, "-c", code], env=served.env, capture_output=True, text=True, check=True)
     assert "cluster web" in done.stdout
@@ -85,16 +85,16 @@ def test_nothing_slow_is_imported(served: Served) -> None:
         (["fence", "node2", "--confirm-off"], {"verb": "fence", "node": NODE2, "confirm_off": True}),
     ],
 )
-def test_each_line_becomes_its_action(served: Served, words: list[str], want: dict[str, Any]) -> None:
+def test_each_line_becomes_its_action(served: ServerThread, words: list[str], want: dict[str, Any]) -> None:
     done = served.hbctl(*words, "--reason", "kernel update")
     assert done.returncode == 0, done.stderr
-    (action,) = served.cluster.acted
+    (action,) = served.cluster.actions
     assert {key: getattr(action, key) for key in want} == want
     assert action.generation is None, "off a terminal the words are the consent, whatever moved meanwhile"
     assert (served.cluster.actors[0].reason, served.cluster.actors[0].tool) == ("kernel update", "hbctl")
 
 
-def test_output_and_agents_as_a_person_and_a_script_read_them(served: Served) -> None:
+def test_output_and_agents_as_a_person_and_a_script_read_them(served: ServerThread) -> None:
     said = served.hbctl("output", "httpd").stdout.splitlines()
     assert f"start of httpd on {NODE1}: failed (exit code 7) after 12.0 ms" in said[0]
     assert said[1:] == ["  Starting httpd", "  ", "  port 80 is taken"]
@@ -143,22 +143,22 @@ def test_output_and_agents_as_a_person_and_a_script_read_them(served: Served) ->
         ([], 2, "COMMAND"),
     ],
 )
-def test_a_wrong_line_is_refused_with_a_sentence(served: Served, words: list[str], code: int, said: str) -> None:
+def test_a_wrong_line_is_refused_with_a_sentence(served: ServerThread, words: list[str], code: int, said: str) -> None:
     done = served.hbctl(*words)
     assert (done.returncode, said in done.stderr, done.stdout) == (code, True, ""), done.stderr
-    assert "Traceback" not in done.stderr and served.cluster.acted == []
+    assert "Traceback" not in done.stderr and served.cluster.actions == []
 
 
-def test_a_dry_run_changes_nothing(served: Served) -> None:
+def test_a_dry_run_changes_nothing(served: ServerThread) -> None:
     done = served.hbctl("standby", "node1", "--dry-run")
-    assert done.returncode == 0 and served.cluster.acted == []
+    assert done.returncode == 0 and served.cluster.actions == []
     assert f"move  vip  {NODE1} -> {NODE2}  takes ~40.0 ms" in done.stdout
     assert "undo: hbctl online" in done.stdout and "! node2 is then alone" in done.stdout
     plan = json.loads(served.hbctl("standby", "--dry-run", "--json").stdout)
-    assert plan["level"] == 2 and served.cluster.acted == []
+    assert plan["level"] == 2 and served.cluster.actions == []
 
 
-def test_waiting_tells_what_is_missing(served: Served) -> None:
+def test_waiting_tells_what_is_missing(served: ServerThread) -> None:
     done = served.hbctl("standby", "--wait")
     assert done.returncode == 0 and "done in 12.0 ms" in done.stdout
     served.cluster.hang = True
@@ -169,9 +169,12 @@ def test_waiting_tells_what_is_missing(served: Served) -> None:
     assert json.loads(done.stdout)["settled"]["done"] is False and done.returncode == 1
 
 
-def test_a_refusal_is_exit_1(served: Served) -> None:
-    nodes = [*served.cluster.now.nodes, msgspec.structs.replace(served.cluster.now.nodes[0], name="nowhere")]
-    served.cluster.now = msgspec.structs.replace(served.cluster.now, nodes=nodes)
+def test_a_refusal_is_exit_1(served: ServerThread) -> None:
+    nodes = [
+        *served.cluster.current_status.nodes,
+        msgspec.structs.replace(served.cluster.current_status.nodes[0], name="nowhere"),
+    ]
+    served.cluster.current_status = msgspec.structs.replace(served.cluster.current_status, nodes=nodes)
     done = served.hbctl("online", "nowhere")
     assert done.returncode == 1 and "refused: no such node" in done.stderr
     done = served.hbctl("online", "nowhere", "--json")
@@ -188,25 +191,25 @@ def test_no_daemon_is_exit_3_and_forbidden_is_4(runtime: Path) -> None:
     assert done.returncode == 3 and json.loads(done.stdout)["error"]["code"] == "no-daemon"
 
 
-def test_events_and_their_time(served: Served) -> None:
+def test_events_and_their_time(served: ServerThread) -> None:
     assert [line[-7:] for line in served.hbctl("events", "--limit", "2").stdout.splitlines()] == ["event 4", "event 5"]
     assert served.hbctl("events", "--since", "10m").stdout == ""
     lines = served.hbctl("events", "--json", "--since", "1970-01-01T00:16:44+00:00").stdout.splitlines()
     assert [json.loads(line)["id"] for line in lines] == [4, 5]
 
 
-def test_a_password_in_a_reason_stays_with_who_typed_it(served: Served) -> None:
+def test_a_password_in_a_reason_stays_with_who_typed_it(served: ServerThread) -> None:
     served.hbctl("online", NODE2, "--reason", "new password: SECRET")
-    assert [(a.reason, b.reason) for a, b in zip(served.cluster.acted, served.cluster.actors, strict=True)] == [
+    assert [(a.reason, b.reason) for a, b in zip(served.cluster.actions, served.cluster.actors, strict=True)] == [
         ("new password: ****", "new password: ****")
     ]
 
 
-def test_an_alarm_that_no_node_sees_alone_can_be_acknowledged(served: Served) -> None:
+def test_an_alarm_that_no_node_sees_alone_can_be_acknowledged(served: ServerThread) -> None:
     """Both nodes run the group, and neither knows it of the other."""
     (served.runtime / "nodes").mkdir()
-    other = Cluster()
-    other.now = replace(status(NODE2), node=NODE2)
+    other = FakeBackend()
+    other.current_status = replace(sample_status(NODE2), node=NODE2)
     server = ApiServer(other, served.runtime / "nodes" / NODE2)
     served.run(server.start())
     try:
@@ -215,10 +218,10 @@ def test_an_alarm_that_no_node_sees_alone_can_be_acknowledged(served: Served) ->
     finally:
         served.run(server.close())
     assert done.returncode == 0 and NODE2 in done.stdout, done
-    assert [action.alarm for action in served.cluster.acted] == ["split-owners-heavy vip"]
+    assert [action.alarm for action in served.cluster.actions] == ["split-owners-heavy vip"]
 
 
-def test_watch_prints_changes_as_they_come_and_comes_back(served: Served, runtime: Path) -> None:
+def test_watch_prints_changes_as_they_come_and_comes_back(served: ServerThread, runtime: Path) -> None:
     watch = subprocess.Popen([*HBCTL, "watch"], env=served.env, stdout=subprocess.PIPE, bufsize=0)
     try:
         assert watch.stdout is not None
@@ -245,7 +248,7 @@ def _until(stream: Any, word: str) -> None:
     raise AssertionError(word)
 
 
-def test_a_closed_pipe_is_no_error(served: Served) -> None:
+def test_a_closed_pipe_is_no_error(served: ServerThread) -> None:
     command = " ".join([*HBCTL, "events", "--json", "|", "head", "-1"])
     done = subprocess.run(
         ["bash", "-c", f"set -o pipefail; {command}"], env=served.env, capture_output=True, check=False
@@ -258,7 +261,7 @@ def test_a_closed_pipe_is_no_error(served: Served) -> None:
     "command", ["hbcore.cli.hbctl status", "hbtui --once", "hbcore.cli.compat.main cl_status hbstatus"]
 )
 @pytest.mark.parametrize("closed", ["<&-", "<&- 2>&-"])
-def test_who_calls_may_have_closed_the_standard_streams(served: Served, command: str, closed: str) -> None:
+def test_who_calls_may_have_closed_the_standard_streams(served: ServerThread, command: str, closed: str) -> None:
     """As some monitoring agents do: each command then ended with a traceback."""
 
     def run(more: str) -> tuple[int, str]:
@@ -273,7 +276,7 @@ def test_who_calls_may_have_closed_the_standard_streams(served: Served, command:
 # -- the bridge
 
 
-def test_the_bridge_speaks_first_and_only_lowers(served: Served) -> None:
+def test_the_bridge_speaks_first_and_only_lowers(served: ServerThread) -> None:
     asked = [
         {"id": 1, "method": "hello", "params": {"role": "admin", "tool": "hbtui", "ssh": "forged"}},
         {"id": 2, "method": "act", "params": {"verb": "standby"}},
@@ -297,7 +300,7 @@ def test_the_bridge_speaks_first_and_only_lowers(served: Served) -> None:
     hello, again, act, seen = bridge("viewer")
     assert hello["role"] == again["result"]["role"] == "viewer" and hello["product"] == "hbcore"
     assert act["error"]["data"] == "role-too-low" and seen["result"]["cluster"] == "web"
-    assert served.cluster.acted == []
+    assert served.cluster.actions == []
     hello, again, act, seen = bridge("operator")
     assert act["result"]["accepted"]
     (actor,) = served.cluster.actors
@@ -314,7 +317,7 @@ def test_a_bridge_without_a_daemon_says_so_to_both_sides(runtime: Path) -> None:
 # -- on a terminal
 
 
-def _typed(served: Served, words: list[str], answer: str, until: str) -> tuple[int, str]:
+def _typed(served: ServerThread, words: list[str], answer: str, until: str) -> tuple[int, str]:
     """Run in a terminal of its own; type `answer` once `until` is on the screen."""
     pid, screen = pty.fork()
     if pid == 0:
@@ -347,24 +350,24 @@ def _typed(served: Served, words: list[str], answer: str, until: str) -> tuple[i
     ],
 )
 def test_a_terminal_shows_the_plan_and_asks(
-    served: Served, words: list[str], answer: str, until: str, happens: bool
+    served: ServerThread, words: list[str], answer: str, until: str, happens: bool
 ) -> None:
     code, seen = _typed(served, words, answer, until)
     assert "takes ~40.0 ms" in seen and seen.index("takes ~") < seen.index(until)
-    assert (code, len(served.cluster.acted)) == ((0, 1) if happens else (1, 0)), seen
+    assert (code, len(served.cluster.actions)) == ((0, 1) if happens else (1, 0)), seen
     if happens:
-        assert served.cluster.acted[0].generation == 7, "what was shown is what runs, or nothing"
+        assert served.cluster.actions[0].generation == 7, "what was shown is what runs, or nothing"
     else:
         assert "Nothing was done" in seen
 
 
 @pytest.mark.parametrize("words", [["online", "node2"], ["standby", "--yes"], ["standby", "--json"]])
-def test_a_terminal_does_not_ask_where_nothing_is_to_ask(served: Served, words: list[str]) -> None:
+def test_a_terminal_does_not_ask_where_nothing_is_to_ask(served: ServerThread, words: list[str]) -> None:
     code, seen = _typed(served, words, "", "never")
-    assert code == 0 and len(served.cluster.acted) == 1 and "[y/N]" not in seen
+    assert code == 0 and len(served.cluster.actions) == 1 and "[y/N]" not in seen
 
 
-def test_colour_is_for_terminals_that_want_it(served: Served, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_colour_is_for_terminals_that_want_it(served: ServerThread, monkeypatch: pytest.MonkeyPatch) -> None:
     assert "\x1b[32monline" in _typed(served, ["status"], "", "never")[1]
     monkeypatch.setenv("NO_COLOR", "1")
     assert "\x1b" not in _typed(served, ["status"], "", "never")[1]
@@ -379,7 +382,7 @@ def test_a_word_of_other_software_leads_to_ours() -> None:
     )
 
 
-def test_the_report_is_a_page_a_file_or_json(served: Served, tmp_path: Path) -> None:
+def test_the_report_is_a_page_a_file_or_json(served: ServerThread, tmp_path: Path) -> None:
     done = served.hbctl("report", "--since", "10m")
     assert done.returncode == 0 and "All services run" in done.stdout and "NOTHING WENT WRONG" in done.stdout
     assert json.loads(served.hbctl("report", "--json").stdout)["faults"] == []

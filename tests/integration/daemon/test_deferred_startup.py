@@ -21,7 +21,7 @@ from hbcore.links.sockets import LinkError
 from hbcore.model.config import Address, GroupDef, LinkConfig, Media, Resource
 from hbcore.model.effects import StoredState
 from hbcore.model.heartbeat import AlarmFlag
-from tests.support.engine.two_nodes import config
+from tests.support.engine.two_nodes import two_node_config
 from tests.support.net.netns import in_namespace
 from tests.support.wait import async_until
 
@@ -37,7 +37,7 @@ def group(ip: str, device: str | None) -> GroupDef:
 
 
 def test_missing_devices_are_named_with_what_waits_for_them() -> None:
-    wanted = replace(config(), links=LINKS)
+    wanted = replace(two_node_config(), links=LINKS)
     groups = (group("10.0.0.1", "br7"), group("10.0.0.2", "br8:1"), group("10.0.0.3", "eth0"), group("10.0.0.4", None))
     assert find_missing_devices(wanted, groups, {"lo", "eth0"}) == {
         "br7": ("bcast br7", "10.0.0.1"),
@@ -79,7 +79,7 @@ def test_a_disk_that_takes_nothing_is_no_reason_not_to_start() -> None:
 @in_namespace
 def test_a_port_is_waited_for_unless_another_cluster_manager_has_it() -> None:
     name, hbcored.MANAGER_EXIT_TIMEOUT_S = Path("/proc/self/comm"), 0.1
-    wanted = replace(config(), links=(LinkConfig("lo", Media.UCAST, "lo", "127.0.0.1", 694),))
+    wanted = replace(two_node_config(), links=(LinkConfig("lo", Media.UCAST, "lo", "127.0.0.1", 694),))
     with contextlib.closing(socket.socket(socket.AF_INET, socket.SOCK_DGRAM)) as other:
         other.bind(("", 694))
         name.write_text("rpc.statd")

@@ -13,8 +13,8 @@ from hbcore.ipc import protocol
 from hbcore.model.config import SECOND, Address, Resource
 from hbcore.model.effects import AnnounceAddress, Effect, LogEvent, RunOperation, SendProbe
 from hbcore.model.events import Event, OperationFinished, OperationOutcome
-from tests.support.daemon.pulse_hello import hello
-from tests.support.engine.two_nodes import config
+from tests.support.daemon.pulse_hello import make_hello
+from tests.support.engine.two_nodes import two_node_config
 from tests.support.net.netns import in_namespace, ip
 
 
@@ -64,7 +64,7 @@ def test_the_answers_to_many_are_one_step() -> None:
     async def lives_and_leaves(folder: str) -> None:
         ours, theirs = protocol.create_socket_pair()
         with ours, theirs:
-            words = hello(replace(config(), groups=()), folder)
+            words = make_hello(replace(two_node_config(), groups=()), folder)
             manager = Told(theirs, words, {"state": folder, "runtime": folder}, [])
             daemon = asyncio.create_task(manager.run())
             manager._execute([run(op) for op in range(1, 101)])

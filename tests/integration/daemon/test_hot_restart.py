@@ -16,9 +16,9 @@ from hbcore.ipc.protocol import HandoverRequest
 from hbcore.model.config import SECOND, GroupDef, Weight
 from hbcore.model.effects import LogEvent, StoredState
 from hbcore.model.heartbeat import NodeReport
-from tests.support.engine.two_nodes import NAMES, config
+from tests.support.engine.two_nodes import NAMES, two_node_config
 
-ALL = HandoverRequest(config().groups, 7, config().voters, config().digest())
+ALL = HandoverRequest(two_node_config().groups, 7, two_node_config().voters, two_node_config().digest())
 NONE = replace(ALL, groups=(), successor_pid=8)
 
 
@@ -27,7 +27,7 @@ class Old:
 
     def __init__(self, folder: Path) -> None:
         self.notes: list[LogEvent] = []
-        self.engine = Engine(config(), NAMES[0], StoredState(), 0)
+        self.engine = Engine(two_node_config(), NAMES[0], StoredState(), 0)
         for member in self.engine.state.groups["web"].lifecycle.resources:
             member.state = ResourcePhase.STARTED
         self.disk = StateWriter(folder, 1, lambda *_: None)
@@ -77,7 +77,7 @@ async def test_what_runs_and_is_gone_from_its_files_keeps_this_one(old: Old) -> 
 async def test_running_resource_may_not_move_from_an_exclusive_to_a_non_exclusive_group(
     old: Old, source: Weight, target: Weight, phase: ResourcePhase, code: str | None
 ) -> None:
-    (web,) = config(source).groups
+    (web,) = two_node_config(source).groups
     group = old.engine.state.groups["web"]
     group.use_definition(web)
     for member in group.lifecycle.resources:
@@ -89,7 +89,7 @@ async def test_running_resource_may_not_move_from_an_exclusive_to_a_non_exclusiv
 
 
 async def test_one_with_another_list_waits_for_the_other_node_and_not_for_ever(old: Old) -> None:
-    state, agreeing = old.engine.state, replace(config(), majority=True)
+    state, agreeing = old.engine.state, replace(two_node_config(), majority=True)
     wanted = HandoverRequest(agreeing.groups, 9, agreeing.voters, agreeing.digest())
     state.peer.heard_ns = now = 9 * SECOND
     state.peer.two_way_since_ns, state.peer.report = 1, NodeReport(config_digest=state.config_sync.digest)

@@ -19,7 +19,7 @@ from msgspec import Struct
 
 from hbcore.host.process import instance_lock
 from hbcore.host.storage import atomic_file
-from tests.support.config.invalid_configs import BASE, MISTAKES, Mistake, write
+from tests.support.config.invalid_configs import BASE, INVALID_CONFIGS, InvalidConfig, write_config
 from tests.support.paths import ROOT
 
 TOGETHER = 2
@@ -62,29 +62,35 @@ def refusals(tmp_path_factory: pytest.TempPathFactory) -> Mapping[str, Refusal]:
     """All of them, two at a time."""
     place = tmp_path_factory.mktemp("refusals")
 
-    def refused(number: int, mistake: Mistake) -> Refusal:
+    def refused(number: int, mistake: InvalidConfig) -> Refusal:
         folder = place / str(number)
-        return hbcored(folder, write(folder / "ha.d", mistake.files))
+        return hbcored(folder, write_config(folder / "ha.d", mistake.files))
 
     with ThreadPoolExecutor(TOGETHER) as pool:
-        return dict(zip((m.name for m in MISTAKES), pool.map(refused, range(len(MISTAKES)), MISTAKES), strict=True))
+        return dict(
+            zip(
+                (m.name for m in INVALID_CONFIGS),
+                pool.map(refused, range(len(INVALID_CONFIGS)), INVALID_CONFIGS),
+                strict=True,
+            )
+        )
 
 
 def test_what_is_right_comes_to_its_sockets_and_the_wall_is_there(tmp_path: Path) -> None:
-    done = hbcored(tmp_path, write(tmp_path / "ha.d", HERE))
+    done = hbcored(tmp_path, write_config(tmp_path / "ha.d", HERE))
     assert done.code == -signal.SIGSYS, done
     assert "incarnation.json" in done.left
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)  # the first waits for all
-@pytest.mark.parametrize("mistake", MISTAKES, ids=lambda m: m.name)
-def test_mistake(refusals: Mapping[str, Refusal], mistake: Mistake) -> None:
+@pytest.mark.parametrize("mistake", INVALID_CONFIGS, ids=lambda m: m.name)
+def test_mistake(refusals: Mapping[str, Refusal], mistake: InvalidConfig) -> None:
     done = refusals[mistake.name]
     assert done.code == 1, done
     place = f"/ha.d/{mistake.file}" + (f":{mistake.line}: " if mistake.line else ": ")
     told = [line.partition(place)[2] for line in done.said.splitlines() if place in line]
-    assert any(mistake.word in line for line in told), done.said
+    assert any(mistake.expected_text in line for line in told), done.said
     assert "hbcored did not start" in done.said and "Traceback" not in done.said
     assert done.left == []
 
@@ -92,7 +98,7 @@ def test_mistake(refusals: Mapping[str, Refusal], mistake: Mistake) -> None:
 def test_the_annotated_ha_cf_of_the_tutorial_is_refused(tmp_path: Path) -> None:
     pasted = next(TUTORIAL.glob("0-annotated/**/ha.cf"), None)
     assert pasted is not None, "the pasted text is one of the tutorial's files"
-    config = write(tmp_path / "ha.d", BASE)
+    config = write_config(tmp_path / "ha.d", BASE)
     (config / "ha.cf").write_bytes(pasted.read_bytes())
     done = hbcored(tmp_path, config)
     assert done.code == 1 and done.left == []
@@ -100,7 +106,7 @@ def test_the_annotated_ha_cf_of_the_tutorial_is_refused(tmp_path: Path) -> None:
 
 
 def test_a_node_that_the_files_do_not_name(tmp_path: Path) -> None:
-    config = write(
+    config = write_config(
         tmp_path / "ha.d", {**BASE, "ha.cf": BASE["ha.cf"].replace("node1", "alpha").replace("node2", "beta")}
     )
     done = hbcored(tmp_path, config)
@@ -108,7 +114,7 @@ def test_a_node_that_the_files_do_not_name(tmp_path: Path) -> None:
 
 
 def test_keys_that_others_may_read(tmp_path: Path) -> None:
-    config = write(tmp_path / "ha.d", BASE)
+    config = write_config(tmp_path / "ha.d", BASE)
     (config / "authkeys").chmod(0o644)
     done = hbcored(tmp_path, config)
     assert done.code == 1 and done.left == [] and "600" in done.said
@@ -121,7 +127,7 @@ def test_no_files_at_all(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("name", ["state.json", "incarnation.json"])
 def test_damaged_state_is_kept_aside_and_said_before_anything_is_opened(tmp_path: Path, name: str) -> None:
-    config = write(tmp_path / "ha.d", HERE)
+    config = write_config(tmp_path / "ha.d", HERE)
     (tmp_path / "state").mkdir()
     (tmp_path / "state" / name).write_text("{")
     done = hbcored(tmp_path, config)
@@ -134,7 +140,7 @@ def test_damaged_state_is_kept_aside_and_said_before_anything_is_opened(tmp_path
 
 def test_a_disk_that_takes_nothing_keeps_nobody_out(tmp_path: Path) -> None:
     """/proc refuses new files, whoever asks, as a disk does that is full or read-only."""
-    config = write(tmp_path / "ha.d", HERE)
+    config = write_config(tmp_path / "ha.d", HERE)
     (tmp_path / "state").symlink_to("/proc/hbcore")
     done = hbcored(tmp_path, config)
     assert done.code == -signal.SIGSYS, done
@@ -142,7 +148,7 @@ def test_a_disk_that_takes_nothing_keeps_nobody_out(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("name", ["state.json", "incarnation.json"])
 def test_state_of_a_newer_version_is_refused_and_left_alone(tmp_path: Path, name: str) -> None:
-    config = write(tmp_path / "ha.d", HERE)
+    config = write_config(tmp_path / "ha.d", HERE)
     path = tmp_path / "state" / name
     path.parent.mkdir()
     atomic_file.write(path, 99, {"from": "the future"})
@@ -154,7 +160,7 @@ def test_state_of_a_newer_version_is_refused_and_left_alone(tmp_path: Path, name
 
 
 def test_state_that_cannot_be_read_is_refused(tmp_path: Path) -> None:
-    config = write(tmp_path / "ha.d", HERE)
+    config = write_config(tmp_path / "ha.d", HERE)
     (tmp_path / "state" / "state.json").mkdir(parents=True)
     done = hbcored(tmp_path, config)
     assert done.code == 1 and done.left == ["state.json"], done

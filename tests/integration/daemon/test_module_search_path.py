@@ -6,7 +6,7 @@ import os
 import signal
 from pathlib import Path
 
-from tests.support.daemon.real_node import UP_S, running
+from tests.support.daemon.real_node import START_TIMEOUT_S, running_node
 from tests.support.net.netns import in_namespace
 from tests.support.wait import until
 
@@ -24,15 +24,15 @@ def test_nothing_in_the_current_folder_is_run() -> None:
             (place / name).write_text(TRAP.format(mark=str(place / "caught")))
         os.chdir(place)
 
-    with running(prepare=prepare) as node:
-        first = node.pulse()
+    with running_node(prepare=prepare) as node:
+        first = node.pulse_pid()
         os.kill(first, signal.SIGUSR2)
-        until(lambda: node.pulse() not in (0, first) and node.daemon(), UP_S)
-        until(lambda: node.told("daemon-resumed"), UP_S)
-        successor, daemon = node.pulse(), node.daemon()
+        until(lambda: node.pulse_pid() not in (0, first) and node.daemon_pid(), START_TIMEOUT_S)
+        until(lambda: node.has_event("daemon-resumed"), START_TIMEOUT_S)
+        successor, daemon = node.pulse_pid(), node.daemon_pid()
         os.kill(successor, signal.SIGKILL)
-        until(lambda: node.pulse() == daemon and node.told("daemon-resumed"), UP_S)
-        for pid in (daemon, node.daemon()):
+        until(lambda: node.pulse_pid() == daemon and node.has_event("daemon-resumed"), START_TIMEOUT_S)
+        for pid in (daemon, node.daemon_pid()):
             assert os.readlink(f"/proc/{pid}/cwd") == "/"
-        assert not (node.place / "caught").exists(), (node.place / "caught").read_text()
+        assert not (node.directory / "caught").exists(), (node.directory / "caught").read_text()
         os.chdir("/")

@@ -17,7 +17,7 @@ from hbcore.daemon.event_log import EventLog
 from hbcore.host.process import async_writer
 from hbcore.model.effects import LogEvent
 from hbcore.pulse.loop import PulseLoop, PulseSettings, ReloadResult
-from tests.support.daemon.real_node import UP_S, prepared, running
+from tests.support.daemon.real_node import START_TIMEOUT_S, prepared_node, running_node
 from tests.support.net.netns import in_namespace
 from tests.support.wait import until
 
@@ -51,13 +51,13 @@ def stuffed() -> int:
 @in_namespace
 def test_a_node_whose_words_nobody_takes_does_its_work() -> None:
     """It takes over what is its own, its daemon takes the place of a dead pulse, and it ends when it is told to."""
-    with running("logfile {place}/log\n", lambda place: os.mkfifo(place / "log"), stderr=stuffed()) as node:
-        until(lambda: node.told("group-started"), UP_S)
-        first = node.pulse()
+    with running_node("logfile {place}/log\n", lambda place: os.mkfifo(place / "log"), stderr=stuffed()) as node:
+        until(lambda: node.has_event("group-started"), START_TIMEOUT_S)
+        first = node.pulse_pid()
         os.kill(first, signal.SIGKILL)
-        until(lambda: node.pulse() not in (0, first) and node.told("daemon-resumed"), UP_S)
-        os.kill(node.pulse(), signal.SIGTERM)
-        until(lambda: not node.processes(), UP_S)
+        until(lambda: node.pulse_pid() not in (0, first) and node.has_event("daemon-resumed"), START_TIMEOUT_S)
+        os.kill(node.pulse_pid(), signal.SIGTERM)
+        until(lambda: not node.pids(), START_TIMEOUT_S)
 
 
 @in_namespace
@@ -66,10 +66,10 @@ def test_files_that_cannot_be_read_hold_up_no_heartbeat() -> None:
 
     Pulse hears and obeys SIGTERM while that waits for the disk.
     """
-    with prepared() as node:
-        files = load_config(node.place / "ha.d", "node1")
+    with prepared_node() as node:
+        files = load_config(node.directory / "ha.d", "node1")
         assert files.config is not None and files.keys is not None, files.problems
-        config, state, runtime = (node.place / name for name in ("ha.d", "state", "run"))
+        config, state, runtime = (node.directory / name for name in ("ha.d", "state", "run"))
         start = PulseSettings("node1", files.config, files.keys, config, state, runtime, 1, 0)
         failed, asked, ended, late = (threading.Event() for _ in range(4))
 
@@ -78,14 +78,14 @@ def test_files_that_cannot_be_read_hold_up_no_heartbeat() -> None:
                 failed.set()
                 raise OSError(errno.ESTALE, "Stale file handle")
             asked.set()
-            if not ended.wait(UP_S):
+            if not ended.wait(START_TIMEOUT_S):
                 late.set()
             return None, []
 
         def steer() -> None:
-            until(lambda: node.told("daemon-started"), UP_S)
+            until(lambda: node.has_event("daemon-started"), START_TIMEOUT_S)
             os.kill(os.getpid(), signal.SIGHUP)
-            until(lambda: node.told("keys-kept"), UP_S)
+            until(lambda: node.has_event("keys-kept"), START_TIMEOUT_S)
             os.kill(os.getpid(), signal.SIGHUP)
             asked.wait()
             os.kill(os.getpid(), signal.SIGTERM)

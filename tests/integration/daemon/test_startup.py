@@ -23,8 +23,8 @@ from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef, Resource, T
 from hbcore.model.effects import PublishReport
 from hbcore.model.events import HeartbeatReceived
 from hbcore.model.heartbeat import MAX_GROUPS, Heartbeat, HeartbeatHeader, NodeReport
-from tests.support.daemon.pulse_hello import hello
-from tests.support.engine.two_nodes import NAMES, config
+from tests.support.daemon.pulse_hello import make_hello
+from tests.support.engine.two_nodes import NAMES, two_node_config
 from tests.support.net.netns import in_namespace, ip
 
 
@@ -37,7 +37,7 @@ def first_words(cluster: ClusterConfig) -> NodeReport:
         theirs.close()
         try:
             end = protocol.IpcChannel(ours)
-            end.send(hello(cluster, folder))
+            end.send(make_hello(cluster, folder))
             while True:
                 assert select.select([end], [], [], 120)[0], "it says nothing"
                 for message in end.drain():
@@ -55,7 +55,7 @@ def test_they_name_the_cards() -> None:
     ip("link add eth0 type veth peer name eth1")
     ip("addr add 192.168.100.1/24 dev eth0")
     ip("link set eth0 up")
-    assert [service.ip for service in first_words(config()).interfaces] == ["192.168.100.1"]
+    assert [service.ip for service in first_words(two_node_config()).interfaces] == ["192.168.100.1"]
 
 
 @pytest.mark.system
@@ -65,19 +65,21 @@ def test_files_as_long_as_they_may_be_reach_it() -> None:
     ip("link add eth0 type veth peer name eth1")
     many = tuple(Resource(f"service{n}", "script", "service", (str(n),)) for n in range(30))
     groups = tuple(GroupDef(f"group{n}", NAMES, many) for n in range(MAX_GROUPS))
-    assert len(first_words(replace(config(), groups=groups)).groups) == MAX_GROUPS
+    assert len(first_words(replace(two_node_config(), groups=groups)).groups) == MAX_GROUPS
 
 
 @in_namespace
 def test_one_that_starts_slowly_calls_nobody_lost() -> None:
     """What pulse heard meanwhile waits in the pipe, and counts before anybody is judged."""
     ip("link add eth0 type veth peer name eth1")
-    beat = Heartbeat(HeartbeatHeader(config().cluster_id, 1, 1, 0, 1, 9), NodeReport())
+    beat = Heartbeat(HeartbeatHeader(two_node_config().cluster_id, 1, 1, 0, 1, 9), NodeReport())
 
     async def lives_and_leaves(sock: socket.socket, pulse: protocol.IpcChannel, folder: str) -> None:
         now, deadtime = clock.now_ns(), 60 * SECOND  # after which it would rightly call it lost
-        cluster = replace(config(), groups=(), logfile=f"{folder}/log", timing=Timing(deadtime_ns=deadtime))
-        words = replace(hello(cluster, folder), started_ns=now - deadtime, silent_since_ns=now - deadtime + 50 * MS)
+        cluster = replace(two_node_config(), groups=(), logfile=f"{folder}/log", timing=Timing(deadtime_ns=deadtime))
+        words = replace(
+            make_hello(cluster, folder), started_ns=now - deadtime, silent_since_ns=now - deadtime + 50 * MS
+        )
         manager = DaemonLoop(sock, words, {"state": folder, "runtime": folder}, [])
         time.sleep(0.1)  # noqa: ASYNC251 -- the deadtime passes
         pulse.send(HeartbeatReceived("eth0", clock.now_ns(), beat))
@@ -98,7 +100,7 @@ def test_no_job_outlives_the_sockets_that_it_uses() -> None:
     ip("link add eth0 type veth peer name eth1")
 
     async def lives_and_leaves(sock: socket.socket, pulse: protocol.IpcChannel, folder: str) -> None:
-        words = hello(replace(config(), groups=()), folder)
+        words = make_hello(replace(two_node_config(), groups=()), folder)
         daemon = asyncio.create_task(DaemonLoop(sock, words, {"state": folder, "runtime": folder}, []).run())
         pulse.send(protocol.SignalReceived("leave"))
         assert await asyncio.wait_for(daemon, 60) == 0

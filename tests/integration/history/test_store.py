@@ -17,13 +17,13 @@ from hbcore.daemon.event_log import EventLog
 from hbcore.history import quota, store
 from hbcore.history.store import HistoryStore, read_segment
 from hbcore.model.effects import LogEvent
-from tests.support.daemon.real_node import UP_S, running
-from tests.support.engine.single_node import Lone, owner
+from tests.support.daemon.real_node import START_TIMEOUT_S, running_node
+from tests.support.engine.single_node import SingleNode, owner_node
 from tests.support.net.netns import in_namespace
 from tests.support.wait import until
 
 
-def status_of(lone: Lone) -> ClusterStatus:
+def status_of(lone: SingleNode) -> ClusterStatus:
     return build_status(lone.engine, StatusInputs(), lone.now)
 
 
@@ -54,17 +54,17 @@ class Daemon:
 
 
 def test_a_cluster_at_rest_has_nothing_to_write_down() -> None:
-    lone = owner()
+    lone = owner_node()
     before = stabilize(status_of(lone), None)
     lone.now += 100_000_000
-    lone.step(lone.beat(epoch=4))
+    lone.step(lone.heartbeat(epoch=4))
     now = status_of(lone)
     assert now != before, "its moment and its ages are others"
     assert compute_delta(before, stabilize(now, before)) is None
 
 
 def test_what_changed_is_enough_to_have_the_whole_again() -> None:
-    lone = owner()
+    lone = owner_node()
     before = stabilize(status_of(lone), None)
     lone.now += 60_000_000_000
     lone.step()
@@ -87,7 +87,7 @@ def test_nothing_that_a_status_says_is_forgotten() -> None:
 
 
 def test_the_status_and_the_events_of_a_moment_are_found_again(tmp_path: Path) -> None:
-    daemon, lone = Daemon(tmp_path), owner()
+    daemon, lone = Daemon(tmp_path), owner_node()
     daemon.chronicle.record_event(event(1))  # before there is any status
     first = status_of(lone)
     daemon.look(first)
@@ -104,7 +104,7 @@ def test_the_status_and_the_events_of_a_moment_are_found_again(tmp_path: Path) -
 
 
 async def test_after_a_boot_a_node_still_knows_what_happened_before(tmp_path: Path) -> None:
-    before, lone = Daemon(tmp_path), owner()
+    before, lone = Daemon(tmp_path), owner_node()
     old = EventLog("node2", None, before.chronicle.record_event)
     before.look(status_of(lone))
     old.write(LogEvent("leaving", kind="node", about="node2"))
@@ -130,12 +130,12 @@ def test_a_real_node_tells_what_it_wrote_down_before_its_boot() -> None:
         )
         (place / "state" / quota.HISTORY_DIR / f"{int(time.time() * 1000) - 5000:013d}").write_bytes(record + b"\n")
 
-    with running(prepare=prepare) as node:
-        until(lambda: node.told("old"), UP_S)
+    with running_node(prepare=prepare) as node:
+        until(lambda: node.has_event("old"), START_TIMEOUT_S)
 
 
 def test_a_file_that_was_cut_off_is_read_up_to_there(tmp_path: Path) -> None:
-    daemon, lone = Daemon(tmp_path), owner()
+    daemon, lone = Daemon(tmp_path), owner_node()
     daemon.look(status_of(lone))
     daemon.chronicle.record_event(event(1))
     daemon.chronicle.record_event(event(2))
@@ -152,7 +152,7 @@ def test_a_file_that_was_cut_off_is_read_up_to_there(tmp_path: Path) -> None:
 def test_it_stays_within_its_size_and_its_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quota, "MAX_HISTORY_BYTES", 200_000)
     monkeypatch.setattr(store, "SEGMENT_BYTES", 20_000)
-    daemon, lone = Daemon(tmp_path), owner()
+    daemon, lone = Daemon(tmp_path), owner_node()
     folder = tmp_path / quota.HISTORY_DIR
     folder.mkdir()
     old = int((time.time() - store.RETENTION_S - 86400) * 1000)
@@ -194,7 +194,7 @@ async def test_a_disk_that_cannot_be_read_is_named(tmp_path: Path) -> None:
 
 def test_a_disk_that_refuses_leaves_a_gap_and_no_wrong_status(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(store, "WRITE_RETRY_DELAY_S", 0.0)
-    daemon, lone = Daemon(tmp_path), owner()
+    daemon, lone = Daemon(tmp_path), owner_node()
     (tmp_path / quota.HISTORY_DIR).write_text("no folder")
     daemon.look(status_of(lone))
     (tmp_path / quota.HISTORY_DIR).unlink()

@@ -8,53 +8,55 @@ from collections.abc import Iterable
 from hbcore.links.sockets import get_broadcast_address
 from hbcore.model.config import LinkConfig, Media
 from tests.support.links.udp import (
+    ADDRESS_POLL_S,
     BCAST,
-    BOTH,
     GROUP6,
-    LOOK_S,
     PORT,
-    Node,
-    arrived,
+    UCAST_BOTH,
+    NamespacedLinks,
+    add_ipv6,
     mcast,
     mcast6,
-    opened,
-    shout,
-    silent,
-    six,
+    open_links,
+    receive_datagrams,
+    send_datagram,
+    stays_silent,
     ucast,
     ucast6,
 )
-from tests.support.net.netns import Net, in_namespace, ip, two_nodes
+from tests.support.net.netns import NetNamespace, in_namespace, ip, namespace_pair
 from tests.support.wait import until
 
 
-def names(node: Node, count: int) -> list[str]:
-    return sorted(d.link for d in arrived(node, count))
+def names(node: NamespacedLinks, count: int) -> list[str]:
+    return sorted(d.link for d in receive_datagrams(node, count))
 
 
-def opened_both(a: Net, b: Net, links: Iterable[LinkConfig]) -> tuple[Node, Node]:
+def opened_both(
+    a: NetNamespace, b: NetNamespace, links: Iterable[LinkConfig]
+) -> tuple[NamespacedLinks, NamespacedLinks]:
     lines = tuple(links)
-    return opened(a, *lines), opened(b, *lines)
+    return open_links(a, *lines), open_links(b, *lines)
 
 
 @in_namespace
 def test_broadcast_reaches_the_other_node_and_nothing_else_comes_in() -> None:
-    a, b = two_nodes()
+    a, b = namespace_pair()
     node1, node2 = opened_both(a, b, [BCAST])
     node1.send(b"one")
-    (got,) = arrived(node2)
+    (got,) = receive_datagrams(node2)
     assert (got.link, got.data, got.source) == ("all", b"one", "10.0.0.1")
     assert node1.stats["all"].sent == 1 and node2.stats["all"].error_code == ""
-    shout(a, b"to one machine", "10.0.0.2")
-    shout(a, b"to a group", "225.100.0.1", "eth0")
+    send_datagram(a, b"to one machine", "10.0.0.2")
+    send_datagram(a, b"to a group", "225.100.0.1", "eth0")
     until(lambda: node2.drain() == [] and node2.stats["all"].stray)
-    shout(a, b"by hand", "10.0.0.255")
-    assert [d.data for d in arrived(node2)] == [b"by hand"]
+    send_datagram(a, b"by hand", "10.0.0.255")
+    assert [d.data for d in receive_datagrams(node2)] == [b"by hand"]
 
 
 @in_namespace
 def test_a_device_without_an_address_says_so_and_is_used_once_it_has_one() -> None:
-    a, b = two_nodes()
+    a, b = namespace_pair()
     with a:
         ip("address flush dev eth0")
     node1, node2 = opened_both(a, b, [BCAST])
@@ -67,16 +69,16 @@ def test_a_device_without_an_address_says_so_and_is_used_once_it_has_one() -> No
         ip("address flush dev eth0")
         ip("address add 10.0.0.1/24 dev eth0")  # which sets none: the last of the subnet is
         assert get_broadcast_address("eth0") == "10.0.0.255"
-    time.sleep(LOOK_S)
+    time.sleep(ADDRESS_POLL_S)
     node1.send(b"y")
-    assert [d.data for d in arrived(node2)] == [b"y"]
+    assert [d.data for d in receive_datagrams(node2)] == [b"y"]
     assert node1.stats["all"].error_code == ""
 
 
 @in_namespace
 def test_unicast_over_ipv6_with_the_same_lines_on_both_nodes() -> None:
-    a, b = two_nodes()
-    local1, local2 = six(a, 1), six(b, 2)
+    a, b = namespace_pair()
+    local1, local2 = add_ipv6(a, 1), add_ipv6(b, 2)
     lines = [ucast6(target) for target in (local1, local2, "fd00::1", "fd00::2")]
     node1, node2 = opened_both(a, b, lines)
     assert [node1.stats[link.name].is_local for link in lines] == [True, False, True, False]
@@ -84,29 +86,29 @@ def test_unicast_over_ipv6_with_the_same_lines_on_both_nodes() -> None:
     assert names(node2, 2) == ["eth0>fd00::1", f"eth0>{local1}"]
     node2.send(b"two")
     assert names(node1, 2) == ["eth0>fd00::2", f"eth0>{local2}"]
-    assert silent(node1) and silent(node2)
+    assert stays_silent(node1) and stays_silent(node2)
 
 
 @in_namespace
 def test_multicast_over_ipv6() -> None:
-    a, b = two_nodes()
-    six(a, 1), six(b, 2)
+    a, b = namespace_pair()
+    add_ipv6(a, 1), add_ipv6(b, 2)
     node1, node2 = opened_both(a, b, [mcast6()])
     node1.send(b"one")
-    assert [(d.link, d.data, d.source) for d in arrived(node2)] == [(f"eth0@{GROUP6}", b"one", "fd00::1")]
-    assert silent(node1), "LOOP is 0"
-    other = opened(a, mcast6(group="ff05::695"))
+    assert [(d.link, d.data, d.source) for d in receive_datagrams(node2)] == [(f"eth0@{GROUP6}", b"one", "fd00::1")]
+    assert stays_silent(node1), "LOOP is 0"
+    other = open_links(a, mcast6(group="ff05::695"))
     other.send(b"another group")
-    assert silent(node2)
+    assert stays_silent(node2)
 
 
 @in_namespace
 def test_every_kind_at_once_on_one_port() -> None:
     """Each beat comes in once by each link: none is lost to the socket of another."""
-    a, b = two_nodes(2)
-    six(a, 1), six(b, 2)
+    a, b = namespace_pair(2)
+    add_ipv6(a, 1), add_ipv6(b, 2)
     lines = (
-        *BOTH,
+        *UCAST_BOTH,
         BCAST,
         mcast(),
         mcast6(),
@@ -121,15 +123,15 @@ def test_every_kind_at_once_on_one_port() -> None:
         assert names(node2, 6) == everywhere
     until(lambda: not node1.drain())  # its own broadcasts came back to it
     node2.send(b"y")
-    assert {d.link for d in arrived(node1, 6) if d.source in ("10.0.0.2", "10.0.1.2", "fd00::2", "fe80::2")} == {
-        name.replace("10.0.0.1", "10.0.0.2").replace("fd00::1", "fd00::2") for name in everywhere
-    }
+    assert {
+        d.link for d in receive_datagrams(node1, 6) if d.source in ("10.0.0.2", "10.0.1.2", "fd00::2", "fe80::2")
+    } == {name.replace("10.0.0.1", "10.0.0.2").replace("fd00::1", "fd00::2") for name in everywhere}
 
 
 @in_namespace
 def test_a_port_of_broadcast_is_closed_to_unicast_of_strangers() -> None:
     """What no line names is counted, not handed up; with a ucast line beside it, the signature decides."""
-    a, b = two_nodes()
-    node2 = opened(b, BCAST, ucast("10.0.0.7"))
-    shout(a, b"x", "10.0.0.2")
-    assert [d.link for d in arrived(node2)] == ["eth0>10.0.0.7"]
+    a, b = namespace_pair()
+    node2 = open_links(b, BCAST, ucast("10.0.0.7"))
+    send_datagram(a, b"x", "10.0.0.2")
+    assert [d.link for d in receive_datagrams(node2)] == ["eth0>10.0.0.7"]

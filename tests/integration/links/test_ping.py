@@ -15,13 +15,13 @@ from hbcore.links.ping import COOKIE_BYTES, MAX_OUTSTANDING, Pinger, PingerSet, 
 from hbcore.links.sockets import LinkError
 from hbcore.messages.en.links import MESSAGES
 from hbcore.model.config import MS
-from tests.support.net.netns import Net, drop_capabilities, in_namespace, ip, two_nodes
+from tests.support.net.netns import NetNamespace, drop_capabilities, in_namespace, ip, namespace_pair
 from tests.support.wait import until
 
 FAR = "10.0.0.2"
 
 
-def opened(net: Net, raw: bool = True) -> Pinger:
+def opened(net: NetNamespace, raw: bool = True) -> Pinger:
     with net:
         # in a new namespace nobody may use the unprivileged kind
         if not raw:
@@ -58,7 +58,7 @@ def reached(pinger: Pinger, target: str) -> None:
 class Impostor:
     """A host that does not answer by itself, but as the test tells it."""
 
-    def __init__(self, net: Net) -> None:
+    def __init__(self, net: NetNamespace) -> None:
         with net:
             Path("/proc/sys/net/ipv4/icmp_echo_ignore_all").write_text("1")
             self._sock = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ICMP)
@@ -81,7 +81,7 @@ class Impostor:
 
 
 def both_kinds(raw: bool) -> None:
-    a, b = two_nodes(2)
+    a, b = namespace_pair(2)
     pinger = opened(a, raw)
     poll = select.poll()
     poll.register(pinger.fileno(), select.POLLIN)
@@ -129,7 +129,7 @@ def test_unprivileged_socket() -> None:
 
 
 def impostors(raw: bool) -> None:
-    a, b = two_nodes()
+    a, b = namespace_pair()
     with b:
         ip("address add 10.0.0.99/24 dev eth0")
     pinger, far = opened(a, raw), Impostor(b)
@@ -172,7 +172,7 @@ def test_forged_repeated_and_old_answers_do_not_count_unprivileged() -> None:
 
 @in_namespace
 def test_the_requests_remembered_are_bounded() -> None:
-    a, b = two_nodes()
+    a, b = namespace_pair()
     pinger, far = opened(a), Impostor(b)
     assert pinger.send(FAR, 1)
     oldest = far.request()
@@ -184,7 +184,7 @@ def test_the_requests_remembered_are_bounded() -> None:
 
 @in_namespace
 def test_a_flood_is_read_in_portions() -> None:
-    a, _ = two_nodes()
+    a, _ = namespace_pair()
     pinger = opened(a)
     got: list[PingReply] = []
 
@@ -229,7 +229,7 @@ def six_unprivileged() -> None:
 
 def six_is_asked(*, raw: bool) -> None:
     """Of the whole network and of one cable alone; who is not there answers nothing."""
-    a, b = two_nodes()
+    a, b = namespace_pair()
     for net, host in ((a, 1), (b, 2)):
         with net:
             ip(f"address add fd00::{host}/64 dev eth0 nodad")
@@ -254,7 +254,7 @@ def six_is_asked(*, raw: bool) -> None:
 
 @in_namespace
 def test_a_group_is_up_while_any_of_it_answers() -> None:
-    a, b = two_nodes()
+    a, b = namespace_pair()
     with b:
         ip("address add fd00::2/64 dev eth0 nodad")
     with a:

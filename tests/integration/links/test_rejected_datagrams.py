@@ -10,8 +10,8 @@ from hbcore.links.link_set import LinkSet
 from hbcore.model.config import ClusterConfig, LinkConfig, Media
 from hbcore.model.heartbeat import Heartbeat, HeartbeatHeader, NodeReport
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
-from tests.support.links.udp import shout
-from tests.support.net.netns import Net, in_namespace, two_nodes
+from tests.support.links.udp import send_datagram
+from tests.support.net.netns import NetNamespace, in_namespace, namespace_pair
 from tests.support.wait import until
 
 LINK = LinkConfig("eth0", Media.BCAST, "eth0", "", 694)
@@ -20,17 +20,17 @@ THEIRS = replace(OURS, cluster="mail")
 KEY, OTHER = (AuthKey(1, AuthMethod.SHA256, secret * 32) for secret in (b"k", b"o"))
 
 
-def opened(net: Net) -> LinkSet:
+def opened(net: NetNamespace) -> LinkSet:
     with net:
         carriers = LinkSet(OURS, clock)
         carriers.open()
     return carriers
 
 
-def told(net: Net, data: bytes, carriers: LinkSet) -> tuple[str, str, str]:
+def told(net: NetNamespace, data: bytes, carriers: LinkSet) -> tuple[str, str, str]:
     """Code, source and number of the key of the datagram that came last."""
     carriers._rejections.clear()
-    shout(net, data, "10.0.0.255")
+    send_datagram(net, data, "10.0.0.255")
     until(lambda: [carriers.drain(100, Keyring(1, (KEY,))), carriers.recent_rejections][1])
     code, details = carriers.recent_rejections["eth0"]
     return code, details["source"], details["key"]
@@ -38,7 +38,7 @@ def told(net: Net, data: bytes, carriers: LinkSet) -> tuple[str, str, str]:
 
 @in_namespace
 def test_each_reason_is_told_apart_and_names_its_source() -> None:
-    a, b = two_nodes()
+    a, b = namespace_pair()
     node2 = opened(b)
 
     def beat(config: ClusterConfig) -> Heartbeat:
@@ -52,7 +52,7 @@ def test_each_reason_is_told_apart_and_names_its_source() -> None:
     assert told(a, b"###\nt=status\n", node2)[0] == "link-old-heartbeat"
     assert told(a, b"M-SEARCH * HTTP/1.1\r\n", node2)[0] == "link-no-beats"
     assert told(a, b"\x89hbc\x07" + bytes(60), node2)[0] == "link-other-version"
-    shout(a, encode(beat(OURS), KEY), "10.0.0.255")
+    send_datagram(a, encode(beat(OURS), KEY), "10.0.0.255")
     heard = []
     until(lambda: heard.extend(node2.drain(100, Keyring(1, (KEY,)))) or heard)  # type: ignore[func-returns-value]
     assert heard[0].link == "eth0" and heard[0].message == beat(OURS)

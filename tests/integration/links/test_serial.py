@@ -42,8 +42,17 @@ from hbcore.model.heartbeat import (
 )
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from hbcore.model.timing import compute_lease_timing
-from tests.support.links.heartbeats import CLUSTER, GROUP, RING, RULE, SHA1, YOUNG, longest, with_rules
-from tests.support.net.null_modem import NOISE_BYTES, Cable
+from tests.support.links.heartbeats import (
+    CLUSTER,
+    GROUP,
+    KEYRING,
+    OVERRIDE,
+    SAMPLE_HEARTBEAT,
+    SHA1,
+    largest_heartbeat,
+    with_overrides,
+)
+from tests.support.net.null_modem import NOISE_INTERVAL_BYTES, NullModem
 
 pytestmark = pytest.mark.system
 
@@ -76,17 +85,17 @@ def test_what_no_frame_could_have_made_is_told(stuffed: bytes) -> None:
 # -- the compact beat --------------------------------------------------------------------------------------------------
 
 
-def read(data: bytes, ring: Keyring = RING, cluster: bytes = CLUSTER) -> Heartbeat | RejectReason:
+def read(data: bytes, ring: Keyring = KEYRING, cluster: bytes = CLUSTER) -> Heartbeat | RejectReason:
     return serial_payload.decode(data, ring, cluster, 2)
 
 
-@pytest.mark.parametrize("key", RING.keys, ids=[key.method.value for key in RING.keys])
+@pytest.mark.parametrize("key", KEYRING.keys, ids=[key.method.value for key in KEYRING.keys])
 def test_a_rich_beat_says_all_that_a_datagram_says(key: AuthKey) -> None:
-    beat = with_rules(RULE)
+    beat = with_overrides(OVERRIDE)
     assert (
         read(serial_payload.encode(beat, key, extended=True))
         == beat
-        == envelope.decode(envelope.encode(beat, key), RING, CLUSTER, 2)
+        == envelope.decode(envelope.encode(beat, key), KEYRING, CLUSTER, 2)
     )
     plain = read(serial_payload.encode(beat, key, extended=False))
     assert isinstance(plain, Heartbeat)
@@ -95,8 +104,8 @@ def test_a_rich_beat_says_all_that_a_datagram_says(key: AuthKey) -> None:
 
 
 def test_every_rule_has_its_turn() -> None:
-    rules = tuple(replace(RULE, subject=f"node{n}") for n in range(5))
-    said = [read(serial_payload.encode(with_rules(*rules, seq=seq), SHA1, extended=True)) for seq in range(1, 60)]
+    rules = tuple(replace(OVERRIDE, subject=f"node{n}") for n in range(5))
+    said = [read(serial_payload.encode(with_overrides(*rules, seq=seq), SHA1, extended=True)) for seq in range(1, 60)]
     assert {rule for beat in said if isinstance(beat, Heartbeat) for rule in beat.report.overrides} == set(rules)
 
 
@@ -107,36 +116,36 @@ def test_it_is_as_small_as_check_believes() -> None:
     )
     group = replace(GROUP, epoch=16_000)
     for groups in range(MAX_GROUPS + 1):
-        words = replace(YOUNG.report, groups=(group,) * groups, deadtime_ms=3_600_000)
+        words = replace(SAMPLE_HEARTBEAT.report, groups=(group,) * groups, deadtime_ms=3_600_000)
         data = serial_payload.encode(Heartbeat(frame, words, (65535,) * groups), SHA1, extended=False)
         assert len(cobs.encode(data)) <= serial_timing.frame_bytes(groups)
     assert (
-        len(cobs.encode(serial_payload.encode(YOUNG, SHA1, extended=False)))
-        < len(envelope.encode(YOUNG, SHA1)) * 2 // 3
+        len(cobs.encode(serial_payload.encode(SAMPLE_HEARTBEAT, SHA1, extended=False)))
+        < len(envelope.encode(SAMPLE_HEARTBEAT, SHA1)) * 2 // 3
     )
 
 
 def test_the_longest_beat_fits() -> None:
-    beat = longest()
+    beat = largest_heartbeat()
     frame = replace(beat.header, node=1)
     for rich in (False, True):
-        full = replace(beat, header=frame, report=replace(beat.report, overrides=(RULE,)))
+        full = replace(beat, header=frame, report=replace(beat.report, overrides=(OVERRIDE,)))
         data = serial_payload.encode(full, SHA1, extended=rich)
         assert len(data) <= serial_payload.MAX_FRAME_BYTES
         assert isinstance(read(data), Heartbeat)
 
 
 def test_what_is_no_beat_has_one_reason() -> None:
-    data = serial_payload.encode(YOUNG, SHA1, extended=True)
+    data = serial_payload.encode(SAMPLE_HEARTBEAT, SHA1, extended=True)
     other = AuthKey(2, AuthMethod.SHA1, b"another")
     assert read(b"") is RejectReason.BAD_MAGIC
     assert read(data[:9]) is RejectReason.TRUNCATED
     assert read(bytes(serial_payload.MAX_FRAME_BYTES + 1)) is RejectReason.OVERSIZED
-    assert read(serial_payload.encode(YOUNG, other, extended=False)) is RejectReason.BAD_SIGNATURE
+    assert read(serial_payload.encode(SAMPLE_HEARTBEAT, other, extended=False)) is RejectReason.BAD_SIGNATURE
     assert read(data, cluster=b"another1") is RejectReason.BAD_SIGNATURE
-    assert read(data, Keyring(4, RING.keys[3:])) is RejectReason.UNKNOWN_KEY
-    assert serial_payload.decode(data, RING, CLUSTER, 1) is RejectReason.UNKNOWN_NODE
-    assert isinstance(read(envelope.encode(YOUNG, SHA1)), RejectReason)
+    assert read(data, Keyring(4, KEYRING.keys[3:])) is RejectReason.UNKNOWN_KEY
+    assert serial_payload.decode(data, KEYRING, CLUSTER, 1) is RejectReason.UNKNOWN_NODE
+    assert isinstance(read(envelope.encode(SAMPLE_HEARTBEAT, SHA1)), RejectReason)
     for at in range(len(data)):
         assert isinstance(read(data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]), RejectReason), at
 
@@ -240,8 +249,8 @@ def run_until(stations: list[Station], condition: Callable[[], bool], seconds: f
 
 
 @pytest.fixture
-def pair(ends: tuple[Path, Path]) -> Iterator[tuple[Cable, list[Station]]]:
-    with Cable(*ends, 38400) as cable:
+def pair(ends: tuple[Path, Path]) -> Iterator[tuple[NullModem, list[Station]]]:
+    with NullModem(*ends, 38400) as cable:
         stations = [Station(me, end, 38400) for me, end in enumerate(ends)]
         run_until(stations, hear_more(stations, 5))
         yield cable, stations
@@ -259,13 +268,13 @@ def usual_echo_ms(station: Station) -> float:
 def test_two_hearts_hear_each_other_two_way_with_half_of_the_line(ends: tuple[Path, Path], baud: int) -> None:
     """Profile standard and the baud rate that applies where none is named."""
     assert serial_timing.can_sustain_lease(TIMING, 1, baud)
-    with Cable(*ends, baud) as cable:
+    with NullModem(*ends, baud) as cable:
         stations = [Station(me, end, baud) for me, end in enumerate(ends)]
         run_until(stations, hear_more(stations, 5))
-        before, begun = cable.do("count"), time.monotonic()
+        before, begun = cable.send_command("count"), time.monotonic()
         run_until(stations, hear_more(stations, 25))
         seconds = time.monotonic() - begun
-        for sent, was in zip(cable.do("count"), before, strict=True):
+        for sent, was in zip(cable.send_command("count"), before, strict=True):
             assert (
                 20 * 70 < sent - was <= seconds * baud / serial_timing.BITS_PER_BYTE / 2 + serial_timing.frame_bytes(1)
             )
@@ -274,11 +283,13 @@ def test_two_hearts_hear_each_other_two_way_with_half_of_the_line(ends: tuple[Pa
         assert not station.rejects
 
 
-def test_noise_costs_the_frame_it_hits_and_no_more(pair: tuple[Cable, list[Station]]) -> None:
+def test_noise_costs_the_frame_it_hits_and_no_more(pair: tuple[NullModem, list[Station]]) -> None:
     cable, stations = pair
-    before, begun = cable.do("noise"), [len(station.seqs) for station in stations]
+    before, begun = cable.send_command("noise"), [len(station.seqs) for station in stations]
     run_until(stations, hear_more(stations, 30))
-    hits = [(now - was) // NOISE_BYTES + 1 for now, was in zip(cable.do("quiet"), before, strict=True)]
+    hits = [
+        (now - was) // NOISE_INTERVAL_BYTES + 1 for now, was in zip(cable.send_command("quiet"), before, strict=True)
+    ]
     for station, was, of_the_other in zip(stations, begun, reversed(hits), strict=True):
         seqs = station.seqs[was - 1 :]
         lost = seqs[-1] - seqs[0] + 1 - len(seqs)
@@ -291,13 +302,13 @@ def test_noise_costs_the_frame_it_hits_and_no_more(pair: tuple[Cable, list[Stati
     assert [len(station.rejects) for station in stations] == rejects
 
 
-def test_unplugged_it_says_so_and_plugged_in_again_it_goes_on(pair: tuple[Cable, list[Station]]) -> None:
+def test_unplugged_it_says_so_and_plugged_in_again_it_goes_on(pair: tuple[NullModem, list[Station]]) -> None:
     cable, stations = pair
-    cable.do("unplug")
+    cable.send_command("unplug")
     run_until(stations, lambda: all(station.links.stats["line"].send_errors for station in stations))
     for station in stations:
         assert station.health[0] == "serial-missing" and station.health[1]["device"] == str(station.device)
-    cable.do("plug")
+    cable.send_command("plug")
     run_until(stations, hear_more(stations, 5))
     assert [station.health for station in stations] == [("", {})] * 2
 
@@ -314,9 +325,9 @@ def filled(station: Station) -> bool:
     return station.health[0] == "serial-full"
 
 
-def test_a_line_that_takes_nothing_is_no_reason_to_wait(pair: tuple[Cable, list[Station]]) -> None:
+def test_a_line_that_takes_nothing_is_no_reason_to_wait(pair: tuple[NullModem, list[Station]]) -> None:
     cable, stations = pair
-    cable.do("stick")
+    cable.send_command("stick")
     run_until(stations, lambda: all(filled(station) for station in stations))
     for station in stations:
         was = station.links.stats["line"].send_errors
@@ -324,7 +335,7 @@ def test_a_line_that_takes_nothing_is_no_reason_to_wait(pair: tuple[Cable, list[
 
 
 def test_wrong_keys_and_other_speeds_are_no_beats(ends: tuple[Path, Path]) -> None:
-    with Cable(*ends, 38400):
+    with NullModem(*ends, 38400):
         stations = [Station(me, end, 38400) for me, end in enumerate(ends)]
         stations[1].keys = Keyring(1, (AuthKey(1, AuthMethod.SHA1, b"another"),))
         run_until(stations, lambda: all(len(station.rejects) > 5 for station in stations))
@@ -354,15 +365,15 @@ def test_what_is_no_line_is_named(tmp_path: Path, make: object, code: str) -> No
 def test_a_line_that_comes_late_is_opened(ends: tuple[Path, Path]) -> None:
     stations = [Station(me, end, 115200) for me, end in enumerate(ends)]
     run(stations, 0.2)
-    with Cable(*ends, 115200):
+    with NullModem(*ends, 115200):
         run_until(stations, lambda: all(station.heard for station in stations))
 
 
-def test_a_rule_for_the_peer_goes_over_the_line(pair: tuple[Cable, list[Station]]) -> None:
+def test_a_rule_for_the_peer_goes_over_the_line(pair: tuple[NullModem, list[Station]]) -> None:
     _, stations = pair
-    stations[0].words = replace(WORDS, overrides=(RULE,))
+    stations[0].words = replace(WORDS, overrides=(OVERRIDE,))
     run_until(stations, lambda: bool(stations[1].rules))
-    assert stations[1].rules == {RULE}
+    assert stations[1].rules == {OVERRIDE}
 
 
 # -- the arithmetic ----------------------------------------------------------------------------------------------------

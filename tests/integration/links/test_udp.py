@@ -16,18 +16,18 @@ from hbcore.model.config import MS, SECOND, LinkConfig, Media, Timing
 from hbcore.model.heartbeat import MAX_BYTES, Heartbeat, HeartbeatHeader, NodeReport
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from tests.support.links.udp import (
-    BOTH,
+    ADDRESS_POLL_S,
     GROUP,
-    LOOK_S,
     PORT,
-    arrived,
+    UCAST_BOTH,
     mcast,
-    opened,
-    shout,
-    silent,
+    open_links,
+    receive_datagrams,
+    send_datagram,
+    stays_silent,
     ucast,
 )
-from tests.support.net.netns import Net, drop_capabilities, in_namespace, ip, two_nodes
+from tests.support.net.netns import NetNamespace, drop_capabilities, in_namespace, ip, namespace_pair
 from tests.support.wait import until
 
 # -- the way of a beat -------------------------------------------------------------------------------------------------
@@ -35,31 +35,31 @@ from tests.support.wait import until
 
 @in_namespace
 def test_unicast_with_the_same_lines_on_both_nodes() -> None:
-    a, b = two_nodes()
-    node1, node2 = opened(a, *BOTH), opened(b, *BOTH)
+    a, b = namespace_pair()
+    node1, node2 = open_links(a, *UCAST_BOTH), open_links(b, *UCAST_BOTH)
     assert (node1.stats["eth0>10.0.0.1"].is_local, node1.stats["eth0>10.0.0.2"].is_local) == (True, False)
     assert (node2.stats["eth0>10.0.0.1"].is_local, node2.stats["eth0>10.0.0.2"].is_local) == (False, True)
     node1.send(b"one")
     node2.send(b"two")
-    assert [(d.link, d.data, d.source) for d in arrived(node2)] == [("eth0>10.0.0.1", b"one", "10.0.0.1")]
-    assert [(d.link, d.data, d.source) for d in arrived(node1)] == [("eth0>10.0.0.2", b"two", "10.0.0.2")]
-    assert silent(node1) and silent(node2)
+    assert [(d.link, d.data, d.source) for d in receive_datagrams(node2)] == [("eth0>10.0.0.1", b"one", "10.0.0.1")]
+    assert [(d.link, d.data, d.source) for d in receive_datagrams(node1)] == [("eth0>10.0.0.2", b"two", "10.0.0.2")]
+    assert stays_silent(node1) and stays_silent(node2)
     mine, theirs = node1.stats["eth0>10.0.0.1"], node1.stats["eth0>10.0.0.2"]
     assert (mine.sent, mine.received, theirs.sent, theirs.received, theirs.error_code) == (0, 0, 1, 1, "")
 
 
 @in_namespace
 def test_one_descriptor_tells_of_all_sockets_and_stays() -> None:
-    a, b = two_nodes(2)
-    node1 = opened(a, *BOTH, mcast("eth1"))
-    node2 = opened(b, *BOTH, mcast("eth1"))
+    a, b = namespace_pair(2)
+    node1 = open_links(a, *UCAST_BOTH, mcast("eth1"))
+    node2 = open_links(b, *UCAST_BOTH, mcast("eth1"))
     fd = node2.fileno()
     poll = select.poll()
     poll.register(fd, select.POLLIN)
     assert poll.poll(0) == []
     node1.send(b"x")
     assert poll.poll(30_000) == [(fd, select.POLLIN)]
-    assert {d.link for d in arrived(node2, 2)} == {"eth0>10.0.0.1", "eth1@" + GROUP}
+    assert {d.link for d in receive_datagrams(node2, 2)} == {"eth0>10.0.0.1", "eth1@" + GROUP}
     assert poll.poll(0) == []
     node2.close()
     node2.open()
@@ -69,8 +69,8 @@ def test_one_descriptor_tells_of_all_sockets_and_stays() -> None:
 
 @in_namespace
 def test_each_kind_of_datagram_over_the_wire() -> None:
-    a, b = two_nodes()
-    node1 = opened(a, *BOTH)
+    a, b = namespace_pair()
+    node1 = open_links(a, *UCAST_BOTH)
     cluster, key = b"webpair1", AuthKey(1, AuthMethod.SHA1, b"secret")
     beat = Heartbeat(HeartbeatHeader(cluster, 1, 1, 1, 1, 5), NodeReport())
     good = encode(beat, key)
@@ -87,36 +87,36 @@ def test_each_kind_of_datagram_over_the_wire() -> None:
         b"hello": RejectReason.BAD_MAGIC,
     }
     for data in sent:
-        shout(b, data, "10.0.0.1")
-    got = arrived(node1, len(sent))
+        send_datagram(b, data, "10.0.0.1")
+    got = receive_datagrams(node1, len(sent))
     assert [decode(d.data, Keyring(1, (key,)), cluster, 2) for d in got] == list(sent.values())
     assert max(len(d.data) for d in got) == MAX_BYTES + 1
 
 
 @in_namespace
 def test_the_peers_other_address_is_heard_and_a_broadcast_is_not() -> None:
-    a, b = two_nodes()
+    a, b = namespace_pair()
     with b:
         ip("address add 10.0.0.99/24 dev eth0")
-    node1 = opened(a, *BOTH)
+    node1 = open_links(a, *UCAST_BOTH)
     with b, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.bind(("10.0.0.99", 0))
         sock.sendto(b"x", ("10.0.0.1", PORT))
-    assert [(d.link, d.source) for d in arrived(node1)] == [("eth0>10.0.0.2", "10.0.0.99")]
-    shout(b, b"all of you", "10.0.0.255")
-    shout(b, b"all of you", "255.255.255.255", "eth0")
+    assert [(d.link, d.source) for d in receive_datagrams(node1)] == [("eth0>10.0.0.2", "10.0.0.99")]
+    send_datagram(b, b"all of you", "10.0.0.255")
+    send_datagram(b, b"all of you", "255.255.255.255", "eth0")
     until(lambda: not node1.drain() and node1.stats["eth0>10.0.0.1"].stray == 2)
 
 
 @in_namespace
 def test_only_the_named_device_is_listened_to() -> None:
-    a, b = two_nodes(2)
-    node1 = opened(a, *BOTH)
-    shout(b, b"x", "10.0.1.1", "eth1")
-    shout(a, b"x", "127.0.0.1")
-    assert silent(node1)
-    shout(b, b"y", "10.0.0.1", "eth0")
-    assert [d.data for d in arrived(node1)] == [b"y"]
+    a, b = namespace_pair(2)
+    node1 = open_links(a, *UCAST_BOTH)
+    send_datagram(b, b"x", "10.0.1.1", "eth1")
+    send_datagram(a, b"x", "127.0.0.1")
+    assert stays_silent(node1)
+    send_datagram(b, b"y", "10.0.0.1", "eth0")
+    assert [d.data for d in receive_datagrams(node1)] == [b"y"]
     assert sum(h.received for h in node1.stats.values()) == 1
 
 
@@ -125,24 +125,24 @@ def test_only_the_named_device_is_listened_to() -> None:
 
 @in_namespace
 def test_multicast_on_two_devices_does_not_leak() -> None:
-    a, b = two_nodes(2)
-    node1 = opened(a, mcast("eth0"), mcast("eth1"))
-    only = opened(b, mcast("eth1"))
+    a, b = namespace_pair(2)
+    node1 = open_links(a, mcast("eth0"), mcast("eth1"))
+    only = open_links(b, mcast("eth1"))
     only.send(b"by eth1")
-    assert [(d.link, d.source) for d in arrived(node1)] == [("eth1@" + GROUP, "10.0.1.2")]
-    assert silent(node1)
-    both = opened(b, mcast("eth0"))
+    assert [(d.link, d.source) for d in receive_datagrams(node1)] == [("eth1@" + GROUP, "10.0.1.2")]
+    assert stays_silent(node1)
+    both = open_links(b, mcast("eth0"))
     both.send(b"by eth0")
-    assert [(d.link, d.source) for d in arrived(node1)] == [("eth0@" + GROUP, "10.0.0.2")]
-    assert silent(node1)
+    assert [(d.link, d.source) for d in receive_datagrams(node1)] == [("eth0@" + GROUP, "10.0.0.2")]
+    assert stays_silent(node1)
     assert [h.received for h in node1.stats.values()] == [1, 1]
 
 
 @in_namespace
 def test_what_other_programs_joined_does_not_come_here() -> None:
     """Neither another group, nor ours on another device, nor a group on the unicast socket of the same port."""
-    a, b = two_nodes(2)
-    node1 = opened(a, mcast("eth0"), *BOTH)
+    a, b = namespace_pair(2)
+    node1 = open_links(a, mcast("eth0"), *UCAST_BOTH)
     with a, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as other:
         for group, device in (("225.100.0.2", "eth0"), (GROUP, "eth1")):
             member = struct.pack("=4s4si", socket.inet_aton(group), bytes(4), socket.if_nametoindex(device))
@@ -151,36 +151,36 @@ def test_what_other_programs_joined_does_not_come_here() -> None:
         other.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         other.bind(("225.100.0.2", PORT))
         other.settimeout(5)
-        shout(b, b"other group", "225.100.0.2", "eth0")
+        send_datagram(b, b"other group", "225.100.0.2", "eth0")
         assert other.recv(100) == b"other group"  # it did come to this machine
-        shout(b, b"other device", GROUP, "eth1")
-        assert silent(node1)
+        send_datagram(b, b"other device", GROUP, "eth1")
+        assert stays_silent(node1)
         assert not any(h.received or h.stray for h in node1.stats.values())
 
 
 @in_namespace
 def test_multicast_and_unicast_live_on_one_port() -> None:
-    a, b = two_nodes()
-    node1, node2 = opened(a, *BOTH, mcast()), opened(b, mcast(), *BOTH)
+    a, b = namespace_pair()
+    node1, node2 = open_links(a, *UCAST_BOTH, mcast()), open_links(b, mcast(), *UCAST_BOTH)
     node1.send(b"x")
-    assert sorted(d.link for d in arrived(node2, 2)) == ["eth0>10.0.0.1", "eth0@" + GROUP]
-    assert silent(node2)
+    assert sorted(d.link for d in receive_datagrams(node2, 2)) == ["eth0>10.0.0.1", "eth0@" + GROUP]
+    assert stays_silent(node2)
 
 
 @in_namespace
 def test_own_multicast_comes_back_only_where_loop_is_on() -> None:
-    a, _ = two_nodes()
-    looped, plain = opened(a, mcast(loop=True)), opened(a, mcast(group="225.100.0.2"))
+    a, _ = namespace_pair()
+    looped, plain = open_links(a, mcast(loop=True)), open_links(a, mcast(group="225.100.0.2"))
     looped.send(b"x")
     plain.send(b"y")
-    assert [(d.link, d.data, d.source) for d in arrived(looped)] == [("eth0@" + GROUP, b"x", "10.0.0.1")]
-    assert silent(plain)
+    assert [(d.link, d.data, d.source) for d in receive_datagrams(looped)] == [("eth0@" + GROUP, b"x", "10.0.0.1")]
+    assert stays_silent(plain)
 
 
 @in_namespace
 def test_time_to_live() -> None:
-    a, b = two_nodes()
-    node1 = opened(a, LinkConfig("m", Media.MCAST, "eth0", GROUP, PORT, 3, False))
+    a, b = namespace_pair()
+    node1 = open_links(a, LinkConfig("m", Media.MCAST, "eth0", GROUP, PORT, 3, False))
     with b, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.setsockopt(socket.IPPROTO_IP, 12, 1)  # IP_RECVTTL, linux/in.h
         member = struct.pack("=4s4si", socket.inet_aton(GROUP), bytes(4), socket.if_nametoindex("eth0"))
@@ -197,8 +197,8 @@ def test_time_to_live() -> None:
 
 @in_namespace
 def test_a_device_goes_down_and_comes_up() -> None:
-    a, b = two_nodes()
-    node1, node2 = opened(a, *BOTH, mcast()), opened(b, *BOTH, mcast())
+    a, b = namespace_pair()
+    node1, node2 = open_links(a, *UCAST_BOTH, mcast()), open_links(b, *UCAST_BOTH, mcast())
     links = ("eth0>10.0.0.2", "eth0@" + GROUP)
     with a:
         ip("link set eth0 down")
@@ -222,13 +222,13 @@ def test_a_device_goes_down_and_comes_up() -> None:
 
 @in_namespace
 def test_a_device_vanishes_and_another_of_its_name_comes() -> None:
-    a, b = two_nodes()
-    node1 = opened(a, *BOTH, mcast())
+    a, b = namespace_pair()
+    node1 = open_links(a, *UCAST_BOTH, mcast())
     fd = node1.fileno()
     with a:
         ip("link delete eth0")
     node1.send(b"lost")
-    time.sleep(LOOK_S)
+    time.sleep(ADDRESS_POLL_S)
     node1.send(b"lost")
     assert node1.stats["eth0>10.0.0.2"].send_errors == 2
     assert {h.error_code for h in node1.stats.values()} == {"link-no-device"}
@@ -240,7 +240,7 @@ def test_a_device_vanishes_and_another_of_its_name_comes() -> None:
     with b:
         ip("address add 10.0.0.2/24 dev eth0")
         ip("link set eth0 up")
-    node2 = opened(b, *BOTH, mcast())
+    node2 = open_links(b, *UCAST_BOTH, mcast())
     got: set[str] = set()
 
     def heard_on_all() -> bool:
@@ -257,8 +257,8 @@ def test_a_device_vanishes_and_another_of_its_name_comes() -> None:
 
 @in_namespace
 def test_a_missing_device_is_no_error_at_the_start() -> None:
-    net = Net()
-    node1 = opened(net, ucast("10.9.0.2", "eth9"), mcast("eth9"))
+    net = NetNamespace()
+    node1 = open_links(net, ucast("10.9.0.2", "eth9"), mcast("eth9"))
     assert {h.error_code for h in node1.stats.values()} == {"link-no-device"}
     with net:
         ip("link add eth9 type veth peer name far9")
@@ -275,11 +275,11 @@ def test_a_missing_device_is_no_error_at_the_start() -> None:
 
 @in_namespace
 def test_an_address_that_became_mine_is_not_spoken_to() -> None:
-    a, _ = two_nodes()
-    node1 = opened(a, *BOTH)
+    a, _ = namespace_pair()
+    node1 = open_links(a, *UCAST_BOTH)
     with a:
         ip("address add 10.0.0.2/24 dev eth0")
-    time.sleep(LOOK_S)
+    time.sleep(ADDRESS_POLL_S)
     node1.send(b"x")
     assert node1.stats["eth0>10.0.0.2"].is_local
     assert node1.stats["eth0>10.0.0.2"].sent == 0
@@ -290,13 +290,13 @@ def test_an_address_that_became_mine_is_not_spoken_to() -> None:
 
 @in_namespace
 def test_stamps_are_of_the_arrival_not_of_the_reading() -> None:
-    a, b = two_nodes()
-    node1, node2 = opened(a, *BOTH, mcast()), opened(b, *BOTH, mcast())
+    a, b = namespace_pair()
+    node1, node2 = open_links(a, *UCAST_BOTH, mcast()), open_links(b, *UCAST_BOTH, mcast())
 
     def stamping() -> bool:
         node1.send(b"")
         time.sleep(0.02)
-        return all(clock.now_ns() - d.at_ns > 10 * MS for d in arrived(node2, 2))
+        return all(clock.now_ns() - d.at_ns > 10 * MS for d in receive_datagrams(node2, 2))
 
     until(stamping)  # the kernel starts it a moment after the first socket asked
     before = clock.now_ns()
@@ -304,7 +304,7 @@ def test_stamps_are_of_the_arrival_not_of_the_reading() -> None:
     time.sleep(0.1)
     between = clock.now_ns()
     node1.send(b"late")
-    got = arrived(node2, 4)
+    got = receive_datagrams(node2, 4)
     assert [d.data for d in got if d.link == "eth0>10.0.0.1"] == [b"early", b"late"]
     for datagram in got:
         if datagram.data == b"early":
@@ -317,7 +317,7 @@ def test_stamps_are_of_the_arrival_not_of_the_reading() -> None:
 @in_namespace
 def test_a_beat_is_never_older_than_the_last_time_its_queue_was_empty() -> None:
     """What a step of the wall clock between arrival and reading would do: the stamps are wrong, the floor holds."""
-    a, b = two_nodes()
+    a, b = namespace_pair()
 
     class Stepped:
         now_ns = staticmethod(clock.now_ns)
@@ -327,27 +327,27 @@ def test_a_beat_is_never_older_than_the_last_time_its_queue_was_empty() -> None:
             self.floors.append(floor_ns)
             return clock.to_boottime_ns(realtime_ns - 3600 * SECOND, floor_ns)
 
-    node1 = opened(a, *BOTH, clock=Stepped())
+    node1 = open_links(a, *UCAST_BOTH, clock=Stepped())
     empty = clock.now_ns()
     assert node1.drain() == []
-    shout(b, b"x", "10.0.0.1")
-    (got,) = arrived(node1)
+    send_datagram(b, b"x", "10.0.0.1")
+    (got,) = receive_datagrams(node1)
     assert empty <= Stepped.floors[-1] <= got.at_ns <= clock.now_ns()
 
 
 @in_namespace
 def test_drain_reads_all_that_four_deadtimes_bring() -> None:
-    a, b = two_nodes(2)
+    a, b = namespace_pair(2)
     timing = Timing(keepalive_ns=20 * MS, deadtime_ns=10 * SECOND)  # 500 beats a deadtime
-    lines = (*BOTH, mcast("eth1"))
-    node1, node2 = opened(a, *lines, timing=timing), opened(b, *lines, timing=timing)
+    lines = (*UCAST_BOTH, mcast("eth1"))
+    node1, node2 = open_links(a, *lines, timing=timing), open_links(b, *lines, timing=timing)
     for n in range(2000):
         node1.send(n.to_bytes(4, "big") + bytes(MAX_BYTES - 4))
         if n % 50 == 0:
             time.sleep(0.005)  # a burst would be lost on the way, in the device
     part = node2.drain(100)
     assert (len(part), node2.is_drained) == (100, False)
-    rest = arrived(node2, 3900)
+    rest = receive_datagrams(node2, 3900)
     assert node2.is_drained
     for link in ("eth0>10.0.0.1", "eth1@" + GROUP):
         assert [int.from_bytes(d.data[:4], "big") for d in part + rest if d.link == link] == list(range(2000))
@@ -357,8 +357,8 @@ def test_drain_reads_all_that_four_deadtimes_bring() -> None:
 
 @in_namespace
 def test_what_found_no_room_is_counted() -> None:
-    a, b = two_nodes()
-    node1, node2 = opened(a, *BOTH), opened(b, *BOTH)
+    a, b = namespace_pair()
+    node1, node2 = open_links(a, *UCAST_BOTH), open_links(b, *UCAST_BOTH)
     for n in range(5000):
         node1.send(bytes(MAX_BYTES))
         if n % 50 == 0:
@@ -366,16 +366,16 @@ def test_what_found_no_room_is_counted() -> None:
     time.sleep(0.5)
     kept = len(node2.drain())
     node1.send(b"one more carries the count")
-    kept += len(arrived(node2))
+    kept += len(receive_datagrams(node2))
     assert node2.stats["eth0>10.0.0.1"].dropped == 5001 - kept > 0
 
 
 # -- refusals ----------------------------------------------------------------------------------------------------------
 
 
-def refused(net: Net | contextlib.nullcontext[None], *links: LinkConfig) -> LinkError:
+def refused(net: NetNamespace | contextlib.nullcontext[None], *links: LinkConfig) -> LinkError:
     try:
-        opened(net, *links)
+        open_links(net, *links)
     except LinkError as error:
         assert error.code in MESSAGES
         return error
@@ -384,18 +384,18 @@ def refused(net: Net | contextlib.nullcontext[None], *links: LinkConfig) -> Link
 
 @in_namespace
 def test_a_port_that_is_taken() -> None:
-    a, b = two_nodes()
-    first = opened(a, *BOTH)
-    second = opened(a, *BOTH)
+    a, b = namespace_pair()
+    first = open_links(a, *UCAST_BOTH)
+    second = open_links(a, *UCAST_BOTH)
     for health in second.stats.values():
         assert (health.error_code, health.details["port"], health.details["device"]) == (
             "link-port-busy",
             "694",
             "eth0",
         )
-    node2 = opened(b, *BOTH)
+    node2 = open_links(b, *UCAST_BOTH)
     node2.send(b"x")
-    assert len(arrived(first)) == 1  # the first one still hears
+    assert len(receive_datagrams(first)) == 1  # the first one still hears
     first.close()
 
     def hears() -> bool:
@@ -408,21 +408,21 @@ def test_a_port_that_is_taken() -> None:
 
 @in_namespace
 def test_a_bad_group_is_refused_and_nothing_stays_open() -> None:
-    a, _ = two_nodes()
-    assert refused(a, *BOTH, mcast(group="10.0.0.77")).code == "link-open-failed"
-    opened(a, *BOTH)
+    a, _ = namespace_pair()
+    assert refused(a, *UCAST_BOTH, mcast(group="10.0.0.77")).code == "link-open-failed"
+    open_links(a, *UCAST_BOTH)
 
 
 @in_namespace
 def test_an_ordinary_user_gets_a_high_port_and_no_low_one() -> None:
-    a, b = two_nodes()
-    node2 = opened(b, ucast("10.0.0.1", port=10694))
+    a, b = namespace_pair()
+    node2 = open_links(b, ucast("10.0.0.1", port=10694))
     with b:
         mouth = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     a.__enter__()
     drop_capabilities()
     here = contextlib.nullcontext()
-    error = refused(here, *BOTH)
+    error = refused(here, *UCAST_BOTH)
     assert (error.code, error.details["port"]) == ("link-port-denied", "694")
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         try:
@@ -431,7 +431,7 @@ def test_an_ordinary_user_gets_a_high_port_and_no_low_one() -> None:
             pass
         else:
             raise AssertionError("the rights were not dropped")
-    node1 = opened(here, ucast("10.0.0.2", port=10694))
+    node1 = open_links(here, ucast("10.0.0.2", port=10694))
     node1.send(b"x")
     mouth.sendto(b"y", ("10.0.0.1", 10694))
-    assert [d.data for d in arrived(node1) + arrived(node2)] == [b"y", b"x"]
+    assert [d.data for d in receive_datagrams(node1) + receive_datagrams(node2)] == [b"y", b"x"]

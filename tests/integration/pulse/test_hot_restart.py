@@ -15,10 +15,10 @@ from hbcore.ipc import protocol
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from hbcore.pulse.hot_restart import SUCCESSOR_FD_ENV, HotRestart
 from hbcore.pulse.loop import PulseSettings, build_successor_args
-from tests.support.engine.two_nodes import config
+from tests.support.engine.two_nodes import two_node_config
 
 KEYS = Keyring(1, (AuthKey(1, AuthMethod.SHA256, b"k" * 32),))
-CONFIG, NODE = config(), "node1"
+CONFIG, NODE = two_node_config(), "node1"
 CLUSTER = CONFIG.cluster
 GROUP = {"name": "web", "prefer": [NODE, "node2"], "resources": [], "weight": "of another release"}
 
@@ -29,7 +29,9 @@ def test_a_successor_has_the_machines_name_of_now_unless_another_was_told(
 ) -> None:
     """With the name of before, a machine that was renamed would go on under it, however often it is restarted."""
     monkeypatch.delenv("HBCORE_NODE", raising=False)
-    start = PulseSettings(NODE, config(), KEYS, Path("/c"), Path("/s"), Path("/r"), 1, 0, node_is_explicit=told)
+    start = PulseSettings(
+        NODE, two_node_config(), KEYS, Path("/c"), Path("/s"), Path("/r"), 1, 0, node_is_explicit=told
+    )
     successor = build_parser().parse_args(build_successor_args(start))
     assert (successor.config, successor.state, successor.runtime) == (Path("/c"), Path("/s"), Path("/r"))
     assert successor.node == (NODE if told else None)

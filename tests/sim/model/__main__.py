@@ -15,9 +15,9 @@ import sys
 from concurrent.futures import ProcessPoolExecutor, as_completed
 
 from tests.sim.model import report, result_store
-from tests.sim.model.runs import FULL, code
-from tests.sim.model.search_batch import families, search
-from tests.tools.digest import commit
+from tests.sim.model.runs import FULL_SEARCHES, source_digest
+from tests.sim.model.search_batch import group_by_family, search_family
+from tests.tools.digest import current_commit
 
 
 def main() -> int:
@@ -27,20 +27,22 @@ def main() -> int:
     parser.add_argument("--table", action="store_true", help="search nothing, only write the page anew")
     parser.add_argument("--jobs", type=int, default=2, help="so many at once (default %(default)s)")
     options = parser.parse_args()
-    runs = [run for run in FULL if options.only in run.name]
-    digest = code()
+    runs = [run for run in FULL_SEARCHES if options.only in run.name]
+    digest = source_digest()
     if not options.table:
-        missing = [run for run in runs if options.fresh or not result_store.has(run.name, digest)]
+        missing = [run for run in runs if options.fresh or not result_store.has_record(run.name, digest)]
         print(f"{len(missing)} of {len(runs)} searches to make", flush=True)
-        fresh = multiprocessing.get_context("spawn")
-        with ProcessPoolExecutor(options.jobs, mp_context=fresh, max_tasks_per_child=1) as pool:
-            for done in as_completed([pool.submit(search, family, digest, commit()) for family in families(missing)]):
-                done.result()
-    order = {run.name: number for number, run in enumerate(FULL)}
-    lines = [line for line in result_store.lines() if line["code"] == digest and line["run"] in order]
-    lines.sort(key=lambda line: order[line["run"]])
-    print(f"wrote {report.write(lines, len(FULL))}")
-    return 1 if any(result_store.bad(line) for line in lines) else 0
+        context = multiprocessing.get_context("spawn")
+        with ProcessPoolExecutor(options.jobs, mp_context=context, max_tasks_per_child=1) as pool:
+            for future in as_completed(
+                [pool.submit(search_family, family, digest, current_commit()) for family in group_by_family(missing)]
+            ):
+                future.result()
+    order = {run.name: number for number, run in enumerate(FULL_SEARCHES)}
+    records = [record for record in result_store.load_records() if record["code"] == digest and record["run"] in order]
+    records.sort(key=lambda record: order[record["run"]])
+    print(f"wrote {report.write(records, len(FULL_SEARCHES))}")
+    return 1 if any(result_store.list_violations(record) for record in records) else 0
 
 
 if __name__ == "__main__":

@@ -23,278 +23,359 @@ from hbcore.engine.pulse.stall_detector import StallDetector
 from hbcore.model.effects import HeldLease, RunOperation, SendProbe, SetLeases, StoredState
 from hbcore.model.events import AddressObserved, Event, OperationFinished, ProbeFinished, ProbeReply
 from tests.sim.model.daemon_codec import DaemonCodec
-from tests.sim.model.fields import COUNT, DEAD, EPOCH, LEASE, NOW, OLD, Code, age, get, put, time, until
-from tests.sim.model.heartbeats import Beats, tick_of
-from tests.sim.model.node import INBOX, LIFE, SEQS, TICK, VIP, Node, Running, Settings
+from tests.sim.model.fields import (
+    BASE_EPOCH,
+    BASE_ID,
+    DEAD_TICKS,
+    LEASE_TICKS,
+    MAX_AGE_TICKS,
+    NOW_NS,
+    Encoded,
+    decode_fields,
+    decode_time,
+    encode_age,
+    encode_deadline,
+    encode_fields,
+)
+from tests.sim.model.heartbeats import HeartbeatCodec, seq_to_tick
+from tests.sim.model.node import (
+    INBOX_TICKS,
+    INCARNATION,
+    SEQS_PER_TICK,
+    TICK_NS,
+    VIP,
+    ModelNode,
+    ModelSettings,
+    RunState,
+)
 
-LIVES = 2  # so many earlier lives of the peer are remembered
+MAX_OLD_INCARNATIONS = 2  # so many earlier lives of the peer are remembered
 
 
-class Codec:
+class NodeCodec:
     """For one cluster; `settled`: its two nodes, running and in agreement, from which is taken what never changes."""
 
-    def __init__(self, settings: Settings, settled: tuple[Node, Node]) -> None:
+    def __init__(self, settings: ModelSettings, settled: tuple[ModelNode, ModelNode]) -> None:
         self.settings = settings
-        engines = (_engine(settled[0]), _engine(settled[1]))
-        one, two = engines[0]._last_report, engines[1]._last_report
-        assert one is not None and two is not None
-        self.beats = Beats(settings, (one, two))
-        self._daemon = DaemonCodec(settings, engines, self.beats)
-        self._hearts = (_heart(settled[0]), _heart(settled[1]))
-        self._stored_like = (settled[0].kernel.stored, settled[1].kernel.stored)
-        self._number = engines[0].state.groups[settings.group.name].wire_id
+        engines = (_get_engine(settled[0]), _get_engine(settled[1]))
+        report_a, report_b = engines[0]._last_report, engines[1]._last_report
+        assert report_a is not None and report_b is not None
+        self.heartbeats = HeartbeatCodec(settings, (report_a, report_b))
+        self._daemon = DaemonCodec(settings, engines, self.heartbeats)
+        self._pulse_templates = (_get_pulse(settled[0]), _get_pulse(settled[1]))
+        self._stored_templates = (settled[0].kernel.stored, settled[1].kernel.stored)
+        self._wire_id = engines[0].state.groups[settings.group.name].wire_id
 
     # -- a whole node --------------------------------------------------------------------------------------------------
 
-    def put(self, node: Node) -> tuple[Code, int]:
+    def encode(self, node: ModelNode) -> tuple[Encoded, int]:
         """The tuple, and the least epoch the node knows."""
         (stored,) = node.kernel.stored.groups
-        if node.heart is None or node.engine is None:
+        if node.pulse is None or node.engine is None:
             return ("off", stored.assigned, stored.manual_failback, len(stored.failbacks)), stored.epoch
-        heart, engine = node.heart, node.engine
+        pulse, engine = node.pulse, node.engine
         (group,) = engine.state.groups.values()
-        spoken = [heart.daemon.report, engine.state.peer.report, *(beat.report for _, beat in node.inbox)]
-        least = min([group.ownership.epoch, *(w.groups[0].epoch for w in spoken if w is not None and w.groups)])
+        reports = [pulse.daemon.report, engine.state.peer.report, *(heartbeat.report for _, heartbeat in node.inbox)]
+        base_epoch = min(
+            [
+                group.ownership.epoch,
+                *(report.groups[0].epoch for report in reports if report is not None and report.groups),
+            ]
+        )
         assert (
-            engine._last_report == heart.daemon.report
+            engine._last_report == pulse.daemon.report
             and engine._stored == node.kernel.stored
             and stored == group.to_stored()
         )
         code = (
-            node.run,
-            self._put_heart(node, heart, least),
-            self._put_leases(heart, engine, node.now),
-            self._daemon.put(engine, node.now, least),
-            self._put_kernel(node),
-            self._put_under_way(node, engine, least),
+            node.run_state,
+            self._encode_pulse(node, pulse, base_epoch),
+            self._encode_leases(pulse, engine, node.now),
+            self._daemon.encode(engine, node.now, base_epoch),
+            self._encode_kernel(node),
+            self._encode_pending(node, engine, base_epoch),
         )
-        return code, least
+        return code, base_epoch
 
-    def get(self, code: Code, number: int) -> Node:
+    def decode(self, code: Encoded, index: int) -> ModelNode:
         """A node as it was, at NOW, with EPOCH for the least epoch. "new": it was off and boots now."""
-        node = Node(self.settings, number)
-        node.now = NOW
+        node = ModelNode(self.settings, index)
+        node.now = NOW_NS
         if code[0] in ("off", "new"):
-            _, mine, manual, failbacks = code
-            node.kernel.stored = self._stored(number, mine, manual, failbacks)
+            _, assigned, manual, failbacks = code
+            node.kernel.stored = self._build_stored(index, assigned, manual, failbacks)
             if code[0] == "new":
-                node.boot(NOW)
+                node.boot(NOW_NS)
             return node
-        node.run, heart, leases, engine, kernel, under_way = code
-        node.heart = self._get_heart(node.run, heart, number)
-        node.engine = self._daemon.get(engine, number)
-        node.engine._last_report = node.heart.daemon.report
-        self._get_leases(leases, node.heart, node.engine, number)
+        node.run_state, pulse, leases, engine, kernel, pending = code
+        node.pulse = self._decode_pulse(node.run_state, pulse, index)
+        node.engine = self._daemon.decode(engine, index)
+        node.engine._last_report = node.pulse.daemon.report
+        self._decode_leases(leases, node.pulse, node.engine, index)
         (group,) = node.engine.state.groups.values()
-        node.kernel.stored = node.engine._stored = replace(self._stored_like[number], groups=(group.to_stored(),))
-        self._get_kernel(kernel, node)
-        self._get_under_way(under_way, node)
+        node.kernel.stored = node.engine._stored = replace(self._stored_templates[index], groups=(group.to_stored(),))
+        self._decode_kernel(kernel, node)
+        self._decode_pending(pending, node)
         return node
 
-    def _stored(self, number: int, mine: bool, manual: bool, failbacks: int) -> StoredState:
-        like = self._stored_like[number]
-        group = replace(like.groups[0], epoch=EPOCH, assigned=mine, manual_failback=manual, failbacks=(0,) * failbacks)
-        return replace(like, groups=(group,))
+    def _build_stored(self, index: int, assigned: bool, manual: bool, failbacks: int) -> StoredState:
+        template = self._stored_templates[index]
+        group = replace(
+            template.groups[0], epoch=BASE_EPOCH, assigned=assigned, manual_failback=manual, failbacks=(0,) * failbacks
+        )
+        return replace(template, groups=(group,))
 
-    def elder(self, node: Node) -> None:
+    def apply_peer_reboot(self, node: ModelNode) -> None:
         """The peer has begun another life: what was its present one is now the one before."""
-        other, peer = _other(node), _engine(node).state.peer
-        other.incarnations = OrderedDict((self._earlier(node, key), life) for key, life in other.incarnations.items())
-        if other.current is not None:
-            other.current = self._earlier(node, other.current)
-        other.candidates = OrderedDict((self._earlier(node, key), life) for key, life in other.candidates.items())
-        for key, life in [*other.incarnations.items(), *other.candidates.items()]:
-            life.nonce = key[2]
+        session, peer = _get_peer_session(node), _get_engine(node).state.peer
+        session.incarnations = OrderedDict(
+            (self._previous_key(node, key), incarnation) for key, incarnation in session.incarnations.items()
+        )
+        if session.current is not None:
+            session.current = self._previous_key(node, session.current)
+        session.candidates = OrderedDict(
+            (self._previous_key(node, key), incarnation) for key, incarnation in session.candidates.items()
+        )
+        for key, incarnation in [*session.incarnations.items(), *session.candidates.items()]:
+            incarnation.nonce = key[2]
         peer.incarnation -= bool(peer.incarnation)
         node.inbox = [
-            (at, replace(b, header=replace(b.header, incarnation=b.header.incarnation - 1, nonce=b.header.nonce - 10)))
-            for at, b in node.inbox
+            (
+                at,
+                replace(
+                    heartbeat,
+                    header=replace(
+                        heartbeat.header,
+                        incarnation=heartbeat.header.incarnation - 1,
+                        nonce=heartbeat.header.nonce - 10,
+                    ),
+                ),
+            )
+            for at, heartbeat in node.inbox
         ]
 
-    def _earlier(self, node: Node, key: tuple[int, int, int]) -> tuple[int, int, int]:
-        return self._key(node.number, key[0] - LIFE - 1)
+    def _previous_key(self, node: ModelNode, key: tuple[int, int, int]) -> tuple[int, int, int]:
+        return self._incarnation_key(node.index, key[0] - INCARNATION - 1)
 
     # -- pulse ---------------------------------------------------------------------------------------------------------
 
-    def _put_heart(self, node: Node, heart: PulseCore, least: int) -> Code:
-        now, tick = node.now, node.now // TICK
-        other = _other(node)
-        lives = [k[0] - LIFE for k in other.incarnations if k == other.current or k[0] >= LIFE - LIVES]
-        newest = tick_of(next(reversed(heart._send_times), 0))  # of a stopped node that of its last tick
+    def _encode_pulse(self, node: ModelNode, pulse: PulseCore, base_epoch: int) -> Encoded:
+        now, tick = node.now, node.now // TICK_NS
+        session = _get_peer_session(node)
+        incarnations = [
+            k[0] - INCARNATION
+            for k in session.incarnations
+            if k == session.current or k[0] >= INCARNATION - MAX_OLD_INCARNATIONS
+        ]
+        newest = seq_to_tick(next(reversed(pulse._send_times), 0))  # of a stopped node that of its last tick
         return (
             (
-                put(PulseCore, heart, now),
-                put(DuplicateNameDetector, heart.duplicate_detector, now),
-                put(PeerSession, other, now),
-                put(DaemonLiveness, heart.daemon, now),
+                encode_fields(PulseCore, pulse, now),
+                encode_fields(DuplicateNameDetector, pulse.duplicate_detector, now),
+                encode_fields(PeerSession, session, now),
+                encode_fields(DaemonLiveness, pulse.daemon, now),
             ),
-            age(heart.pings.last_answered_ns.get(self.settings.control, 0), now, LEASE),
-            None if heart.daemon.report is None else self.beats.put_words(heart.daemon.report, least),
-            tuple(lives),
-            None if other.current is None else _put_life(other.current, other.incarnations[other.current], now),
-            tuple(_put_life(key, life, now) for key, life in other.candidates.items()),
-            tuple(seq - tick * SEQS for seq in heart._send_times if tick - INBOX - DEAD < tick_of(seq) > newest - DEAD),
-            max(0, heart._last_header.seq - (tick + 1) * SEQS),
-            age(heart._stall_detector.expected_ns, now, DEAD + 2),
-            max(heart.daemon.last_alive_ns - now, -(DEAD + 2) * TICK),
+            encode_age(pulse.pings.last_answered_ns.get(self.settings.ping_target, 0), now, LEASE_TICKS),
+            None if pulse.daemon.report is None else self.heartbeats.encode_report(pulse.daemon.report, base_epoch),
+            tuple(incarnations),
+            None
+            if session.current is None
+            else _encode_incarnation(session.current, session.incarnations[session.current], now),
+            tuple(_encode_incarnation(key, incarnation, now) for key, incarnation in session.candidates.items()),
+            tuple(
+                seq - tick * SEQS_PER_TICK
+                for seq in pulse._send_times
+                if tick - INBOX_TICKS - DEAD_TICKS < seq_to_tick(seq) > newest - DEAD_TICKS
+            ),
+            max(0, pulse._last_header.seq - (tick + 1) * SEQS_PER_TICK),
+            encode_age(pulse._stall_detector.expected_ns, now, DEAD_TICKS + 2),
+            max(pulse.daemon.last_alive_ns - now, -(DEAD_TICKS + 2) * TICK_NS),
         )
 
-    def _get_heart(self, run: Running, code: Code, number: int) -> PulseCore:
-        generic, asked, words, lives, current, candidates, sent, seq, expected, alive = code
-        settings, tick = self.settings, NOW // TICK
-        like = self._hearts[number]
-        heart: PulseCore = get(PulseCore, generic[0], like)
-        heart.duplicate_detector = get(DuplicateNameDetector, generic[1], like.duplicate_detector)
-        other: PeerSession = get(PeerSession, generic[2], like.peers[1 - number])
-        heart.peers = {1 - number: other}
-        due = NOW + TICK if run is Running.YES else NOW  # or long overdue, which makes no difference
-        heart.pings = get(PingSchedule, (), like.pings)
-        heart.pings.due_ns = dict.fromkeys(settings.config.pings, due)
-        heart.pings.last_answered_ns = {} if asked is None else {settings.control: time(asked)}
-        heart.daemon = get(DaemonLiveness, generic[3], like.daemon)
-        heart.daemon.report = None if words is None else self.beats.get_words(words, number)
-        heart.daemon.last_alive_ns = NOW + alive
-        heart._stall_detector = get(StallDetector, (), like._stall_detector)
-        heart._stall_detector.expected_ns = time(expected)
-        other.incarnations = OrderedDict((self._key(number, life), PeerIncarnation(0)) for life in lives)
-        other.current = None
+    def _decode_pulse(self, run_state: RunState, code: Encoded, index: int) -> PulseCore:
+        generic, ping_age, report, incarnations, current, candidates, sent, seq, expected, alive = code
+        settings, tick = self.settings, NOW_NS // TICK_NS
+        template = self._pulse_templates[index]
+        pulse: PulseCore = decode_fields(PulseCore, generic[0], template)
+        pulse.duplicate_detector = decode_fields(DuplicateNameDetector, generic[1], template.duplicate_detector)
+        session: PeerSession = decode_fields(PeerSession, generic[2], template.peers[1 - index])
+        pulse.peers = {1 - index: session}
+        due = (
+            NOW_NS + TICK_NS if run_state is RunState.RUNNING else NOW_NS
+        )  # or long overdue, which makes no difference
+        pulse.pings = decode_fields(PingSchedule, (), template.pings)
+        pulse.pings.due_ns = dict.fromkeys(settings.config.pings, due)
+        pulse.pings.last_answered_ns = {} if ping_age is None else {settings.ping_target: decode_time(ping_age)}
+        pulse.daemon = decode_fields(DaemonLiveness, generic[3], template.daemon)
+        pulse.daemon.report = None if report is None else self.heartbeats.decode_report(report, index)
+        pulse.daemon.last_alive_ns = NOW_NS + alive
+        pulse._stall_detector = decode_fields(StallDetector, (), template._stall_detector)
+        pulse._stall_detector.expected_ns = decode_time(expected)
+        session.incarnations = OrderedDict(
+            (self._incarnation_key(index, incarnation), PeerIncarnation(0)) for incarnation in incarnations
+        )
+        session.current = None
         if current is not None:
-            other.current, life = self._get_life(number, current)
-            other.incarnations[other.current] = life
-            life.seq_by_link[settings.link] = life.seq
-        other.candidates = OrderedDict(self._get_life(number, candidate) for candidate in candidates)
-        heart._send_times = OrderedDict((tick * SEQS + s, tick_of(tick * SEQS + s) * TICK) for s in sent)
-        heart._last_header = replace(like._last_header, seq=(tick + 1) * SEQS + seq, echoes=())
-        heart._next_heartbeat_ns = due
-        return heart
+            session.current, incarnation = self._decode_incarnation(index, current)
+            session.incarnations[session.current] = incarnation
+            incarnation.seq_by_link[settings.link] = incarnation.seq
+        session.candidates = OrderedDict(self._decode_incarnation(index, candidate) for candidate in candidates)
+        pulse._send_times = OrderedDict(
+            (tick * SEQS_PER_TICK + s, seq_to_tick(tick * SEQS_PER_TICK + s) * TICK_NS) for s in sent
+        )
+        pulse._last_header = replace(template._last_header, seq=(tick + 1) * SEQS_PER_TICK + seq, echoes=())
+        pulse._next_heartbeat_ns = due
+        return pulse
 
-    def _key(self, number: int, life: int) -> tuple[int, int, int]:
-        return LIFE + life, 0, self.settings.nonce(1 - number, LIFE + life)
+    def _incarnation_key(self, index: int, offset: int) -> tuple[int, int, int]:
+        return INCARNATION + offset, 0, self.settings.nonce(1 - index, INCARNATION + offset)
 
-    def _get_life(self, number: int, code: Code) -> tuple[tuple[int, int, int], PeerIncarnation]:
-        life, seq, heard = code
-        key = self._key(number, life)
-        return key, PeerIncarnation(key[2], NOW // TICK * SEQS + seq, time(heard))
+    def _decode_incarnation(self, index: int, code: Encoded) -> tuple[tuple[int, int, int], PeerIncarnation]:
+        offset, seq, heard = code
+        key = self._incarnation_key(index, offset)
+        return key, PeerIncarnation(key[2], NOW_NS // TICK_NS * SEQS_PER_TICK + seq, decode_time(heard))
 
-    def _put_leases(self, heart: PulseCore, engine: Engine, now: int) -> Code:
-        by_group, unsure = heart.leases.by_group, engine._last_leases.undetermined
-        assert engine._last_leases.held == tuple(r.spec for name, r in by_group.items() if name not in unsure)
-        held = [(put(Lease, r, now), r.spec.alone, age(r.spec.opened_ns, now, OLD + 1)) for r in by_group.values()]
-        return put(LeaseTable, heart.leases, now), tuple(held), bool(unsure)
+    def _encode_leases(self, pulse: PulseCore, engine: Engine, now: int) -> Encoded:
+        by_group, undetermined = pulse.leases.by_group, engine._last_leases.undetermined
+        assert engine._last_leases.held == tuple(
+            lease.spec for name, lease in by_group.items() if name not in undetermined
+        )
+        held = [
+            (
+                encode_fields(Lease, lease, now),
+                lease.spec.alone,
+                encode_age(lease.spec.opened_ns, now, MAX_AGE_TICKS + 1),
+            )
+            for lease in by_group.values()
+        ]
+        return encode_fields(LeaseTable, pulse.leases, now), tuple(held), bool(undetermined)
 
-    def _get_leases(self, code: Code, heart: PulseCore, engine: Engine, number: int) -> None:
-        generic, held, unsure = code
-        heart.leases = get(LeaseTable, generic, self._hearts[number].leases)
-        heart.leases.by_group = {}
+    def _decode_leases(self, code: Encoded, pulse: PulseCore, engine: Engine, index: int) -> None:
+        generic, held, undetermined = code
+        pulse.leases = decode_fields(LeaseTable, generic, self._pulse_templates[index].leases)
+        pulse.leases.by_group = {}
         settings, group = self.settings, self.settings.group
-        for renewed_code, alone, opened in held:
-            renewed: Lease = get(Lease, renewed_code, None)
-            renewed.spec = HeldLease(
+        for lease_code, alone, opened in held:
+            lease: Lease = decode_fields(Lease, lease_code, None)
+            lease.spec = HeldLease(
                 group.name,
-                self._number,
-                settings.control,
+                self._wire_id,
+                settings.ping_target,
                 alone,
                 settings.light,
                 settings.gated,
-                time(opened),
+                decode_time(opened),
                 grace_ns=0 if settings.light else settings.lease.grace_ns,
             )
-            heart.leases.by_group[group.name] = renewed
-        leases = () if unsure else tuple(r.spec for r in heart.leases.by_group.values())
-        engine._last_leases = SetLeases(leases, (group.name,) if unsure else ())
+            pulse.leases.by_group[group.name] = lease
+        leases = () if undetermined else tuple(r.spec for r in pulse.leases.by_group.values())
+        engine._last_leases = SetLeases(leases, (group.name,) if undetermined else ())
 
     # -- the kernel, and what is under way -----------------------------------------------------------------------------
 
-    def _put_kernel(self, node: Node) -> Code:
+    def _encode_kernel(self, node: ModelNode) -> Encoded:
         kernel, name = node.kernel, self.settings.group.name
         gate = kernel.gates.get(name, 0)
         return (
             kernel.guard_installed,
             bool(kernel.addresses),
             name in kernel.gated_groups,
-            until(gate, node.now),
+            encode_deadline(gate, node.now),
             bool(kernel.services),
         )
 
-    def _get_kernel(self, code: Code, node: Node) -> None:
+    def _decode_kernel(self, code: Encoded, node: ModelNode) -> None:
         kernel, name = node.kernel, self.settings.group.name
         kernel.guard_installed, address, gated, gate, services = code
         kernel.addresses = set(self.settings.ips) if address else set()
         kernel.gated_groups = {name} if gated else set()
-        kernel.gates = {} if gate is None else {name: NOW + gate}
+        kernel.gates = {} if gate is None else {name: NOW_NS + gate}
         kernel.services = {(name, "service")} if services else set()
 
-    def _put_under_way(self, node: Node, engine: Engine, least: int) -> Code:
+    def _encode_pending(self, node: ModelNode, engine: Engine, base_epoch: int) -> Encoded:
         now = node.now
-        probe = None if node.asked is None else node.asked[0]
-        events = dict.fromkeys(_put_event(e, now, engine._operation_seq) for e in node.events)  # the same twice is once
+        probe = None if node.pending_probe is None else node.pending_probe[0]
+        events = dict.fromkeys(
+            _encode_event(e, now, engine._operation_seq) for e in node.events
+        )  # the same twice is once
         return (
             None if probe is None else (probe.neighbours, probe.targets, probe.confirm),
-            tuple(_put_run(run, now, engine._operation_seq) for run in node.runs),
+            tuple(_encode_operation(run, now, engine._operation_seq) for run in node.operations),
             tuple(events),
-            tuple((max(at - now, -OLD * TICK), self.beats.put(beat, now, least)) for at, beat in node.inbox),
-            node.asks,
+            tuple(
+                (max(at - now, -MAX_AGE_TICKS * TICK_NS), self.heartbeats.encode(heartbeat, now, base_epoch))
+                for at, heartbeat in node.inbox
+            ),
+            node.probed_vip,
         )
 
-    def _get_under_way(self, code: Code, node: Node) -> None:
-        probe, runs, events, inbox, node.asks = code
-        number, name = node.number, self.settings.group.name
+    def _decode_pending(self, code: Encoded, node: ModelNode) -> None:
+        probe, runs, events, inbox, node.probed_vip = code
+        index, name = node.index, self.settings.group.name
         if probe is not None:
-            neighbours, targets, macs = probe
-            node.asked = SendProbe(COUNT, "eth0", self.settings.base(number), targets, macs, neighbours), NOW
+            neighbors, targets, confirm = probe
+            node.pending_probe = (
+                SendProbe(BASE_ID, "eth0", self.settings.base_ip(index), targets, confirm, neighbors),
+                NOW_NS,
+            )
         resources = {r.name: r for r in self.settings.group.resources}
-        node.runs = [
-            RunOperation(COUNT + op, name, resources[which], what, 0, time(late)) for op, which, what, late in runs
+        node.operations = [
+            RunOperation(BASE_ID + op, name, resources[resource], operation, 0, decode_time(not_after))
+            for op, resource, operation, not_after in runs
         ]
-        node.events = [self._get_event(code, number) for code in events]
-        node.inbox = [(NOW + at, self.beats.get(beat, 1 - number, NOW)) for at, beat in inbox]
+        node.events = [self._decode_event(code, index) for code in events]
+        node.inbox = [(NOW_NS + at, self.heartbeats.decode(heartbeat, 1 - index, NOW_NS)) for at, heartbeat in inbox]
 
-    def _get_event(self, code: Code, number: int) -> Event:
+    def _decode_event(self, code: Encoded, index: int) -> Event:
         kind, *rest = code
-        mac = self.settings.mac(1 - number)
+        mac = self.settings.mac(1 - index)
         if kind == "done":
-            return OperationFinished(COUNT + rest[0], rest[1])
+            return OperationFinished(BASE_ID + rest[0], rest[1])
         if kind == "seen":
-            return AddressObserved("eth0", VIP, mac, "probe", NOW)
-        begun, ended, ips, neighbours = rest
+            return AddressObserved("eth0", VIP, mac, "probe", NOW_NS)
+        started, ended, ips, neighbors = rest
         return ProbeFinished(
-            COUNT, NOW + begun, NOW + ended, tuple(ProbeReply(ip, mac, True) for ip in ips), neighbours
+            BASE_ID, NOW_NS + started, NOW_NS + ended, tuple(ProbeReply(ip, mac, True) for ip in ips), neighbors
         )
 
 
-def _engine(node: Node) -> Engine:
+def _get_engine(node: ModelNode) -> Engine:
     assert node.engine is not None
     return node.engine
 
 
-def _other(node: Node) -> PeerSession:
-    return _heart(node).peers[1 - node.number]
+def _get_peer_session(node: ModelNode) -> PeerSession:
+    return _get_pulse(node).peers[1 - node.index]
 
 
-def _heart(node: Node) -> PulseCore:
-    assert node.heart is not None
-    return node.heart
+def _get_pulse(node: ModelNode) -> PulseCore:
+    assert node.pulse is not None
+    return node.pulse
 
 
-def _put_life(key: tuple[int, int, int], life: PeerIncarnation, now: int) -> Code:
+def _encode_incarnation(key: tuple[int, int, int], incarnation: PeerIncarnation, now: int) -> Encoded:
     """However old, its number is below that of a beat that still waits to be heard."""
-    known = (OLD + 1) * SEQS - 1
-    return key[0] - LIFE, max(life.seq - now // TICK * SEQS, -known), age(life.last_heard_ns, now, DEAD)
+    max_seq_lag = (MAX_AGE_TICKS + 1) * SEQS_PER_TICK - 1
+    return (
+        key[0] - INCARNATION,
+        max(incarnation.seq - now // TICK_NS * SEQS_PER_TICK, -max_seq_lag),
+        encode_age(incarnation.last_heard_ns, now, DEAD_TICKS),
+    )
 
 
-def _put_run(run: RunOperation, now: int, ops: int) -> Code:
-    late = max(run.not_after_ns - now, -TICK) if run.not_after_ns else None
-    return run.op - ops, run.resource.name, run.operation, late
+def _encode_operation(run: RunOperation, now: int, last_op: int) -> Encoded:
+    not_after = max(run.not_after_ns - now, -TICK_NS) if run.not_after_ns else None
+    return run.op - last_op, run.resource.name, run.operation, not_after
 
 
-def _put_event(event: Event, now: int, ops: int) -> Code:
+def _encode_event(event: Event, now: int, last_op: int) -> Encoded:
     """One that waits for a stopped daemon."""
     match event:
         case OperationFinished(op, outcome):
-            return "done", op - ops, outcome
+            return "done", op - last_op, outcome
         case AddressObserved():
             return ("seen",)
-        case ProbeFinished(_, begun, ended, answers, neighbours):
-            ago = (max(at - now, -OLD * TICK) for at in (begun, ended))
-            return "probed", *ago, tuple(s.ip for s in answers), neighbours
+        case ProbeFinished(_, started, ended, replies, neighbors):
+            ages = (max(at - now, -MAX_AGE_TICKS * TICK_NS) for at in (started, ended))
+            return "probed", *ages, tuple(reply.ip for reply in replies), neighbors
     raise AssertionError(event)

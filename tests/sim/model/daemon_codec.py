@@ -17,154 +17,190 @@ from hbcore.engine.membership.connectivity import ConnectivityCheck
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.state import ConfigSync, EngineState, LocalMembership, PulseStatus
 from hbcore.model.heartbeat import NodeReport
-from tests.sim.model.fields import BORN, COUNT, DEAD, EPOCH, LEASE, NOW, OLD, Code, age, get, put, time, until
-from tests.sim.model.heartbeats import Beats
-from tests.sim.model.node import LIFE, TICK, Restless, Settings
+from tests.sim.model.fields import (
+    BASE_EPOCH,
+    BASE_ID,
+    DEAD_TICKS,
+    LEASE_TICKS,
+    MAX_AGE_TICKS,
+    NOW_NS,
+    STARTUP_TICKS,
+    Encoded,
+    decode_fields,
+    decode_time,
+    encode_age,
+    encode_deadline,
+    encode_fields,
+)
+from tests.sim.model.heartbeats import HeartbeatCodec
+from tests.sim.model.node import INCARNATION, TICK_NS, EagerEngine, ModelSettings
 
-GRACE = 6  # ticks: longer than an isolated heavy group is left running (O7)
-ENDS = (GroupPhase.STOPPING, GroupPhase.SUSPENDED, GroupPhase.BLOCKED)
+GRACE_TICKS = 6  # ticks: longer than an isolated heavy group is left running (O7)
+STOP_PHASES = (GroupPhase.STOPPING, GroupPhase.SUSPENDED, GroupPhase.BLOCKED)
 
 
 class DaemonCodec:
-    def __init__(self, settings: Settings, like: tuple[Engine, Engine], beats: Beats) -> None:
-        self._settings, self._like, self._beats = settings, like, beats
+    def __init__(self, settings: ModelSettings, templates: tuple[Engine, Engine], heartbeats: HeartbeatCodec) -> None:
+        self._settings, self._templates, self._heartbeats = settings, templates, heartbeats
 
-    def put(self, engine: Engine, now: int, least: int) -> Code:
+    def encode(self, engine: Engine, now: int, base_epoch: int) -> Encoded:
         state = engine.state
         (group,) = state.groups.values()
         peer = state.peer
-        control = state.connectivity.get(self._settings.control)
-        told = control is None or control.last_success_ns
-        known = bool(peer.heard_ns and peer.two_way_ns and told)  # then its own birth is not asked for any more
+        connectivity = state.connectivity.get(self._settings.ping_target)
+        ping_answered = connectivity is None or connectivity.last_success_ns
+        startup_over = bool(
+            peer.heard_ns and peer.two_way_ns and ping_answered
+        )  # then its own birth is not asked for any more
         assert peer.pulse_started_ns == peer.created_ns and (
-            control is None or control.started_ns == peer.pulse_started_ns
+            connectivity is None or connectivity.started_ns == peer.pulse_started_ns
         )
         return (
-            max(engine._deadline_ns - now, -DEAD * TICK),
-            put(PulseStatus, state.pulse, now),
-            put(PeerView, peer, now),
-            None if known else age(peer.pulse_started_ns, now, BORN),
-            peer.incarnation - LIFE if peer.incarnation else None,
-            self._beats.put_words(peer.report, least) if peer.report.groups else None,
-            None if control is None else put(ConnectivityCheck, control, now),
+            max(engine._deadline_ns - now, -DEAD_TICKS * TICK_NS),
+            encode_fields(PulseStatus, state.pulse, now),
+            encode_fields(PeerView, peer, now),
+            None if startup_over else encode_age(peer.pulse_started_ns, now, STARTUP_TICKS),
+            peer.incarnation - INCARNATION if peer.incarnation else None,
+            self._heartbeats.encode_report(peer.report, base_epoch) if peer.report.groups else None,
+            None if connectivity is None else encode_fields(ConnectivityCheck, connectivity, now),
             (
-                put(PeerGroupHistory, state.peer_history(group), now),
-                None if state.is_preferred(group) else age(state.peer_history(group).eligible_since_ns, now, OLD),
+                encode_fields(PeerGroupHistory, state.peer_history(group), now),
+                None
+                if state.is_preferred(group)
+                else encode_age(state.peer_history(group).eligible_since_ns, now, MAX_AGE_TICKS),
                 min(2, state.peer_history(group).peer_only_replies),
             ),
-            self._put_group(engine, group, now, least),
+            self._encode_group(engine, group, now, base_epoch),
         )
 
-    def get(self, code: Code, number: int) -> Engine:
-        deadline, told, peer_code, born, incarnation, words, control, rival, group = code
-        like, name = self._like[number], self._settings.control
-        engine: Engine = get(Restless, (), like)
-        engine._operation_seq = engine._probe_seq = COUNT
-        engine._deadline_ns = NOW + deadline
-        engine.state = state = get(EngineState, (), like.state)
-        state.pulse = get(PulseStatus, told, like.state.pulse)
-        state.membership = get(LocalMembership, (), like.state.membership)
-        state.config_sync = get(ConfigSync, (), like.state.config_sync)
-        peer: PeerView = get(PeerView, peer_code, like.state.peer)
+    def decode(self, code: Encoded, number: int) -> Engine:
+        deadline, pulse_code, peer_code, started, incarnation, report, connectivity, history_code, group = code
+        template, name = self._templates[number], self._settings.ping_target
+        engine: Engine = decode_fields(EagerEngine, (), template)
+        engine._operation_seq = engine._probe_seq = BASE_ID
+        engine._deadline_ns = NOW_NS + deadline
+        engine.state = state = decode_fields(EngineState, (), template.state)
+        state.pulse = decode_fields(PulseStatus, pulse_code, template.state.pulse)
+        state.membership = decode_fields(LocalMembership, (), template.state.membership)
+        state.config_sync = decode_fields(ConfigSync, (), template.state.config_sync)
+        peer: PeerView = decode_fields(PeerView, peer_code, template.state.peer)
         state.peers = {peer.name: peer}
-        peer.pulse_started_ns = peer.created_ns = NOW - BORN * TICK if born is None else time(born)
-        peer.incarnation = 0 if incarnation is None else LIFE + incarnation
-        peer.report = NodeReport() if words is None else self._beats.get_words(words, 1 - number)
-        peer.group_reports = {word.group: word for word in peer.report.groups}
-        (number,) = like.state.peer.group_histories
-        known = get(PeerGroupHistory, rival[0], like.state.peer.group_history(number))
-        known.eligible_since_ns, known.peer_only_replies = time(rival[1]), rival[2]
-        peer.group_histories = {number: known}
-        state.connectivity = (
-            {} if control is None else {name: get(ConnectivityCheck, control, like.state.connectivity[name])}
+        peer.pulse_started_ns = peer.created_ns = (
+            NOW_NS - STARTUP_TICKS * TICK_NS if started is None else decode_time(started)
         )
-        for one in state.connectivity.values():
-            one.started_ns = peer.pulse_started_ns
-        state.groups = {self._settings.group.name: self._get_group(group, like.state, state)}
+        peer.incarnation = 0 if incarnation is None else INCARNATION + incarnation
+        peer.report = NodeReport() if report is None else self._heartbeats.decode_report(report, 1 - number)
+        peer.group_reports = {entry.group: entry for entry in peer.report.groups}
+        (number,) = template.state.peer.group_histories
+        history = decode_fields(PeerGroupHistory, history_code[0], template.state.peer.group_history(number))
+        history.eligible_since_ns, history.peer_only_replies = decode_time(history_code[1]), history_code[2]
+        peer.group_histories = {number: history}
+        state.connectivity = (
+            {}
+            if connectivity is None
+            else {name: decode_fields(ConnectivityCheck, connectivity, template.state.connectivity[name])}
+        )
+        for check in state.connectivity.values():
+            check.started_ns = peer.pulse_started_ns
+        state.groups = {self._settings.group.name: self._decode_group(group, template.state, state)}
         return engine
 
-    def _put_group(self, engine: Engine, group: Group, now: int, least: int) -> Code:
-        right, sequence = group.ownership, group.lifecycle
-        isolated = GRACE if group.is_owner and not group.light and group.phase is not GroupPhase.IDLE else 0
+    def _encode_group(self, engine: Engine, group: Group, now: int, base_epoch: int) -> Encoded:
+        ownership, lifecycle = group.ownership, group.lifecycle
+        isolation_ticks = (
+            GRACE_TICKS if group.is_owner and not group.light and group.phase is not GroupPhase.IDLE else 0
+        )
         assert (
-            not sequence.failed
-            and not right.release_after_seq
-            and all(not one.failures and not one.stop_failures for one in sequence.resources)
+            not lifecycle.failed
+            and not ownership.release_after_seq
+            and all(not resource.failures and not resource.stop_failures for resource in lifecycle.resources)
         )
         return (
-            put(Group, group, now),
-            (put(Ownership, right, now), right.epoch - least, until(right.hold_off_until_ns, now)),
-            (put(FailbackLimiter, group.failback, now), len(group.failback.history_s)),
+            encode_fields(Group, group, now),
             (
-                age(group.claim.started_ns, now, OLD) if group.phase is GroupPhase.CLAIMING else None,
-                until(group.claim.backoff_until_ns, now),
+                encode_fields(Ownership, ownership, now),
+                ownership.epoch - base_epoch,
+                encode_deadline(ownership.hold_off_until_ns, now),
+            ),
+            (encode_fields(FailbackLimiter, group.failback, now), len(group.failback.history_s)),
+            (
+                encode_age(group.claim.started_ns, now, MAX_AGE_TICKS) if group.phase is GroupPhase.CLAIMING else None,
+                encode_deadline(group.claim.backoff_until_ns, now),
             ),
             (
-                put(GroupLifecycle, sequence, now),
-                (sequence.after_stop, sequence.stop_reason[0]) if group.phase in ENDS else None,
+                encode_fields(GroupLifecycle, lifecycle, now),
+                (lifecycle.after_stop, lifecycle.stop_reason[0]) if group.phase in STOP_PHASES else None,
                 tuple(
-                    (one.state, one.operation if one.op else "", one.op - engine._operation_seq if one.op else None)
-                    for one in sequence.resources
+                    (
+                        resource.state,
+                        resource.operation if resource.op else "",
+                        resource.op - engine._operation_seq if resource.op else None,
+                    )
+                    for resource in lifecycle.resources
                 ),
             ),
             group.last_shared is not None,
-            age(group.isolated_since_ns, now, isolated),
-            self._put_probing(group.address_probe, now),
+            encode_age(group.isolated_since_ns, now, isolation_ticks),
+            self._encode_probe(group.address_probe, now),
         )
 
-    def _get_group(self, code: Code, like: EngineState, state: EngineState) -> Group:
-        generic, right, failback, claim, sequence, agreed, isolated, probing = code
-        (other,) = like.groups.values()
-        group: Group = get(Group, generic, other)
-        group.log = get(GroupLog, (), other.log)
-        group.ownership = get(Ownership, right[0], other.ownership)
-        group.ownership.epoch, group.ownership.hold_off_until_ns = EPOCH + right[1], time(right[2])
-        group.failback = get(FailbackLimiter, failback[0], other.failback)
-        group.failback.history_s = (state.unix_s(NOW),) * failback[1]  # ten minutes are longer than any path
-        group.claim = get(TakeoverClaim, (), other.claim)
-        group.claim.started_ns, group.claim.backoff_until_ns = time(claim[0]), time(claim[1])
-        group.lifecycle = self._get_sequence(sequence, other.lifecycle, group.log)
-        group.last_shared = group.configured if agreed else None
-        group.isolated_since_ns = time(isolated)
-        group.address_probe = self._get_probing(probing, other.address_probe)
+    def _decode_group(self, code: Encoded, template_state: EngineState, state: EngineState) -> Group:
+        generic, ownership, failback, claim, lifecycle, shared, isolated, probe = code
+        (template,) = template_state.groups.values()
+        group: Group = decode_fields(Group, generic, template)
+        group.log = decode_fields(GroupLog, (), template.log)
+        group.ownership = decode_fields(Ownership, ownership[0], template.ownership)
+        group.ownership.epoch, group.ownership.hold_off_until_ns = BASE_EPOCH + ownership[1], decode_time(ownership[2])
+        group.failback = decode_fields(FailbackLimiter, failback[0], template.failback)
+        group.failback.history_s = (state.unix_s(NOW_NS),) * failback[1]  # ten minutes are longer than any path
+        group.claim = decode_fields(TakeoverClaim, (), template.claim)
+        group.claim.started_ns, group.claim.backoff_until_ns = decode_time(claim[0]), decode_time(claim[1])
+        group.lifecycle = self._decode_lifecycle(lifecycle, template.lifecycle, group.log)
+        group.last_shared = group.configured if shared else None
+        group.isolated_since_ns = decode_time(isolated)
+        group.address_probe = self._decode_probe(probe, template.address_probe)
         return group
 
-    def _get_sequence(self, code: Code, like: GroupLifecycle, notes: GroupLog) -> GroupLifecycle:
-        generic, ends, resources = code
-        sequence: GroupLifecycle = get(GroupLifecycle, generic, like)
-        sequence.log, sequence.resources = notes, []
-        sequence.after_stop, sequence.stop_reason = (
-            (AfterStop.KEEP, ("", ())) if ends is None else (ends[0], (ends[1], ()))
+    def _decode_lifecycle(self, code: Encoded, template: GroupLifecycle, log: GroupLog) -> GroupLifecycle:
+        generic, stop, resources = code
+        lifecycle: GroupLifecycle = decode_fields(GroupLifecycle, generic, template)
+        lifecycle.log, lifecycle.resources = log, []
+        lifecycle.after_stop, lifecycle.stop_reason = (
+            (AfterStop.KEEP, ("", ())) if stop is None else (stop[0], (stop[1], ()))
         )
-        for (state, operation, op), old in zip(resources, like.resources, strict=True):
-            one: ResourceState = get(ResourceState, (state, operation), old)
-            one.op = 0 if op is None else COUNT + op
-            sequence.resources.append(one)
-        return sequence
+        for (state, operation, op), resource_template in zip(resources, template.resources, strict=True):
+            resource: ResourceState = decode_fields(ResourceState, (state, operation), resource_template)
+            resource.op = 0 if op is None else BASE_ID + op
+            lifecycle.resources.append(resource)
+        return lifecycle
 
-    def _put_probing(self, p: AddressProbe, now: int) -> Code:
-        end = age(p.round_end_ns, now, LEASE)
+    def _encode_probe(self, probe: AddressProbe, now: int) -> Encoded:
+        end = encode_age(probe.round_end_ns, now, LEASE_TICKS)
         silent = None
-        if p.silent_since_ns and (end is not None or p.vetoed):
-            silent = age(p.silent_since_ns, now, DEAD if p.vetoed else 0)
+        if probe.silent_since_ns and (end is not None or probe.vetoed):
+            silent = encode_age(probe.silent_since_ns, now, DEAD_TICKS if probe.vetoed else 0)
         return (
-            put(AddressProbe, p, now),
-            p.peer_base_ips if p.pending_id else None,
-            p.next_round_ns - now if p.next_round_ns > now + TICK else None,
+            encode_fields(AddressProbe, probe, now),
+            probe.peer_base_ips if probe.pending_id else None,
+            probe.next_round_ns - now if probe.next_round_ns > now + TICK_NS else None,
             end,
-            age(p.round_start_ns, now, max(OLD, self._settings.calm + 1)),
+            encode_age(probe.round_start_ns, now, max(MAX_AGE_TICKS, self._settings.probe_interval_ticks + 1)),
             silent,
-            end is not None and p.peer_answered_ns == p.round_end_ns,
-            p.peer_host_answered if end is not None else None,
+            end is not None and probe.peer_answered_ns == probe.round_end_ns,
+            probe.peer_host_answered if end is not None else None,
         )
 
-    def _get_probing(self, code: Code, like: AddressProbe) -> AddressProbe:
-        generic, bases, after, end, begun, silent, answered, machine = code
-        p: AddressProbe = get(AddressProbe, generic, like)
-        p.peer_base_ips = bases or ()
-        p.pending_id, p.requested_ns = (COUNT, NOW) if bases is not None else (0, 0)
-        p.next_round_ns = time(after)
-        p.round_end_ns, p.round_start_ns, p.silent_since_ns = time(end), time(begun), time(silent)
-        p.peer_answered_ns = p.round_end_ns if answered else 0
-        p.peer_host_answered = machine
-        return p
+    def _decode_probe(self, code: Encoded, template: AddressProbe) -> AddressProbe:
+        generic, base_ips, next_round, end, start, silent, answered, host_answered = code
+        probe: AddressProbe = decode_fields(AddressProbe, generic, template)
+        probe.peer_base_ips = base_ips or ()
+        probe.pending_id, probe.requested_ns = (BASE_ID, NOW_NS) if base_ips is not None else (0, 0)
+        probe.next_round_ns = decode_time(next_round)
+        probe.round_end_ns, probe.round_start_ns, probe.silent_since_ns = (
+            decode_time(end),
+            decode_time(start),
+            decode_time(silent),
+        )
+        probe.peer_answered_ns = probe.round_end_ns if answered else 0
+        probe.peer_host_answered = host_answered
+        return probe

@@ -30,47 +30,47 @@ from hbcore.engine.pulse.ping_schedule import PingSchedule
 from hbcore.engine.pulse.stall_detector import StallDetector
 from hbcore.engine.state import ConfigSync, EngineState, LocalMembership, PulseStatus
 from hbcore.model.config import NEVER
-from tests.sim.model.node import TICK, Node, Restless, Settings
+from tests.sim.model.node import TICK_NS, EagerEngine, ModelNode, ModelSettings
 
-NOW = 100_000 * TICK  # when a node is that is made from what was written down
-EPOCH = 100  # ... and the least epoch it then knows
-COUNT = 1000  # ... and the last operation it began
+NOW_NS = 100_000 * TICK_NS  # when a node is that is made from what was written down
+BASE_EPOCH = 100  # ... and the least epoch it then knows
+BASE_ID = 1000  # ... and the last operation it began
 
-LEASE = 4  # ticks; a proof that is older proves nothing
-DEAD = 6
-OLD = 12  # more than two deadtimes and what is compared with them
-BORN = 16  # ... and initdead
-ALONE = 21  # ... and for how long one may be answered alone (hbcore.engine.membership.connectivity)
+LEASE_TICKS = 4  # ticks; a proof that is older proves nothing
+DEAD_TICKS = 6
+MAX_AGE_TICKS = 12  # more than two deadtimes and what is compared with them
+STARTUP_TICKS = 16  # ... and initdead
+PEER_ONLY_TICKS = 21  # ... and for how long one may be answered alone (hbcore.engine.membership.connectivity)
 
-Code = tuple[Any, ...]
+Encoded = tuple[Any, ...]
 
 
-class Fields(Struct, frozen=True):
+class FieldSpec(Struct, frozen=True):
     """`ages`: times, with the ticks after which they are only old. `plain`: as they are. `same`: constant in a search,
     or for a person only. `reset`: of no effect, or always so between two ticks. `hand`: see codec.py."""
 
     ages: dict[str, int]
-    plain: tuple[str, ...]
-    same: tuple[str, ...]
+    verbatim: tuple[str, ...]
+    constant: tuple[str, ...]
     reset: dict[str, Callable[[], Any]]
-    hand: tuple[str, ...]
+    custom: tuple[str, ...]
 
-    def all(self) -> list[str]:
-        return [*self.ages, *self.plain, *self.same, *self.reset, *self.hand]
+    def list_names(self) -> list[str]:
+        return [*self.ages, *self.verbatim, *self.constant, *self.reset, *self.custom]
 
 
-def _fields(
-    *, same: str = "", plain: str = "", hand: str = "", ages: dict[str, int] | None = None,
+def _field_spec(
+    *, constant: str = "", verbatim: str = "", custom: str = "", ages: dict[str, int] | None = None,
     reset: dict[str, Callable[[], Any]] | None = None,
-) -> Fields:  # fmt: skip
-    return Fields(ages or {}, tuple(plain.split()), tuple(same.split()), reset or {}, tuple(hand.split()))
+) -> FieldSpec:  # fmt: skip
+    return FieldSpec(ages or {}, tuple(verbatim.split()), tuple(constant.split()), reset or {}, tuple(custom.split()))
 
 
-FIELDS: dict[type, Fields] = {
-    PulseCore: _fields(
-        same="lease_timing _timing _elections _uses_majority _steady_state",
+FIELDS: dict[type, FieldSpec] = {
+    PulseCore: _field_spec(
+        constant="lease_timing _timing _elections _uses_majority _steady_state",
         ages={"_last_received_ns": 1},
-        hand="leases duplicate_detector peers pings daemon _frame _send_times _next_heartbeat_ns _stall_detector",
+        custom="leases duplicate_detector peers pings daemon _frame _send_times _next_heartbeat_ns _stall_detector",
         reset={
             "released_epochs": dict,
             "_last_sent_ns": int,
@@ -78,24 +78,24 @@ FIELDS: dict[type, Fields] = {
             "_next_renewal_ns": lambda: NEVER,
         },
     ),
-    PingSchedule: _fields(same="configured", hand="due_ns last_answered_ns"),
-    DaemonLiveness: _fields(
-        same="ping_targets",
-        plain="was_alive",
-        hand="report last_alive_ns",
+    PingSchedule: _field_spec(constant="configured", custom="due_ns last_answered_ns"),
+    DaemonLiveness: _field_spec(
+        constant="ping_targets",
+        verbatim="was_alive",
+        custom="report last_alive_ns",
         reset={"final_heartbeats_left": int, "at_risk": lambda: None},
     ),
-    StallDetector: _fields(hand="expected_ns", reset={"last_wakeup_ns": int, "stall_ended_ns": int}),
-    DuplicateNameDetector: _fields(
-        same="timing refused last_duplicate last_reported_ns",
+    StallDetector: _field_spec(custom="expected_ns", reset={"last_wakeup_ns": int, "stall_ended_ns": int}),
+    DuplicateNameDetector: _field_spec(
+        constant="timing refused last_duplicate last_reported_ns",
         ages={"send_from_ns": 1},
         reset={"first_echoed_ns": int, "highest_seqs": OrderedDict},
     ),
-    PeerSession: _fields(
-        same="timing",
-        plain="left",
-        ages={"echo_ns": LEASE},
-        hand="incarnations current candidates",
+    PeerSession: _field_spec(
+        constant="timing",
+        verbatim="left",
+        ages={"echo_ns": LEASE_TICKS},
+        custom="incarnations current candidates",
         reset={
             "last_heard_ns": int,
             "last_duplicate": lambda: (0, ()),
@@ -105,21 +105,27 @@ FIELDS: dict[type, Fields] = {
             "min_echo_ns": int,
         },
     ),
-    LeaseTable: _fields(
-        same="_timing",
-        plain="guard_error _grace_ns",
-        hand="by_group",
+    LeaseTable: _field_spec(
+        constant="_timing",
+        verbatim="guard_error _grace_ns",
+        custom="by_group",
         reset={"_last_rebuild_ns": int, "_next_rebuild_ns": int, "_last_evidence": tuple, "_unchanged_until_ns": int},
     ),
-    Lease: _fields(
-        plain="needs_reopen",
-        hand="spec",
-        ages={"until_ns": OLD, "gate_until_ns": OLD, "expired_ns": OLD, "peer_address_ns": LEASE, "neighbor_ns": LEASE},
+    Lease: _field_spec(
+        verbatim="needs_reopen",
+        custom="spec",
+        ages={
+            "until_ns": MAX_AGE_TICKS,
+            "gate_until_ns": MAX_AGE_TICKS,
+            "expired_ns": MAX_AGE_TICKS,
+            "peer_address_ns": LEASE_TICKS,
+            "neighbor_ns": LEASE_TICKS,
+        },
         reset={"refreshed_ns": int, "verified_until_ns": int},
     ),
-    Restless: _fields(
-        same="_logged_peer_states _cluster_fingerprint",
-        hand="state _stored _operation_seq _probe_seq _last_report _last_leases _deadline_ns",
+    EagerEngine: _field_spec(
+        constant="_logged_peer_states _cluster_fingerprint",
+        custom="state _stored _operation_seq _probe_seq _last_report _last_leases _deadline_ns",
         reset={
             "pending_commands": dict,
             "generation": int,
@@ -131,31 +137,33 @@ FIELDS: dict[type, Fields] = {
             "_snapshots": dict,
         },
     ),
-    EngineState: _fields(
-        same="node_name config lease overrides interfaces former_macs wall_offset_ns version constraint_index"
+    EngineState: _field_spec(
+        constant="node_name config lease overrides interfaces former_macs wall_offset_ns version constraint_index"
         " alarm_flags",
-        hand="peers groups connectivity config_sync pulse membership",
+        custom="peers groups connectivity config_sync pulse membership",
         reset={"pending_announcements": set, "log": list, "persist_seq": int, "durable_seq": int, "failed_seq": int},
     ),
-    ConfigSync: _fields(same="digest pending_digest node_list_mismatch_ns", reset={"mismatch": bool}),
-    PulseStatus: _fields(
-        same="watchdog_error steady_state initial_ping_sent_ns", plain="guard_error", ages={"drained_ns": DEAD + 2}
+    ConfigSync: _field_spec(constant="digest pending_digest node_list_mismatch_ns", reset={"mismatch": bool}),
+    PulseStatus: _field_spec(
+        constant="watchdog_error steady_state initial_ping_sent_ns",
+        verbatim="guard_error",
+        ages={"drained_ns": DEAD_TICKS + 2},
     ),
-    LocalMembership: _fields(
-        same="refused duplicate_seen_ns incarnation quorum_seen_ns",
+    LocalMembership: _field_spec(
+        constant="refused duplicate_seen_ns incarnation quorum_seen_ns",
         reset={"leaving": bool, "left": bool, "abstain_until_ns": int, "observing_since_ns": int},
     ),
-    PeerView: _fields(
-        same="name timing lease macs base_ips",
-        plain="left",
-        hand="pulse_started_ns created_ns incarnation report group_reports group_histories",
+    PeerView: _field_spec(
+        constant="name timing lease macs base_ips",
+        verbatim="left",
+        custom="pulse_started_ns created_ns incarnation report group_reports group_histories",
         ages={
-            "heard_ns": OLD,
-            "two_way_ns": OLD,
-            "two_way_since_ns": OLD,
-            "report_as_of_ns": DEAD + 1,
-            "stall_end_ns": OLD,
-            "first_stall_end_ns": BORN + 2,
+            "heard_ns": MAX_AGE_TICKS,
+            "two_way_ns": MAX_AGE_TICKS,
+            "two_way_since_ns": MAX_AGE_TICKS,
+            "report_as_of_ns": DEAD_TICKS + 1,
+            "stall_end_ns": MAX_AGE_TICKS,
+            "first_stall_end_ns": STARTUP_TICKS + 2,
         },
         reset={
             "links": dict,
@@ -170,22 +178,22 @@ FIELDS: dict[type, Fields] = {
             "_lost_at_ns": int,
         },
     ),
-    ConnectivityCheck: _fields(
-        same="name lease",
-        plain="suspended",
-        hand="started_ns",
+    ConnectivityCheck: _field_spec(
+        constant="name lease",
+        verbatim="suspended",
+        custom="started_ns",
         reset={"rtt_ns": int, "flap_count": int, "connected_since_ns": int},
         ages={
-            "last_success_ns": OLD,
-            "steady_since_ns": DEAD,
-            "both_failing_since_ns": DEAD,
-            "peer_only_since_ns": ALONE,
+            "last_success_ns": MAX_AGE_TICKS,
+            "steady_since_ns": DEAD_TICKS,
+            "both_failing_since_ns": DEAD_TICKS,
+            "peer_only_since_ns": PEER_ONLY_TICKS,
         },
     ),
-    Group: _fields(
-        same="definition deadtime_ns environment configured wire_id digest ballot carrier_lost_ns",
-        plain="settled",
-        hand="ownership failback claim lifecycle address_probe log last_shared isolated_since_ns",
+    Group: _field_spec(
+        constant="definition deadtime_ns environment configured wire_id digest ballot carrier_lost_ns",
+        verbatim="settled",
+        custom="ownership failback claim lifecycle address_probe log last_shared isolated_since_ns",
         reset={
             "cleared_version": int,
             "located_resources": tuple,
@@ -197,10 +205,10 @@ FIELDS: dict[type, Fields] = {
             "takeover_delayed": bool,
         },
     ),
-    Ownership: _fields(
-        plain="assigned confirmed released contested",
-        ages={"passed_on_ns": OLD, "persist_requested_ns": OLD},
-        hand="epoch hold_off_until_ns",
+    Ownership: _field_spec(
+        verbatim="assigned confirmed released contested",
+        ages={"passed_on_ns": MAX_AGE_TICKS, "persist_requested_ns": MAX_AGE_TICKS},
+        custom="epoch hold_off_until_ns",
         reset={
             "verified": bool,
             "acquired_by": str,
@@ -209,21 +217,22 @@ FIELDS: dict[type, Fields] = {
             "epoch_before_release": int,
         },
     ),
-    FailbackLimiter: _fields(plain="manual unplanned", hand="history_s"),
-    PeerGroupHistory: _fields(
-        ages={"last_reply_ns": OLD, "not_holding_since_ns": OLD}, hand="eligible_since_ns peer_only_replies"
+    FailbackLimiter: _field_spec(verbatim="manual unplanned", custom="history_s"),
+    PeerGroupHistory: _field_spec(
+        ages={"last_reply_ns": MAX_AGE_TICKS, "not_holding_since_ns": MAX_AGE_TICKS},
+        custom="eligible_since_ns peer_only_replies",
     ),
-    TakeoverClaim: _fields(
-        hand="started_ns backoff_until_ns",
+    TakeoverClaim: _field_spec(
+        custom="started_ns backoff_until_ns",
         reset={
             "contended_since_ns": int
         },  # a back-off that is over is forgotten here, so the next is always the first of a row
     ),
-    GroupLog: _fields(same="group", reset={"pending": list}),
-    GroupLifecycle: _fields(
-        plain="phase removing_addresses",
-        ages={"expired_ns": OLD, "opened_ns": OLD + 1},
-        hand="log resources after_stop stop_reason",
+    GroupLog: _field_spec(constant="group", reset={"pending": list}),
+    GroupLifecycle: _field_spec(
+        verbatim="phase removing_addresses",
+        ages={"expired_ns": MAX_AGE_TICKS, "opened_ns": MAX_AGE_TICKS + 1},
+        custom="log resources after_stop stop_reason",
         reset={
             "resumed": bool,  # it only counts for a status that says yes to everything, and there is none here
             "failed": bool,
@@ -234,10 +243,10 @@ FIELDS: dict[type, Fields] = {
             "since_ns": int,
         },
     ),
-    ResourceState: _fields(
-        same="resource",
-        plain="state operation",
-        hand="op",
+    ResourceState: _field_spec(
+        constant="resource",
+        verbatim="state operation",
+        custom="op",
         reset={
             "failures": int,
             "failure_times_ns": tuple,
@@ -254,11 +263,11 @@ FIELDS: dict[type, Fields] = {
             "stop_took_ns": int,
         },
     ),
-    AddressProbe: _fields(
-        same="ips deadtime_ns",
-        plain="vetoed",
-        ages={"peer_host_seen_ns": DEAD + 1, "neighbour_seen_ns": LEASE + 1},
-        hand="pending_id requested_ns next_round_ns round_end_ns round_start_ns silent_since_ns"
+    AddressProbe: _field_spec(
+        constant="ips deadtime_ns",
+        verbatim="vetoed",
+        ages={"peer_host_seen_ns": DEAD_TICKS + 1, "neighbour_seen_ns": LEASE_TICKS + 1},
+        custom="pending_id requested_ns next_round_ns round_end_ns round_start_ns silent_since_ns"
         " peer_answered_ns peer_host_answered peer_base_ips",
         reset={
             "peer_ever_answered": bool,
@@ -275,64 +284,64 @@ FIELDS: dict[type, Fields] = {
         },
     ),
 }
-FORGOTTEN = (LEASE, LEASE + 1, DEAD + 1)  # ages after which a time is as good as never
+EXPIRING_AGES = (LEASE_TICKS, LEASE_TICKS + 1, DEAD_TICKS + 1)  # ages after which a time is as good as never
 
 
-def unknown_fields() -> set[str]:
+def find_unknown_fields() -> set[str]:
     """What the engine keeps and no list speaks of, or the other way round."""
-    node = Node(Settings("light", "eth1"), 0)
-    node.boot(NOW)
-    assert node.heart is not None and node.engine is not None
-    plain = {PulseCore: node.heart, LeaseTable: node.heart.leases, Restless: node.engine}
-    wrong: set[str] = set()
-    for cls, known in FIELDS.items():
-        real = [*getattr(cls, "__annotations__", {})] or list(vars(plain[cls]))
-        names = known.all()
-        wrong |= {f"{cls.__name__}.{name}" for name in set(real) ^ set(names)}
-        wrong |= {f"{cls.__name__}.{name} twice" for name in names if names.count(name) > 1}
-    return wrong
+    node = ModelNode(ModelSettings("light", "eth1"), 0)
+    node.boot(NOW_NS)
+    assert node.pulse is not None and node.engine is not None
+    instances = {PulseCore: node.pulse, LeaseTable: node.pulse.leases, EagerEngine: node.engine}
+    mismatches: set[str] = set()
+    for cls, spec in FIELDS.items():
+        actual = [*getattr(cls, "__annotations__", {})] or list(vars(instances[cls]))
+        names = spec.list_names()
+        mismatches |= {f"{cls.__name__}.{name}" for name in set(actual) ^ set(names)}
+        mismatches |= {f"{cls.__name__}.{name} twice" for name in names if names.count(name) > 1}
+    return mismatches
 
 
-def age(value: int, now: int, ticks: int) -> int | None:
+def encode_age(value: int, now: int, max_ticks: int) -> int | None:
     """In whole ticks: heartbeats of one moment differ by a nanosecond. 0 is never; so is a proof that proves nothing
     any more.
     """
-    if not value or (ticks in FORGOTTEN and value - now < -ticks * TICK):
+    if not value or (max_ticks in EXPIRING_AGES and value - now < -max_ticks * TICK_NS):
         return None
-    return max((value - now) // TICK * TICK, -ticks * TICK)
+    return max((value - now) // TICK_NS * TICK_NS, -max_ticks * TICK_NS)
 
 
-def until(value: int, now: int) -> int | None:
+def encode_deadline(value: int, now: int) -> int | None:
     """A moment to come, in whole microseconds; what is over is as good as never."""
     return (value - now) // 1000 * 1000 if value > now else None
 
 
-def time(code: int | None) -> int:
-    return 0 if code is None else NOW + code
+def decode_time(code: int | None) -> int:
+    return 0 if code is None else NOW_NS + code
 
 
-def put(cls: type, it: Any, now: int) -> Code:
+def encode_fields(cls: type, obj: Any, now: int) -> Encoded:
     """Its ages and plain fields."""
-    known = FIELDS[cls]
+    spec = FIELDS[cls]
     return (
-        *[age(getattr(it, name), now, ticks) for name, ticks in known.ages.items()],
-        *[getattr(it, name) for name in known.plain],
+        *[encode_age(getattr(obj, name), now, ticks) for name, ticks in spec.ages.items()],
+        *[getattr(obj, name) for name in spec.verbatim],
     )
 
 
-def get(cls: type, code: Code, like: Any) -> Any:
+def decode_fields(cls: type, code: Encoded, template: Any) -> Any:
     """A new one; what is the same for all is taken from `like`, the fields by hand are missing."""
-    known = FIELDS[cls]
-    it: Any = cls(*[None] * len(cls.__struct_fields__)) if issubclass(cls, Struct) else object.__new__(cls)
-    at = 0
-    for name in known.ages:
-        setattr(it, name, time(code[at]))
-        at += 1
-    for name in known.plain:
-        setattr(it, name, code[at])
-        at += 1
-    for name in known.same:
-        setattr(it, name, getattr(like, name))
-    for name, make in known.reset.items():
-        setattr(it, name, make())
-    return it
+    spec = FIELDS[cls]
+    obj: Any = cls(*[None] * len(cls.__struct_fields__)) if issubclass(cls, Struct) else object.__new__(cls)
+    index = 0
+    for name in spec.ages:
+        setattr(obj, name, decode_time(code[index]))
+        index += 1
+    for name in spec.verbatim:
+        setattr(obj, name, code[index])
+        index += 1
+    for name in spec.constant:
+        setattr(obj, name, getattr(template, name))
+    for name, factory in spec.reset.items():
+        setattr(obj, name, factory())
+    return obj

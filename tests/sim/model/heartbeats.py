@@ -21,93 +21,97 @@ from hbcore.model.heartbeat import (
     NodeReport,
     OwnershipState,
 )
-from tests.sim.model.fields import DEAD, EPOCH, OLD
-from tests.sim.model.node import LIFE, SEQS, TICK, Settings
+from tests.sim.model.fields import BASE_EPOCH, DEAD_TICKS, MAX_AGE_TICKS
+from tests.sim.model.node import INCARNATION, SEQS_PER_TICK, TICK_NS, ModelSettings
 
 
-class Word(NamedTuple):
+class EncodedReport(NamedTuple):
     """Words of a cluster with one group, without what never changes."""
 
     mode: NodeMode
-    stand: OwnershipState
+    ownership: OwnershipState
     epoch: int
     state: GroupRunState
     ready: bool
-    control: Connectivity
+    connectivity: Connectivity
 
 
-class Said(NamedTuple):
+class EncodedHeartbeat(NamedTuple):
     """One beat. `ago`: ticks since it was sent; `seq` of its tick; `echo`: relative to that; `your`: whose nonce."""
 
-    ago: int
+    tick_offset: int
     seq: int
-    life: int
-    your: int | None
-    echo: int | None
-    word: Word
-    control_age_ms: int
+    incarnation: int
+    echo_incarnation: int | None
+    echo_seq: int | None
+    report: EncodedReport
+    ping_age_ms: int
 
-    def raised(self, by: int) -> Said:
-        return self._replace(word=self.word._replace(epoch=self.word.epoch + by)) if by else self
+    def shift_epoch(self, delta: int) -> EncodedHeartbeat:
+        return self._replace(report=self.report._replace(epoch=self.report.epoch + delta)) if delta else self
 
-    def to_elder(self) -> Said:
+    def after_receiver_reboot(self) -> EncodedHeartbeat:
         """Its receiver has begun another life since."""
-        return self._replace(your=None if self.your is None else self.your - 1)
+        return self._replace(echo_incarnation=None if self.echo_incarnation is None else self.echo_incarnation - 1)
 
 
-def tick_of(seq: int) -> int:
+def seq_to_tick(seq: int) -> int:
     """In which a beat of this number was sent."""
-    return (seq - 1) // SEQS
+    return (seq - 1) // SEQS_PER_TICK
 
 
-class Beats:
+class HeartbeatCodec:
     """`like`: words of the two nodes, from which is taken what never changes."""
 
-    def __init__(self, settings: Settings, like: tuple[NodeReport, NodeReport]) -> None:
-        self._settings, self._like = settings, like
-        self._known: dict[tuple[int, Word], NodeReport] = {}
+    def __init__(self, settings: ModelSettings, templates: tuple[NodeReport, NodeReport]) -> None:
+        self._settings, self._templates = settings, templates
+        self._reports: dict[tuple[int, EncodedReport], NodeReport] = {}
 
-    def put(self, beat: Heartbeat, now: int, least: int) -> Said:
-        frame = beat.header
-        echo = frame.find_echo(1 - frame.node)
-        (word,) = beat.report.groups
-        tick = tick_of(frame.seq)
-        first = tick * SEQS
-        return Said(
-            max(tick - now // TICK, -OLD),
-            frame.seq - first,
-            frame.incarnation - LIFE,
-            None if echo is None else (echo.nonce - 1) // 10 - LIFE,
-            None if echo is None else max(echo.seq - first, -(DEAD + 2) * SEQS),
-            self.put_words(beat.report, least),
-            beat.ping_ages_ms[0] if word.connectivity is Connectivity.OK else AGE_MAX_MS,  # else it is not asked for
+    def encode(self, heartbeat: Heartbeat, now: int, base_epoch: int) -> EncodedHeartbeat:
+        header = heartbeat.header
+        echo = header.find_echo(1 - header.node)
+        (group,) = heartbeat.report.groups
+        tick = seq_to_tick(header.seq)
+        base_seq = tick * SEQS_PER_TICK
+        return EncodedHeartbeat(
+            max(tick - now // TICK_NS, -MAX_AGE_TICKS),
+            header.seq - base_seq,
+            header.incarnation - INCARNATION,
+            None if echo is None else (echo.nonce - 1) // 10 - INCARNATION,
+            None if echo is None else max(echo.seq - base_seq, -(DEAD_TICKS + 2) * SEQS_PER_TICK),
+            self.encode_report(heartbeat.report, base_epoch),
+            heartbeat.ping_ages_ms[0]
+            if group.connectivity is Connectivity.OK
+            else AGE_MAX_MS,  # else it is not asked for
         )
 
-    def get(self, said: Said, sender: int, now: int) -> Heartbeat:
+    def decode(self, code: EncodedHeartbeat, sender: int, now: int) -> Heartbeat:
         settings = self._settings
-        first = (now // TICK + said.ago) * SEQS
-        other = 1 - sender
-        echoes = () if said.your is None or said.echo is None else (
-            Echo(other, settings.nonce(other, LIFE + said.your), first + said.echo),
+        base_seq = (now // TICK_NS + code.tick_offset) * SEQS_PER_TICK
+        peer = 1 - sender
+        echoes = () if code.echo_incarnation is None or code.echo_seq is None else (
+            Echo(peer, settings.nonce(peer, INCARNATION + code.echo_incarnation), base_seq + code.echo_seq),
         )  # fmt: skip
-        frame = HeartbeatHeader(
-            settings.config.cluster_id, sender, LIFE + said.life, 0, first + said.seq,
-            settings.nonce(sender, LIFE + said.life), echoes,
+        header = HeartbeatHeader(
+            settings.config.cluster_id, sender, INCARNATION + code.incarnation, 0, base_seq + code.seq,
+            settings.nonce(sender, INCARNATION + code.incarnation), echoes,
         )  # fmt: skip
-        return Heartbeat(frame, self.get_words(said.word, sender), (said.control_age_ms,))
+        return Heartbeat(header, self.decode_report(code.report, sender), (code.ping_age_ms,))
 
-    def put_words(self, words: NodeReport, least: int) -> Word:
-        (w,) = words.groups
-        assert not w.failed and not words.overrides
-        return Word(words.mode, w.ownership, w.epoch - least, w.state, w.ready, w.connectivity)
+    def encode_report(self, report: NodeReport, base_epoch: int) -> EncodedReport:
+        (group,) = report.groups
+        assert not group.failed and not report.overrides
+        return EncodedReport(
+            report.mode, group.ownership, group.epoch - base_epoch, group.state, group.ready, group.connectivity
+        )
 
-    def get_words(self, word: Word, sender: int) -> NodeReport:
-        known = self._known.get((sender, word))
-        if known is None:
-            like = self._like[sender]
+    def decode_report(self, code: EncodedReport, sender: int) -> NodeReport:
+        report = self._reports.get((sender, code))
+        if report is None:
+            template = self._templates[sender]
             group = replace(
-                like.groups[0], ownership=word.stand, epoch=EPOCH + word.epoch, state=word.state, ready=word.ready,
-                connectivity=word.control,
+                template.groups[0], ownership=code.ownership, epoch=BASE_EPOCH + code.epoch, state=code.state, ready=code.ready,
+                connectivity=code.connectivity,
             )  # fmt: skip
-            known = self._known[sender, word] = replace(like, mode=word.mode, groups=(group,))
-        return known
+            report = self._reports[sender, code] = replace(template, mode=code.mode, groups=(group,))
+        return report

@@ -81,21 +81,21 @@ from hbcore.model.heartbeat import Heartbeat, InterfaceInfo
 from hbcore.model.timing import compute_lease_timing
 from hbcore.sim.cluster.kernel import SimKernel
 
-TICK = 100 * MS
+TICK_NS = 100 * MS
 # Off the grid of ticks, so that < and <= mean the same.
-TIMING = Timing(TICK, 250 * MS, 490 * MS, 790 * MS, 490 * MS, grace_ns=490 * MS, stop_allowance_ns=0)
-NAMES = ("node1", "node2")
+TIMING = Timing(TICK_NS, 250 * MS, 490 * MS, 790 * MS, 490 * MS, grace_ns=490 * MS, stop_allowance_ns=0)
+NODE_NAMES = ("node1", "node2")
 VIP = "192.168.100.100"
 PING = "192.168.100.254"
-LIFE = 1000  # incarnation of a node's present life; its earlier ones are below
-WALL = 1_700_000_000 * SECOND
-SEQS = 6  # numbers of beats a tick may use; even, since a new life of the peer is echoed by every other number
-INBOX = 6  # ticks: a frozen process' socket keeps all beats of so long, and the newest
-STEPS = 24
-NEVER = 3600 * SECOND
+INCARNATION = 1000  # incarnation of a node's present life; its earlier ones are below
+WALL_CLOCK_NS = 1_700_000_000 * SECOND
+SEQS_PER_TICK = 6  # numbers of beats a tick may use; even, since a new life of the peer is echoed by every other number
+INBOX_TICKS = 6  # ticks: a frozen process' socket keeps all beats of so long, and the newest
+MAX_STEPS_PER_TICK = 24
+DISABLED_INTERVAL_NS = 3600 * SECOND
 
 
-class Settings:
+class ModelSettings:
     """What does not change in a search: the cluster and its one group.
 
     `kind`: "light" (an address) | "web" (with a service that may run twice) | "heavy" (with one that may not) | "bare"
@@ -105,74 +105,80 @@ class Settings:
     """
 
     def __init__(
-        self, kind: str, device: str, *, controlled: bool = True, paced: bool = False, failback: bool = True
+        self,
+        kind: str,
+        device: str,
+        *,
+        has_ping_node: bool = True,
+        periodic_probes: bool = False,
+        failback: bool = True,
     ) -> None:
         vip = Resource(VIP, "address", "IPaddr", (), Address(VIP, 24, "eth0"))
         script = Resource("service", "script", "service", policy=ResourcePolicy(monitor_ns=0))
-        parts = {"light": (vip,), "bare": (script,)}.get(kind, (vip, script))
-        self.kind, self.link, self.paced = kind, device, paced
+        resources = {"light": (vip,), "bare": (script,)}.get(kind, (vip, script))
+        self.kind, self.link, self.periodic_probes = kind, device, periodic_probes
         self.light = kind in ("light", "web")
-        self.group = GroupDef("web", NAMES, parts, Weight.LIGHT if self.light else Weight.HEAVY)
-        pings = (PING,) if controlled else ()
+        self.group = GroupDef("web", NODE_NAMES, resources, Weight.LIGHT if self.light else Weight.HEAVY)
+        pings = (PING,) if has_ping_node else ()
         links = (LinkConfig(device, Media.MCAST, device, "225.100.0.1", 694),)
-        self.config = ClusterConfig("model", NAMES, links, pings, (self.group,), TIMING, failback)
+        self.config = ClusterConfig("model", NODE_NAMES, links, pings, (self.group,), TIMING, failback)
         self.lease = compute_lease_timing(TIMING)
-        self.control = PING if controlled else ""
+        self.ping_target = PING if has_ping_node else ""
         self.ips = frozenset(a.ip for a in self.group.addresses)
         self.gated = self.group.is_gated
-        self.calm = engine.NON_OWNER_PROBE_INTERVAL_NS // TICK if paced else 0
+        self.probe_interval_ticks = engine.NON_OWNER_PROBE_INTERVAL_NS // TICK_NS if periodic_probes else 0
 
     @contextmanager
-    def in_force(self) -> Iterator[None]:
+    def patch_engine(self) -> Iterator[None]:
         """The engine's paces are its module's; within this they are as `paced` says.
 
         An unfenced takeover does not wait for the owner's stop here, which would multiply the states by the ticks of
         that wait. tests/unit/engine/test_grace_period.py covers it.
         """
-        before = engine.OWNER_PROBE_INTERVAL_NS, engine.NON_OWNER_PROBE_INTERVAL_NS
-        if not self.paced:
-            engine.OWNER_PROBE_INTERVAL_NS = engine.NON_OWNER_PROBE_INTERVAL_NS = NEVER
+        saved = engine.OWNER_PROBE_INTERVAL_NS, engine.NON_OWNER_PROBE_INTERVAL_NS
+        if not self.periodic_probes:
+            engine.OWNER_PROBE_INTERVAL_NS = engine.NON_OWNER_PROBE_INTERVAL_NS = DISABLED_INTERVAL_NS
         try:
             with mock.patch.object(two_node, "unfenced_takeover_ns", lambda *_: 0):
                 yield
         finally:
-            engine.OWNER_PROBE_INTERVAL_NS, engine.NON_OWNER_PROBE_INTERVAL_NS = before
+            engine.OWNER_PROBE_INTERVAL_NS, engine.NON_OWNER_PROBE_INTERVAL_NS = saved
 
     @staticmethod
-    def mac(number: int) -> bytes:
-        return bytes((2, 0, 0, 0, 0, number + 1))
+    def mac(index: int) -> bytes:
+        return bytes((2, 0, 0, 0, 0, index + 1))
 
     @staticmethod
-    def base(number: int) -> str:
-        return f"base-{number}"
+    def base_ip(index: int) -> str:
+        return f"base-{index}"
 
     @staticmethod
-    def nonce(number: int, life: int) -> int:
-        return life * 10 + number + 1
+    def nonce(index: int, incarnation: int) -> int:
+        return incarnation * 10 + index + 1
 
 
-class Running(IntEnum):
+class RunState(IntEnum):
     """How our two processes run; the last two: they were let go on in this very moment, and who gets the processor."""
 
-    YES = 0
+    RUNNING = 0
     FROZEN = 1
     PULSE_FIRST = 2
     DAEMON_FIRST = 3
 
 
-class Given(Struct):
+class TickInput(Struct):
     """What reaches a node in one tick. `answered`: the ping node did; `vip`, `base`: the other node's answers to the
     question asked in the tick before; `neighbour`: anybody's; `asked`: the other one asked for the address."""
 
-    beats: list[Heartbeat] = field(default_factory=list)
-    answered: bool = False
-    vip: bool = False
-    base: bool = False
-    neighbour: bool = False
-    asked: bool = False
+    heartbeats: list[Heartbeat] = field(default_factory=list)
+    ping_replied: bool = False
+    vip_replied: bool = False
+    base_ip_replied: bool = False
+    neighbor_replied: bool = False
+    peer_probed: bool = False
 
 
-class Restless(Engine):
+class EagerEngine(Engine):
     """It looks at the group with every event, and shows life each time, so that the search has fewer states. That one
     that rests decides the same is shown by test_idle_groups.py.
     """
@@ -185,24 +191,24 @@ class Restless(Engine):
         pass
 
 
-class Node:
+class ModelNode:
     """`heart` None: off. What is under way: `probe`, `runs`; what waits for a frozen process: `inbox`, `events`."""
 
-    def __init__(self, settings: Settings, number: int) -> None:
-        self.settings, self.number, self.name = settings, number, NAMES[number]
+    def __init__(self, settings: ModelSettings, index: int) -> None:
+        self.settings, self.index, self.name = settings, index, NODE_NAMES[index]
         self.kernel = SimKernel()
-        self.heart: PulseCore | None = None
+        self.pulse: PulseCore | None = None
         self.engine: Engine | None = None
-        self.run = Running.YES
+        self.run_state = RunState.RUNNING
         self.now = 0
-        self.asked: tuple[SendProbe, int] | None = None
-        self.runs: list[RunOperation] = []
+        self.pending_probe: tuple[SendProbe, int] | None = None
+        self.operations: list[RunOperation] = []
         self.inbox: list[tuple[int, Heartbeat]] = []
         self.events: list[Event] = []
         self.sent: list[Heartbeat] = []
-        self.asks = False
-        self._answered = False
-        self.notes: list[LogEvent] = []
+        self.probed_vip = False
+        self._ping_replied = False
+        self.log: list[LogEvent] = []
         self._to_pulse: deque[PublishReport | SetLeases | ReportEvidence] = deque()
 
     # -- life ----------------------------------------------------------------------------------------------------------
@@ -210,29 +216,33 @@ class Node:
     def boot(self, now: int) -> None:
         settings, config = self.settings, self.settings.config
         self.now = now
-        self.heart = PulseCore(
-            node_index=self.number,
+        self.pulse = PulseCore(
+            node_index=self.index,
             cluster=config.cluster_id,
-            incarnation=LIFE,
+            incarnation=INCARNATION,
             generation=0,
-            nonce=settings.nonce(self.number, LIFE),
+            nonce=settings.nonce(self.index, INCARNATION),
             timing=config.timing,
             ping_targets=config.pings,
             now_ns=now,
             guard_error="",
         )
-        self.heart.on_daemon_changed(now)
-        self.engine = Restless(config, self.name, self.kernel.stored, now, pulse_started_ns=now)
-        facts = GroupEnvironment(settings.group.name, "eth0", settings.base(self.number), settings.control)
-        service = InterfaceInfo(settings.mac(self.number), settings.base(self.number))
-        self.events = [GuardStatus(""), WallClockRead(WALL + now), InterfacesRead((service,), (facts,))]
+        self.pulse.on_daemon_changed(now)
+        self.engine = EagerEngine(config, self.name, self.kernel.stored, now, pulse_started_ns=now)
+        environment = GroupEnvironment(settings.group.name, "eth0", settings.base_ip(self.index), settings.ping_target)
+        interface = InterfaceInfo(settings.mac(self.index), settings.base_ip(self.index))
+        self.events = [
+            GuardStatus(""),
+            WallClockRead(WALL_CLOCK_NS + now),
+            InterfacesRead((interface,), (environment,)),
+        ]
 
-    def off(self) -> None:
+    def power_off(self) -> None:
         self.kernel.power_off()
-        self.heart = self.engine = None
-        self.run = Running.YES
-        self.asked, self.asks = None, False
-        for queue in (self.runs, self.inbox, self.events):
+        self.pulse = self.engine = None
+        self.run_state = RunState.RUNNING
+        self.pending_probe, self.probed_vip = None, False
+        for queue in (self.operations, self.inbox, self.events):
             queue.clear()
 
     # -- what is true --------------------------------------------------------------------------------------------------
@@ -242,62 +252,62 @@ class Node:
         return any(self.kernel.is_answering(self.settings.group.name, ip, self.now) for ip in self.settings.ips)
 
     @property
-    def serves(self) -> bool:
+    def runs_service(self) -> bool:
         return bool(self.kernel.services)
 
     # -- one tick ------------------------------------------------------------------------------------------------------
 
-    def tick(self, now: int, given: Given) -> None:
+    def tick(self, now: int, inputs: TickInput) -> None:
         """On by one; what leaves is in `sent` and `asks`."""
         self.now = now
-        self.sent, self.asks, self._answered = [], False, given.answered
-        heart = self.heart
-        if heart is None:
+        self.sent, self.probed_vip, self._ping_replied = [], False, inputs.ping_replied
+        pulse = self.pulse
+        if pulse is None:
             return
-        seq = max(heart._last_header.seq, now // TICK * SEQS)  # a number says in which tick it was sent
-        heart._last_header = replace(heart._last_header, seq=seq)
-        self._scripts_end()
-        self._probe_ends(given)
-        if given.asked:
-            self.events.append(AddressObserved("eth0", VIP, self.settings.mac(1 - self.number), "probe", now))
-        self.inbox += [(now, beat) for beat in given.beats]
-        if self.run is Running.FROZEN:
-            self.inbox = [(at, b) for at, b in self.inbox[:-1] if now - at < INBOX * TICK] + self.inbox[-1:]
+        seq = max(pulse._last_header.seq, now // TICK_NS * SEQS_PER_TICK)  # a number says in which tick it was sent
+        pulse._last_header = replace(pulse._last_header, seq=seq)
+        self._finish_scripts()
+        self._finish_probe(inputs)
+        if inputs.peer_probed:
+            self.events.append(AddressObserved("eth0", VIP, self.settings.mac(1 - self.index), "probe", now))
+        self.inbox += [(now, heartbeat) for heartbeat in inputs.heartbeats]
+        if self.run_state is RunState.FROZEN:
+            self.inbox = [(at, b) for at, b in self.inbox[:-1] if now - at < INBOX_TICKS * TICK_NS] + self.inbox[-1:]
             return
-        self._addresses()
-        if self.run is Running.DAEMON_FIRST or (self.events and self.run is Running.YES):
-            self._step()
-        self.run = Running.YES
-        for at, beat in self.inbox:
-            if (tell := heart.receive_heartbeat(self.settings.link, at, beat)[1]) is not None:
-                self.events.append(tell.event)
+        self._finish_address_operations()
+        if self.run_state is RunState.DAEMON_FIRST or (self.events and self.run_state is RunState.RUNNING):
+            self._step_engine()
+        self.run_state = RunState.RUNNING
+        for at, heartbeat in self.inbox:
+            if (forward := pulse.receive_heartbeat(self.settings.link, at, heartbeat)[1]) is not None:
+                self.events.append(forward.event)
         self.inbox.clear()
-        self._obey()
-        self._timer(heart)
-        self._pump()
-        heart._next_heartbeat_ns = now + TICK  # after a stop its rhythm would run between the ticks
-        heart.pings.due_ns = dict.fromkeys(heart.pings.due_ns, now + TICK)
-        heart.next_deadline(now)
+        self._deliver_to_pulse()
+        self._run_timer(pulse)
+        self._drain_queues()
+        pulse._next_heartbeat_ns = now + TICK_NS  # after a stop its rhythm would run between the ticks
+        pulse.pings.due_ns = dict.fromkeys(pulse.pings.due_ns, now + TICK_NS)
+        pulse.next_deadline(now)
 
-    def _pump(self) -> None:
-        assert self.heart is not None
+    def _drain_queues(self) -> None:
+        assert self.pulse is not None
         self.events.append(Tick())
-        for _ in range(STEPS):
+        for _ in range(MAX_STEPS_PER_TICK):
             if self._to_pulse:
-                self._obey()
-                self._timer(self.heart)
+                self._deliver_to_pulse()
+                self._run_timer(self.pulse)
             elif self.events:
-                self._step()
+                self._step_engine()
             else:
                 return
         raise AssertionError("a tick that does not end")
 
-    def _obey(self) -> None:
-        assert self.heart is not None
+    def _deliver_to_pulse(self) -> None:
+        assert self.pulse is not None
         while self._to_pulse:
-            self._pulse(self.heart.handle_daemon_message(self.now, self._to_pulse.popleft()))
+            self._execute_pulse_effects(self.pulse.handle_daemon_message(self.now, self._to_pulse.popleft()))
 
-    def _step(self) -> None:
+    def _step_engine(self) -> None:
         assert self.engine is not None
         waiting = tuple(self.events) or (Tick(),)
         self.events.clear()
@@ -305,30 +315,30 @@ class Node:
 
     # -- pulse ---------------------------------------------------------------------------------------------------------
 
-    def _timer(self, heart: PulseCore) -> None:
+    def _run_timer(self, pulse: PulseCore) -> None:
         """As pulse's loop does: the next time is what tells a stop of this node."""
-        self._pulse(heart.on_timer(self.now))
-        heart.next_deadline(self.now)
+        self._execute_pulse_effects(pulse.on_timer(self.now))
+        pulse.next_deadline(self.now)
 
-    def _pulse(self, effects: list[PulseEffect]) -> None:
-        assert self.heart is not None
+    def _execute_pulse_effects(self, effects: list[PulseEffect]) -> None:
+        assert self.pulse is not None
         for effect in effects:
             match effect:
-                case SendHeartbeat(beat):
-                    self.sent.append(beat)
+                case SendHeartbeat(heartbeat):
+                    self.sent.append(heartbeat)
                 case SendPing(name):
-                    if self._answered:
-                        told = self.heart.on_ping_reply(PingReplied(name, self.now, self.now))
-                        assert told is not None, "this pulse tells everything"
-                        self._pulse([told])
+                    if self._ping_replied:
+                        forward = self.pulse.on_ping_reply(PingReplied(name, self.now, self.now))
+                        assert forward is not None, "this pulse tells everything"
+                        self._execute_pulse_effects([forward])
                 case ForwardEvent(event):
                     self.events.append(event)
-                case RenewLeases(renews):
-                    (renew,) = renews
-                    self._pulse(self.heart.on_renewal_results(self.now, self._renew(renew)))
+                case RenewLeases(renewals):
+                    (renewal,) = renewals
+                    self._execute_pulse_effects(self.pulse.on_renewal_results(self.now, self._renew_lease(renewal)))
                 case RebuildGuard():
-                    self._pulse(
-                        self.heart.leases.on_guard_rebuilt(
+                    self._execute_pulse_effects(
+                        self.pulse.leases.on_guard_rebuilt(
                             self.now, self.kernel.install_guard([self.settings.group.name])
                         )
                     )
@@ -343,19 +353,19 @@ class Node:
                 case RefreshAddresses():
                     pass  # the slow second layer is not modelled: all must be right without it
 
-    def _renew(self, renew: LeaseRenewal) -> RenewalResults:
-        if renew.open_gate:
-            self.kernel.install_guard([renew.group])
-        under_way = run_renewals([renew], self.settings.lease.token_ns)
-        step = next(under_way)[renew]
+    def _renew_lease(self, renewal: LeaseRenewal) -> RenewalResults:
+        if renewal.open_gate:
+            self.kernel.install_guard([renewal.group])
+        steps = run_renewals([renewal], self.settings.lease.token_ns)
+        step = next(steps)[renewal]
         while True:
             match step:
                 case RenewalToken(timeout):
-                    answer = self.kernel.add_token(renew.group, self.now, timeout)
-                case GateUpdate(remaining, fresh):
-                    answer = self.kernel.update_gate(renew.group, self.now, remaining, open_gate=fresh)
+                    result = self.kernel.add_token(renewal.group, self.now, timeout)
+                case GateUpdate(remaining, open_gate):
+                    result = self.kernel.update_gate(renewal.group, self.now, remaining, open_gate=open_gate)
             try:
-                step = under_way.send(({renew: answer}, self.now))[renew]
+                step = steps.send(({renewal: result}, self.now))[renewal]
             except StopIteration as done:
                 return dict(done.value)
 
@@ -367,10 +377,12 @@ class Node:
     def run_script(self, run: RunOperation) -> None:
         if run.operation == "status":
             self.events.append(
-                OperationFinished(run.op, OperationOutcome.RUNNING if self._runs(run) else OperationOutcome.STOPPED)
+                OperationFinished(
+                    run.op, OperationOutcome.RUNNING if self._is_resource_running(run) else OperationOutcome.STOPPED
+                )
             )
         else:
-            self.runs.append(run)
+            self.operations.append(run)
 
     def run_addresses(self, runs: Sequence[RunOperation]) -> None:
         for run in runs:
@@ -378,15 +390,15 @@ class Node:
 
     def probe(self, probes: Sequence[SendProbe]) -> None:
         (probe,) = probes
-        self.asked = probe, self.now
-        self.asks = self.asks or VIP in probe.targets
+        self.pending_probe = probe, self.now
+        self.probed_vip = self.probed_vip or VIP in probe.targets
 
     def persist(self, persist: PersistState) -> None:
         self.kernel.stored = persist.stored
         self.events.append(StatePersisted(persist.seq))
 
     def log_event(self, event: LogEvent) -> None:
-        self.notes.append(event)
+        self.log.append(event)
 
     def cancel_fence(self, node: str) -> None:
         raise AssertionError("the model has no fence devices")
@@ -400,24 +412,24 @@ class Node:
     def shut_down(self, clean: bool) -> None:
         raise AssertionError("nobody asked it to leave")
 
-    def _runs(self, run: RunOperation) -> bool:
+    def _is_resource_running(self, run: RunOperation) -> bool:
         if run.resource.address is not None:
             return run.resource.address.ip in self.kernel.addresses
         return bool(self.kernel.services)
 
-    def _scripts_end(self) -> None:
+    def _finish_scripts(self) -> None:
         """A script goes on while we are stopped."""
-        for run in [r for r in self.runs if r.resource.address is None]:
-            self.runs.remove(run)
+        for run in [r for r in self.operations if r.resource.address is None]:
+            self.operations.remove(run)
             if run.operation == "start":
                 self.kernel.services.add((run.group, run.resource.name))
             else:
                 self.kernel.services.discard((run.group, run.resource.name))
             self.events.append(OperationFinished(run.op, OperationOutcome.OK))
 
-    def _addresses(self) -> None:
+    def _finish_address_operations(self) -> None:
         """By the daemon's own hand."""
-        for run in self.runs:
+        for run in self.operations:
             assert run.resource.address is not None
             outcome = OperationOutcome.OK
             if run.operation == "stop":
@@ -430,14 +442,16 @@ class Node:
                     self.kernel.install_guard([run.group])
                 self.kernel.addresses.add(run.resource.address.ip)
             self.events.append(OperationFinished(run.op, outcome))
-        self.runs.clear()
+        self.operations.clear()
 
-    def _probe_ends(self, given: Given) -> None:
-        if self.asked is None:
+    def _finish_probe(self, inputs: TickInput) -> None:
+        if self.pending_probe is None:
             return
-        (probe, begun), self.asked = self.asked, None
-        other = 1 - self.number
-        mac = self.settings.mac(other)
-        said = {VIP: given.vip, self.settings.base(other): given.base}
-        answers = tuple(ProbeReply(ip, mac, True) for ip in probe.targets if said.get(ip))
-        self.events.append(ProbeFinished(probe.probe, begun, self.now, answers, probe.neighbours and given.neighbour))
+        (probe, started), self.pending_probe = self.pending_probe, None
+        peer = 1 - self.index
+        mac = self.settings.mac(peer)
+        replied = {VIP: inputs.vip_replied, self.settings.base_ip(peer): inputs.base_ip_replied}
+        replies = tuple(ProbeReply(ip, mac, True) for ip in probe.targets if replied.get(ip))
+        self.events.append(
+            ProbeFinished(probe.probe, started, self.now, replies, probe.neighbours and inputs.neighbor_replied)
+        )

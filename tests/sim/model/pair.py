@@ -14,243 +14,259 @@ from typing import NamedTuple
 from msgspec import Struct, field
 
 from hbcore.model.heartbeat import Heartbeat
-from tests.sim.model.codec import Codec
-from tests.sim.model.fields import EPOCH, NOW, Code
-from tests.sim.model.heartbeats import Said
-from tests.sim.model.node import TICK, Given, Node, Running, Settings
-from tests.sim.model.topology import Reach, Topology
+from tests.sim.model.codec import NodeCodec
+from tests.sim.model.fields import BASE_EPOCH, NOW_NS, Encoded
+from tests.sim.model.heartbeats import EncodedHeartbeat
+from tests.sim.model.node import TICK_NS, ModelNode, ModelSettings, RunState, TickInput
+from tests.sim.model.topology import Reachability, Topology
 
-SETTLE = 60  # ticks from boot until both agree
-LEAD = 16  # added to a difference of epochs, so that it is not negative
+SETTLE_TICKS = 60  # ticks from boot until both agree
+LEAD_BIAS = 16  # added to a difference of epochs, so that it is not negative
 
 
-class State(NamedTuple):
+class PairState(NamedTuple):
     """`a`, `b`: numbers of the nodes' states. `beats`: number of what the second one said in the last tick. `lead`: the
     least epoch a knows less that of b. `broken`: mask of the topology's faults."""
 
     a: int
     b: int
-    beats: int
+    heartbeats: int
     lead: int
     broken: int
 
 
-class Face(Struct, frozen=True):
+class NodeView(Struct, frozen=True):
     """What shows of a node's state. `probing`: a probe round of its is under way."""
 
-    on: bool
+    powered: bool
     frozen: bool
-    answers: bool
-    serves: bool
-    asks: bool
+    answers_vip: bool
+    runs_service: bool
+    probed_vip: bool
     probing: bool
     row: str = ""
 
 
-class Event(NamedTuple):
+class FaultEvent(NamedTuple):
     """`what`: break | heal (`which`: bit of the fault) | off | boot | freeze | thaw | thaw-late (`which`: the node)."""
 
-    what: str
-    which: int
+    action: str
+    target: int
 
 
-class Known(Struct):
+class TransitionCache(Struct):
     """What was asked of the engine: the numbers of nodes' states and of messages, and what follows on each."""
 
-    codes: list[Code] = field(default_factory=list)
-    faces: list[Face] = field(default_factory=list)
-    numbers: dict[tuple[int, Code], int] = field(default_factory=dict)
-    beats: list[tuple[Said, ...]] = field(default_factory=lambda: [()])
-    beat_numbers: dict[tuple[Said, ...], int] = field(default_factory=lambda: {(): 0})
+    codes: list[Encoded] = field(default_factory=list)
+    views: list[NodeView] = field(default_factory=list)
+    state_ids: dict[tuple[int, Encoded], int] = field(default_factory=dict)
+    heartbeats: list[tuple[EncodedHeartbeat, ...]] = field(default_factory=lambda: [()])
+    heartbeat_ids: dict[tuple[EncodedHeartbeat, ...], int] = field(default_factory=lambda: {(): 0})
     ticks: dict[int, tuple[int, int, int]] = field(default_factory=dict)
     changes: dict[tuple[str, int], tuple[int, int]] = field(default_factory=dict)
 
 
-class Pair:
+class PairModel:
     """`first`: which node moves first in a tick. `known`: of pairs with these settings and this first, on networks
     that do the same while they are whole. `start`: both at rest."""
 
-    def __init__(self, settings: Settings, topology: Topology, first: int = 0, known: Known | None = None) -> None:
-        self.settings, self.topology, self.first = settings, topology, first
+    def __init__(
+        self, settings: ModelSettings, topology: Topology, first_node: int = 0, cache: TransitionCache | None = None
+    ) -> None:
+        self.settings, self.topology, self.first_node = settings, topology, first_node
         nodes = self.settle()
-        self.codec = Codec(settings, nodes)
-        self.asked = 0  # how often the engine was
-        self.known = known = known or Known()
-        self.codes, self.faces, self._numbers = known.codes, known.faces, known.numbers
-        self._beats, self._beat_numbers = known.beats, known.beat_numbers
-        self._ticks, self._changes = known.ticks, known.changes
-        self._reach = [topology.reach(broken) for broken in range(1 << len(topology.faults))]
-        codes = [self.codec.put(node) for node in nodes]
-        a, b = (self._number(n, code) for n, (code, _) in enumerate(codes))
-        second = 1 - first
-        said = [self.codec.beats.put(beat, nodes[second].now, codes[second][1]) for beat in nodes[second].sent]
-        self.start = State(a, b, self._beat_number(tuple(said)), codes[0][1] - codes[1][1], 0)
+        self.codec = NodeCodec(settings, nodes)
+        self.engine_ticks = 0  # how often the engine was
+        self.cache = cache = cache or TransitionCache()
+        self.codes, self.views, self._state_ids = cache.codes, cache.views, cache.state_ids
+        self._heartbeats, self._heartbeat_ids = cache.heartbeats, cache.heartbeat_ids
+        self._ticks, self._changes = cache.ticks, cache.changes
+        self._reach = [topology.reachability(broken) for broken in range(1 << len(topology.faults))]
+        codes = [self.codec.encode(node) for node in nodes]
+        a, b = (self._intern_state(n, code) for n, (code, _) in enumerate(codes))
+        second = 1 - first_node
+        sent = [
+            self.codec.heartbeats.encode(heartbeat, nodes[second].now, codes[second][1])
+            for heartbeat in nodes[second].sent
+        ]
+        self.start = PairState(a, b, self._intern_heartbeats(tuple(sent)), codes[0][1] - codes[1][1], 0)
 
-    def settle(self) -> tuple[Node, Node]:
+    def settle(self) -> tuple[ModelNode, ModelNode]:
         """Both booted, and long at rest."""
-        nodes = Node(self.settings, 0), Node(self.settings, 1)
-        reach = self.topology.reach(0)
-        now = NOW - SETTLE * TICK
+        nodes = ModelNode(self.settings, 0), ModelNode(self.settings, 1)
+        reach = self.topology.reachability(0)
+        now = NOW_NS - SETTLE_TICKS * TICK_NS
         for node in nodes:
             node.boot(now)
-        for _ in range(SETTLE):
-            now += TICK
-            play(nodes, now, self.first, reach, nodes[1 - self.first].sent)
+        for _ in range(SETTLE_TICKS):
+            now += TICK_NS
+            tick_nodes(nodes, now, self.first_node, reach, nodes[1 - self.first_node].sent)
         return nodes
 
     # -- numbers -------------------------------------------------------------------------------------------------------
 
-    def _number(self, number: int, code: Code, node: Node | None = None) -> int:
-        key = number, code
-        known = self._numbers.get(key)
-        if known is None:
-            known = self._numbers[key] = len(self.codes)
+    def _intern_state(self, index: int, code: Encoded, node: ModelNode | None = None) -> int:
+        key = index, code
+        state_id = self._state_ids.get(key)
+        if state_id is None:
+            state_id = self._state_ids[key] = len(self.codes)
             self.codes.append(code)
-            self.faces.append(_face(node or self.codec.get(code, number)))
-        return known
+            self.views.append(_build_view(node or self.codec.decode(code, index)))
+        return state_id
 
-    def _beat_number(self, beats: tuple[Said, ...]) -> int:
-        known = self._beat_numbers.get(beats)
-        if known is None:
-            known = self._beat_numbers[beats] = len(self._beats)
-            self._beats.append(beats)
-        return known
+    def _intern_heartbeats(self, heartbeats: tuple[EncodedHeartbeat, ...]) -> int:
+        batch_id = self._heartbeat_ids.get(heartbeats)
+        if batch_id is None:
+            batch_id = self._heartbeat_ids[heartbeats] = len(self._heartbeats)
+            self._heartbeats.append(heartbeats)
+        return batch_id
 
     # -- a tick --------------------------------------------------------------------------------------------------------
 
-    def tick(self, state: State) -> State:
-        a, b, beats, lead, broken = state
+    def tick(self, state: PairState) -> PairState:
+        a, b, heartbeats, lead, broken = state
         reach = self._reach[broken]
-        if self.first == 0:
-            a2, said, up = self._move(0, a, b, beats if reach.beat[1] else 0, -lead, reach)
-            lead += up
-            b2, beats, up = self._move(1, b, a2, said if reach.beat[0] else 0, lead, reach)
-            return State(a2, b2, beats, lead - up, broken)
-        b2, said, up = self._move(1, b, a, beats if reach.beat[0] else 0, lead, reach)
-        lead -= up
-        a2, beats, up = self._move(0, a, b2, said if reach.beat[1] else 0, -lead, reach)
-        return State(a2, b2, beats, lead + up, broken)
+        if self.first_node == 0:
+            a2, sent, rise = self._tick_node(0, a, b, heartbeats if reach.heartbeat[1] else 0, -lead, reach)
+            lead += rise
+            b2, heartbeats, rise = self._tick_node(1, b, a2, sent if reach.heartbeat[0] else 0, lead, reach)
+            return PairState(a2, b2, heartbeats, lead - rise, broken)
+        b2, sent, rise = self._tick_node(1, b, a, heartbeats if reach.heartbeat[0] else 0, lead, reach)
+        lead -= rise
+        a2, heartbeats, rise = self._tick_node(0, a, b2, sent if reach.heartbeat[1] else 0, -lead, reach)
+        return PairState(a2, b2, heartbeats, lead + rise, broken)
 
-    def _move(self, number: int, me: int, other: int, beats: int, lead: int, reach: Reach) -> tuple[int, int, int]:
+    def _tick_node(
+        self, index: int, state_id: int, peer_id: int, heartbeats: int, lead: int, reach: Reachability
+    ) -> tuple[int, int, int]:
         """One node; `lead`: the other's least epoch less mine. Its new number, what it says, its least epoch's rise."""
-        mine = self.faces[me]
-        if not mine.on:
-            return me, 0, 0
-        theirs = self.faces[other]
-        bits = reach.control[number] | (reach.asks[1 - number] and theirs.asks) << 1
-        if mine.probing:
+        view = self.views[state_id]
+        if not view.powered:
+            return state_id, 0, 0
+        peer = self.views[peer_id]
+        bits = reach.ping[index] | (reach.arp[1 - index] and peer.probed_vip) << 1
+        if view.probing:
             lan = reach.lan
-            bits |= (lan and theirs.answers) << 2 | (lan and theirs.on) << 3 | reach.neighbour[number] << 4
-        key = (me << 20 | beats) << 10 | bits << 5 | (lead + LEAD if beats else 0)
-        known = self._ticks.get(key)
-        if known is None:
-            known = self._ticks[key] = self._ask(number, me, beats, lead, bits)
-        return known
+            bits |= (lan and peer.answers_vip) << 2 | (lan and peer.powered) << 3 | reach.neighbor[index] << 4
+        key = (state_id << 20 | heartbeats) << 10 | bits << 5 | (lead + LEAD_BIAS if heartbeats else 0)
+        transition = self._ticks.get(key)
+        if transition is None:
+            transition = self._ticks[key] = self._run_engine(index, state_id, heartbeats, lead, bits)
+        return transition
 
-    def _ask(self, number: int, me: int, beats: int, lead: int, bits: int) -> tuple[int, int, int]:
+    def _run_engine(self, index: int, state_id: int, heartbeats: int, lead: int, bits: int) -> tuple[int, int, int]:
         """The real engine."""
-        assert abs(lead) < LEAD
-        self.asked += 1
-        codec, now = self.codec, NOW + TICK
-        node = codec.get(self.codes[me], number)
-        sent = NOW if number == self.first else now
-        heard = [codec.beats.get(said.raised(lead), 1 - number, sent) for said in self._beats[beats]]
-        node.tick(now, Given(heard, bool(bits & 1), bool(bits & 4), bool(bits & 8), bool(bits & 16), bool(bits & 2)))
-        code, least = codec.put(node)
-        said = self._beat_number(tuple(codec.beats.put(beat, now, least) for beat in node.sent))
-        return self._number(number, code, node), said, least - EPOCH
+        assert abs(lead) < LEAD_BIAS
+        self.engine_ticks += 1
+        codec, now = self.codec, NOW_NS + TICK_NS
+        node = codec.decode(self.codes[state_id], index)
+        sent_ns = NOW_NS if index == self.first_node else now
+        received = [
+            codec.heartbeats.decode(encoded.shift_epoch(lead), 1 - index, sent_ns)
+            for encoded in self._heartbeats[heartbeats]
+        ]
+        node.tick(
+            now, TickInput(received, bool(bits & 1), bool(bits & 4), bool(bits & 8), bool(bits & 16), bool(bits & 2))
+        )
+        code, base_epoch = codec.encode(node)
+        encoded = self._intern_heartbeats(
+            tuple(codec.heartbeats.encode(heartbeat, now, base_epoch) for heartbeat in node.sent)
+        )
+        return self._intern_state(index, code, node), encoded, base_epoch - BASE_EPOCH
 
     # -- events --------------------------------------------------------------------------------------------------------
 
-    def faults(self, state: State) -> Iterator[Event]:
+    def possible_faults(self, state: PairState) -> Iterator[FaultEvent]:
         for bit in range(len(self.topology.faults)):
             if not state.broken >> bit & 1:
-                yield Event("break", bit)
-        for number, face in enumerate((self.faces[state.a], self.faces[state.b])):
-            if face.on:
-                yield Event("off", number)
-                if not face.frozen:
-                    yield Event("freeze", number)
+                yield FaultEvent("break", bit)
+        for index, view in enumerate((self.views[state.a], self.views[state.b])):
+            if view.powered:
+                yield FaultEvent("off", index)
+                if not view.frozen:
+                    yield FaultEvent("freeze", index)
 
-    def heals(self, state: State) -> Iterator[Event]:
+    def possible_heals(self, state: PairState) -> Iterator[FaultEvent]:
         for bit in range(len(self.topology.faults)):
             if state.broken >> bit & 1:
-                yield Event("heal", bit)
-        for number, face in enumerate((self.faces[state.a], self.faces[state.b])):
-            if not face.on:
-                yield Event("boot", number)
-            elif face.frozen:
-                yield Event("thaw", number)
-                yield Event("thaw-late", number)
+                yield FaultEvent("heal", bit)
+        for index, view in enumerate((self.views[state.a], self.views[state.b])):
+            if not view.powered:
+                yield FaultEvent("boot", index)
+            elif view.frozen:
+                yield FaultEvent("thaw", index)
+                yield FaultEvent("thaw-late", index)
 
-    def strike(self, state: State, event: Event) -> State:
-        what, which = event
-        a, b, beats, lead, broken = state
-        if what in ("break", "heal"):
-            return State(a, b, beats, lead, broken ^ 1 << which)
+    def apply_event(self, state: PairState, event: FaultEvent) -> PairState:
+        action, target = event
+        a, b, heartbeats, lead, broken = state
+        if action in ("break", "heal"):
+            return PairState(a, b, heartbeats, lead, broken ^ 1 << target)
         nodes, rises = [a, b], [0, 0]
-        nodes[which], rises[which] = self._change(what, which, nodes[which])
-        on_its_way = self._beats[beats]
-        if what == "boot":
-            nodes[1 - which], _ = self._change("elder", 1 - which, nodes[1 - which])
-            if which == self.first:
-                on_its_way = tuple(said.to_elder() for said in on_its_way)
-        if which != self.first:
-            on_its_way = tuple(said.raised(-rises[which]) for said in on_its_way)
-        return State(nodes[0], nodes[1], self._beat_number(on_its_way), lead + rises[0] - rises[1], broken)
+        nodes[target], rises[target] = self._apply_node_event(action, target, nodes[target])
+        in_flight = self._heartbeats[heartbeats]
+        if action == "boot":
+            nodes[1 - target], _ = self._apply_node_event("elder", 1 - target, nodes[1 - target])
+            if target == self.first_node:
+                in_flight = tuple(heartbeat.after_receiver_reboot() for heartbeat in in_flight)
+        if target != self.first_node:
+            in_flight = tuple(heartbeat.shift_epoch(-rises[target]) for heartbeat in in_flight)
+        return PairState(nodes[0], nodes[1], self._intern_heartbeats(in_flight), lead + rises[0] - rises[1], broken)
 
-    def _change(self, what: str, number: int, me: int) -> tuple[int, int]:
+    def _apply_node_event(self, action: str, index: int, state_id: int) -> tuple[int, int]:
         """Its new number, and how its least epoch rose."""
-        key = what, me
-        known = self._changes.get(key)
-        if known is None:
-            code, least = self._changed(what, number, self.codes[me])
-            known = self._changes[key] = self._number(number, code), least - EPOCH
-        return known
+        key = action, state_id
+        transition = self._changes.get(key)
+        if transition is None:
+            code, base_epoch = self._compute_node_event(action, index, self.codes[state_id])
+            transition = self._changes[key] = self._intern_state(index, code), base_epoch - BASE_EPOCH
+        return transition
 
-    def _changed(self, what: str, number: int, code: Code) -> tuple[Code, int]:
-        if what == "boot":
-            return ("new", *code[1:]), EPOCH
-        if what == "elder" and code[0] == "off":
-            return code, EPOCH
-        node = self.codec.get(code, number)
-        match what:
+    def _compute_node_event(self, action: str, index: int, code: Encoded) -> tuple[Encoded, int]:
+        if action == "boot":
+            return ("new", *code[1:]), BASE_EPOCH
+        if action == "elder" and code[0] == "off":
+            return code, BASE_EPOCH
+        node = self.codec.decode(code, index)
+        match action:
             case "off":
-                node.off()
+                node.power_off()
             case "freeze":
-                node.run = Running.FROZEN
+                node.run_state = RunState.FROZEN
             case "thaw":
-                node.run = Running.PULSE_FIRST
+                node.run_state = RunState.PULSE_FIRST
             case "thaw-late":
-                node.run = Running.DAEMON_FIRST
+                node.run_state = RunState.DAEMON_FIRST
             case "elder":
-                self.codec.elder(node)
-        return self.codec.put(node)
+                self.codec.apply_peer_reboot(node)
+        return self.codec.encode(node)
 
 
-def play(nodes: tuple[Node, Node], now: int, first: int, reach: Reach, said: list[Heartbeat]) -> None:
+def tick_nodes(
+    nodes: tuple[ModelNode, ModelNode], now: int, first_node: int, reach: Reachability, in_flight: list[Heartbeat]
+) -> None:
     """One tick of two nodes as they are. `said`: by the second one in the tick before."""
-    for x in (first, 1 - first):
-        me, other = nodes[x], nodes[1 - x]
-        beats = said if x == first else other.sent
-        me.tick(
+    for index in (first_node, 1 - first_node):
+        node, peer = nodes[index], nodes[1 - index]
+        heartbeats = in_flight if index == first_node else peer.sent
+        node.tick(
             now,
-            Given(
-                beats if reach.beat[1 - x] else [],
-                reach.control[x],
-                reach.lan and other.answers_vip,
-                reach.lan and other.heart is not None,
-                reach.neighbour[x],
-                reach.asks[1 - x] and other.asks,
+            TickInput(
+                heartbeats if reach.heartbeat[1 - index] else [],
+                reach.ping[index],
+                reach.lan and peer.answers_vip,
+                reach.lan and peer.pulse is not None,
+                reach.neighbor[index],
+                reach.arp[1 - index] and peer.probed_vip,
             ),
         )
 
 
-def _face(node: Node) -> Face:
+def _build_view(node: ModelNode) -> NodeView:
     row = ""
     if node.engine is not None:
         row = node.engine.state.groups[node.settings.group.name].decision
-    return Face(
-        node.heart is not None, node.run is Running.FROZEN, node.answers_vip, node.serves, node.asks,
-        node.asked is not None, row,
+    return NodeView(
+        node.pulse is not None, node.run_state is RunState.FROZEN, node.answers_vip, node.runs_service, node.probed_vip,
+        node.pending_probe is not None, row,
     )  # fmt: skip

@@ -10,13 +10,13 @@ from pathlib import Path
 from typing import Any
 
 from tests.sim.model import result_store
-from tests.sim.model.result_store import Line
+from tests.sim.model.result_store import Record
 from tests.support.paths import ROOT
 from tests.tools.digest import RAW_RESULTS
 
 PAGE = ROOT / "docs/internals/model.md"
 TICK_S = 0.1
-SAYS = {
+FAULT_TEXTS = {
     "wire A>B": "the wire loses A's heartbeats",
     "wire B>A": "the wire loses B's heartbeats",
     "beats A>B": "the switch loses A's heartbeats (multicast)",
@@ -35,14 +35,14 @@ SAYS = {
     "ping": "the ping node is off",
     "gateway": "the gateway is off",
 }
-DOES = {
+NODE_EVENT_TEXTS = {
     "off": "{} loses its power",
     "boot": "{} boots",
     "freeze": "all of ours on {} is stopped",
     "thaw": "all of ours on {} goes on",
     "thaw-late": "all of ours on {} goes on, the daemon before pulse",
 }
-WHAT = {
+FINDING_TEXTS = {
     "two-visible": "two owners, clients reach both",
     "two-apart": "two owners, clients reach one at most",
     "two-for-ever": "two owners that hear each other and stay",
@@ -54,55 +54,57 @@ WHAT = {
 }
 
 
-def path(steps: Iterable[Sequence[Any]]) -> str:
+def format_path(steps: Iterable[Sequence[Any]]) -> str:
     """In words, with the time since the first event."""
     steps = list(steps)
-    return "; ".join(f"{(tick - steps[0][0]) * TICK_S:.1f} s {_event(event)}" for tick, event in steps)
+    return "; ".join(f"{(tick - steps[0][0]) * TICK_S:.1f} s {_format_event(event)}" for tick, event in steps)
 
 
-def _event(event: str) -> str:
-    what, _, which = event.partition(" ")
-    if what == "break":
-        return SAYS[which]
-    return f"over: {SAYS[which]}" if what == "heal" else DOES[what].format(which)
+def _format_event(event: str) -> str:
+    action, _, target = event.partition(" ")
+    if action == "break":
+        return FAULT_TEXTS[target]
+    return f"over: {FAULT_TEXTS[target]}" if action == "heal" else NODE_EVENT_TEXTS[action].format(target)
 
 
-def write(lines: list[Line], planned: int) -> Path:
+def write(records: list[Record], planned: int) -> Path:
     """Write the report and return its path. With fewer than `planned` searches, the tracked page is left as it is."""
-    found = [(line, f) for line in lines for f in line["findings"]]
-    bad = [(line, f) for line in lines for f in result_store.bad(line)]
-    total = sum(line["states"] for line in lines)
-    ticks = sum(line["engine_ticks"] for line in lines)
+    findings = [(record, f) for record in records for f in record["findings"]]
+    violations = [(record, f) for record in records for f in result_store.list_violations(record)]
+    total = sum(record["states"] for record in records)
+    ticks = sum(record["engine_ticks"] for record in records)
     text = (ROOT / "tests/sim/model/model.md").read_text()
-    text = text.replace("@DATE@", max((line["date"] for line in lines), default="-"))
-    text = text.replace("@COMMITS@", ", ".join(sorted({line["commit"] for line in lines})))
-    sums = f"{len(lines)} of {planned} searches: {total:,} states of the pair, {ticks:,} ticks of the"
-    text = text.replace("@SUM@", f"{sums}\nengine; outside the holes: {len(bad) or 'nothing'}.")
-    text = text.replace("@SEARCHES@", "\n".join(_search(line) for line in lines))
-    text = text.replace("@HOLES@", "\n".join(_holes(found)))
-    breaches = [f"- {line['run']}: {WHAT[f['what']]}: {path(f['path'])}" for line, f in bad]
-    text = text.replace("@BAD@", "\n".join(breaches) or "- nothing")
-    page = PAGE if len(lines) == planned else RAW_RESULTS / PAGE.name
+    text = text.replace("@DATE@", max((record["date"] for record in records), default="-"))
+    text = text.replace("@COMMITS@", ", ".join(sorted({record["commit"] for record in records})))
+    summary = f"{len(records)} of {planned} searches: {total:,} states of the pair, {ticks:,} ticks of the"
+    text = text.replace("@SUM@", f"{summary}\nengine; outside the holes: {len(violations) or 'nothing'}.")
+    text = text.replace("@SEARCHES@", "\n".join(_format_search_row(record) for record in records))
+    text = text.replace("@HOLES@", "\n".join(_format_gap_rows(findings)))
+    violation_lines = [
+        f"- {record['run']}: {FINDING_TEXTS[f['what']]}: {format_path(f['path'])}" for record, f in violations
+    ]
+    text = text.replace("@BAD@", "\n".join(violation_lines) or "- nothing")
+    page = PAGE if len(records) == planned else RAW_RESULTS / PAGE.name
     page.parent.mkdir(parents=True, exist_ok=True)
     page.write_text(text.rstrip() + "\n")
     return page
 
 
-def _search(line: Line) -> str:
-    holes = sorted({f["hole"] or "NONE" for f in line["findings"]})
+def _format_search_row(record: Record) -> str:
+    gaps = sorted({f["hole"] or "NONE" for f in record["findings"]})
     return (
-        f"| {line['run']} | {line['states']:,} | {line['depth']} | {line['engine_ticks']:,} | {line['seconds']:.0f} | "
-        f"{' '.join(holes) or '-'} |"
+        f"| {record['run']} | {record['states']:,} | {record['depth']} | {record['engine_ticks']:,} | {record['seconds']:.0f} | "
+        f"{' '.join(gaps) or '-'} |"
     )
 
 
-def _holes(found: list[tuple[Line, dict[str, Any]]]) -> list[str]:
+def _format_gap_rows(findings: list[tuple[Record, dict[str, Any]]]) -> list[str]:
     """The shortest path of each hole, by kind of group and what came of it."""
-    best: dict[tuple[str, str, str], tuple[Line, dict[str, Any]]] = {}
-    for line, f in sorted(found, key=lambda one: (one[1]["faults"] + one[1]["heals"], one[1]["ticks"])):
+    shortest: dict[tuple[str, str, str], tuple[Record, dict[str, Any]]] = {}
+    for record, f in sorted(findings, key=lambda item: (item[1]["faults"] + item[1]["heals"], item[1]["ticks"])):
         if f["hole"]:
-            best.setdefault((f["hole"], line["kind"], f["what"]), (line, f))
+            shortest.setdefault((f["hole"], record["kind"], f["what"]), (record, f))
     return [
-        f"| {hole} | {kind} | {line['topology']} | {WHAT[what]} | {path(f['path'])} | {f['ticks'] * TICK_S:.1f} s |"
-        for (hole, kind, what), (line, f) in sorted(best.items())
+        f"| {gap} | {kind} | {record['topology']} | {FINDING_TEXTS[verdict]} | {format_path(f['path'])} | {f['ticks'] * TICK_S:.1f} s |"
+        for (gap, kind, verdict), (record, f) in sorted(shortest.items())
     ]

@@ -13,42 +13,42 @@ from typing import Any
 
 import msgspec
 
-from tests.sim.model.runs import Run, excused
-from tests.sim.model.search import Result
+from tests.sim.model.runs import SearchSpec, list_excused_gaps
+from tests.sim.model.search import SearchResult
 from tests.tools.digest import RAW_RESULTS
 
-BOOK = RAW_RESULTS / "model.jsonl"
-Line = dict[str, Any]
+RESULTS_FILE = RAW_RESULTS / "model.jsonl"
+Record = dict[str, Any]
 
 
-def lines() -> list[Line]:
-    return [json.loads(line) for line in BOOK.read_text().splitlines()] if BOOK.exists() else []
+def load_records() -> list[Record]:
+    return [json.loads(line) for line in RESULTS_FILE.read_text().splitlines()] if RESULTS_FILE.exists() else []
 
 
-def has(name: str, digest: str) -> bool:
-    return any(line["run"] == name and line["code"] == digest for line in lines())
+def has_record(name: str, digest: str) -> bool:
+    return any(record["run"] == name and record["code"] == digest for record in load_records())
 
 
-def add(run: Run, result: Result, digest: str, commit: str) -> None:
-    line = {"run": run.name, "code": digest, "commit": commit, "date": date.today().isoformat()}
-    line |= msgspec.to_builtins(result)
-    BOOK.parent.mkdir(parents=True, exist_ok=True)
-    with Path(__file__).open() as room:
-        fcntl.flock(room, fcntl.LOCK_EX)  # two processes may be done at once
-        kept = [old for old in lines() if old["run"] != run.name]
-        whole = "".join(json.dumps(one, separators=(",", ":")) + "\n" for one in [*kept, line])
-        fresh = BOOK.with_suffix(".new")
-        fresh.write_text(whole)
-        fresh.replace(BOOK)
+def save_record(run: SearchSpec, result: SearchResult, digest: str, commit: str) -> None:
+    record = {"run": run.name, "code": digest, "commit": commit, "date": date.today().isoformat()}
+    record |= msgspec.to_builtins(result)
+    RESULTS_FILE.parent.mkdir(parents=True, exist_ok=True)
+    with Path(__file__).open() as lock_file:
+        fcntl.flock(lock_file, fcntl.LOCK_EX)  # two processes may be done at once
+        others = [old for old in load_records() if old["run"] != run.name]
+        text = "".join(json.dumps(entry, separators=(",", ":")) + "\n" for entry in [*others, record])
+        temporary = RESULTS_FILE.with_suffix(".new")
+        temporary.write_text(text)
+        temporary.replace(RESULTS_FILE)
 
 
-def bad(line: Line) -> list[dict[str, Any]]:
+def list_violations(record: Record) -> list[dict[str, Any]]:
     """Findings that no hole excuses."""
-    holes = excused(line["kind"], line["faults"], controlled="no-ping" not in line["run"])
-    return [f for f in line["findings"] if f["hole"] not in holes]
+    gaps = list_excused_gaps(record["kind"], record["faults"], has_ping_node="no-ping" not in record["run"])
+    return [f for f in record["findings"] if f["hole"] not in gaps]
 
 
-def short(result: Result) -> str:
+def format_result(result: SearchResult) -> str:
     return (
         f"{result.states} states, depth {result.depth}, {result.node_states} states of a node, "
         f"{result.engine_ticks} ticks of the engine, {result.seconds:.0f} s"

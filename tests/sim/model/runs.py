@@ -10,23 +10,23 @@ from collections.abc import Callable
 from msgspec import Struct
 from msgspec.structs import replace
 
-from tests.sim.model.node import Settings
-from tests.sim.model.pair import Known, Pair
-from tests.sim.model.search import Finding, Result, Search
+from tests.sim.model.node import ModelSettings
+from tests.sim.model.pair import PairModel, TransitionCache
+from tests.sim.model.search import Finding, Search, SearchResult
 from tests.sim.model.topology import T1, T2, T3B, TOPOLOGIES, WIRE, Topology
-from tests.tools.digest import digest
+from tests.tools.digest import digest_sources
 
-PARTS = ("topology", "node", "fields", "heartbeats", "codec", "daemon_codec", "pair", "search")
-CODE = (
+MODEL_MODULES = ("topology", "node", "fields", "heartbeats", "codec", "daemon_codec", "pair", "search")
+SOURCE_PATTERNS = (
     "hbcore/engine/**/*.py",
     "hbcore/model/*.py",
     "hbcore/sim/cluster/kernel.py",
     "hbcore/sim/cluster/network.py",
-    *(f"tests/sim/model/{p}.py" for p in PARTS),
+    *(f"tests/sim/model/{p}.py" for p in MODEL_MODULES),
 )
 
 
-class Run(Struct, frozen=True):
+class SearchSpec(Struct, frozen=True):
     """`first`: who moves first in a tick. `paced`: nodes also probe without need. `controlled`: there is a ping node;
     `neighbours`: and others, too. `failback`: auto_failback. `allowed`: only these events."""
 
@@ -34,100 +34,114 @@ class Run(Struct, frozen=True):
     kind: str
     faults: int
     heals: int
-    first: int = 0
-    paced: bool = False
-    controlled: bool = True
-    neighbours: bool = True
+    first_node: int = 0
+    periodic_probes: bool = False
+    has_ping_node: bool = True
+    has_neighbors: bool = True
     failback: bool = True
     allowed: frozenset[str] | None = None
 
     @property
     def name(self) -> str:
-        words = [self.topology, self.kind, f"{self.faults}F{self.heals}H"]
-        words += ["B-first"] * self.first + ["paced"] * self.paced + ["no-ping"] * (not self.controlled)
-        words += ["alone"] * (not self.neighbours) + ["no-failback"] * (not self.failback)
+        parts = [self.topology, self.kind, f"{self.faults}F{self.heals}H"]
+        parts += (
+            ["B-first"] * self.first_node + ["paced"] * self.periodic_probes + ["no-ping"] * (not self.has_ping_node)
+        )
+        parts += ["alone"] * (not self.has_neighbors) + ["no-failback"] * (not self.failback)
         if self.allowed is not None:
-            words.append("only: " + ", ".join(sorted(self.allowed)))
-        return " ".join(words)
+            parts.append("only: " + ", ".join(sorted(self.allowed)))
+        return " ".join(parts)
 
     @property
-    def excused(self) -> frozenset[str]:
+    def excused_gaps(self) -> frozenset[str]:
         """The holes that may show; what has no such excuse is a fault of the rules."""
-        return excused(self.kind, self.faults, controlled=self.controlled)
+        return list_excused_gaps(self.kind, self.faults, has_ping_node=self.has_ping_node)
 
-    def settings(self, link: str = WIRE) -> Settings:
+    def build_settings(self, link: str = WIRE) -> ModelSettings:
         """`link`: the simulator's network has to know it; to the engine any is the same."""
-        return Settings(self.kind, link, controlled=self.controlled, paced=self.paced, failback=self.failback)
+        return ModelSettings(
+            self.kind,
+            link,
+            has_ping_node=self.has_ping_node,
+            periodic_probes=self.periodic_probes,
+            failback=self.failback,
+        )
 
     @property
     def family(self) -> tuple[object, ...]:
         """Runs in which a node does the same in the same state: the same question to the same engine."""
-        return self.kind, self.first, self.paced, self.controlled, self.neighbours, self.failback
+        return self.kind, self.first_node, self.periodic_probes, self.has_ping_node, self.has_neighbors, self.failback
 
-    def pair(self, known: Known | None = None) -> Pair:
+    def build_pair(self, cache: TransitionCache | None = None) -> PairModel:
         topology = TOPOLOGIES[self.topology]
-        breaks = {name: what for name, what in topology.breaks.items() if self.controlled or what[0] != "ping"}
-        topology = Topology(topology.name, topology.link, breaks, self.controlled, self.neighbours)
-        return Pair(self.settings(), topology, self.first, known)
+        breaks = {
+            name: fault for name, fault in topology.fault_specs.items() if self.has_ping_node or fault[0] != "ping"
+        }
+        topology = Topology(topology.name, topology.link, breaks, self.has_ping_node, self.has_neighbors)
+        return PairModel(self.build_settings(), topology, self.first_node, cache)
 
-    def search(self, known: Known | None = None, *, tell: Callable[[str], None] | None = None) -> Result:
+    def search(
+        self, cache: TransitionCache | None = None, *, progress: Callable[[str], None] | None = None
+    ) -> SearchResult:
         """`known`: of searches of this family; it grows."""
-        with self.settings().in_force():
-            return Search(self.pair(known), self.faults, self.heals, allowed=self.allowed).run(tell=tell)
+        with self.build_settings().patch_engine():
+            return Search(self.build_pair(cache), self.faults, self.heals, allowed=self.allowed).run(progress=progress)
 
-    def first_bad(self) -> Finding | None:
+    def find_first_violation(self) -> Finding | None:
         """The first that is not excused, where there is one."""
-        with self.settings().in_force():
+        with self.build_settings().patch_engine():
             try:
-                _ToFirst(self).run()
-            except _Found as found:
-                return found.finding
+                _FailFastSearch(self).run()
+            except _ViolationFoundError as error:
+                return error.finding
         return None
 
 
-class _Found(Exception):
+class _ViolationFoundError(Exception):
     def __init__(self, finding: Finding) -> None:
         super().__init__(finding)
         self.finding = finding
 
 
-class _ToFirst(Search):
-    def __init__(self, run: Run) -> None:
-        super().__init__(run.pair(), run.faults, run.heals, allowed=run.allowed)
-        self._excused = run.excused
+class _FailFastSearch(Search):
+    def __init__(self, run: SearchSpec) -> None:
+        super().__init__(run.build_pair(), run.faults, run.heals, allowed=run.allowed)
+        self._excused_gaps = run.excused_gaps
 
-    def _find(self, what: str, at: int, faults: int, heals: int, hole: str) -> None:
-        super()._find(what, at, faults, heals, hole)
-        if hole not in self._excused:
-            raise _Found(next(f for f in self.found.values() if f.hole == hole))
+    def _record_finding(self, verdict: str, state_key: int, faults: int, heals: int, gap: str) -> None:
+        super()._record_finding(verdict, state_key, faults, heals, gap)
+        if gap not in self._excused_gaps:
+            raise _ViolationFoundError(next(f for f in self.findings.values() if f.hole == gap))
 
 
-def excused(kind: str, faults: int, *, controlled: bool) -> frozenset[str]:
+def list_excused_gaps(kind: str, faults: int, *, has_ping_node: bool) -> frozenset[str]:
     """safety.md: up to two faults a light group is never split; heavy and address-less ones by H1, H4 only."""
-    three = {"H2"} if faults > 2 else set()
-    if not controlled:
-        three = {"H3"}
-    return frozenset(three | (set() if kind in ("light", "web") else {"H1", "H4", "S7"}))
+    network_gaps = {"H2"} if faults > 2 else set()
+    if not has_ping_node:
+        network_gaps = {"H3"}
+    return frozenset(network_gaps | (set() if kind in ("light", "web") else {"H1", "H4", "S7"}))
 
 
-def each(kinds: str, faults: int, heals: int, **more: bool | int) -> list[Run]:
+def build_specs(kinds: str, faults: int, heals: int, **options: bool | int) -> list[SearchSpec]:
     """On every network, with groups of these kinds."""
-    return [replace(Run(t.name, kind, faults, heals), **more) for kind in kinds.split() for t in (T1, T2, T3B)]
+    return [
+        replace(SearchSpec(t.name, kind, faults, heals), **options) for kind in kinds.split() for t in (T1, T2, T3B)
+    ]
 
 
-QUICK = [*each("light heavy bare", 1, 1), *each("light heavy bare", 2, 0)]
-FULL = [
-    *each("light heavy bare", 2, 2),
-    *each("light heavy bare", 2, 2, first=1),
-    *each("light heavy bare", 1, 1, paced=True),
-    *each("light", 2, 2, failback=False),
-    *each("web", 2, 1),
-    *each("light", 2, 1, neighbours=False),
-    *each("light", 2, 1, controlled=False),
-    *each("light heavy bare", 3, 0),
+QUICK_SEARCHES = [*build_specs("light heavy bare", 1, 1), *build_specs("light heavy bare", 2, 0)]
+FULL_SEARCHES = [
+    *build_specs("light heavy bare", 2, 2),
+    *build_specs("light heavy bare", 2, 2, first_node=1),
+    *build_specs("light heavy bare", 1, 1, periodic_probes=True),
+    *build_specs("light", 2, 2, failback=False),
+    *build_specs("web", 2, 1),
+    *build_specs("light", 2, 1, has_neighbors=False),
+    *build_specs("light", 2, 1, has_ping_node=False),
+    *build_specs("light heavy bare", 3, 0),
 ]
 
 
-def code() -> str:
+def source_digest() -> str:
     """Digest of all that a result depends on."""
-    return digest(CODE)
+    return digest_sources(SOURCE_PATTERNS)

@@ -13,13 +13,13 @@ from collections.abc import Callable, Iterator
 
 from msgspec import Struct, field
 
-from tests.sim.model.pair import LEAD, Event, Face, Pair, State
-from tests.sim.model.topology import Reach
+from tests.sim.model.pair import LEAD_BIAS, FaultEvent, NodeView, PairModel, PairState
+from tests.sim.model.topology import Reachability
 
 # ticks for which a hole may show after the world stopped being as it says (as hbcore/sim/invariants/checker.py: 3 s)
-AFTERMATH = 30
-REST = 400  # ticks within which a pair that is left alone must repeat itself
-FAULTS = ("break", "off", "freeze")
+GAP_LOOKBACK_TICKS = 30
+MAX_SETTLE_TICKS = 400  # ticks within which a pair that is left alone must repeat itself
+FAULT_ACTIONS = ("break", "off", "freeze")
 
 
 class Finding(Struct):
@@ -37,7 +37,7 @@ class Finding(Struct):
     states: int = 0
 
 
-class Result(Struct):
+class SearchResult(Struct):
     topology: str
     kind: str
     first: int
@@ -54,209 +54,215 @@ class Result(Struct):
 class Search:
     """`allowed`: only these events (by name, as paths show them); None: all."""
 
-    def __init__(self, pair: Pair, faults: int, heals: int, *, allowed: frozenset[str] | None = None) -> None:
+    def __init__(self, pair: PairModel, faults: int, heals: int, *, allowed: frozenset[str] | None = None) -> None:
         self.pair, self.faults, self.heals, self.allowed = pair, faults, heals, allowed
-        self.came: dict[int, int] = {}  # state and what may still come -> the one before
-        self.found: dict[tuple[str, int, int, str], Finding] = {}
-        self._rests: dict[int, str] = {}
-        self._holes: dict[int, str] = {}  # of states with two owners
+        self.parents: dict[int, int] = {}  # state and what may still come -> the one before
+        self.findings: dict[tuple[str, int, int, str], Finding] = {}
+        self._verdicts: dict[int, str] = {}
+        self._gaps: dict[int, str] = {}  # of states with two owners
         self._gated = pair.settings.gated
-        self._served_without = all(r.agent == "address" for r in pair.settings.group.resources)
+        self._address_only = all(r.agent == "address" for r in pair.settings.group.resources)
 
     # -- the search ----------------------------------------------------------------------------------------------------
 
-    def run(self, *, tell: Callable[[str], None] | None = None) -> Result:
+    def run(self, *, progress: Callable[[str], None] | None = None) -> SearchResult:
         """`tell`: called with a line now and then."""
-        collects = gc.isenabled()
+        gc_enabled = gc.isenabled()
         gc.disable()  # nothing here is a circle, and millions of tuples are long to look through
         try:
-            return self._run(tell)
+            return self._run(progress)
         finally:
-            if collects:
+            if gc_enabled:
                 gc.enable()
 
-    def _run(self, tell: Callable[[str], None] | None) -> Result:
+    def _run(self, progress: Callable[[str], None] | None) -> SearchResult:
         pair = self.pair
-        begun = time.monotonic()
+        started = time.monotonic()
         start = _pack(pair.start, self.faults, self.heals)
-        self.came[start] = start
-        front, depth, told = [start], 0, begun
-        while front:
-            following: list[int] = []
-            for at in front:
-                state, faults, heals = _unpack(at)
-                self._visit(at, pair.tick(state), faults, heals, following, False)
+        self.parents[start] = start
+        frontier, depth, reported_at = [start], 0, started
+        while frontier:
+            successors: list[int] = []
+            for key in frontier:
+                state, faults, heals = _unpack(key)
+                self._visit(key, pair.tick(state), faults, heals, successors, False)
                 if faults:
-                    for event in self._may(pair.faults(state)):
-                        self._visit(at, pair.tick(pair.strike(state, event)), faults - 1, heals, following, True)
+                    for event in self._filter_allowed(pair.possible_faults(state)):
+                        self._visit(key, pair.tick(pair.apply_event(state, event)), faults - 1, heals, successors, True)
                 if heals:
-                    for event in self._may(pair.heals(state)):
-                        self._visit(at, pair.tick(pair.strike(state, event)), faults, heals - 1, following, True)
-            front, depth = following, depth + 1
+                    for event in self._filter_allowed(pair.possible_heals(state)):
+                        self._visit(key, pair.tick(pair.apply_event(state, event)), faults, heals - 1, successors, True)
+            frontier, depth = successors, depth + 1
             now = time.monotonic()
-            if tell is not None and now - told > 60:
-                told = now
-                tell(f"tick {depth}: {len(self.came)} states, {len(front)} new, {pair.asked} ticks of the engine")
-        result = Result(pair.topology.name, pair.settings.kind, pair.first, self.faults, self.heals)
-        result.states, result.depth = len(self.came), depth
-        result.node_states, result.engine_ticks = len(self._nodes()), pair.asked
-        result.seconds = time.monotonic() - begun
-        result.findings = sorted(self.found.values(), key=lambda f: (f.faults, f.heals, f.what, f.hole))
+            if progress is not None and now - reported_at > 60:
+                reported_at = now
+                progress(
+                    f"tick {depth}: {len(self.parents)} states, {len(frontier)} new, {pair.engine_ticks} ticks of the engine"
+                )
+        result = SearchResult(pair.topology.name, pair.settings.kind, pair.first_node, self.faults, self.heals)
+        result.states, result.depth = len(self.parents), depth
+        result.node_states, result.engine_ticks = len(self._collect_node_states()), pair.engine_ticks
+        result.seconds = time.monotonic() - started
+        result.findings = sorted(self.findings.values(), key=lambda f: (f.faults, f.heals, f.what, f.hole))
         return result
 
-    def _nodes(self) -> set[int]:
+    def _collect_node_states(self) -> set[int]:
         """States of one node that came up."""
-        return {node for at in self.came for node in _unpack(at)[0][:2]}
+        return {node for key in self.parents for node in _unpack(key)[0][:2]}
 
-    def _may(self, events: Iterator[Event]) -> Iterator[Event]:
-        return (e for e in events if self.allowed is None or self.name(e) in self.allowed)
+    def _filter_allowed(self, events: Iterator[FaultEvent]) -> Iterator[FaultEvent]:
+        return (e for e in events if self.allowed is None or self.format_event(e) in self.allowed)
 
-    def _visit(self, before: int, state: State, faults: int, heals: int, following: list[int], event: bool) -> None:
-        at = _pack(state, faults, heals)
-        if at in self.came:
+    def _visit(
+        self, parent: int, state: PairState, faults: int, heals: int, successors: list[int], after_event: bool
+    ) -> None:
+        key = _pack(state, faults, heals)
+        if key in self.parents:
             return
-        self.came[at] = before
-        following.append(at)
-        one, two = self.pair.faces[state.a], self.pair.faces[state.b]
-        if self._active(one) and self._active(two):
-            hole = self._holes[at] = self._holes.get(before) or self._hole(at)
-            both = all(self.pair.topology.reach(state.broken).client)
-            self._find("two-visible" if both else "two-apart", at, faults, heals, hole)
-        if event:
-            what, _, hole = self._rest(state).partition(" ")
-            once = self.faults - faults == 1 and heals == self.heals
-            if what == "down" and once:
-                what = "outage"
-            if what and what != "down":
-                self._find(what, at, faults, heals, hole)
+        self.parents[key] = parent
+        successors.append(key)
+        view_a, view_b = self.pair.views[state.a], self.pair.views[state.b]
+        if self._is_active(view_a) and self._is_active(view_b):
+            gap = self._gaps[key] = self._gaps.get(parent) or self._find_gap(key)
+            both_reachable = all(self.pair.topology.reachability(state.broken).client)
+            self._record_finding("two-visible" if both_reachable else "two-apart", key, faults, heals, gap)
+        if after_event:
+            verdict, _, gap = self._evaluate_steady_state(state).partition(" ")
+            single_fault = self.faults - faults == 1 and heals == self.heals
+            if verdict == "down" and single_fault:
+                verdict = "outage"
+            if verdict and verdict != "down":
+                self._record_finding(verdict, key, faults, heals, gap)
 
-    def _active(self, face: Face) -> bool:
+    def _is_active(self, view: NodeView) -> bool:
         """As hbcore/sim/cluster/world.py: an address that answers, or, of a group that is not gated, a service."""
-        return face.on and (face.answers or (not self._gated and face.serves))
+        return view.powered and (view.answers_vip or (not self._gated and view.runs_service))
 
     # -- verdicts ------------------------------------------------------------------------------------------------------
 
-    def _find(self, what: str, at: int, faults: int, heals: int, hole: str) -> None:
-        key = what, self.faults - faults, self.heals - heals, hole
-        finding = self.found.get(key)
+    def _record_finding(self, verdict: str, state_key: int, faults: int, heals: int, gap: str) -> None:
+        key = verdict, self.faults - faults, self.heals - heals, gap
+        finding = self.findings.get(key)
         if finding is None:
-            path = self.path(at)
-            finding = self.found[key] = Finding(*key, path, self._ticks(at))
+            path = self.trace_path(state_key)
+            finding = self.findings[key] = Finding(*key, path, self._count_ticks(state_key))
         finding.states += 1
 
-    def _rest(self, state: State) -> str:
+    def _evaluate_steady_state(self, state: PairState) -> str:
         """What is wrong where the pair comes to rest when nothing more happens, "" = nothing."""
         pair = self.pair
         trail: list[int] = []
         seen: dict[int, int] = {}
-        known: str | None = None
-        while known is None:
-            at = _pack(state, 0, 0)
-            known = self._rests.get(at)
-            if known is None and at in seen:
-                known = max((self._wrong(_unpack(one)[0]) for one in trail[seen[at] :]), key=len)
-            elif known is None and len(trail) == REST:
-                known = "restless"
-            elif known is None:
-                seen[at] = len(trail)
-                trail.append(at)
+        verdict: str | None = None
+        while verdict is None:
+            key = _pack(state, 0, 0)
+            verdict = self._verdicts.get(key)
+            if verdict is None and key in seen:
+                verdict = max(
+                    (self._evaluate_state(_unpack(cycle_key)[0]) for cycle_key in trail[seen[key] :]), key=len
+                )
+            elif verdict is None and len(trail) == MAX_SETTLE_TICKS:
+                verdict = "restless"
+            elif verdict is None:
+                seen[key] = len(trail)
+                trail.append(key)
                 state = pair.tick(state)
-        for at in trail:
-            self._rests[at] = known
-        return known
+        for key in trail:
+            self._verdicts[key] = verdict
+        return verdict
 
-    def _wrong(self, state: State) -> str:
+    def _evaluate_state(self, state: PairState) -> str:
         """At rest."""
-        reach = self.pair.topology.reach(state.broken)
-        faces = self.pair.faces[state.a], self.pair.faces[state.b]
-        well = [face.on and not face.frozen for face in faces]
-        heard = all(well) and all(reach.beat)
-        if heard and self._active(faces[0]) and self._active(faces[1]):
+        reach = self.pair.topology.reachability(state.broken)
+        views = self.pair.views[state.a], self.pair.views[state.b]
+        healthy = [view.powered and not view.frozen for view in views]
+        two_way = all(healthy) and all(reach.heartbeat)
+        if two_way and self._is_active(views[0]) and self._is_active(views[1]):
             return "two-for-ever"
-        blocked = any(f.row == "S7" for n, f in enumerate(faces) if well[n])
-        if any(self._serves(face) and reach.client[n] for n, face in enumerate(faces)):
+        blocked = any(view.row == "S7" for n, view in enumerate(views) if healthy[n])
+        if any(self._is_serving(view) and reach.client[n] for n, view in enumerate(views)):
             return "blocked S7" if blocked else ""
-        hole = "S7" if blocked else ""
-        if all(well) and not state.broken:
-            return f"unserved {hole}"
-        for n, other in enumerate((faces[1], faces[0])):
-            alone = not other.on or (other.frozen and self._gated) or heard
-            if well[n] and reach.client[n] and reach.control[n] and alone:
-                return f"idle {hole}"
-        hole = hole or ("" if self.pair.topology.controlled else "H3")  # nothing tells a node of its own dead card
-        return f"down {hole}" if any(w and reach.client[n] for n, w in enumerate(well)) else ""
+        gap = "S7" if blocked else ""
+        if all(healthy) and not state.broken:
+            return f"unserved {gap}"
+        for n, other in enumerate((views[1], views[0])):
+            may_take_over = not other.powered or (other.frozen and self._gated) or two_way
+            if healthy[n] and reach.client[n] and reach.ping[n] and may_take_over:
+                return f"idle {gap}"
+        gap = gap or ("" if self.pair.topology.has_ping_node else "H3")  # nothing tells a node of its own dead card
+        return f"down {gap}" if any(is_healthy and reach.client[n] for n, is_healthy in enumerate(healthy)) else ""
 
-    def _serves(self, face: Face) -> bool:
-        addressed = bool(self.pair.settings.ips)
-        return face.on and (face.answers or not addressed) and (face.serves or self._served_without)
+    def _is_serving(self, view: NodeView) -> bool:
+        has_address = bool(self.pair.settings.ips)
+        return view.powered and (view.answers_vip or not has_address) and (view.runs_service or self._address_only)
 
-    def _hole(self, at: int) -> str:
+    def _find_gap(self, key: int) -> str:
         """Which hole of safety.md 4 the world was in, now or shortly before (as the simulator checks it)."""
         heavy, seen = not self._gated, set()
-        for _ in range(AFTERMATH):
-            state, _, _ = _unpack(at)
-            reach = self.pair.topology.reach(state.broken)
-            faces = self.pair.faces[state.a], self.pair.faces[state.b]
-            seen |= _holes_of(reach, faces, self.pair.topology.controlled)
-            before = self.came[at]
-            if before == at:
+        for _ in range(GAP_LOOKBACK_TICKS):
+            state, _, _ = _unpack(key)
+            reach = self.pair.topology.reachability(state.broken)
+            views = self.pair.views[state.a], self.pair.views[state.b]
+            seen |= _list_open_gaps(reach, views, self.pair.topology.has_ping_node)
+            parent = self.parents[key]
+            if parent == key:
                 break
-            at = before
-        order = ("H4", "H1", "H2", "H3") if heavy else ("H2", "H3")
-        return next((hole for hole in order if hole in seen), "")
+            key = parent
+        priority = ("H4", "H1", "H2", "H3") if heavy else ("H2", "H3")
+        return next((gap for gap in priority if gap in seen), "")
 
     # -- paths ---------------------------------------------------------------------------------------------------------
 
-    def name(self, event: Event) -> str:
-        if event.what in ("break", "heal"):
-            return f"{event.what} {self.pair.topology.faults[event.which]}"
-        return f"{event.what} {'AB'[event.which]}"
+    def format_event(self, event: FaultEvent) -> str:
+        if event.action in ("break", "heal"):
+            return f"{event.action} {self.pair.topology.faults[event.target]}"
+        return f"{event.action} {'AB'[event.target]}"
 
-    def _ticks(self, at: int) -> int:
+    def _count_ticks(self, key: int) -> int:
         ticks = 0
-        while (before := self.came[at]) != at:
-            at, ticks = before, ticks + 1
+        while (parent := self.parents[key]) != key:
+            key, ticks = parent, ticks + 1
         return ticks
 
-    def path(self, at: int) -> list[tuple[int, str]]:
+    def trace_path(self, key: int) -> list[tuple[int, str]]:
         """The events that lead there, each with its tick."""
-        back: list[str] = []
-        while (before := self.came[at]) != at:
-            back.append(self._between(before, at))
-            at = before
-        return [(tick, name) for tick, name in enumerate(reversed(back)) if name]
+        events: list[str] = []
+        while (parent := self.parents[key]) != key:
+            events.append(self._find_event_between(parent, key))
+            key = parent
+        return [(tick, name) for tick, name in enumerate(reversed(events)) if name]
 
-    def _between(self, before: int, at: int) -> str:
-        state, faults, heals = _unpack(before)
-        target, *left = _unpack(at)
-        if left == [faults, heals]:
+    def _find_event_between(self, parent: int, key: int) -> str:
+        state, faults, heals = _unpack(parent)
+        target, *budget = _unpack(key)
+        if budget == [faults, heals]:
             return ""
-        events = self.pair.faults(state) if left[0] < faults else self.pair.heals(state)
-        return next(self.name(e) for e in events if self.pair.tick(self.pair.strike(state, e)) == target)
+        events = self.pair.possible_faults(state) if budget[0] < faults else self.pair.possible_heals(state)
+        return next(self.format_event(e) for e in events if self.pair.tick(self.pair.apply_event(state, e)) == target)
 
 
-def _holes_of(reach: Reach, faces: tuple[Face, Face], controlled: bool) -> set[str]:
-    holes = set()
-    frozen = any(f.frozen for f in faces)
-    if all(f.on for f in faces) and not reach.lan and (frozen or not all(reach.beat)):
-        holes.add("H1")  # it lives, and nothing of it is heard, nor does its machine answer
-        if not controlled:
-            holes.add("H3")
-        elif all(reach.control) and not all(reach.beat):
-            holes.add("H2")
-    if any(f.frozen and not reach.client[n] for n, f in enumerate(faces)):
-        holes.add("H4")
-    return holes
+def _list_open_gaps(reach: Reachability, views: tuple[NodeView, NodeView], has_ping_node: bool) -> set[str]:
+    gaps = set()
+    frozen = any(view.frozen for view in views)
+    if all(view.powered for view in views) and not reach.lan and (frozen or not all(reach.heartbeat)):
+        gaps.add("H1")  # it lives, and nothing of it is heard, nor does its machine answer
+        if not has_ping_node:
+            gaps.add("H3")
+        elif all(reach.ping) and not all(reach.heartbeat):
+            gaps.add("H2")
+    if any(view.frozen and not reach.client[n] for n, view in enumerate(views)):
+        gaps.add("H4")
+    return gaps
 
 
-def _pack(state: State, faults: int, heals: int) -> int:
-    a, b, beats, lead, broken = state
-    return (((a << 24 | b) << 20 | beats) << 5 | lead + LEAD) << 12 | broken << 4 | faults << 2 | heals
+def _pack(state: PairState, faults: int, heals: int) -> int:
+    a, b, heartbeats, lead, broken = state
+    return (((a << 24 | b) << 20 | heartbeats) << 5 | lead + LEAD_BIAS) << 12 | broken << 4 | faults << 2 | heals
 
 
-def _unpack(at: int) -> tuple[State, int, int]:
-    faults, heals, broken = at >> 2 & 3, at & 3, at >> 4 & 255
-    at >>= 12
-    lead = (at & 31) - LEAD
-    at >>= 5
-    return State(at >> 44, at >> 20 & 0xFFFFFF, at & 0xFFFFF, lead, broken), faults, heals
+def _unpack(key: int) -> tuple[PairState, int, int]:
+    faults, heals, broken = key >> 2 & 3, key & 3, key >> 4 & 255
+    key >>= 12
+    lead = (key & 31) - LEAD_BIAS
+    key >>= 5
+    return PairState(key >> 44, key >> 20 & 0xFFFFFF, key & 0xFFFFF, lead, broken), faults, heals

@@ -10,25 +10,25 @@ from collections.abc import Iterable
 from functools import partial
 
 from tests.sim.model import report, result_store
-from tests.sim.model.pair import Known
-from tests.sim.model.runs import Run
+from tests.sim.model.pair import TransitionCache
+from tests.sim.model.runs import SearchSpec
 
 
-def families(runs: Iterable[Run]) -> list[list[Run]]:
+def group_by_family(runs: Iterable[SearchSpec]) -> list[list[SearchSpec]]:
     """In the order in which they came first."""
-    found: dict[tuple[object, ...], list[Run]] = {}
+    by_family: dict[tuple[object, ...], list[SearchSpec]] = {}
     for run in runs:
-        found.setdefault(run.family, []).append(run)
-    return list(found.values())
+        by_family.setdefault(run.family, []).append(run)
+    return list(by_family.values())
 
 
-def search(family: list[Run], digest: str, at: str) -> None:
+def search_family(family: list[SearchSpec], digest: str, commit: str) -> None:
     """One after the other, in a process of its own."""
-    known = Known()
+    cache = TransitionCache()
     for run in family:
-        result = run.search(known, tell=partial(print, "   ", f"{run.name}:", flush=True))
-        result_store.add(run, result, digest, at)
-        print(f"{run.name}: {result_store.short(result)}", flush=True)
+        result = run.search(cache, progress=partial(print, "   ", f"{run.name}:", flush=True))
+        result_store.save_record(run, result, digest, commit)
+        print(f"{run.name}: {result_store.format_result(result)}", flush=True)
         for finding in result.findings:
-            excuse = finding.hole if finding.hole in run.excused else f"NOT EXCUSED {finding.hole}"
-            print("   ", excuse, finding.what, report.path(finding.path), flush=True)
+            excuse = finding.hole if finding.hole in run.excused_gaps else f"NOT EXCUSED {finding.hole}"
+            print("   ", excuse, finding.what, report.format_path(finding.path), flush=True)

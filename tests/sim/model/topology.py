@@ -13,17 +13,17 @@ from msgspec import Struct, field
 from hbcore.sim.cluster.network import SimNetwork
 
 SERVICE, WIRE = "eth0", "eth1"  # WIRE: a cross-over cable in T1, the management switch in T3b
-Break = tuple[str, ...]
+FaultSpec = tuple[str, ...]
 
 
-class Reach(Struct, frozen=True):
+class Reachability(Struct, frozen=True):
     """Pairs are by node: `beat[0]` is from node 0 to the other one; `client[0]`: clients reach node 0."""
 
-    beat: tuple[bool, bool]
+    heartbeat: tuple[bool, bool]
     client: tuple[bool, bool]
-    control: tuple[bool, bool]
-    neighbour: tuple[bool, bool]
-    asks: tuple[bool, bool]  # its ARP question is heard by the other one
+    ping: tuple[bool, bool]
+    neighbor: tuple[bool, bool]
+    arp: tuple[bool, bool]  # its ARP question is heard by the other one
     lan: bool
 
 
@@ -32,63 +32,63 @@ class Topology(Struct, frozen=True):
 
     name: str
     link: str
-    breaks: dict[str, Break]
-    controlled: bool = True
-    neighbours: bool = True
-    _reach: dict[int, Reach] = field(default_factory=dict)
+    fault_specs: dict[str, FaultSpec]
+    has_ping_node: bool = True
+    has_neighbors: bool = True
+    _cache: dict[int, Reachability] = field(default_factory=dict)
 
     @property
     def faults(self) -> tuple[str, ...]:
-        return tuple(self.breaks)
+        return tuple(self.fault_specs)
 
-    def named(self, broken: int) -> tuple[str, ...]:
-        return tuple(name for bit, name in enumerate(self.breaks) if broken >> bit & 1)
+    def list_faults(self, broken: int) -> tuple[str, ...]:
+        return tuple(name for bit, name in enumerate(self.fault_specs) if broken >> bit & 1)
 
-    def network(self, broken: int) -> SimNetwork:
-        network = SimNetwork(SERVICE, (self.link,), has_ping_node=self.controlled, has_neighbors=self.neighbours)
-        for name in self.named(broken):
-            kind, *args = self.breaks[name]
-            APPLY[kind](network, *args)
+    def build_network(self, broken: int) -> SimNetwork:
+        network = SimNetwork(SERVICE, (self.link,), has_ping_node=self.has_ping_node, has_neighbors=self.has_neighbors)
+        for name in self.list_faults(broken):
+            kind, *args = self.fault_specs[name]
+            INJECTORS[kind](network, *args)
         return network
 
-    def reach(self, broken: int) -> Reach:
-        if (known := self._reach.get(broken)) is not None:
-            return known
-        net = self.network(broken)
-        known = self._reach[broken] = Reach(
-            beat=(net.can_deliver_heartbeat(self.link, 0, 1), net.can_deliver_heartbeat(self.link, 1, 0)),
+    def reachability(self, broken: int) -> Reachability:
+        if (cached := self._cache.get(broken)) is not None:
+            return cached
+        net = self.build_network(broken)
+        cached = self._cache[broken] = Reachability(
+            heartbeat=(net.can_deliver_heartbeat(self.link, 0, 1), net.can_deliver_heartbeat(self.link, 1, 0)),
             client=(net.is_on_lan(0), net.is_on_lan(1)),
-            control=(net.can_ping(0), net.can_ping(1)),
-            neighbour=(net.can_reach_neighbor(0), net.can_reach_neighbor(1)),
-            asks=(net.can_deliver_broadcast(0, 1), net.can_deliver_broadcast(1, 0)),
+            ping=(net.can_ping(0), net.can_ping(1)),
+            neighbor=(net.can_reach_neighbor(0), net.can_reach_neighbor(1)),
+            arp=(net.can_deliver_broadcast(0, 1), net.can_deliver_broadcast(1, 0)),
             lan=net.can_exchange_arp(0, 1),
         )
-        return known
+        return cached
 
 
-def _beats(network: SimNetwork, device: str, source: str, target: str) -> None:
+def _cut_heartbeats(network: SimNetwork, device: str, source: str, target: str) -> None:
     network.heartbeats_cut.add((device, int(source), int(target)))
 
 
-def _card(network: SimNetwork, node: str, device: str, way: str) -> None:
+def _break_interface(network: SimNetwork, node: str, device: str, mode: str) -> None:
     key = (int(node), device)
-    network.interface_faults[key] = way if network.interface_faults.get(key, way) == way else "silent"
+    network.interface_faults[key] = mode if network.interface_faults.get(key, mode) == mode else "silent"
 
 
-def _switch(network: SimNetwork, device: str) -> None:
+def _break_switch(network: SimNetwork, device: str) -> None:
     network.switches_down.add(device)
 
 
-def _pair(network: SimNetwork, device: str) -> None:
+def _cut_pair(network: SimNetwork, device: str) -> None:
     network.pairs_cut.add(device)
 
 
-def _ping(network: SimNetwork) -> None:
+def _stop_ping_node(network: SimNetwork) -> None:
     network.ping_down = True
 
 
-APPLY: dict[str, Callable[..., None]] = {
-    "beats": _beats, "card": _card, "switch": _switch, "pair": _pair, "ping": _ping,
+INJECTORS: dict[str, Callable[..., None]] = {
+    "beats": _cut_heartbeats, "card": _break_interface, "switch": _break_switch, "pair": _cut_pair, "ping": _stop_ping_node,
 }  # fmt: skip
 
 T1 = Topology(

@@ -13,48 +13,48 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterator
 from typing import NamedTuple, TypeVar
 
-LEASE, TICKET, DEADTIME = 3, 1, 4  # ticks
-OLD = LEASE + 1  # an age that proves nothing
-WIRE = 2  # heartbeats on their way, at most, in each direction
-LIVES = 2  # restarts of the node
+LEASE_TICKS, TOKEN_TICKS, DEAD_TICKS = 3, 1, 4  # ticks
+STALE = LEASE_TICKS + 1  # an age that proves nothing
+MAX_IN_FLIGHT = 2  # heartbeats on their way, at most, in each direction
+MAX_RESTARTS = 2  # restarts of the node
 NOBODY, NODE, ANOTHER = range(3)  # whom the voter votes for
 
 State = TypeVar("State")
-Moves = Callable[[State], Iterator[tuple[str, State]]]
+Transitions = Callable[[State], Iterator[tuple[str, State]]]
 
 
-def search(start: State, moves: Moves[State], wrong: Callable[[State], bool]) -> tuple[int, list[str]]:
+def search(start: State, transitions: Transitions[State], is_unsafe: Callable[[State], bool]) -> tuple[int, list[str]]:
     """How many states there are, and the shortest way to a wrong one, [] where there is none."""
-    came: dict[State, tuple[State, str] | None] = {start: None}
+    parents: dict[State, tuple[State, str] | None] = {start: None}
     queue = deque([start])
     while queue:
         state = queue.popleft()
-        for name, new in moves(state):
-            if new in came:
+        for name, successor in transitions(state):
+            if successor in parents:
                 continue
-            came[new] = (state, name)
-            if wrong(new):
-                return len(came), _way(came, new)
-            queue.append(new)
-    return len(came), []
+            parents[successor] = (state, name)
+            if is_unsafe(successor):
+                return len(parents), _trace_path(parents, successor)
+            queue.append(successor)
+    return len(parents), []
 
 
-def _way(came: dict[State, tuple[State, str] | None], state: State) -> list[str]:
+def _trace_path(parents: dict[State, tuple[State, str] | None], state: State) -> list[str]:
     names: list[str] = []
-    while (before := came[state]) is not None:
-        state, name = before
+    while (parent := parents[state]) is not None:
+        state, name = parent
         names.insert(0, name)
     return names
 
 
-def _without(sent: tuple[tuple[int, ...], ...], number: int) -> tuple[tuple[int, ...], ...]:
-    return sent[:number] + sent[number + 1 :]
+def _drop_message(in_flight: tuple[tuple[int, ...], ...], index: int) -> tuple[tuple[int, ...], ...]:
+    return in_flight[:index] + in_flight[index + 1 :]
 
 
 # -- a light group: a vote ends by time --------------------------------------------------------------------------------
 
 
-class Light(NamedTuple):
+class LightState(NamedTuple):
     """`wants`: the node votes for itself. `counts`: so long it still counts the voter's vote, its ticket included.
 
     Of the voter: its `vote`; `silent`, how long it has not heard the node; `sent`, how long ago the node sent the
@@ -64,12 +64,12 @@ class Light(NamedTuple):
     """
 
     wants: int = 0
-    counts: int = 0
+    valid_for: int = 0
     vote: int = NOBODY
-    silent: int = DEADTIME
-    sent: int = OLD
-    said: int = 0
-    mute: int = 0
+    silent: int = DEAD_TICKS
+    heard_age: int = STALE
+    requested: int = 0
+    abstain: int = 0
     up: tuple[tuple[int, ...], ...] = ()
     down: tuple[tuple[int, ...], ...] = ()
 
@@ -85,53 +85,59 @@ LIGHT_RULES = {
 }
 
 
-def light(left_out: Collection[str] = (), deadtime: int = DEADTIME) -> tuple[int, list[str]]:
+def check_light(omitted: Collection[str] = (), deadtime: int = DEAD_TICKS) -> tuple[int, list[str]]:
     """`left_out`: of LIGHT_RULES."""
 
-    def moves(s: Light) -> Iterator[tuple[str, Light]]:
+    def transitions(s: LightState) -> Iterator[tuple[str, LightState]]:
         yield "time passes", s._replace(
-            counts=max(0, s.counts - 1), silent=min(s.silent + 1, deadtime), sent=min(s.sent + 1, OLD),
-            mute=max(0, s.mute - 1), up=tuple((min(age + 1, OLD), wants) for age, wants in s.up),
-            down=tuple((mine, min(age + 1, OLD)) for mine, age in s.down),
+            valid_for=max(0, s.valid_for - 1), silent=min(s.silent + 1, deadtime), heard_age=min(s.heard_age + 1, STALE),
+            abstain=max(0, s.abstain - 1), up=tuple((min(age + 1, STALE), wants) for age, wants in s.up),
+            down=tuple((granted, min(age + 1, STALE)) for granted, age in s.down),
         )  # fmt: skip
         if s.wants:
-            yield "the node gives up", s._replace(wants=0, counts=s.counts if "stop first" in left_out else 0)
-        elif "since" in left_out:
+            yield "the node gives up", s._replace(wants=0, valid_for=s.valid_for if "stop first" in omitted else 0)
+        elif "since" in omitted:
             yield "the node claims", s._replace(wants=1)
         else:
-            up, down = tuple((OLD, wants) for _, wants in s.up), tuple((mine, OLD) for mine, _ in s.down)
-            yield "the node claims", s._replace(wants=1, sent=OLD, up=up, down=down)
-        yield "the node restarts", s._replace(wants=0, counts=s.counts if "look" in left_out else 0, down=())
-        if len(s.up) < WIRE:
+            up, down = tuple((STALE, wants) for _, wants in s.up), tuple((granted, STALE) for granted, _ in s.down)
+            yield "the node claims", s._replace(wants=1, heard_age=STALE, up=up, down=down)
+        yield "the node restarts", s._replace(wants=0, valid_for=s.valid_for if "look" in omitted else 0, down=())
+        if len(s.up) < MAX_IN_FLIGHT:
             yield "the node sends", s._replace(up=(*s.up, (0, s.wants)))
-        if len(s.down) < WIRE:
-            yield "the voter sends", s._replace(down=(*s.down, (int(s.vote == NODE), s.sent)))
-        bound = s.said and s.silent < deadtime and "promise" not in left_out
-        if s.vote == ANOTHER or (s.vote == NODE and not bound):
+        if len(s.down) < MAX_IN_FLIGHT:
+            yield "the voter sends", s._replace(down=(*s.down, (int(s.vote == NODE), s.heard_age)))
+        promised = s.requested and s.silent < deadtime and "promise" not in omitted
+        if s.vote == ANOTHER or (s.vote == NODE and not promised):
             yield "the voter takes its vote back", s._replace(vote=NOBODY)
-        if s.vote == NOBODY and not s.mute:
+        if s.vote == NOBODY and not s.abstain:
             yield "the voter votes for another one", s._replace(vote=ANOTHER)
-            if s.said and s.silent < deadtime:
+            if s.requested and s.silent < deadtime:
                 yield "the voter votes for the node", s._replace(vote=NODE)
-        mute = 0 if "mute" in left_out else deadtime
-        yield "the voter restarts", s._replace(vote=NOBODY, silent=deadtime, sent=OLD, said=0, mute=mute, up=())
-        for number, (age, wants) in enumerate(s.up):
-            yield "a heartbeat is lost", s._replace(up=_without(s.up, number))
-            rest = _without(s.up, number) if "order" in left_out else s.up[number + 1 :]
-            yield "the voter hears the node", s._replace(silent=0, sent=age, said=wants, up=rest)
-        for number, (mine, echo) in enumerate(s.down):
-            yield "a heartbeat is lost", s._replace(down=_without(s.down, number))
-            age = 0 if "sending" in left_out and echo < OLD else echo
-            counts = LEASE - age + TICKET if mine and s.wants and age < LEASE else 0
-            yield "the node hears the voter", s._replace(counts=max(s.counts, counts), down=s.down[number + 1 :])
+        abstain = 0 if "mute" in omitted else deadtime
+        yield (
+            "the voter restarts",
+            s._replace(vote=NOBODY, silent=deadtime, heard_age=STALE, requested=0, abstain=abstain, up=()),
+        )
+        for index, (age, wants) in enumerate(s.up):
+            yield "a heartbeat is lost", s._replace(up=_drop_message(s.up, index))
+            rest = _drop_message(s.up, index) if "order" in omitted else s.up[index + 1 :]
+            yield "the voter hears the node", s._replace(silent=0, heard_age=age, requested=wants, up=rest)
+        for index, (granted, echo) in enumerate(s.down):
+            yield "a heartbeat is lost", s._replace(down=_drop_message(s.down, index))
+            age = 0 if "sending" in omitted and echo < STALE else echo
+            valid_for = LEASE_TICKS - age + TOKEN_TICKS if granted and s.wants and age < LEASE_TICKS else 0
+            yield (
+                "the node hears the voter",
+                s._replace(valid_for=max(s.valid_for, valid_for), down=s.down[index + 1 :]),
+            )
 
-    return search(Light(), moves, lambda s: s.counts > 0 and s.vote == ANOTHER)
+    return search(LightState(), transitions, lambda s: s.valid_for > 0 and s.vote == ANOTHER)
 
 
 # -- a heavy group: a vote ends by word or by proof --------------------------------------------------------------------
 
 
-class Heavy(NamedTuple):
+class HeavyState(NamedTuple):
     """Without time. Of the node: whether it is `on`, its `life`, whether it `wants` the group, and `runs` it.
 
     Of the voter, on its disk: its `vote`, and the newest life it was `given` to. In its memory: what the node `said`
@@ -140,16 +146,16 @@ class Heavy(NamedTuple):
     claim).
     """
 
-    on: int = 1
-    life: int = 0
+    powered: int = 1
+    incarnation: int = 0
     wants: int = 0
     runs: int = 0
     vote: int = NOBODY
-    given: int = 0
-    said: int | None = None
-    said_in: int = 0
-    present: int = 0
-    off: int = -1
+    granted_to: int = 0
+    requested: int | None = None
+    requested_in: int = 0
+    current: int = 0
+    fenced: int = -1
     up: tuple[tuple[int, ...], ...] = ()
     down: tuple[tuple[int, ...], ...] = ()
 
@@ -162,50 +168,59 @@ HEAVY_RULES = {
 }
 
 
-def heavy(left_out: Collection[str] = ()) -> tuple[int, list[str]]:
+def check_heavy(omitted: Collection[str] = ()) -> tuple[int, list[str]]:
     """`left_out`: of HEAVY_RULES."""
 
-    def moves(s: Heavy) -> Iterator[tuple[str, Heavy]]:
-        if s.on:
-            yield from of_node(s)
-        elif s.life < LIVES:
-            yield "the node boots", s._replace(on=1, life=s.life + 1, wants=0, runs=0, present=0)
-        if len(s.down) < WIRE:
-            yield "the voter sends", s._replace(down=(*s.down, (int(s.vote == NODE), s.present)))
-        proved = s.off >= (0 if "life" in left_out else s.given)
-        if s.vote == ANOTHER or (s.vote == NODE and (s.said == 0 or proved or "for ever" in left_out)):
-            yield "the voter takes its vote back", s._replace(vote=NOBODY, given=0)
+    def transitions(s: HeavyState) -> Iterator[tuple[str, HeavyState]]:
+        if s.powered:
+            yield from node_transitions(s)
+        elif s.incarnation < MAX_RESTARTS:
+            yield "the node boots", s._replace(powered=1, incarnation=s.incarnation + 1, wants=0, runs=0, current=0)
+        if len(s.down) < MAX_IN_FLIGHT:
+            yield "the voter sends", s._replace(down=(*s.down, (int(s.vote == NODE), s.current)))
+        fenced = s.fenced >= (0 if "life" in omitted else s.granted_to)
+        if s.vote == ANOTHER or (s.vote == NODE and (s.requested == 0 or fenced or "for ever" in omitted)):
+            yield "the voter takes its vote back", s._replace(vote=NOBODY, granted_to=0)
         if s.vote == NOBODY:
-            yield "the voter votes for another one", s._replace(vote=ANOTHER, given=0)
-            if s.said:
-                yield "the voter votes for the node", s._replace(vote=NODE, given=s.said_in)
-        kept = NOBODY if "disk" in left_out else s.vote
-        yield "the voter restarts", s._replace(vote=kept, said=None, said_in=0, present=0, up=())
-        for number, (life, wants, present) in enumerate(s.up):
-            yield "a heartbeat is lost", s._replace(up=_without(s.up, number))
-            given = max(s.given, life) if s.vote == NODE and wants else s.given
+            yield "the voter votes for another one", s._replace(vote=ANOTHER, granted_to=0)
+            if s.requested:
+                yield "the voter votes for the node", s._replace(vote=NODE, granted_to=s.requested_in)
+        stored = NOBODY if "disk" in omitted else s.vote
+        yield "the voter restarts", s._replace(vote=stored, requested=None, requested_in=0, current=0, up=())
+        for index, (incarnation, wants, current) in enumerate(s.up):
+            yield "a heartbeat is lost", s._replace(up=_drop_message(s.up, index))
+            granted_to = max(s.granted_to, incarnation) if s.vote == NODE and wants else s.granted_to
             yield (
                 "the voter hears the node",
-                s._replace(given=given, said=wants, said_in=life, present=present, up=s.up[number + 1 :]),
+                s._replace(
+                    granted_to=granted_to,
+                    requested=wants,
+                    requested_in=incarnation,
+                    current=current,
+                    up=s.up[index + 1 :],
+                ),
             )
-        for number, (mine, present) in enumerate(s.down):
-            yield "a heartbeat is lost", s._replace(down=_without(s.down, number))
-            runs = int(s.runs or (mine and present and s.wants and s.on))
-            yield "the node hears the voter", s._replace(runs=runs, down=s.down[number + 1 :])
+        for index, (granted, current) in enumerate(s.down):
+            yield "a heartbeat is lost", s._replace(down=_drop_message(s.down, index))
+            runs = int(s.runs or (granted and current and s.wants and s.powered))
+            yield "the node hears the voter", s._replace(runs=runs, down=s.down[index + 1 :])
 
-    def of_node(s: Heavy) -> Iterator[tuple[str, Heavy]]:
+    def node_transitions(s: HeavyState) -> Iterator[tuple[str, HeavyState]]:
         if s.wants:
-            yield "the node gives up", s._replace(wants=0, runs=s.runs if "stop first" in left_out else 0)
-        elif "since" in left_out:
+            yield "the node gives up", s._replace(wants=0, runs=s.runs if "stop first" in omitted else 0)
+        elif "since" in omitted:
             yield "the node claims", s._replace(wants=1)
         else:
-            up, down = tuple((life, wants, 0) for life, wants, _ in s.up), tuple((mine, 0) for mine, _ in s.down)
-            yield "the node claims", s._replace(wants=1, present=0, up=up, down=down)
-        if len(s.up) < WIRE:
-            yield "the node sends", s._replace(up=(*s.up, (s.life, s.wants, 1)))
-        if s.life < LIVES:
-            wants = 0 if "look" in left_out else s.wants
-            yield "its daemon restarts", s._replace(life=s.life + 1, wants=wants, present=0, down=())
-        yield "the node is switched off", s._replace(on=0, wants=0, runs=0, present=0, off=s.life)
+            up, down = (
+                tuple((incarnation, wants, 0) for incarnation, wants, _ in s.up),
+                tuple((granted, 0) for granted, _ in s.down),
+            )
+            yield "the node claims", s._replace(wants=1, current=0, up=up, down=down)
+        if len(s.up) < MAX_IN_FLIGHT:
+            yield "the node sends", s._replace(up=(*s.up, (s.incarnation, s.wants, 1)))
+        if s.incarnation < MAX_RESTARTS:
+            wants = 0 if "look" in omitted else s.wants
+            yield "its daemon restarts", s._replace(incarnation=s.incarnation + 1, wants=wants, current=0, down=())
+        yield "the node is switched off", s._replace(powered=0, wants=0, runs=0, current=0, fenced=s.incarnation)
 
-    return search(Heavy(), moves, lambda s: bool(s.runs) and s.vote == ANOTHER)
+    return search(HeavyState(), transitions, lambda s: bool(s.runs) and s.vote == ANOTHER)

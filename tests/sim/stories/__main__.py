@@ -14,32 +14,32 @@ from hbcore.admin.explain import drill_transcript
 from hbcore.model.config import MS
 from hbcore.sim import scenario_file
 
-FOLDER = Path(__file__).parent
-LINE = "---\n"
+STORIES_DIR = Path(__file__).parent
+SEPARATOR = "---\n"
 
 
-def scenario(text: str) -> str:
-    return text.partition(LINE)[0]
+def extract_scenario(text: str) -> str:
+    return text.partition(SEPARATOR)[0]
 
 
-def told(text: str) -> str:
+def render_story(text: str) -> str:
     """The scenario and its tale."""
-    head = scenario(text)
-    plan, seconds = scenario_file.parse_scenario(head)
-    world, judge = scenario_file.run_scenario(plan, seconds)
+    scenario_text = extract_scenario(text)
+    plan, seconds = scenario_file.parse_scenario(scenario_text)
+    world, checker = scenario_file.run_scenario(plan, seconds)
     lines = [line.rstrip() + "\n" for line in drill_transcript.format_entries(scenario_file.notable_events(world))]
-    both = [
+    overlap_lines = [
         f"two owners of {o.group} for {((o.until_ns or world.now) - o.from_ns) // MS} ms: {o.gap or 'NO HOLE'}\n"
-        for o in judge.overlaps
+        for o in checker.overlaps
     ]
-    return head + LINE + "".join(lines + both)
+    return scenario_text + SEPARATOR + "".join(lines + overlap_lines)
 
 
 def main() -> int:
-    for path in sorted(FOLDER.glob("*.story")):
+    for path in sorted(STORIES_DIR.glob("*.story")):
         if len(sys.argv) < 2 or path.stem in sys.argv[1:]:
             before = path.read_text()
-            after = told(before)
+            after = render_story(before)
             path.write_text(after)
             print(f"{'same   ' if before == after else 'CHANGED'} {path.stem}")
     return 0

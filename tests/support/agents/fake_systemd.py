@@ -18,7 +18,7 @@ from hbcore.agents.systemd import MANAGER_INTERFACE, MANAGER_PATH, SYSTEMD_NAME,
 UNIT = "apache2.service"
 
 
-class StandIn:
+class FakeSystemd:
     """`ends`: how the next jobs end, "" = when `tell` is called. `early`: the end is told before the job's name.
     `again`: what the state is after a job, whatever the job did.
     """
@@ -26,65 +26,65 @@ class StandIn:
     def __init__(self, bus: MessageBus) -> None:
         self._bus = bus
         self.state = "inactive"
-        self.ends = "done"
-        self.early = False
-        self.again = ""
-        self.begun = asyncio.Event()  # a job
-        self.ours = 0  # hbcored's own unit: 0 is not loaded, 1 has no job, else one
+        self.job_result = "done"
+        self.signal_before_reply = False
+        self.state_after_job = ""
+        self.job_started = asyncio.Event()  # a job
+        self.own_unit_state = 0  # hbcored's own unit: 0 is not loaded, 1 has no job, else one
         self.processes: list[int] = []
-        self.asked: list[str] = []
-        self._jobs = 0
-        bus.add_message_handler(self._answer)
+        self.calls: list[str] = []
+        self._job_count = 0
+        bus.add_message_handler(self._handle_message)
 
-    def _answer(self, message: Message) -> Message | None:
+    def _handle_message(self, message: Message) -> Message | None:
         if message.message_type is not MessageType.METHOD_CALL or message.destination not in (SYSTEMD_NAME, None):
             return None
         name = str(message.member)
-        self.asked.append(" ".join((name, *(str(v) for v in message.body))))
+        self.calls.append(" ".join((name, *(str(v) for v in message.body))))
         match name:
             case "StartUnit" | "StopUnit" if message.body[0] == "no.service":
                 return Message.new_error(message, f"{SYSTEMD_NAME}.NoSuchUnit", "Unit no.service not found.")
             case "StartUnit" | "StopUnit":
-                return self._job(message, "active" if name == "StartUnit" else "inactive")
+                return self._start_job(message, "active" if name == "StartUnit" else "inactive")
             case "LoadUnit":
                 return Message.new_method_return(message, "o", [f"{MANAGER_PATH}/unit/apache2"])
-            case "GetUnit" if not self.ours:
+            case "GetUnit" if not self.own_unit_state:
                 return Message.new_error(message, f"{SYSTEMD_NAME}.NoSuchUnit", "Unit hbcored.service not loaded.")
             case "GetUnit":
                 return Message.new_method_return(message, "o", [f"{MANAGER_PATH}/unit/hbcored"])
             case "Get" if message.body[1] == "Job":
-                return Message.new_method_return(message, "v", [Variant("(uo)", [self.ours - 1, "/"])])
+                return Message.new_method_return(message, "v", [Variant("(uo)", [self.own_unit_state - 1, "/"])])
             case "Get":
                 return Message.new_method_return(message, "v", [Variant("s", self.state)])
             case "GetUnitProcesses":
-                told = [["/system.slice/apache2.service", pid, "/usr/sbin/apache2"] for pid in self.processes]
-                return Message.new_method_return(message, "a(sus)", [told])
+                processes = [["/system.slice/apache2.service", pid, "/usr/sbin/apache2"] for pid in self.processes]
+                return Message.new_method_return(message, "a(sus)", [processes])
             case "Subscribe" | "Reload":
                 return Message.new_method_return(message)
         return None
 
-    def _job(self, message: Message, then: str) -> Message | None:
-        self._jobs += 1
-        self.begun.set()
-        job = f"{MANAGER_PATH}/job/{self._jobs}"
+    def _start_job(self, message: Message, target_state: str) -> Message | None:
+        self._job_count += 1
+        self.job_started.set()
+        job = f"{MANAGER_PATH}/job/{self._job_count}"
         reply = Message.new_method_return(message, "o", [job])
-        if not self.ends:
+        if not self.job_result:
             return reply
-        self.state = self.again or (then if self.ends == "done" else "failed")
-        if self.early:
-            self.tell(job, self.ends)
+        self.state = self.state_after_job or (target_state if self.job_result == "done" else "failed")
+        if self.signal_before_reply:
+            self.finish_job(job, self.job_result)
             return reply
-        asyncio.get_running_loop().call_later(0.05, self.tell, job, self.ends)
+        asyncio.get_running_loop().call_later(0.05, self.finish_job, job, self.job_result)
         return reply
 
-    def tell(self, job: str, result: str) -> None:
-        self._bus.send(job_removed(job, result))
+    def finish_job(self, job: str, result: str) -> None:
+        self._bus.send(job_removed_signal(job, result))
 
-    async def leave(self) -> None:
+    async def release_name(self) -> None:
         await self._bus.release_name(SYSTEMD_NAME)
 
 
-def job_removed(job: str, result: str) -> Message:
+def job_removed_signal(job: str, result: str) -> Message:
     body: list[Any] = [1, job, UNIT, result]
     return Message.new_signal(MANAGER_PATH, MANAGER_INTERFACE, "JobRemoved", "uoss", body)
 
@@ -101,16 +101,16 @@ def address() -> Iterator[str]:
 
 
 @pytest_asyncio.fixture
-async def there(address: str) -> AsyncIterator[StandIn]:
+async def there(address: str) -> AsyncIterator[FakeSystemd]:
     bus = await MessageBus(bus_address=address).connect()
-    stand_in = StandIn(bus)
+    fake = FakeSystemd(bus)
     await bus.request_name(SYSTEMD_NAME)
-    yield stand_in
+    yield fake
     bus.disconnect()
 
 
 @pytest_asyncio.fixture
-async def units(address: str, there: StandIn, tmp_path: Path) -> AsyncIterator[SystemdDriver]:
+async def units(address: str, there: FakeSystemd, tmp_path: Path) -> AsyncIterator[SystemdDriver]:
     systemd = SystemdDriver(address, tmp_path)
     yield systemd
     systemd.close()

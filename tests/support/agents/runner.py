@@ -13,30 +13,32 @@ from hbcore.messages import format_message
 from hbcore.model.config import Resource
 
 
-class Place:
+class RunnerSandbox:
     """A configuration folder with resource.d and init.d beside it, and the runner over them."""
 
-    def __init__(self, folder: Path, netlink: NetlinkClient) -> None:
-        self.folder = folder
-        self.resource_d, self.init_d, self.output = (folder / name for name in ("resource.d", "init.d", "output"))
-        for made in (self.resource_d, self.init_d, self.output):
-            made.mkdir()
+    def __init__(self, directory: Path, netlink: NetlinkClient) -> None:
+        self.directory = directory
+        self.resource_d, self.init_d, self.output_dir = (
+            directory / name for name in ("resource.d", "init.d", "output")
+        )
+        for subdir in (self.resource_d, self.init_d, self.output_dir):
+            subdir.mkdir()
         self._addresses = VipManager(netlink, ["192.0.2.1"])
-        self.runner = self.again()
+        self.runner = self.new_runner()
 
-    def again(self) -> ResourceRunner:
+    def new_runner(self) -> ResourceRunner:
         """One of the next daemon."""
         return ResourceRunner(
             node="node1",
-            paths=AgentPaths(self.folder, self.init_d, (self.folder / "units",), self.folder / "ocf"),
-            output_dir=self.output,
+            paths=AgentPaths(self.directory, self.init_d, (self.directory / "units",), self.directory / "ocf"),
+            output_dir=self.output_dir,
             addresses=self._addresses,
             now_ns=clock.now_ns,
             format_message=format_message,
         )
 
-    def script(self, kind: str, body: str, where: str = "resource.d") -> Resource:
-        path = self.folder / where / kind
+    def add_script(self, kind: str, body: str, subdir: str = "resource.d") -> Resource:
+        path = self.directory / subdir / kind
         path.write_text(f"#!/bin/sh\n{body}\n")
         path.chmod(0o755)
         return Resource(kind, "script", kind)

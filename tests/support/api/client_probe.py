@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-PROBE = """
+PROBE_SOURCE = """
 import socket, sys
 s = socket.socket(socket.AF_UNIX)
 try:

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from hbcore.api.server.server import ApiServer
-from tests.support.api.memory_backend import Cluster, status
+from tests.support.api.memory_backend import FakeBackend, sample_status
 from tests.support.forking import run_module
 from tests.support.paths import ROOT
 
@@ -24,24 +24,24 @@ HBCTL = [sys.executable, "-m", "hbcore.cli.hbctl"]
 NODE1, NODE2 = "node1.xiaofei.com", "node2.xiaofei.com"
 
 
-class Served:
+class ServerThread:
     """A daemon's control side in a thread of its own, at `runtime`/hbcore.sock."""
 
     def __init__(self, runtime: Path) -> None:
         self.runtime = runtime
-        self.cluster = Cluster()
+        self.cluster = FakeBackend()
         self.loop = asyncio.new_event_loop()
         self.server = ApiServer(self.cluster, runtime / "hbcore.sock")
         self._thread = threading.Thread(target=self.loop.run_forever, daemon=True)
         self._thread.start()
         self.run(self.server.start())
 
-    def run(self, job: Any) -> Any:
-        return asyncio.run_coroutine_threadsafe(job, self.loop).result(60)
+    def run(self, coroutine: Any) -> Any:
+        return asyncio.run_coroutine_threadsafe(coroutine, self.loop).result(60)
 
     def publish(self, owner: str) -> None:
-        self.cluster.now = status(owner)
-        self.loop.call_soon_threadsafe(self.server.publish_status, self.cluster.now)
+        self.cluster.current_status = sample_status(owner)
+        self.loop.call_soon_threadsafe(self.server.publish_status, self.cluster.current_status)
 
     def close(self) -> None:
         self.run(self.server.close())
@@ -53,8 +53,8 @@ class Served:
     def env(self) -> dict[str, str]:
         return {**os.environ, "HBCORE_RUNTIME": str(self.runtime), "PYTHONPATH": str(ROOT), "TERM": "xterm"}
 
-    def hbctl(self, *words: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
-        return run_module("hbcore.cli.hbctl", words, env=self.env, stdin=stdin)
+    def hbctl(self, *args: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
+        return run_module("hbcore.cli.hbctl", args, env=self.env, stdin=stdin)
 
 
 @pytest.fixture
@@ -65,11 +65,11 @@ def runtime() -> Iterator[Path]:
 
 
 @pytest.fixture
-def served(runtime: Path) -> Iterator[Served]:
-    made = Served(runtime)
-    yield made
-    made.close()
+def served(runtime: Path) -> Iterator[ServerThread]:
+    server = ServerThread(runtime)
+    yield server
+    server.close()
 
 
-def hbctl(*words: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([*HBCTL, *words], cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
+def hbctl(*args: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([*HBCTL, *args], cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)

@@ -17,19 +17,19 @@ import msgspec
 from hbcore.api import schema
 from hbcore.daemon.api.backend import ABILITIES
 
-LEVEL = {"online": 1, "group-clear": 1, "group-start": 1, "group-stop": 3, "fence": 4}
+LEVEL_BY_VERB = {"online": 1, "group-clear": 1, "group-start": 1, "group-stop": 3, "fence": 4}
 
 
-def status(owner: str = "node1.xiaofei.com") -> schema.ClusterStatus:
+def sample_status(owner: str = "node1.xiaofei.com") -> schema.ClusterStatus:
     nodes = ["node1.xiaofei.com", "node2.xiaofei.com"]
-    hole = schema.Message(code="H2", text="every direct path cut while both reach the control")
-    classic = schema.Protection(level="classic", holes=[hole])
+    gap = schema.Message(code="H2", text="every direct path cut while both reach the control")
+    protection = schema.Protection(level="classic", holes=[gap])
     vip = schema.ResourceStatus(
         name="192.168.100.100", agent="address", state="started", node=owner, failcount=0, detail="eth0:0"
     )
     web = schema.ResourceStatus(name="httpd", agent="script", state="started", node=owner, failcount=0)
-    parts = [vip, web]
-    why = [schema.Message(code="why-first-in-prefer", text=f"{owner} comes first in haresources")]
+    resources = [vip, web]
+    reasons = [schema.Message(code="why-first-in-prefer", text=f"{owner} comes first in haresources")]
     return schema.ClusterStatus(
         api=schema.API_VERSION,
         cluster="web",
@@ -37,7 +37,7 @@ def status(owner: str = "node1.xiaofei.com") -> schema.ClusterStatus:
         coordinator=None,
         generation=7,
         quorum=schema.Quorum(quorate=True, votes=2, expected=2, mode="classic"),
-        protection=classic,
+        protection=protection,
         nodes=[
             schema.NodeStatus(name=nodes[0], state="online"),
             schema.NodeStatus(name=nodes[1], state="online", heard="two-way"),
@@ -49,7 +49,13 @@ def status(owner: str = "node1.xiaofei.com") -> schema.ClusterStatus:
         ],
         groups=[
             schema.GroupStatus(
-                name="vip", state="started", node=owner, prefer=nodes, protection=classic, why=why, resources=parts
+                name="vip",
+                state="started",
+                node=owner,
+                prefer=nodes,
+                protection=protection,
+                why=reasons,
+                resources=resources,
             )
         ],
         rules=[],
@@ -57,33 +63,33 @@ def status(owner: str = "node1.xiaofei.com") -> schema.ClusterStatus:
     )
 
 
-class Cluster:
+class FakeBackend:
     """`acted` and `actors` keep what was accepted; `hang` makes settled wait its whole timeout."""
 
     def __init__(self) -> None:
-        self.now = status()
-        self.acted: list[schema.Action] = []
+        self.current_status = sample_status()
+        self.actions: list[schema.Action] = []
         self.actors: list[schema.ActorInfo] = []
         self.log = [
-            schema.ClusterEvent(id=n, at=1000.0 + n, node=self.now.node, code="x", text=f"event {n}")
+            schema.ClusterEvent(id=n, at=1000.0 + n, node=self.current_status.node, code="x", text=f"event {n}")
             for n in range(1, 6)
         ]
         self.hang = False
         self.capabilities = ABILITIES
 
     def get_status(self) -> schema.ClusterStatus:
-        return msgspec.structs.replace(self.now, at=time.time())
+        return msgspec.structs.replace(self.current_status, at=time.time())
 
     def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[schema.ClusterEvent]:
         return [e for e in self.log if since is None or e.at >= since][-limit:]
 
     async def get_output(self, params: schema.OutputParams, *, local_only: bool) -> list[schema.OperationOutput]:
         lines = ["Starting httpd", "", "port 80 is taken"]
-        made = schema.OperationOutput(
+        output = schema.OperationOutput(
             group=params.group, resource=params.resource, operation="start", outcome="failed", exit=7, said="failed",
             at=1000.0, took_ms=12.0, lines=lines,
         )  # fmt: skip
-        return [made] if params.resource == "httpd" and params.operation in (None, "start") else []
+        return [output] if params.resource == "httpd" and params.operation in (None, "start") else []
 
     async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
         server = schema.LvsServer(place="10.0.0.1:80", state="up", since=1000.0, said="It answered as it should.")
@@ -91,7 +97,8 @@ class Cluster:
 
     async def get_history(self, params: schema.HistoryParams) -> schema.HistorySegment:
         return schema.HistorySegment(
-            node=params.node or self.now.node, records=[schema.HistoryRecord(at=1000.0, whole=self.now)]
+            node=params.node or self.current_status.node,
+            records=[schema.HistoryRecord(at=1000.0, whole=self.current_status)],
         )
 
     async def handle_config_request(
@@ -103,8 +110,8 @@ class Cluster:
         return [schema.ConfigVersionInfo(id="1", digest="1")]
 
     async def list_agents(self, params: schema.AgentsParams) -> list[str]:
-        listed = {"script": ["Filesystem"], "ocf": ["ocf:heartbeat:Filesystem"]}
-        return [name for one, some in listed.items() for name in some if params.kind in (None, one)]
+        by_kind = {"script": ["Filesystem"], "ocf": ["ocf:heartbeat:Filesystem"]}
+        return [name for kind, names in by_kind.items() for name in names if params.kind in (None, kind)]
 
     async def describe_agent(self, name: str) -> schema.AgentDetails:
         problem = None if "Filesystem" in name else schema.Message(code="agent-not-here", text=f"there is no {name}")
@@ -120,21 +127,21 @@ class Cluster:
         )  # fmt: skip
 
     async def plan_action(self, action: schema.Action) -> schema.ActionPlan:
-        refused = schema.Message(code="no-such-node", text="no such node") if action.node == "nowhere" else None
-        if action.generation not in (None, self.now.generation):
-            refused = schema.Message(code="state-changed", text="The state changed since the plan was made.")
+        refusal = schema.Message(code="no-such-node", text="no such node") if action.node == "nowhere" else None
+        if action.generation not in (None, self.current_status.generation):
+            refusal = schema.Message(code="state-changed", text="The state changed since the plan was made.")
         if action.verb == "fence" and not action.confirm_off:
-            refused = schema.Message(code="fence-no-device", text="no fence device: --confirm-off")
-        here = self.now.groups[0].node
-        move = schema.PlannedEffect(kind="move", subject="vip", node=here, to="node2.xiaofei.com", outage_ms=40.0)
+            refusal = schema.Message(code="fence-no-device", text="no fence device: --confirm-off")
+        owner = self.current_status.groups[0].node
+        move = schema.PlannedEffect(kind="move", subject="vip", node=owner, to="node2.xiaofei.com", outage_ms=40.0)
         return schema.ActionPlan(
             action=action.verb,
             command=f"hbctl {action.verb}",
-            generation=self.now.generation,
+            generation=self.current_status.generation,
             effects=[move],
             warnings=[schema.Message(code="w", text="node2 is then alone")],
-            refused=refused,
-            level=LEVEL.get(action.verb, 2),
+            refused=refusal,
+            level=LEVEL_BY_VERB.get(action.verb, 2),
             undo="hbctl online",
         )
 
@@ -142,39 +149,39 @@ class Cluster:
         plan = await self.plan_action(action)
         if plan.refused is not None:
             return schema.ActionResponse(accepted=False, plan=plan)
-        self.acted.append(action)
+        self.actions.append(action)
         self.actors.append(actor)
-        return schema.ActionResponse(accepted=True, plan=plan, ticket=len(self.acted))
+        return schema.ActionResponse(accepted=True, plan=plan, ticket=len(self.actions))
 
     async def wait_settled(self, command_id: int, timeout_s: float) -> schema.SettleResult:
         if self.hang:
             await asyncio.sleep(timeout_s)
-        said = [schema.Message(code="waiting", text="httpd is still stopping")] if self.hang else []
-        return schema.SettleResult(done=not self.hang, ok=not self.hang, said=said, elapsed_ms=12.0)
+        messages = [schema.Message(code="waiting", text="httpd is still stopping")] if self.hang else []
+        return schema.SettleResult(done=not self.hang, ok=not self.hang, said=messages, elapsed_ms=12.0)
 
 
-class Raw:
+class RawClient:
     """A client that speaks bytes."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.reader, self.writer = reader, writer
 
-    async def ask(self, line: str | bytes) -> dict[str, Any]:
+    async def request(self, line: str | bytes) -> dict[str, Any]:
         self.writer.write((line.encode() if isinstance(line, str) else line) + b"\n")
         return await self.read()
 
     async def read(self) -> dict[str, Any]:
         async with asyncio.timeout(60):
-            answer = json.loads(await self.reader.readline())
-        assert isinstance(answer, dict)
-        return answer
+            response = json.loads(await self.reader.readline())
+        assert isinstance(response, dict)
+        return response
 
 
 @contextlib.asynccontextmanager
-async def raw(path: Path) -> AsyncIterator[Raw]:
+async def raw_client(path: Path) -> AsyncIterator[RawClient]:
     reader, writer = await asyncio.open_unix_connection(path, limit=8 << 20)
     try:
-        client = Raw(reader, writer)
+        client = RawClient(reader, writer)
         await client.read()
         yield client
     finally:

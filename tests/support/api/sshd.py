@@ -21,16 +21,16 @@ import pytest
 
 from hbcore.api.server.server import ApiServer
 from tests.support import programs
-from tests.support.api.memory_backend import Cluster
+from tests.support.api.memory_backend import FakeBackend
 from tests.support.cluster.queries import until
 from tests.support.paths import ROOT
 
 USER = getpass.getuser()
-LONG_S = 60.0  # for what comes sooner or later
+TIMEOUT_S = 60.0  # for what comes sooner or later
 HBCTL = f"env PYTHONPATH={ROOT} {sys.executable} -m hbcore.cli.hbctl"
 
 
-def _own_port() -> socket.socket:
+def _reserve_port() -> socket.socket:
     """Nobody listens on its port, and while it is open the kernel gives that to nobody else: an sshd may have it."""
     sock = socket.socket()
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -38,53 +38,53 @@ def _own_port() -> socket.socket:
     return sock
 
 
-def _keygen(path: Path, *more: str) -> None:
-    argv = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "test", "-f", str(path), *more]
+def _keygen(path: Path, *extra_args: str) -> None:
+    argv = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "test", "-f", str(path), *extra_args]
     subprocess.run(argv, check=True, stdin=subprocess.DEVNULL)
 
 
-class Place:
+class SshNode:
     """A node as SSH sees it: an sshd, a key that it lets in, and a daemon's control socket behind `hbctl stdio`."""
 
     def __init__(self, directory: Path) -> None:
         self.dir = directory
-        self._held = _own_port()
-        self.port = int(self._held.getsockname()[1])
-        self.cluster = Cluster()
-        self.known = directory / "known_hosts"
+        self._port_reservation = _reserve_port()
+        self.port = int(self._port_reservation.getsockname()[1])
+        self.cluster = FakeBackend()
+        self.known_hosts = directory / "known_hosts"
         self.config = directory / "ssh_config"
         _keygen(directory / "host")
         _keygen(directory / "key")
-        self.allow()
-        self.know()
-        self.configure()
+        self.authorize_key()
+        self.trust_host_key()
+        self.write_ssh_config()
         self._sshd: subprocess.Popen[bytes] | None = None
-        self.start()
+        self.start_sshd()
         self.loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self.loop.run_forever, daemon=True)
         self._thread.start()
         self.server = ApiServer(self.cluster, directory / "hbcore.sock")
         self.run(self.server.start())
 
-    def run(self, job: Any) -> Any:
-        return asyncio.run_coroutine_threadsafe(job, self.loop).result(LONG_S)
+    def run(self, coroutine: Any) -> Any:
+        return asyncio.run_coroutine_threadsafe(coroutine, self.loop).result(TIMEOUT_S)
 
-    def allow(self, options: str = "") -> None:
+    def authorize_key(self, options: str = "") -> None:
         public = (self.dir / "key.pub").read_text()
         (self.dir / "authorized_keys").write_text(f"{options} {public}".lstrip())
 
-    def know(self, key: Path | None = None) -> None:
+    def trust_host_key(self, key: Path | None = None) -> None:
         kind, blob = (key or self.dir / "host.pub").read_text().split()[:2]
-        self.known.write_text(f"[127.0.0.1]:{self.port},[127.0.0.2]:{self.port} {kind} {blob}\n")
+        self.known_hosts.write_text(f"[127.0.0.1]:{self.port},[127.0.0.2]:{self.port} {kind} {blob}\n")
 
-    def configure(self, more: str = "") -> None:
+    def write_ssh_config(self, extra: str = "") -> None:
         self.config.write_text(
-            f"Host node1\n  HostName 127.0.0.1\n  Port {self.port}\n{more}\n"
+            f"Host node1\n  HostName 127.0.0.1\n  Port {self.port}\n{extra}\n"
             f"Host *\n  User {USER}\n  IdentityFile {self.dir}/key\n  IdentitiesOnly yes\n"
-            f"  UserKnownHostsFile {self.known}\n  GlobalKnownHostsFile /dev/null\n"
+            f"  UserKnownHostsFile {self.known_hosts}\n  GlobalKnownHostsFile /dev/null\n"
         )
 
-    def start(self) -> None:
+    def start_sshd(self) -> None:
         config = self.dir / "sshd_config"
         config.write_text(
             f"ListenAddress 127.0.0.1\nListenAddress 127.0.0.2\nPort {self.port}\nPidFile none\n"
@@ -92,7 +92,7 @@ class Place:
             f"AuthorizedKeysFile {self.dir}/authorized_keys\nStrictModes no\nUsePAM no\n"
             "PasswordAuthentication no\nKbdInteractiveAuthentication no\nPermitRootLogin prohibit-password\n"
         )
-        sshd = programs.found("sshd")
+        sshd = programs.find_program("sshd")
         assert sshd is not None
         if os.geteuid() == 0:
             Path("/run/sshd").mkdir(mode=0o755, exist_ok=True)  # its privilege separation directory
@@ -101,21 +101,21 @@ class Place:
             stderr=subprocess.DEVNULL,
             start_new_session=True,
         )
-        until(self._answers, LONG_S, 0.02)
+        until(self._is_listening, TIMEOUT_S, 0.02)
 
-    def _answers(self) -> bool:
+    def _is_listening(self) -> bool:
         assert self._sshd is not None and self._sshd.poll() is None, "sshd did not start"
         with socket.socket() as sock:
             return sock.connect_ex(("127.0.0.1", self.port)) == 0
 
-    def cut(self) -> None:
+    def kill_sshd(self) -> None:
         """sshd and all its sessions gone at once, as when the machine loses its power."""
         assert self._sshd is not None
-        found = subprocess.run(["ps", "-eo", "pid=,ppid="], capture_output=True, text=True, check=True).stdout
-        pairs = [(int(pid), int(parent)) for pid, parent in map(str.split, found.splitlines())]
+        output = subprocess.run(["ps", "-eo", "pid=,ppid="], capture_output=True, text=True, check=True).stdout
+        pairs = [(int(pid), int(parent)) for pid, parent in map(str.split, output.splitlines())]
         tree = [self._sshd.pid]
-        for above in tree:
-            tree += [pid for pid, parent in pairs if parent == above]
+        for ancestor in tree:
+            tree += [pid for pid, parent in pairs if parent == ancestor]
         for pid in tree:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
@@ -126,18 +126,18 @@ class Place:
         self.loop.call_soon_threadsafe(self.loop.stop)
         self._thread.join()
         self.loop.close()
-        self.cut()
-        self._held.close()
+        self.kill_sshd()
+        self._port_reservation.close()
 
 
 @pytest.fixture
-def place(monkeypatch: pytest.MonkeyPatch) -> Iterator[Place]:
+def place(monkeypatch: pytest.MonkeyPatch) -> Iterator[SshNode]:
     directory = Path(tempfile.mkdtemp(prefix="hbssh-"))
-    made = Place(directory)
-    monkeypatch.setenv("HBCORE_SSH_CONFIG", str(made.config))
+    node = SshNode(directory)
+    monkeypatch.setenv("HBCORE_SSH_CONFIG", str(node.config))
     monkeypatch.setenv("HBCORE_REMOTE", f"{HBCTL} --socket {directory}/hbcore.sock")
     monkeypatch.setenv("XDG_STATE_HOME", str(directory / "state"))
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
-    yield made
-    made.close()
+    yield node
+    node.close()
     shutil.rmtree(directory)

@@ -19,17 +19,20 @@ from hbcore.history.quota import RECORDINGS_DIR
 from hbcore.host.storage import atomic_file, node_state
 from hbcore.model.effects import StoredState
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import HOST, alarms, group, has_address, until, web
+from tests.support.cluster.queries import HOST, alarms, group_status, has_address, until, web_pids
 
-EXPECTED = (b"\0-I\0-S\0-c\0", b"sh\0/var/log/boot\0")  # the lab's responder; who waits for hbcored (start_again)
-LINE = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d (\S+) hbcored\[\d+\]: (info|warning|error): [a-z0-9-]+: \S.*")
-STORM = 400  # lines of log that one test may write on a node
-KNOWN = {
+EXPECTED_CMDLINES = (
+    b"\0-I\0-S\0-c\0",
+    b"sh\0/var/log/boot\0",
+)  # the lab's responder; who waits for hbcored (start_again)
+LOG_LINE = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d (\S+) hbcored\[\d+\]: (info|warning|error): [a-z0-9-]+: \S.*")
+MAX_LOG_LINES = 400  # lines of log that one test may write on a node
+KNOWN_STATE_FILES = {
     "state.json", "incarnation.json", ".state.json.new", ".incarnation.json.new", ".state.json.old",
     ".incarnation.json.old", quota.HISTORY_DIR, RECORDINGS_DIR
 }  # fmt: skip
-ENDING_S = 15.0
-ALARMS_S = 15.0  # a foreign host with the address is spoken of for 10 s after it was last heard
+EXIT_TIMEOUT_S = 15.0
+ALARM_TIMEOUT_S = 15.0  # a foreign host with the address is spoken of for 10 s after it was last heard
 
 
 class Auditor:
@@ -37,80 +40,85 @@ class Auditor:
 
     def __init__(self, c: Cluster) -> None:
         self._c = c
-        self._mounts = {node: mounts(c, node) for node in HOST}
-        self._lines = dict.fromkeys(HOST, 0)
-        self._played = 0.0
+        self._mounts = {node: read_mounts(c, node) for node in HOST}
+        self._log_line_counts = dict.fromkeys(HOST, 0)
+        self._replayed_at = 0.0
 
     def check(self, owner: str = "node1") -> None:
         """AssertionError, with what is wrong."""
-        until(lambda: all(not alarms(self._c, node) for node in HOST), ALARMS_S)
+        until(lambda: all(not alarms(self._c, node) for node in HOST), ALARM_TIMEOUT_S)
         for node in HOST:
-            assert group(self._c, node)["node"] == HOST[owner], group(self._c, node)
-            self._processes(node, owner=node == owner)
-            self._kernel(node, owner=node == owner)
-            assert mounts(self._c, node) == self._mounts[node]
-            self._state(self._c.folder(node, "state"))
-            self._logs(node, self._c.folder(node, "log"))
-            self._decisions(self._c.folder(node, "state") / RECORDINGS_DIR)
-        self._played = time.time()
-        seen = until(lambda: {o["node"] for o in self._c.watch(0.3)["owners"]})
-        assert seen == {owner}, seen
+            assert group_status(self._c, node)["node"] == HOST[owner], group_status(self._c, node)
+            self._check_processes(node, is_owner=node == owner)
+            self._check_kernel(node, is_owner=node == owner)
+            assert read_mounts(self._c, node) == self._mounts[node]
+            self._check_state_files(self._c.directory(node, "state"))
+            self._check_logs(node, self._c.directory(node, "log"))
+            self._check_replay(self._c.directory(node, "state") / RECORDINGS_DIR)
+        self._replayed_at = time.time()
+        owners = until(lambda: {o["node"] for o in self._c.watch(0.3)["owners"]})
+        assert owners == {owner}, owners
 
-    def _processes(self, node: str, *, owner: bool) -> None:
-        c, told = self._c, ""
+    def _check_processes(self, node: str, *, is_owner: bool) -> None:
+        c, summary = self._c, ""
 
-        def right() -> bool:
-            nonlocal told
-            ours = [len(c.pids(node, kind)) for kind in ("pulse", "daemon")]
-            others = set(c.pids(node, "all")) - set(c.pids(node, "ours")) - set(web(c, node))
-            strangers = [line for line in map(command, others) if line and not any(e in line for e in EXPECTED)]
-            told = f"{node}: {ours} of ours, web {web(c, node)}, besides {strangers}"
-            return ours == [1, 1] and bool(web(c, node)) is owner and not strangers
+        def is_clean() -> bool:
+            nonlocal summary
+            counts = [len(c.pids(node, kind)) for kind in ("pulse", "daemon")]
+            others = set(c.pids(node, "all")) - set(c.pids(node, "ours")) - set(web_pids(c, node))
+            unexpected = [
+                line for line in map(read_cmdline, others) if line and not any(e in line for e in EXPECTED_CMDLINES)
+            ]
+            summary = f"{node}: {counts} of ours, web {web_pids(c, node)}, besides {unexpected}"
+            return counts == [1, 1] and bool(web_pids(c, node)) is is_owner and not unexpected
 
         try:
-            until(right, ENDING_S)
+            until(is_clean, EXIT_TIMEOUT_S)
         except AssertionError:
-            raise AssertionError(told) from None
+            raise AssertionError(summary) from None
 
-    def _kernel(self, node: str, *, owner: bool) -> None:
-        assert has_address(self._c, node) is owner, node
+    def _check_kernel(self, node: str, *, is_owner: bool) -> None:
+        assert has_address(self._c, node) is is_owner, node
         tables = self._c.run(node, "nft", "list", "tables").out.split("\n")
-        ours = {line for line in tables if "hbcore" in line}
-        assert ours == ({"table arp hbcore_guard", "table inet hbcore_guard"} if owner else set()), (node, ours)
+        guard_tables = {line for line in tables if "hbcore" in line}
+        assert guard_tables == ({"table arp hbcore_guard", "table inet hbcore_guard"} if is_owner else set()), (
+            node,
+            guard_tables,
+        )
 
     @staticmethod
-    def _state(folder: Path) -> None:
-        assert {path.name for path in folder.iterdir()} <= KNOWN, list(folder.iterdir())
-        assert atomic_file.read(folder / node_state.STATE_FILE, node_state.STATE_FORMAT, StoredState) is not None
-        assert atomic_file.read(folder / node_state.INCARNATION_FILE, node_state.INCARNATION_FORMAT, int) is not None
-        for part in (folder / quota.HISTORY_DIR).iterdir():
-            first, whole, _ = part.read_bytes().partition(b"\n")
-            assert not whole or msgspec.json.decode(first, type=HistoryRecord).whole is not None, part
+    def _check_state_files(directory: Path) -> None:
+        assert {path.name for path in directory.iterdir()} <= KNOWN_STATE_FILES, list(directory.iterdir())
+        assert atomic_file.read(directory / node_state.STATE_FILE, node_state.STATE_FORMAT, StoredState) is not None
+        assert atomic_file.read(directory / node_state.INCARNATION_FILE, node_state.INCARNATION_FORMAT, int) is not None
+        for segment in (directory / quota.HISTORY_DIR).iterdir():
+            first_line, newline, _ = segment.read_bytes().partition(b"\n")
+            assert not newline or msgspec.json.decode(first_line, type=HistoryRecord).whole is not None, segment
 
-    def _decisions(self, folder: Path) -> None:
+    def _check_replay(self, directory: Path) -> None:
         """What was done to the cluster can be played again, and is decided the same."""
-        for path in list_recordings(folder, self._played):
-            played = replay_recording(path)
-            assert played.is_identical, played.first or played.broke
+        for path in list_recordings(directory, self._replayed_at):
+            result = replay_recording(path)
+            assert result.is_identical, result.first or result.broke
 
-    def _logs(self, node: str, folder: Path) -> None:
-        said = (folder / "hbcored.err").read_text()
-        assert "Traceback" not in said, said[said.index("Traceback") :][:3000]
-        lines = (folder / "ha-log").read_text().splitlines()
-        grown, self._lines[node] = len(lines) - self._lines[node], len(lines)
-        assert grown < STORM, lines[-20:]
-        for line in lines[-grown:] if grown else ():
-            found = LINE.fullmatch(line)
-            assert found is not None and found[1] == HOST[node], line
+    def _check_logs(self, node: str, directory: Path) -> None:
+        stderr = (directory / "hbcored.err").read_text()
+        assert "Traceback" not in stderr, stderr[stderr.index("Traceback") :][:3000]
+        lines = (directory / "ha-log").read_text().splitlines()
+        added, self._log_line_counts[node] = len(lines) - self._log_line_counts[node], len(lines)
+        assert added < MAX_LOG_LINES, lines[-20:]
+        for line in lines[-added:] if added else ():
+            match = LOG_LINE.fullmatch(line)
+            assert match is not None and match[1] == HOST[node], line
 
 
-def mounts(c: Cluster, node: str) -> list[str]:
+def read_mounts(c: Cluster, node: str) -> list[str]:
     """Without the numbers that each boot has anew."""
-    shown = c.run(node, "cat", "/proc/mounts").out
-    return sorted(re.sub(r"(size|nr_inodes|gid|uid)=\w+", "", line) for line in shown.splitlines())
+    output = c.run(node, "cat", "/proc/mounts").out
+    return sorted(re.sub(r"(size|nr_inodes|gid|uid)=\w+", "", line) for line in output.splitlines())
 
 
-def command(pid: int) -> bytes:
+def read_cmdline(pid: int) -> bytes:
     """Its command line; b"" where it has ended."""
     try:
         return Path(f"/proc/{pid}/cmdline").read_bytes()

@@ -32,15 +32,15 @@ from typing import Any, Self
 
 from msgspec import Struct
 
-from tests.support.cluster.stall_monitor import Stalls
+from tests.support.cluster.stall_monitor import StallMonitor
 from tests.support.paths import ROOT
 
 TUTORIAL = ROOT / "tests/data/tutorial/1-httpd/ha.d"
 VIP = "192.168.100.100"
-BUILD_S = 20.0
+BUILD_TIMEOUT_S = 20.0
 
 
-class Refused(Exception):
+class LabError(Exception):
     """The lab said no. `code` stands in hbcore.messages.en.lab."""
 
     def __init__(self, code: str, text: str) -> None:
@@ -48,7 +48,7 @@ class Refused(Exception):
         self.code = code
 
 
-class Ran(Struct, frozen=True):
+class RunResult(Struct, frozen=True):
     code: int
     out: str
     err: str
@@ -68,7 +68,7 @@ class Cluster:
         address: str = "",
         prefix: Sequence[str] = (),
         python: str = sys.executable,
-        code: Path = ROOT,
+        source_dir: Path = ROOT,
         interfaces: Sequence[str] = (),
         state_mb: int = 0,
     ) -> None:
@@ -81,15 +81,15 @@ class Cluster:
         argv += ["--interfaces", ",".join(interfaces)] if interfaces else []
         argv += ["--state-mb", str(state_mb)] if state_mb else []
         self._argv = argv
-        self._code = code
-        self._number = 0
+        self._source_dir = source_dir
+        self._request_id = 0
         self._lock = threading.Lock()
-        self._waiting: dict[int, queue.SimpleQueue[dict[str, Any]]] = {}
-        self._ready: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
-        self.clients: deque[dict[str, Any]] = deque(maxlen=10_000)  # events "client"
-        self.lab: dict[str, Any] = {}  # the last event "lab"
+        self._pending: dict[int, queue.SimpleQueue[dict[str, Any]]] = {}
+        self._ready_queue: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
+        self.client_events: deque[dict[str, Any]] = deque(maxlen=10_000)  # events "client"
+        self.lab_event: dict[str, Any] = {}  # the last event "lab"
         self.ready: dict[str, Any] = {}
-        self.stalls = Stalls()
+        self.stalls = StallMonitor()
 
     # life
 
@@ -98,25 +98,27 @@ class Cluster:
             self._argv,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
-            cwd=self._code,
-            env={**os.environ, "PYTHONPATH": str(self._code)},
+            cwd=self._source_dir,
+            env={**os.environ, "PYTHONPATH": str(self._source_dir)},
             start_new_session=True,
         )
-        self._reader = threading.Thread(target=self._read, daemon=True)
+        self._reader = threading.Thread(target=self._read_messages, daemon=True)
         self._reader.start()
         self.stalls.__enter__()
         try:
-            self.ready = self._ready.get(timeout=BUILD_S)
+            self.ready = self._ready_queue.get(timeout=BUILD_TIMEOUT_S)
         except queue.Empty:
             self.process.kill()
             self._close()
             raise TimeoutError("the lab was not built") from None
         if self.ready["event"] == "failed":
             self._close()
-            raise Refused(self.ready.get("code", ""), self.ready["text"])
+            raise LabError(self.ready.get("code", ""), self.ready["text"])
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
+    def __exit__(
+        self, exc_type: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None
+    ) -> None:
         if error is not None:
             print(self.logs())
         self._close()
@@ -133,89 +135,89 @@ class Cluster:
             raise
         self._reader.join(10)
 
-    def _read(self) -> None:
+    def _read_messages(self) -> None:
         assert self.process.stdout is not None
         for line in self.process.stdout:
             message = json.loads(line)
             match message.get("event"):
                 case "client":
-                    self.clients.append(message)
+                    self.client_events.append(message)
                 case "lab":
-                    self.lab = message
+                    self.lab_event = message
                 case "ready" | "failed":
-                    self._ready.put(message)
+                    self._ready_queue.put(message)
                 case _:
-                    self._waiting.pop(message["id"]).put(message)
+                    self._pending.pop(message["id"]).put(message)
         self.process.stdout.close()
-        gone = {"ok": False, "error": {"code": "lab-gone", "text": "the lab has ended"}}
-        self._ready.put({"event": "failed", "text": "the lab has ended"})
-        for waiter in list(self._waiting.values()):
-            waiter.put(gone)
+        exit_reply = {"ok": False, "error": {"code": "lab-gone", "text": "the lab has ended"}}
+        self._ready_queue.put({"event": "failed", "text": "the lab has ended"})
+        for waiter in list(self._pending.values()):
+            waiter.put(exit_reply)
 
-    def do(self, cmd: str, /, wait_s: float = 30.0, **arguments: Any) -> dict[str, Any]:
+    def call_lab(self, cmd: str, /, wait_s: float = 30.0, **arguments: Any) -> dict[str, Any]:
         """One command of hbcore/lab/protocol.py; its result. Raises Refused."""
-        answer: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
+        replies: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
         with self._lock:
-            self._number += 1
-            self._waiting[self._number] = answer
+            self._request_id += 1
+            self._pending[self._request_id] = replies
             assert self.process.stdin is not None
-            self.process.stdin.write(json.dumps({"id": self._number, "cmd": cmd, **arguments}).encode() + b"\n")
+            self.process.stdin.write(json.dumps({"id": self._request_id, "cmd": cmd, **arguments}).encode() + b"\n")
             self.process.stdin.flush()
-        message = answer.get(timeout=wait_s)
+        message = replies.get(timeout=wait_s)
         if not message["ok"]:
-            raise Refused(message["error"]["code"], message["error"]["text"])
+            raise LabError(message["error"]["code"], message["error"]["text"])
         result: dict[str, Any] = message["result"]
         return result
 
     # faults; each returns at least {"at": time.monotonic() just before}
 
     def start(self, *nodes: str) -> dict[str, Any]:
-        return self.do("start", nodes=list(nodes))
+        return self.call_lab("start", nodes=list(nodes))
 
     def power_on(self, node: str) -> dict[str, Any]:
-        return self.do("power_on", node=node)
+        return self.call_lab("power_on", node=node)
 
     def power_off(self, node: str) -> dict[str, Any]:
-        return self.do("power_off", node=node)
+        return self.call_lab("power_off", node=node)
 
     def freeze(self, node: str, whole: bool = False) -> dict[str, Any]:
-        return self.do("freeze", node=node, whole=whole)
+        return self.call_lab("freeze", node=node, whole=whole)
 
     def thaw(self, node: str) -> dict[str, Any]:
-        return self.do("thaw", node=node)
+        return self.call_lab("thaw", node=node)
 
     def kill(self, node: str, kind: str, signal: str = "KILL") -> dict[str, Any]:
-        return self.do("kill", node=node, kind=kind, signal=signal)
+        return self.call_lab("kill", node=node, kind=kind, signal=signal)
 
-    def cut_beats(self, source: str | None = None, target: str | None = None) -> dict[str, Any]:
+    def cut_heartbeats(self, source: str | None = None, target: str | None = None) -> dict[str, Any]:
         """One direction, or without arguments all."""
-        return self.do("cut", what="beats", **dict[str, Any]({"from": source, "to": target}))
+        return self.call_lab("cut", what="beats", **dict[str, Any]({"from": source, "to": target}))
 
     def cut_link(self, node: str, silent: bool = False) -> dict[str, Any]:
-        return self.do("cut", what="traffic" if silent else "link", node=node)
+        return self.call_lab("cut", what="traffic" if silent else "link", node=node)
 
     def restore_link(self, node: str) -> dict[str, Any]:
-        return self.do("restore_link", node=node)
+        return self.call_lab("restore_link", node=node)
 
     def impair(self, loss_percent: int = 0, pings_per_s: int = 0) -> dict[str, Any]:
-        return self.do("impair", loss_percent=loss_percent, pings_per_s=pings_per_s)
+        return self.call_lab("impair", loss_percent=loss_percent, pings_per_s=pings_per_s)
 
     def heal(self) -> dict[str, Any]:
-        return self.do("heal")
+        return self.call_lab("heal")
 
-    def ping(self, on: bool) -> dict[str, Any]:
-        return self.do("ping_on" if on else "ping_off")
+    def set_ping_node(self, on: bool) -> dict[str, Any]:
+        return self.call_lab("ping_on" if on else "ping_off")
 
-    def foreign(self, on: bool) -> dict[str, Any]:
-        return self.do("foreign_on" if on else "foreign_off")
+    def set_foreign_host(self, on: bool) -> dict[str, Any]:
+        return self.call_lab("foreign_on" if on else "foreign_off")
 
     # what the nodes say
 
-    def run(self, node: str, *argv: str, timeout: float = 30.0, stdin: str = "") -> Ran:
-        done = self.do("run", node=node, argv=list(argv), timeout=timeout, stdin=stdin, wait_s=timeout + 5)
-        return Ran(done["code"], done["stdout"], done["stderr"])
+    def run(self, node: str, *argv: str, timeout: float = 30.0, stdin: str = "") -> RunResult:
+        result = self.call_lab("run", node=node, argv=list(argv), timeout=timeout, stdin=stdin, wait_s=timeout + 5)
+        return RunResult(result["code"], result["stdout"], result["stderr"])
 
-    def hbctl(self, node: str, *arguments: str, timeout: float = 120.0) -> Ran:
+    def hbctl(self, node: str, *arguments: str, timeout: float = 120.0) -> RunResult:
         """hbctl in the node, as its administrator would. Its own limits are to end it; a busy disk takes its time."""
         return self.run(node, sys.executable, "-m", "hbcore.cli.hbctl", *arguments, timeout=timeout)
 
@@ -223,46 +225,46 @@ class Cluster:
         """The control socket, reachable from here."""
         return str(self.ready["sockets"][node])
 
-    def folder(self, node: str, kind: str) -> Path:
+    def directory(self, node: str, kind: str) -> Path:
         """`kind`: config (/etc/ha.d), state (/var/lib/hbcore), log (/var/log): to read and write from here."""
         return Path(self.ready["nodes"][node][kind])
 
     def status(self, node: str, timeout: float = 2.0) -> dict[str, Any]:
         """The status as the node's control socket tells it. Raises OSError while there is none."""
-        return self.ask(node, "status", timeout=timeout)
+        return self.call_api(node, "status", timeout=timeout)
 
-    def ask(self, node: str, method: str, /, timeout: float = 2.0, **params: Any) -> dict[str, Any]:
+    def call_api(self, node: str, method: str, /, timeout: float = 2.0, **params: Any) -> dict[str, Any]:
         """One request of the control API (hbcore.api.schema), spoken here without the client under test."""
-        with socket.socket(socket.AF_UNIX) as s:
-            s.settimeout(timeout)
-            s.connect(self.socket(node))
-            with s.makefile("rwb") as lines:
-                lines.readline()  # hello
-                lines.write(
+        with socket.socket(socket.AF_UNIX) as sock:
+            sock.settimeout(timeout)
+            sock.connect(self.socket(node))
+            with sock.makefile("rwb") as stream:
+                stream.readline()  # hello
+                stream.write(
                     json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).encode() + b"\n"
                 )
-                lines.flush()
-                while line := lines.readline():
+                stream.flush()
+                while line := stream.readline():
                     message = json.loads(line)
                     if message.get("id") == 1:
                         if "error" in message:
-                            raise Refused(message["error"].get("data", ""), message["error"]["message"])
+                            raise LabError(message["error"].get("data", ""), message["error"]["message"])
                         result: dict[str, Any] = message["result"]
                         return result
         raise ConnectionError("no answer")
 
     def pids(self, node: str, kind: str) -> list[int]:
         """Processes of the node by kind (pulse, daemon, ours, web, all), by their number here."""
-        return list(self.do("find", node=node, kind=kind)["pids"])
+        return list(self.call_lab("find", node=node, kind=kind)["pids"])
 
     def logs(self) -> str:
         """The ends of all logs, for pytest to show beside a failure."""
-        found = []
-        for node, place in self.ready.get("nodes", {}).items():
-            for log in sorted(Path(place["log"]).glob("*")):
+        lines = []
+        for node, paths in self.ready.get("nodes", {}).items():
+            for log in sorted(Path(paths["log"]).glob("*")):
                 if log.is_file():
-                    found += [f"--- {node} {log.name}", *log.read_text(errors="replace").splitlines()[-40:]]
-        return "\n".join(found)
+                    lines += [f"--- {node} {log.name}", *log.read_text(errors="replace").splitlines()[-40:]]
+        return "\n".join(lines)
 
     # what the client saw
 
@@ -270,9 +272,9 @@ class Cluster:
         self, by: str | None = None, timeout: float = 30.0, steady: float = 0.5, page: bool = True
     ) -> float:
         """Returns when this node (None: any one) has answered for `steady` seconds; the time. AssertionError if not."""
-        done = self.do("wait_served", wait_s=timeout + 5, by=by, timeout=timeout, steady=steady, page=page)
-        assert done["served"], f"not served by {by} within {timeout} s: {done['client']}"
-        return float(done["at"])
+        result = self.call_lab("wait_served", wait_s=timeout + 5, by=by, timeout=timeout, steady=steady, page=page)
+        assert result["served"], f"not served by {by} within {timeout} s: {result['client']}"
+        return float(result["at"])
 
     def report(self, since: float, until: float | None = None) -> dict[str, Any]:
         """Return the client's figures (see the lab protocol), once all up to `until` (default: now) is reported.
@@ -280,9 +282,9 @@ class Cluster:
         Two keys are added. `machine_ms` is the longest machine stall. `undisturbed` holds one report for each part of
         the period that no stall affected; without stalls that is a single report of the whole period.
         """
-        found = self.do("report", since=since, **({} if until is None else {"until": until}))
-        parts = [self.do("report", since=a, until=b) for a, b in self.stalls.undisturbed(since, found["until"])]
-        return {**found, "machine_ms": self.stalls.longest_ms(since, found["until"]), "undisturbed": parts}
+        report = self.call_lab("report", since=since, **({} if until is None else {"until": until}))
+        parts = [self.call_lab("report", since=a, until=b) for a, b in self.stalls.undisturbed(since, report["until"])]
+        return {**report, "machine_ms": self.stalls.longest_ms(since, report["until"]), "undisturbed": parts}
 
     def outage_ms(self, since: float, until: float | None = None, page: bool = False) -> float:
         """The longest gap between answers of the echo (or pages)."""
@@ -292,14 +294,14 @@ class Cluster:
 
     def watch(self, seconds: float, since: float | None = None) -> dict[str, Any]:
         """Looks on for so long, then reports."""
-        begun = time.monotonic()
+        started = time.monotonic()
         select.select([], [], [], seconds)
-        return self.report(begun if since is None else since)
+        return self.report(started if since is None else since)
 
     @contextmanager
     def capture(self) -> Iterator[dict[str, Any]]:
         """Captures on the switch while inside; the dict is filled with its verdict at the end."""
-        found: dict[str, Any] = {}
-        self.do("capture_start")
-        yield found
-        found |= self.do("capture_stop")
+        result: dict[str, Any] = {}
+        self.call_lab("capture_start")
+        yield result
+        result |= self.call_lab("capture_stop")

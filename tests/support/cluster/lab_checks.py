@@ -14,7 +14,7 @@ from tests.support.cluster.harness import VIP
 
 PYTHON = os.path.realpath(sys.executable)
 # Takes the service's address and says so, as any cluster manager does.
-TAKE = f"""
+TAKE_ADDRESS = f"""
 import socket, struct, subprocess
 subprocess.run(["ip", "addr", "add", "{VIP}/24", "dev", "eth0"], check=True)
 s = socket.socket(socket.AF_PACKET, socket.SOCK_RAW)
@@ -24,52 +24,56 @@ s.send(b"\\xff" * 6 + mac + struct.pack("!HHHBBH", 0x0806, 1, 0x0800, 6, 4, 1) +
 """
 
 
-def assert_silent(off: dict[str, Any], report: dict[str, Any]) -> None:
+def assert_silent(power_off: dict[str, Any], report: dict[str, Any]) -> None:
     """Nothing answered after its link was down; the client may have read the last answer a little later."""
-    late_ms = (report["echo"]["from"] - off["at"]) * 1000 - off["link_ms"]
-    assert late_ms <= 20 + report["machine_ms"], (off, report)
+    late_ms = (report["echo"]["from"] - power_off["at"]) * 1000 - power_off["link_ms"]
+    assert late_ms <= 20 + report["machine_ms"], (power_off, report)
 
 
-CLEAR_S = 30.0
+CLEANUP_TIMEOUT_S = 30.0
 
 
-def outside(alone: Sequence[str] = ()) -> tuple[str, str, str]:
+def snapshot_host(prefix: Sequence[str] = ()) -> tuple[str, str, str]:
     """Links by name, named network namespaces, and mounts, as this machine has them, or the world of `alone`."""
 
-    def said(*argv: str) -> str:
-        return subprocess.run([*alone, *argv], capture_output=True, text=True, check=True).stdout
+    def run(*argv: str) -> str:
+        return subprocess.run([*prefix, *argv], capture_output=True, text=True, check=True).stdout
 
-    names = "\n".join(line.split(": ")[1] for line in said("ip", "-o", "link").splitlines())
-    return names, said("ip", "netns"), said("cat", "/proc/mounts")
+    names = "\n".join(line.split(": ")[1] for line in run("ip", "-o", "link").splitlines())
+    return names, run("ip", "netns"), run("cat", "/proc/mounts")
 
 
-def table() -> dict[int, tuple[int, str, str]]:
+def read_process_table() -> dict[int, tuple[int, str, str]]:
     """pid -> (parent, state, start time) of every process that runs."""
-    found = {}
+    processes = {}
     for name in filter(str.isdigit, os.listdir("/proc")):
         try:
             fields = Path(f"/proc/{name}/stat").read_text().rpartition(")")[2].split()
         except OSError:
             continue
-        found[int(name)] = (int(fields[1]), fields[0], fields[19])
-    return found
+        processes[int(name)] = (int(fields[1]), fields[0], fields[19])
+    return processes
 
 
-def family(root: int) -> set[tuple[int, str]]:
+def process_tree(root: int) -> set[tuple[int, str]]:
     """(pid, start time) of a process and all that descend from it."""
-    now = table()
+    processes = read_process_table()
     members = {root}
-    while more := {pid for pid, (parent, _, _) in now.items() if parent in members} - members:
-        members |= more
-    return {(pid, now[pid][2]) for pid in members if pid in now}
+    while children := {pid for pid, (parent, _, _) in processes.items() if parent in members} - members:
+        members |= children
+    return {(pid, processes[pid][2]) for pid in members if pid in processes}
 
 
-def assert_gone(members: set[tuple[int, str]], before: tuple[str, str, str], alone: Sequence[str] = ()) -> None:
-    end = time.monotonic() + CLEAR_S
+def assert_cleaned_up(members: set[tuple[int, str]], before: tuple[str, str, str], prefix: Sequence[str] = ()) -> None:
+    deadline = time.monotonic() + CLEANUP_TIMEOUT_S
     while True:
-        now = table()
-        left = {pid for pid, start in members if pid in now and now[pid][2] == start and now[pid][1] != "Z"}
-        if not left and outside(alone) == before:
+        processes = read_process_table()
+        survivors = {
+            pid
+            for pid, start in members
+            if pid in processes and processes[pid][2] == start and processes[pid][1] != "Z"
+        }
+        if not survivors and snapshot_host(prefix) == before:
             return
-        assert time.monotonic() < end, (left, [Path(f"/proc/{p}/cmdline").read_bytes() for p in left])
+        assert time.monotonic() < deadline, (survivors, [Path(f"/proc/{p}/cmdline").read_bytes() for p in survivors])
         time.sleep(0.02)

@@ -10,9 +10,9 @@ import os
 from collections.abc import Iterable, Sequence
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.queries import write
+from tests.support.cluster.queries import write_file
 
-SERVICE = r"""#!/bin/bash
+SERVICE_SCRIPT = r"""#!/bin/bash
 name=${0##*/} pidfile=/run/${0##*/}.pid
 alive() { [ -s "$pidfile" ] && kill -0 "$(<"$pidfile")" 2>/dev/null; }
 case $1 in
@@ -40,12 +40,12 @@ class Ledger:
     """Installs the service `db` on `servers`, and reads what its instances wrote."""
 
     def __init__(self, cluster: Cluster, servers: Sequence[str]) -> None:
-        self._path, *links = (cluster.folder(node, "log") / "db.ledger" for node in servers)
+        self._path, *links = (cluster.directory(node, "log") / "db.ledger" for node in servers)
         self._path.touch()
         for link in links:
             os.link(self._path, link)
         for node in servers:
-            write(cluster.folder(node, "config") / "resource.d/db", SERVICE, 0o755)
+            write_file(cluster.directory(node, "config") / "resource.d/db", SERVICE_SCRIPT, 0o755)
 
     def records(self) -> list[str]:
         """Return the writer of each record in order, as "node/start time"."""

@@ -16,26 +16,26 @@ REQUIREMENTS = [
     pytest.mark.skipif(os.geteuid() != 0, reason="Pacemaker's processes change their user, which takes root"),
 ]
 NODES = ("node1", "node2", "node3")
-START_S = 60.0
+START_TIMEOUT_S = 60.0
 
 
-def mon(c: Cluster, node: str = "node1") -> str:
+def crm_mon(c: Cluster, node: str = "node1") -> str:
     return c.run(node, "crm_mon", "-1", "--output-as=xml").out
 
 
-def online(c: Cluster) -> set[str]:
-    return set(re.findall(r'<node name="([^"]*)" id="\d+" online="true" standby="false"', mon(c)))
+def online_nodes(c: Cluster) -> set[str]:
+    return set(re.findall(r'<node name="([^"]*)" id="\d+" online="true" standby="false"', crm_mon(c)))
 
 
-def where(c: Cluster) -> str:
+def website_owner(c: Cluster) -> str:
     """The node that runs the website, by Pacemaker's own word; "" while it is not whole."""
-    whole = re.search(r'<group id="website".*?</group>', mon(c), re.S)
-    found = re.findall(r'role="Started".*?<node name="([^"]*)"', whole[0], re.S) if whole else []
-    return str(found[0]) if len(found) == 2 and len(set(found)) == 1 else ""
+    match = re.search(r'<group id="website".*?</group>', crm_mon(c), re.S)
+    nodes = re.findall(r'role="Started".*?<node name="([^"]*)"', match[0], re.S) if match else []
+    return str(nodes[0]) if len(nodes) == 2 and len(set(nodes)) == 1 else ""
 
 
 def status(c: Cluster, node: str = "node1") -> dict[str, Any]:
-    done = c.hbctl(node, "status", "--json")
-    assert done.code == 0, done
-    found: dict[str, Any] = json.loads(done.out)
-    return found
+    result = c.hbctl(node, "status", "--json")
+    assert result.code == 0, result
+    parsed: dict[str, Any] = json.loads(result.out)
+    return parsed

@@ -22,26 +22,28 @@ T = TypeVar("T")
 GROUP = "192.168.100.100"  # the tutorial's one group is called by its address
 HOST = {"node1": "node1.xiaofei.com", "node2": "node2.xiaofei.com"}
 HBCORED = (sys.executable, "-m", "hbcore.cli.hbcored")
-MOVES = frozenset({"moving", "right-passed", "claiming", "taken-over", "group-stopped", "group-started", "yielded"})
+MOVE_CODES = frozenset(
+    {"moving", "right-passed", "claiming", "taken-over", "group-stopped", "group-started", "yielded"}
+)
 
 
-def until(what: Callable[[], T | None], timeout: float = 30.0, every: float = 0.05) -> T:
+def until(condition: Callable[[], T | None], timeout: float = 30.0, interval: float = 0.05) -> T:
     """Like `wait.until`, but poll less often and retry while a node's control socket is not there."""
-    return wait.until(what, timeout, every, retry_on=(OSError,))
+    return wait.until(condition, timeout, interval, retry_on=(OSError,))
 
 
 # -- what a node says of itself ----------------------------------------------------------------------------------------
 
 
-def group(c: Cluster, node: str) -> dict[str, Any]:
+def group_status(c: Cluster, node: str) -> dict[str, Any]:
     """The tutorial's one group, as this node sees it."""
-    (found,) = c.status(node)["groups"]
-    return dict(found)
+    (group,) = c.status(node)["groups"]
+    return dict(group)
 
 
-def why(c: Cluster, node: str) -> dict[str, str]:
+def placement_reasons(c: Cluster, node: str) -> dict[str, str]:
     """code -> sentence: why the group is where it is, or why it is not on this node."""
-    return {said["code"]: said["text"] for said in group(c, node)["why"]}
+    return {reason["code"]: reason["text"] for reason in group_status(c, node)["why"]}
 
 
 def alarms(c: Cluster, node: str) -> dict[str, str]:
@@ -49,79 +51,81 @@ def alarms(c: Cluster, node: str) -> dict[str, str]:
     return {alarm["code"]: alarm["text"] for alarm in c.status(node)["alarms"]}
 
 
-def heard(c: Cluster, node: str) -> str:
+def peer_contact(c: Cluster, node: str) -> str:
     """How this node hears the other: two-way, one-way, lost, left, never."""
-    (other,) = (n["heard"] for n in c.status(node)["nodes"] if n["heard"] != "self")
-    return str(other)
+    (contact,) = (n["heard"] for n in c.status(node)["nodes"] if n["heard"] != "self")
+    return str(contact)
 
 
 def events(c: Cluster, node: str, after: int = 0) -> list[dict[str, Any]]:
     """The events of this node alone with a higher id, oldest first. A new daemon begins at 1 again."""
-    found: Any = c.ask(node, "events", limit=1000)
+    all_events: Any = c.call_api(node, "events", limit=1000)
     name = c.status(node)["node"]
-    return [event for event in found if event["node"] == name and event["id"] > after]
+    return [event for event in all_events if event["node"] == name and event["id"] > after]
 
 
-def codes(c: Cluster, node: str, after: int = 0) -> list[str]:
+def event_codes(c: Cluster, node: str, after: int = 0) -> list[str]:
     return [event["code"] for event in events(c, node, after)]
 
 
-def told(c: Cluster, node: str, code: str, after: int = 0, timeout: float = 30.0) -> dict[str, Any]:
+def wait_event(c: Cluster, node: str, code: str, after: int = 0, timeout: float = 30.0) -> dict[str, Any]:
     """The first event of this code with a higher id, waited for."""
     return until(lambda: next((e for e in events(c, node, after) if e["code"] == code), None), timeout)
 
 
-def newest(c: Cluster, node: str) -> int:
+def last_event_id(c: Cluster, node: str) -> int:
     """The id of the newest event: what happens from now on is `events(c, node, newest)`."""
     return max((event["id"] for event in events(c, node)), default=0)
 
 
-def logged(c: Cluster, node: str) -> str:
+def read_ha_log(c: Cluster, node: str) -> str:
     """The node's own log file: it outlives the daemon."""
-    return (c.folder(node, "log") / "ha-log").read_text()
+    return (c.directory(node, "log") / "ha-log").read_text()
 
 
-def acquainted(c: Cluster) -> None:
+def wait_events_shared(c: Cluster) -> None:
     """Each node was told the other's events: their daemons can ask each other."""
-    until(lambda: all({e["node"] for e in _every_event(c, node)} == set(HOST.values()) for node in HOST), 40)
+    until(lambda: all({e["node"] for e in _all_events(c, node)} == set(HOST.values()) for node in HOST), 40)
 
 
-def _every_event(c: Cluster, node: str) -> Any:
-    return c.ask(node, "events", limit=1000)
+def _all_events(c: Cluster, node: str) -> Any:
+    return c.call_api(node, "events", limit=1000)
 
 
-def both_hear(c: Cluster, timeout: float = 30.0) -> None:
+def wait_two_way(c: Cluster, timeout: float = 30.0) -> None:
     """Returns when each node hears the other and is heard by it."""
-    until(lambda: [heard(c, node) for node in HOST] == ["two-way"] * 2, timeout)
+    until(lambda: [peer_contact(c, node) for node in HOST] == ["two-way"] * 2, timeout)
 
 
 def repair(c: Cluster) -> None:
     """The network is whole again, and both machines are on and run."""
     c.heal()
-    for node, state in c.do("state")["nodes"].items():
+    for node, state in c.call_lab("state")["nodes"].items():
         if state["frozen"]:
             c.thaw(node)
         if state["power"] == "off":
             c.power_on(node)
 
 
-def at_home(c: Cluster) -> None:
+def reset_cluster(c: Cluster) -> None:
     """Returns when the service is on node1 and both nodes hear each other: faults are mended, orders taken back."""
     repair(c)
-    both_hear(c)
-    orders: list[tuple[str, dict[str, Any]]] = [("online", {"node": host}) for host in HOST.values()]
-    orders += [(verb, {"group": GROUP}) for verb in ("group-start", "group-clear")]
-    for verb, about in orders:
+    wait_two_way(c)
+    commands: list[tuple[str, dict[str, Any]]] = [("online", {"node": host}) for host in HOST.values()]
+    commands += [(verb, {"group": GROUP}) for verb in ("group-start", "group-clear")]
+    for verb, params in commands:
         for node in HOST:
-            c.ask(node, "act", verb=verb, **about)  # refused where there is nothing to take back
-    until(lambda: group(c, "node1")["state"] == "started" and group(c, "node1")["node"] == HOST["node1"], 30)
+            c.call_api(node, "act", verb=verb, **params)  # refused where there is nothing to take back
+    until(
+        lambda: group_status(c, "node1")["state"] == "started" and group_status(c, "node1")["node"] == HOST["node1"], 30
+    )
     c.wait_served(by="node1", timeout=30)
 
 
 # -- verdicts ----------------------------------------------------------------------------------------------------------
 
 
-def own_ms(c: Cluster, gap: Mapping[str, Any]) -> float:
+def net_outage_ms(c: Cluster, gap: Mapping[str, Any]) -> float:
     """How long nobody answered, less what the machine itself stood still: twice, for what was under way begins anew."""
     return float(gap["ms"]) - 2 * c.stalls.longest_ms(gap["from"], gap["to"])
 
@@ -148,26 +152,26 @@ def assert_nothing_lost(report: Mapping[str, Any]) -> None:
 def assert_no_event(c: Cluster, node: str, unwanted: Collection[str], after: int = 0) -> None:
     """Assert that the node logged none of these event codes after event `after`, except during a measured stall."""
     to_monotonic = time.monotonic() - time.time()
-    found = [event for event in events(c, node, after) if event["code"] in unwanted]
-    unexplained = [event for event in found if not c.stalls.explains(event["at"] + to_monotonic)]
+    matching = [event for event in events(c, node, after) if event["code"] in unwanted]
+    unexplained = [event for event in matching if not c.stalls.explains(event["at"] + to_monotonic)]
     assert not unexplained, unexplained
 
 
 @contextmanager
-def judged(c: Cluster) -> Iterator[None]:
+def assert_no_split_brain(c: Cluster) -> Iterator[None]:
     """All that happens inside is captured on the switch: never two owners, by the capture and by the client's ARP."""
-    begun = time.monotonic()
-    with c.capture() as seen:
+    started = time.monotonic()
+    with c.capture() as capture:
         yield
-    assert seen["frames"] > 0, seen
-    assert_one_owner(seen)
-    assert_one_owner(c.report(begun))
+    assert capture["frames"] > 0, capture
+    assert_one_owner(capture)
+    assert_one_owner(c.report(started))
 
 
 # -- what is on a node -------------------------------------------------------------------------------------------------
 
 
-def web(c: Cluster, node: str = "node1") -> list[int]:
+def web_pids(c: Cluster, node: str = "node1") -> list[int]:
     """The service's processes."""
     return sorted(c.pids(node, "web"))
 
@@ -176,17 +180,17 @@ def has_address(c: Cluster, node: str) -> bool:
     return f" {VIP}/" in c.run(node, "ip", "-o", "addr", "show", "eth0").out
 
 
-def start_again(c: Cluster, node: str) -> None:
+def start_hbcored(c: Cluster, node: str) -> None:
     """hbcored as its init system would start it again; its exit status goes to `exit` in the log folder."""
-    log = c.folder(node, "log")
+    log = c.directory(node, "log")
     (log / "exit").unlink(missing_ok=True)
     (log / "boot").write_text(f"{shlex.join(HBCORED)} >>/var/log/hbcored.err 2>&1\necho $? >/var/log/exit\n")
     assert c.run(node, "sh", "-c", "setsid sh /var/log/boot </dev/null >/dev/null 2>&1 &").code == 0
 
 
-def write(path: Path, text: str, mode: int = 0o600) -> None:
+def write_file(path: Path, text: str, mode: int = 0o600) -> None:
     """A file as an administrator's editor leaves it: whole, by renaming."""
-    new = path.with_name(f".{path.name}.new")
-    new.write_text(text)
-    new.chmod(mode)
-    new.rename(path)
+    temporary = path.with_name(f".{path.name}.new")
+    temporary.write_text(text)
+    temporary.chmod(mode)
+    temporary.rename(path)

@@ -19,9 +19,9 @@ from typing import Self
 
 from tests.support.cluster.harness import Cluster
 
-SIZE = 384 << 20
-EVERY_S = 0.02
-LINK = "disk"  # in /etc/ha.d of each node: the same name on both, as on shared storage
+IMAGE_BYTES = 384 << 20
+POLL_INTERVAL_S = 0.02
+DISK_LINK = "disk"  # in /etc/ha.d of each node: the same name on both, as on shared storage
 
 
 def run(*argv: str) -> str:
@@ -31,26 +31,28 @@ def run(*argv: str) -> str:
 class SharedDisk:
     """While inside: the image is there, and who has it mounted is looked at all the time."""
 
-    def __init__(self, folder: Path, nodes: Sequence[str] = ("node1", "node2")) -> None:
-        self.image = folder / "shared.img"
+    def __init__(self, directory: Path, nodes: Sequence[str] = ("node1", "node2")) -> None:
+        self.image = directory / "shared.img"
         self.devices: dict[str, str] = dict.fromkeys(nodes, "")
-        self.double: list[str] = []  # when it was mounted twice, and where
-        self.looks = 0
-        self._end = threading.Event()
-        self._witness = threading.Thread(target=self._look_on, daemon=True)
+        self.double_mounts: list[str] = []  # when it was mounted twice, and where
+        self.poll_count = 0
+        self._stop = threading.Event()
+        self._monitor = threading.Thread(target=self._poll_mounts, daemon=True)
 
     def __enter__(self) -> Self:
         with self.image.open("wb") as file:
-            file.truncate(SIZE)
+            file.truncate(IMAGE_BYTES)
         run("mkfs.ext4", "-q", "-F", str(self.image))
         for node in self.devices:
             self.devices[node] = run("losetup", "--direct-io=on", "--find", "--show", str(self.image))
-        self._witness.start()
+        self._monitor.start()
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
-        self._end.set()
-        self._witness.join()
+    def __exit__(
+        self, exc_type: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None
+    ) -> None:
+        self._stop.set()
+        self._monitor.join()
         for device in filter(None, self.devices.values()):
             run("losetup", "--detach", device)
         self.image.unlink()
@@ -58,46 +60,46 @@ class SharedDisk:
     def attach(self, c: Cluster) -> None:
         """Each node finds its device under the same name."""
         for node, device in self.devices.items():
-            link = c.folder(node, "config") / LINK
+            link = c.directory(node, "config") / DISK_LINK
             link.unlink(missing_ok=True)
             link.symlink_to(device)
 
     @contextmanager
-    def filled(self) -> Iterator[Path]:
+    def mount_locally(self) -> Iterator[Path]:
         """Mounted here, to put something on it: where a service's own user can come."""
         device = next(iter(self.devices.values()))
-        with TemporaryDirectory(prefix="hbtui-disk-") as folder:
-            os.chmod(folder, 0o755)
-            run("mount", device, folder)
+        with TemporaryDirectory(prefix="hbtui-disk-") as mount_point:
+            os.chmod(mount_point, 0o755)
+            run("mount", device, mount_point)
             try:
-                os.chmod(folder, 0o755)
-                yield Path(folder)
+                os.chmod(mount_point, 0o755)
+                yield Path(mount_point)
             finally:
-                run("umount", folder)
+                run("umount", mount_point)
 
-    def check(self) -> str:
+    def fsck(self) -> str:
         """What fsck says; the file system must be mounted nowhere. AssertionError where it is damaged."""
-        done = subprocess.run(["fsck.ext4", "-fn", str(self.image)], check=False, capture_output=True, text=True)
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
+        result = subprocess.run(["fsck.ext4", "-fn", str(self.image)], check=False, capture_output=True, text=True)
+        assert result.returncode == 0, result.stdout + result.stderr
+        return result.stdout
 
-    def mounted(self) -> list[str]:
+    def mounted_on(self) -> list[str]:
         """The devices that are mounted in any mount namespace of this machine."""
-        numbers = {f"7:{os.minor(os.stat(device).st_rdev)}": node for node, device in self.devices.items()}
-        found, seen = set(), set()
+        node_by_device = {f"7:{os.minor(os.stat(device).st_rdev)}": node for node, device in self.devices.items()}
+        nodes, seen = set(), set()
         for pid in filter(str.isdigit, os.listdir("/proc")):
             with suppress(OSError):
-                space = os.stat(f"/proc/{pid}/ns/mnt").st_ino
-                if space in seen:
+                namespace = os.stat(f"/proc/{pid}/ns/mnt").st_ino
+                if namespace in seen:
                     continue
-                seen.add(space)
+                seen.add(namespace)
                 for line in Path(f"/proc/{pid}/mountinfo").read_text().splitlines():
-                    if (device := line.split()[2]) in numbers:
-                        found.add(numbers[device])
-        return sorted(found)
+                    if (device := line.split()[2]) in node_by_device:
+                        nodes.add(node_by_device[device])
+        return sorted(nodes)
 
-    def _look_on(self) -> None:
-        while not self._end.wait(EVERY_S):
-            self.looks += 1
-            if len(found := self.mounted()) > 1:
-                self.double.append(f"{time.monotonic():.3f}: {', '.join(found)}")
+    def _poll_mounts(self) -> None:
+        while not self._stop.wait(POLL_INTERVAL_S):
+            self.poll_count += 1
+            if len(nodes := self.mounted_on()) > 1:
+                self.double_mounts.append(f"{time.monotonic():.3f}: {', '.join(nodes)}")

@@ -27,15 +27,15 @@ LOAD_WORD, JUMP_IF_EQUAL, RETURN = 0x20, 0x15, 0x06
 def install_filter() -> int:
     """Intercept this process's sync calls, and return the file descriptor on which they are reported."""
     seccomp, fsync, fdatasync = SYSCALLS[os.uname().machine]
-    steps = (
+    instructions = (
         (LOAD_WORD, 0, 0, 0),  # the system call number
         (JUMP_IF_EQUAL, 2, 0, fsync),
         (JUMP_IF_EQUAL, 1, 0, fdatasync),
         (RETURN, 0, 0, RET_ALLOW),
         (RETURN, 0, 0, RET_USER_NOTIF),
     )
-    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
-    program = struct.pack("HP", len(steps), ctypes.addressof(code))
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *instruction) for instruction in instructions))
+    program = struct.pack("HP", len(instructions), ctypes.addressof(code))
     listener: int = ctypes.CDLL(None, use_errno=True).syscall(seccomp, SET_MODE_FILTER, FLAG_NEW_LISTENER, program)
     if listener < 0:
         raise OSError(ctypes.get_errno(), "seccomp")

@@ -14,14 +14,14 @@ import yaml
 from tests.support.paths import ROOT
 
 
-def copied(folder: Path) -> Path:
+def copy_source(directory: Path) -> Path:
     """Our code and the packages it imports, where everybody may read them, and the nodes of the lab see them."""
-    folder.mkdir()
-    shutil.copytree(ROOT / "hbcore", folder / "hbcore")  # with what is compiled, which nobody may write there
+    directory.mkdir()
+    shutil.copytree(ROOT / "hbcore", directory / "hbcore")  # with what is compiled, which nobody may write there
     for package in (msgspec, yaml, dbus_fast, cryptography):
         source = Path(str(package.__file__)).parent
-        shutil.copytree(source, folder / source.name)
+        shutil.copytree(source, directory / source.name)
     backend = importlib.util.find_spec("_cffi_backend")  # of cryptography
     assert backend is not None and backend.origin is not None
-    shutil.copy2(backend.origin, folder)
-    return folder
+    shutil.copy2(backend.origin, directory)
+    return directory

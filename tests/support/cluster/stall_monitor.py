@@ -19,20 +19,22 @@ from typing import Self
 
 from tests.support.paths import ROOT
 
-EVERY_S = 0.005
-SHORTEST_S = 0.02
+POLL_INTERVAL_S = 0.005
+MIN_STALL_S = 0.02
 PRIORITY = 20  # above pulse's
-DISRUPTIVE_S = 0.05  # the guard's ticket in profile standard: after such a stall the kernel rightly refuses a renewal
+DISRUPTIVE_STALL_S = (
+    0.05  # the guard's ticket in profile standard: after such a stall the kernel rightly refuses a renewal
+)
 RECOVERY_S = 1.0  # to reopen a lapsed lease, and for the client to give up the requests that it sent meanwhile
 FAILOVER_STALL_S = 0.3  # the lease in profile standard: after such a stall the peer may rightly take over
 FAILOVER_RECOVERY_S = 5.0  # for that takeover and the failback
 
 
-class Stalls:
+class StallMonitor:
     """Record machine stalls while the context is open. All times are CLOCK_MONOTONIC seconds."""
 
     def __init__(self) -> None:
-        self._seen: list[tuple[float, float]] = []  # from, to
+        self._stalls: list[tuple[float, float]] = []  # from, to
 
     def __enter__(self) -> Self:
         argv = [sys.executable, "-m", "tests.support.cluster.stall_monitor"]
@@ -48,14 +50,16 @@ class Stalls:
     def _read(self) -> None:
         assert self._process.stdout is not None
         for line in self._process.stdout:
-            begun, ended = map(float, line.split())
-            self.add(begun, ended)
+            start, end = map(float, line.split())
+            self.add(start, end)
 
-    def add(self, begun: float, ended: float) -> None:
+    def add(self, start: float, end: float) -> None:
         """Record a stall, such as one that another real-time observer measured."""
-        self._seen.append((begun, ended))
+        self._stalls.append((start, end))
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
+    def __exit__(
+        self, exc_type: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None
+    ) -> None:
         self.close()
 
     def close(self) -> None:
@@ -68,24 +72,24 @@ class Stalls:
 
     def longest_ms(self, since: float, until: float = float("inf")) -> float:
         """The longest one that reached into this time; 0 where there was none of 20 ms."""
-        found = [ended - begun for begun, ended in list(self._seen) if ended > since and begun < until]
-        return round(max(found, default=0.0) * 1000, 1)
+        durations = [end - start for start, end in list(self._stalls) if end > since and start < until]
+        return round(max(durations, default=0.0) * 1000, 1)
 
     def undisturbed(self, since: float, until: float) -> list[tuple[float, float]]:
         """Return the parts of this period that lie outside every disruptive stall and the recovery from it."""
         periods = []
-        for begun, ended in sorted(self._seen):
-            if ended - begun < DISRUPTIVE_S or begun > until:
+        for start, end in sorted(self._stalls):
+            if end - start < DISRUPTIVE_STALL_S or start > until:
                 continue
-            if since < begun:
-                periods.append((since, begun))
-            since = max(since, ended + (RECOVERY_S if ended - begun < FAILOVER_STALL_S else FAILOVER_RECOVERY_S))
+            if since < start:
+                periods.append((since, start))
+            since = max(since, end + (RECOVERY_S if end - start < FAILOVER_STALL_S else FAILOVER_RECOVERY_S))
         return [*periods, (since, until)] if since <= until else periods
 
     def first_disruption(self, since: float) -> float:
         """Return when the first disruptive stall after `since` began, or infinity if there was none."""
-        found = (begun for begun, ended in list(self._seen) if begun > since and ended - begun >= DISRUPTIVE_S)
-        return min(found, default=float("inf"))
+        starts = (start for start, end in list(self._stalls) if start > since and end - start >= DISRUPTIVE_STALL_S)
+        return min(starts, default=float("inf"))
 
     def explains(self, moment: float) -> bool:
         """Return whether this moment lies in a disruptive stall or the recovery from it."""
@@ -95,28 +99,28 @@ class Stalls:
 def main() -> None:
     """Until stdin ends."""
     first, *others = sorted(os.sched_getaffinity(0))
-    children = [child for cpu in others if (child := _fork(cpu))]
-    _watch(first)
+    children = [child for cpu in others if (child := _fork_watcher(cpu))]
+    _watch_cpu(first)
     for child in children:
         os.waitpid(child, 0)
 
 
-def _fork(cpu: int) -> int:
+def _fork_watcher(cpu: int) -> int:
     if child := os.fork():
         return child
-    _watch(cpu)
+    _watch_cpu(cpu)
     os._exit(0)
 
 
-def _watch(cpu: int) -> None:
+def _watch_cpu(cpu: int) -> None:
     os.sched_setaffinity(0, {cpu})
     with suppress(OSError):
         os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(PRIORITY))
     os.write(1, b"ready\n")
     last = time.monotonic()
-    while not select.select([sys.stdin], [], [], EVERY_S)[0]:
+    while not select.select([sys.stdin], [], [], POLL_INTERVAL_S)[0]:
         now = time.monotonic()
-        if now - last > SHORTEST_S:
+        if now - last > MIN_STALL_S:
             os.write(1, f"{last} {now}\n".encode())  # whole: several write to one pipe
         last = now
 

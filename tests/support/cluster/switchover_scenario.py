@@ -19,7 +19,7 @@ from tests.support.paths import ROOT
 TEMPLATE = ROOT / "hbcore/lab/ha.d"
 
 # Stands before the service's script as `httpd`, and writes when each start and stop began and ended.
-CLOCKED = """#!/bin/bash
+TIMING_WRAPPER = """#!/bin/bash
 # httpd, with a clock: "word began ended" (unix seconds) to /var/log/httpd.times
 began=$EPOCHREALTIME
 /etc/ha.d/resource.d/httpd.real "$@"
@@ -29,7 +29,7 @@ exit $code
 """
 
 
-class Move(Struct, frozen=True):
+class SwitchoverResult(Struct, frozen=True):
     """One planned move; all in ms. Outages count whatever the client itself paused. `stop` and `start`: what the
     service's own script took."""
 
@@ -42,17 +42,17 @@ class Move(Struct, frozen=True):
     settled: float
 
 
-def clocked(folder: Path) -> Path:
+def write_timed_config(directory: Path) -> Path:
     """A configuration as the lab's, whose script is clocked."""
-    config = folder / "ha.d"
+    config = directory / "ha.d"
     shutil.copytree(TEMPLATE, config)
     script = config / "resource.d/httpd"
     script.rename(script.with_name("httpd.real"))
-    script.write_text(CLOCKED)
+    script.write_text(TIMING_WRAPPER)
     return config
 
 
-def orders() -> Iterator[tuple[tuple[str, ...], str, str]]:
+def switchover_commands() -> Iterator[tuple[tuple[str, ...], str, str]]:
     """(words for hbctl, on which node it is typed, where the service is afterwards), for ever, from node1 on."""
     while True:
         yield ("takeover",), "node2", "node2"
@@ -65,34 +65,34 @@ def orders() -> Iterator[tuple[tuple[str, ...], str, str]]:
         yield ("group", "clear", "192.168.100.100"), "node1", "node1"
 
 
-def move(c: Cluster, words: tuple[str, ...], typed_on: str, to: str) -> Move:
+def switch_over(c: Cluster, args: tuple[str, ...], run_on: str, to: str) -> SwitchoverResult:
     """Gives one order with --wait, and measures until the service is steady where it was sent."""
-    before = {node: len(times(c, node)) for node in HOST}
-    begun = c.do("heal")["at"]  # nothing is cut: the mark only
-    done = c.hbctl(typed_on, *words, "--wait", timeout=60)
-    assert done.code == 0, (words, done)
-    settled = c.do("heal")["at"] - begun
+    before = {node: len(read_script_calls(c, node)) for node in HOST}
+    started = c.call_lab("heal")["at"]  # nothing is cut: the mark only
+    result = c.hbctl(run_on, *args, "--wait", timeout=60)
+    assert result.code == 0, (args, result)
+    settled_s = c.call_lab("heal")["at"] - started
     c.wait_served(by=to, timeout=30, steady=0.4)
-    report = c.report(begun)
+    report = c.report(started)
     assert not report["two_owners"], report["conflicts"]
-    assert [owner["node"] for owner in report["owners"]][-1] == to, (words, report)
-    there = next(node for node in HOST if node != to)
-    stop = until(lambda: took(times(c, there)[before[there] :], "stop"))
-    start = until(lambda: took(times(c, to)[before[to] :], "start"))
-    return Move(
-        " ".join(words), to, report["echo"]["ms"], report["page"]["ms"], round(stop, 1), round(start, 1),
-        round(settled * 1000, 1),
+    assert [owner["node"] for owner in report["owners"]][-1] == to, (args, report)
+    source = next(node for node in HOST if node != to)
+    stop_ms = until(lambda: last_duration_ms(read_script_calls(c, source)[before[source] :], "stop"))
+    start_ms = until(lambda: last_duration_ms(read_script_calls(c, to)[before[to] :], "start"))
+    return SwitchoverResult(
+        " ".join(args), to, report["echo"]["ms"], report["page"]["ms"], round(stop_ms, 1), round(start_ms, 1),
+        round(settled_s * 1000, 1),
     )  # fmt: skip
 
 
-def times(c: Cluster, node: str) -> list[tuple[str, float, float]]:
+def read_script_calls(c: Cluster, node: str) -> list[tuple[str, float, float]]:
     """(word, began, ended) of all calls of the clocked script on this node."""
-    path = c.folder(node, "log") / "httpd.times"
+    path = c.directory(node, "log") / "httpd.times"
     lines = path.read_text().splitlines() if path.exists() else []
-    return [(word, float(began), float(ended)) for word, began, ended in map(str.split, lines)]
+    return [(operation, float(start), float(end)) for operation, start, end in map(str.split, lines)]
 
 
-def took(calls: list[tuple[str, float, float]], word: str) -> float:
+def last_duration_ms(calls: list[tuple[str, float, float]], operation: str) -> float:
     """ms of the last such call, 0 where there is none (yet)."""
-    found = [(ended - began) * 1000 for called, began, ended in calls if called == word]
-    return found[-1] if found else 0.0
+    durations = [(end - start) * 1000 for name, start, end in calls if name == operation]
+    return durations[-1] if durations else 0.0

@@ -15,26 +15,26 @@ from pathlib import Path
 from msgspec import Struct, field
 
 from tests.support.cluster.harness import TUTORIAL, VIP
-from tests.support.cluster.shared_disk import LINK, SharedDisk
+from tests.support.cluster.shared_disk import DISK_LINK, SharedDisk
 from tests.support.paths import ROOT
 
-FILES = ROOT / "tests/data/setups"
-SECOND = "192.168.100.101"
-MOUNT = "/srv/data"  # not /srv: this tree may lie there, and would be covered
-OWN = "/etc/ha.d/www"  # pages on each node's own disk
-SHARED = f"{MOUNT}/www"
-IP = f"{VIP}/24/eth0/192.168.100.255"
-DISK = f"Filesystem::/etc/ha.d/{LINK}::{MOUNT}::ext4"
-DATABASE = (
-    f"ocf:heartbeat:mysql::config=/etc/ha.d/my.cnf::datadir={MOUNT}/mysql::log=/var/log/mysql.log"
+DATA_DIR = ROOT / "tests/data/setups"
+SECOND_VIP = "192.168.100.101"
+MOUNT_POINT = "/srv/data"  # not /srv: this tree may lie there, and would be covered
+LOCAL_DOCROOT = "/etc/ha.d/www"  # pages on each node's own disk
+SHARED_DOCROOT = f"{MOUNT_POINT}/www"
+VIP_RESOURCE = f"{VIP}/24/eth0/192.168.100.255"
+DISK_RESOURCE = f"Filesystem::/etc/ha.d/{DISK_LINK}::{MOUNT_POINT}::ext4"
+MYSQL_RESOURCE = (
+    f"ocf:heartbeat:mysql::config=/etc/ha.d/my.cnf::datadir={MOUNT_POINT}/mysql::log=/var/log/mysql.log"
     "::socket=/run/mysqld/mysqld.sock::pid=/run/mysqld/mysqld.pid"
 )
-PHP = """LoadModule php_module {module}
+PHP_CONF = """LoadModule php_module {module}
 <FilesMatch "\\.php$">
     SetHandler application/x-httpd-php
 </FilesMatch>
 """
-TABLES = """FLUSH PRIVILEGES;
+SCHEMA_SQL = """FLUSH PRIVILEGES;
 CREATE DATABASE site;
 USE site;
 CREATE TABLE posts (number INT PRIMARY KEY, node VARCHAR(80), at TIMESTAMP DEFAULT CURRENT_TIMESTAMP) ENGINE=InnoDB;
@@ -57,60 +57,68 @@ class Setup(Struct, frozen=True):
 
 
 SETUPS = {
-    "a": Setup((f"node1.xiaofei.com {IP} {apache()}",), {VIP: OWN}),
-    "b": Setup((f"node1.xiaofei.com {IP} {DISK} {apache()}",), {VIP: SHARED}),
-    "c": Setup((f"node1.xiaofei.com {IP} {DISK} {DATABASE}",), database=True),
+    "a": Setup((f"node1.xiaofei.com {VIP_RESOURCE} {apache()}",), {VIP: LOCAL_DOCROOT}),
+    "b": Setup((f"node1.xiaofei.com {VIP_RESOURCE} {DISK_RESOURCE} {apache()}",), {VIP: SHARED_DOCROOT}),
+    "c": Setup((f"node1.xiaofei.com {VIP_RESOURCE} {DISK_RESOURCE} {MYSQL_RESOURCE}",), database=True),
     "d": Setup(
-        (f"node1.xiaofei.com {IP} {apache()}", f"node2.xiaofei.com {SECOND}/24/eth0 {apache(SECOND)}"),
-        {VIP: OWN, SECOND: OWN},
+        (
+            f"node1.xiaofei.com {VIP_RESOURCE} {apache()}",
+            f"node2.xiaofei.com {SECOND_VIP}/24/eth0 {apache(SECOND_VIP)}",
+        ),
+        {VIP: LOCAL_DOCROOT, SECOND_VIP: LOCAL_DOCROOT},
     ),
-    "e": Setup((f"node1.xiaofei.com {IP} {DISK} {DATABASE} {apache()}",), {VIP: SHARED}, database=True, php=True),
+    "e": Setup(
+        (f"node1.xiaofei.com {VIP_RESOURCE} {DISK_RESOURCE} {MYSQL_RESOURCE} {apache()}",),
+        {VIP: SHARED_DOCROOT},
+        database=True,
+        php=True,
+    ),
 }
 
 
-def configuration(setup: Setup, folder: Path) -> Path:
+def write_setup_config(setup: Setup, directory: Path) -> Path:
     """A folder for both nodes' /etc/ha.d: the tutorial's ha.cf and authkeys, and what the setup needs."""
-    place = folder / "ha.d"
-    shutil.copytree(TUTORIAL, place)
-    (place / "haresources").write_text("".join(f"{line}\n" for line in setup.groups))
-    template = (FILES / "apache2.conf").read_text()
-    for address, pages in setup.sites.items():
-        text = template.replace("ADDRESS", address).replace("PAGES", pages)
+    config_dir = directory / "ha.d"
+    shutil.copytree(TUTORIAL, config_dir)
+    (config_dir / "haresources").write_text("".join(f"{line}\n" for line in setup.groups))
+    template = (DATA_DIR / "apache2.conf").read_text()
+    for address, docroot in setup.sites.items():
+        text = template.replace("ADDRESS", address).replace("PAGES", docroot)
         if setup.php:
             (module,) = Path("/usr/lib/apache2/modules").glob("libphp*.so")
-            text += PHP.format(module=module)
-        (place / f"apache-{address}.conf").write_text(text)
-    shutil.copytree(FILES, place / "www", ignore=shutil.ignore_patterns("*.conf", "*.cnf", "*.php"))
+            text += PHP_CONF.format(module=module)
+        (config_dir / f"apache-{address}.conf").write_text(text)
+    shutil.copytree(DATA_DIR, config_dir / "www", ignore=shutil.ignore_patterns("*.conf", "*.cnf", "*.php"))
     if setup.database:
-        shutil.copy(FILES / "my.cnf", place)
-    return place
+        shutil.copy(DATA_DIR / "my.cnf", config_dir)
+    return config_dir
 
 
-def strong(folder: Path, source: Path) -> Path:
+def copy_with_strong_key(directory: Path, source: Path) -> Path:
     """A copy of a configuration, with a key by which nodes may change each other."""
-    place = folder / "ha.d"
-    shutil.copytree(source, place)
-    (place / "authkeys").write_text("auth 1\n1 sha256 00112233445566778899aabbccddeeff\n")
-    return place
+    config_dir = directory / "ha.d"
+    shutil.copytree(source, config_dir)
+    (config_dir / "authkeys").write_text("auth 1\n1 sha256 00112233445566778899aabbccddeeff\n")
+    return config_dir
 
 
-def fill(setup: Setup, disk: SharedDisk) -> None:
+def populate_disk(setup: Setup, disk: SharedDisk) -> None:
     """What the services find on the shared disk at their first start."""
-    with disk.filled() as place:
-        pages = place / "www"
-        pages.mkdir()
-        shutil.copy(FILES / ("index.php" if setup.php else "index.html"), pages)
+    with disk.mount_locally() as mount_point:
+        docroot = mount_point / "www"
+        docroot.mkdir()
+        shutil.copy(DATA_DIR / ("index.php" if setup.php else "index.html"), docroot)
         if setup.database:
-            tables(place / "mysql")
+            init_database(mount_point / "mysql")
 
 
-def tables(data: Path) -> None:
+def init_database(data_dir: Path) -> None:
     """MariaDB's, with an empty one for the page."""
-    options = ["--no-defaults", f"--datadir={data}", "--user=mysql", "--innodb-log-file-size=16M"]
+    options = ["--no-defaults", f"--datadir={data_dir}", "--user=mysql", "--innodb-log-file-size=16M"]
     install = ["mariadb-install-db", *options, "--auth-root-authentication-method=normal", "--skip-test-db"]
     subprocess.run(install, check=True, capture_output=True, timeout=120)
     subprocess.run(
         ["/usr/sbin/mariadbd", *options, "--bootstrap"],
-        input=TABLES.encode(), check=True, capture_output=True, timeout=60,
+        input=SCHEMA_SQL.encode(), check=True, capture_output=True, timeout=60,
     )  # fmt: skip
-    assert os.path.isdir(data / "site")
+    assert os.path.isdir(data_dir / "site")

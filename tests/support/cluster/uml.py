@@ -38,8 +38,8 @@ NET = "192.168.100"
 PING, PING_MAC = f"{NET}.254", b"\x02\x68\x62\0\0\xfe"
 OBSERVER, OBSERVER_MAC = f"{NET}.201", b"\x02\x68\x62\0\0\xc9"
 IPV4, ECHO_PING = b"\x08\x00", socket.inet_aton(PING) + b"\x08"
-ASK_S = 0.05
-BOOT_S, RUN_S, END_S = 120.0, 180.0, 5.0
+PROBE_INTERVAL_S = 0.05
+BOOT_TIMEOUT_S, RUN_TIMEOUT_S, KILL_TIMEOUT_S = 120.0, 180.0, 5.0
 FIRST_FD = 40  # of the wires, out of everybody's way
 MEMORY = "256M"  # two generations of hbcored, side by side, and a systemd; with 160M the kernel ended one of them
 # Of hbcored in the guests one and two; its log is to be read from here.
@@ -52,16 +52,16 @@ initdead 6
 """
 
 # Scripts for `run`. The files are the host's, and belong to whoever runs the test.
-OWN = "cp -r /run/host/ha.d /run/ && chown -R root: /run/ha.d"
+COPY_CONFIG = "cp -r /run/host/ha.d /run/ && chown -R root: /run/ha.d"
 HBCORED = "python -m hbcore.cli.hbcored --config /run/ha.d --state /run/state"
-MODULES = """mkdir -p /lib/modules && ln -sfn /usr/lib/uml/modules/$(uname -r) /lib/modules/$(uname -r)
+LOAD_MODULES = """mkdir -p /lib/modules && ln -sfn /usr/lib/uml/modules/$(uname -r) /lib/modules/$(uname -r)
 for module in %s; do modprobe $module || exit; done
 """
-SOFTDOG = (MODULES % "softdog").replace("modprobe $module", "modprobe $module nowayout=0")
+LOAD_SOFTDOG = (LOAD_MODULES % "softdog").replace("modprobe $module", "modprobe $module nowayout=0")
 FREEZE = "for pid in $(pgrep -f hbcore); do kill -STOP $pid; done"
 
 # Its first program: the host's files below, read only, a tmpfs on top; then what is put into the folder, one at a time.
-INIT = """#!/bin/sh
+INIT_SCRIPT = """#!/bin/sh
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 mount -t proc proc /proc
 read -r _ _ version _ </proc/version
@@ -94,10 +94,10 @@ while :; do
 done
 END
 """
-ALONE = "exec sh /run/loop.sh\n"  # the loop is the guest's first program
+EXEC_LOOP = "exec sh /run/loop.sh\n"  # the loop is the guest's first program
 
 # Or systemd is, with a bus; the loop is one of its services.
-SYSTEMD = """mkdir -p /dev/shm /dev/pts
+EXEC_SYSTEMD = """mkdir -p /dev/shm /dev/pts
 rm -f /etc/hostname && echo $HOST_NAME >/etc/hostname
 cat >/etc/systemd/system/hbtui.target <<END
 [Unit]
@@ -114,7 +114,7 @@ exec /lib/systemd/systemd --unit=hbtui.target --log-target=console --show-status
 """
 
 
-class Wire(threading.Thread):
+class Hub(threading.Thread):
     """A hub with a ping node and an observer on it. `sightings`: who answered the observer, by MAC and question."""
 
     def __init__(self, ports: Sequence[socket.socket], address: str) -> None:
@@ -122,71 +122,71 @@ class Wire(threading.Thread):
         self.sightings: list[OwnerSighting] = []
         self._address = address
         self._ports = list(ports)
-        self.cut: frozenset[socket.socket] = frozenset()  # nothing comes from these, nor gets to them
+        self.unplugged: frozenset[socket.socket] = frozenset()  # nothing comes from these, nor gets to them
         self.loss = 0.0  # the share of the guests' frames that is dropped
         self.gateway_up = True
         self.ping_interval_s = 0.0  # the gateway answers at most one echo request per interval
-        self._answered_at = 0.0
-        self._question = 0
-        self._over = threading.Event()
+        self._last_pong_at = 0.0
+        self._probe_round = 0
+        self._stopping = threading.Event()
 
     def run(self) -> None:
-        with selectors.DefaultSelector() as ready:
+        with selectors.DefaultSelector() as selector:
             for number, port in enumerate(self._ports):
                 port.setblocking(False)
-                ready.register(port, selectors.EVENT_READ, number)
+                selector.register(port, selectors.EVENT_READ, number)
             due = time.monotonic()
-            while not self._over.is_set():
-                for key, _ in ready.select(max(0.0, due - time.monotonic())):
+            while not self._stopping.is_set():
+                for key, _ in selector.select(max(0.0, due - time.monotonic())):
                     port = self._ports[key.data]
-                    if not self._carry(port):
-                        ready.unregister(port)
+                    if not self._forward(port):
+                        selector.unregister(port)
                 if time.monotonic() >= due:
-                    due = time.monotonic() + ASK_S
-                    self._question += 1
+                    due = time.monotonic() + PROBE_INTERVAL_S
+                    self._probe_round += 1
                     self._send(arp_frames.build_request(OBSERVER_MAC, OBSERVER, self._address), self._ports)
 
     def stop(self) -> None:
-        self._over.set()
+        self._stopping.set()
         self.join()
 
-    def _carry(self, port: socket.socket) -> bool:
+    def _forward(self, port: socket.socket) -> bool:
         """One frame to all others; False where the machine is off."""
         try:
             frame = port.recv(65536)
         except OSError:
             frame = b""
-        if frame and port not in self.cut and random.random() >= self.loss:
+        if frame and port not in self.unplugged and random.random() >= self.loss:
             self._send(frame, [other for other in self._ports if other is not port])
-            self._hear(frame, port)
+            self._handle_frame(frame, port)
         return bool(frame)
 
     def _send(self, frame: bytes, ports: Sequence[socket.socket]) -> None:
-        for port in (port for port in ports if port not in self.cut):
+        for port in (port for port in ports if port not in self.unplugged):
             with suppress(OSError):  # its queue is full, or it is off: lost, as on a wire
                 port.send(frame)
 
-    def _hear(self, frame: bytes, port: socket.socket) -> None:
-        spoken = arp_frames.parse_frame(frame)
-        if spoken is not None and spoken.op == arp_frames.REQUEST and spoken.target_ip == PING:
+    def _handle_frame(self, frame: bytes, port: socket.socket) -> None:
+        packet = arp_frames.parse_frame(frame)
+        if packet is not None and packet.op == arp_frames.REQUEST and packet.target_ip == PING:
             if self.gateway_up:
                 self._send(
-                    arp_frames.build_frame(arp_frames.REPLY, PING_MAC, PING, spoken.sender_ip, spoken.sender_mac),
+                    arp_frames.build_frame(arp_frames.REPLY, PING_MAC, PING, packet.sender_ip, packet.sender_mac),
                     [port],
                 )
-        elif spoken is not None and spoken.sender_ip == self._address:
-            asked = self._question if frame[:6] == OBSERVER_MAC else 0
-            self.sightings.append(OwnerSighting(time.monotonic(), spoken.sender_mac.hex(":"), asked))
+        elif packet is not None and packet.sender_ip == self._address:
+            probe_round = self._probe_round if frame[:6] == OBSERVER_MAC else 0
+            self.sightings.append(OwnerSighting(time.monotonic(), packet.sender_mac.hex(":"), probe_round))
         elif frame[12:14] == IPV4 and (frame[23], frame[30:35]) == (socket.IPPROTO_ICMP, ECHO_PING):
             self._answer_ping(frame, port)
 
     def _answer_ping(self, frame: bytes, port: socket.socket) -> None:
-        if self.gateway_up and time.monotonic() >= self._answered_at + self.ping_interval_s:
-            self._answered_at = time.monotonic()
-            self._send(pong(frame), [port])
+        if self.gateway_up and time.monotonic() >= self._last_pong_at + self.ping_interval_s:
+            self._last_pong_at = time.monotonic()
+            self._send(build_echo_reply(frame), [port])
 
 
-def pong(frame: bytes) -> bytes:
+def build_echo_reply(frame: bytes) -> bytes:
     """The answer to an echo request."""
     icmp = bytearray(frame[34 : 14 + int.from_bytes(frame[16:18], "big")])
     icmp[0], icmp[2:4] = 0, bytes(2)
@@ -194,75 +194,79 @@ def pong(frame: bytes) -> bytes:
     total = sum(words) + (icmp[-1] << 8 if len(icmp) % 2 else 0)
     total = (total & 0xFFFF) + (total >> 16)
     icmp[2:4] = struct.pack("!H", ~(total + (total >> 16)) & 0xFFFF)
-    head = frame[6:12] + PING_MAC + frame[12:26] + frame[30:34] + frame[26:30]
-    return head + bytes(icmp)
+    headers = frame[6:12] + PING_MAC + frame[12:26] + frame[30:34] + frame[26:30]
+    return headers + bytes(icmp)
 
 
-class Machines:
+class UmlCluster:
     """`names`: of the guests, the first is .1. `folder(name)` is /run/host there. `systemd`: the first program."""
 
     def __init__(
-        self, names: Sequence[str], place: Path, address: str, environment: Mapping[str, str] = {},
+        self, names: Sequence[str], directory: Path, address: str, environment: Mapping[str, str] = {},
         *, systemd: bool = False,
     ) -> None:  # fmt: skip
-        self._names, self._place = list(names), place
-        self._preloaded = place / "uml_registers.so"
+        self._names, self._directory = list(names), directory
+        self._preload_library = directory / "uml_registers.so"
         self._environment = dict(environment)
-        self._init = INIT + (SYSTEMD if systemd else ALONE)
-        self._pairs = [socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET) for _ in names]
+        self._init_script = INIT_SCRIPT + (EXEC_SYSTEMD if systemd else EXEC_LOOP)
+        self._socket_pairs = [socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET) for _ in names]
         self._guests: dict[str, subprocess.Popen[bytes]] = {}
         self._reapers: dict[str, subprocess.Popen[bytes]] = {}
-        for ends in self._pairs:
+        for ends in self._socket_pairs:
             for end in ends:
                 end.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 20)
-        self.wire = Wire([ours for ours, _ in self._pairs], address)
+        self.hub = Hub([hub_end for hub_end, _ in self._socket_pairs], address)
         self.macs = {f"02:68:62:00:00:{n:02x}": name for n, name in enumerate(names, 1)}
 
-    def folder(self, name: str) -> Path:
-        return self._place / name
+    def directory(self, name: str) -> Path:
+        return self._directory / name
 
     def __enter__(self) -> Self:
-        self._place.mkdir(parents=True, exist_ok=True)
+        self._directory.mkdir(parents=True, exist_ok=True)
         source = Path(__file__).with_name("uml_registers.c")
-        subprocess.run(["cc", "-shared", "-fPIC", "-O2", "-o", self._preloaded, source], check=True)
+        subprocess.run(["cc", "-shared", "-fPIC", "-O2", "-o", self._preload_library, source], check=True)
         for number, name in enumerate(self._names):
             self._start(number, name)
-        self.wire.start()
+        self.hub.start()
         for name in self._names:
-            self._await(name, "up", BOOT_S)
+            self._wait_for_file(name, "up", BOOT_TIMEOUT_S)
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
+    def __exit__(
+        self, exc_type: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None
+    ) -> None:
         for name in self._names:  # shown by pytest where the test failed; a fixture does not learn that it did
             for log in ("ha-log", "hbcored.err", "console"):
-                if (path := self.folder(name) / log).exists():
+                if (path := self.directory(name) / log).exists():
                     print(f"--- {name} {log}", *path.read_text(errors="replace").splitlines()[-40:], sep="\n")
         for name in list(self._guests):
             self.power_off(name)
-        if self.wire.is_alive():
-            self.wire.stop()
-        for ends in self._pairs:
+        if self.hub.is_alive():
+            self.hub.stop()
+        for ends in self._socket_pairs:
             for end in ends:
                 end.close()
 
     def _start(self, number: int, name: str) -> None:
-        folder = self.folder(name)
-        folder.mkdir(parents=True, exist_ok=True)
-        init = folder / "init"
-        init.write_text(self._init)
+        directory = self.directory(name)
+        directory.mkdir(parents=True, exist_ok=True)
+        init = directory / "init"
+        init.write_text(self._init_script)
         init.chmod(0o755)
-        fd = fcntl.fcntl(self._pairs[number][1], fcntl.F_DUPFD, FIRST_FD)  # dup2 would close what has that number
+        fd = fcntl.fcntl(
+            self._socket_pairs[number][1], fcntl.F_DUPFD, FIRST_FD
+        )  # dup2 would close what has that number
         mac = next(mac for mac, owner in self.macs.items() if owner == name)
         argv = ["linux.uml", f"mem={MEMORY}", f"umid=hbtui-{os.getpid()}-{name}", f"init={init}", "ro"]
         argv += ["root=/dev/root", "rootfstype=hostfs", "rootflags=/", "panic=-1", "noreboot"]
         argv += ["con=null", "con0=null,fd:1", "ssl=null"]
-        argv += [f"vec0:transport=fd,fd={fd},mac={mac},vec=0,gro=0", f"uml_dir={folder}"]
+        argv += [f"vec0:transport=fd,fd={fd},mac={mac},vec=0,gro=0", f"uml_dir={directory}"]
         argv += [f"PROGRAMS={' '.join(map(str, list_python_dirs()))}"]
-        argv += [f"HOST_FOLDER={folder}", f"HOST_NAME={name}", f"HOST_ADDRESS={NET}.{number + 1}"]
-        with (folder / "console").open("wb") as console:
+        argv += [f"HOST_FOLDER={directory}", f"HOST_NAME={name}", f"HOST_ADDRESS={NET}.{number + 1}"]
+        with (directory / "console").open("wb") as console:
             self._guests[name] = subprocess.Popen(
                 argv, stdin=subprocess.DEVNULL, stdout=console, stderr=subprocess.STDOUT, pass_fds=(fd,),
-                env={**os.environ, "TMPDIR": "/dev/shm", "LD_PRELOAD": str(self._preloaded)}, start_new_session=True,
+                env={**os.environ, "TMPDIR": "/dev/shm", "LD_PRELOAD": str(self._preload_library)}, start_new_session=True,
             )  # fmt: skip
         os.close(fd)
         # The pipe closes however this process ends, so an interrupted or killed test leaves no guest running.
@@ -270,38 +274,38 @@ class Machines:
             ["sh", "-c", f"read _; kill -KILL -{self._guests[name].pid}"], stdin=subprocess.PIPE, start_new_session=True
         )
 
-    def _await(self, name: str, file: str, seconds: float) -> Path:
-        path, end = self.folder(name) / file, time.monotonic() + seconds
+    def _wait_for_file(self, name: str, file: str, seconds: float) -> Path:
+        path, deadline = self.directory(name) / file, time.monotonic() + seconds
         while not path.exists():
             status = self._guests[name].poll()
             assert status is None, f"{name} ended by itself: {status}"
-            assert time.monotonic() < end, f"{name}: no {file} within {seconds} s"
+            assert time.monotonic() < deadline, f"{name}: no {file} within {seconds} s"
             time.sleep(0.02)
         return path
 
     def run(self, name: str, script: str) -> str:
         """A shell script in the guest, what it said. It has to end."""
-        folder = self.folder(name)
-        (folder / "done").unlink(missing_ok=True)
+        directory = self.directory(name)
+        (directory / "done").unlink(missing_ok=True)
         exports = {"PYTHONPATH": str(ROOT), "PATH": f"{Path(sys.executable).parent}:/usr/sbin:/usr/bin:/sbin:/bin"}
         lines = [f"export {key}={shlex.quote(value)}" for key, value in {**exports, **self._environment}.items()]
-        (folder / "new").write_text("\n".join([*lines, script, ""]))
-        (folder / "new").rename(folder / "go")
-        return self._await(name, "done", RUN_S).read_text()
+        (directory / "new").write_text("\n".join([*lines, script, ""]))
+        (directory / "new").rename(directory / "go")
+        return self._wait_for_file(name, "done", RUN_TIMEOUT_S).read_text()
 
     def power_off(self, name: str) -> None:
         """At once, with every process in it: they are all one group of the host's."""
         guest = self._guests.pop(name)
-        end = time.monotonic() + END_S
+        deadline = time.monotonic() + KILL_TIMEOUT_S
         with suppress(ProcessLookupError):
-            while time.monotonic() < end:
+            while time.monotonic() < deadline:
                 os.killpg(guest.pid, signal.SIGKILL)
                 guest.poll()  # the others are reaped by whoever reaps orphans
                 time.sleep(0.02)
         with self._reapers.pop(name) as reaper:
             reaper.kill()
 
-    def ended(self, name: str) -> bool:
+    def has_exited(self, name: str) -> bool:
         """It restarted itself, which a guest here does not survive."""
         return self._guests[name].poll() is not None
 
@@ -309,9 +313,9 @@ class Machines:
         """After `power_off`, or where it ended by itself."""
         if name in self._guests:
             self.power_off(name)
-        (self.folder(name) / "up").unlink()
+        (self.directory(name) / "up").unlink()
         self._start(self._names.index(name), name)
-        self._await(name, "up", BOOT_S)
+        self._wait_for_file(name, "up", BOOT_TIMEOUT_S)
 
     def pause(self, name: str, seconds: float) -> None:
         """Stop the guest's kernel for this long; its clock keeps running. Its traced processes must get no signal."""
@@ -321,27 +325,27 @@ class Machines:
 
     def unplug(self, *names: str) -> None:
         """These machines, and no others, are cut off from the wire."""
-        self.wire.cut = frozenset(self._pairs[self._names.index(name)][0] for name in names)
+        self.hub.unplugged = frozenset(self._socket_pairs[self._names.index(name)][0] for name in names)
 
-    def codes(self, name: str) -> list[str]:
+    def event_codes(self, name: str) -> list[str]:
         """Of all events that hbcored wrote to its log in /run/host."""
-        log = self.folder(name) / "ha-log"
+        log = self.directory(name) / "ha-log"
         return re.findall(r"hbcored\[\d+\]: \w+: ([\w-]+):", log.read_text()) if log.exists() else []
 
-    def served(self, by: str, seconds: float) -> None:
+    def wait_served(self, by: str, seconds: float) -> None:
         """Returns when this one alone has answered for half a second. AssertionError."""
 
-        def now() -> bool:
-            recent = [s for s in self.wire.sightings if s.t > time.monotonic() - 0.5 and s.probe_seq]
+        def is_served() -> bool:
+            recent = [s for s in self.hub.sightings if s.t > time.monotonic() - 0.5 and s.probe_seq]
             return len(recent) >= 5 and {self.macs[s.mac] for s in recent} == {by}
 
-        until(now, seconds)
+        until(is_served, seconds)
 
     def owners(self, since: float) -> dict[str, object]:
         """As the lab's verdict: who answered the observer, and whether two did at once."""
-        return summarize_owners([s for s in self.wire.sightings if s.t >= since], lambda mac: self.macs.get(mac, mac))
+        return summarize_owners([s for s in self.hub.sightings if s.t >= since], lambda mac: self.macs.get(mac, mac))
 
     def longest_silence(self, since: float) -> float:
         """Seconds between two answers of anybody, until now."""
-        times = [since, *(s.t for s in self.wire.sightings if s.t >= since and s.probe_seq), time.monotonic()]
+        times = [since, *(s.t for s in self.hub.sightings if s.t >= since and s.probe_seq), time.monotonic()]
         return max(b - a for a, b in itertools.pairwise(times))

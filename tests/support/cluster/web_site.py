@@ -11,96 +11,98 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.cluster.harness import VIP, Cluster
-from tests.support.cluster.queries import HOST, both_hear, until
+from tests.support.cluster.queries import HOST, until, wait_two_way
 from tests.support.cluster.shared_disk import SharedDisk
-from tests.support.cluster.tutorial_setups import SETUPS, configuration, fill
+from tests.support.cluster.tutorial_setups import SETUPS, populate_disk, write_setup_config
 from tests.support.paths import ROOT
 
-NEEDS = ("apache2", "mariadbd", "mkfs.ext4", "losetup", "/usr/lib/ocf/resource.d/heartbeat/Filesystem")
-HURRY = 60  # a database's start and stop on two busy cores
-QUICK = "{monitor: 1}"  # a killed service is noticed within a second, not ten
+NEEDED_PROGRAMS = ("apache2", "mariadbd", "mkfs.ext4", "losetup", "/usr/lib/ocf/resource.d/heartbeat/Filesystem")
+DATABASE_TIMEOUT_S = 60  # a database's start and stop on two busy cores
+FAST_MONITOR = "{monitor: 1}"  # a killed service is noticed within a second, not ten
 
 
 @contextmanager
-def site(name: str, folder: Path, yaml: str = "") -> Iterator[tuple[Cluster, SharedDisk]]:
+def running_site(name: str, directory: Path, yaml: str = "") -> Iterator[tuple[Cluster, SharedDisk]]:
     """Setup `name`, started and served by node1. At its end the disk was never mounted twice, and is whole."""
     setup = SETUPS[name]
-    with SharedDisk(folder) as disk:
-        fill(setup, disk)
-        config = configuration(setup, folder)
+    with SharedDisk(directory) as disk:
+        populate_disk(setup, disk)
+        config = write_setup_config(setup, directory)
         if yaml:
             (config / "hbcore.yaml").write_text(f"schema: 1\ngroups:\n  {VIP}:\n    resources:\n{yaml}")
         with Cluster(config=config) as c:
             disk.attach(c)
             c.start()
-            home(c)
+            wait_on_node1(c)
             yield c, disk
-            assert disk.double == [] and disk.looks > 50, disk.double
-        until(lambda: disk.mounted() == [], 10)
-        disk.check()
+            assert disk.double_mounts == [] and disk.poll_count > 50, disk.double_mounts
+        until(lambda: disk.mounted_on() == [], 10)
+        disk.fsck()
 
 
-def at(c: Cluster) -> str:
+def site_owner(c: Cluster) -> str:
     """The node that says it runs the group, "" while it does not run whole."""
     for node in HOST:
         try:
-            (found,) = (g for g in c.status(node)["groups"] if g["name"] == VIP)
+            (group,) = (g for g in c.status(node)["groups"] if g["name"] == VIP)
         except OSError:
             continue
-        if found["state"] == "started" and found["node"] == HOST[node]:
+        if group["state"] == "started" and group["node"] == HOST[node]:
             return node
     return ""
 
 
-def home(c: Cluster) -> None:
-    both_hear(c)
-    until(lambda: at(c) == "node1", HURRY)
+def wait_on_node1(c: Cluster) -> None:
+    wait_two_way(c)
+    until(lambda: site_owner(c) == "node1", DATABASE_TIMEOUT_S)
 
 
-class Writer:
+class RowWriter:
     """Writes numbered rows through the address while inside; `kept` afterwards."""
 
-    def __init__(self, c: Cluster, kind: str, folder: Path) -> None:
-        self._c, self._stop = c, folder / "stop"
+    def __init__(self, c: Cluster, kind: str, directory: Path) -> None:
+        self._c, self._stop_file = c, directory / "stop"
         self._argv = [
             sys.executable,
             str(ROOT / "tests/support/processes/database_writer.py"),
             kind,
             VIP,
-            str(self._stop),
+            str(self._stop_file),
         ]
         self._pool = ThreadPoolExecutor(1)
-        self._done: Future[Any] | None = None
+        self._future: Future[Any] | None = None
 
-    def __enter__(self) -> Writer:
-        self._done = self._pool.submit(self._c.run, "client", *self._argv, timeout=800)
+    def __enter__(self) -> RowWriter:
+        self._future = self._pool.submit(self._c.run, "client", *self._argv, timeout=800)
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._stop.touch()
+        self._stop_file.touch()
         self._pool.shutdown()
 
     def finish(self) -> None:
         """The end of it; `said` is what it came to."""
-        self._stop.touch()
-        assert self._done is not None
-        ran = self._done.result(20)
-        assert ran.code == 0, ran.err
-        self.said = json.loads(ran.out)
+        self._stop_file.touch()
+        assert self._future is not None
+        result = self._future.result(20)
+        assert result.code == 0, result.err
+        self.summary = json.loads(result.out)
 
 
-def rows(c: Cluster) -> set[int]:
-    node = until(lambda: at(c), HURRY)
-    done = c.run(node, "mariadb", "-S", "/run/mysqld/mysqld.sock", "-N", "-B", "site", "-e", "SELECT number FROM posts")
-    assert done.code == 0, done.err
-    return set(map(int, done.out.split()))
-
-
-def told_rows(writer: Writer, found: set[int]) -> None:
-    kept, said = set(writer.said["kept"]), writer.said
-    lost = sorted(kept - found)
-    print(
-        f"{len(kept)} rows acknowledged of {said['tried']}, {len(lost)} lost; longest without an acknowledgement "
-        f"{said['gap_s']} s; {said['lost_connections']} writes failed"
+def read_rows(c: Cluster) -> set[int]:
+    node = until(lambda: site_owner(c), DATABASE_TIMEOUT_S)
+    result = c.run(
+        node, "mariadb", "-S", "/run/mysqld/mysqld.sock", "-N", "-B", "site", "-e", "SELECT number FROM posts"
     )
-    assert lost == [] and len(kept) > 100
+    assert result.code == 0, result.err
+    return set(map(int, result.out.split()))
+
+
+def assert_no_rows_lost(writer: RowWriter, stored: set[int]) -> None:
+    acknowledged, summary = set(writer.summary["kept"]), writer.summary
+    lost = sorted(acknowledged - stored)
+    print(
+        f"{len(acknowledged)} rows acknowledged of {summary['tried']}, {len(lost)} lost; longest without an acknowledgement "
+        f"{summary['gap_s']} s; {summary['lost_connections']} writes failed"
+    )
+    assert lost == [] and len(acknowledged) > 100

@@ -15,34 +15,34 @@ from hbcore.admin.check.preflight import run_preflight
 from hbcore.model.config import Problem
 from tests.support.paths import ROOT
 
-TREES = ROOT / "tests/data/trees"
-NAMES = tuple(sorted(path.name for path in TREES.iterdir()))
-PARTS = ("ha.cf", "authkeys", "haresources")
+CORPUS_DIR = ROOT / "tests/data/trees"
+NAMES = tuple(sorted(path.name for path in CORPUS_DIR.iterdir()))
+CONFIG_FILES = ("ha.cf", "authkeys", "haresources")
 
 
-def plant(name: str, to: Path) -> Path:
+def copy_config(name: str, target: Path) -> Path:
     """A copy of a tree, with the mode that authkeys needs and git does not keep."""
-    to.mkdir()
-    for part in PARTS:
-        if (TREES / name / part).exists():
-            shutil.copyfile(TREES / name / part, to / part)
-            (to / part).chmod(0o600 if part == "authkeys" else 0o644)
-    return to
+    target.mkdir()
+    for file in CONFIG_FILES:
+        if (CORPUS_DIR / name / file).exists():
+            shutil.copyfile(CORPUS_DIR / name / file, target / file)
+            (target / file).chmod(0o600 if file == "authkeys" else 0o644)
+    return target
 
 
-def findings(problems: tuple[Problem, ...]) -> list[str]:
+def format_findings(problems: tuple[Problem, ...]) -> list[str]:
     return [
         f"{p.location.file}{f':{p.location.line}' if p.location.line else ''} {p.severity} {p.code}"
         for p in sorted(problems, key=lambda p: (p.location.file, p.location.line, p.code))
     ]
 
 
-def found(name: str, to: Path) -> list[str]:
+def check_config(name: str, target: Path) -> list[str]:
     """What `check` finds where the scripts and devices of this machine do not count."""
-    return findings(run_preflight(plant(name, to), check_host=False).problems)
+    return format_findings(run_preflight(copy_config(name, target), check_host=False).problems)
 
 
 if __name__ == "__main__":
     for name in NAMES:
         with tempfile.TemporaryDirectory() as scratch:
-            (TREES / name / "FINDINGS").write_text("\n".join(found(name, Path(scratch) / "ha.d")) + "\n")
+            (CORPUS_DIR / name / "FINDINGS").write_text("\n".join(check_config(name, Path(scratch) / "ha.d")) + "\n")

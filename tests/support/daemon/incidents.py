@@ -8,20 +8,22 @@ from hbcore.alerts.incidents import Incident, IncidentTable, update_incidents
 from hbcore.api.schema import Alarm, ClusterStatus
 
 
-class Watch:
+class IncidentCollector:
     """Calls `judge` once a second, as the daemon does."""
 
     def __init__(self, planned: Sequence[str] = ()) -> None:
-        self.book: IncidentTable = {}
+        self.state: IncidentTable = {}
         self.now = 100.0
         self.planned = planned
 
-    def see(self, seen: ClusterStatus, seconds: int, taken: Sequence[Alarm] = ()) -> list[tuple[int, Incident]]:
+    def observe(
+        self, status: ClusterStatus, seconds: int, new_alarms: Sequence[Alarm] = ()
+    ) -> list[tuple[int, Incident]]:
         """What is told in that time, and after how many seconds."""
-        told = []
+        reported = []
         for second in range(1, seconds + 1):
             self.now += 1
-            self.book, news = update_incidents(self.book, seen, self.planned, taken, self.now)
-            taken = ()
-            told += [(second, one) for one in news]
-        return told
+            self.state, incidents = update_incidents(self.state, status, self.planned, new_alarms, self.now)
+            new_alarms = ()
+            reported += [(second, incident) for incident in incidents]
+        return reported

@@ -11,7 +11,7 @@ from tests.support.engine.two_nodes import NAMES
 KEYS = Keyring(1, (AuthKey(1, AuthMethod.SHA256, b"k" * 32),))
 
 
-def hello(cluster: ClusterConfig, folder: str) -> protocol.PulseHello:
+def make_hello(cluster: ClusterConfig, directory: str) -> protocol.PulseHello:
     return protocol.PulseHello(
-        protocol.VERSION, NAMES[0], cluster, folder, clock.now_ns(), 0, {}, False, 1, 0, KEYS, {}
+        protocol.VERSION, NAMES[0], cluster, directory, clock.now_ns(), 0, {}, False, 1, 0, KEYS, {}
     )

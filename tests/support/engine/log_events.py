@@ -13,7 +13,7 @@ from hbcore.messages import CATALOG
 from hbcore.model.config import ClusterConfig
 from hbcore.model.effects import LogEvent
 
-SAYS = """
+EVENT_TABLE = """
 persist-failed      error    failure  error
 watchdog-none       warning  failure  error
 watchdog-runs       info     other
@@ -82,34 +82,36 @@ asked-group-stop    info     other    verb about scope
 asked-group-clear   info     other    verb about scope
 asked-cleanup       info     other    verb about scope
 """
-TABLE = {code: (severity, kind, names) for code, severity, kind, *names in map(str.split, SAYS.split("\n")[1:-1])}
+EVENT_SPECS = {
+    code: (severity, kind, names) for code, severity, kind, *names in map(str.split, EVENT_TABLE.split("\n")[1:-1])
+}
 MAY_BE_EMPTY = {"detail", "node"}  # who started it is the node that says so
 NUMBER, MAC, IP = r"\d+", r"([0-9a-f]{2}:){5}[0-9a-f]{2}", r"[0-9a-f.:]+(, [0-9a-f.:]+)*"
 
 
-def assert_fit(note: LogEvent, me: str, config: ClusterConfig) -> None:
+def assert_valid_event(event: LogEvent, node_name: str, config: ClusterConfig) -> None:
     """Raises AssertionError."""
-    severity, kind, names = TABLE[note.code]
-    args = dict(note.args)
-    assert (note.severity, note.kind, list(args)) == (severity, kind, names), note
+    severity, kind, names = EVENT_SPECS[event.code]
+    args = dict(event.args)
+    assert (event.severity, event.kind, list(args)) == (severity, kind, names), event
     groups = {group.name: group for group in config.groups}
     devices = {link.device for link in config.links} | {"eth0", "eth1"}
-    peer = next(node for node in config.nodes if node != me)
+    peer = next(node for node in config.nodes if node != node_name)
     allowed = {
         "group": groups, "node": {peer, ""}, "to": {peer}, "peer": {peer}, "device": devices,
-        "row": {row.name for row in (*OWNER_ROWS, *NON_OWNER_ROWS)}, "verb": {note.code.removeprefix("asked-")},
+        "row": {row.name for row in (*OWNER_ROWS, *NON_OWNER_ROWS)}, "verb": {event.code.removeprefix("asked-")},
         "scope": {"all", "foreign", "local", "failback", ""}, "about": {*groups, *config.nodes},
         "resource": {resource.name for group in config.groups for resource in group.resources},
         "why": {code.removeprefix("cause-") for code in CATALOG if code.startswith("cause-")},
     }  # fmt: skip
     for name, value in args.items():
-        assert isinstance(value, str) and (value or name in MAY_BE_EMPTY), note
-        assert value in allowed.get(name, {value}), (name, note)
-        shape = {"ms": NUMBER, "mac": MAC, "ip": IP, "resources": r"\S+(, \S+)*"}.get(name, ".*")
-        assert re.fullmatch(shape, value), (name, note)
-    about = args.get("group") or args.get("about") or args.get("device")
-    assert about in (None, note.about), note
-    assert note.about in {*groups, *config.nodes, *devices, ""}, note
-    assert (note.actor is None) == (note.code[:6] != "asked-"), note
-    named = {field for _, field, _, _ in string.Formatter().parse(CATALOG[note.code]) if field} - {"node"}
-    assert named <= set(args), note
+        assert isinstance(value, str) and (value or name in MAY_BE_EMPTY), event
+        assert value in allowed.get(name, {value}), (name, event)
+        pattern = {"ms": NUMBER, "mac": MAC, "ip": IP, "resources": r"\S+(, \S+)*"}.get(name, ".*")
+        assert re.fullmatch(pattern, value), (name, event)
+    subject = args.get("group") or args.get("about") or args.get("device")
+    assert subject in (None, event.about), event
+    assert event.about in {*groups, *config.nodes, *devices, ""}, event
+    assert (event.actor is None) == (event.code[:6] != "asked-"), event
+    placeholders = {field for _, field, _, _ in string.Formatter().parse(CATALOG[event.code]) if field} - {"node"}
+    assert placeholders <= set(args), event

@@ -17,23 +17,23 @@ from hbcore.sim.majority_scenario import DEVICE, build_cluster
 DB, PROXY = ("mysqld0", "mysqld"), ("mysqld0", "proxy")
 
 
-class Play:
+class MajoritySim:
     """All nodes are on, and have settled."""
 
-    def __init__(self, config: ClusterConfig, prepare: Callable[[Play], object] = lambda _: None) -> None:
-        self.judge = MajorityChecker()
-        self.world = SimWorld(config, self.judge)
+    def __init__(self, config: ClusterConfig, prepare: Callable[[MajoritySim], object] = lambda _: None) -> None:
+        self.checker = MajorityChecker()
+        self.world = SimWorld(config, self.checker)
         prepare(self)
         for machine in self.world.machines:
             machine.boot()
         self.run(2)
-        self.judge.downtimes.clear()
+        self.checker.downtimes.clear()
 
     def run(self, seconds: float) -> None:
         for _ in range(round(seconds * 100)):
             self.world.run(0.01)
-            self.judge.observe()
-        assert self.judge.violations == []
+            self.checker.observe()
+        assert self.checker.violations == []
 
     def node(self, number: int) -> SimMachine:
         return self.world.machines[number - 1]
@@ -44,16 +44,21 @@ class Play:
     def votes(self, group: str = "httpd0") -> list[str]:
         return [m.engine.state.groups[group].election.vote if m.engine else "off" for m in self.world.machines]
 
-    def part(self, *side: int) -> None:
+    def partition(self, *side: int) -> None:
         """These nodes and the others do not hear each other."""
-        ours = {number - 1 for number in side}
+        indexes = {number - 1 for number in side}
         machines = self.world.machines
         self.world.network.heartbeats_cut |= {
-            (DEVICE, a.index, b.index) for a in machines for b in a.peers if (a.index in ours) != (b.index in ours)
+            (DEVICE, a.index, b.index)
+            for a in machines
+            for b in a.peers
+            if (a.index in indexes) != (b.index in indexes)
         }
 
 
-def database(nodes: int = 3, *, witnesses: int = 0, services: tuple[str, ...] = ("mysqld", "proxy")) -> ClusterConfig:
+def database_config(
+    nodes: int = 3, *, witnesses: int = 0, services: tuple[str, ...] = ("mysqld", "proxy")
+) -> ClusterConfig:
     """Return a cluster with one exclusive group: an address and these services, without automatic failback."""
     config = build_cluster(nodes, witnesses=witnesses, heavy=1)
     (group,) = config.groups
@@ -61,32 +66,32 @@ def database(nodes: int = 3, *, witnesses: int = 0, services: tuple[str, ...] = 
     return replace(config, groups=(replace(group, resources=resources, failback=False),))
 
 
-def running(play: Play, service: tuple[str, str] = DB) -> list[str]:
-    return [machine.name for machine in play.world.machines if service in machine.kernel.services]
+def nodes_running(sim: MajoritySim, service: tuple[str, str] = DB) -> list[str]:
+    return [machine.name for machine in sim.world.machines if service in machine.kernel.services]
 
 
-def state(play: Play, node: int) -> GroupRunState:
-    engine = play.node(node).engine
+def database_state(sim: MajoritySim, node: int) -> GroupRunState:
+    engine = sim.node(node).engine
     assert engine is not None
     return engine.state.groups["mysqld0"].lifecycle.run_state
 
 
-def run_exclusively(play: Play, seconds: float) -> None:
+def run_exclusively(sim: MajoritySim, seconds: float) -> None:
     """Advance the simulation and check that the database never runs twice; other resources of the group may."""
     for _ in range(round(seconds * 100)):
-        play.world.run(0.01)
-        assert len(running(play)) <= 1
+        sim.world.run(0.01)
+        assert len(nodes_running(sim)) <= 1
 
 
-def cold_start(config: ClusterConfig) -> Play:
+def cold_start(config: ClusterConfig) -> MajoritySim:
     """Return a cluster whose nodes have all just been powered off and have lost their state."""
-    play = Play(config)
-    for machine in play.world.machines:
+    sim = MajoritySim(config)
+    for machine in sim.world.machines:
         machine.power_off()
         machine.kernel.stored = StoredState()
-    return play
+    return sim
 
 
-def boot(play: Play, *numbers: int) -> None:
+def boot(sim: MajoritySim, *numbers: int) -> None:
     for number in numbers:
-        play.node(number).boot()
+        sim.node(number).boot()

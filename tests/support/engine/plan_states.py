@@ -8,102 +8,102 @@ from msgspec.structs import replace
 
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import GroupDef, Resource, Weight
-from tests.support.engine.two_nodes import NAMES, Duo, config
+from tests.support.engine.two_nodes import NAMES, TwoNodeSim, two_node_config
 
 A, B = NAMES
 
 
-def two_groups(home: str = B) -> Duo:
+def two_groups(preferred: str = B) -> TwoNodeSim:
     """web (an address and a script) at home on node1, job (a script that may not run twice) on `home`. Both up."""
-    other = A if home == B else B
-    job = GroupDef("job", (home, other), (Resource("cron", "script", "cron"),), Weight.HEAVY)
-    web = config()
-    duo = Duo(replace(web, groups=(*web.groups, job)))
-    duo.boot(0)
-    duo.boot(1)
-    duo.until(lambda: at(duo) == (({"web"}, {"job"}) if home == B else ({"web", "job"}, set())), 5)
-    duo.run(2)
-    return duo
+    other = A if preferred == B else B
+    job = GroupDef("job", (preferred, other), (Resource("cron", "script", "cron"),), Weight.HEAVY)
+    web = two_node_config()
+    sim = TwoNodeSim(replace(web, groups=(*web.groups, job)))
+    sim.boot(0)
+    sim.boot(1)
+    sim.until(lambda: running_groups(sim) == (({"web"}, {"job"}) if preferred == B else ({"web", "job"}, set())), 5)
+    sim.run(2)
+    return sim
 
 
-def at(duo: Duo) -> tuple[set[str], set[str]]:
+def running_groups(sim: TwoNodeSim) -> tuple[set[str], set[str]]:
     """The groups with something running, of each node."""
-    one, two = ({g for g, _ in m.kernel.services} if m.powered else set() for m in duo.world.machines)
-    return one, two
+    on_node1, on_node2 = ({g for g, _ in m.kernel.services} if m.powered else set() for m in sim.world.machines)
+    return on_node1, on_node2
 
 
-def nothing(duo: Duo) -> None:
+def do_nothing(sim: TwoNodeSim) -> None:
     pass
 
 
-def ordered(*orders: tuple[str, ...]) -> Callable[[Duo], None]:
-    def do(duo: Duo) -> None:
-        for verb, *rest in orders:
-            assert not duo.order(0, verb, *rest).refused
-            duo.run(3)
+def run_commands(*commands: tuple[str, ...]) -> Callable[[TwoNodeSim], None]:
+    def apply(sim: TwoNodeSim) -> None:
+        for verb, *args in commands:
+            assert not sim.command(0, verb, *args).refused
+            sim.run(3)
 
-    return do
-
-
-def off(duo: Duo) -> None:
-    duo.power_off(0)
-    duo.run(5)
+    return apply
 
 
-def cut(duo: Duo) -> None:
-    duo.cut()
-    duo.run(3)
+def power_off_node1(sim: TwoNodeSim) -> None:
+    sim.power_off(0)
+    sim.run(5)
 
 
-def stopped_unheard(duo: Duo) -> None:
+def cut_heartbeats(sim: TwoNodeSim) -> None:
+    sim.cut()
+    sim.run(3)
+
+
+def stop_web_from_node2(sim: TwoNodeSim) -> None:
     """node1 runs web and does not hear of it."""
-    duo.order(1, "group-stop", "", "web")
-    duo.run(1)
+    sim.command(1, "group-stop", "", "web")
+    sim.run(1)
 
 
-def failed(duo: Duo) -> None:
+def fail_web_on_node1(sim: TwoNodeSim) -> None:
     """node1 cannot start web any more: it is on node2."""
-    duo.boxes[0].fails = {"start httpd"}
-    duo.order(0, "group-stop", "", "web")
-    duo.run(3)
-    duo.order(0, "group-start", "", "web")
-    duo.run(10)
+    sim.nodes[0].fails = {"start httpd"}
+    sim.command(0, "group-stop", "", "web")
+    sim.run(3)
+    sim.command(0, "group-start", "", "web")
+    sim.run(10)
 
 
-def failed_everywhere(duo: Duo) -> None:
+def fail_web_on_both(sim: TwoNodeSim) -> None:
     """And what was in its way is put right since."""
-    duo.boxes[1].fails = {"start httpd"}
-    failed(duo)
-    duo.boxes[0].fails = duo.boxes[1].fails = set()
+    sim.nodes[1].fails = {"start httpd"}
+    fail_web_on_node1(sim)
+    sim.nodes[0].fails = sim.nodes[1].fails = set()
 
 
-def then(*steps: Callable[[Duo], None]) -> Callable[[Duo], None]:
-    def do(duo: Duo) -> None:
+def in_sequence(*steps: Callable[[TwoNodeSim], None]) -> Callable[[TwoNodeSim], None]:
+    def apply(sim: TwoNodeSim) -> None:
         for step in steps:
-            step(duo)
+            step(sim)
 
-    return do
+    return apply
 
 
-STATES: dict[str, Callable[[Duo], None]] = {
-    "at home": nothing,
-    "node1 in standby": ordered(("standby", A)),
-    "node2 in standby": ordered(("standby", B)),
-    "web moved to node2": ordered(("group-move", "", "web")),
-    "web moved to node2, node1 in standby": ordered(("group-move", "", "web"), ("standby", A)),
-    "job moved to node1": ordered(("group-move", "", "job")),
-    "web stopped": ordered(("group-stop", "", "web")),
-    "node1 off": off,
-    "beats cut": cut,
-    "web fails on node1": failed,
-    "web failed on both": failed_everywhere,
-    "web stopped on node2": ordered(("group-move", "", "web"), ("group-stop", "", "web")),
-    "beats cut, web stopped by node2": then(cut, stopped_unheard),
-    "web stopped, node1 off": then(ordered(("group-stop", "", "web")), off),
-    "web stopped, beats cut": then(ordered(("group-stop", "", "web")), cut),
-    "node1 in standby and off": then(ordered(("standby", A)), off),
+STATES: dict[str, Callable[[TwoNodeSim], None]] = {
+    "at home": do_nothing,
+    "node1 in standby": run_commands(("standby", A)),
+    "node2 in standby": run_commands(("standby", B)),
+    "web moved to node2": run_commands(("group-move", "", "web")),
+    "web moved to node2, node1 in standby": run_commands(("group-move", "", "web"), ("standby", A)),
+    "job moved to node1": run_commands(("group-move", "", "job")),
+    "web stopped": run_commands(("group-stop", "", "web")),
+    "node1 off": power_off_node1,
+    "beats cut": cut_heartbeats,
+    "web fails on node1": fail_web_on_node1,
+    "web failed on both": fail_web_on_both,
+    "web stopped on node2": run_commands(("group-move", "", "web"), ("group-stop", "", "web")),
+    "beats cut, web stopped by node2": in_sequence(cut_heartbeats, stop_web_from_node2),
+    "web stopped, node1 off": in_sequence(run_commands(("group-stop", "", "web")), power_off_node1),
+    "web stopped, beats cut": in_sequence(run_commands(("group-stop", "", "web")), cut_heartbeats),
+    "node1 in standby and off": in_sequence(run_commands(("standby", A)), power_off_node1),
 }
-ASKED = (
+COMMANDS = (
     "standby node1", "standby node2", "standby", "standby node1 local", "standby node1 foreign",
     "standby node2 failback", "online node1", "online node2", "online", "takeover node1", "takeover node2",
     "takeover", "takeover node1 local", "takeover node1 foreign", "takeover node2 failback", "move web",
@@ -112,27 +112,27 @@ ASKED = (
 )  # fmt: skip
 
 
-def order_of(text: str) -> Command:
-    verb, *rest = text.split()
+def parse_command(text: str) -> Command:
+    verb, *args = text.split()
     if verb == "cleanup":
-        return Command(CommandVerb(verb), "", "".join(rest))
+        return Command(CommandVerb(verb), "", "".join(args))
     if verb in ("move", "start", "stop", "clear"):
-        group, node = [*rest, ""][:2]
+        group, node = [*args, ""][:2]
         return Command(CommandVerb(f"group-{verb}"), node, group)
-    node, scope = [*rest, *["", "all"][len(rest) :]]
+    node, scope = [*args, *["", "all"][len(args) :]]
     return Command(CommandVerb(verb), node, scope=scope)
 
 
-def in_state(state: str) -> Duo:
-    duo = two_groups()
-    STATES[state](duo)
-    return duo
+def sim_in_state(state: str) -> TwoNodeSim:
+    sim = two_groups()
+    STATES[state](sim)
+    return sim
 
 
-def plans(duo: Duo, number: int) -> dict[str, CommandPlan]:
+def plan_all_commands(sim: TwoNodeSim, number: int) -> dict[str, CommandPlan]:
     """What node `number` answers to each of ASKED."""
-    machine = duo.world.machines[number]
+    machine = sim.world.machines[number]
     assert machine.engine is not None
-    answers = {text: machine.engine.plan(machine.now, order_of(text)) for text in ASKED}
-    assert all(plan.command == order_of(text) for text, plan in answers.items())
-    return answers
+    by_command = {text: machine.engine.plan(machine.now, parse_command(text)) for text in COMMANDS}
+    assert all(plan.command == parse_command(text) for text, plan in by_command.items())
+    return by_command

@@ -50,15 +50,15 @@ from hbcore.model.heartbeat import (
     NodeReport,
     OwnershipState,
 )
-from tests.support.engine.log_events import assert_fit
-from tests.support.engine.two_nodes import NAMES, PING, VIP, config
+from tests.support.engine.log_events import assert_valid_event
+from tests.support.engine.two_nodes import NAMES, PING, VIP, two_node_config
 
-START = 1000 * SECOND
-MINE, PEERS, BASE = b"\x02\0\0\0\0\1", b"\x02\0\0\0\0\2", "192.168.100.2"
-KNOWN = StoredState(peer_macs=(PEERS,), peer_base_ips=(BASE,))
+START_NS = 1000 * SECOND
+LOCAL_MAC, PEER_MAC, PEER_IP = b"\x02\0\0\0\0\1", b"\x02\0\0\0\0\2", "192.168.100.2"
+KNOWN_PEER = StoredState(peer_macs=(PEER_MAC,), peer_base_ips=(PEER_IP,))
 
 
-class Lone:
+class SingleNode:
     """`control`: the ping node answers; `vip`, `machine`, `neighbour`: what a probe finds; `holder`: who has the VIP.
 
     `status`, `start`, `stop`: what comes of these; what was started says that it runs. `slow`: Run and Persist stay
@@ -66,30 +66,38 @@ class Lone:
     """
 
     def __init__(
-        self, weight: Weight = Weight.LIGHT, stored: StoredState = KNOWN, me: int = 0, *, slow: bool = False,
-        status: OperationOutcome = OperationOutcome.STOPPED, bare: bool = False, asked_ms: int | None = None,
-        more: tuple[Resource, ...] = (), resumed: bool = False,
+        self, weight: Weight = Weight.LIGHT, stored: StoredState = KNOWN_PEER, index: int = 0, *, slow: bool = False,
+        status: OperationOutcome = OperationOutcome.STOPPED, no_address: bool = False, ping_age_ms: int | None = None,
+        extra_resources: tuple[Resource, ...] = (), resumed: bool = False,
     ) -> None:  # fmt: skip
-        self.config = config(weight, bare=bare)
+        self.config = two_node_config(weight, no_address=no_address)
         (group,) = self.config.groups
-        self.config = replace(self.config, groups=(replace(group, resources=group.resources + more),))
-        self.now = START
-        self.control, self.vip, self.machine, self.neighbour, self.slow = True, False, False, False, slow
-        self.holder = PEERS
-        self.status, self.start, self.stop = status, OperationOutcome.OK, OperationOutcome.OK
-        self.up: set[str] = set()  # resources that were started
-        self.refuse: set[str] = set()  # resources whose start and stop fail
-        self.sure = True  # their status answers by exit code
-        self.out: list[Effect] = []
+        self.config = replace(self.config, groups=(replace(group, resources=group.resources + extra_resources),))
+        self.now = START_NS
+        self.ping_answers, self.vip_answers, self.peer_answers, self.neighbor_answers, self.slow = (
+            True,
+            False,
+            False,
+            False,
+            slow,
+        )
+        self.vip_mac = PEER_MAC
+        self.status_outcome, self.start_outcome, self.stop_outcome = status, OperationOutcome.OK, OperationOutcome.OK
+        self.started: set[str] = set()  # resources that were started
+        self.failing: set[str] = set()  # resources whose start and stop fail
+        self.status_reliable = True  # their status answers by exit code
+        self.effects: list[Effect] = []
         self._seq = 0
-        self._other = 1 - me
-        self._numbers: Counter[type[Effect]] = Counter()
+        self._peer_index = 1 - index
+        self._effect_counts: Counter[type[Effect]] = Counter()
         self._probes: list[tuple[int, SendProbe]] = []
-        asked = {} if asked_ms is None else {PING: START - asked_ms * MS}
-        self.engine = Engine(self.config, NAMES[me], stored, START, ping_sent_ns=asked, resumed=resumed)
+        ping_sent_ns = {} if ping_age_ms is None else {PING: START_NS - ping_age_ms * MS}
+        self.engine = Engine(self.config, NAMES[index], stored, START_NS, ping_sent_ns=ping_sent_ns, resumed=resumed)
         self.step(
-            WallClockRead(START),
-            InterfacesRead((InterfaceInfo(MINE, "192.168.100.1"),), (GroupEnvironment("web", "eth0", BASE, PING),)),
+            WallClockRead(START_NS),
+            InterfacesRead(
+                (InterfaceInfo(LOCAL_MAC, "192.168.100.1"),), (GroupEnvironment("web", "eth0", PEER_IP, PING),)
+            ),
         )
 
     @property
@@ -98,98 +106,104 @@ class Lone:
 
     @property
     def codes(self) -> list[str]:
-        return [e.code for e in self.out if isinstance(e, LogEvent)]
+        return [e.code for e in self.effects if isinstance(e, LogEvent)]
 
-    def ran(self, operation: str) -> list[str]:
+    def resources_run(self, operation: str) -> list[str]:
         """The resources on which it was begun, in order."""
-        return [e.resource.name for e in self.out if isinstance(e, RunOperation) and e.operation == operation]
+        return [e.resource.name for e in self.effects if isinstance(e, RunOperation) and e.operation == operation]
 
-    def said(self) -> GroupReport:
+    def last_report(self) -> GroupReport:
         """What the newest beat says."""
-        return [e for e in self.out if isinstance(e, PublishReport)][-1].report.groups[0]
+        return [e for e in self.effects if isinstance(e, PublishReport)][-1].report.groups[0]
 
-    def view(self) -> node_report.GroupSnapshot:
+    def snapshot(self) -> node_report.GroupSnapshot:
         """What others would be told of the group now."""
         return node_report.snapshot_group(self.engine.state, self.group, self.now)
 
     def step(self, *events: Event) -> list[Effect]:
         """And what scripts and the disk answer to it."""
         effects = self.engine.step(self.now, *events)
-        self.out += effects
+        self.effects += effects
         for effect in effects:
             match effect:
                 case RunOperation(number) | PersistState(number) | SendProbe(number):
-                    self._numbers[type(effect)] += 1
-                    assert number == self._numbers[type(effect)], "each has a number of its own, in order"
-        for note in effects:
-            if isinstance(note, LogEvent):
-                assert_fit(note, self.engine.state.node_name, self.config)
+                    self._effect_counts[type(effect)] += 1
+                    assert number == self._effect_counts[type(effect)], "each has a number of its own, in order"
+        for log_event in effects:
+            if isinstance(log_event, LogEvent):
+                assert_valid_event(log_event, self.engine.state.node_name, self.config)
         for effect in [] if self.slow else effects:
             if isinstance(effect, RunOperation):
-                self.step(OperationFinished(effect.op, self._came(effect), "", MS, self.sure))
+                self.step(OperationFinished(effect.op, self._run_operation(effect), "", MS, self.status_reliable))
             elif isinstance(effect, PersistState):
                 self.step(StatePersisted(effect.seq))
         self._probes += [(self.now, e) for e in effects if isinstance(e, SendProbe)]
         return effects
 
-    def _came(self, run: RunOperation) -> OperationOutcome:
+    def _run_operation(self, run: RunOperation) -> OperationOutcome:
         name = run.resource.name
         if run.operation == "status":
             return (
-                OperationOutcome.RUNNING if self.status is OperationOutcome.STOPPED and name in self.up else self.status
+                OperationOutcome.RUNNING
+                if self.status_outcome is OperationOutcome.STOPPED and name in self.started
+                else self.status_outcome
             )
-        came = self.start if run.operation == "start" else self.stop
-        if name in self.refuse:
+        outcome = self.start_outcome if run.operation == "start" else self.stop_outcome
+        if name in self.failing:
             return OperationOutcome.FAILED
-        if came is OperationOutcome.OK:
-            (self.up.add if run.operation == "start" else self.up.discard)(name)
-        return came
+        if outcome is OperationOutcome.OK:
+            (self.started.add if run.operation == "start" else self.started.discard)(name)
+        return outcome
 
-    def beat(
+    def heartbeat(
         self,
-        stand: OwnershipState = OwnershipState.NONE,
+        ownership: OwnershipState = OwnershipState.NONE,
         epoch: int = 0,
         *,
         two_way: bool = True,
         mode: NodeMode = NodeMode.ONLINE,
         state: GroupRunState = GroupRunState.STOPPED,
-        control: Connectivity = Connectivity.OK,
+        connectivity: Connectivity = Connectivity.OK,
         age_ms: int = 10,
         incarnation: int = 5,
         digest: int | None = None,
         failed: bool = False,
     ) -> HeartbeatReceived:
         self._seq += 1
-        word = GroupReport(
+        group_report = GroupReport(
             self.group.wire_id,
-            stand,
+            ownership,
             epoch,
             self.group.digest if digest is None else digest,
             failed,
             state,
             True,
-            control,
+            connectivity,
         )
-        words = NodeReport(mode, self.engine.state.config_sync.digest, (word,), (InterfaceInfo(PEERS, BASE),))
-        frame = HeartbeatHeader(self.config.cluster_id, self._other, incarnation, 0, self._seq, 9)
-        return HeartbeatReceived("eth0", self.now, Heartbeat(frame, words, (age_ms,)), self.now - MS if two_way else 0)
+        report = NodeReport(
+            mode, self.engine.state.config_sync.digest, (group_report,), (InterfaceInfo(PEER_MAC, PEER_IP),)
+        )
+        header = HeartbeatHeader(self.config.cluster_id, self._peer_index, incarnation, 0, self._seq, 9)
+        return HeartbeatReceived(
+            "eth0", self.now, Heartbeat(header, report, (age_ms,)), self.now - MS if two_way else 0
+        )
 
-    def run(self, ms: int, heard: HeartbeatReceived | None = None) -> None:
+    def run(self, ms: int, heartbeat: HeartbeatReceived | None = None) -> None:
         """Time passes; the same words are heard every 100 ms, the ping node answers, probes come back."""
         for n in range(ms // 20):
             self.now += 20 * MS
             events: list[Event] = [ReceiveQueueDrained(self.now)]
-            if self.control and n % 5 == 0:
+            if self.ping_answers and n % 5 == 0:
                 events.append(PingReplied(PING, self.now - MS, self.now))
-            if heard is not None and n % 5 == 0:
-                echo = self.now - MS if heard.echo_sent_ns else 0
-                events.append(replace(heard, at_ns=self.now, echo_sent_ns=echo))
+            if heartbeat is not None and n % 5 == 0:
+                echo = self.now - MS if heartbeat.echo_sent_ns else 0
+                events.append(replace(heartbeat, at_ns=self.now, echo_sent_ns=echo))
             due = [p for p in self._probes if self.now - p[0] >= 95 * MS]
             self._probes = [p for p in self._probes if p not in due]
-            events += [self._round(begun, probe) for begun, probe in due]
+            events += [self._finish_probe(started_ns, probe) for started_ns, probe in due]
             self.step(*events)
 
-    def claims(self) -> Lone:
+    def run_until_claiming(self) -> SingleNode:
         """Time passes in silence until it claims."""
         for _ in range(1000):
             if self.group.phase is GroupPhase.CLAIMING:
@@ -197,51 +211,57 @@ class Lone:
             self.run(20)
         raise AssertionError("it claims nothing")
 
-    def _round(self, begun_ns: int, probe: SendProbe) -> ProbeFinished:
-        found = [ProbeReply(VIP, self.holder, self.holder in probe.confirm)] * self.vip
-        found += [ProbeReply(BASE, PEERS, True)] * self.machine
-        return ProbeFinished(probe.probe, begun_ns, self.now, tuple(found), self.neighbour)
+    def _finish_probe(self, started_ns: int, probe: SendProbe) -> ProbeFinished:
+        replies = [ProbeReply(VIP, self.vip_mac, self.vip_mac in probe.confirm)] * self.vip_answers
+        replies += [ProbeReply(PEER_IP, PEER_MAC, True)] * self.peer_answers
+        return ProbeFinished(probe.probe, started_ns, self.now, tuple(replies), self.neighbor_answers)
 
 
-def owner(weight: Weight = Weight.LIGHT, me: int = 0, *, bare: bool = False, more: tuple[Resource, ...] = ()) -> Lone:
+def owner_node(
+    weight: Weight = Weight.LIGHT,
+    index: int = 0,
+    *,
+    no_address: bool = False,
+    extra_resources: tuple[Resource, ...] = (),
+) -> SingleNode:
     """It took the group from a peer that left it to it, and runs it with epoch 4."""
-    lone = Lone(weight, me=me, bare=bare, more=more)
-    lone.run(200, lone.beat(OwnershipState.RELEASED, 4))
-    lone.run(2000, lone.beat(epoch=4))
-    assert lone.group.is_owner and lone.group.phase is GroupPhase.RUNNING and lone.group.ownership.epoch == 4
-    return lone
+    node = SingleNode(weight, index=index, no_address=no_address, extra_resources=extra_resources)
+    node.run(200, node.heartbeat(OwnershipState.RELEASED, 4))
+    node.run(2000, node.heartbeat(epoch=4))
+    assert node.group.is_owner and node.group.phase is GroupPhase.RUNNING and node.group.ownership.epoch == 4
+    return node
 
 
-def resting() -> Lone:
+def stopped_owner() -> SingleNode:
     """It has the right, and the operator stopped the group."""
-    lone = owner()
-    lone.engine.state.overrides.put("run", "web", "stopped", now_s=0)
-    lone.run(500, lone.beat(epoch=4))
-    assert lone.group.is_owner and lone.group.phase is GroupPhase.IDLE
-    return lone
+    node = owner_node()
+    node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
+    node.run(500, node.heartbeat(epoch=4))
+    assert node.group.is_owner and node.group.phase is GroupPhase.IDLE
+    return node
 
 
-def standby(weight: Weight = Weight.LIGHT, me: int = 1) -> Lone:
+def non_owner_node(weight: Weight = Weight.LIGHT, index: int = 1) -> SingleNode:
     """The peer runs it with epoch 4."""
-    lone = Lone(weight, me=me)
-    lone.run(2000, lone.beat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
-    assert not lone.group.is_owner and lone.group.phase is GroupPhase.IDLE
-    return lone
+    node = SingleNode(weight, index=index)
+    node.run(2000, node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
+    assert not node.group.is_owner and node.group.phase is GroupPhase.IDLE
+    return node
 
 
-def found(asked_ms: int | None = None) -> Lone:
+def restarted_owner(ping_age_ms: int | None = None) -> SingleNode:
     """A new daemon finds the group running; the ping node does not answer."""
-    lone = Lone(
-        stored=replace(KNOWN, groups=(StoredGroup("web", 4, assigned=True),)),
+    node = SingleNode(
+        stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),)),
         status=OperationOutcome.RUNNING,
-        asked_ms=asked_ms,
+        ping_age_ms=ping_age_ms,
     )
-    lone.control = False
-    return lone
+    node.ping_answers = False
+    return node
 
 
-def shut() -> Lone:
-    lone = owner()
-    lone.step(LeaseExpired("web", lone.now))
-    assert lone.group.phase is GroupPhase.SUSPENDED
-    return lone
+def suspended_owner() -> SingleNode:
+    node = owner_node()
+    node.step(LeaseExpired("web", node.now))
+    assert node.group.phase is GroupPhase.SUSPENDED
+    return node

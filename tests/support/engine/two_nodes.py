@@ -30,38 +30,38 @@ from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.invariants.checker import InvariantChecker
-from tests.support.engine.log_events import assert_fit
+from tests.support.engine.log_events import assert_valid_event
 
 NAMES = ("node1", "node2")
 VIP = "192.168.100.100"
 PING = "192.168.100.254"
 
 
-def config(
-    weight: Weight = Weight.LIGHT, *, pings: tuple[str, ...] = (PING,), failback: bool = True, bare: bool = False
+def two_node_config(
+    weight: Weight = Weight.LIGHT, *, pings: tuple[str, ...] = (PING,), failback: bool = True, no_address: bool = False
 ) -> ClusterConfig:  # fmt: skip
     """The tutorial's cluster, by hand. `bare`: its group has no address."""
     vip = Resource(VIP, "address", VIP, (), Address(VIP, 24, "eth0"))
     web = Resource("httpd", "script", "httpd")
-    group = GroupDef("web", NAMES, (web,) if bare else (vip, web), weight)
+    group = GroupDef("web", NAMES, (web,) if no_address else (vip, web), weight)
     link = LinkConfig("eth0", Media.MCAST, "eth0", "225.100.0.1", 694)
     return ClusterConfig("test", NAMES, (link,), pings, (group,), Timing(), failback)
 
 
-class Watching(InvariantChecker):
+class LoggingChecker(InvariantChecker):
     """Keeps what the nodes say, and holds it against the table of what may be said."""
 
     def on_log_event(self, machine: SimMachine, event: LogEvent) -> None:
         super().on_log_event(machine, event)
-        assert_fit(event, machine.name, machine.config)
-        self.said.setdefault(machine.index, []).append(event)
+        assert_valid_event(event, machine.name, machine.config)
+        self.log_events.setdefault(machine.index, []).append(event)
 
     def __init__(self) -> None:
         super().__init__(check_accuracy=False)
-        self.said: dict[int, list[LogEvent]] = {}
+        self.log_events: dict[int, list[LogEvent]] = {}
 
 
-class Running:
+class RunningResources:
     """What runs on a machine: addresses and scripts by name."""
 
     def __init__(self, machine: SimMachine) -> None:
@@ -83,20 +83,20 @@ class Running:
         kernel.services = {(g, s) for g, s in kernel.services if s != name}
 
 
-class Box:
+class NodeHandle:
     """One machine. `fails`, `hangs` (ends in its timeout): "start httpd", "status httpd"."""
 
-    def __init__(self, duo: Duo, number: int) -> None:
-        self.machine = duo.world.machines[number]
+    def __init__(self, sim: TwoNodeSim, number: int) -> None:
+        self.machine = sim.world.machines[number]
         self.number, self.name = number, NAMES[number]
-        self.running = Running(self.machine)
+        self.running = RunningResources(self.machine)
         self.fails: set[str] = set()
         self.hangs: set[str] = set()
         self.start_ns = self.stop_ns = 20 * MS
-        self._duo = duo
+        self._sim = sim
 
     @property
-    def heart(self) -> PulseCore | None:
+    def pulse(self) -> PulseCore | None:
         return self.machine.pulse_core
 
     @property
@@ -104,11 +104,11 @@ class Box:
         return self.machine.engine
 
     @property
-    def notes(self) -> list[LogEvent]:
-        return self._duo.judge.said.setdefault(self.number, [])
+    def log_events(self) -> list[LogEvent]:
+        return self._sim.checker.log_events.setdefault(self.number, [])
 
     @property
-    def gone(self) -> bool | None:
+    def left(self) -> bool | None:
         return self.machine.clean_exit
 
     @property
@@ -128,9 +128,9 @@ class Box:
         self.machine.disk_latency_ns = value
 
     def codes(self) -> list[str]:
-        return [n.code for n in self.notes]
+        return [n.code for n in self.log_events]
 
-    def settle(self) -> None:
+    def apply_settings(self) -> None:
         """Tell the simulator how this machine's scripts behave now."""
         for group in self.machine.config.groups:
             for resource in group.resources:
@@ -143,20 +143,20 @@ class Box:
                 )
 
 
-class Duo:
+class TwoNodeSim:
     """`control[a]`: a reaches the ping node. `lan`: ARP passes between. `configs`: what each node's files say."""
 
     def __init__(self, configuration: ClusterConfig | None = None) -> None:
-        self.config = configuration or config()
+        self.config = configuration or two_node_config()
         self.configs = [self.config, self.config]
-        self.judge = Watching()
-        self.world = SimWorld(self.config, self.judge)
+        self.checker = LoggingChecker()
+        self.world = SimWorld(self.config, self.checker)
         for machine in self.world.machines:
             machine.kernel.supports_guard = False
-        self.boxes = [Box(self, number) for number in (0, 1)]
-        self.control = {0: True, 1: True}
-        self.lan, self.foreign, self.neighbours = True, False, False
-        self.owners: list[tuple[int, tuple[int, ...]]] = []
+        self.nodes = [NodeHandle(self, number) for number in (0, 1)]
+        self.ping_reachable = {0: True, 1: True}
+        self.lan_up, self.foreign_host, self.neighbors = True, False, False
+        self.owner_history: list[tuple[int, tuple[int, ...]]] = []
 
     @property
     def now(self) -> int:
@@ -175,7 +175,7 @@ class Duo:
         """It dies, and no other comes up."""
         self.world.machines[number].drop_daemon()
 
-    def new_daemon(self, number: int) -> None:
+    def restart_daemon(self, number: int) -> None:
         self.world.machines[number].start_daemon(resumed=True)
 
     def power_off(self, number: int) -> None:
@@ -188,19 +188,19 @@ class Duo:
     def thaw(self, number: int) -> None:
         self.world.machines[number].thaw()
 
-    def cut(self, *ways: tuple[int, int]) -> None:
-        for source, target in ways or ((0, 1), (1, 0)):
+    def cut(self, *directions: tuple[int, int]) -> None:
+        for source, target in directions or ((0, 1), (1, 0)):
             self.world.network.heartbeats_cut.add(("eth0", source, target))
 
     def heal(self) -> None:
         self.world.network.heal()
-        self.control = {0: True, 1: True}
-        self.lan = True
+        self.ping_reachable = {0: True, 1: True}
+        self.lan_up = True
 
     # -- operators -----------------------------------------------------------------------------------------------------
 
-    def order(self, number: int, verb: str, node: str = "", group: str = "", scope: str = "all") -> CommandPlan:
-        self._settle()
+    def command(self, number: int, verb: str, node: str = "", group: str = "", scope: str = "all") -> CommandPlan:
+        self._apply_settings()
         machine = self.world.machines[number]
         assert machine.engine is not None
         plan = machine.engine.plan(machine.now, Command(CommandVerb(verb), node, group, scope))
@@ -208,7 +208,7 @@ class Duo:
             machine.send_event(CommandReceived(self.now, plan, Actor(0, name="root")))
         return plan
 
-    def leave(self, number: int) -> None:
+    def shut_down(self, number: int) -> None:
         self.world.machines[number].request_shutdown()
 
     def step(self, number: int, event: Event) -> None:
@@ -216,66 +216,66 @@ class Duo:
 
     # -- time ----------------------------------------------------------------------------------------------------------
 
-    def _settle(self) -> None:
+    def _apply_settings(self) -> None:
         """What the tests set becomes the simulator's."""
         network = self.world.network
-        network.pings_cut = {number for number, reached in self.control.items() if not reached}
-        network.lan_cut = not self.lan
-        network.foreign_ip = VIP if self.foreign else ""
-        network.has_neighbors = self.neighbours
-        for box in self.boxes:
-            box.settle()
+        network.pings_cut = {number for number, reachable in self.ping_reachable.items() if not reachable}
+        network.lan_cut = not self.lan_up
+        network.foreign_ip = VIP if self.foreign_host else ""
+        network.has_neighbors = self.neighbors
+        for node in self.nodes:
+            node.apply_settings()
 
     def run(self, seconds: float) -> None:
-        self._settle()
+        self._apply_settings()
         end = self.now + int(seconds * SECOND)
         while self.world.advance(end):
-            self._look()
+            self._record_owners()
 
-    def until(self, truth: Callable[[], bool], seconds: float = 30) -> float:
+    def until(self, condition: Callable[[], bool], seconds: float = 30) -> float:
         """Run until `truth()`; the seconds it took. Fails after `seconds`."""
-        self._settle()
-        begun, end = self.now, self.now + int(seconds * SECOND)
-        while not truth():
-            assert self.world.advance(end), f"not within {seconds} s: {self.where()}"
-            self._look()
-        return (self.now - begun) / SECOND
+        self._apply_settings()
+        started_ns, end = self.now, self.now + int(seconds * SECOND)
+        while not condition():
+            assert self.world.advance(end), f"not within {seconds} s: {self.vip_owners()}"
+            self._record_owners()
+        return (self.now - started_ns) / SECOND
 
-    def _look(self) -> None:
+    def _record_owners(self) -> None:
         """Note who has the address, where that changed."""
-        where = self.where()
-        if where != (self.owners[-1][1] if self.owners else ()):
-            self.owners.append((self.now, where))
+        owners = self.vip_owners()
+        if owners != (self.owner_history[-1][1] if self.owner_history else ()):
+            self.owner_history.append((self.now, owners))
 
-    def where(self) -> tuple[int, ...]:
+    def vip_owners(self) -> tuple[int, ...]:
         """Who has the address now."""
         return tuple(m.index for m in self.world.machines if m.powered and VIP in m.kernel.addresses)
 
-    def twice(self) -> bool:
+    def had_two_owners(self) -> bool:
         """Whether the address was ever on both."""
-        return any(len(owners) > 1 for _, owners in self.owners)
+        return any(len(owners) > 1 for _, owners in self.owner_history)
 
-    def outage(self, since_ns: int) -> float:
+    def longest_outage_s(self, since_ns: int) -> float:
         """The longest time without the address since then, in seconds."""
-        worst, silent = 0, None
-        for at, owners in [*self.owners, (self.now, ())]:
-            if silent is not None:
-                worst = max(worst, at - max(silent, since_ns))
-            silent = at if not owners else None
-        return worst / SECOND
+        longest_ns, down_since_ns = 0, None
+        for at_ns, owners in [*self.owner_history, (self.now, ())]:
+            if down_since_ns is not None:
+                longest_ns = max(longest_ns, at_ns - max(down_since_ns, since_ns))
+            down_since_ns = at_ns if not owners else None
+        return longest_ns / SECOND
 
 
-def up(duo: Duo | None = None) -> Duo:
+def boot_both(sim: TwoNodeSim | None = None) -> TwoNodeSim:
     """Both boot; the preferred one serves."""
-    duo = duo or Duo()
-    duo.boot(0)
-    duo.boot(1)
-    duo.until(lambda: duo.where() == (0,), 5)
-    duo.run(2)
-    return duo
+    sim = sim or TwoNodeSim()
+    sim.boot(0)
+    sim.boot(1)
+    sim.until(lambda: sim.vip_owners() == (0,), 5)
+    sim.run(2)
+    return sim
 
 
-def group(duo: Duo, number: int) -> Group:
-    engine = duo.boxes[number].engine
+def web_group(sim: TwoNodeSim, number: int) -> Group:
+    engine = sim.nodes[number].engine
     assert engine is not None
     return engine.state.groups["web"]

@@ -24,10 +24,10 @@ from hbcore.model.heartbeat import (
 from hbcore.model.keys import AuthKey, AuthMethod
 
 CLUSTER = b"webpair1"
-HEADER = 16
+HEADER_BYTES = 16
 
 
-def some_beat(rng: random.Random) -> Heartbeat:
+def random_heartbeat(rng: random.Random) -> Heartbeat:
     u63 = [0, 1, 127, 128, 65536, 2**32, 2**63 - 1]
     groups = tuple(
         GroupReport(
@@ -42,11 +42,11 @@ def some_beat(rng: random.Random) -> Heartbeat:
         )
         for _ in range(rng.choice([0, 1, 1, 2, 5, 64]))
     )
-    services = tuple(
+    interfaces = tuple(
         InterfaceInfo(b"\x02" + rng.randbytes(5), rng.choice(["", "10.0.0.1", "2001:db8::1"]))
         for _ in range(rng.randrange(4))
     )
-    rules = tuple(
+    overrides = tuple(
         Override("pin", f"group{i}", rng.choice(["node1", ""]), rng.choice(u63), 1, 2, "anna", "é" * rng.randrange(120))
         for i in range(rng.choice([0, 0, 1, 3]))
     )
@@ -61,33 +61,33 @@ def some_beat(rng: random.Random) -> Heartbeat:
             (Echo(rng.randrange(2), 7, 9, rng.getrandbits(32)),) * rng.choice([0, 1, 1, 2]),
             rng.choice([2, 3]),
         ),
-        NodeReport(rng.choice(list(NodeMode)), 1, groups, services, 2, rules, "0.1.0"),
+        NodeReport(rng.choice(list(NodeMode)), 1, groups, interfaces, 2, overrides, "0.1.0"),
         tuple(rng.getrandbits(16) for _ in groups),
     )
 
 
-def damaged(data: bytes, rng: random.Random) -> bytes:
+def corrupt_bytes(data: bytes, rng: random.Random) -> bytes:
     """Bytes flipped, lost, added, repeated or cut, in one to four places."""
     out = bytearray(data)
     for _ in range(rng.choice([1, 1, 2, 4])):
-        at = rng.randrange(len(out) + 1)
+        offset = rng.randrange(len(out) + 1)
         match rng.randrange(6):
             case 0 if out:
-                out[at % len(out)] ^= 1 << rng.randrange(8)
+                out[offset % len(out)] ^= 1 << rng.randrange(8)
             case 1 if out:
-                out[at % len(out)] = rng.choice([0, 1, 0x7F, 0x80, 0x90, 0xC0, 0xC1, 0xC6, 0xCF, 0xDB, 0xDD, 0xFF])
+                out[offset % len(out)] = rng.choice([0, 1, 0x7F, 0x80, 0x90, 0xC0, 0xC1, 0xC6, 0xCF, 0xDB, 0xDD, 0xFF])
             case 2:
-                del out[at : at + rng.randrange(1, 9)]
+                del out[offset : offset + rng.randrange(1, 9)]
             case 3:
-                out[at:at] = rng.randbytes(rng.randrange(1, 9))
+                out[offset:offset] = rng.randbytes(rng.randrange(1, 9))
             case 4:
-                out[at:at] = out[at : at + rng.randrange(1, 40)]
+                out[offset:offset] = out[offset : offset + rng.randrange(1, 40)]
             case _:
-                del out[at:]
+                del out[offset:]
     return bytes(out)
 
 
-def misused(payload: bytes, rng: random.Random) -> bytes:
+def corrupt_fields(payload: bytes, rng: random.Random) -> bytes:
     """A well-formed array with one to three of its fields replaced, dropped or added."""
     values: list[object] = [
         0,
@@ -111,24 +111,24 @@ def misused(payload: bytes, rng: random.Random) -> bytes:
     fields: list[object] = msgspec.msgpack.decode(payload, type=list[object])
     report = fields[-1]
     if isinstance(report, bytes) and rng.random() < 0.7:  # the report is a nested array
-        return msgspec.msgpack.encode([*fields[:-1], misused(report, rng)])
+        return msgspec.msgpack.encode([*fields[:-1], corrupt_fields(report, rng)])
     for _ in range(rng.choice([1, 1, 2, 3])):
-        at = rng.randrange(len(fields) + 1)
-        inner = fields[-1]
-        if isinstance(inner, list) and inner and rng.random() < 0.3:
-            rule = rng.choice(inner)
-            if isinstance(rule, list) and rule:
-                rule[rng.randrange(len(rule))] = rng.choice(values)
-        elif at == len(fields):
+        index = rng.randrange(len(fields) + 1)
+        last_field = fields[-1]
+        if isinstance(last_field, list) and last_field and rng.random() < 0.3:
+            nested = rng.choice(last_field)
+            if isinstance(nested, list) and nested:
+                nested[rng.randrange(len(nested))] = rng.choice(values)
+        elif index == len(fields):
             fields.append(rng.choice(values))
         elif rng.random() < 0.1:
-            del fields[at]
+            del fields[index]
         else:
-            fields[at] = rng.choice(values)
+            fields[index] = rng.choice(values)
     return msgspec.msgpack.encode(fields)
 
 
-def unsigned(data: bytes, key: AuthKey, rng: random.Random) -> bytes:
+def unauthenticated_datagram(data: bytes, key: AuthKey, rng: random.Random) -> bytes:
     """What someone without the key can send."""
     match rng.randrange(8):
         case 0:
@@ -139,11 +139,11 @@ def unsigned(data: bytes, key: AuthKey, rng: random.Random) -> bytes:
             return data + rng.randbytes(rng.randrange(1, 2 * MAX_BYTES))
         case 3:
             return sign_payload(
-                data[HEADER + 32 :], CLUSTER, AuthKey(key.id, AuthMethod.SHA256, rng.randbytes(8)), data[4]
+                data[HEADER_BYTES + 32 :], CLUSTER, AuthKey(key.id, AuthMethod.SHA256, rng.randbytes(8)), data[4]
             )
         case 4:
             return data[:4] + bytes([rng.randrange(256)]) + data[5:]
         case 5:
             return data[:5] + bytes([rng.randrange(256)]) + data[6:]
         case _:
-            return damaged(data, rng)
+            return corrupt_bytes(data, rng)

@@ -25,11 +25,11 @@ from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 CLUSTER = b"webpair1"
 SHA1 = AuthKey(2, AuthMethod.SHA1, b"0576e27920f46d92")
 KEYS = (AuthKey(1, AuthMethod.CRC), SHA1, AuthKey(3, AuthMethod.MD5, b"old"), AuthKey(4, AuthMethod.SHA256, b"k" * 32))
-RING = Keyring(2, KEYS)
+KEYRING = Keyring(2, KEYS)
 GROUP = GroupReport(
     0xDEADBEEF, OwnershipState.HOLDS, 7, 0xCAFEBABE, False, GroupRunState.STARTED, True, Connectivity.OK
 )
-YOUNG = Heartbeat(
+SAMPLE_HEARTBEAT = Heartbeat(
     HeartbeatHeader(CLUSTER, 1, 1_753_000_000, 1, 5, 2**63 + 5, (Echo(0, 2**62 + 77, 5, 45_000),), 2),
     NodeReport(
         NodeMode.ONLINE,
@@ -43,14 +43,18 @@ YOUNG = Heartbeat(
     ),
     (312,),
 )
-RULE = Override("mode", "node1", "standby", 4, 1_753_000_000, 0, "anna", "kernel update")
+OVERRIDE = Override("mode", "node1", "standby", 4, 1_753_000_000, 0, "anna", "kernel update")
 
 
-def with_rules(*rules: Override, seq: int = 5) -> Heartbeat:
-    return replace(YOUNG, header=replace(YOUNG.header, seq=seq), report=replace(YOUNG.report, overrides=rules))
+def with_overrides(*overrides: Override, seq: int = 5) -> Heartbeat:
+    return replace(
+        SAMPLE_HEARTBEAT,
+        header=replace(SAMPLE_HEARTBEAT.header, seq=seq),
+        report=replace(SAMPLE_HEARTBEAT.report, overrides=overrides),
+    )
 
 
-def longest() -> Heartbeat:
+def largest_heartbeat() -> Heartbeat:
     group = GroupReport(
         2**32 - 1,
         OwnershipState.RELEASED,
@@ -61,7 +65,7 @@ def longest() -> Heartbeat:
         True,
         Connectivity.SUSPENDED,
     )
-    service = InterfaceInfo(b"\xfe" * 6, "255.255.255.255")
+    interface = InterfaceInfo(b"\xfe" * 6, "255.255.255.255")
     n = 2**63 - 1
     return Heartbeat(
         HeartbeatHeader(CLUSTER, 255, n, n, n, 2**64 - 1, (Echo(0, 2**64 - 1, 2**32 - 1, 65_504_000),), 2),
@@ -69,7 +73,7 @@ def longest() -> Heartbeat:
             NodeMode.UNMANAGED,
             2**32 - 1,
             (group,) * MAX_GROUPS,
-            (service,) * MAX_MACS,
+            (interface,) * MAX_MACS,
             2**32 - 1,
             (),
             "x" * 24,

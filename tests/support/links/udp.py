@@ -11,13 +11,13 @@ from hbcore.links.sockets import ADDRESS_POLL_INTERVAL_NS, LinkClock
 from hbcore.links.stats import Datagram
 from hbcore.links.udp import UdpLinks
 from hbcore.model.config import SECOND, LinkConfig, Media, Timing
-from tests.support.net.netns import Net, ip
+from tests.support.net.netns import NetNamespace, ip
 from tests.support.wait import until
 
 PORT = 694
 GROUP = "225.100.0.1"
-STANDARD = Timing()
-LOOK_S = 1.1 * ADDRESS_POLL_INTERVAL_NS / SECOND
+STANDARD_TIMING = Timing()
+ADDRESS_POLL_S = 1.1 * ADDRESS_POLL_INTERVAL_NS / SECOND
 
 
 def ucast(target: str, device: str = "eth0", port: int = PORT) -> LinkConfig:
@@ -28,17 +28,17 @@ def mcast(device: str = "eth0", group: str = GROUP, loop: bool = False) -> LinkC
     return LinkConfig(f"{device}@{group}", Media.MCAST, device, group, PORT, 1, loop)
 
 
-BOTH = (ucast("10.0.0.1"), ucast("10.0.0.2"))  # as an ha.cf that is the same on both nodes
+UCAST_BOTH = (ucast("10.0.0.1"), ucast("10.0.0.2"))  # as an ha.cf that is the same on both nodes
 
 
-class Node(UdpLinks):
+class NamespacedLinks(UdpLinks):
     """The links of a process that lives in `net`, as pulse lives on its node: what it opens, it opens there."""
 
     def __init__(
         self,
-        net: Net | contextlib.nullcontext[None],
+        net: NetNamespace | contextlib.nullcontext[None],
         *links: LinkConfig,
-        timing: Timing = STANDARD,
+        timing: Timing = STANDARD_TIMING,
         clock: LinkClock = clock,
     ) -> None:
         super().__init__(links, timing, clock)
@@ -53,32 +53,35 @@ class Node(UdpLinks):
             super().send(data)
 
 
-def opened(
-    net: Net | contextlib.nullcontext[None], *links: LinkConfig, timing: Timing = STANDARD, clock: LinkClock = clock
-) -> Node:
-    node = Node(net, *links, timing=timing, clock=clock)
-    node.open()
-    return node
+def open_links(
+    net: NetNamespace | contextlib.nullcontext[None],
+    *links: LinkConfig,
+    timing: Timing = STANDARD_TIMING,
+    clock: LinkClock = clock,
+) -> NamespacedLinks:
+    udp = NamespacedLinks(net, *links, timing=timing, clock=clock)
+    udp.open()
+    return udp
 
 
-def arrived(udp: UdpLinks, count: int = 1) -> list[Datagram]:
+def receive_datagrams(udp: UdpLinks, count: int = 1) -> list[Datagram]:
     """The next `count` datagrams and what else is there by then."""
-    got: list[Datagram] = []
+    received: list[Datagram] = []
 
-    def enough() -> bool:
-        got.extend(udp.drain())
-        return len(got) >= count
+    def has_enough() -> bool:
+        received.extend(udp.drain())
+        return len(received) >= count
 
-    until(enough)
-    return got
+    until(has_enough)
+    return received
 
 
-def silent(udp: UdpLinks, seconds: float = 0.1) -> bool:
+def stays_silent(udp: UdpLinks, seconds: float = 0.1) -> bool:
     time.sleep(seconds)
     return not udp.drain()
 
 
-def shout(net: Net, data: bytes, target: str, device: str | None = None, port: int = PORT) -> None:
+def send_datagram(net: NetNamespace, data: bytes, target: str, device: str | None = None, port: int = PORT) -> None:
     """Anyone's datagram."""
     with net, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
@@ -91,7 +94,7 @@ GROUP6 = "ff05::694"
 BCAST = LinkConfig("all", Media.BCAST, "eth0", "", PORT)
 
 
-def six(net: Net, host: int, device: str = "eth0") -> str:
+def add_ipv6(net: NetNamespace, host: int, device: str = "eth0") -> str:
     """Gives the device fd00::HOST and returns its link-local address, both usable at once."""
     with net:
         ip(f"address add fd00::{host}/64 dev {device} nodad")

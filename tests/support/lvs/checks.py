@@ -12,7 +12,7 @@ from hbcore.lvs.desired_table import build_check
 from hbcore.messages import CATALOG, format_message
 
 
-def check(text: str, port: int = 0, timeout: int = 60) -> HealthCheck:
+def make_check(text: str, port: int = 0, timeout: int = 60) -> HealthCheck:
     """That of the first server, which has to be told without a problem."""
     director, problems = parse(f"virtual=10.0.0.100:{port or 80}\n real=127.0.0.1:{port or 80} masq\n {text}\n")
     assert not has_errors(problems), format_problems(problems)
@@ -20,9 +20,9 @@ def check(text: str, port: int = 0, timeout: int = 60) -> HealthCheck:
     return replace(build_check(virtual, virtual.real_servers[0]), timeout=timeout)
 
 
-async def ask(asked: HealthCheck) -> CheckResult:
-    async with CheckRunner() as asker:
-        answer = await asker.run(asked)
-    assert answer.code in CATALOG
-    assert "hunter2" not in format_message(answer.code, **dict(answer.args))
-    return answer
+async def run_check(check: HealthCheck) -> CheckResult:
+    async with CheckRunner() as runner:
+        result = await runner.run(check)
+    assert result.code in CATALOG
+    assert "hunter2" not in format_message(result.code, **dict(result.args))
+    return result

@@ -9,11 +9,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mappin
 from contextlib import asynccontextmanager, contextmanager, suppress
 from pathlib import Path
 
-Manner = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
+ConnectionHandler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 
 
 @contextmanager
-def reserved() -> Iterator[int]:
+def reserved_port() -> Iterator[int]:
     """A port on which a server of the test may listen as soon as it likes (SO_REUSEADDR), and nobody else gets it."""
     with socket.socket() as sock:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -23,23 +23,23 @@ def reserved() -> Iterator[int]:
 
 @asynccontextmanager
 async def serving(
-    manner: Manner, where: int | Path = 0, tls: ssl.SSLContext | None = None
+    handler: ConnectionHandler, port_or_path: int | Path = 0, tls: ssl.SSLContext | None = None
 ) -> AsyncIterator[asyncio.Server]:
     """Serve on a loopback port or a Unix socket. On exit, close the server and every connection that is still open."""
     connections: dict[asyncio.StreamWriter, asyncio.Task[None]] = {}
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(OSError, EOFError):
-            await manner(reader, writer)
+            await handler(reader, writer)
         writer.close()
 
-    def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    def on_connect(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         connections[writer] = asyncio.create_task(serve(reader, writer))
 
-    if isinstance(where, Path):
-        server = await asyncio.start_unix_server(connected, where, ssl=tls)
+    if isinstance(port_or_path, Path):
+        server = await asyncio.start_unix_server(on_connect, port_or_path, ssl=tls)
     else:
-        server = await asyncio.start_server(connected, "127.0.0.1", where, ssl=tls)
+        server = await asyncio.start_server(on_connect, "127.0.0.1", port_or_path, ssl=tls)
     try:
         yield server
     finally:
@@ -57,54 +57,54 @@ async def _run_ready_callbacks() -> None:
 
 
 @asynccontextmanager
-async def listening(manner: Manner, tls: ssl.SSLContext | None = None) -> AsyncIterator[int]:
+async def listening(handler: ConnectionHandler, tls: ssl.SSLContext | None = None) -> AsyncIterator[int]:
     """Serve on a free loopback port and yield its number."""
-    async with serving(manner, tls=tls) as server:
+    async with serving(handler, tls=tls) as server:
         yield server.sockets[0].getsockname()[1]
 
 
-def reciting(greeting: str, replies: Mapping[str, str], heard: list[str] | None = None) -> Manner:
+def scripted_handler(greeting: str, replies: Mapping[str, str], received: list[str] | None = None) -> ConnectionHandler:
     """Each line gets the reply of the first beginning that fits; one that nothing fits ends the connection."""
 
-    async def recite(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def handle(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(greeting.encode())
         while line := (await reader.readline()).decode():
-            if heard is not None:
-                heard.append(line.strip())
-            reply = next((reply for start, reply in replies.items() if line.startswith(start)), None)
+            if received is not None:
+                received.append(line.strip())
+            reply = next((reply for prefix, reply in replies.items() if line.startswith(prefix)), None)
             if reply is None:
                 return
             writer.write(reply.encode())
 
-    return recite
+    return handle
 
 
-async def leaving(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def closing_handler(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     """Takes the connection, and ends it."""
 
 
-async def silent(reader: asyncio.StreamReader, _: asyncio.StreamWriter) -> None:
+async def silent_handler(reader: asyncio.StreamReader, _: asyncio.StreamWriter) -> None:
     """Reads all, and says nothing."""
     while await reader.read(4096):
         pass
 
 
-def flooding(what: bytes) -> Manner:
+def flooding_handler(data: bytes) -> ConnectionHandler:
     """Says it for ever."""
 
     async def flood(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while True:
-            writer.write(what)
+            writer.write(data)
             await writer.drain()
 
     return flood
 
 
-def saying(what: bytes) -> Manner:
+def fixed_reply_handler(data: bytes) -> ConnectionHandler:
     """Says that, whatever it is told, and ends the connection."""
 
-    async def say(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def reply(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.read(1)
-        writer.write(what)
+        writer.write(data)
 
-    return say
+    return reply

@@ -7,15 +7,15 @@ import struct
 
 def run_filter(program: bytes, frame: bytes) -> int:
     """A classic BPF machine of the instructions we use."""
-    at, accumulator = 0, 0
-    rows = list(struct.iter_unpack("=HBBI", program))
+    pc, accumulator = 0, 0
+    instructions = list(struct.iter_unpack("=HBBI", program))
     while True:
-        code, yes, no, k = rows[at]
+        code, jump_true, jump_false, k = instructions[pc]
         if code == 0x06:
             return int(k)
         if code in (0x20, 0x30):
             accumulator = int.from_bytes(frame[k : k + (4 if code == 0x20 else 1)], "big")
-            at += 1
+            pc += 1
         else:
-            true = {0x15: accumulator == k, 0x25: accumulator > k, 0x35: accumulator >= k}[code]
-            at += 1 + (yes if true else no)
+            matched = {0x15: accumulator == k, 0x25: accumulator > k, 0x35: accumulator >= k}[code]
+            pc += 1 + (jump_true if matched else jump_false)

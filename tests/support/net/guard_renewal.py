@@ -12,16 +12,16 @@ from hbcore.model.config import Address, GroupDef, Resource, Weight
 from hbcore.pulse.guard_renewal import GuardRenewer
 from tests.support.net.guard_testbed import OTHER4, V4
 
-W = 60_000 * MS  # where a busy machine may not spoil a renewal
+TOKEN_NS = 60_000 * MS  # where a busy machine may not spoil a renewal
 WEB = GroupDef("web", ("a", "b"), (Resource(V4, "address", "IPaddr2", (), Address(V4, 24)),), Weight.LIGHT)
 
 
-def gates() -> GuardRenewer:
-    made = GuardRenewer(run_inline)
-    made.set_placements([AddressBinding("web", 1, ip, 24, gated=True) for ip in (V4, OTHER4)])
-    return made
+def make_renewer() -> GuardRenewer:
+    renewer = GuardRenewer(run_inline)
+    renewer.set_placements([AddressBinding("web", 1, ip, 24, gated=True) for ip in (V4, OTHER4)])
+    return renewer
 
 
-def renewed(hand: GuardRenewer, *, fresh: bool) -> RenewalResult:
-    renew = LeaseRenewal("web", clock.now_ns() + 60_000 * MS, fresh)
-    return hand.renew([renew], W)[renew]
+def renew_lease(renewer: GuardRenewer, *, fresh: bool) -> RenewalResult:
+    renewal = LeaseRenewal("web", clock.now_ns() + 60_000 * MS, fresh)
+    return renewer.renew([renewal], TOKEN_NS)[renewal]

@@ -23,16 +23,16 @@ from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard
 from hbcore.host.neighbor import arp_frames
 from tests.support import programs
-from tests.support.net.netns import Net, ip
+from tests.support.net.netns import NetNamespace, ip
 from tests.support.wait import until
 
-NFT = programs.found("nft") or "nft"
+NFT = programs.find_program("nft") or "nft"
 V4, V6 = "10.9.0.100", "fd09::100"
 OTHER4 = "10.9.0.101"
 NODE4, CLIENT4, NODE6, CLIENT6 = "10.9.0.1", "10.9.0.2", "fd09::1", "fd09::2"
 PORT = 7
-WAIT_S = 0.25  # for an answer that comes in 0.1 ms; `exactly` waits longer for what is to come
-PATIENCE_S = 60
+REPLY_TIMEOUT_S = 0.25  # for an answer that comes in 0.1 ms; `exactly` waits longer for what is to come
+TIMEOUT_S = 60
 _ETH_ALL = 3
 _OUTGOING = 4
 _CLOCK_MONOTONIC_COARSE = 6
@@ -68,21 +68,21 @@ def as_integer(address: str) -> str:
     return "0x" + socket.inet_pton(socket.AF_INET6, address).hex()
 
 
-def ticket(guard: Guard, ips: Sequence[str], ns: int) -> RenewalResult:
+def begin_renewal(guard: Guard, ips: Sequence[str], ns: int) -> RenewalResult:
     return guard.begin_renewal([tuple(ips)], ns)
 
 
-def swap(guard: Guard, ips: Sequence[str], ns: int, *, fresh: bool) -> RenewalResult:
+def commit_renewal(guard: Guard, ips: Sequence[str], ns: int, *, fresh: bool) -> RenewalResult:
     """Of these addresses as one lease."""
     return guard.commit_renewal({tuple(ips): GateUpdate(ns, fresh)})[tuple(ips)]
 
 
-def shut(guard: Guard, ips: Sequence[str]) -> RenewalResult:
+def close_gates(guard: Guard, ips: Sequence[str]) -> RenewalResult:
     return guard.close_gates([tuple(ips)])
 
 
 @contextlib.contextmanager
-def owned_by_another() -> Iterator[None]:
+def foreign_guard_table() -> Iterator[None]:
     """Somebody's table under our name that nobody else may change: the kernel refuses every guard until it is gone."""
     with subprocess.Popen([NFT, "-i"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True) as owner:
         assert owner.stdin is not None
@@ -94,25 +94,25 @@ def owned_by_another() -> Iterator[None]:
     assert "hbcore_guard" not in ruleset()
 
 
-def every(*ips: str) -> set[tuple[str, str]]:
+def all_probes(*ips: str) -> set[tuple[str, str]]:
     """As `World.asked` has it where all is answered."""
-    return {(ip, way) for ip in ips for way in ("neighbour", "icmp", "tcp", "udp", "itself")}
+    return {(ip, probe) for ip in ips for probe in ("neighbour", "icmp", "tcp", "udp", "itself")}
 
 
-def exactly(expected: set[T], look: Callable[[], set[T]]) -> None:
+def assert_observed(expected: set[T], observe: Callable[[], set[T]]) -> None:
     """All of it is seen, at the first look or, on a busy machine, at a later one; and nothing else ever."""
-    end = time.monotonic() + PATIENCE_S
-    seen = look()
-    while not seen >= expected and time.monotonic() < end:
-        seen |= look()
+    deadline = time.monotonic() + TIMEOUT_S
+    seen = observe()
+    while not seen >= expected and time.monotonic() < deadline:
+        seen |= observe()
     assert seen == expected
 
 
-class World:
+class GuardTestbed:
     """`node` holds the virtual addresses as soon as `configure` was called, and answers UDP and TCP on PORT."""
 
     def __init__(self) -> None:
-        self.node, self.client, self.switch = Net(), Net(), Net()
+        self.node, self.client, self.switch = NetNamespace(), NetNamespace(), NetNamespace()
         with self.switch:
             ip("link add br0 type bridge mcast_snooping 0")
             ip("link set br0 up")
@@ -121,27 +121,27 @@ class World:
                 ip(f"link add {port} type veth peer name eth0 netns {net.path}")
                 ip(f"link set dev {port} master br0")
                 ip(f"link set dev {port} up")
-        for net, four, six in ((self.node, NODE4, NODE6), (self.client, CLIENT4, CLIENT6)):
+        for net, ipv4, ipv6 in ((self.node, NODE4, NODE6), (self.client, CLIENT4, CLIENT6)):
             with net:
-                ip(f"address add {four}/24 dev eth0")
-                ip(f"address add {six}/64 dev eth0 nodad")
+                ip(f"address add {ipv4}/24 dev eth0")
+                ip(f"address add {ipv6}/64 dev eth0 nodad")
                 ip("link set eth0 up")
         with self.node:
-            self.node_mac = _mac()
+            self.node_mac = _read_mac()
             for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM):
-                threading.Thread(target=_serve, args=(_listener(kind),), daemon=True).start()
+                threading.Thread(target=_serve, args=(_open_listener(kind),), daemon=True).start()
         with self.client:
-            self.client_mac = _mac()
+            self.client_mac = _read_mac()
             for address in (V4, OTHER4, V6):
                 ip(f"neigh replace {address} lladdr {self.node_mac.hex(':')} dev eth0 nud permanent")
         until(lambda: self.udp(NODE4) and self.udp(NODE6))
 
-    def configure(self, *addresses: str) -> None:
+    def add_addresses(self, *addresses: str) -> None:
         with self.node:
             for address in addresses or (V4, V6):
                 ip(f"address add {address}/{'64 nodad' if ':' in address else '24'} dev eth0")
 
-    def unconfigure(self, *addresses: str) -> None:
+    def remove_addresses(self, *addresses: str) -> None:
         with self.node:
             for address in addresses:
                 ip(f"address del {address}/{'64' if ':' in address else '24'} dev eth0")
@@ -157,7 +157,7 @@ class World:
         with sock:
             sock.bind(("eth0", arp_frames.ETHERTYPE))
             sock.send(arp_frames.build_frame(arp_frames.REQUEST, self.client_mac, CLIENT4, address))
-            for frame in _heard(sock):
+            for frame in _receive(sock):
                 arp = arp_frames.parse_frame(frame)
                 if arp is not None and (arp.op, arp.sender_ip, arp.sender_mac) == (
                     arp_frames.REPLY,
@@ -179,57 +179,59 @@ class World:
             sock.sendto(
                 struct.pack("!BBHI", 135, 0, 0, 0) + target + b"\x01\x01" + self.client_mac, (group, 0, 0, index)
             )
-            return any(answer[0] == 136 and answer[8:24] == target for answer in _heard(sock))
+            return any(reply[0] == 136 and reply[8:24] == target for reply in _receive(sock))
 
     def icmp(self, address: str) -> bool:
         with self.client:
-            sock = _pinger(address)
+            sock = _open_icmp_socket(address)
         with sock:
-            sock.send(_echo(address, 1))
-            return any(_echoed(address, packet) == 1 for packet in _heard(sock))
+            sock.send(_build_echo_request(address, 1))
+            return any(_parse_echo_reply(address, packet) == 1 for packet in _receive(sock))
 
     def tcp(self, address: str) -> bool:
-        return _tcp(self.client, address)
+        return _probe_tcp(self.client, address)
 
     def udp(self, address: str) -> bool:
-        return _udp(self.client, address)
+        return _probe_udp(self.client, address)
 
     def itself(self, address: str) -> bool:
         """The node asks, over its own loopback."""
-        return _udp(self.node, address) or _tcp(self.node, address)
+        return _probe_udp(self.node, address) or _probe_tcp(self.node, address)
 
-    def asked(self, *addresses: str) -> set[tuple[str, str]]:
+    def answered_probes(self, *addresses: str) -> set[tuple[str, str]]:
         """(address, question) of all that is answered; all are asked at once, of both addresses unless named."""
-        ways: list[Callable[[str], bool]] = [self.neighbour, self.icmp, self.tcp, self.udp, self.itself]
-        pairs = [(address, way) for address in addresses or (V4, V6) for way in ways]
-        with ThreadPoolExecutor(len(pairs)) as threads:
-            answers = threads.map(lambda pair: pair[1](pair[0]), pairs)
-        return {(address, way.__name__) for (address, way), answer in zip(pairs, answers, strict=True) if answer}
+        probes: list[Callable[[str], bool]] = [self.neighbour, self.icmp, self.tcp, self.udp, self.itself]
+        pairs = [(address, probe) for address in addresses or (V4, V6) for probe in probes]
+        with ThreadPoolExecutor(len(pairs)) as pool:
+            results = pool.map(lambda pair: pair[1](pair[0]), pairs)
+        return {
+            (address, probe.__name__) for (address, probe), answered in zip(pairs, results, strict=True) if answered
+        }
 
     # -- the node itself -----------------------------------------------------------------------------------------------
 
-    def speak_from(self, address: str) -> None:
+    def send_from(self, address: str) -> None:
         """The node says all it can in that name: UDP to the client, ARP or NDP to find a stranger, an advertisement."""
-        six = ":" in address
+        is_ipv6 = ":" in address
         with self.node:
-            mouth = socket.socket(socket.AF_INET6 if six else socket.AF_INET, socket.SOCK_DGRAM)
-            raw = socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6) if six else None
+            udp_sock = socket.socket(socket.AF_INET6 if is_ipv6 else socket.AF_INET, socket.SOCK_DGRAM)
+            icmp_sock = socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6) if is_ipv6 else None
             index = socket.if_nametoindex("eth0")
-        with mouth:
-            mouth.bind((address, 0))
-            for to in (CLIENT6, "fd09::77") if six else (CLIENT4, "10.9.0.77"):
+        with udp_sock:
+            udp_sock.bind((address, 0))
+            for destination in (CLIENT6, "fd09::77") if is_ipv6 else (CLIENT4, "10.9.0.77"):
                 with contextlib.suppress(PermissionError):  # dropped on its way out
-                    mouth.sendto(b"x", (to, 9))
-        if raw is not None:
-            with raw:
+                    udp_sock.sendto(b"x", (destination, 9))
+        if icmp_sock is not None:
+            with icmp_sock:
                 target = socket.inet_pton(socket.AF_INET6, address)
-                raw.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
-                raw.bind((NODE6, 0))
+                icmp_sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
+                icmp_sock.bind((NODE6, 0))
                 advertisement = struct.pack("!BBHI", 136, 0, 0, 0x20000000) + target + b"\x02\x01" + self.node_mac
                 with contextlib.suppress(PermissionError):
-                    raw.sendto(advertisement, ("ff02::1", 0, 0, index))
+                    icmp_sock.sendto(advertisement, ("ff02::1", 0, 0, index))
 
-    def listen(self) -> Sniffer:
+    def sniff(self) -> Sniffer:
         with self.client:
             return Sniffer(self.node_mac)
 
@@ -245,50 +247,50 @@ class Sniffer:
         self.sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(_ETH_ALL))
         self.sock.bind(("eth0", _ETH_ALL))
 
-    def signs(self) -> set[tuple[str, str]]:
+    def read_packets(self) -> set[tuple[str, str]]:
         """(virtual address, kind of packet), since the last call."""
-        found: set[tuple[str, str]] = set()
-        for frame in _heard(self.sock):
+        packets: set[tuple[str, str]] = set()
+        for frame in _receive(self.sock):
             if frame[6:12] == self.mac:
-                found |= {(address, kind) for address in (V4, V6) if (kind := _sign(frame, address))}
-        return found
+                packets |= {(address, kind) for address in (V4, V6) if (kind := _classify_frame(frame, address))}
+        return packets
 
 
-def _sign(frame: bytes, address: str) -> str:
-    raw = socket.inet_pton(socket.AF_INET6 if ":" in address else socket.AF_INET, address)
+def _classify_frame(frame: bytes, address: str) -> str:
+    packed = socket.inet_pton(socket.AF_INET6 if ":" in address else socket.AF_INET, address)
     ethertype = frame[12:14]
     if ethertype == b"\x08\x06":
-        return "arp" if frame[28:32] == raw else ""
+        return "arp" if frame[28:32] == packed else ""
     if ethertype == b"\x08\x00":
-        return "ip" if frame[26:30] == raw else ""
+        return "ip" if frame[26:30] == packed else ""
     if ethertype != b"\x86\xdd":
         return ""
     source, kind, target = frame[22:38], frame[54] if frame[20] == 58 else 0, frame[62:78]
-    if kind == 136 and target == raw:
+    if kind == 136 and target == packed:
         return "advertisement"
-    if kind == 135 and (source == raw or (source == bytes(16) and target == raw)):
+    if kind == 135 and (source == packed or (source == bytes(16) and target == packed)):
         return "solicitation"
-    return "ip" if source == raw and kind not in (135, 136) else ""
+    return "ip" if source == packed and kind not in (135, 136) else ""
 
 
-class Echoes:
+class PingStream:
     """The client pings `address` once a millisecond while in `with`. Answered by the kernel: no process can be late.
 
     `sent`: `tick_ns` before each request; `gone`: `time.monotonic_ns` after it; `answered`: the numbers that came back.
     """
 
-    def __init__(self, world: World, address: str) -> None:
+    def __init__(self, testbed: GuardTestbed, address: str) -> None:
         self.sent: list[int] = []
-        self.gone: list[int] = []
+        self.sent_after: list[int] = []
         self.answered: set[int] = set()
         self._address = address
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
-        with world.client:
-            self._sock = _pinger(address)
+        with testbed.client:
+            self._sock = _open_icmp_socket(address)
         self._sock.setblocking(False)
 
-    def __enter__(self) -> Echoes:
+    def __enter__(self) -> PingStream:
         self._thread.start()
         return self
 
@@ -300,47 +302,47 @@ class Echoes:
     def _run(self) -> None:
         while not self._stop.is_set():
             self.sent.append(tick_ns())
-            self._sock.send(_echo(self._address, len(self.sent) - 1))
-            self.gone.append(time.monotonic_ns())
+            self._sock.send(_build_echo_request(self._address, len(self.sent) - 1))
+            self.sent_after.append(time.monotonic_ns())
             time.sleep(0.001)
             self._read()
-        time.sleep(WAIT_S)
+        time.sleep(REPLY_TIMEOUT_S)
         self._read()
 
     def _read(self) -> None:
         with contextlib.suppress(BlockingIOError):
             while True:
-                self.answered.add(_echoed(self._address, self._sock.recv(256)))
+                self.answered.add(_parse_echo_reply(self._address, self._sock.recv(256)))
         self.answered.discard(-1)
 
 
-def _pinger(address: str) -> socket.socket:
+def _open_icmp_socket(address: str) -> socket.socket:
     family, protocol = (socket.AF_INET6, socket.IPPROTO_ICMPV6) if ":" in address else (socket.AF_INET, 1)
     sock = socket.socket(family, socket.SOCK_RAW, protocol)
     sock.connect((address, 0))
     return sock
 
 
-def _echo(address: str, number: int) -> bytes:
+def _build_echo_request(address: str, seq: int) -> bytes:
     """A request without a payload; of ICMPv6 the kernel makes the checksum."""
     if ":" in address:
-        return struct.pack("!BBHHH", 128, 0, 0, 0, number)
-    return struct.pack("!BBHHH", 8, 0, 0xFFFF - 0x0800 - number, 0, number)
+        return struct.pack("!BBHHH", 128, 0, 0, 0, seq)
+    return struct.pack("!BBHHH", 8, 0, 0xFFFF - 0x0800 - seq, 0, seq)
 
 
-def _echoed(address: str, packet: bytes) -> int:
+def _parse_echo_reply(address: str, packet: bytes) -> int:
     """The number of the request that this answers; -1: it is something else."""
     icmp = packet if ":" in address else packet[20:]
     return int.from_bytes(icmp[6:8], "big") if icmp[:1] == (b"\x81" if ":" in address else b"\0") else -1
 
 
-def _mac() -> bytes:
+def _read_mac() -> bytes:
     with socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as sock:
         sock.bind(("eth0", 0))
         return bytes(sock.getsockname()[4])
 
 
-def _listener(kind: socket.SocketKind) -> socket.socket:
+def _open_listener(kind: socket.SocketKind) -> socket.socket:
     sock = socket.socket(socket.AF_INET6, kind)
     sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
     sock.bind(("::", PORT))
@@ -360,7 +362,7 @@ def _serve(sock: socket.socket) -> None:
         sock.accept()[0].close()
 
 
-def _udp(net: Net, address: str) -> bool:
+def _probe_udp(net: NetNamespace, address: str) -> bool:
     with net:
         sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM)
     with sock:
@@ -369,14 +371,14 @@ def _udp(net: Net, address: str) -> bool:
             sock.send(b"udp")
         except PermissionError:
             return False
-        return any(answer == b"udp" for answer in _heard(sock))
+        return any(reply == b"udp" for reply in _receive(sock))
 
 
-def _tcp(net: Net, address: str) -> bool:
+def _probe_tcp(net: NetNamespace, address: str) -> bool:
     with net:
         sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM)
     with sock:
-        sock.settimeout(WAIT_S)
+        sock.settimeout(REPLY_TIMEOUT_S)
         try:
             sock.connect((address, PORT))
         except OSError:
@@ -384,32 +386,32 @@ def _tcp(net: Net, address: str) -> bool:
         return True
 
 
-def _heard(sock: socket.socket) -> Iterator[bytes]:
+def _receive(sock: socket.socket) -> Iterator[bytes]:
     """What comes within WAIT_S, and all that is there by then."""
-    end = time.monotonic() + WAIT_S
-    while select.select([sock], [], [], max(0, end - time.monotonic()))[0]:
+    deadline = time.monotonic() + REPLY_TIMEOUT_S
+    while select.select([sock], [], [], max(0, deadline - time.monotonic()))[0]:
         try:
             yield sock.recv(2048)
         except OSError:  # of connect: nobody is there
             return
 
 
-LONG = 60_000 * MS  # where a busy machine may not spoil it
+LONG_NS = 60_000 * MS  # where a busy machine may not spoil it
 
 
-def guarded(world: World, *gates: Gate) -> Guard:
-    with world.node:
+def install_guard(testbed: GuardTestbed, *gates: Gate) -> Guard:
+    with testbed.node:
         guard = Guard()
     assert guard.error == ""
     assert guard.install_gates(gates or [Gate(V4), Gate(V6)]) == ""
     return guard
 
 
-def opened(guard: Guard, *ips: str, ns: int = LONG) -> None:
-    assert ticket(guard, ips, LONG) is RenewalResult.DONE
-    assert swap(guard, ips, ns, fresh=True) is RenewalResult.DONE
+def open_gates(guard: Guard, *ips: str, ns: int = LONG_NS) -> None:
+    assert begin_renewal(guard, ips, LONG_NS) is RenewalResult.DONE
+    assert commit_renewal(guard, ips, ns, fresh=True) is RenewalResult.DONE
 
 
-def renewed(guard: Guard, *ips: str, ns: int = LONG) -> RenewalResult:
-    assert ticket(guard, ips, LONG) is RenewalResult.DONE
-    return swap(guard, ips, ns, fresh=False)
+def renew_gates(guard: Guard, *ips: str, ns: int = LONG_NS) -> RenewalResult:
+    assert begin_renewal(guard, ips, LONG_NS) is RenewalResult.DONE
+    return commit_renewal(guard, ips, ns, fresh=False)

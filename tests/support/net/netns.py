@@ -41,44 +41,44 @@ def in_namespace(body: Callable[[], None]) -> Callable[[], None]:
 def _enter_namespace() -> None:
     uid, gid = os.geteuid(), os.getegid()
     if uid != 0:
-        _called(_libc.unshare(CLONE_NEWUSER))
+        _check_errno(_libc.unshare(CLONE_NEWUSER))
         for name, text in (("setgroups", "deny"), ("uid_map", f"0 {uid} 1"), ("gid_map", f"0 {gid} 1")):
             Path("/proc/self", name).write_text(text)
-    _called(_libc.unshare(CLONE_NEWNET))
+    _check_errno(_libc.unshare(CLONE_NEWNET))
     os.environ["PATH"] = _PATH
 
 
-def _called(result: int) -> None:
+def _check_errno(result: int) -> None:
     if result != 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
-class Net:
+class NetNamespace:
     """A network namespace: what happens within `with net:` happens there, in this thread and its child processes."""
 
     def __init__(self) -> None:
-        self._home = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
-        _called(_libc.unshare(CLONE_NEWNET))
+        self._original_fd = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
+        _check_errno(_libc.unshare(CLONE_NEWNET))
         self._fd = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
         ip("link set lo up")
-        _called(_libc.setns(self._home, CLONE_NEWNET))
+        _check_errno(_libc.setns(self._original_fd, CLONE_NEWNET))
 
     @property
     def path(self) -> str:
         return f"/proc/{os.getpid()}/fd/{self._fd}"
 
     def __enter__(self) -> None:
-        _called(_libc.setns(self._fd, CLONE_NEWNET))
+        _check_errno(_libc.setns(self._fd, CLONE_NEWNET))
 
     def __exit__(self, *_: object) -> None:
-        _called(_libc.setns(self._home, CLONE_NEWNET))
+        _check_errno(_libc.setns(self._original_fd, CLONE_NEWNET))
 
 
 def ip(line: str) -> None:
     subprocess.run(["ip", *line.split()], check=True)
 
 
-def cable(a: Net, b: Net, device: str, subnet: str) -> None:
+def connect_veth(a: NetNamespace, b: NetNamespace, device: str, subnet: str) -> None:
     """A veth pair, `device` on both sides, with addresses SUBNET.1 and SUBNET.2."""
     with a:
         ip(f"link add {device} type veth peer name {device} netns {b.path}")
@@ -86,31 +86,31 @@ def cable(a: Net, b: Net, device: str, subnet: str) -> None:
         with net:
             ip(f"address add {subnet}.{host}/24 dev {device}")
             ip(f"link set {device} up")
-    for net, far, host in ((a, b, 2), (b, a, 1)):
-        with far:
-            ear = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
-            ear.bind((f"{subnet}.{host}", 9))
+    for net, peer, host in ((a, b, 2), (b, a, 1)):
+        with peer:
+            receiver = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+            receiver.bind((f"{subnet}.{host}", 9))
         with net:
-            mouth = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        with ear, mouth:
-            until(functools.partial(_through, mouth, ear))
+            sender = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        with receiver, sender:
+            until(functools.partial(_send_test_packet, sender, receiver))
 
 
-def _through(mouth: socket.socket, ear: socket.socket) -> bool:
+def _send_test_packet(sender: socket.socket, receiver: socket.socket) -> bool:
     """Whether a packet passes: after "up" a device loses them for a moment."""
-    mouth.sendto(b"", ear.getsockname())
-    return bool(select.select([ear], [], [], 0.01)[0])
+    sender.sendto(b"", receiver.getsockname())
+    return bool(select.select([receiver], [], [], 0.01)[0])
 
 
-def two_nodes(devices: int = 1) -> tuple[Net, Net]:
+def namespace_pair(devices: int = 1) -> tuple[NetNamespace, NetNamespace]:
     """Two namespaces joined by eth0 (10.0.0.1, 10.0.0.2), eth1 (10.0.1.1, 10.0.1.2) ..."""
-    a, b = Net(), Net()
+    a, b = NetNamespace(), NetNamespace()
     for n in range(devices):
-        cable(a, b, f"eth{n}", f"10.0.{n}")
+        connect_veth(a, b, f"eth{n}", f"10.0.{n}")
     return a, b
 
 
 def drop_capabilities() -> None:
     """For good, of this thread: root without a right."""
     header = (ctypes.c_uint32 * 2)(0x20080522, 0)  # _LINUX_CAPABILITY_VERSION_3, myself
-    _called(_libc.capset(header, (ctypes.c_uint32 * 6)()))
+    _check_errno(_libc.capset(header, (ctypes.c_uint32 * 6)()))

@@ -22,12 +22,12 @@ from typing import Self
 from tests.support.cluster.stall_monitor import PRIORITY
 from tests.support.paths import ROOT
 
-QUEUE = 4096  # bytes a sender's driver holds
+QUEUE_BYTES = 4096  # bytes a sender's driver holds
 STEP_S = 0.002
-NOISE_BYTES = 250  # noise damages one place in so many bytes of each direction, however busy this machine is
+NOISE_INTERVAL_BYTES = 250  # noise damages one place in so many bytes of each direction, however busy this machine is
 
 
-class Cable:
+class NullModem:
     """`a`, `b`: the two ends, at any path. Leaving the `with` ends the process."""
 
     def __init__(self, a: Path, b: Path, baud: int) -> None:
@@ -37,72 +37,74 @@ class Cable:
         self._process = subprocess.Popen(
             self._argv, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True
         )
-        self._answer()
+        self._read_counts()
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
+    def __exit__(
+        self, exc_type: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None
+    ) -> None:
         self._process.kill()
         self._process.communicate()
 
-    def do(self, word: str) -> list[int]:
+    def send_command(self, command: str) -> list[int]:
         """ "cut", "join", "unplug", "plug", "noise", "quiet", "stick" (takes nothing), or "count": bytes sent by a and
         by b so far."""
         assert self._process.stdin is not None
-        self._process.stdin.write(f"{word}\n".encode())
+        self._process.stdin.write(f"{command}\n".encode())
         self._process.stdin.flush()
-        return self._answer()
+        return self._read_counts()
 
-    def _answer(self) -> list[int]:
+    def _read_counts(self) -> list[int]:
         assert self._process.stdout is not None
         line = self._process.stdout.readline()
         assert line, "the cable broke"
         return [int(n) for n in line.split()]
 
 
-class _End:
+class _Endpoint:
     """One end: `name` leads to the terminal whose other side we hold."""
 
-    def __init__(self, name: Path, byte_s: float) -> None:
-        self.name = name
+    def __init__(self, path: Path, byte_s: float) -> None:
+        self.path = path
         self.byte_s = byte_s
-        self.waiting: deque[tuple[float, int]] = deque()  # what it sent, each byte with the time it arrives
+        self.in_flight: deque[tuple[float, int]] = deque()  # what it sent, each byte with the time it arrives
         self.sent = 0
-        self.until_noise = NOISE_BYTES
+        self.until_noise = NOISE_INTERVAL_BYTES
         self.master = self.slave = -1
         self.plug()
 
     def plug(self) -> None:
         self.master, self.slave = pty.openpty()
         os.set_blocking(self.master, False)
-        new = self.name.with_name(self.name.name + ".new")
-        new.symlink_to(os.ttyname(self.slave))
-        new.rename(self.name)
+        temporary = self.path.with_name(self.path.name + ".new")
+        temporary.symlink_to(os.ttyname(self.slave))
+        temporary.rename(self.path)
         # this side stays open, so that a node that closes its own hangs nobody up; raw, so that nothing is echoed
         subprocess.run(["stty", "-F", os.ttyname(self.slave), "raw", "-echo"], check=True)
 
     def unplug(self) -> None:
         for fd in (self.master, self.slave):
             os.close(fd)
-        self.name.unlink()
+        self.path.unlink()
         self.master = self.slave = -1
-        self.waiting.clear()
+        self.in_flight.clear()
 
     def collect(self, now: float) -> None:
-        if self.master < 0 or len(self.waiting) >= QUEUE:
+        if self.master < 0 or len(self.in_flight) >= QUEUE_BYTES:
             return
         with contextlib.suppress(BlockingIOError, OSError):
-            for byte in os.read(self.master, QUEUE - len(self.waiting)):
-                last = self.waiting[-1][0] if self.waiting else now
-                self.waiting.append((max(last, now) + self.byte_s, byte))
+            for byte in os.read(self.master, QUEUE_BYTES - len(self.in_flight)):
+                last = self.in_flight[-1][0] if self.in_flight else now
+                self.in_flight.append((max(last, now) + self.byte_s, byte))
                 self.sent += 1
 
-    def due(self, now: float) -> bytes:
+    def take_due(self, now: float) -> bytes:
         out = bytearray()
-        while self.waiting and self.waiting[0][0] <= now:
-            out.append(self.waiting.popleft()[1])
+        while self.in_flight and self.in_flight[0][0] <= now:
+            out.append(self.in_flight.popleft()[1])
         return bytes(out)
 
-    def disturb(self, data: bytes, chance: random.Random) -> bytes:
+    def add_noise(self, data: bytes, rng: random.Random) -> bytes:
         """`data` with noise in it: a changed byte here, 30 bytes that nobody sent there."""
         out = bytearray()
         for byte in data:
@@ -110,8 +112,8 @@ class _End:
             if self.until_noise:
                 out.append(byte)
                 continue
-            self.until_noise = NOISE_BYTES
-            out += bytes([byte ^ 0x20]) if chance.random() < 0.5 else bytes([byte]) + chance.randbytes(30)
+            self.until_noise = NOISE_INTERVAL_BYTES
+            out += bytes([byte ^ 0x20]) if rng.random() < 0.5 else bytes([byte]) + rng.randbytes(30)
         return bytes(out)
 
     def deliver(self, data: bytes) -> None:
@@ -121,9 +123,9 @@ class _End:
 
 
 def main(a: Path, b: Path, baud: int) -> None:
-    ends = (_End(a, 10 / baud), _End(b, 10 / baud))
-    joined, noisy, stuck = True, False, False
-    chance = random.Random(baud)
+    ends = (_Endpoint(a, 10 / baud), _Endpoint(b, 10 / baud))
+    connected, noisy, stuck = True, False, False
+    rng = random.Random(baud)
     with contextlib.suppress(OSError):  # no program of this machine holds up a cable
         os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(PRIORITY))
     print(flush=True)
@@ -133,10 +135,10 @@ def main(a: Path, b: Path, baud: int) -> None:
             if not line:
                 return
             match line.decode().strip():
-                case "cut" | "join" as word:
-                    joined = word == "join"
-                case "noise" | "quiet" as word:
-                    noisy = word == "noise"
+                case "cut" | "join" as command:
+                    connected = command == "join"
+                case "noise" | "quiet" as command:
+                    noisy = command == "noise"
                 case "stick":
                     stuck = True
                 case "unplug":
@@ -150,10 +152,10 @@ def main(a: Path, b: Path, baud: int) -> None:
         for end, other in (ends, ends[::-1]):
             if not stuck:
                 end.collect(now)
-            data = end.due(now)
+            data = end.take_due(now)
             if noisy:
-                data = end.disturb(data, chance)
-            if joined:
+                data = end.add_noise(data, rng)
+            if connected:
                 other.deliver(data)
 
 

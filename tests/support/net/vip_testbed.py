@@ -39,48 +39,48 @@ from hbcore.model.events import AddressObserved
 from tests.support.paths import ROOT, module_name
 from tests.support.wait import async_until
 
-VIP, OTHER = "192.168.100.100", "192.168.100.101"
-BASE, PEER = "192.168.100.1", "192.168.100.2"
-GHOST = "02:00:00:00:de:ad"
-MARK = b"lab-42"
+VIP, OTHER_VIP = "192.168.100.100", "192.168.100.101"
+BASE_IP, PEER_IP = "192.168.100.1", "192.168.100.2"
+FOREIGN_MAC = "02:00:00:00:de:ad"
+PROBE_MARK = b"lab-42"
 SO_RCVBUFFORCE, SO_TIMESTAMPNS = 33, 35  # asm-generic/socket.h
-ROOM = 8 << 20
+RCVBUF_BYTES = 8 << 20
 Frame = dict[str, Any]  # what `listen` prints
 Case = Callable[[], Coroutine[None, None, None]]
 
 
-def ip(*words: str) -> str:
-    return subprocess.run(["ip", *words], capture_output=True, text=True, check=True).stdout
+def ip(*args: str) -> str:
+    return subprocess.run(["ip", *args], capture_output=True, text=True, check=True).stdout
 
 
-def put(device: str, key: str, value: int, family: int = 4) -> None:
+def set_sysctl(device: str, key: str, value: int, family: int = 4) -> None:
     Path(f"/proc/sys/net/ipv{family}/conf/{device}/{key}").write_text(str(value))
 
 
-def ip_batch(lines: str, inside: Sequence[str] = ()) -> None:
-    subprocess.run([*inside, "ip", "-batch", "-"], input=lines, text=True, check=True)
+def ip_batch(lines: str, prefix: Sequence[str] = ()) -> None:
+    subprocess.run([*prefix, "ip", "-batch", "-"], input=lines, text=True, check=True)
 
 
-class Peer:
+class PeerHost:
     """The machine at the other end of the wire. `plays`: the file that is its programs."""
 
-    def __init__(self, plays: str = __file__) -> None:
-        self._plays = plays
+    def __init__(self, script: str = __file__) -> None:
+        self._script = script
         self._holder = subprocess.Popen(["unshare", "-n", "sleep", "120"], stdout=subprocess.DEVNULL)
-        own = os.readlink("/proc/self/ns/net")
-        while os.readlink(f"/proc/{self._holder.pid}/ns/net") == own:
+        own_namespace = os.readlink("/proc/self/ns/net")
+        while os.readlink(f"/proc/{self._holder.pid}/ns/net") == own_namespace:
             time.sleep(0.002)
-        self.inside = ["nsenter", "-t", str(self._holder.pid), "-n"]
+        self.nsenter = ["nsenter", "-t", str(self._holder.pid), "-n"]
         ip("link", "set", "lo", "up")
         ip("link", "add", "eth0", "type", "veth", "peer", "name", "p0", "netns", str(self._holder.pid))
         ip("link", "set", "eth0", "up")
         self.ip("link", "set", "p0", "up")
-        self.ip("addr", "add", f"{PEER}/24", "dev", "p0")
+        self.ip("addr", "add", f"{PEER_IP}/24", "dev", "p0")
 
-    def ip(self, *words: str) -> str:
-        return subprocess.run([*self.inside, "ip", *words], capture_output=True, text=True, check=True).stdout
+    def ip(self, *args: str) -> str:
+        return subprocess.run([*self.nsenter, "ip", *args], capture_output=True, text=True, check=True).stdout
 
-    def second_wire(self) -> None:
+    def add_second_link(self) -> None:
         """Another card of ours, eth1, on the same network: the peer becomes the switch between the two."""
         ip("link", "add", "eth1", "type", "veth", "peer", "name", "p1", "netns", str(self._holder.pid))
         self.ip("link", "add", "br0", "type", "bridge")
@@ -91,7 +91,7 @@ class Peer:
 
     def sysctl(self, key: str, value: int) -> None:
         line = f"echo {value} > /proc/sys/net/ipv4/conf/{key}"
-        subprocess.run([*self.inside, "sh", "-c", line], check=True)
+        subprocess.run([*self.nsenter, "sh", "-c", line], check=True)
 
     @property
     def mac(self) -> bytes:
@@ -99,17 +99,17 @@ class Peer:
         return bytes.fromhex(link["address"].replace(":", ""))
 
     @asynccontextmanager
-    async def program(self, *words: str) -> AsyncIterator[asyncio.subprocess.Process]:
+    async def spawn(self, *args: str) -> AsyncIterator[asyncio.subprocess.Process]:
         """The file in another role on the peer; it says a line when it is ready."""
-        command = [*self.inside, sys.executable, "-m", module_name(self._plays), *words]
-        running = await asyncio.create_subprocess_exec(*command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        assert running.stdout is not None
-        await running.stdout.readline()
+        command = [*self.nsenter, sys.executable, "-m", module_name(self._script), *args]
+        process = await asyncio.create_subprocess_exec(*command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        assert process.stdout is not None
+        await process.stdout.readline()
         try:
-            yield running
+            yield process
         finally:
-            kill_process(running)
-            await running.wait()
+            kill_process(process)
+            await process.wait()
 
     def close(self) -> None:
         """The wire goes at once: the kernel takes its time over a network whose last process has ended, and the next
@@ -120,15 +120,15 @@ class Peer:
         self._holder.wait()
 
 
-class Host:
+class LocalHost:
     """Our machine: what the daemon would make of the host's rooms."""
 
-    def __init__(self, vips: Sequence[str] = (VIP, OTHER), plays: str = __file__) -> None:
-        self.peer = Peer(plays)
+    def __init__(self, vips: Sequence[str] = (VIP, OTHER_VIP), script: str = __file__) -> None:
+        self.peer = PeerHost(script)
         self.netlink = NetlinkClient()
         self.addresses = VipManager(self.netlink, vips)
-        self.seen: list[AddressObserved] = []
-        self.arp = NeighborService(self.addresses.filter_present, self.seen.extend, MARK)
+        self.observed: list[AddressObserved] = []
+        self.arp = NeighborService(self.addresses.filter_present, self.observed.extend, PROBE_MARK)
         self.addresses.announcers = (self.arp,)
 
     async def close(self) -> None:
@@ -136,10 +136,10 @@ class Host:
         self.netlink.close()
         self.peer.close()
 
-    def base(self) -> None:
-        ip("addr", "add", f"{BASE}/24", "brd", "+", "dev", "eth0")
+    def add_base_address(self) -> None:
+        ip("addr", "add", f"{BASE_IP}/24", "brd", "+", "dev", "eth0")
 
-    def runner(self) -> ResourceRunner:
+    def make_runner(self) -> ResourceRunner:
         runtime = Path(tempfile.mkdtemp(prefix="hbtui-"))
         atexit.register(shutil.rmtree, runtime)
         return ResourceRunner(
@@ -151,222 +151,229 @@ class Host:
             format_message=format_message,
         )
 
-    async def outcome(self, address: Address, operation: str = "up") -> tuple[str, str]:
+    async def run_operation(self, address: Address, operation: str = "up") -> tuple[str, str]:
         if operation == "up":
-            found = await self.up(address)
+            result = await self.up(address)
         else:
-            (found,) = await {"down": self.addresses.remove, "look": self.addresses.query}[operation]([address])
-        return found[0].value, found[1]
+            (result,) = await {"down": self.addresses.remove, "look": self.addresses.query}[operation]([address])
+        return result[0].value, result[1]
 
     async def up(self, address: Address, not_after_ns: int = 0, valid_s: int | None = None) -> VipResult:
-        (found,) = await self.addresses.add([(address, not_after_ns, valid_s)])
-        return found
+        (result,) = await self.addresses.add([(address, not_after_ns, valid_s)])
+        return result
 
     @staticmethod
-    def have(device: str = "eth0") -> dict[str, str]:
+    def list_addresses(device: str = "eth0") -> dict[str, str]:
         """Addresses of a device with their labels, as `ip` sees them."""
         (link,) = json.loads(ip("-4", "-j", "addr", "show", "dev", device)) or [{"addr_info": []}]
         return {f"{a['local']}/{a['prefixlen']}": a.get("label", "") for a in link.get("addr_info", ())}
 
 
 @asynccontextmanager
-async def host(vips: Sequence[str] = (VIP, OTHER), plays: str = __file__) -> AsyncIterator[Host]:
-    made = Host(vips, plays)
+async def local_host(vips: Sequence[str] = (VIP, OTHER_VIP), script: str = __file__) -> AsyncIterator[LocalHost]:
+    host = LocalHost(vips, script)
     try:
-        yield made
+        yield host
     finally:
-        await made.close()
+        await host.close()
 
 
-async def quick(most_ms: float, play: Callable[[], Awaitable[ProbeResult]]) -> None:
+async def assert_probe_within(limit_ms: float, probe: Callable[[], Awaitable[ProbeResult]]) -> None:
     """Every play has to be right, and one of ten as quick as this: whoever else is busy on this machine holds up some,
     and a fault of ours holds up each.
     """
-    spans: list[float] = []
-    while len(spans) < 10 and min(spans, default=most_ms + 1) > most_ms:
-        found = await play()
-        spans.append((found.ended_ns - found.started_ns) / MS)
-    assert min(spans) <= most_ms, spans
+    durations: list[float] = []
+    while len(durations) < 10 and min(durations, default=limit_ms + 1) > limit_ms:
+        result = await probe()
+        durations.append((result.ended_ns - result.started_ns) / MS)
+    assert min(durations) <= limit_ms, durations
 
 
-def removed_at_once(where: rtnetlink.InterfaceAddress, *how: str) -> None:
+def assert_fast_removal(address: rtnetlink.InterfaceAddress, *ip_args: str) -> None:
     """As pulse does it: the shortest of five times is judged, for a busy machine makes any of them longer."""
-    spans = []
+    durations = []
     with rtnetlink.open_socket() as sock:
         for _ in range(5):
-            ip("addr", "replace", f"{where.ip}/{where.prefix}", "dev", "eth0", *how)
-            begun = time.perf_counter()
-            assert rtnetlink.delete_addresses(sock, [where]) == [0]
-            spans.append(time.perf_counter() - begun)
-    assert min(spans) < 0.05, spans
+            ip("addr", "replace", f"{address.ip}/{address.prefix}", "dev", "eth0", *ip_args)
+            started = time.perf_counter()
+            assert rtnetlink.delete_addresses(sock, [address]) == [0]
+            durations.append(time.perf_counter() - started)
+    assert min(durations) < 0.05, durations
 
 
 @asynccontextmanager
-async def captured(here: Host) -> AsyncIterator[list[Frame]]:
+async def capture_frames(host: LocalHost) -> AsyncIterator[list[Frame]]:
     """What the peer's card hears of ARP (or Neighbour Discovery) meanwhile: the list grows, and is whole at the end."""
-    heard: list[Frame] = []
+    frames: list[Frame] = []
 
     async def read(lines: asyncio.StreamReader) -> None:
         async for line in lines:
-            heard.append(json.loads(line))
+            frames.append(json.loads(line))
 
-    async with here.peer.program("listen") as listener:
+    async with host.peer.spawn("listen") as listener:
         assert listener.stdin is not None and listener.stdout is not None
-        reading = asyncio.create_task(read(listener.stdout))
-        yield heard
+        reader_task = asyncio.create_task(read(listener.stdout))
+        yield frames
         listener.stdin.close()
-        await reading
+        await reader_task
 
 
-def about(heard: list[Frame], address: str, since: float = 0) -> list[Frame]:
+def frames_from(frames: list[Frame], address: str, since: float = 0) -> list[Frame]:
     """What was said in its name after this time."""
-    return [frame for frame in heard if frame["sender"] == address and frame["at"] > since]
+    return [frame for frame in frames if frame["sender"] == address and frame["at"] > since]
 
 
-async def announced_in_time(here: Host, address: str) -> list[Frame]:
+async def assert_announce_schedule(host: LocalHost, address: str) -> list[Frame]:
     """What is said of it for two seconds after it came: at its moments, and as much later at most as this process had
     no turn.
     """
-    async with captured(here) as heard:
-        begun = last = time.time()
-        longest = 0.0
-        await here.outcome(Address(address))
-        while not about(heard, address, begun + 1.99):
-            assert last < begun + 30, heard
+    async with capture_frames(host) as frames:
+        started = last = time.time()
+        max_stall = 0.0
+        await host.run_operation(Address(address))
+        while not frames_from(frames, address, started + 1.99):
+            assert last < started + 30, frames
             await asyncio.sleep(0.005)
-            longest, last = max(longest, time.time() - last), time.time()
-    said = about(heard, address)
+            max_stall, last = max(max_stall, time.time() - last), time.time()
+    announcements = frames_from(frames, address)
     for due in (0, 0.05, 0.2, 1.0, 2.0):
-        assert any(due - 0.01 <= f["at"] - begun <= due + 0.05 + longest for f in said), (due, begun, longest, said)
-    return said
+        assert any(due - 0.01 <= f["at"] - started <= due + 0.05 + max_stall for f in announcements), (
+            due,
+            started,
+            max_stall,
+            announcements,
+        )
+    return announcements
 
 
-def lladdr(here: Host, address: str) -> str:
+def peer_lladdr(host: LocalHost, address: str) -> str:
     """Where the peer believes an address to be."""
-    (neighbour,) = json.loads(here.peer.ip("-j", "neigh", "show", address))
-    return str(neighbour.get("lladdr"))
+    (neighbor,) = json.loads(host.peer.ip("-j", "neigh", "show", address))
+    return str(neighbor.get("lladdr"))
 
 
-async def believed_at_once(here: Host, address: str) -> None:
+async def assert_peer_cache_updated(host: LocalHost, address: str) -> None:
     """The first announcement is enough, for no other follows."""
-    here.peer.ip("neigh", "replace", address, "lladdr", GHOST, "dev", "p0", "nud", "reachable")
-    assert await here.outcome(Address(address)) == ("ok", "address-up")
-    here.arp.stop_announcing([address])
-    (own,) = json.loads(ip("-j", "link", "show", "eth0"))
-    await async_until(lambda: lladdr(here, address) == own["address"])
+    host.peer.ip("neigh", "replace", address, "lladdr", FOREIGN_MAC, "dev", "p0", "nud", "reachable")
+    assert await host.run_operation(Address(address)) == ("ok", "address-up")
+    host.arp.stop_announcing([address])
+    (link,) = json.loads(ip("-j", "link", "show", "eth0"))
+    await async_until(lambda: peer_lladdr(host, address) == link["address"])
 
 
-async def silent_once_gone(here: Host, address: str, remove: Callable[[], Awaitable[None]]) -> list[Frame]:
+async def assert_silent_after_removal(
+    host: LocalHost, address: str, remove: Callable[[], Awaitable[None]]
+) -> list[Frame]:
     """Announced, removed, and not one more frame; what was heard."""
-    async with captured(here) as heard:
-        await here.outcome(Address(address))
+    async with capture_frames(host) as frames:
+        await host.run_operation(Address(address))
         await remove()
-        gone = time.time()
+        removed_at = time.time()
         await asyncio.sleep(1.1)
-    assert about(heard, address), "the first announcement"
-    late = 0.1  # one that was under way; the next ones would come 0.2 and 1 s after the address did
-    assert about(heard, address, gone + late) == []
-    return about(heard, address)
+    assert frames_from(frames, address), "the first announcement"
+    grace_s = 0.1  # one that was under way; the next ones would come 0.2 and 1 s after the address did
+    assert frames_from(frames, address, removed_at + grace_s) == []
+    return frames_from(frames, address)
 
 
-async def told_at_most_every_100_ms(here: Host, address: str) -> None:
+async def assert_reports_rate_limited(host: LocalHost, address: str) -> None:
     """Of twenty announcements in a row; then nothing of them is left."""
-    begun_ns = clock.now_ns()
-    async with here.peer.program("say", address, GHOST, "20") as saying:
-        assert saying.stdout is not None
-        await saying.stdout.readline()  # all were sent
-        await async_until(lambda: bool(here.seen))
+    started_ns = clock.now_ns()
+    async with host.peer.spawn("say", address, FOREIGN_MAC, "20") as sender:
+        assert sender.stdout is not None
+        await sender.stdout.readline()  # all were sent
+        await async_until(lambda: bool(host.observed))
     await asyncio.sleep(0.11)
-    ghost = bytes.fromhex(GHOST.replace(":", ""))
-    assert {(s.device, s.ip, s.mac, s.kind) for s in here.seen} == {("eth0", address, ghost, "announce")}
-    times = [s.at_ns for s in here.seen]
-    assert begun_ns <= times[0] and times[-1] <= clock.now_ns()
-    assert all(later - one >= 100 * MS for one, later in itertools.pairwise(times)), times
-    here.seen.clear()
+    foreign_mac = bytes.fromhex(FOREIGN_MAC.replace(":", ""))
+    assert {(s.device, s.ip, s.mac, s.kind) for s in host.observed} == {("eth0", address, foreign_mac, "announce")}
+    times = [s.at_ns for s in host.observed]
+    assert started_ns <= times[0] and times[-1] <= clock.now_ns()
+    assert all(later - earlier >= 100 * MS for earlier, later in itertools.pairwise(times)), times
+    host.observed.clear()
 
 
 def run_case(file: str, name: str) -> None:
     """A case of a file, in a world of its own. It has time: all networks of a machine share a lock of the kernel."""
-    world = ["unshare", *([] if os.geteuid() == 0 else ["-Ur"]), "-n", "-m", "--fork", "--kill-child"]
-    run = subprocess.run(
-        [*world, sys.executable, "-m", module_name(file), name],
+    unshare = ["unshare", *([] if os.geteuid() == 0 else ["-Ur"]), "-n", "-m", "--fork", "--kill-child"]
+    result = subprocess.run(
+        [*unshare, sys.executable, "-m", module_name(file), name],
         cwd=ROOT,
         capture_output=True,
         text=True,
         timeout=110,
         check=False,
     )
-    print(run.stdout)
-    assert run.returncode == 0, run.stderr
+    print(result.stdout)
+    assert result.returncode == 0, result.stderr
 
 
-async def keep_asking(target: str, source: str, mark: str) -> None:
+async def probe_forever(target: str, source: str, mark: str) -> None:
     """As another node of a cluster does."""
 
-    async def has(ips: Mapping[str, str]) -> set[str]:
+    async def filter_present(ips: Mapping[str, str]) -> set[str]:
         return set()
 
-    book = NeighborService(has, lambda seen: None, mark.encode())
+    service = NeighborService(filter_present, lambda observed: None, mark.encode())
     print("ready", flush=True)
     while True:
-        await book.probe("p0", [target], source)
+        await service.probe("p0", [target], source)
 
 
-def wire(ethertype: int) -> socket.socket:
+def open_packet_socket(ethertype: int) -> socket.socket:
     """The peer's card, which tells when the kernel had a frame, and has room for many. Says that it is ready."""
     sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(ethertype))
     sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, ROOM)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RCVBUF_BYTES)
     with suppress(PermissionError):
-        sock.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, ROOM)
+        sock.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, RCVBUF_BYTES)
     sock.bind(("p0", ethertype))
     print("ready", flush=True)
     return sock
 
 
-def listen(sock: socket.socket, read: Callable[[bytes], arp_frames.NeighborPacket | None]) -> None:
+def print_frames(sock: socket.socket, parse: Callable[[bytes], arp_frames.NeighborPacket | None]) -> None:
     """Prints what others say, with its time (unix seconds), until stdin ends and all was read."""
     while sock in select.select([sock, sys.stdin], [], [])[0]:
-        frame, extra, _, sender = sock.recvmsg(128, 64)
-        spoken = read(frame)
-        if spoken is not None and sender[2] != socket.PACKET_OUTGOING:
-            seconds, nanoseconds = struct.unpack("=qq", extra[0][2][:16])
-            line = {"at": seconds + nanoseconds / 1e9, "op": spoken.op, "sender": spoken.sender_ip}
-            line |= {"target": spoken.target_ip, "to": frame[:6].hex(":"), "flags": frame[58:59].hex()}
+        frame, ancillary, _, sender = sock.recvmsg(128, 64)
+        packet = parse(frame)
+        if packet is not None and sender[2] != socket.PACKET_OUTGOING:
+            seconds, nanoseconds = struct.unpack("=qq", ancillary[0][2][:16])
+            line = {"at": seconds + nanoseconds / 1e9, "op": packet.op, "sender": packet.sender_ip}
+            line |= {"target": packet.target_ip, "to": frame[:6].hex(":"), "flags": frame[58:59].hex()}
             print(json.dumps(line), flush=True)
 
 
-def on_the_peer(role: str, *words: str) -> None:
+def run_peer_role(role: str, *args: str) -> None:
     """What the machine at the other end does: ask, listen, say, flood, suppress."""
     if role == "ask":
-        asyncio.run(keep_asking(*words))
-    sock = wire(arp_frames.ETHERTYPE)
+        asyncio.run(probe_forever(*args))
+    sock = open_packet_socket(arp_frames.ETHERTYPE)
     if role == "listen":
-        listen(sock, arp_frames.parse_frame)
+        print_frames(sock, arp_frames.parse_frame)
         return
     if role == "say":
-        mac = bytes.fromhex(words[1].replace(":", ""))
-        for _ in range(int(words[2])):
-            sock.send(arp_frames.build_frame(arp_frames.REQUEST, mac, words[0], words[0]))
+        mac = bytes.fromhex(args[1].replace(":", ""))
+        for _ in range(int(args[2])):
+            sock.send(arp_frames.build_frame(arp_frames.REQUEST, mac, args[0], args[0]))
         print("sent", flush=True)
     elif role == "flood":
-        for n in range(int(words[1])):
-            sock.send(arp_frames.build_frame(arp_frames.REQUEST, b"\x02\0" + n.to_bytes(4, "big"), words[0], words[0]))
+        for n in range(int(args[1])):
+            sock.send(arp_frames.build_frame(arp_frames.REQUEST, b"\x02\0" + n.to_bytes(4, "big"), args[0], args[0]))
         print("sent", flush=True)
     elif role == "suppress":
-        mac = bytes.fromhex(words[1].replace(":", ""))
+        mac = bytes.fromhex(args[1].replace(":", ""))
         while True:
             frame, _ = sock.recvfrom(128)
             arp = arp_frames.parse_frame(frame)
             if (
                 arp is not None
                 and arp.op == arp_frames.REQUEST
-                and arp.target_ip == words[0]
+                and arp.target_ip == args[0]
                 and frame[:6] == arp_frames.BROADCAST
             ):
-                sock.send(arp_frames.build_frame(arp_frames.REPLY, mac, words[0], arp.sender_ip, to_mac=arp.sender_mac))
+                sock.send(arp_frames.build_frame(arp_frames.REPLY, mac, args[0], arp.sender_ip, to_mac=arp.sender_mac))
     time.sleep(30)
 
 
 if __name__ == "__main__":
-    on_the_peer(*sys.argv[1:])
+    run_peer_role(*sys.argv[1:])

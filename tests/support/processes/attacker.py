@@ -33,116 +33,122 @@ from hbcore.model.config import ClusterConfig
 from hbcore.model.heartbeat import Connectivity, Echo, GroupReport, GroupRunState, Heartbeat, NodeMode, OwnershipState
 from hbcore.model.keys import Keyring
 from hbcore.model.tcp_flows import FlowPage
-from tests.support.links.fuzz import damaged, misused, some_beat, unsigned
-from tests.support.links.tcp_flows import some
+from tests.support.links.fuzz import corrupt_bytes, corrupt_fields, random_heartbeat, unauthenticated_datagram
+from tests.support.links.tcp_flows import sample_flows
 
-FILES = Path("/etc/ha.d")
+CONFIG_DIR = Path("/etc/ha.d")
 BURST_S = 0.004
-FOREIGN = b"another1"
-Counted = dict[str, Counter[str]]  # node -> class -> how many
+FOREIGN_CLUSTER = b"another1"
+CountsByNode = dict[str, Counter[str]]  # node -> class -> how many
 
 
-class Wire:
+class MulticastLink:
     """The multicast group of the cluster's first link."""
 
     def __init__(self, config: ClusterConfig) -> None:
         link = config.links[0]
-        self._to = (link.target, link.port)
-        member = struct.pack("=4s4si", socket.inet_aton(link.target), bytes(4), socket.if_nametoindex(link.device))
+        self._destination = (link.target, link.port)
+        membership = struct.pack("=4s4si", socket.inet_aton(link.target), bytes(4), socket.if_nametoindex(link.device))
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        self.socket.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, member)
+        self.socket.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, membership)
         self.socket.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_LOOP, 0)
-        self.socket.bind(self._to)
-        self.socket.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, member)
+        self.socket.bind(self._destination)
+        self.socket.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, membership)
 
     def send(self, datagrams: Iterable[bytes], rate: float) -> Iterator[bytes]:
         """Sends them evenly, `rate` a second; yields each once it is sent."""
-        begun = time.monotonic()
+        started = time.monotonic()
         for sent, data in enumerate(datagrams):
             if sent % max(1, int(rate * BURST_S)) == 0:
-                time.sleep(max(0.0, begun + sent / rate - time.monotonic()))
-            self.socket.sendto(data, self._to)
+                time.sleep(max(0.0, started + sent / rate - time.monotonic()))
+            self.socket.sendto(data, self._destination)
             yield data
 
-    def hear(self, seconds: float) -> Iterator[bytes]:
-        end = time.monotonic() + seconds
-        while (left := end - time.monotonic()) > 0:
-            self.socket.settimeout(left)
+    def receive(self, seconds: float) -> Iterator[bytes]:
+        deadline = time.monotonic() + seconds
+        while (remaining := deadline - time.monotonic()) > 0:
+            self.socket.settimeout(remaining)
             try:
                 yield self.socket.recv(2048)
             except TimeoutError:
                 return
 
 
-def counted(datagrams: Iterable[bytes], config: ClusterConfig, keys: Keyring) -> tuple[int, Counted]:
+def expected_counts(datagrams: Iterable[bytes], config: ClusterConfig, keys: Keyring) -> tuple[int, CountsByNode]:
     """How many, and as what each node has to count them while they echo none of its nonces."""
     nodes = sorted(config.nodes)
-    classes: Counted = {node: Counter() for node in nodes}
+    counts: CountsByNode = {node: Counter() for node in nodes}
     total = 0
     for data in datagrams:
         total += 1
-        got = decode_datagram(data, keys, config.cluster_id, len(nodes))
-        for me, node in enumerate(nodes):
-            if isinstance(got, Heartbeat):
-                mine = "namesake" if got.report.interfaces else "own"  # no card that is drawn is the node's
-                classes[node][mine if got.header.node == me else "unproven"] += 1
-            elif isinstance(got, FlowPage):
-                classes[node]["own" if got.node == me else "unproven"] += 1
+        decoded = decode_datagram(data, keys, config.cluster_id, len(nodes))
+        for index, node in enumerate(nodes):
+            if isinstance(decoded, Heartbeat):
+                own_class = "namesake" if decoded.report.interfaces else "own"  # no card that is drawn is the node's
+                counts[node][own_class if decoded.header.node == index else "unproven"] += 1
+            elif isinstance(decoded, FlowPage):
+                counts[node]["own" if decoded.node == index else "unproven"] += 1
             else:
-                classes[node][got.value] += 1
-    return total, classes
+                counts[node][decoded.value] += 1
+    return total, counts
 
 
-def fuzzed(count: int, seed: int, config: ClusterConfig, keys: Keyring) -> Iterator[bytes]:
+def fuzz_datagrams(count: int, seed: int, config: ClusterConfig, keys: Keyring) -> Iterator[bytes]:
     """As the unit tests' fuzzer makes them, but for this cluster and by its keys."""
     rng = random.Random(seed)
     pool = []
     for key in keys.keys:
         for _ in range(100):
-            beat = some_beat(rng)
-            pool.append((encode(replace(beat, header=replace(beat.header, cluster=config.cluster_id)), key), key))
-        for _ in range(20):
-            life = rng.getrandbits(63), 0, 1 + rng.getrandbits(63)
-            listed = tcp_flows.encode(
-                rng.choice([0, 1, 2]), life, rng.getrandbits(63), some(50, 5), config.cluster_id, key
+            heartbeat = random_heartbeat(rng)
+            pool.append(
+                (encode(replace(heartbeat, header=replace(heartbeat.header, cluster=config.cluster_id)), key), key)
             )
-            pool += [(data, key) for data in listed]
+        for _ in range(20):
+            process_id = rng.getrandbits(63), 0, 1 + rng.getrandbits(63)
+            pages = tcp_flows.encode(
+                rng.choice([0, 1, 2]), process_id, rng.getrandbits(63), sample_flows(50, 5), config.cluster_id, key
+            )
+            pool += [(data, key) for data in pages]
     for n in range(count):
-        good, key = rng.choice(pool)
+        valid, key = rng.choice(pool)
         if n % 2:
-            yield unsigned(good, key, rng)
+            yield unauthenticated_datagram(valid, key, rng)
             continue
-        payload = good[len(good) - int.from_bytes(good[6:8], "big") :]
-        payload = misused(payload, rng) if rng.random() < 0.5 else damaged(payload, rng)
-        yield sign_payload(payload, config.cluster_id if rng.random() < 0.98 else FOREIGN, key, good[4], good[:4])
+        payload = valid[len(valid) - int.from_bytes(valid[6:8], "big") :]
+        payload = corrupt_fields(payload, rng) if rng.random() < 0.5 else corrupt_bytes(payload, rng)
+        yield sign_payload(
+            payload, config.cluster_id if rng.random() < 0.98 else FOREIGN_CLUSTER, key, valid[4], valid[:4]
+        )
 
 
-def forged(seconds: float, seed: int, wire: Wire, config: ClusterConfig, keys: Keyring) -> Iterator[bytes]:
+def forge_heartbeats(
+    seconds: float, seed: int, link: MulticastLink, config: ClusterConfig, keys: Keyring
+) -> Iterator[bytes]:
     """Beats in the name of either node, newer than its own, that echo what the other one wants to see; whatever they
     say is within the bounds and about the group that there is."""
     rng = random.Random(seed)
-    heard: dict[int, Heartbeat] = {}
-    end = time.monotonic() + seconds
+    latest: dict[int, Heartbeat] = {}
+    deadline = time.monotonic() + seconds
     sequence = 0
-    while time.monotonic() < end:
-        for data in wire.hear(0.002):
-            beat = decode(data, keys, config.cluster_id, len(config.nodes))
-            if isinstance(beat, Heartbeat):
-                heard[beat.header.node] = beat
-        if len(heard) < 2:
+    while time.monotonic() < deadline:
+        for data in link.receive(0.002):
+            heartbeat = decode(data, keys, config.cluster_id, len(config.nodes))
+            if isinstance(heartbeat, Heartbeat):
+                latest[heartbeat.header.node] = heartbeat
+        if len(latest) < 2:
             continue
-        name = rng.randrange(2)
-        real, other = heard[name], heard[1 - name]
+        sender = rng.randrange(2)
+        real, other = latest[sender], latest[1 - sender]
         sequence += rng.choice([1, 1, 1, 5])
-        frame = replace(
+        header = replace(
             real.header,
             incarnation=real.header.incarnation + 1,
             seq=sequence,
             echoes=(Echo(other.header.node, other.header.nonce, other.header.seq - rng.randrange(3)),),
         )
-        epoch = max((g.epoch for beat in heard.values() for g in beat.report.groups), default=0)
-        words = tuple(
+        epoch = max((g.epoch for heartbeat in latest.values() for g in heartbeat.report.groups), default=0)
+        group_reports = tuple(
             GroupReport(
                 g.group,
                 rng.choice(list(OwnershipState)),
@@ -155,32 +161,34 @@ def forged(seconds: float, seed: int, wire: Wire, config: ClusterConfig, keys: K
             )
             for g in real.report.groups
         )
-        said = replace(real.report, mode=rng.choice(list(NodeMode)), groups=words)
-        ages_ms = tuple(rng.randrange(2000) for _ in words)
-        yield encode(Heartbeat(frame, said, ages_ms), keys.signing_key)
+        report = replace(real.report, mode=rng.choice(list(NodeMode)), groups=group_reports)
+        ages_ms = tuple(rng.randrange(2000) for _ in group_reports)
+        yield encode(Heartbeat(header, report, ages_ms), keys.signing_key)
 
 
-def main(word: str, *arguments: str) -> None:
-    loaded = load_config(FILES)
+def main(command: str, *arguments: str) -> None:
+    loaded = load_config(CONFIG_DIR)
     config, keys = loaded.config, loaded.keys
     assert config is not None and keys is not None, loaded.problems
-    wire = Wire(config)
-    match word, *arguments:
+    link = MulticastLink(config)
+    match command, *arguments:
         case "fuzz", count, seed, rate:
-            total, classes = counted(wire.send(fuzzed(int(count), int(seed), config, keys), float(rate)), config, keys)
+            total, counts = expected_counts(
+                link.send(fuzz_datagrams(int(count), int(seed), config, keys), float(rate)), config, keys
+            )
         case "record", seconds, path:
-            lines = [data.hex() for data in wire.hear(float(seconds))]
+            lines = [data.hex() for data in link.receive(float(seconds))]
             Path(path).write_text("\n".join(lines))
-            total, classes = len(lines), {}
+            total, counts = len(lines), {}
         case "replay", path, times, rate:
-            kept = [bytes.fromhex(line) for line in Path(path).read_text().split()]
-            total, classes = counted(wire.send(kept * int(times), float(rate)), config, keys)
+            recorded = [bytes.fromhex(line) for line in Path(path).read_text().split()]
+            total, counts = expected_counts(link.send(recorded * int(times), float(rate)), config, keys)
         case "forge", seconds, rate, seed:
-            forgeries = forged(float(seconds), int(seed), wire, config, keys)
-            total, classes = sum(1 for _ in wire.send(forgeries, float(rate))), {}
+            forgeries = forge_heartbeats(float(seconds), int(seed), link, config, keys)
+            total, counts = sum(1 for _ in link.send(forgeries, float(rate))), {}
         case _:
             raise SystemExit(__doc__)
-    print(json.dumps({"sent": total, "counted": classes}))
+    print(json.dumps({"sent": total, "counted": counts}))
 
 
 if __name__ == "__main__":

@@ -17,11 +17,11 @@ import sys
 import time
 import urllib.request
 
-PATIENCE_S = 2.0  # for one answer; then the connection is given up
+TIMEOUT_S = 2.0  # for one answer; then the connection is given up
 PAUSE_S = 0.01
 
 
-class Database:
+class SqlWriter:
     def __init__(self, address: str) -> None:
         argv = ["mariadb", "-h", address, "-u", "app", "--unbuffered", "-N", "-B", "--connect-timeout=1", "site"]
         self._process = subprocess.Popen(
@@ -35,29 +35,29 @@ class Database:
             self._process.stdin.write(line.encode())
         except OSError:
             return False
-        said = b""
-        until = time.monotonic() + PATIENCE_S
-        while (left := until - time.monotonic()) > 0:
-            if select.select([self._process.stdout], [], [], left)[0]:
-                piece = os.read(self._process.stdout.fileno(), 4096)
-                said += piece
-                if not piece or b"\n" in said:
+        output = b""
+        deadline = time.monotonic() + TIMEOUT_S
+        while (remaining := deadline - time.monotonic()) > 0:
+            if select.select([self._process.stdout], [], [], remaining)[0]:
+                chunk = os.read(self._process.stdout.fileno(), 4096)
+                output += chunk
+                if not chunk or b"\n" in output:
                     break
-        return said.strip() == f"kept {number}".encode()
+        return output.strip() == f"kept {number}".encode()
 
     def close(self) -> None:
         with self._process:  # closes the pipes and waits
             self._process.kill()
 
 
-class Page:
+class HttpWriter:
     def __init__(self, address: str) -> None:
         self._url = f"http://{address}/"
 
     def write(self, number: int) -> bool:
         try:
-            with urllib.request.urlopen(f"{self._url}?post={number}", timeout=PATIENCE_S) as page:  # noqa: S310
-                return f"<p>kept {number}</p>".encode() in page.read()
+            with urllib.request.urlopen(f"{self._url}?post={number}", timeout=TIMEOUT_S) as response:  # noqa: S310
+                return f"<p>kept {number}</p>".encode() in response.read()
         except OSError:
             return False
 
@@ -65,32 +65,32 @@ class Page:
         pass
 
 
-KINDS: dict[str, type[Database | Page]] = {"database": Database, "page": Page}
+WRITERS: dict[str, type[SqlWriter | HttpWriter]] = {"database": SqlWriter, "page": HttpWriter}
 
 
-def main(kind: str, address: str, stop: str) -> None:
+def main(kind: str, address: str, stop_file: str) -> None:
     """`kept`: numbers acknowledged; `gap_s`: longest time between two of them; `lost_connections`."""
-    kept: list[int] = []
-    number = broken = 0
+    acknowledged: list[int] = []
+    number = failures = 0
     gap = 0.0
     last = time.monotonic()
-    writer: Database | Page | None = None
-    while not os.path.exists(stop):
-        writer = writer or KINDS[kind](address)
+    writer: SqlWriter | HttpWriter | None = None
+    while not os.path.exists(stop_file):
+        writer = writer or WRITERS[kind](address)
         number += 1
         if writer.write(number):
             now = time.monotonic()
             gap, last = max(gap, now - last), now
-            kept.append(number)
+            acknowledged.append(number)
         else:
-            broken += 1
+            failures += 1
             writer.close()
             writer = None
             time.sleep(0.1)
         time.sleep(PAUSE_S)
     if writer is not None:
         writer.close()
-    print(json.dumps({"kept": kept, "tried": number, "gap_s": round(gap, 3), "lost_connections": broken}))
+    print(json.dumps({"kept": acknowledged, "tried": number, "gap_s": round(gap, 3), "lost_connections": failures}))
 
 
 if __name__ == "__main__":

@@ -15,30 +15,30 @@ import time
 from contextlib import suppress
 
 PORT = 7007  # hbcore.lab.machines.node
-EVERY_S = 0.005
-LAST_S = 0.5  # for the last answers
+INTERVAL_S = 0.005
+DRAIN_S = 0.5  # for the last answers
 
 
-def main(stop: str, addresses: list[str]) -> None:
-    asked = dict.fromkeys(addresses, 0)
+def main(stop_file: str, addresses: list[str]) -> None:
+    sent = dict.fromkeys(addresses, 0)
     answered = dict.fromkeys(addresses, 0)
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as echo:
-        echo.setblocking(False)
-        end, at = 0.0, time.monotonic()
-        while not end or time.monotonic() < end:
-            if not end and os.path.exists(stop):
-                end = time.monotonic() + LAST_S
-            if not end and time.monotonic() >= at:
-                at += EVERY_S
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        sock.setblocking(False)
+        deadline, next_send = 0.0, time.monotonic()
+        while not deadline or time.monotonic() < deadline:
+            if not deadline and os.path.exists(stop_file):
+                deadline = time.monotonic() + DRAIN_S
+            if not deadline and time.monotonic() >= next_send:
+                next_send += INTERVAL_S
                 for address in addresses:
-                    asked[address] += 1
+                    sent[address] += 1
                     with suppress(OSError):
-                        echo.sendto(b"?", (address, PORT))
-            select.select([echo], [], [], max(0.0, at - time.monotonic()))
+                        sock.sendto(b"?", (address, PORT))
+            select.select([sock], [], [], max(0.0, next_send - time.monotonic()))
             with suppress(BlockingIOError):
                 while True:
-                    answered[echo.recvfrom(256)[1][0]] += 1
-    print(json.dumps({one: (asked[one] - answered[one], asked[one]) for one in addresses}))
+                    answered[sock.recvfrom(256)[1][0]] += 1
+    print(json.dumps({ip: (sent[ip] - answered[ip], sent[ip]) for ip in addresses}))
 
 
 if __name__ == "__main__":

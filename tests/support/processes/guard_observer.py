@@ -17,10 +17,10 @@ import time
 from contextlib import suppress
 
 from hbcore.host.firewall.guard import Gate, Guard
-from tests.support.cluster.stall_monitor import SHORTEST_S
+from tests.support.cluster.stall_monitor import MIN_STALL_S
 
-PATIENCE_S = 5.0
-AFTER_S = 0.4  # so long it goes on looking
+TIMEOUT_S = 5.0
+OBSERVE_AFTER_S = 0.4  # so long it goes on looking
 PRIORITY, PAUSE_S = 5, 0.0005  # below pulse's: who looks must not be in the way
 
 
@@ -28,25 +28,29 @@ def main(ip: str, command: list[str]) -> None:
     guard = Guard()
     assert guard.install_gates([Gate(ip)]) == "", guard.error  # it stands already: this only says what to look for
     assert guard.verify()
-    with subprocess.Popen(command) as hurting:
+    with subprocess.Popen(command) as process:
         with suppress(OSError):
             os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(PRIORITY))
-        looks = [(time.monotonic(), True)]
-        end = over = looks[0][0] + PATIENCE_S
-        while looks[-1][0] < end and (looks[-1][0] < over + AFTER_S or not looks[-1][1]):
+        samples = [(time.monotonic(), True)]
+        deadline = exited_at = samples[0][0] + TIMEOUT_S
+        while samples[-1][0] < deadline and (samples[-1][0] < exited_at + OBSERVE_AFTER_S or not samples[-1][1]):
             time.sleep(PAUSE_S)
-            looks.append((time.monotonic(), guard.verify()))
-            if over == end and hurting.poll() is not None:
-                over = looks[-1][0]
-    blind = [(a, b) for (a, _), (b, _) in itertools.pairwise(looks) if b - a > SHORTEST_S]
-    print(json.dumps({"code": hurting.returncode, "stands": looks[-1][1], "blind": blind, **figures(looks)}))
+            samples.append((time.monotonic(), guard.verify()))
+            if exited_at == deadline and process.poll() is not None:
+                exited_at = samples[-1][0]
+    stalls = [(a, b) for (a, _), (b, _) in itertools.pairwise(samples) if b - a > MIN_STALL_S]
+    print(
+        json.dumps(
+            {"code": process.returncode, "stands": samples[-1][1], "blind": stalls, **summarize_samples(samples)}
+        )
+    )
 
 
-def figures(looks: list[tuple[float, bool]]) -> dict[str, float]:
-    blind = max((b - a for (a, _), (b, _) in itertools.pairwise(looks)), default=0.0)
-    whole = [t for t, stands in looks if stands]
-    away = max((b - a for a, b in itertools.pairwise(whole)), default=0.0)
-    return {"away_ms": round(away * 1000, 1), "blind_ms": round(blind * 1000, 1)}
+def summarize_samples(samples: list[tuple[float, bool]]) -> dict[str, float]:
+    max_gap = max((b - a for (a, _), (b, _) in itertools.pairwise(samples)), default=0.0)
+    intact_times = [t for t, intact in samples if intact]
+    missing = max((b - a for a, b in itertools.pairwise(intact_times)), default=0.0)
+    return {"away_ms": round(missing * 1000, 1), "blind_ms": round(max_gap * 1000, 1)}
 
 
 if __name__ == "__main__":

@@ -18,27 +18,27 @@ import time
 
 def serve(port: int) -> None:
     """Of both families on one socket, as many servers do it."""
-    held = []
+    connections = []
     server = socket.create_server(("::", port), family=socket.AF_INET6, dualstack_ipv6=True)
     while True:
         client, _ = server.accept()
         client.sendall(socket.gethostname().encode() + b"\n")
-        held.append(client)
+        connections.append(client)
 
 
-def wait(address: str, port: int, source_port: int, seconds: float) -> dict[str, object]:
+def wait_for_close(address: str, port: int, source_port: int, seconds: float) -> dict[str, object]:
     """`ended`: the name of an errno, "closed", or "" where it still waited in the end."""
     with socket.create_connection((address, port), 5, ("", source_port)) as sock:
         server = sock.recv(100).decode().strip()
         print(server, file=sys.stderr, flush=True)
         sock.settimeout(seconds)
         try:
-            ended = "more" if sock.recv(1) else "closed"
+            outcome = "more" if sock.recv(1) else "closed"
         except TimeoutError:
-            ended = ""
+            outcome = ""
         except OSError as error:
-            ended = errno.errorcode[error.errno or 0]
-    return {"server": server, "ended": ended, "at": time.monotonic()}
+            outcome = errno.errorcode[error.errno or 0]
+    return {"server": server, "ended": outcome, "at": time.monotonic()}
 
 
 if __name__ == "__main__":
@@ -46,6 +46,6 @@ if __name__ == "__main__":
         case "serve", port:
             serve(int(port))
         case "wait", address, port, source_port, seconds:
-            print(json.dumps(wait(address, int(port), int(source_port), float(seconds))))
+            print(json.dumps(wait_for_close(address, int(port), int(source_port), float(seconds))))
         case _:
             raise SystemExit(__doc__)

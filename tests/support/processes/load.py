@@ -10,7 +10,7 @@ from contextlib import contextmanager
 
 
 @contextmanager
-def busy(count: int) -> Iterator[list[int]]:
+def cpu_load(count: int) -> Iterator[list[int]]:
     """Run `count` busy loops and yield their PIDs. They also end if this process is killed.
 
     Each gets its own session, because autogroup scheduling divides the CPU among sessions (sched(7)).

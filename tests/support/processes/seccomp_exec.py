@@ -16,44 +16,44 @@ import struct
 import sys
 
 # (AUDIT_ARCH, socket, socketpair) of linux/audit.h and asm/unistd.h
-MACHINES = {"x86_64": (0xC000003E, 41, 53), "aarch64": (0xC00000B7, 198, 199)}
+ARCHITECTURES = {"x86_64": (0xC000003E, 41, 53), "aarch64": (0xC00000B7, 198, 199)}
 PR_SET_NO_NEW_PRIVS, PR_SET_SECCOMP, SECCOMP_MODE_FILTER = 38, 22, 2
 ALLOW, KILL_PROCESS, REFUSE = 0x7FFF0000, 0x80000000, 0x00050000 | errno.EPROTONOSUPPORT
 LOAD, JUMP_IF_EQUAL, RETURN = 0x20, 0x15, 0x06  # BPF_LD|W|ABS, BPF_JMP|JEQ|K, BPF_RET|K
-NUMBER, ARCH, FIRST, THIRD = 0, 4, 16, 32  # of struct seccomp_data; of an argument the lower half (little-endian)
+SYSCALL_NR, ARCH, ARG0, ARG2 = 0, 4, 16, 32  # of struct seccomp_data; of an argument the lower half (little-endian)
 AF_UNIX, AF_NETLINK, NETLINK_NETFILTER = 1, 16, 12
-Step = tuple[int, int, int, int]
+Instruction = tuple[int, int, int, int]
 
 
-class Program(ctypes.Structure):
+class SockFprog(ctypes.Structure):
     _fields_ = (("length", ctypes.c_ushort), ("filter", ctypes.c_char_p))
 
 
-def no_sockets() -> list[Step]:
-    arch, *calls = MACHINES[platform.machine()]
+def deny_sockets_filter() -> list[Instruction]:
+    arch, *calls = ARCHITECTURES[platform.machine()]
     return [
         (LOAD, 0, 0, ARCH),
         (JUMP_IF_EQUAL, 0, 6, arch),
-        (LOAD, 0, 0, NUMBER),
+        (LOAD, 0, 0, SYSCALL_NR),
         (JUMP_IF_EQUAL, 1, 0, calls[0]),
         (JUMP_IF_EQUAL, 3, 2, calls[1]),
-        (LOAD, 0, 0, FIRST),
+        (LOAD, 0, 0, ARG0),
         (JUMP_IF_EQUAL, 0, 1, AF_UNIX),  # libc asks by one whether a device is there (if_nametoindex)
         (RETURN, 0, 0, ALLOW),
         (RETURN, 0, 0, KILL_PROCESS),  # also the calls of a foreign architecture
     ]
 
 
-def no_nftables() -> list[Step]:
-    arch, call, _ = MACHINES[platform.machine()]
+def deny_nftables_filter() -> list[Instruction]:
+    arch, call, _ = ARCHITECTURES[platform.machine()]
     return [
         (LOAD, 0, 0, ARCH),
         (JUMP_IF_EQUAL, 0, 8, arch),
-        (LOAD, 0, 0, NUMBER),
+        (LOAD, 0, 0, SYSCALL_NR),
         (JUMP_IF_EQUAL, 0, 4, call),
-        (LOAD, 0, 0, FIRST),
+        (LOAD, 0, 0, ARG0),
         (JUMP_IF_EQUAL, 0, 2, AF_NETLINK),
-        (LOAD, 0, 0, THIRD),
+        (LOAD, 0, 0, ARG2),
         (JUMP_IF_EQUAL, 1, 0, NETLINK_NETFILTER),
         (RETURN, 0, 0, ALLOW),
         (RETURN, 0, 0, REFUSE),
@@ -61,11 +61,11 @@ def no_nftables() -> list[Step]:
     ]
 
 
-def wall(steps: list[Step]) -> None:
+def install_filter(instructions: list[Instruction]) -> None:
     """From now on, in this process and all it becomes. Raises OSError where the kernel cannot."""
-    code = b"".join(struct.pack("=HBBI", *step) for step in steps)
+    code = b"".join(struct.pack("=HBBI", *instruction) for instruction in instructions)
     libc = ctypes.CDLL(None, use_errno=True)
-    program = Program(len(steps), code)
+    program = SockFprog(len(instructions), code)
     for option, *values in ((PR_SET_NO_NEW_PRIVS, 1, 0), (PR_SET_SECCOMP, SECCOMP_MODE_FILTER, ctypes.byref(program))):
         if libc.prctl(option, *values, 0, 0):
             raise OSError(ctypes.get_errno(), "prctl")
@@ -73,7 +73,7 @@ def wall(steps: list[Step]) -> None:
 
 if __name__ == "__main__":
     del sys.argv[0]
-    without = sys.argv[0] == "--without-nftables"
-    del sys.argv[: int(without)]
-    wall(no_nftables() if without else no_sockets())
+    without_nftables = sys.argv[0] == "--without-nftables"
+    del sys.argv[: int(without_nftables)]
+    install_filter(deny_nftables_filter() if without_nftables else deny_sockets_filter())
     runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)

@@ -5,28 +5,28 @@ from __future__ import annotations
 from pathlib import Path
 
 
-def children_of(pid: int) -> set[int]:
+def descendant_pids(pid: int) -> set[int]:
     """All descendants of `pid`."""
-    found: set[int] = set()
-    waiting = [pid]
-    while waiting:
+    descendants: set[int] = set()
+    pending = [pid]
+    while pending:
         try:
-            tasks = Path(f"/proc/{waiting.pop()}/task").glob("*/children")
-            new = {int(child) for path in tasks for child in path.read_text().split()}
+            tasks = Path(f"/proc/{pending.pop()}/task").glob("*/children")
+            children = {int(child) for path in tasks for child in path.read_text().split()}
         except OSError:
             continue
-        waiting += new - found
-        found |= new
-    return found
+        pending += children - descendants
+        descendants |= children
+    return descendants
 
 
-def alive(pids: set[int]) -> set[int]:
+def running_pids(pids: set[int]) -> set[int]:
     """Those that still run; one that only waits to be reaped has no command line any more."""
 
-    def runs(pid: int) -> bool:
+    def is_running(pid: int) -> bool:
         try:
             return bool(Path(f"/proc/{pid}/cmdline").read_bytes())
         except OSError:  # it may end between open and read
             return False
 
-    return {pid for pid in pids if runs(pid)}
+    return {pid for pid in pids if is_running(pid)}

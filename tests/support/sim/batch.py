@@ -20,7 +20,7 @@ from hbcore.sim.scenario import RUN_DURATION_NS, draw_plan
 
 RUN_S = RUN_DURATION_NS // SECOND
 # how often in 1000 runs each has to have happened, at least: far less than what is usual
-FLOORS = {
+MIN_COUNTS = {
     "starts": 2000, "takeovers": 200, "claims": 200, "claims dropped": 20, "handovers": 100, "lapses": 80,
     "lapses by the kernel": 10, "reopened": 10, "heals": 10, "losses": 400, "rejoins": 1000, "isolations": 20,
     "crashes at edges": 30, "guards lost": 50, "adopted": 60, "yields": 20, "abandoned": 1, "replays": 2000,
@@ -38,7 +38,7 @@ class Batch(Struct):
 
     runs: int = 0
     counts: Counter[str] = field(default_factory=Counter)
-    broken: list[tuple[int, str, str]] = field(default_factory=list)
+    violations: list[tuple[int, str, str]] = field(default_factory=list)
     cpu_s: float = 0.0
     wall_s: float = 0.0
 
@@ -52,32 +52,32 @@ class Batch(Struct):
         return self.runs * RUN_S / max(self.wall_s, 0.001)
 
     @property
-    def per_processor(self) -> float:
+    def speed_per_cpu(self) -> float:
         return self.runs * RUN_S / max(self.cpu_s, 0.001)
 
-    def scarce(self) -> dict[str, tuple[int, int]]:
+    def below_minimum(self) -> dict[str, tuple[int, int]]:
         """What happened too rarely: name -> (how often, its floor)."""
-        wanted = {name: floor * self.runs // 1000 for name, floor in FLOORS.items()}
-        return {name: (self.counts[name], floor) for name, floor in wanted.items() if self.counts[name] < floor}
+        minimums = {name: minimum * self.runs // 1000 for name, minimum in MIN_COUNTS.items()}
+        return {name: (self.counts[name], minimum) for name, minimum in minimums.items() if self.counts[name] < minimum}
 
 
-def play(seeds: Iterable[int], processes: int = os.cpu_count() or 1) -> Batch:
-    begun = time.monotonic()
+def run_batch(seeds: Iterable[int], processes: int = os.cpu_count() or 1) -> Batch:
+    started = time.monotonic()
     batch = Batch()
     with multiprocessing.get_context("fork").Pool(processes) as pool:
-        for counts, broken, cpu_s in pool.imap_unordered(_one, seeds):
+        for counts, violations, cpu_s in pool.imap_unordered(_run_seed, seeds):
             batch.runs += 1
             batch.counts += counts
-            batch.broken += broken
+            batch.violations += violations
             batch.cpu_s += cpu_s
         pool.close()  # its workers end by themselves; who is told to end says so at length
         pool.join()
-    batch.wall_s = time.monotonic() - begun
+    batch.wall_s = time.monotonic() - started
     return batch
 
 
-def _one(seed: int) -> tuple[Counter[str], list[tuple[int, str, str]], float]:
-    begun = time.process_time()
+def _run_seed(seed: int) -> tuple[Counter[str], list[tuple[int, str, str]], float]:
+    started = time.process_time()
     result = run_plan(draw_plan(seed))
-    broken = [(seed, b.invariant, b.text) for b in result.violations[:1]]
-    return result.counts, broken, time.process_time() - begun
+    violations = [(seed, b.invariant, b.text) for b in result.violations[:1]]
+    return result.counts, violations, time.process_time() - started

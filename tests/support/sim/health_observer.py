@@ -21,10 +21,10 @@ def status_of(machine: SimMachine) -> ClusterStatus | None:
     if machine.engine is None or not machine.awake or machine.daemon_hung:
         return None
     machine.engine.state.extend_steady_state(machine.now)
-    return build_status(machine.engine, _extra(machine), machine.now)
+    return build_status(machine.engine, _status_inputs(machine), machine.now)
 
 
-def _extra(machine: SimMachine) -> StatusInputs:
+def _status_inputs(machine: SimMachine) -> StatusInputs:
     return StatusInputs(disk_error="ENOSPC", disk_flag=AlarmFlag.DISK_FULL) if machine.disk_full else StatusInputs()
 
 
@@ -44,12 +44,12 @@ class HealthObserver:
         self.counts = Counter[str]()
         self._world = world
         self._detection_ns = detection_ns or 15 * SECOND + world.config.timing.deadtime_ns
-        self._wrong_since: dict[tuple[str, str], int] = {}  # by node and group
+        self._false_ok_since: dict[tuple[str, str], int] = {}  # by node and group
         world.schedule(INTERVAL_NS, self._sample)
 
     def _sample(self) -> None:
         world = self._world
-        wrong = []
+        false_ok = []
         for machine in world.machines:
             if (status := status_of(machine)) is None:
                 continue
@@ -58,10 +58,12 @@ class HealthObserver:
             state = evaluate_health(status).state
             self.counts[state] += 1
             if state == "ok":
-                wrong += [(machine.name, g.name) for g in status.groups if g.wanted == "started" and g.name in faulty]
+                false_ok += [
+                    (machine.name, g.name) for g in status.groups if g.wanted == "started" and g.name in faulty
+                ]
             self._report_alarms(machine)
-        self._wrong_since = {key: self._wrong_since.get(key, world.now) for key in wrong}
-        for (node, group), since_ns in self._wrong_since.items():
+        self._false_ok_since = {key: self._false_ok_since.get(key, world.now) for key in false_ok}
+        for (node, group), since_ns in self._false_ok_since.items():
             if 0 < world.now - since_ns - self._detection_ns <= INTERVAL_NS:
                 at_s = (since_ns - world.started_ns) / SECOND
                 self.violations.append(f"{node} says OK since {at_s:.1f} s, but {group} does not run exactly once")
@@ -85,6 +87,6 @@ class HealthObserver:
     @staticmethod
     def _report_alarms(machine: SimMachine) -> None:
         assert machine.daemon is not None and machine.engine is not None
-        flags = int(compute_alarm_flags(machine.engine.state, _extra(machine), machine.now))
+        flags = int(compute_alarm_flags(machine.engine.state, _status_inputs(machine), machine.now))
         if flags != machine.engine.state.alarm_flags:
             machine.daemon.send_events(AlarmsChanged(flags))

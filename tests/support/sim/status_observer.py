@@ -15,62 +15,63 @@ from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.rng import RandomStream
 
-LOOK_NS = 50 * MS
-BURST_NS = 100 * MS  # hbcored publishes changes that are closer together once
-LATE_NS = 250 * MS  # at most, on the way to the window
+POLL_INTERVAL_NS = 50 * MS
+COALESCE_NS = 100 * MS  # hbcored publishes changes that are closer together once
+MAX_DELAY_NS = 250 * MS  # at most, on the way to the window
 
 
-class Watched(Struct):
+class PublisherState(Struct):
     """What is known of one daemon's output."""
 
-    extra: StatusInputs = field(default_factory=StatusInputs)
+    inputs: StatusInputs = field(default_factory=StatusInputs)
     generation: int = -1
-    said_ns: int = 0
+    published_ns: int = 0
 
 
-class Window:
+class StatusObserver:
     """`sure`: each contradiction that ever was, with when it was sure first; `seen`: all that were seen at all."""
 
     def __init__(self, world: SimWorld, seed: int = 0) -> None:
         self.views: dict[str, NodeView] = {}
-        self.found: tuple[Contradiction, ...] = ()
-        self.sure: dict[tuple[str, tuple[str, str], str], int] = {}
-        self.seen = 0
+        self.contradictions: tuple[Contradiction, ...] = ()
+        self.confirmed: dict[tuple[str, tuple[str, str], str], int] = {}
+        self.seen_count = 0
         self._world = world
-        self._watched = {machine.name: Watched() for machine in world.machines}
-        self._way = RandomStream(seed, "window")
-        world.schedule(LOOK_NS, self._look)
+        self._publishers = {machine.name: PublisherState() for machine in world.machines}
+        self._delay_rng = RandomStream(seed, "window")
+        world.schedule(POLL_INTERVAL_NS, self._poll)
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         for machine in self._world.machines:
             if machine.awake and not machine.paused and not machine.daemon_hung and machine.engine is not None:
                 self._publish(machine)
-        self._judge()
-        self._world.schedule(LOOK_NS, self._look)
+        self._evaluate()
+        self._world.schedule(POLL_INTERVAL_NS, self._poll)
 
     def _publish(self, machine: SimMachine) -> None:
-        watched, engine, now = self._watched[machine.name], machine.engine, self._world.now
+        publisher, engine, now = self._publishers[machine.name], machine.engine, self._world.now
         assert engine is not None
-        changed = engine.generation != watched.generation and now - watched.said_ns >= BURST_NS
-        if changed or now - watched.said_ns >= SECOND:
-            watched.generation, watched.said_ns = engine.generation, now
-            status = build_status(engine, watched.extra, machine.now)
+        changed = engine.generation != publisher.generation and now - publisher.published_ns >= COALESCE_NS
+        if changed or now - publisher.published_ns >= SECOND:
+            publisher.generation, publisher.published_ns = engine.generation, now
+            status = build_status(engine, publisher.inputs, machine.now)
             self._world.schedule(
-                int(self._way.random() * LATE_NS), lambda: self._arrive(build_node_view(status, self._now_s))
+                int(self._delay_rng.random() * MAX_DELAY_NS),
+                lambda: self._receive(build_node_view(status, self._now_s)),
             )
 
     @property
     def _now_s(self) -> float:
         return self._world.now / SECOND
 
-    def _arrive(self, view: NodeView) -> None:
+    def _receive(self, view: NodeView) -> None:
         self.views[view.node] = view
-        self._judge()
+        self._evaluate()
 
-    def _judge(self) -> None:
-        before = {one.key for one in self.found}
-        self.found = find_contradictions(list(self.views.values()), self.found, self._now_s)
-        self.seen += len({one.key for one in self.found} - before)
-        for one in self.found:
-            if one.confirmed:
-                self.sure.setdefault(one.key, self._world.now)
+    def _evaluate(self) -> None:
+        before = {contradiction.key for contradiction in self.contradictions}
+        self.contradictions = find_contradictions(list(self.views.values()), self.contradictions, self._now_s)
+        self.seen_count += len({contradiction.key for contradiction in self.contradictions} - before)
+        for contradiction in self.contradictions:
+            if contradiction.confirmed:
+                self.confirmed.setdefault(contradiction.key, self._world.now)

@@ -5,19 +5,19 @@ from __future__ import annotations
 from tests.support.cluster.harness import VIP
 from tests.support.tui.tmux import Tmux
 
-SECOND, THIRD = "192.168.100.101", "192.168.100.102"
+SECOND_VIP, THIRD_VIP = "192.168.100.101", "192.168.100.102"
 DISK = "/run/sdb1"
-ADD = ("a", "Down", "Down", "Down", "Enter", *SECOND, "Enter", "y")
-SITE_WITH_DATABASE = ("a", "Down", "Enter", *VIP, "Enter", *DISK, "Enter", "y")
-INSTALLED = "mkdir -p /var/log/apache2 /var/www/html"  # by Apache's package; a node of the lab has its own /var
+ADD_GROUP_KEYS = ("a", "Down", "Down", "Down", "Enter", *SECOND_VIP, "Enter", "y")
+ADD_SITE_KEYS = ("a", "Down", "Enter", *VIP, "Enter", *DISK, "Enter", "y")
+MAKE_APACHE_DIRS = "mkdir -p /var/log/apache2 /var/www/html"  # by Apache's package; a node of the lab has its own /var
 
 
 def open_templates(tmux: Tmux) -> None:
     """Press `a`, the first key of the sequences above, until it takes effect. The TUI accepts all keys after it."""
-    tmux.insist("a", lambda screen: "━ Add a group " in screen)
+    tmux.press_until("a", lambda screen: "━ Add a group " in screen)
 
 
-def open_last(tmux: Tmux, key: str, title: str) -> None:
+def open_last_group(tmux: Tmux, key: str, title: str) -> None:
     """With the last group selected; again where the window still dropped the keys that select it."""
     verb = title.partition(" ")[0]
 
@@ -25,8 +25,8 @@ def open_last(tmux: Tmux, key: str, title: str) -> None:
         return f"━ {verb} " in screen or screen.startswith(f" {verb} ")  # a dialog, or the form, which fills the screen
 
     for _ in range(8):
-        tmux.insist(("2", "End", key), is_open)
+        tmux.press_until(("2", "End", key), is_open)
         if title in tmux.screen():
             return
-        tmux.insist("Escape", lambda screen: not is_open(screen))
+        tmux.press_until("Escape", lambda screen: not is_open(screen))
     raise AssertionError(f"{key} does not open {title}:\n{tmux.screen()}")

@@ -51,8 +51,8 @@ from hbcore.api.schema import (
 from hbcore.api.server.server import ApiServer
 from hbcore.daemon.api.backend import ABILITIES
 
-ONE, TWO = "node1.xiaofei.com", "node2.xiaofei.com"
-HOLES = [
+NODE1, NODE2 = "node1.xiaofei.com", "node2.xiaofei.com"
+PROTECTION_GAPS = [
     Message(
         code="H1", text="H1: a paused or isolated peer is presumed dead; heavy groups and groups without an address."
     ),
@@ -60,23 +60,25 @@ HOLES = [
     Message(code="H6", text="H6: no guard yet: with everything of ours frozen or killed, the address keeps answering."),
     Message(code="H7", text="H7: the key in authkeys has 64 bit; under 128 bit heartbeats can be forged."),
 ]
-LEVEL = {"online": 1, "group-clear": 2, "group-start": 1, "group-stop": 3, "fence": 4}
+LEVEL_BY_VERB = {"online": 1, "group-clear": 2, "group-start": 1, "group-stop": 3, "fence": 4}
 
 
-def group(name: str, owner: str | None, prefer: list[str], since: float, *parts: tuple[str, str, str]) -> GroupStatus:
+def make_group(
+    name: str, owner: str | None, prefer: list[str], since: float, *resource_specs: tuple[str, str, str]
+) -> GroupStatus:
     state = "started" if owner else "stopped"
     resources = [
         ResourceStatus(name=n, agent=a, state=state, node=owner, failcount=0, detail=d, since=since)
-        for n, a, d in parts
+        for n, a, d in resource_specs
     ]
-    why = [Message(code="why-home", text=f"{prefer[0]} comes first in haresources")]
+    reasons = [Message(code="why-home", text=f"{prefer[0]} comes first in haresources")]
     return GroupStatus(
         name=name,
         state="started" if owner else "stopped",
         node=owner,
         prefer=prefer,
-        protection=Protection(level="classic", holes=HOLES[1:3]),
-        why=why,
+        protection=Protection(level="classic", holes=PROTECTION_GAPS[1:3]),
+        why=reasons,
         resources=resources,
         weight="light",
         weight_why=Message(code="weight-known-light", text="all its resources may run twice for a moment"),
@@ -85,29 +87,29 @@ def group(name: str, owner: str | None, prefer: list[str], since: float, *parts:
     )
 
 
-def two_nodes(at: float | None = None) -> ClusterStatus:
+def healthy_status(at: float | None = None) -> ClusterStatus:
     """The tutorial's cluster, healthy, as node1 sees it."""
     at = time.time() if at is None else at
-    parts = (
+    resource_specs = (
         ("192.168.100.100", "address", "192.168.100.100/24 eth0:0"),
         ("httpd", "script", "/etc/ha.d/resource.d/httpd"),
     )
     return ClusterStatus(
         api=API_VERSION,
         cluster="web",
-        node=ONE,
+        node=NODE1,
         coordinator=None,
         generation=41,
         quorum=Quorum(quorate=True, votes=2, expected=2, mode="classic"),
-        protection=Protection(level="classic", holes=HOLES),
+        protection=Protection(level="classic", holes=PROTECTION_GAPS),
         nodes=[
-            NodeStatus(name=ONE, state="online", heard="self", version="0.2.0", incarnation=1795340511, control="ok"),
+            NodeStatus(name=NODE1, state="online", heard="self", version="0.2.0", incarnation=1795340511, control="ok"),
             NodeStatus(
-                name=TWO, state="online", heard="two-way", version="0.2.0", incarnation=1795340513, control="ok"
+                name=NODE2, state="online", heard="two-way", version="0.2.0", incarnation=1795340513, control="ok"
             ),
         ],
-        links=[LinkStatus(name="eth0", peer=TWO, state="up", rtt_ms=0.41, reason=None, media="mcast", age_ms=41.0)],
-        groups=[group("192.168.100.100", ONE, [ONE, TWO], at - 11_220, *parts)],
+        links=[LinkStatus(name="eth0", peer=NODE2, state="up", rtt_ms=0.41, reason=None, media="mcast", age_ms=41.0)],
+        groups=[make_group("192.168.100.100", NODE1, [NODE1, NODE2], at - 11_220, *resource_specs)],
         rules=[],
         at=at,
         version="0.2.0",
@@ -123,44 +125,54 @@ def two_nodes(at: float | None = None) -> ClusterStatus:
     )
 
 
-def many(nodes: int, groups: int, each: int) -> ClusterStatus:
+def large_status(nodes: int, groups: int, per_group: int) -> ClusterStatus:
     """A big cluster: `groups` groups of `each` resources on `nodes` nodes."""
     names = [f"n{number:02}.example.org" for number in range(1, nodes + 1)]
-    base = two_nodes(time.time())
-    made = []
+    base = healthy_status(time.time())
+    group_statuses = []
     for number in range(groups):
-        home = names[number % nodes]
-        parts = [(f"res-{number:03}-{part}", "ocf:heartbeat:Dummy", f"instance {part}") for part in range(each)]
-        made.append(group(f"group-{number:03}", home, [home, names[(number + 1) % nodes]], base.at - 90_000, *parts))
+        preferred = names[number % nodes]
+        resource_specs = [
+            (f"res-{number:03}-{index}", "ocf:heartbeat:Dummy", f"instance {index}") for index in range(per_group)
+        ]
+        group_statuses.append(
+            make_group(
+                f"group-{number:03}",
+                preferred,
+                [preferred, names[(number + 1) % nodes]],
+                base.at - 90_000,
+                *resource_specs,
+            )
+        )
     return msgspec.structs.replace(
         base,
         node=names[0],
         nodes=[NodeStatus(name=n, state="online", heard="two-way" if n != names[0] else "self") for n in names],
         links=[LinkStatus(name="eth0", peer=n, state="up", rtt_ms=0.3, reason=None, media="ucast") for n in names[1:]],
-        groups=made,
+        groups=group_statuses,
     )
 
 
-class Cluster:
+class FakeCluster:
     """A `hbcore.api.backend.ClusterBackend`. `step_s`: how long a stop and a start take each."""
 
     def __init__(self, status: ClusterStatus, step_s: float = 0.15, abilities: BackendCapabilities = ABILITIES) -> None:
-        self.now = status
+        self.current_status = status
         self.capabilities = abilities
         self.step_s = step_s
-        self.acted: list[tuple[Action, ActorInfo]] = []
+        self.actions: list[tuple[Action, ActorInfo]] = []
         self.log: list[ClusterEvent] = []
-        self.written: list[HistoryRecord] = []
-        self.balanced: list[LvsDirector] = []
+        self.records: list[HistoryRecord] = []
+        self.lvs_directors: list[LvsDirector] = []
         self.server: ApiServer | None = None
         self._ids = itertools.count(1)
-        self._tickets: dict[int, asyncio.Task[None]] = {}
-        self.say("node", f"{status.node} joined the cluster", about=status.node)
+        self._tasks: dict[int, asyncio.Task[None]] = {}
+        self.emit_event("node", f"{status.node} joined the cluster", about=status.node)
 
     # --- what the server asks ---
 
     def get_status(self) -> ClusterStatus:
-        return msgspec.structs.replace(self.now, at=time.time(), pending=self._pending())
+        return msgspec.structs.replace(self.current_status, at=time.time(), pending=self._count_pending())
 
     def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[ClusterEvent]:
         return [event for event in self.log if since is None or event.at >= since][-limit:]
@@ -169,7 +181,7 @@ class Cluster:
         return []  # nothing was started since this daemon began
 
     async def get_directors(self, *, local_only: bool) -> list[LvsDirector]:
-        return self.balanced
+        return self.lvs_directors
 
     async def handle_config_request(self, method: str, params: ApiStruct) -> ApiStruct:
         raise NotImplementedError(method)
@@ -182,94 +194,96 @@ class Cluster:
         return AgentDetails(name=name, kind="", path="", short="", about=[], parameters=[], problem=problem)
 
     async def plan_action(self, action: Action) -> ActionPlan:
-        refused = None
-        if action.generation not in (None, self.now.generation):
-            refused = Message(code="state-changed", text="The state changed since the plan was made.")
-        if action.node is not None and action.node not in [node.name for node in self.now.nodes]:
-            refused = Message(code="no-such-node", text=f"There is no node {action.node}.")
-        words = ["hbctl", action.verb.replace("group-", "group "), action.group, action.node]
+        refusal = None
+        if action.generation not in (None, self.current_status.generation):
+            refusal = Message(code="state-changed", text="The state changed since the plan was made.")
+        if action.node is not None and action.node not in [node.name for node in self.current_status.nodes]:
+            refusal = Message(code="no-such-node", text=f"There is no node {action.node}.")
+        args = ["hbctl", action.verb.replace("group-", "group "), action.group, action.node]
         return ActionPlan(
             action=action.verb,
-            command=" ".join(word for word in words if word),
-            generation=self.now.generation,
-            effects=self.effects(action),
+            command=" ".join(arg for arg in args if arg),
+            generation=self.current_status.generation,
+            effects=self.plan_effects(action),
             warnings=[Message(code="alone", text="node1 is then the only node that can run anything")],
-            refused=refused,
-            level=LEVEL.get(action.verb, 2),
-            undo=self.undo(action),
+            refused=refusal,
+            level=LEVEL_BY_VERB.get(action.verb, 2),
+            undo=self.undo_command(action),
         )
 
     async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
         plan = await self.plan_action(action)
         if plan.refused is not None:
             return ActionResponse(accepted=False, plan=plan)
-        self.acted.append((action, actor))
-        ticket = len(self.acted)
-        self._tickets[ticket] = asyncio.create_task(self._run(plan.effects, action, actor))
-        return ActionResponse(accepted=True, plan=plan, ticket=ticket)
+        self.actions.append((action, actor))
+        command_id = len(self.actions)
+        self._tasks[command_id] = asyncio.create_task(self._run(plan.effects, action, actor))
+        return ActionResponse(accepted=True, plan=plan, ticket=command_id)
 
     async def get_history(self, params: HistoryParams) -> HistorySegment:
         """`written`: what was written down, all of it in one part."""
-        return HistorySegment(node=params.node or self.now.node, records=self.written)
+        return HistorySegment(node=params.node or self.current_status.node, records=self.records)
 
     async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
         start = time.monotonic()
-        done, _ = await asyncio.wait({self._tickets[command_id]}, timeout=timeout_s)
+        done, _ = await asyncio.wait({self._tasks[command_id]}, timeout=timeout_s)
         elapsed = (time.monotonic() - start) * 1000
-        said = [] if done else [Message(code="waiting", text="httpd is still stopping")]
-        return SettleResult(done=bool(done), ok=bool(done), said=said, elapsed_ms=elapsed)
+        messages = [] if done else [Message(code="waiting", text="httpd is still stopping")]
+        return SettleResult(done=bool(done), ok=bool(done), said=messages, elapsed_ms=elapsed)
 
     # --- the little world ---
 
-    def effects(self, action: Action) -> list[PlannedEffect]:
-        found = (
+    def plan_effects(self, action: Action) -> list[PlannedEffect]:
+        effects = (
             [PlannedEffect(kind="mode", subject=action.node, to="standby")]
             if action.verb == "standby" and action.node
             else []
         )
         if action.verb == "online" and action.node:
-            found.append(PlannedEffect(kind="mode", subject=action.node, to="online"))
-        for one in self.now.groups:
-            to = self._destination(action, one)
-            if action.verb == "group-stop" and action.group == one.name:
-                found.append(PlannedEffect(kind="stop", subject=one.name, node=one.node))
-            elif action.verb == "group-start" and action.group == one.name:
-                found.append(PlannedEffect(kind="start", subject=one.name, node=one.prefer[0]))
-            elif to is not None and to != one.node:
-                found.append(PlannedEffect(kind="move", subject=one.name, node=one.node, to=to, outage_ms=38.0))
-        return found
+            effects.append(PlannedEffect(kind="mode", subject=action.node, to="online"))
+        for group in self.current_status.groups:
+            to = self._destination(action, group)
+            if action.verb == "group-stop" and action.group == group.name:
+                effects.append(PlannedEffect(kind="stop", subject=group.name, node=group.node))
+            elif action.verb == "group-start" and action.group == group.name:
+                effects.append(PlannedEffect(kind="start", subject=group.name, node=group.prefer[0]))
+            elif to is not None and to != group.node:
+                effects.append(PlannedEffect(kind="move", subject=group.name, node=group.node, to=to, outage_ms=38.0))
+        return effects
 
-    def undo(self, action: Action) -> str:
+    def undo_command(self, action: Action) -> str:
         match action.verb:
             case "standby":
                 return f"hbctl online {action.node}"
             case "takeover" | "group-move":
-                moved = [one.subject for one in self.effects(action) if one.kind == "move"]
+                moved = [effect.subject for effect in self.plan_effects(action) if effect.kind == "move"]
                 return " && ".join(f"hbctl group clear {name}" for name in moved)
             case "group-stop":
                 return f"hbctl group start {action.group}"
         return ""
 
-    def _destination(self, action: Action, one: GroupStatus) -> str | None:
-        other = next((n for n in one.prefer if n != one.node), None)
+    def _destination(self, action: Action, group: GroupStatus) -> str | None:
+        other = next((n for n in group.prefer if n != group.node), None)
         match action.verb:
             case "standby" | "if-off":
-                return other if one.node == action.node else None
+                return other if group.node == action.node else None
             case "takeover":
                 return action.node
             case "group-move":
-                return action.node if one.name == action.group else None
+                return action.node if group.name == action.group else None
             case "group-clear":
-                return one.prefer[0] if one.name == action.group else None
+                return group.prefer[0] if group.name == action.group else None
         return None
 
     async def _run(self, effects: list[PlannedEffect], action: Action, actor: ActorInfo) -> None:
-        self.say("config", f"{action.verb} {action.node or action.group} asked for", actor=actor)
+        self.emit_event("config", f"{action.verb} {action.node or action.group} asked for", actor=actor)
         for effect in effects:
             match effect.kind:
                 case "mode":
                     self.set_node(effect.subject, state=effect.to)
-                    self.say("standby", f"{effect.subject} is now {effect.to}", actor=actor, about=effect.subject)
+                    self.emit_event(
+                        "standby", f"{effect.subject} is now {effect.to}", actor=actor, about=effect.subject
+                    )
                 case "move":
                     await self.move(effect.subject, effect.to)
                 case "stop":
@@ -282,42 +296,46 @@ class Cluster:
     async def move(self, name: str, to: str | None) -> None:
         self.set_group(name, state="stopping")
         await asyncio.sleep(self.step_s)
-        self.place(name, None, "stopped")
-        self.say("stop", f"{name} stopped", about=name)
+        self.place_group(name, None, "stopped")
+        self.emit_event("stop", f"{name} stopped", about=name)
         if to is not None:
-            self.place(name, to, "starting")
+            self.place_group(name, to, "starting")
             await asyncio.sleep(self.step_s)
-            self.place(name, to, "started")
-            self.say("start", f"{name} started on {to}", about=name)
+            self.place_group(name, to, "started")
+            self.emit_event("start", f"{name} started on {to}", about=name)
 
-    def place(self, name: str, node: str | None, state: str) -> None:
-        one = next(g for g in self.now.groups if g.name == name)
+    def place_group(self, name: str, node: str | None, state: str) -> None:
+        group = next(g for g in self.current_status.groups if g.name == name)
         at = time.time()
-        resources = [msgspec.structs.replace(r, state=state, node=node, since=at) for r in one.resources]
+        resources = [msgspec.structs.replace(r, state=state, node=node, since=at) for r in group.resources]
         self.set_group(name, state=state, node=node, since=at, resources=resources)
 
     def set_group(self, name: str, **fields: Any) -> None:
-        groups = [msgspec.structs.replace(g, **fields) if g.name == name else g for g in self.now.groups]
-        self.change(groups=groups)
+        groups = [msgspec.structs.replace(g, **fields) if g.name == name else g for g in self.current_status.groups]
+        self.update_status(groups=groups)
 
     def set_node(self, name: str, **fields: Any) -> None:
-        self.change(nodes=[msgspec.structs.replace(n, **fields) if n.name == name else n for n in self.now.nodes])
+        self.update_status(
+            nodes=[msgspec.structs.replace(n, **fields) if n.name == name else n for n in self.current_status.nodes]
+        )
 
-    def change(self, **fields: Any) -> None:
-        self.now = msgspec.structs.replace(self.now, generation=self.now.generation + 1, **fields)
+    def update_status(self, **fields: Any) -> None:
+        self.current_status = msgspec.structs.replace(
+            self.current_status, generation=self.current_status.generation + 1, **fields
+        )
         self.publish()
 
     def publish(self) -> None:
         if self.server is not None:
             self.server.publish_status(self.get_status())
 
-    def say(
+    def emit_event(
         self, kind: Any, text: str, about: str = "", actor: ActorInfo | None = None, severity: Any = "info"
     ) -> None:
         event = ClusterEvent(
             id=next(self._ids),
             at=time.time(),
-            node=self.now.node,
+            node=self.current_status.node,
             code=f"{kind}-said",
             text=text,
             kind=kind,
@@ -329,52 +347,52 @@ class Cluster:
         if self.server is not None:
             self.server.publish_event(event)
 
-    def _pending(self) -> int:
-        return sum(not task.done() for task in self._tickets.values())
+    def _count_pending(self) -> int:
+        return sum(not task.done() for task in self._tasks.values())
 
 
-def troubled(at: float | None = None) -> ClusterStatus:
+def degraded_status(at: float | None = None) -> ClusterStatus:
     """The same cluster after a takeover with a pin, a link that is one-way and an alarm."""
-    base = two_nodes(at)
-    moved = group("192.168.100.100", TWO, [ONE, TWO], base.at - 42, *_parts(base))
-    moved = msgspec.structs.replace(moved, why=[Message(code="why-pinned", text=f"pinned to {TWO}")])
+    base = healthy_status(at)
+    moved = make_group("192.168.100.100", NODE2, [NODE1, NODE2], base.at - 42, *_resource_specs(base))
+    moved = msgspec.structs.replace(moved, why=[Message(code="why-pinned", text=f"pinned to {NODE2}")])
     return msgspec.structs.replace(
         base,
         groups=[moved],
-        rules=[LocationOverride(group=moved.name, node=TWO, kind="pin", by="root", at="2026-11-22T09:00:00Z",
+        rules=[LocationOverride(group=moved.name, node=NODE2, kind="pin", by="root", at="2026-11-22T09:00:00Z",
                     expires="2026-11-22T17:00:00Z", reason="kernel update")],
-        links=[LinkStatus(name="eth0", peer=TWO, state="one-way", rtt_ms=None, reason="node2 does not hear us", media="mcast",
+        links=[LinkStatus(name="eth0", peer=NODE2, state="one-way", rtt_ms=None, reason="node2 does not hear us", media="mcast",
                     age_ms=90.0, late=12)],
         alarms=[Alarm(code="one-way", text="node2.xiaofei.com is heard one-way on every link", since=base.at - 40,
-                      about=TWO, severity="critical")],
+                      about=NODE2, severity="critical")],
     )  # fmt: skip
 
 
-def _parts(status: ClusterStatus) -> list[tuple[str, str, str]]:
+def _resource_specs(status: ClusterStatus) -> list[tuple[str, str, str]]:
     return [(r.name, r.agent, r.detail) for r in status.groups[0].resources]
 
 
 @contextlib.asynccontextmanager
-async def serving(cluster: Cluster, path: Path) -> AsyncIterator[ApiServer]:
+async def serving(cluster: FakeCluster, path: Path) -> AsyncIterator[ApiServer]:
     """`cluster` behind a real control server at `path`, publishing once a second."""
     server = ApiServer(cluster, path)
     await server.start()
     cluster.server = server
 
-    async def beat() -> None:
+    async def publish_periodically() -> None:
         while True:
             await asyncio.sleep(1.0)
             cluster.publish()
 
-    beating = asyncio.create_task(beat())
+    publisher = asyncio.create_task(publish_periodically())
     try:
         yield server
     finally:
-        beating.cancel()
+        publisher.cancel()
         await server.close()
         cluster.server = None
 
 
 async def serve_forever(path: Path, status: ClusterStatus) -> None:
-    async with serving(Cluster(status), path):
+    async with serving(FakeCluster(status), path):
         await asyncio.Event().wait()

@@ -12,33 +12,35 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from hbcore.api.schema import ClusterStatus
-from tests.support.tui.memory_cluster import Cluster, many, serving, troubled, two_nodes
+from tests.support.tui.memory_cluster import FakeCluster, degraded_status, healthy_status, large_status, serving
 from tests.support.tui.untrusted_status import hostile_status
 
 
-class Lively(Cluster):
+class ChurningCluster(FakeCluster):
     """Each status has new latencies, and a group that failed a moment ago: what a big cluster tells in a second."""
 
     def get_status(self) -> ClusterStatus:
-        links = [replace(one, rtt_ms=random.uniform(0.2, 0.6)) for one in self.now.links]
-        groups = list(self.now.groups)
-        place = random.randrange(len(groups))
-        parts = [replace(one, since=time.time(), failcount=one.failcount + 1) for one in groups[place].resources]
-        groups[place] = replace(groups[place], resources=parts)
-        self.now = replace(self.now, links=links, groups=groups)
+        links = [replace(entry, rtt_ms=random.uniform(0.2, 0.6)) for entry in self.current_status.links]
+        groups = list(self.current_status.groups)
+        index = random.randrange(len(groups))
+        resources = [
+            replace(entry, since=time.time(), failcount=entry.failcount + 1) for entry in groups[index].resources
+        ]
+        groups[index] = replace(groups[index], resources=resources)
+        self.current_status = replace(self.current_status, links=links, groups=groups)
         return super().get_status()
 
 
-SCENES: dict[str, Callable[[], ClusterStatus]] = {
-    "big": lambda: many(64, 400, 5),
-    "healthy": two_nodes,
-    "troubled": troubled,
+SCENARIOS: dict[str, Callable[[], ClusterStatus]] = {
+    "big": lambda: large_status(64, 400, 5),
+    "healthy": healthy_status,
+    "troubled": degraded_status,
     "hostile": lambda: hostile_status("\x1b]0;owned\x07\x1b[31m[/x]\x9b2J"),
 }
 
 
-async def main(path: Path, scene: str) -> None:
-    async with serving((Lively if scene == "big" else Cluster)(SCENES[scene]()), path):
+async def main(path: Path, scenario: str) -> None:
+    async with serving((ChurningCluster if scenario == "big" else FakeCluster)(SCENARIOS[scenario]()), path):
         print("ready", flush=True)
         await asyncio.Event().wait()
 

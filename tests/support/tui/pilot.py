@@ -17,16 +17,16 @@ from textual.pilot import Pilot
 from hbcore.api.schema import ClusterStatus, Role
 from hbtui.app import HbApp
 from hbtui.views.glyphs import Glyphs
-from tests.support.tui.memory_cluster import Cluster, serving, two_nodes
+from tests.support.tui.memory_cluster import FakeCluster, healthy_status, serving
 
 WIDE, NARROW = (120, 36), (80, 24)
-PATIENCE_S = 60.0  # with what fails only; a busy machine takes long
+TIMEOUT_S = 60.0  # with what fails only; a busy machine takes long
 
 
-class Window(Struct):
+class TuiDriver(Struct):
     app: HbApp
     pilot: Pilot[int]
-    cluster: Cluster
+    cluster: FakeCluster
     socket: Path
 
     @property
@@ -42,11 +42,11 @@ class Window(Struct):
     async def press(self, *keys: str) -> None:
         """As a person does who looks first, and reads a plan before the answer to it."""
         for key in keys:
-            await self.until(lambda: not self.app.is_display_pending and not self._plan_awaited)
+            await self.until(lambda: not self.app.is_display_pending and not self._is_plan_pending)
             await self.pilot.press(key)
 
     @property
-    def _plan_awaited(self) -> bool:
+    def _is_plan_pending(self) -> bool:
         return any(worker.group == "plan" and not worker.is_finished for worker in self.app.workers)
 
     def type(self, *keys: str) -> None:
@@ -58,25 +58,25 @@ class Window(Struct):
                 character = name if len(name) == 1 else None
                 driver.send_message(events.Key(_character_to_key(name) if character else name, character))
 
-    async def until(self, found: Callable[[], bool], seconds: float = PATIENCE_S) -> float:
+    async def until(self, condition: Callable[[], bool], seconds: float = TIMEOUT_S) -> float:
         """Seconds it took; fails with the screen where it never came."""
         start = time.monotonic()
         while time.monotonic() - start < seconds:
             await self.pilot.pause()
-            if found():
+            if condition():
                 return time.monotonic() - start
             await asyncio.sleep(0.02)
         raise AssertionError(f"not within {seconds} s:\n{self.text}")
 
-    async def shows(self, *texts: str, seconds: float = PATIENCE_S) -> float:
+    async def shows(self, *texts: str, seconds: float = TIMEOUT_S) -> float:
         return await self.until(lambda: all(text in self.text for text in texts), seconds)
 
-    async def hides(self, *texts: str, seconds: float = PATIENCE_S) -> float:
+    async def hides(self, *texts: str, seconds: float = TIMEOUT_S) -> float:
         return await self.until(lambda: not any(text in self.text for text in texts), seconds)
 
 
 @contextlib.asynccontextmanager
-async def window(
+async def running_tui(
     size: tuple[int, int] = WIDE,
     status: ClusterStatus | None = None,
     *,
@@ -84,16 +84,16 @@ async def window(
     keys: Mapping[str, str] | None = None,
     glyphs: Glyphs | None = None,
     step_s: float = 0.1,
-) -> AsyncIterator[Window]:
+) -> AsyncIterator[TuiDriver]:
     """An app on a served cluster, after its first status."""
-    with tempfile.TemporaryDirectory() as folder:
-        socket = Path(folder) / "hbcore.sock"
-        cluster = Cluster(status or two_nodes(), step_s)
+    with tempfile.TemporaryDirectory() as directory:
+        socket = Path(directory) / "hbcore.sock"
+        cluster = FakeCluster(status or healthy_status(), step_s)
         async with serving(cluster, socket):
             app = HbApp([str(socket)], role=role, keys=keys, glyphs=glyphs)
             async with app.run_test(size=size, notifications=True) as pilot:
-                it = Window(app, pilot, cluster, socket)
-                await it.until(lambda: app.model.status is not None)
+                driver = TuiDriver(app, pilot, cluster, socket)
+                await driver.until(lambda: app.model.status is not None)
                 app.repaint()
                 await pilot.pause()
-                yield it
+                yield driver

@@ -18,15 +18,15 @@ import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-WHERE = b"\x1b[6n"
+CURSOR_QUERY = b"\x1b[6n"
 HBTUI = [sys.executable, "-m", "hbtui"]
 
 
 @contextlib.contextmanager
-def node(scene: str = "healthy") -> Iterator[tuple[Path, subprocess.Popen[str]]]:
-    with tempfile.TemporaryDirectory() as folder:
-        socket = Path(folder) / "hbcore.sock"
-        command = [sys.executable, "-m", "tests.support.tui.node_process", str(socket), scene]
+def fake_node(scenario: str = "healthy") -> Iterator[tuple[Path, subprocess.Popen[str]]]:
+    with tempfile.TemporaryDirectory() as directory:
+        socket = Path(directory) / "hbcore.sock"
+        command = [sys.executable, "-m", "tests.support.tui.node_process", str(socket), scenario]
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
             try:
                 assert process.stdout is not None and process.stdout.readline() == "ready\n"
@@ -52,7 +52,7 @@ class Terminal:
         )
         os.close(slave)
         self.out = b""
-        self.answered = 0
+        self.queries_answered = 0
 
     def __enter__(self) -> Terminal:
         return self
@@ -69,13 +69,13 @@ class Terminal:
 
     def until(self, text: bytes | re.Pattern[bytes], seconds: float = 60.0, after: int = 0) -> float:
         start = time.monotonic()
-        wanted = re.compile(re.escape(text)) if isinstance(text, bytes) else text
-        while not wanted.search(self.out, after):
+        pattern = re.compile(re.escape(text)) if isinstance(text, bytes) else text
+        while not pattern.search(self.out, after):
             assert time.monotonic() - start < seconds, (text, self.out[after:][-2000:])
             self.read(0.05)
         return time.monotonic() - start
 
-    def end(self, seconds: float = 60.0) -> int:
+    def wait_exit(self, seconds: float = 60.0) -> int:
         """Its exit status; all it wrote is in `out` then."""
         start = time.monotonic()
         while self.process.poll() is None:
@@ -91,8 +91,8 @@ class Terminal:
     def type(self, text: str) -> None:
         os.write(self.master, text.encode())
 
-    def answer(self) -> None:
+    def answer_cursor_queries(self) -> None:
         """Where the cursor is, as often as it was asked: a terminal does so when it has painted what came before."""
-        asked = self.out.count(WHERE)
-        self.type("\x1b[1;1R" * (asked - self.answered))
-        self.answered = asked
+        queries = self.out.count(CURSOR_QUERY)
+        self.type("\x1b[1;1R" * (queries - self.queries_answered))
+        self.queries_answered = queries

@@ -7,31 +7,34 @@ from typing import Any
 import msgspec
 
 from hbcore.api.schema import ClusterStatus
-from tests.support.tui.memory_cluster import troubled
+from tests.support.tui.memory_cluster import degraded_status
 
 # Words of the protocol: another word here is another state, tried on its own below.
-KEPT = {"api", "code"}
+PROTOCOL_FIELDS = {"api", "code"}
 
 
-def spoiled(value: Any, text: str) -> Any:
+def prefix_strings(value: Any, text: str) -> Any:
     """`value` with `text` put in front of every string of it."""
     if isinstance(value, str):
         return text + value
     if isinstance(value, list):
-        return [spoiled(item, text) for item in value]
+        return [prefix_strings(item, text) for item in value]
     if isinstance(value, dict):
-        return {key: item if key in KEPT | CLOSED else spoiled(item, text) for key, item in value.items()}
+        return {
+            key: item if key in PROTOCOL_FIELDS | ENUM_FIELDS else prefix_strings(item, text)
+            for key, item in value.items()
+        }
     return value
 
 
 # Closed sets of the schema: a server cannot send others, the decoder refuses them.
-CLOSED = {"level", "kind", "severity", "weight", "wanted", "source", "takeover"}
+ENUM_FIELDS = {"level", "kind", "severity", "weight", "wanted", "source", "takeover"}
 
 
 def hostile_status(text: str) -> ClusterStatus:
-    plain = msgspec.to_builtins(troubled())
-    made = spoiled(plain, text)
+    plain = msgspec.to_builtins(degraded_status())
+    prefixed = prefix_strings(plain, text)
     for kind in ("nodes", "links", "groups", "pings"):
-        for new, old in zip(made[kind], plain[kind], strict=True):
+        for new, old in zip(prefixed[kind], plain[kind], strict=True):
             new["state"] = old["state"]
-    return msgspec.convert(made, ClusterStatus)
+    return msgspec.convert(prefixed, ClusterStatus)

@@ -19,30 +19,46 @@ from functools import partial
 
 from msgspec.structs import asdict
 
-from tests.support.cluster.harness import Refused
+from tests.support.cluster.harness import LabError
 from tests.tools.bench import address_failover, idle, result_store, targets
-from tests.tools.bench.pair import NotMeasured, Shape, progress
+from tests.tools.bench.pair import GroupLayout, MeasurementError, print_progress
 
-RESTING = (Shape(1, 1), Shape(10, 10), Shape(50, 50), Shape(1, 500), Shape(8, 500), Shape(50, 500))
-MOVING = (
-    ("hbcored", Shape(1, 500)),
-    ("hbcored", Shape(8, 500)),  # the fewest groups that it takes them in
-    ("hbcored", Shape(50, 500)),
-    ("keepalived", Shape(1, 500)),
-    ("keepalived", Shape(50, 500)),
+IDLE_LAYOUTS = (
+    GroupLayout(1, 1),
+    GroupLayout(10, 10),
+    GroupLayout(50, 50),
+    GroupLayout(1, 500),
+    GroupLayout(8, 500),
+    GroupLayout(50, 500),
 )
-Measure = Callable[[], result_store.Line]
+FAILOVER_CASES = (
+    ("hbcored", GroupLayout(1, 500)),
+    ("hbcored", GroupLayout(8, 500)),  # the fewest groups that it takes them in
+    ("hbcored", GroupLayout(50, 500)),
+    ("keepalived", GroupLayout(1, 500)),
+    ("keepalived", GroupLayout(50, 500)),
+)
+Measure = Callable[[], result_store.Record]
 
 
-def plan(seconds: float, runs: int) -> dict[str, tuple[str, Measure]]:
+def plan_measurements(seconds: float, runs: int) -> dict[str, tuple[str, Measure]]:
     """What is measured, its kind, and how."""
 
-    def rest(shape: Shape) -> result_store.Line:
-        return {"seconds": seconds, **{role: asdict(one) for role, one in idle.measure(shape, seconds).items()}}
+    def measure_idle(layout: GroupLayout) -> result_store.Record:
+        return {"seconds": seconds, **{role: asdict(usage) for role, usage in idle.measure(layout, seconds).items()}}
 
-    resting: dict[str, tuple[str, Measure]] = {f"at rest: {s}": ("idle", partial(rest, s)) for s in RESTING}
-    moving = {f"move, {p}: {s}": ("move", partial(address_failover.measure, p, s, runs)) for p, s in MOVING}
-    return {name: ("target", measure) for name, measure in targets.plan(seconds, runs).items()} | resting | moving
+    idle_cases: dict[str, tuple[str, Measure]] = {
+        f"at rest: {layout}": ("idle", partial(measure_idle, layout)) for layout in IDLE_LAYOUTS
+    }
+    failover_cases = {
+        f"move, {program}: {layout}": ("move", partial(address_failover.measure, program, layout, runs))
+        for program, layout in FAILOVER_CASES
+    }
+    return (
+        {name: ("target", measure) for name, measure in targets.plan_measurements(seconds, runs).items()}
+        | idle_cases
+        | failover_cases
+    )
 
 
 def main() -> int:
@@ -50,35 +66,40 @@ def main() -> int:
     parser.add_argument("--only", default="", metavar="WORD", help="part of a name, e.g. target, rest or move")
     parser.add_argument("--seconds", type=float, default=20, help="how long members at rest are looked at")
     parser.add_argument("--runs", type=int, default=3, help="how often the power is lost")
-    parser.add_argument("--keep", metavar="NAME", help=f"append to {result_store.LINES.name} as NAME (before, now)")
+    parser.add_argument(
+        "--keep", metavar="NAME", help=f"append to {result_store.RESULTS_FILE.name} as NAME (before, now)"
+    )
     parser.add_argument("--json", action="store_true", help="a JSON line for each measurement, not a table")
     options = parser.parse_args()
     if os.geteuid() != 0:
         parser.error("only root may look into the lab's networks")
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # the lab and busy loops are put away, as on Ctrl-C
-    lines = []
-    for what, (kind, measure) in plan(options.seconds, options.runs).items():
-        if options.only not in what:
+    records = []
+    for scenario, (kind, measure) in plan_measurements(options.seconds, options.runs).items():
+        if options.only not in scenario:
             continue
-        progress(what)
+        print_progress(scenario)
         try:
             with redirect_stdout(sys.stderr):  # where a lab that ends early prints its logs
-                found: result_store.Line = {"figures": measure()}
-        except (NotMeasured, Refused, AssertionError, OSError, TimeoutError) as error:
-            found = {"error": str(error)[:300] or type(error).__name__}
-            progress(f"  {found['error']}")
-        line = {**result_store.about(options.keep or "now"), "kind": kind, "what": what, **found}
-        lines.append(line)
+                outcome: result_store.Record = {"figures": measure()}
+        except (MeasurementError, LabError, AssertionError, OSError, TimeoutError) as error:
+            outcome = {"error": str(error)[:300] or type(error).__name__}
+            print_progress(f"  {outcome['error']}")
+        record = {**result_store.collect_metadata(options.keep or "now"), "kind": kind, "what": scenario, **outcome}
+        records.append(record)
         if options.keep:
-            result_store.keep(line)
+            result_store.save_record(record)
         if options.json:
-            print(json.dumps(line), flush=True)
+            print(json.dumps(record), flush=True)
     if not options.json:
-        for kind in dict.fromkeys(line["kind"] for line in lines):
+        for kind in dict.fromkeys(record["kind"] for record in records):
             print(
-                result_store.table(kind, (result_store.row(line) for line in lines if line["kind"] == kind)), end="\n\n"
+                result_store.render_table(
+                    kind, (result_store.format_row(record) for record in records if record["kind"] == kind)
+                ),
+                end="\n\n",
             )
-    return int(any(result_store.misses_target(line) for line in lines))
+    return int(any(result_store.misses_target(record) for record in records))
 
 
 if __name__ == "__main__":

@@ -10,62 +10,72 @@ import statistics
 import time
 from typing import Any
 
-from tests.support.processes.load import busy
-from tests.tools.bench.pair import Asker, NotMeasured, Pair, Shape, progress, require, running
+from tests.support.processes.load import cpu_load
+from tests.tools.bench.pair import (
+    AddressProber,
+    BenchCluster,
+    GroupLayout,
+    MeasurementError,
+    bench_cluster,
+    print_progress,
+    require_program,
+)
 
-HOGS = 2
-DECIDED = ("claiming", "taken-over", "peer-two-way")  # two that boot together start once they hear each other
-Figures = dict[str, Any]
+BUSY_LOOPS = 2
+DECISION_CODES = ("claiming", "taken-over", "peer-two-way")  # two that boot together start once they hear each other
+Metrics = dict[str, Any]
 
 
-def decided(pair: Pair) -> float:
+def read_decision_time(pair: BenchCluster) -> float:
     """When node1 decided to start, by CLOCK_MONOTONIC."""
-    events: Any = pair.cluster.ask("node1", "events", timeout=20, limit=2000)
-    first: float = min(event["at"] for event in events if event["code"] in DECIDED)
+    events: Any = pair.cluster.call_api("node1", "events", timeout=20, limit=2000)
+    first: float = min(event["at"] for event in events if event["code"] in DECISION_CODES)
     return first - time.time() + time.monotonic()
 
 
-def once(program: str, shape: Shape) -> Figures:
+def measure_once(program: str, layout: GroupLayout) -> Metrics:
     """One first start and one loss of power. Raises NotMeasured."""
-    with busy(HOGS), running(program, shape) as pair:
-        together = program == "hbcored"  # of keepalived's, who boots late may leave the other one some instances
-        begun = pair.cluster.start(*(() if together else ("node1",)))["at"]
-        with Asker(pair, "node1") as asker:
-            asker.wait()
-        if not together:
+    with cpu_load(BUSY_LOOPS), bench_cluster(program, layout) as pair:
+        boot_together = program == "hbcored"  # of keepalived's, who boots late may leave the other one some instances
+        booted_at = pair.cluster.start(*(() if boot_together else ("node1",)))["at"]
+        with AddressProber(pair, "node1") as prober:
+            prober.wait()
+        if not boot_together:
             pair.cluster.start("node2")
-        up = max(asker.seen.answered.values())
-        start = {"start": round(up - begun, 2)}
-        pair.wait_calm()
+        all_up_at = max(prober.times.answered.values())
+        start = {"start": round(all_up_at - booted_at, 2)}
+        pair.wait_idle()
         if program == "hbcored":
-            start["decided"] = round(up - decided(pair), 2)
-        with Asker(pair, "node2") as asker:
-            off = pair.cluster.power_off("node1")["at"]
-            asker.wait()
-        answered, announced = (sorted(seen.values()) for seen in (asker.seen.answered, asker.seen.announced))
+            start["decided"] = round(all_up_at - read_decision_time(pair), 2)
+        with AddressProber(pair, "node2") as prober:
+            power_off_at = pair.cluster.power_off("node1")["at"]
+            prober.wait()
+        answered, announced = (
+            sorted(timestamps.values()) for timestamps in (prober.times.answered, prober.times.announced)
+        )
         times = {"first": answered[0], "median": statistics.median(answered), "last": answered[-1]}
         times["announced"] = announced[-1]
-        found: Figures = {**start, **{name: round((at - off) * 1000) for name, at in times.items()}}
+        metrics: Metrics = {**start, **{name: round((at - power_off_at) * 1000) for name, at in times.items()}}
         if program == "hbcored":  # that the other one is lost is told rightly
-            found["errors"] = sum(count for code, count in pair.errors().items() if code != "peer-lost")
-        return found
+            metrics["errors"] = sum(count for code, count in pair.count_errors().items() if code != "peer-lost")
+        return metrics
 
 
-def measure(program: str, shape: Shape, runs: int) -> Figures:
+def measure(program: str, layout: GroupLayout, runs: int) -> Metrics:
     """The medians of so many runs, and these. Raises NotMeasured where already the first one comes to nothing."""
     if program == "keepalived":
-        require(program)
-    done: list[Figures] = []
+        require_program(program)
+    results: list[Metrics] = []
     failed: list[str] = []
     for number in range(1, runs + 1):
-        progress(f"  run {number} of {runs}")
+        print_progress(f"  run {number} of {runs}")
         try:
-            done.append(once(program, shape))
-            progress(f"  {done[-1]}")
-        except NotMeasured as error:
-            if not done:
+            results.append(measure_once(program, layout))
+            print_progress(f"  {results[-1]}")
+        except MeasurementError as error:
+            if not results:
                 raise
             failed.append(str(error))
-            progress(f"  {error}")
-    medians = {name: round(statistics.median(run[name] for run in done), 2) for name in done[0]}
-    return {**medians, "unfinished": len(failed), "runs": done, "failed": failed}
+            print_progress(f"  {error}")
+    medians = {name: round(statistics.median(run[name] for run in results), 2) for name in results[0]}
+    return {**medians, "unfinished": len(failed), "runs": results, "failed": failed}

@@ -21,89 +21,89 @@ from hbcore.host.neighbor import arp_frames
 from hbcore.lab.machines.syscalls import raise_priority
 from hbcore.lab.probes.pcap import SO_RCVBUFFORCE
 
-EVERY_S = 0.02  # a turn: a part of all that are missing is asked
-TURNS = 2  # so many turns ask everyone: a tenth of a processor for 500
-SLICE_S = 0.1
-BUFFER = 8 << 20  # five announcements each of 500 addresses may come at once
-IPV4, REPLY = 0x0800, 0
+ROUND_INTERVAL_S = 0.02  # a turn: a part of all that are missing is asked
+ROUNDS_PER_SWEEP = 2  # so many turns ask everyone: a tenth of a processor for 500
+REPORT_INTERVAL_S = 0.1
+RECEIVE_BUFFER_BYTES = 8 << 20  # five announcements each of 500 addresses may come at once
+IPV4, ECHO_REPLY = 0x0800, 0
 _IP = struct.Struct("!BBHHHBBH4s4s")
 _ICMP = struct.Struct("!BBHHH")
 
 
-def summed(data: bytes) -> int:
+def compute_checksum(data: bytes) -> int:
     """The Internet checksum of an even number of bytes."""
     total: int = sum(struct.unpack(f"!{len(data) // 2}H", data))
     total = (total & 0xFFFF) + (total >> 16)
     return ~(total + (total >> 16)) & 0xFFFF
 
 
-def ping(to: bytes, mac: bytes, source: str, ip: str) -> bytes:
+def build_ping(target_mac: bytes, source_mac: bytes, source_ip: str, target_ip: str) -> bytes:
     """An ICMP echo request as a frame for one card, whatever ARP would say."""
-    icmp = _ICMP.pack(8, 0, summed(_ICMP.pack(8, 0, 0, 1, 1)), 1, 1)
-    parts = (0x45, 0, _IP.size + len(icmp), 0, 0, 64, socket.IPPROTO_ICMP)
-    ends = (socket.inet_aton(source), socket.inet_aton(ip))
-    head = _IP.pack(*parts, summed(_IP.pack(*parts, 0, *ends)), *ends)
-    return to + mac + struct.pack("!H", IPV4) + head + icmp
+    icmp = _ICMP.pack(8, 0, compute_checksum(_ICMP.pack(8, 0, 0, 1, 1)), 1, 1)
+    fields = (0x45, 0, _IP.size + len(icmp), 0, 0, 64, socket.IPPROTO_ICMP)
+    addresses = (socket.inet_aton(source_ip), socket.inet_aton(target_ip))
+    header = _IP.pack(*fields, compute_checksum(_IP.pack(*fields, 0, *addresses)), *addresses)
+    return target_mac + source_mac + struct.pack("!H", IPV4) + header + icmp
 
 
-def wire(kind: int) -> socket.socket:
-    opened = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(kind))
-    opened.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, BUFFER)
-    opened.bind(("eth0", kind))
-    opened.setblocking(False)
-    return opened
+def open_packet_socket(ethertype: int) -> socket.socket:
+    sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(ethertype))
+    sock.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, RECEIVE_BUFFER_BYTES)
+    sock.bind(("eth0", ethertype))
+    sock.setblocking(False)
+    return sock
 
 
-def heard(opened: socket.socket) -> Iterator[bytes]:
+def receive_frames(sock: socket.socket) -> Iterator[bytes]:
     with suppress(BlockingIOError):
         while True:
-            frame, origin = opened.recvfrom(arp_frames.SNAPLEN_BYTES)
+            frame, origin = sock.recvfrom(arp_frames.SNAPLEN_BYTES)
             if origin[2] != socket.PACKET_OUTGOING:
                 yield frame
 
 
-def main(mac: str, own: str, *addresses: str) -> None:
+def main(mac: str, base_ip: str, *addresses: str) -> None:
     raise_priority()
-    target = bytes.fromhex(mac.replace(":", ""))
-    pings, arp = wire(IPV4), wire(arp_frames.ETHERTYPE)
-    mine = pings.getsockname()[4]
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
-        s.connect((own, 9))  # sends nothing, tells my own address
-        source = s.getsockname()[0]
-    missing = {ip: ping(target, mine, source, ip) for ip in addresses}
-    unsaid = set(addresses)
-    there, answered, announced = False, dict[str, float](), dict[str, float]()
-    turn, next_turn = 0, time.monotonic()
-    next_slice = next_turn + SLICE_S
+    target_mac = bytes.fromhex(mac.replace(":", ""))
+    ip_sock, arp_sock = open_packet_socket(IPV4), open_packet_socket(arp_frames.ETHERTYPE)
+    local_mac = ip_sock.getsockname()[4]
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        sock.connect((base_ip, 9))  # sends nothing, tells my own address
+        local_ip = sock.getsockname()[0]
+    missing = {ip: build_ping(target_mac, local_mac, local_ip, ip) for ip in addresses}
+    unannounced = set(addresses)
+    host_up, answered, announced = False, dict[str, float](), dict[str, float]()
+    round_index, next_round = 0, time.monotonic()
+    next_report = next_round + REPORT_INTERVAL_S
     while True:
         now = time.monotonic()
-        if now >= next_slice:
-            print(json.dumps({"t": now, "there": there, "answered": answered, "announced": announced}), flush=True)
-            there, answered, announced = False, {}, {}
-            next_slice = max(next_slice + SLICE_S, now)
-        if now >= next_turn:
-            turn += 1
-            pings.send(ping(target, mine, source, own))
-            for question in list(missing.values())[turn % TURNS :: TURNS]:
-                pings.send(question)
-            next_turn = max(next_turn + EVERY_S, now)
-        select.select([pings, arp], [], [], max(0.0, min(next_turn, next_slice) - time.monotonic()))
-        for frame in heard(pings):
-            if frame[6:12] == target and frame[23] == socket.IPPROTO_ICMP and frame[34] == REPLY:
+        if now >= next_report:
+            print(json.dumps({"t": now, "there": host_up, "answered": answered, "announced": announced}), flush=True)
+            host_up, answered, announced = False, {}, {}
+            next_report = max(next_report + REPORT_INTERVAL_S, now)
+        if now >= next_round:
+            round_index += 1
+            ip_sock.send(build_ping(target_mac, local_mac, local_ip, base_ip))
+            for request in list(missing.values())[round_index % ROUNDS_PER_SWEEP :: ROUNDS_PER_SWEEP]:
+                ip_sock.send(request)
+            next_round = max(next_round + ROUND_INTERVAL_S, now)
+        select.select([ip_sock, arp_sock], [], [], max(0.0, min(next_round, next_report) - time.monotonic()))
+        for frame in receive_frames(ip_sock):
+            if frame[6:12] == target_mac and frame[23] == socket.IPPROTO_ICMP and frame[34] == ECHO_REPLY:
                 ip = socket.inet_ntoa(frame[26:30])
-                there |= ip == own
+                host_up |= ip == base_ip
                 if missing.pop(ip, None):
                     answered[ip] = time.monotonic()
-        for frame in heard(arp):
-            spoken = arp_frames.parse_frame(frame)
+        for frame in receive_frames(arp_sock):
+            packet = arp_frames.parse_frame(frame)
             if (
-                spoken
-                and spoken.sender_mac == target
-                and spoken.sender_ip == spoken.target_ip
-                and spoken.sender_ip in unsaid
+                packet
+                and packet.sender_mac == target_mac
+                and packet.sender_ip == packet.target_ip
+                and packet.sender_ip in unannounced
             ):
-                unsaid.remove(spoken.sender_ip)
-                announced[spoken.sender_ip] = time.monotonic()
+                unannounced.remove(packet.sender_ip)
+                announced[packet.sender_ip] = time.monotonic()
 
 
 if __name__ == "__main__":

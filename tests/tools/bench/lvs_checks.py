@@ -22,97 +22,101 @@ import time
 from collections import defaultdict
 from pathlib import Path
 
-PORT, HUNG_PORT, WARM_S = 8099, 8098, 5.0
-TEXT = b"x" * 900 + b"Test Page"
-REPLY = b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\nConnection: close\r\n\r\n" % len(TEXT) + TEXT
-HEAD = "checkinterval=1\nnegotiatetimeout=2\nchecktimeout=2\nvirtual=127.0.0.100:80\n"
-HTTP = '\tservice=http\n\trequest="index.html"\n\treceive="Test Page"\n'
-TICKS = os.sysconf("SC_CLK_TCK")
+PORT, HUNG_PORT, WARMUP_S = 8099, 8098, 5.0
+BODY = b"x" * 900 + b"Test Page"
+REPLY = b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\nConnection: close\r\n\r\n" % len(BODY) + BODY
+CONFIG_HEADER = "checkinterval=1\nnegotiatetimeout=2\nchecktimeout=2\nvirtual=127.0.0.100:80\n"
+HTTP_CHECK = '\tservice=http\n\trequest="index.html"\n\treceive="Test Page"\n'
+TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 
 
-class Servers:
+class RealServers:
     """`asked`: by address, when."""
 
     def __init__(self) -> None:
-        self.asked: defaultdict[str, list[float]] = defaultdict(list)
+        self.check_times: defaultdict[str, list[float]] = defaultdict(list)
 
-    async def run(self, out: Path) -> None:
+    async def run(self, result_file: Path) -> None:
         loop = asyncio.get_running_loop()
-        loop.add_signal_handler(signal.SIGUSR1, self.asked.clear)
-        loop.add_signal_handler(signal.SIGUSR2, lambda: out.write_text(json.dumps(self.asked)))
+        loop.add_signal_handler(signal.SIGUSR1, self.check_times.clear)
+        loop.add_signal_handler(signal.SIGUSR2, lambda: result_file.write_text(json.dumps(self.check_times)))
         await loop.create_server(asyncio.Protocol, "0.0.0.0", HUNG_PORT, backlog=4096)
-        await (await loop.create_server(lambda: Server(self), "0.0.0.0", PORT, backlog=4096)).serve_forever()
+        await (await loop.create_server(lambda: HttpResponder(self), "0.0.0.0", PORT, backlog=4096)).serve_forever()
 
 
-class Server(asyncio.Protocol):
-    def __init__(self, all_: Servers) -> None:
-        self._all = all_
+class HttpResponder(asyncio.Protocol):
+    def __init__(self, servers: RealServers) -> None:
+        self._servers = servers
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
-        self._all.asked[transport.get_extra_info("sockname")[0]].append(time.monotonic())
+        self._servers.check_times[transport.get_extra_info("sockname")[0]].append(time.monotonic())
 
     def data_received(self, data: bytes) -> None:
         self._transport.write(REPLY)
         self._transport.close()
 
 
-def cost(pid: int) -> tuple[float, int]:
+def read_usage(pid: int) -> tuple[float, int]:
     """Seconds of processor time with its children's, and KiB of memory."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     pages = int(Path(f"/proc/{pid}/statm").read_text().split()[1])
-    return sum(map(int, fields[11:15])) / TICKS, pages * resource.getpagesize() // 1024
+    return sum(map(int, fields[11:15])) / TICKS_PER_SECOND, pages * resource.getpagesize() // 1024
 
 
-def measure(name: str, argv: list[str], servers: int, out: Path, seconds: float) -> None:
-    program = subprocess.Popen(argv, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
+def measure(name: str, argv: list[str], servers_pid: int, result_file: Path, seconds: float) -> None:
+    process = subprocess.Popen(argv, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
     try:
-        time.sleep(WARM_S)
-        os.kill(servers, signal.SIGUSR1)
-        (before, _), begun = cost(program.pid), time.monotonic()
+        time.sleep(WARMUP_S)
+        os.kill(servers_pid, signal.SIGUSR1)
+        (before, _), started = read_usage(process.pid), time.monotonic()
         time.sleep(seconds)
-        out.unlink(missing_ok=True)
-        os.kill(servers, signal.SIGUSR2)
-        (after, memory), took = cost(program.pid), time.monotonic() - begun
-        while not (out.exists() and (text := out.read_text())):
+        result_file.unlink(missing_ok=True)
+        os.kill(servers_pid, signal.SIGUSR2)
+        (after, memory_kib), elapsed_s = read_usage(process.pid), time.monotonic() - started
+        while not (result_file.exists() and (text := result_file.read_text())):
             time.sleep(0.01)
     finally:
-        os.killpg(program.pid, signal.SIGKILL)
-        program.wait()
-    asked: dict[str, list[float]] = json.loads(text)
-    pauses = sorted(b - a for times in asked.values() for a, b in itertools.pairwise(times))
-    pause = f"{pauses[len(pauses) // 2]:.2f} s, {pauses[-1]:.2f} s at most" if pauses else f"over {took:.0f} s"
-    rate, load = sum(map(len, asked.values())) / took, (after - before) / took
-    told = f"{rate:.0f} checks a second of {len(asked)} healthy servers, each after {pause}"
-    print(f"{name}: {told}; {load:.0%} of a core, {memory >> 10} MB", flush=True)
+        os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+    check_times: dict[str, list[float]] = json.loads(text)
+    intervals = sorted(b - a for times in check_times.values() for a, b in itertools.pairwise(times))
+    interval = (
+        f"{intervals[len(intervals) // 2]:.2f} s, {intervals[-1]:.2f} s at most"
+        if intervals
+        else f"over {elapsed_s:.0f} s"
+    )
+    rate, load = sum(map(len, check_times.values())) / elapsed_s, (after - before) / elapsed_s
+    summary = f"{rate:.0f} checks a second of {len(check_times)} healthy servers, each after {interval}"
+    print(f"{name}: {summary}; {load:.0%} of a core, {memory_kib >> 10} MB", flush=True)
 
 
 def main() -> None:
-    count, hung, seconds = (int(word) for word in (*sys.argv[1:], *("50", "5", "20")[len(sys.argv) - 1 :]))
+    count, hung, seconds = (int(arg) for arg in (*sys.argv[1:], *("50", "5", "20")[len(sys.argv) - 1 :]))
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    with tempfile.TemporaryDirectory() as folder:
-        out, file, stub = (Path(folder) / name for name in ("asked", "ldirectord.cf", "ipvsadm"))
-        if not (servers := os.fork()):
-            asyncio.run(Servers().run(out))
+    with tempfile.TemporaryDirectory() as directory:
+        result_file, config, stub = (Path(directory) / name for name in ("asked", "ldirectord.cf", "ipvsadm"))
+        if not (servers_pid := os.fork()):
+            asyncio.run(RealServers().run(result_file))
         stub.write_text("#!/bin/sh\n")
         stub.chmod(0o755)
-        reals = [
+        real_lines = [
             f"\treal=127.0.{n // 250 + 1}.{n % 250 + 1}:{HUNG_PORT if n < hung else PORT} masq\n" for n in range(count)
         ]
-        program, ipvsadm = shutil.which("ldirectord"), shutil.which("ipvsadm")
-        theirs = f"mount --bind {stub} {ipvsadm} && exec {program} -d {file} start"
-        programs = {"ours": [sys.executable, "-m", "hbcore.lvs", str(file)]}
-        if program and ipvsadm:
-            programs["ldirectord"] = ["unshare", "--mount", "sh", "-c", theirs]
+        ldirectord, ipvsadm = shutil.which("ldirectord"), shutil.which("ipvsadm")
+        ldirectord_command = f"mount --bind {stub} {ipvsadm} && exec {ldirectord} -d {config} start"
+        programs = {"ours": [sys.executable, "-m", "hbcore.lvs", str(config)]}
+        if ldirectord and ipvsadm:
+            programs["ldirectord"] = ["unshare", "--mount", "sh", "-c", ldirectord_command]
         try:
-            for kind, how in (("connect", "\tchecktype=connect\n"), ("http", HTTP)):
-                file.write_text(HEAD + "".join(reals) + how)
+            for kind, check_config in (("connect", "\tchecktype=connect\n"), ("http", HTTP_CHECK)):
+                config.write_text(CONFIG_HEADER + "".join(real_lines) + check_config)
                 for name, argv in programs.items():
-                    measure(f"{kind}, {name}", argv, servers, out, seconds)
+                    measure(f"{kind}, {name}", argv, servers_pid, result_file, seconds)
         finally:
-            os.kill(servers, signal.SIGKILL)
-            os.waitpid(servers, 0)
+            os.kill(servers_pid, signal.SIGKILL)
+            os.waitpid(servers_pid, 0)
 
 
 if __name__ == "__main__":

@@ -28,87 +28,89 @@ from msgspec import Struct, field
 
 from tests.support.cluster.harness import TUTORIAL, Cluster
 from tests.support.cluster.queries import HBCORED, HOST
-from tests.support.cluster.tutorial_setups import strong
+from tests.support.cluster.tutorial_setups import copy_with_strong_key
 from tests.support.paths import ROOT
 
 NET, PING = "10.0.100", "10.0.100.200"
-EYES = ("hbcore.lab.probes.udp", "hbcore.lab.probes.http", "hbcore.lab.probes.arp")
-BOOT = f'n=$(uname -n); n=${{n%%.*}}; n=${{n#node}}; ip addr add {NET}.$n/16 brd + dev eth0; exec "$@"'
+PROBE_MODULES = ("hbcore.lab.probes.udp", "hbcore.lab.probes.http", "hbcore.lab.probes.arp")
+BOOT_SCRIPT = f'n=$(uname -n); n=${{n%%.*}}; n=${{n#node}}; ip addr add {NET}.$n/16 brd + dev eth0; exec "$@"'
 KEEPALIVED = ("keepalived", "--dont-fork", "--log-console", "--use-file", "/etc/ha.d/keepalived.conf")
-THERE_S = 10.0
-LIMIT_S = 120.0  # for all addresses to answer
-CALM_S, CALM_LIMIT_S = 5.0, 60.0
+HOST_TIMEOUT_S = 10.0
+ANSWER_TIMEOUT_S = 120.0  # for all addresses to answer
+IDLE_S, IDLE_TIMEOUT_S = 5.0, 60.0
 
 
-class NotMeasured(Exception):
+class MeasurementError(Exception):
     """It did not come so far; the words say how far."""
 
 
-class Shape(Struct, frozen=True):
+class GroupLayout(Struct, frozen=True):
     """So many addresses in so many groups."""
 
     groups: int
     addresses: int
 
     def __str__(self) -> str:
-        each, more = divmod(self.addresses, self.groups)
-        size = f"{each} or {each + 1}" if more else str(each)
-        words = ("group" if self.groups == 1 else "groups", "address" if size == "1" else "addresses")
-        return f"{self.groups} {words[0]} of {size} {words[1]}"
+        per_group, remainder = divmod(self.addresses, self.groups)
+        size = f"{per_group} or {per_group + 1}" if remainder else str(per_group)
+        nouns = ("group" if self.groups == 1 else "groups", "address" if size == "1" else "addresses")
+        return f"{self.groups} {nouns[0]} of {size} {nouns[1]}"
 
-    def lines(self) -> list[list[str]]:
+    def addresses_by_group(self) -> list[list[str]]:
         """The addresses of each group; so short that 500 of them fit into a line of haresources."""
-        every = [f"10.0.{number // 50}.{10 + number % 50}" for number in range(self.addresses)]
-        ends = [self.addresses * number // self.groups for number in range(self.groups + 1)]
-        return [every[a:b] for a, b in itertools.pairwise(ends)]
+        addresses = [f"10.0.{number // 50}.{10 + number % 50}" for number in range(self.addresses)]
+        bounds = [self.addresses * number // self.groups for number in range(self.groups + 1)]
+        return [addresses[start:end] for start, end in itertools.pairwise(bounds)]
 
 
-def heartbeat(folder: Path, shape: Shape) -> Path:
+def write_hbcored_config(directory: Path, layout: GroupLayout) -> Path:
     """The tutorial's files with these addresses, all on node1."""
-    config = strong(folder, TUTORIAL)
-    told = (config / "ha.cf").read_text().replace("192.168.100.254", PING)
-    (config / "ha.cf").write_text(told)
-    (config / "haresources").write_text("".join(f"{HOST['node1']} {' '.join(line)}\n" for line in shape.lines()))
+    config = copy_with_strong_key(directory, TUTORIAL)
+    text = (config / "ha.cf").read_text().replace("192.168.100.254", PING)
+    (config / "ha.cf").write_text(text)
+    (config / "haresources").write_text(
+        "".join(f"{HOST['node1']} {' '.join(addresses)}\n" for addresses in layout.addresses_by_group())
+    )
     return config
 
 
-def vrrp(folder: Path, shape: Shape) -> Path:
+def write_keepalived_config(directory: Path, layout: GroupLayout) -> Path:
     """An instance for each group. An advertisement names 255 addresses at most, so all but the first are excluded from
     it. Both nodes have this file, and leave out the lines that begin with the other one's name."""
-    config = folder / "ha.d"
+    config = directory / "ha.d"
     config.mkdir()
-    told = ["global_defs {\n  vrrp_version 3\n}"]
-    for number, addresses in enumerate(shape.lines(), 1):
+    lines = ["global_defs {\n  vrrp_version 3\n}"]
+    for number, addresses in enumerate(layout.addresses_by_group(), 1):
         first, *others = [f"    {ip}/16 dev eth0" for ip in addresses]
-        told += [
+        lines += [
             f"vrrp_instance V{number} {{", "  state BACKUP", "  interface eth0", f"  virtual_router_id {number}",
             f"  @{HOST['node1']} priority 150", f"  @{HOST['node2']} priority 100", "  advert_int 0.1",
             "  virtual_ipaddress {", first, "  }",
             *(["  virtual_ipaddress_excluded {", *others, "  }"] if others else []), "}",
         ]  # fmt: skip
-    (config / "keepalived.conf").write_text("\n".join([*told, ""]))
+    (config / "keepalived.conf").write_text("\n".join([*lines, ""]))
     return config
 
 
-class Seen(Struct):
+class AddressTimes(Struct):
     """When each address answered, and when it was announced, by CLOCK_MONOTONIC."""
 
     answered: dict[str, float] = field(default_factory=dict)
     announced: dict[str, float] = field(default_factory=dict)
 
 
-class Asker:
+class AddressProber:
     """Asks one node for all addresses while inside; see address_prober.py."""
 
-    def __init__(self, pair: Pair, node: str) -> None:
+    def __init__(self, pair: BenchCluster, node: str) -> None:
         self._pair = pair
         self._node = node
-        self.seen = Seen()
+        self.times = AddressTimes()
 
-    def __enter__(self) -> Asker:
-        net = f"--net=/proc/{self._pair.eyes[-1]}/ns/net"  # the observer's: its questions are not the client's
+    def __enter__(self) -> AddressProber:
+        net = f"--net=/proc/{self._pair.probe_pids[-1]}/ns/net"  # the observer's: its questions are not the client's
         machine = self._pair.cluster.ready["nodes"][self._node]
-        addresses = [ip for line in self._pair.shape.lines() for ip in line]
+        addresses = [ip for group in self._pair.layout.addresses_by_group() for ip in group]
         argv = [
             "nsenter",
             net,
@@ -119,11 +121,11 @@ class Asker:
             machine["address"],
         ]
         self._process = subprocess.Popen([*argv, *addresses], stdout=subprocess.PIPE, cwd=ROOT, text=True)
-        end = time.monotonic() + THERE_S
+        deadline = time.monotonic() + HOST_TIMEOUT_S
         while not self.read()["there"]:
-            if time.monotonic() > end:
+            if time.monotonic() > deadline:
                 self.__exit__()
-                raise NotMeasured(f"{self._node} itself does not answer")
+                raise MeasurementError(f"{self._node} itself does not answer")
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -133,94 +135,98 @@ class Asker:
     def read(self) -> dict[str, Any]:
         """The next tenth of a second."""
         assert self._process.stdout is not None
-        line: dict[str, Any] = json.loads(self._process.stdout.readline())
-        self.seen.answered |= line["answered"]
-        self.seen.announced |= line["announced"]
-        return line
+        report: dict[str, Any] = json.loads(self._process.stdout.readline())
+        self.times.answered |= report["answered"]
+        self.times.announced |= report["announced"]
+        return report
 
-    def wait(self, seconds: float = LIMIT_S) -> None:
+    def wait(self, timeout_s: float = ANSWER_TIMEOUT_S) -> None:
         """Returns when every address has answered, and was announced. Raises NotMeasured."""
-        end, wanted, told = time.monotonic() + seconds, self._pair.shape.addresses, time.monotonic()
-        while min(len(self.seen.answered), len(self.seen.announced)) < wanted:
+        deadline, wanted, reported_at = time.monotonic() + timeout_s, self._pair.layout.addresses, time.monotonic()
+        while min(len(self.times.answered), len(self.times.announced)) < wanted:
             now = self.read()["t"]
-            if now > told + 5:
-                told = now
-                progress(f"  {len(self.seen.answered)} of {wanted} addresses answer on {self._node}")
-                if why := self._pair.refused():
-                    raise NotMeasured(f"refused: {why}")
-            if now > end:
-                errors = "".join(f", {count} x {code}" for code, count in self._pair.errors().items())
-                raise NotMeasured(f"not within {seconds:g} s: {len(self.seen.answered)} of {wanted} answered{errors}")
+            if now > reported_at + 5:
+                reported_at = now
+                print_progress(f"  {len(self.times.answered)} of {wanted} addresses answer on {self._node}")
+                if reason := self._pair.read_startup_error():
+                    raise MeasurementError(f"refused: {reason}")
+            if now > deadline:
+                errors = "".join(f", {count} x {code}" for code, count in self._pair.count_errors().items())
+                raise MeasurementError(
+                    f"not within {timeout_s:g} s: {len(self.times.answered)} of {wanted} answered{errors}"
+                )
 
 
-class Pair:
+class BenchCluster:
     """Both nodes, running."""
 
-    def __init__(self, cluster: Cluster, shape: Shape) -> None:
+    def __init__(self, cluster: Cluster, layout: GroupLayout) -> None:
         self.cluster = cluster
-        self.shape = shape
-        self.eyes = eyes(cluster.ready["pid"])
+        self.layout = layout
+        self.probe_pids = find_probe_pids(cluster.ready["pid"])
 
-    def refused(self) -> str:
+    def read_startup_error(self) -> str:
         """Why hbcored did not start at all: the first error that it found in its files; "" where it runs."""
-        told = (self.cluster.folder("node1", "log") / "hbcored.err").read_text(errors="replace")
-        found = re.search(r"^/etc/ha\.d/\S+ error: (.*)$", told, re.M)
-        return found[1] if found else ""
+        log = (self.cluster.directory("node1", "log") / "hbcored.err").read_text(errors="replace")
+        match = re.search(r"^/etc/ha\.d/\S+ error: (.*)$", log, re.M)
+        return match[1] if match else ""
 
-    def _logs(self) -> list[str]:
+    def _read_logs(self) -> list[str]:
         """Of both nodes; what keepalived says is in the same file."""
-        folders = [self.cluster.folder(node, "log") for node in HOST]
-        return [path.read_text(errors="replace") for folder in folders for path in sorted(folder.glob("h*"))]
+        directories = [self.cluster.directory(node, "log") for node in HOST]
+        return [path.read_text(errors="replace") for directory in directories for path in sorted(directory.glob("h*"))]
 
-    def errors(self) -> dict[str, int]:
+    def count_errors(self) -> dict[str, int]:
         """Each error that hbcored told, and how often."""
-        files = [self.cluster.folder(node, "log") / "ha-log" for node in HOST]
-        told = "".join(file.read_text(errors="replace") for file in files if file.exists())
-        return dict(Counter(re.findall(r" error: ([\w-]+): ", told)))
+        files = [self.cluster.directory(node, "log") / "ha-log" for node in HOST]
+        log = "".join(file.read_text(errors="replace") for file in files if file.exists())
+        return dict(Counter(re.findall(r" error: ([\w-]+): ", log)))
 
-    def wait_calm(self) -> None:
+    def wait_idle(self) -> None:
         """Returns when no log has grown for a while. Raises NotMeasured."""
-        begun = since = time.monotonic()
-        before = list(map(len, self._logs()))
-        while time.monotonic() < since + CALM_S:
-            if time.monotonic() > begun + CALM_LIMIT_S:
-                raise NotMeasured(f"not calm within {CALM_LIMIT_S:g} s: {self.errors()}")
+        started = changed_at = time.monotonic()
+        old_sizes = list(map(len, self._read_logs()))
+        while time.monotonic() < changed_at + IDLE_S:
+            if time.monotonic() > started + IDLE_TIMEOUT_S:
+                raise MeasurementError(f"not calm within {IDLE_TIMEOUT_S:g} s: {self.count_errors()}")
             time.sleep(0.5)
-            if (now := list(map(len, self._logs()))) != before:
-                before, since = now, time.monotonic()
+            if (sizes := list(map(len, self._read_logs()))) != old_sizes:
+                old_sizes, changed_at = sizes, time.monotonic()
 
 
 @contextmanager
-def running(program: str, shape: Shape) -> Iterator[Pair]:
+def bench_cluster(program: str, layout: GroupLayout) -> Iterator[BenchCluster]:
     """Both machines, off; `program`: hbcored or keepalived."""
-    command, files = (HBCORED, heartbeat) if program == "hbcored" else (KEEPALIVED, vrrp)
-    with TemporaryDirectory(prefix="hbtui-bench-") as folder:
-        config = files(Path(folder), shape)
-        with Cluster(command=("sh", "-c", BOOT, "sh", *command), config=config) as cluster:
+    command, write_config = (
+        (HBCORED, write_hbcored_config) if program == "hbcored" else (KEEPALIVED, write_keepalived_config)
+    )
+    with TemporaryDirectory(prefix="hbtui-bench-") as directory:
+        config = write_config(Path(directory), layout)
+        with Cluster(command=("sh", "-c", BOOT_SCRIPT, "sh", *command), config=config) as cluster:
             assert cluster.run("client", "ip", "addr", "add", f"{PING}/16", "dev", "eth0").code == 0
-            pair = Pair(cluster, shape)
-            for eye in pair.eyes:
-                os.kill(eye, signal.SIGSTOP)
+            pair = BenchCluster(cluster, layout)
+            for pid in pair.probe_pids:
+                os.kill(pid, signal.SIGSTOP)
             yield pair
 
 
-def eyes(lab: int) -> list[int]:
+def find_probe_pids(lab_pid: int) -> list[int]:
     """The processes of the lab's client and observer, in the order of EYES."""
-    room = os.stat(f"/proc/{lab}/ns/pid_for_children").st_ino
-    found: dict[str, int] = {}
+    pid_namespace = os.stat(f"/proc/{lab_pid}/ns/pid_for_children").st_ino
+    pids: dict[str, int] = {}
     for name in filter(str.isdigit, os.listdir("/proc")):
         with suppress(OSError):
-            if os.stat(f"/proc/{name}/ns/pid").st_ino == room:
-                line = Path(f"/proc/{name}/cmdline").read_text().split("\0")
-                found |= {eye: int(name) for eye in EYES if eye in line}
-    return [found[eye] for eye in EYES]
+            if os.stat(f"/proc/{name}/ns/pid").st_ino == pid_namespace:
+                argv = Path(f"/proc/{name}/cmdline").read_text().split("\0")
+                pids |= {module: int(name) for module in PROBE_MODULES if module in argv}
+    return [pids[module] for module in PROBE_MODULES]
 
 
-def require(program: str) -> None:
+def require_program(program: str) -> None:
     """Raise NotMeasured if the program is not installed."""
     if shutil.which(program, path=f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin") is None:
-        raise NotMeasured(f"{program} is not installed: run scripts/setup bench")
+        raise MeasurementError(f"{program} is not installed: run scripts/setup bench")
 
 
-def progress(text: str) -> None:
+def print_progress(text: str) -> None:
     print(text, file=sys.stderr, flush=True)

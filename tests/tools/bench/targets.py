@@ -21,11 +21,19 @@ from tests.support.cluster import majority
 from tests.support.cluster.database import HA_CF, INSTALL_AGENT
 from tests.support.cluster.harness import VIP, Cluster
 from tests.support.cluster.ledger import Ledger, find_overlaps
-from tests.support.cluster.queries import HBCORED, HOST, events, until, write
-from tests.support.processes.load import busy
+from tests.support.cluster.queries import HBCORED, HOST, events, until, write_file
+from tests.support.processes.load import cpu_load
 from tests.tools.bench import idle
-from tests.tools.bench.pair import KEEPALIVED, Asker, NotMeasured, Shape, progress, require, running
-from tests.tools.bench.result_store import Line
+from tests.tools.bench.pair import (
+    KEEPALIVED,
+    AddressProber,
+    GroupLayout,
+    MeasurementError,
+    bench_cluster,
+    print_progress,
+    require_program,
+)
+from tests.tools.bench.result_store import Record
 
 PREFIX = "target: "
 VIP_RUNS = 5
@@ -51,7 +59,7 @@ def _summarize(seconds: Sequence[float]) -> str:
     return f"{statistics.median(seconds):.2f} s, {max(seconds):.2f} s"
 
 
-def _phases(runs: int, interval_s: float) -> list[float]:
+def _spread_delays(runs: int, interval_s: float) -> list[float]:
     """Return delays that spread the power losses evenly over a heartbeat interval, on which the outage depends."""
     return [interval_s * (run + 0.5) / runs for run in range(runs)]
 
@@ -64,35 +72,35 @@ def _measure_outage(cluster: Cluster, delay_s: float) -> float:
     cluster.start()
     cluster.wait_served(by="node1", steady=0.01, page=False)
     time.sleep(delay_s)
-    off = cluster.power_off("node1")["at"]
+    power_off_at = cluster.power_off("node1")["at"]
     cluster.wait_served(by="node2", steady=0.2, page=False)
-    seconds = cluster.outage_ms(since=off) / 1000
-    progress(f"  {seconds:.3f} s")
+    seconds = cluster.outage_ms(since=power_off_at) / 1000
+    print_progress(f"  {seconds:.3f} s")
     return seconds
 
 
 @cache
-def _keepalived_outages() -> list[float]:
-    require("keepalived")
+def _measure_keepalived_outages() -> list[float]:
+    require_program("keepalived")
     outages = []
-    with TemporaryDirectory(prefix="hbtui-bench-") as folder:
-        Path(folder, "keepalived.conf").write_text(KEEPALIVED_CONF)
-        for phase_s in _phases(VIP_RUNS, ADVERT_INTERVAL_S):
-            with Cluster(command=KEEPALIVED, config=Path(folder)) as cluster:
+    with TemporaryDirectory(prefix="hbtui-bench-") as directory:
+        Path(directory, "keepalived.conf").write_text(KEEPALIVED_CONF)
+        for phase_s in _spread_delays(VIP_RUNS, ADVERT_INTERVAL_S):
+            with Cluster(command=KEEPALIVED, config=Path(directory)) as cluster:
                 outages.append(_measure_outage(cluster, ADVERT_INTERVAL_S + phase_s))
     return outages
 
 
-def keepalived_failover() -> Line:
-    return {"result": _summarize(_keepalived_outages()), "runs": VIP_RUNS, "target": "reference"}
+def measure_keepalived_failover() -> Record:
+    return {"result": _summarize(_measure_keepalived_outages()), "runs": VIP_RUNS, "target": "reference"}
 
 
-def vip_failover(node_count: int, delay_s: float) -> Line:
-    reference, outages = _keepalived_outages(), []
-    for phase_s in _phases(VIP_RUNS, STANDARD.keepalive_ns / SECOND):
+def measure_vip_failover(node_count: int, delay_s: float) -> Record:
+    reference, outages = _measure_keepalived_outages(), []
+    for phase_s in _spread_delays(VIP_RUNS, STANDARD.keepalive_ns / SECOND):
         with Cluster(nodes=majority.NODES if node_count == 3 else ()) as cluster:
             if node_count == 3:
-                majority.files(cluster)
+                majority.write_config(cluster)
             outages.append(_measure_outage(cluster, delay_s + phase_s))
     ratios = [summary(outages) / summary(reference) for summary in (statistics.median, max)]
     return {
@@ -112,10 +120,10 @@ def _fenced_cluster(node_count: int) -> Iterator[Cluster]:
     devices = "".join(f"  {node}: {{agent: fence_lab}}\n" for node in nodes)
     with Cluster(nodes=nodes, command=("sh", "-c", f'{INSTALL_AGENT}; exec "$@"', "boot", *HBCORED)) as cluster:
         for node in nodes:
-            config = cluster.folder(node, "config")
-            write(config / "ha.cf", HA_CF.format(interface="eth0", nodes=" ".join(nodes)))
-            write(config / "haresources", f"node1 {VIP}/24/eth0 db\n")
-            write(config / "hbcore.yaml", f"schema: 1\nfencing:\n{devices}")
+            config = cluster.directory(node, "config")
+            write_file(config / "ha.cf", HA_CF.format(interface="eth0", nodes=" ".join(nodes)))
+            write_file(config / "haresources", f"node1 {VIP}/24/eth0 db\n")
+            write_file(config / "hbcore.yaml", f"schema: 1\nfencing:\n{devices}")
         yield cluster
 
 
@@ -125,30 +133,30 @@ def _measure_database_start(cluster: Cluster) -> float:
     cluster.start()
     first = until(ledger.records)[0]
     time.sleep(SETTLE_S)
-    off = cluster.power_off("node1")["at"] + time.time() - time.monotonic()
+    power_off_at = cluster.power_off("node1")["at"] + time.time() - time.monotonic()
     second = until(lambda: next((record for record in ledger.records() if record != first), None), timeout=60)
     if find_overlaps(ledger.records()):
-        raise NotMeasured("two instances wrote at the same time")
-    seconds = float(second.partition("/")[2].replace(",", ".")) - float(off)
-    progress(f"  {seconds:.3f} s")
+        raise MeasurementError("two instances wrote at the same time")
+    seconds = float(second.partition("/")[2].replace(",", ".")) - float(power_off_at)
+    print_progress(f"  {seconds:.3f} s")
     return seconds
 
 
-def _fence_seconds(cluster: Cluster) -> float:
+def _read_fence_seconds(cluster: Cluster) -> float:
     """Return how long the fence device took, from the request to its confirmation."""
     for node in list(cluster.ready["nodes"])[1:]:
         times = {event["code"]: event["at"] for event in events(cluster, node)}
         if {"fencing", "fenced"} <= times.keys():
             return float(times["fenced"] - times["fencing"])
-    raise NotMeasured("no node logged a fence")
+    raise MeasurementError("no node logged a fence")
 
 
-def fenced_failover(node_count: int, runs: int) -> Line:
+def measure_fenced_failover(node_count: int, runs: int) -> Record:
     starts, fences = [], []
     for _ in range(runs):
         with _fenced_cluster(node_count) as cluster:
             starts.append(_measure_database_start(cluster))
-            fences.append(_fence_seconds(cluster))
+            fences.append(_read_fence_seconds(cluster))
     grace_s = STANDARD.grace_ns / SECOND
     margins = [start - grace_s - fence for start, fence in zip(starts, fences, strict=True)]
     return {
@@ -159,12 +167,12 @@ def fenced_failover(node_count: int, runs: int) -> Line:
     }
 
 
-def unfenced_failover(runs: int) -> Line:
+def measure_unfenced_failover(runs: int) -> Record:
     starts = []
     for _ in range(runs):
         with Cluster() as cluster:
             for node in HOST:
-                write(cluster.folder(node, "config") / "haresources", f"{HOST['node1']} {VIP}/24/eth0 db\n")
+                write_file(cluster.directory(node, "config") / "haresources", f"{HOST['node1']} {VIP}/24/eth0 db\n")
             starts.append(_measure_database_start(cluster))
     met = max(starts) <= UNFENCED_LIMIT_S
     return {"result": _summarize(starts), "runs": runs, "target": f"{UNFENCED_LIMIT_S:g} s", "met": met}
@@ -173,27 +181,27 @@ def unfenced_failover(runs: int) -> Line:
 # -- Idle cost and overload --------------------------------------------------------------------------------------------
 
 
-def idle_cost(seconds: float) -> Line:
-    members = idle.measure(Shape(1, 1), seconds)
+def measure_idle_cost(seconds: float) -> Record:
+    usages = idle.measure(GroupLayout(1, 1), seconds)
     return {
-        "result": "; ".join(f"{role} {member.cpu} %, {member.memory} MB" for role, member in members.items()),
+        "result": "; ".join(f"{role} {usage.cpu} %, {usage.memory} MB" for role, usage in usages.items()),
         "runs": 1,
         "target": f"{IDLE_CPU_PERCENT:g} % of a core and {IDLE_MEMORY_MB:g} MB, within {IDLE_TOLERANCE - 1:.0%}",
         "met": all(
-            member.cpu <= IDLE_CPU_PERCENT * IDLE_TOLERANCE and member.memory <= IDLE_MEMORY_MB * IDLE_TOLERANCE
-            for member in members.values()
+            usage.cpu <= IDLE_CPU_PERCENT * IDLE_TOLERANCE and usage.memory <= IDLE_MEMORY_MB * IDLE_TOLERANCE
+            for usage in usages.values()
         ),
     }
 
 
-def overloaded_start() -> Line:
-    shape, loops = Shape(50, 500), BUSY_LOOPS_PER_CORE * len(os.sched_getaffinity(0))
-    with running("hbcored", shape) as pair:
-        begun = pair.cluster.start()["at"]
-        with Asker(pair, "node1") as asker, busy(loops):
-            asker.wait(OVERLOAD_LIMIT_S)
-        seconds = max(asker.seen.answered.values()) - begun
-        errors = sum(pair.errors().values())
+def measure_overloaded_start() -> Record:
+    layout, loops = GroupLayout(50, 500), BUSY_LOOPS_PER_CORE * len(os.sched_getaffinity(0))
+    with bench_cluster("hbcored", layout) as pair:
+        booted_at = pair.cluster.start()["at"]
+        with AddressProber(pair, "node1") as prober, cpu_load(loops):
+            prober.wait(OVERLOAD_LIMIT_S)
+        seconds = max(prober.times.answered.values()) - booted_at
+        errors = sum(pair.count_errors().values())
     return {
         "result": f"all answer {seconds:.1f} s after boot, beside {loops} busy loops; {errors} errors",
         "runs": 1,
@@ -202,17 +210,17 @@ def overloaded_start() -> Line:
     }
 
 
-def plan(idle_seconds: float, database_runs: int) -> dict[str, Callable[[], Line]]:
+def plan_measurements(idle_seconds: float, database_runs: int) -> dict[str, Callable[[], Record]]:
     """Return the measurements by name. The overload comes last, so that it disturbs no other."""
-    measurements: dict[str, Callable[[], Line]] = {"virtual IP failover, keepalived": keepalived_failover}
+    measurements: dict[str, Callable[[], Record]] = {"virtual IP failover, keepalived": measure_keepalived_failover}
     for node_count in (2, 3):
         for moment, delay_s in (("steady state", SETTLE_S), ("right after start", 0.0)):
             name = f"virtual IP failover, {node_count} nodes, {moment}"
-            measurements[name] = partial(vip_failover, node_count, delay_s)
+            measurements[name] = partial(measure_vip_failover, node_count, delay_s)
     for node_count in (2, 3):
         name = f"database failover, {node_count} nodes, fenced"
-        measurements[name] = partial(fenced_failover, node_count, database_runs)
-    measurements["database failover, the tutorial's unfenced pair"] = partial(unfenced_failover, database_runs)
-    measurements["idle node"] = partial(idle_cost, idle_seconds)
-    measurements["overloaded start, 50 groups of 10 addresses"] = overloaded_start
+        measurements[name] = partial(measure_fenced_failover, node_count, database_runs)
+    measurements["database failover, the tutorial's unfenced pair"] = partial(measure_unfenced_failover, database_runs)
+    measurements["idle node"] = partial(measure_idle_cost, idle_seconds)
+    measurements["overloaded start, 50 groups of 10 addresses"] = measure_overloaded_start
     return {PREFIX + name: measure for name, measure in measurements.items()}

@@ -14,42 +14,42 @@ import time
 from statistics import median
 
 from tests.support.cluster.harness import Cluster
-from tests.support.cluster.majority import NODES, files
+from tests.support.cluster.majority import NODES, write_config
 from tests.support.cluster.queries import until
 
 GROUP = "192.168.100.100"
 
 
-def whole(c: Cluster) -> None:
+def wait_for_all_nodes(cluster: Cluster) -> None:
     """All nodes have joined, and node1 serves."""
-    c.wait_served(by="node1")
-    until(lambda: all(c.status(node)["quorum"]["votes"] == 3 for node in NODES))
+    cluster.wait_served(by="node1")
+    until(lambda: all(cluster.status(node)["quorum"]["votes"] == 3 for node in NODES))
     time.sleep(1.0)
 
 
 def main() -> None:
     runs = int((*sys.argv[1:], "20")[0])
     off_ms, move_ms = list[float](), list[float]()
-    with Cluster(nodes=NODES) as c:
-        files(c)
-        c.start()
+    with Cluster(nodes=NODES) as cluster:
+        write_config(cluster)
+        cluster.start()
         for _ in range(runs):
-            whole(c)
-            begun = time.monotonic()
-            assert c.hbctl("node2", "group", "move", GROUP, "node3").code == 0
-            c.wait_served(by="node3")
-            move_ms.append(c.outage_ms(since=begun))
-            assert c.hbctl("node2", "group", "clear", GROUP).code == 0
-            whole(c)
-            off = c.power_off("node1")["at"]
-            c.wait_served(by="node2")
-            off_ms.append(c.outage_ms(since=off))
-            c.power_on("node1")
-    found = {
-        name: {"median": round(median(took)), "worst": round(max(took))}
-        for name, took in (("power_off_ms", off_ms), ("move_ms", move_ms))
+            wait_for_all_nodes(cluster)
+            started = time.monotonic()
+            assert cluster.hbctl("node2", "group", "move", GROUP, "node3").code == 0
+            cluster.wait_served(by="node3")
+            move_ms.append(cluster.outage_ms(since=started))
+            assert cluster.hbctl("node2", "group", "clear", GROUP).code == 0
+            wait_for_all_nodes(cluster)
+            power_off_at = cluster.power_off("node1")["at"]
+            cluster.wait_served(by="node2")
+            off_ms.append(cluster.outage_ms(since=power_off_at))
+            cluster.power_on("node1")
+    summary = {
+        name: {"median": round(median(outages)), "worst": round(max(outages))}
+        for name, outages in (("power_off_ms", off_ms), ("move_ms", move_ms))
     }
-    print(json.dumps({"runs": runs, "load": os.getloadavg()[0], **found}))
+    print(json.dumps({"runs": runs, "load": os.getloadavg()[0], **summary}))
 
 
 if __name__ == "__main__":

@@ -21,12 +21,12 @@ from msgspec import Struct
 from msgspec.structs import asdict
 
 from tests.support.tui.pilot import WIDE
-from tests.support.tui.terminal import Terminal, node
+from tests.support.tui.terminal import Terminal, fake_node
 
-HERTZ = os.sysconf("SC_CLK_TCK")
-PAUSE_S = (0.05, 0.4)  # between two keys
+TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
+KEY_INTERVAL_S = (0.05, 0.4)  # between two keys
 LIMITS = {"key_ms": 50.0, "key_p95_ms": 50.0, "key_cpu_ms": 50.0, "cpu": 1.0, "bytes_s": 2000.0, "memory": 90.0}
-WHAT = {
+LABELS = {
     "key_ms": "key to paint, median, ms",
     "key_p95_ms": "key to paint, 95 of 100 below, ms",
     "key_cpu_ms": "... of which it computes, 95 of 100 below",
@@ -36,7 +36,7 @@ WHAT = {
 }
 
 
-class Figures(Struct, frozen=True):
+class TuiMetrics(Struct, frozen=True):
     key_ms: float
     key_p95_ms: float
     key_cpu_ms: float  # what a busy machine does not make longer
@@ -45,56 +45,58 @@ class Figures(Struct, frozen=True):
     memory: float
 
 
-def ticks(pid: int) -> int:
+def read_cpu_ticks(pid: int) -> int:
     """Processor time of the process."""
     return sum(map(int, Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]))
 
 
-def computed_ms(pid: int) -> float:
+def read_cpu_ms(pid: int) -> float:
     """The same of its main thread, finer."""
     return int(Path(f"/proc/{pid}/task/{pid}/schedstat").read_text().split()[0]) / 1e6
 
 
-def memory(pid: int) -> float:
+def read_rss_mb(pid: int) -> float:
     lines = Path(f"/proc/{pid}/status").read_text().splitlines()
     return next(int(line.split()[1]) for line in lines if line.startswith("VmRSS:")) / 1000
 
 
-def look_on(terminal: Terminal, seconds: float) -> tuple[float, float]:
+def measure_idle(terminal: Terminal, seconds: float) -> tuple[float, float]:
     """Processor time and bytes while nobody types."""
-    before, mark, begun = ticks(terminal.process.pid), len(terminal.out), time.monotonic()
-    while time.monotonic() - begun < seconds:
+    before, offset, started = read_cpu_ticks(terminal.process.pid), len(terminal.out), time.monotonic()
+    while time.monotonic() - started < seconds:
         terminal.read(0.5)
-    took = time.monotonic() - begun
-    return 100 * (ticks(terminal.process.pid) - before) / HERTZ / took, (len(terminal.out) - mark) / took
+    elapsed_s = time.monotonic() - started
+    return 100 * (read_cpu_ticks(terminal.process.pid) - before) / TICKS_PER_SECOND / elapsed_s, (
+        len(terminal.out) - offset
+    ) / elapsed_s
 
 
-def keys(terminal: Terminal, count: int) -> tuple[list[float], list[float]]:
+def measure_keys(terminal: Terminal, count: int) -> tuple[list[float], list[float]]:
     """Milliseconds from each key to its row, and for how many of them the window had a processor."""
-    took, computed = list[float](), list[float]()
+    latencies, cpu_times = list[float](), list[float]()
     pid = terminal.process.pid
     terminal.type("2g")
     terminal.read(1.0)
     for row in range(1, count + 1):
-        end = time.monotonic() + random.uniform(*PAUSE_S)
-        while (left := end - time.monotonic()) > 0:
-            terminal.read(left)
-        mark, before, begun = len(terminal.out), computed_ms(pid), time.monotonic()
+        deadline = time.monotonic() + random.uniform(*KEY_INTERVAL_S)
+        while (remaining := deadline - time.monotonic()) > 0:
+            terminal.read(remaining)
+        offset, before, started = len(terminal.out), read_cpu_ms(pid), time.monotonic()
         terminal.type("j")
-        terminal.until(f"group-{row:03}".encode(), 10.0, mark)
-        took.append(1000 * (time.monotonic() - begun))
-        computed.append(computed_ms(pid) - before)
-    return took, computed
+        terminal.until(f"group-{row:03}".encode(), 10.0, offset)
+        latencies.append(1000 * (time.monotonic() - started))
+        cpu_times.append(read_cpu_ms(pid) - before)
+    return latencies, cpu_times
 
 
-def measure(seconds: float, count: int) -> Figures:
-    with node("big") as (socket, _), Terminal(str(socket), size=WIDE, COLORTERM="truecolor") as terminal:
+def measure(seconds: float, count: int) -> TuiMetrics:
+    with fake_node("big") as (socket, _), Terminal(str(socket), size=WIDE, COLORTERM="truecolor") as terminal:
         terminal.until(b"group-001", 30.0)
-        look_on(terminal, 5.0)  # all is loaded
-        cpu, bytes_s = look_on(terminal, seconds)
-        took, computed = keys(terminal, count)
-        late, late_computed = (quantiles(each, n=20)[-1] for each in (took, computed))
-        return Figures(median(took), late, late_computed, cpu, bytes_s, memory(terminal.process.pid))
+        measure_idle(terminal, 5.0)  # all is loaded
+        cpu, bytes_s = measure_idle(terminal, seconds)
+        latencies, cpu_times = measure_keys(terminal, count)
+        p95, cpu_p95 = (quantiles(samples, n=20)[-1] for samples in (latencies, cpu_times))
+        return TuiMetrics(median(latencies), p95, cpu_p95, cpu, bytes_s, read_rss_mb(terminal.process.pid))
 
 
 def main() -> int:
@@ -104,15 +106,15 @@ def main() -> int:
     parser.add_argument("--keys", type=int, default=200, help="how many are pressed")
     parser.add_argument("--json", action="store_true")
     options = parser.parse_args()
-    found = asdict(measure(options.seconds, options.keys))
+    metrics = asdict(measure(options.seconds, options.keys))
     if options.json:
-        print(json.dumps({"load": os.getloadavg()[0], **found}))
+        print(json.dumps({"load": os.getloadavg()[0], **metrics}))
     else:
         print(f"{'':44}{'measured':>10}{'target':>10}   (load average {os.getloadavg()[0]:.1f})")
-        for name, value in found.items():
+        for name, value in metrics.items():
             missed = "" if value < LIMITS[name] else "   missed"
-            print(f"{WHAT[name]:44}{value:>10.1f}{LIMITS[name]:>10.0f}{missed}")
-    return int(any(value >= LIMITS[name] for name, value in found.items()))
+            print(f"{LABELS[name]:44}{value:>10.1f}{LIMITS[name]:>10.0f}{missed}")
+    return int(any(value >= LIMITS[name] for name, value in metrics.items()))
 
 
 if __name__ == "__main__":

@@ -8,16 +8,16 @@ from tests.support import programs
 from tests.support.paths import ROOT
 from tests.tools.kernel61 import boot
 
-PAGE = ROOT / "build/measurements/kernel61.txt"
+RESULT_FILE = ROOT / "build/measurements/kernel61.txt"
 
 
 def main() -> int:
-    needed = [path for name in ("ip", "nft") if (path := programs.found(name))]
-    told = boot.boot(["-m", "tests.tools.kernel61.suite"], needed)
-    PAGE.parent.mkdir(parents=True, exist_ok=True)
-    PAGE.write_text(told)
-    print(told)
-    return 0 if "\nstatus 0\n" in told else 1
+    needed = [path for name in ("ip", "nft") if (path := programs.find_program(name))]
+    output = boot.boot(["-m", "tests.tools.kernel61.suite"], needed)
+    RESULT_FILE.parent.mkdir(parents=True, exist_ok=True)
+    RESULT_FILE.write_text(output)
+    print(output)
+    return 0 if "\nstatus 0\n" in output else 1
 
 
 if __name__ == "__main__":

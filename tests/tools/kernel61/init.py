@@ -21,9 +21,9 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def main() -> int:
-    for kind, at in ((b"proc", b"/proc"), (b"sysfs", b"/sys"), (b"tmpfs", b"/tmp")):
-        if _libc.mount(kind, at, kind, 0, None) != 0:
-            raise OSError(ctypes.get_errno(), at.decode())
+    for fs_type, mount_point in ((b"proc", b"/proc"), (b"sysfs", b"/sys"), (b"tmpfs", b"/tmp")):
+        if _libc.mount(fs_type, mount_point, fs_type, 0, None) != 0:
+            raise OSError(ctypes.get_errno(), mount_point.decode())
     with open("/modules", encoding="ascii") as file:
         for path in file.read().split():
             fd = os.open(path, os.O_RDONLY)

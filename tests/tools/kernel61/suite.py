@@ -16,39 +16,39 @@ from types import ModuleType
 
 from tests.integration.host.firewall import test_guard_update
 from tests.support.net import guard_testbed
-from tests.support.net.netns import Net
+from tests.support.net.netns import NetNamespace
 from tests.tools.kernel61 import leases
 
 
-def bodies(module: ModuleType) -> dict[str, Callable[[], None]]:
+def collect_test_bodies(module: ModuleType) -> dict[str, Callable[[], None]]:
     tests = {name: getattr(test, "__wrapped__", None) for name, test in vars(module).items() if name[:5] == "test_"}
     return {name: body for name, body in tests.items() if body is not None}
 
 
-def passes(body: Callable[[], None]) -> bool:
-    child = os.fork()
-    if child == 0:
+def run_isolated(body: Callable[[], None]) -> bool:
+    pid = os.fork()
+    if pid == 0:
         try:
-            Net().__enter__()  # for good: a test may have given up the right to leave
+            NetNamespace().__enter__()  # for good: a test may have given up the right to leave
             body()
         except BaseException:
             traceback.print_exc()
             os._exit(1)
         os._exit(0)
-    return os.waitpid(child, 0)[1] == 0
+    return os.waitpid(pid, 0)[1] == 0
 
 
 def main() -> int:
-    word = sys.argv[1] if len(sys.argv) > 1 else ""
-    bad = leases.main()
-    for name, body in (bodies(guard_testbed) | bodies(test_guard_update)).items():
-        if word in name:
-            begun = time.monotonic()
-            good = passes(body)
-            bad += not good
-            print("OK" if good else "NOT", f"{name} ({time.monotonic() - begun:.1f} s)", flush=True)
-    print("kernel", os.uname().release, "FAILED" if bad else "PASSED", flush=True)
-    return 1 if bad else 0
+    keyword = sys.argv[1] if len(sys.argv) > 1 else ""
+    failures = leases.main()
+    for name, body in (collect_test_bodies(guard_testbed) | collect_test_bodies(test_guard_update)).items():
+        if keyword in name:
+            started = time.monotonic()
+            passed = run_isolated(body)
+            failures += not passed
+            print("OK" if passed else "NOT", f"{name} ({time.monotonic() - started:.1f} s)", flush=True)
+    print("kernel", os.uname().release, "FAILED" if failures else "PASSED", flush=True)
+    return 1 if failures else 0
 
 
 if __name__ == "__main__":

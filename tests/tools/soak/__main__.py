@@ -17,43 +17,49 @@ from functools import partial
 
 from tests.tools.soak import load, result_store, scenarios, simulated
 
-PLAYS: dict[str, tuple[int, Callable[[int], Iterator[result_store.Line]]]] = {
-    "failover": (20, scenarios.failovers),
-    "move": (100, scenarios.moves),
-    "kill": (20, scenarios.kills),
-    "freeze": (20, scenarios.freezes),
-    "flush": (20, scenarios.flushes),
-    "load-cpu": (6, partial(load.slices, "cpu")),
-    "load-disk": (6, partial(load.slices, "disk")),
-    "sim": (100, simulated.simulations),
+SCENARIOS: dict[str, tuple[int, Callable[[int], Iterator[result_store.Record]]]] = {
+    "failover": (20, scenarios.run_failovers),
+    "move": (100, scenarios.run_moves),
+    "kill": (20, scenarios.run_demo_kills),
+    "freeze": (20, scenarios.run_freezes),
+    "flush": (20, scenarios.run_flushes),
+    "load-cpu": (6, partial(load.repeat_under_load, "cpu")),
+    "load-disk": (6, partial(load.repeat_under_load, "disk")),
+    "sim": (100, simulated.run_simulations),
 }
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.tools.soak", description=__doc__)
     parser.add_argument("--fresh", action="store_true", help="forget what was measured before")
-    parser.add_argument("--only", choices=PLAYS, help="this kind alone")
+    parser.add_argument("--only", choices=SCENARIOS, help="this kind alone")
     parser.add_argument("--count", type=int, help="so many of each (default: as promised)")
     parser.add_argument("--table", action="store_true", help="run nothing, only write the table anew")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # hogs and clusters are put away, as on Ctrl-C
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell's "&" has it ignored
     if not options.table:
-        result_store.forget(all_of_it=options.fresh)
-    for kind, (promised, play) in PLAYS.items():
-        wanted = options.count or promised
-        missing = wanted - len(result_store.lines(kind))
+        result_store.prune_records(discard_all=options.fresh)
+    for kind, (required, run_scenario) in SCENARIOS.items():
+        wanted = options.count or required
+        missing = wanted - len(result_store.load_records(kind))
         if options.table or missing <= 0 or options.only not in (None, kind):
             continue
         print(f"{kind}: {missing} of {wanted} to run", flush=True)
-        for line in play(missing):
-            result_store.add(kind, line)
-            print(f"{kind} {len(result_store.lines(kind))}/{wanted}:", result_store.short(line), flush=True)
-    runs = simulated.total(result_store.lines("sim"))
-    often = {kind: promised for kind, (promised, _) in PLAYS.items()}
-    good = result_store.tell(often, [*simulated.tell(runs)], kept_more=simulated.kept(runs))
-    print(result_store.TABLE.read_text())
-    return 0 if good else 1
+        for record in run_scenario(missing):
+            result_store.append_record(kind, record)
+            print(
+                f"{kind} {len(result_store.load_records(kind))}/{wanted}:",
+                result_store.format_record(record),
+                flush=True,
+            )
+    batch = simulated.merge_batches(result_store.load_records("sim"))
+    required_runs = {kind: required for kind, (required, _) in SCENARIOS.items()}
+    passed = result_store.update_summary(
+        required_runs, [*simulated.render_summary(batch)], sim_passed=simulated.meets_targets(batch)
+    )
+    print(result_store.PAGE.read_text())
+    return 0 if passed else 1
 
 
 if __name__ == "__main__":

@@ -21,43 +21,56 @@ from typing import Any
 from msgspec import Struct
 
 from tests.support.paths import ROOT
-from tests.tools.digest import RAW_RESULTS, commit, digest
+from tests.tools.digest import RAW_RESULTS, current_commit, digest_sources
 
-LINES = RAW_RESULTS / "soak.jsonl"
-TABLE = ROOT / "docs/internals/measurements.md"
-SIMULATED = ("model", "engine", "sim")
-REAL = ("model", "engine", "pulse", "daemon", "host", "ipc", "links", "agents", "lab", "api", "alerts", "history")
-Line = dict[str, Any]
+RESULTS_FILE = RAW_RESULTS / "soak.jsonl"
+PAGE = ROOT / "docs/internals/measurements.md"
+SIM_PACKAGES = ("model", "engine", "sim")
+DAEMON_PACKAGES = (
+    "model",
+    "engine",
+    "pulse",
+    "daemon",
+    "host",
+    "ipc",
+    "links",
+    "agents",
+    "lab",
+    "api",
+    "alerts",
+    "history",
+)
+Record = dict[str, Any]
 
 
-class Row(Struct, frozen=True):
+class Metric(Struct, frozen=True):
     """A figure: `field` of the lines of a kind, in ms. `limit`: promised for the `share` of them that must keep it."""
 
     kind: str
     field: str
-    what: str
+    description: str
     limit: float | None = None
-    share: str = "max"  # "max" or "p99"
+    statistic: str = "max"  # "max" or "p99"
 
 
-ROWS = (
-    Row("failover", "off", "power off: outage of the address", 1000),
-    Row("failover", "off_page", "power off: outage of the page", 1000),
-    Row("failover", "back", "failback: outage of the address", 300),
-    Row("failover", "back_page", "failback: outage of the page"),
-    Row("move", "outage", "planned move: outage of the address", 100, "p99"),
-    Row("move", "page", "planned move: outage of the page"),
-    Row("move", "stop", "... of it the service's own stop"),
-    Row("move", "start", "... of it the service's own start"),
-    Row("kill", "gone", "demo killed with -9: all as before after", 2000),
-    Row("freeze", "silent", "all of ours frozen: its last frame for the address", 400),
-    Row("freeze", "answered", "... the other node answers after", 1000),
-    Row("freeze", "back", "... failback after the thaw: outage of the address", 300),
-    Row("flush", "away", "nft flush ruleset: the guard is whole again after", 100),
-    Row("flush", "gap", "... longest gap of the address"),
-    Row("flush", "silent", "... frozen one second later: its last frame", 400),
-    Row("load-cpu", "gap", "four busy processes a processor: longest gap of the address in 5 min"),
-    Row("load-disk", "gap", "four writers that fsync: longest gap of the address in 5 min"),
+METRICS = (
+    Metric("failover", "off", "power off: outage of the address", 1000),
+    Metric("failover", "off_page", "power off: outage of the page", 1000),
+    Metric("failover", "back", "failback: outage of the address", 300),
+    Metric("failover", "back_page", "failback: outage of the page"),
+    Metric("move", "outage", "planned move: outage of the address", 100, "p99"),
+    Metric("move", "page", "planned move: outage of the page"),
+    Metric("move", "stop", "... of it the service's own stop"),
+    Metric("move", "start", "... of it the service's own start"),
+    Metric("kill", "gone", "demo killed with -9: all as before after", 2000),
+    Metric("freeze", "silent", "all of ours frozen: its last frame for the address", 400),
+    Metric("freeze", "answered", "... the other node answers after", 1000),
+    Metric("freeze", "back", "... failback after the thaw: outage of the address", 300),
+    Metric("flush", "away", "nft flush ruleset: the guard is whole again after", 100),
+    Metric("flush", "gap", "... longest gap of the address"),
+    Metric("flush", "silent", "... frozen one second later: its last frame", 400),
+    Metric("load-cpu", "gap", "four busy processes a processor: longest gap of the address in 5 min"),
+    Metric("load-disk", "gap", "four writers that fsync: longest gap of the address in 5 min"),
 )
 TITLES = {
     "failover": "fresh clusters whose keys were rotated under traffic (no beat lost), then power off, takeover, "
@@ -73,70 +86,76 @@ TITLES = {
 
 
 @cache
-def code(kind: str) -> str:
+def source_digest(kind: str) -> str:
     """Digest of the source that a result of this kind is about: one of another source counts for nothing."""
-    return digest(f"hbcore/{room}/**/*.py" for room in (SIMULATED if kind == "sim" else REAL))
+    return digest_sources(
+        f"hbcore/{package}/**/*.py" for package in (SIM_PACKAGES if kind == "sim" else DAEMON_PACKAGES)
+    )
 
 
-def lines(kind: str) -> list[Line]:
+def load_records(kind: str) -> list[Record]:
     """The results of the source as it is."""
-    if not LINES.exists():
+    if not RESULTS_FILE.exists():
         return []
-    found = map(json.loads, LINES.read_text().splitlines())
-    return [line for line in found if line["kind"] == kind and line.get("code") == code(kind)]
+    records = map(json.loads, RESULTS_FILE.read_text().splitlines())
+    return [record for record in records if record["kind"] == kind and record.get("code") == source_digest(kind)]
 
 
-def add(kind: str, line: Line) -> None:
+def append_record(kind: str, record: Record) -> None:
     """Durable when it returns."""
-    LINES.parent.mkdir(parents=True, exist_ok=True)
-    at = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
-    about = {
+    RESULTS_FILE.parent.mkdir(parents=True, exist_ok=True)
+    timestamp = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+    metadata = {
         "kind": kind,
-        "at": at,
-        "commit": commit(),
-        "code": code(kind),
+        "at": timestamp,
+        "commit": current_commit(),
+        "code": source_digest(kind),
         "root": os.geteuid() == 0,
         "load": round(os.getloadavg()[0], 1),
     }
-    with LINES.open("a") as file:
-        file.write(json.dumps({**about, **line}) + "\n")
+    with RESULTS_FILE.open("a") as file:
+        file.write(json.dumps({**metadata, **record}) + "\n")
         file.flush()
         os.fsync(file.fileno())
 
 
-def forget(*, all_of_it: bool) -> None:
+def prune_records(*, discard_all: bool) -> None:
     """What was measured of another source, or everything."""
-    if not LINES.exists():
+    if not RESULTS_FILE.exists():
         return
-    told = LINES.read_text().splitlines()
-    kept = [] if all_of_it else [line for line in told if (one := json.loads(line)).get("code") == code(one["kind"])]
-    if kept != told:
-        LINES.write_text("".join(line + "\n" for line in kept))
+    lines = RESULTS_FILE.read_text().splitlines()
+    retained = (
+        []
+        if discard_all
+        else [line for line in lines if (record := json.loads(line)).get("code") == source_digest(record["kind"])]
+    )
+    if retained != lines:
+        RESULTS_FILE.write_text("".join(line + "\n" for line in retained))
 
 
-def short(line: Line) -> str:
-    return " ".join(f"{key}={value}" for key, value in line.items() if key != "counts")
+def format_record(record: Record) -> str:
+    return " ".join(f"{key}={value}" for key, value in record.items() if key != "counts")
 
 
-def quantile(values: Sequence[float], share: float) -> float:
+def quantile(values: Sequence[float], fraction: float) -> float:
     """By nearest rank: a value that was measured. Raises ValueError where there is none."""
     if not values:
         raise ValueError("no values")
-    return sorted(values)[max(0, math.ceil(share * len(values)) - 1)]
+    return sorted(values)[max(0, math.ceil(fraction * len(values)) - 1)]
 
 
-def kept(row: Row, values: Sequence[float]) -> bool:
+def is_within_limit(metric: Metric, values: Sequence[float]) -> bool:
     """Whether the promise was kept; what is not promised always is."""
-    judged = quantile(values, 0.99) if row.share == "p99" else max(values)
-    return row.limit is None or judged <= row.limit
+    measured = quantile(values, 0.99) if metric.statistic == "p99" else max(values)
+    return metric.limit is None or measured <= metric.limit
 
 
-def machine() -> str:
-    told = Path("/proc/cpuinfo").read_text().splitlines()
-    cpu = next((line.split(":")[1].strip() for line in told if "model name" in line), "")
-    memory = int(Path("/proc/meminfo").read_text().split()[1]) / 1024**2
+def describe_machine() -> str:
+    cpuinfo = Path("/proc/cpuinfo").read_text().splitlines()
+    cpu = next((line.split(":")[1].strip() for line in cpuinfo if "model name" in line), "")
+    memory_gib = int(Path("/proc/meminfo").read_text().split()[1]) / 1024**2
     return (
-        f"{os.cpu_count()} cores of {cpu or platform.machine()}, {memory:.0f} GiB, Linux {platform.release()}, "
+        f"{os.cpu_count()} cores of {cpu or platform.machine()}, {memory_gib:.0f} GiB, Linux {platform.release()}, "
         f"Python {platform.python_version()}"
     )
 
@@ -147,56 +166,65 @@ def read_sections(page: Path) -> dict[str, str]:
     return {heading: text.strip() for heading, text in zip(parts[::2], parts[1::2], strict=True)}
 
 
-def write_sections(page: Path, head: str, sections: Mapping[str, str]) -> None:
+def write_sections(page: Path, header: str, sections: Mapping[str, str]) -> None:
     """Write a summary with this introduction, replacing the given sections and keeping all others."""
     merged = {**read_sections(page), **sections}
-    page.write_text("\n\n".join([head.strip(), *(f"## {name}\n\n{text}" for name, text in merged.items())]) + "\n")
+    page.write_text("\n\n".join([header.strip(), *(f"## {name}\n\n{text}" for name, text in merged.items())]) + "\n")
 
 
-def tell(promised: Mapping[str, int], more: Sequence[str] = (), *, kept_more: bool = True) -> bool:
+def update_summary(
+    required_runs: Mapping[str, int], sim_summary: Sequence[str] = (), *, sim_passed: bool = True
+) -> bool:
     """Update the summary, adding `more` to the simulator's section.
 
     Return whether the current source met every limit in at least the `promised` number of runs of each kind.
     """
-    every = {kind: lines(kind) for kind in promised}
-    good = all(sum(line["ok"] for line in every[kind]) == len(every[kind]) >= promised[kind] for kind in promised)
+    by_kind = {kind: load_records(kind) for kind in required_runs}
+    passed = all(
+        sum(record["ok"] for record in by_kind[kind]) == len(by_kind[kind]) >= required_runs[kind]
+        for kind in required_runs
+    )
     sections = {}
-    for kind, found in every.items():
-        if not found:
+    for kind, records in by_kind.items():
+        if not records:
             continue
-        figures = []
-        for row in ROWS:
-            if row.kind == kind and (values := [line[row.field] for line in found if line["ok"]]):
-                good &= kept(row, values)
-                figures.append(figure(row, values))
-        body = more if kind == "sim" else [COLUMNS, *figures]
-        sections[kind] = "\n".join([*conditions(kind, found), "", *body]).strip()
-    write_sections(TABLE, HEAD, sections)
-    return good and kept_more
+        rows = []
+        for metric in METRICS:
+            if metric.kind == kind and (values := [record[metric.field] for record in records if record["ok"]]):
+                passed &= is_within_limit(metric, values)
+                rows.append(format_row(metric, values))
+        body = sim_summary if kind == "sim" else [TABLE_HEADER, *rows]
+        sections[kind] = "\n".join([*describe_conditions(kind, records), "", *body]).strip()
+    write_sections(PAGE, HEADER, sections)
+    return passed and sim_passed
 
 
-def extent(values: Sequence[Any]) -> str:
+def format_range(values: Sequence[Any]) -> str:
     """Format the range from the least to the greatest value."""
     return " to ".join(str(value) for value in dict.fromkeys((min(values), max(values))))
 
 
-def figure(row: Row, values: Sequence[float]) -> str:
-    cells = [row.what, str(len(values))]
+def format_row(metric: Metric, values: Sequence[float]) -> str:
+    cells = [metric.description, str(len(values))]
     cells += [f"{v:.0f}" for v in (statistics.median(values), quantile(values, 0.99), max(values))]
-    cells += [f"{row.share} ≤ {row.limit:.0f}", "yes" if kept(row, values) else "NO"] if row.limit else ["-", "-"]
+    cells += (
+        [f"{metric.statistic} ≤ {metric.limit:.0f}", "yes" if is_within_limit(metric, values) else "NO"]
+        if metric.limit
+        else ["-", "-"]
+    )
     return f"| {' | '.join(cells)} |"
 
 
-def conditions(kind: str, found: Sequence[Line]) -> Iterator[str]:
+def describe_conditions(kind: str, records: Sequence[Record]) -> Iterator[str]:
     """List how many runs passed, the errors of the others, and when and where they ran."""
-    yield f"- {sum(line['ok'] for line in found)} of {len(found)}: {TITLES[kind]}."
-    yield from (f"  - {line['at']}: {line['error']}" for line in found if not line["ok"])
-    commits = ", ".join(dict.fromkeys(line["commit"] for line in found))
-    yield f"- date: {extent([line['at'][:10] for line in found])}; commits: {commits}"
-    yield f"- machine: {machine()}; load average: {extent([line['load'] for line in found])}"
+    yield f"- {sum(record['ok'] for record in records)} of {len(records)}: {TITLES[kind]}."
+    yield from (f"  - {record['at']}: {record['error']}" for record in records if not record["ok"])
+    commits = ", ".join(dict.fromkeys(record["commit"] for record in records))
+    yield f"- date: {format_range([record['at'][:10] for record in records])}; commits: {commits}"
+    yield f"- machine: {describe_machine()}; load average: {format_range([record['load'] for record in records])}"
 
 
-HEAD = """# Measurements
+HEADER = """# Measurements
 
 Generated by `make soak`; do not edit. The raw results are in `build/measurements/soak.jsonl`, which is not tracked.
 Each section names the commits that it measured and stays until it is measured again (`make soak ARGS="--only KIND"`).
@@ -206,4 +234,4 @@ Except in the simulator, two lab nodes on one machine run real daemons and a rea
 configuration (keepalive 100 ms, deadtime 500 ms). An outage is the longest gap between answers to a client that sends a
 UDP request to the address every 2 ms and fetches the page every 15 ms. All times are in ms.
 """
-COLUMNS = "| what | runs | median | p99 | max | promised | kept |\n|---|---|---|---|---|---|---|"
+TABLE_HEADER = "| what | runs | median | p99 | max | promised | kept |\n|---|---|---|---|---|---|---|"

@@ -21,125 +21,133 @@ from pathlib import Path
 
 from msgspec.structs import asdict
 
-from tests.support.cluster.failover_scenario import away_and_home, no_beat_lost, rotate
+from tests.support.cluster.failover_scenario import assert_no_heartbeat_lost, fail_over_and_back, rotate_keys
 from tests.support.cluster.guard_scenarios import freeze_and_thaw, remove_guard
-from tests.support.cluster.harness import Cluster, Refused
-from tests.support.cluster.lab_checks import assert_gone, family, outside
-from tests.support.cluster.queries import at_home
-from tests.support.cluster.switchover_scenario import clocked, move, orders
+from tests.support.cluster.harness import Cluster, LabError
+from tests.support.cluster.lab_checks import assert_cleaned_up, process_tree, snapshot_host
+from tests.support.cluster.queries import reset_cluster
+from tests.support.cluster.switchover_scenario import switch_over, switchover_commands, write_timed_config
 from tests.support.paths import ROOT
-from tests.support.processes.guard_observer import AFTER_S
-from tests.tools.soak.result_store import Line
+from tests.support.processes.guard_observer import OBSERVE_AFTER_S
+from tests.tools.soak.result_store import Record
 
-WENT_WRONG = (AssertionError, Refused, OSError, TimeoutError)
-SCREEN = {"TERM": "xterm-256color", "COLUMNS": "120", "LINES": "36"}
+RUN_ERRORS = (AssertionError, LabError, OSError, TimeoutError)
+TERMINAL_ENV = {"TERM": "xterm-256color", "COLUMNS": "120", "LINES": "36"}
 
 
-def wrong(error: BaseException) -> Line:
+def failure_record(error: BaseException) -> Record:
     return {"ok": False, "error": f"{type(error).__name__}: {error}"[:300]}
 
 
-def failovers(count: int) -> Iterator[Line]:
+def run_failovers(count: int) -> Iterator[Record]:
     """Each on a freshly started cluster: keys rotated, power off, takeover, power on, failback."""
     for _ in range(count):
         try:
-            with Cluster() as c:
-                c.start()
-                at_home(c)
-                with no_beat_lost(c):
-                    rotate(c)
-                yield {"ok": True, **asdict(away_and_home(c))}
-        except WENT_WRONG as error:
-            yield wrong(error)
+            with Cluster() as cluster:
+                cluster.start()
+                reset_cluster(cluster)
+                with assert_no_heartbeat_lost(cluster):
+                    rotate_keys(cluster)
+                yield {"ok": True, **asdict(fail_over_and_back(cluster))}
+        except RUN_ERRORS as error:
+            yield failure_record(error)
 
 
-def moves(count: int) -> Iterator[Line]:
+def run_moves(count: int) -> Iterator[Record]:
     """On one cluster, by every order in turn; a new one only where a move failed."""
-    left = count
-    while left:
+    remaining = count
+    while remaining:
         try:
-            with tempfile.TemporaryDirectory() as folder, Cluster(config=clocked(Path(folder))) as c:
-                c.start()
-                at_home(c)
-                for order in itertools.islice(orders(), left):
-                    with c.capture() as seen:
-                        done = move(c, *order)
-                    assert not seen["two_owners"], seen["conflicts"]
-                    left -= 1
-                    yield {"ok": True, **asdict(done)}
-        except WENT_WRONG as error:
-            left -= 1
-            yield wrong(error)
+            with (
+                tempfile.TemporaryDirectory() as directory,
+                Cluster(config=write_timed_config(Path(directory))) as cluster,
+            ):
+                cluster.start()
+                reset_cluster(cluster)
+                for command in itertools.islice(switchover_commands(), remaining):
+                    with cluster.capture() as capture:
+                        result = switch_over(cluster, *command)
+                    assert not capture["two_owners"], capture["conflicts"]
+                    remaining -= 1
+                    yield {"ok": True, **asdict(result)}
+        except RUN_ERRORS as error:
+            remaining -= 1
+            yield failure_record(error)
 
 
-def freezes(count: int) -> Iterator[Line]:
+def run_freezes(count: int) -> Iterator[Record]:
     """Everything of ours on the owner, for a while that may be longer than the kernel keeps its address."""
-    yield from on_one_cluster(count, lambda c: asdict(freeze_and_thaw(c, random.uniform(1.2, 7.0))))
+    yield from repeat_on_cluster(count, lambda cluster: asdict(freeze_and_thaw(cluster, random.uniform(1.2, 7.0))))
 
 
-def flushes(count: int) -> Iterator[Line]:
+def run_flushes(count: int) -> Iterator[Record]:
     """The guard's rules are removed; a second later everything of ours is frozen."""
 
-    def play(c: Cluster) -> Line:
-        hurt = remove_guard(c, "nft flush ruleset")
-        time.sleep(1 - AFTER_S)
-        return {"away": hurt.away_ms, "gap": hurt.gap_ms, "lost": hurt.lost, "silent": freeze_and_thaw(c).silent}
+    def run_once(cluster: Cluster) -> Record:
+        impact = remove_guard(cluster, "nft flush ruleset")
+        time.sleep(1 - OBSERVE_AFTER_S)
+        return {
+            "away": impact.missing_ms,
+            "gap": impact.gap_ms,
+            "lost": impact.lost,
+            "silent": freeze_and_thaw(cluster).silent,
+        }
 
-    yield from on_one_cluster(count, play)
+    yield from repeat_on_cluster(count, run_once)
 
 
-def on_one_cluster(count: int, play: Callable[[Cluster], Line]) -> Iterator[Line]:
+def repeat_on_cluster(count: int, run_once: Callable[[Cluster], Record]) -> Iterator[Record]:
     """So many plays, each from home; a new cluster only where one failed. `stalled`: what the machine itself stood."""
-    left = count
-    while left:
+    remaining = count
+    while remaining:
         try:
-            with Cluster() as c:
-                c.start()
-                while left:
-                    at_home(c)
-                    begun = time.monotonic()
-                    done = play(c)
-                    left -= 1
-                    yield {"ok": True, **done, "stalled": c.stalls.longest_ms(begun)}
-        except WENT_WRONG as error:
-            left -= 1
-            yield wrong(error)
+            with Cluster() as cluster:
+                cluster.start()
+                while remaining:
+                    reset_cluster(cluster)
+                    started = time.monotonic()
+                    result = run_once(cluster)
+                    remaining -= 1
+                    yield {"ok": True, **result, "stalled": cluster.stalls.longest_ms(started)}
+        except RUN_ERRORS as error:
+            remaining -= 1
+            yield failure_record(error)
 
 
-def kills(count: int) -> Iterator[Line]:
+def run_demo_kills(count: int) -> Iterator[Record]:
     """The demo in a terminal, killed at a random moment of its first seconds; what was there before must be all that
     is there afterwards."""
     rng = random.Random()
     for _ in range(count):
-        before = outside()
+        before = snapshot_host()
         after_s = rng.uniform(0.1, 6.0)
-        pid, screen = pty.fork()
+        pid, pty_fd = pty.fork()
         if pid == 0:
             os.chdir(ROOT)
-            os.execve(sys.executable, [sys.executable, "-m", "hbtui", "--demo"], {**os.environ, **SCREEN})
-        shown = read_on(screen)
+            os.execve(sys.executable, [sys.executable, "-m", "hbtui", "--demo"], {**os.environ, **TERMINAL_ENV})
+        reader = drain_terminal(pty_fd)
         time.sleep(after_s)
-        members = family(pid)
+        pids = process_tree(pid)
         os.kill(pid, signal.SIGKILL)
-        killed = time.monotonic()
+        killed_at = time.monotonic()
         os.waitpid(pid, 0)
         try:
-            assert_gone(members, before)
-            gone_ms = (time.monotonic() - killed) * 1000
-            yield {"ok": True, "after_s": round(after_s, 2), "processes": len(members), "gone": round(gone_ms, 1)}
-        except WENT_WRONG as error:
-            yield wrong(error) | {"after_s": round(after_s, 2), "processes": len(members)}
+            assert_cleaned_up(pids, before)
+            gone_ms = (time.monotonic() - killed_at) * 1000
+            yield {"ok": True, "after_s": round(after_s, 2), "processes": len(pids), "gone": round(gone_ms, 1)}
+        except RUN_ERRORS as error:
+            yield failure_record(error) | {"after_s": round(after_s, 2), "processes": len(pids)}
         finally:
-            shown.join()
-            os.close(screen)
+            reader.join()
+            os.close(pty_fd)
 
 
-def read_on(screen: int) -> threading.Thread:
+def drain_terminal(pty_fd: int) -> threading.Thread:
     """Takes whatever the demo draws until its terminal is hung up, as a terminal does."""
 
     def read() -> None:
         try:
-            while select.select([screen], [], [], 30)[0] and os.read(screen, 65536):
+            while select.select([pty_fd], [], [], 30)[0] and os.read(pty_fd, 65536):
                 pass
         except OSError:  # EIO: the last one who had it is gone
             pass

@@ -9,69 +9,77 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from tests.support.sim.batch import FLOORS, Batch, play
-from tests.tools.soak.result_store import Line, lines
+from tests.support.sim.batch import MIN_COUNTS, Batch, run_batch
+from tests.tools.soak.result_store import Record, load_records
 
-SLICE = 100
-SPEED = 200  # x real time, on all processors
+BATCH_SIZE = 100
+MIN_SPEEDUP = 200  # x real time, on all processors
 
 
-def simulations(count: int) -> Iterator[Line]:
+def run_simulations(count: int) -> Iterator[Record]:
     """So many lines more."""
-    first = len(lines("sim")) * SLICE
+    first_seed = len(load_records("sim")) * BATCH_SIZE
     for number in range(count):
-        begun = first + number * SLICE
-        batch = play(range(begun, begun + SLICE))
+        start_seed = first_seed + number * BATCH_SIZE
+        batch = run_batch(range(start_seed, start_seed + BATCH_SIZE))
         yield {
-            "ok": not batch.broken,
-            "seeds": f"{begun}-{begun + SLICE - 1}",
+            "ok": not batch.violations,
+            "seeds": f"{start_seed}-{start_seed + BATCH_SIZE - 1}",
             "hours": round(batch.hours, 3),
             "speed": round(batch.speed),
             "cpu_s": round(batch.cpu_s, 1),
             "wall_s": round(batch.wall_s, 1),
             "counts": dict(sorted(batch.counts.items())),
-            **({"error": "; ".join(f"seed {s}: {i} {t}" for s, i, t in batch.broken)[:300]} if batch.broken else {}),
+            **(
+                {
+                    "error": "; ".join(
+                        f"seed {seed}: {invariant} {text}" for seed, invariant, text in batch.violations
+                    )[:300]
+                }
+                if batch.violations
+                else {}
+            ),
         }
 
 
-def total(found: Sequence[Line]) -> Batch:
+def merge_batches(records: Sequence[Record]) -> Batch:
     """All slices as one; of what broke the seeds are in the lines."""
-    batch = Batch(runs=len(found) * SLICE)
-    for line in found:
-        batch.counts += Counter(line["counts"])
-        batch.cpu_s += line["cpu_s"]
-        batch.wall_s += line["wall_s"]
-        batch.broken += [] if line["ok"] else [(0, "", line["error"])]
+    batch = Batch(runs=len(records) * BATCH_SIZE)
+    for record in records:
+        batch.counts += Counter(record["counts"])
+        batch.cpu_s += record["cpu_s"]
+        batch.wall_s += record["wall_s"]
+        batch.violations += [] if record["ok"] else [(0, "", record["error"])]
     return batch
 
 
-def kept(runs: Batch) -> bool:
+def meets_targets(batch: Batch) -> bool:
     """Nothing broke, enough happened, and it was as fast as promised."""
-    return not runs.broken and not runs.scarce() and runs.speed >= SPEED
+    return not batch.violations and not batch.below_minimum() and batch.speed >= MIN_SPEEDUP
 
 
-def tell(runs: Batch) -> Iterator[str]:
+def render_summary(batch: Batch) -> Iterator[str]:
     """What they came to, as lines of a page."""
-    if not runs.runs:
+    if not batch.runs:
         return
-    faults = sum(n for name, n in runs.counts.items() if name.startswith("fault "))
-    yield f"{runs.runs:,} runs of 120 simulated seconds by the engine that runs (seeds 0 to {runs.runs - 1:,}):"
-    yield f"{runs.hours:,.0f} simulated hours with {faults:,} faults, {runs.speed:.0f} x real time"
-    yield f"(promised: {SPEED} x), {runs.per_processor:.0f} x on one of the processors. Slices in which something broke"
-    yield f"outside the printed holes: {len(runs.broken)}."
+    faults = sum(n for name, n in batch.counts.items() if name.startswith("fault "))
+    yield f"{batch.runs:,} runs of 120 simulated seconds by the engine that runs (seeds 0 to {batch.runs - 1:,}):"
+    yield f"{batch.hours:,.0f} simulated hours with {faults:,} faults, {batch.speed:.0f} x real time"
+    yield f"(promised: {MIN_SPEEDUP} x), {batch.speed_per_cpu:.0f} x on one of the processors. Slices in which something broke"
+    yield f"outside the printed holes: {len(batch.violations)}."
     yield ""
-    holes = {name.removeprefix("hole "): n for name, n in runs.counts.items() if name.startswith("hole ")}
+    gaps = {name.removeprefix("hole "): n for name, n in batch.counts.items() if name.startswith("hole ")}
     yield (
         "Two owners within a printed hole: "
-        + (", ".join(f"{h} {n} x" for h, n in sorted(holes.items())) or "none")
+        + (", ".join(f"{gap} {n} x" for gap, n in sorted(gaps.items())) or "none")
         + "."
     )
     yield ""
     yield "| what happened | times | floor |"
     yield "|---|---|---|"
-    for name, floor in FLOORS.items():
-        yield f"| {name} | {runs.counts[name]:,} | {floor * runs.runs // 1000:,} |"
-    if scarce := runs.scarce():
+    for name, floor in MIN_COUNTS.items():
+        yield f"| {name} | {batch.counts[name]:,} | {floor * batch.runs // 1000:,} |"
+    if below_floor := batch.below_minimum():
         yield ""
-        yield "Below its floor: " + ", ".join(scarce)
+        yield "Below its floor: " + ", ".join(below_floor)
     yield ""

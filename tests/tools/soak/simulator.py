@@ -22,14 +22,14 @@ from hbcore.sim import lifecycle_scenario, majority_scenario, membership_scenari
 from hbcore.sim.cluster.world import SimWorld
 from tests.support.paths import ROOT
 from tests.support.sim.health_observer import HealthObserver
-from tests.tools.digest import commit
+from tests.tools.digest import current_commit
 
 PAGE = ROOT / "docs/internals/measurements/simulator.md"
-TOTALS = PAGE.with_suffix(".json")
-RUNS, BATCH = 10_000, 100
+TOTALS_FILE = PAGE.with_suffix(".json")
+RUNS, BATCH_SIZE = 10_000, 100
 GC_THRESHOLD = 200_000  # at the default, garbage collection takes a quarter of the time
-Play = Callable[[int, Callable[[SimWorld], None]], majority_scenario.MajorityRunResult | run.TwoNodeRunResult]
-SCENARIOS: dict[str, tuple[int, Play]] = {  # runs per batch, and the function that plays one seed
+ScenarioRunner = Callable[[int, Callable[[SimWorld], None]], majority_scenario.MajorityRunResult | run.TwoNodeRunResult]
+SCENARIOS: dict[str, tuple[int, ScenarioRunner]] = {  # runs per batch, and the function that plays one seed
     "lifecycle": (80, lifecycle_scenario.run_seed),
     "two-node": (10, lambda seed, watch: run.run_plan(scenario.draw_plan(seed), on_start=watch)),
     "majority": (5, majority_scenario.run_seed),
@@ -63,7 +63,7 @@ class Outcome(Struct, frozen=True):
     counts: dict[str, int]
 
 
-def play(name: str, seed: int, revision: str) -> Outcome:
+def run_seed(name: str, seed: int, revision: str) -> Outcome:
     """Play one seed of a scenario under the health invariant."""
     worlds, observers = list[SimWorld](), list[HealthObserver]()
 
@@ -72,9 +72,9 @@ def play(name: str, seed: int, revision: str) -> Outcome:
         observers.append(HealthObserver(world))
 
     result = SCENARIOS[name][1](seed, watch)
-    violations = [f"{broken.invariant}: {broken.text}" for broken in result.violations[:1]] + observers[0].violations[
-        :1
-    ]
+    violations = [f"{violation.invariant}: {violation.text}" for violation in result.violations[:1]] + observers[
+        0
+    ].violations[:1]
     counts = {key: count for key, count in result.counts.items() if key.startswith("fault ") or key in EVENTS}
     gaps = [overlap.gap for overlap in result.overlaps]
     return Outcome(name, seed, revision, len(worlds[0].machines), result.duration_ns / SECOND, violations, gaps, counts)
@@ -102,7 +102,7 @@ class Totals(Struct):
         self.counts = dict(Counter(self.counts) + Counter(outcome.counts))
 
     def save(self) -> None:
-        TOTALS.write_bytes(json.format(json.encode(self, order="deterministic")) + b"\n")
+        TOTALS_FILE.write_bytes(json.format(json.encode(self, order="deterministic")) + b"\n")
         PAGE.write_text("\n".join(render_page(self)) + "\n")
 
 
@@ -130,12 +130,15 @@ def main() -> int:
     parser.add_argument("--fresh", action="store_true", help="discard earlier results")
     parser.add_argument("--processes", type=int, default=len(os.sched_getaffinity(0)))
     options = parser.parse_args()
-    totals, revision = Totals() if options.fresh else json.decode(TOTALS.read_bytes(), type=Totals), commit()
+    totals, revision = (
+        Totals() if options.fresh else json.decode(TOTALS_FILE.read_bytes(), type=Totals),
+        current_commit(),
+    )
     with ProcessPoolExecutor(options.processes, initializer=gc.set_threshold, initargs=(GC_THRESHOLD,)) as pool:
         while totals.runs < options.runs:
-            number = totals.runs // BATCH
+            number = totals.runs // BATCH_SIZE
             futures = [
-                pool.submit(play, name, seed, revision)
+                pool.submit(run_seed, name, seed, revision)
                 for name, (count, _) in reversed(SCENARIOS.items())  # the longest runs first
                 for seed in range(number * count, (number + 1) * count)
             ]

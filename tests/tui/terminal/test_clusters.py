@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hbtui import settings
-from tests.support.tui.terminal import node
+from tests.support.tui.terminal import fake_node
 from tests.support.tui.tmux import NARROW, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout")]
@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout")]
 
 def test_one_sees_all_and_goes_to_the_one_in_trouble(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
-    with node() as (shop, _), node("troubled") as (mail, _), Tmux([str(shop)], NARROW) as tmux:
+    with fake_node() as (shop, _), fake_node("troubled") as (mail, _), Tmux([str(shop)], NARROW) as tmux:
         settings.save(settings.default_path(), ["cluster", "mail"], [str(mail)])
         settings.save(settings.default_path(), ["cluster", "gone"], [str(tmp_path / "none.sock")])
         tmux.shows("live", "httpd")
@@ -26,7 +26,7 @@ def test_one_sees_all_and_goes_to_the_one_in_trouble(tmp_path: Path, monkeypatch
         tmux.press("shop", "Enter")
         tmux.shows("* shop")
         tmux.press("Home")
-        tmux.insist("Enter", lambda screen: "⇄ node1" in screen)
+        tmux.press_until("Enter", lambda screen: "⇄ node1" in screen)
         tmux.press("0")
         tmux.shows("* mail", "  shop")
         tmux.press("End", "Delete")

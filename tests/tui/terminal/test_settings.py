@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hbtui import settings
-from tests.support.tui.terminal import node
+from tests.support.tui.terminal import fake_node
 from tests.support.tui.tmux import NARROW, Tmux
 
 pytestmark = pytest.mark.system
@@ -58,21 +58,21 @@ def test_what_is_wrong_is_named_and_the_rest_holds(path: Path) -> None:
 
 @pytest.mark.needs("tmux", "timeout")
 def test_chosen_in_the_window_and_there_at_the_next_start(path: Path) -> None:
-    with node() as (socket, _):
+    with fake_node() as (socket, _):
         with Tmux([str(socket)], NARROW) as tmux:
             tmux.shows("httpd", "s Standby")
             tmux.press(",")
             tmux.shows("Settings", "hbtui-dark", "Kept in")
             tmux.press("Down")
-            tmux.insist("Enter", lambda screen: "+- Settings" in screen)
+            tmux.press_until("Enter", lambda screen: "+- Settings" in screen)
             tmux.press("Down")
-            tmux.insist("Enter", lambda screen: "Press the new key for: Standby" in screen)
+            tmux.press_until("Enter", lambda screen: "Press the new key for: Standby" in screen)
             tmux.press("t")
             tmux.shows("t is taken already: Takeover")
-            tmux.insist("Enter", lambda screen: "Press the new key for: Standby" in screen)
+            tmux.press_until("Enter", lambda screen: "Press the new key for: Standby" in screen)
             tmux.press("w")
             tmux.shows("|w ")
-            tmux.insist("Escape", lambda screen: "w Standby" in screen)
+            tmux.press_until("Escape", lambda screen: "w Standby" in screen)
         with Tmux([str(socket)], NARROW) as tmux:
             tmux.shows("httpd", "w Standby", "+- 1 Nodes")
     assert settings.load(path) == settings.TuiSettings(glyphs="ascii", keys={"node.standby": "w"})

@@ -13,7 +13,7 @@ import time
 
 import pytest
 
-from tests.support.tui.terminal import HBTUI, WHERE, Terminal, node
+from tests.support.tui.terminal import CURSOR_QUERY, HBTUI, Terminal, fake_node
 
 pytestmark = pytest.mark.system
 
@@ -23,7 +23,7 @@ MOUSE_OFF = b"\x1b[?1003l"
 
 def test_ctrl_z_gives_the_terminal_back_to_the_shell_and_fg_returns() -> None:
     shell = ["setsid", "--ctty", "--wait", "bash", "--norc", "--noprofile", "-i"]  # with a terminal for its jobs
-    with node() as (socket, _), Terminal(program=shell, PS1="> ") as terminal:
+    with fake_node() as (socket, _), Terminal(program=shell, PS1="> ") as terminal:
         terminal.until(b"> ")
         terminal.type(f"{shlex.join(HBTUI)} {socket}\n")
         terminal.until(b"live")
@@ -39,41 +39,41 @@ def test_ctrl_z_gives_the_terminal_back_to_the_shell_and_fg_returns() -> None:
         terminal.type("q")
         terminal.until(b"> ", after=terminal.out.rindex(ALT_ON))
         terminal.type("exit\n")
-        assert terminal.end() == 0
+        assert terminal.wait_exit() == 0
 
 
 def test_ctrl_z_without_a_shell_does_not_freeze_the_window() -> None:
-    with node() as (socket, _), Terminal(str(socket)) as terminal:
+    with fake_node() as (socket, _), Terminal(str(socket)) as terminal:
         terminal.until(b"live")
         terminal.type("\x1a")
         terminal.until(b"No shell waits")
         terminal.type("q")
-        assert terminal.end() == 0
+        assert terminal.wait_exit() == 0
 
 
 def test_starts_shows_and_quits() -> None:
-    with node() as (socket, _), Terminal(str(socket)) as terminal:
+    with fake_node() as (socket, _), Terminal(str(socket)) as terminal:
         terminal.until(b"httpd")
         terminal.until(b"live")
         assert ALT_ON in terminal.out
         terminal.type("q")
-        assert terminal.end() == 0
+        assert terminal.wait_exit() == 0
         assert ALT_OFF in terminal.out and MOUSE_OFF in terminal.out
 
 
 def test_a_key_confirms_only_what_the_terminal_had_shown() -> None:
-    with node() as (socket, _), Terminal(str(socket)) as terminal:
+    with fake_node() as (socket, _), Terminal(str(socket)) as terminal:
 
         def shown(text: bytes) -> None:
             """On its way to the terminal, and the question behind it."""
             terminal.until(text, after=before)
-            terminal.until(WHERE, after=terminal.out.index(text, before))
+            terminal.until(CURSOR_QUERY, after=terminal.out.index(text, before))
 
         def insist(key: str, text: bytes) -> None:
             """As a person would: the window may have asked once more, and dropped the key."""
             end = time.monotonic() + 60
             while text not in terminal.out[before:] and time.monotonic() < end:
-                terminal.answer()
+                terminal.answer_cursor_queries()
                 terminal.type(key)
                 pause = time.monotonic() + 0.5
                 while time.monotonic() < pause:
@@ -93,7 +93,7 @@ def test_a_key_confirms_only_what_the_terminal_had_shown() -> None:
 
 def test_it_ends_when_its_terminal_is_gone() -> None:
     """Not its controlling terminal, so nobody sends SIGHUP: what is left of a killed tmux, or of a lost session."""
-    with node() as (socket, _):
+    with fake_node() as (socket, _):
         terminal = Terminal(str(socket))
         try:
             terminal.until(b"httpd")
@@ -106,16 +106,16 @@ def test_it_ends_when_its_terminal_is_gone() -> None:
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
 def test_signals_leave_the_terminal_as_it_was(number: signal.Signals) -> None:
-    with node() as (socket, _), Terminal(str(socket)) as terminal:
+    with fake_node() as (socket, _), Terminal(str(socket)) as terminal:
         terminal.until(b"httpd")
         before = len(terminal.out)
         terminal.process.send_signal(number)
-        assert terminal.end() == 128 + number
+        assert terminal.wait_exit() == 128 + number
         assert ALT_OFF in terminal.out[before:] and MOUSE_OFF in terminal.out[before:]
 
 
 def test_a_stopped_daemon_shows_its_age_and_comes_back() -> None:
-    with node() as (socket, process), Terminal(str(socket)) as terminal:
+    with fake_node() as (socket, process), Terminal(str(socket)) as terminal:
         terminal.until(b"httpd")
         process.send_signal(signal.SIGSTOP)
         mark = len(terminal.out)
@@ -127,18 +127,18 @@ def test_a_stopped_daemon_shows_its_age_and_comes_back() -> None:
 
 
 def test_no_color_is_honoured() -> None:
-    with node("troubled") as (socket, _), Terminal(str(socket), NO_COLOR="1", COLORTERM="truecolor") as terminal:
+    with fake_node("troubled") as (socket, _), Terminal(str(socket), NO_COLOR="1", COLORTERM="truecolor") as terminal:
         terminal.until(b"two-way")
         terminal.until(b"CRITICAL")
         terminal.type("2")
         terminal.read(0.5)
         assert b"38;2;" not in terminal.out and b"48;2;" not in terminal.out and b"38;5;" not in terminal.out
         terminal.type("q")
-        assert terminal.end() == 0
+        assert terminal.wait_exit() == 0
 
 
 def test_a_node_cannot_write_to_the_terminal() -> None:
-    with node("hostile") as (socket, _), Terminal(str(socket)) as terminal:
+    with fake_node("hostile") as (socket, _), Terminal(str(socket)) as terminal:
         terminal.until(b"[/x]")
         for key in ("2", "\r", "3", "4", "5", "!", "s"):
             terminal.type(key)
@@ -146,7 +146,7 @@ def test_a_node_cannot_write_to_the_terminal() -> None:
         assert b"\x1b]0;owned" not in terminal.out and b"\x9b2J" not in terminal.out
         assert b"\xc2\x9b" not in terminal.out
         terminal.process.terminate()
-        assert terminal.end() == 128 + signal.SIGTERM
+        assert terminal.wait_exit() == 128 + signal.SIGTERM
 
 
 def piped(*arguments: str, **env: str) -> subprocess.CompletedProcess[str]:
@@ -157,7 +157,7 @@ def piped(*arguments: str, **env: str) -> subprocess.CompletedProcess[str]:
 
 
 def test_without_a_terminal_it_prints_and_exits_by_health() -> None:
-    with node() as (socket, _):
+    with fake_node() as (socket, _):
         done = piped(str(socket))
         assert done.returncode == 0, done.stderr
         for wanted in ("cluster web", "health OK", "node2", "two-way", "httpd", "H7", "joined the cluster"):
@@ -165,7 +165,7 @@ def test_without_a_terminal_it_prints_and_exits_by_health() -> None:
         assert "\x1b" not in done.stdout
         done = piped("--json", str(socket))
         assert json.loads(done.stdout)["cluster"] == "web" and done.returncode == 0
-    with node("troubled") as (socket, _):
+    with fake_node("troubled") as (socket, _):
         assert piped("--once", str(socket)).returncode == 2
         assert "health CRITICAL" in piped(str(socket.with_name("none")), str(socket)).stdout, "the next target answers"
     done = piped(str(socket))
@@ -175,7 +175,7 @@ def test_without_a_terminal_it_prints_and_exits_by_health() -> None:
 
 def test_a_dumb_terminal_is_refused_with_a_hint() -> None:
     with Terminal("nowhere/hbcore.sock", TERM="dumb") as terminal:
-        assert terminal.end() == 2
+        assert terminal.wait_exit() == 2
         assert b"--once" in terminal.out and b"\x1b" not in terminal.out
 
 

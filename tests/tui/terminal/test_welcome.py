@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from hbcore.api.client.public import list_ssh_hosts
-from tests.support.tui.pilot import window
-from tests.support.tui.terminal import node
+from tests.support.tui.pilot import running_tui
+from tests.support.tui.terminal import fake_node
 from tests.support.tui.tmux import NARROW, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout")]
@@ -31,10 +31,10 @@ def test_hosts_are_those_that_a_person_named(nowhere: Path) -> None:
 
 
 def test_it_goes_where_one_chooses(nowhere: Path) -> None:
-    with Tmux([], NARROW) as tmux, node() as (socket, _):
+    with Tmux([], NARROW) as tmux, fake_node() as (socket, _):
         tmux.shows("No cluster runs on this machine", "hb1", "hbtui hb2", "hbtui --demo", "hbctl init")
         tmux.press("Down", "Down")
-        tmux.insist("Enter", lambda screen: "[USER@]HOST" in screen)
+        tmux.press_until("Enter", lambda screen: "[USER@]HOST" in screen)
         tmux.press(*str(socket), "Enter")
         tmux.shows("httpd", "2 Groups", "live")
 
@@ -42,7 +42,7 @@ def test_it_goes_where_one_chooses(nowhere: Path) -> None:
 def test_it_leaves_by_itself_once_a_daemon_is_here(nowhere: Path) -> None:
     with Tmux([], NARROW) as tmux:
         tmux.shows("No cluster runs on this machine")
-        with node() as (socket, _):
+        with fake_node() as (socket, _):
             (nowhere / "hbcore.sock").symlink_to(socket)
             tmux.shows("httpd", "2 Groups", "live")
 
@@ -52,12 +52,12 @@ def test_the_demo_is_a_key_away(nowhere: Path) -> None:
     with Tmux([], NARROW) as tmux:
         tmux.shows("try it")
         tmux.press("Down", "Down", "Down")
-        tmux.insist("Enter", lambda screen: "DEMO" in screen)
+        tmux.press_until("Enter", lambda screen: "DEMO" in screen)
         tmux.shows("answers", "httpd", "P off")
 
 
 async def test_a_wrong_host_is_said_and_changes_nothing() -> None:
-    async with window(NARROW) as it:
+    async with running_tui(NARROW) as it:
         it.app.switch_cluster(["-oProxyCommand=x"])
         await it.shows("httpd")
         await it.until(lambda: any("-oProxyCommand" in str(one.message) for one in it.app._notifications))

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from hbcore.admin.change.receive import FileOffer, OfferedFile
 from hbcore.api.sanitize import MAX_TEXT_BYTES, MalformedMessageError, decode, sanitize_text
 from hbcore.api.schema import ClusterEvent, ClusterStatus, Message
-from tests.support.api.memory_backend import status
+from tests.support.api.memory_backend import sample_status
 
 HARMFUL = "\x00\x07\x1b\n\r\t\x7f\x80\x9b\x9d\u061c\u200e\u200f\u2028\u2029\u202e\u2066\u2069\ufeff"
 
@@ -57,7 +57,7 @@ def test_a_file_that_is_sent_is_no_text_and_stays_whole() -> None:
 
 
 def test_both_ways_of_decoding_agree() -> None:
-    plain = msgspec.json.encode(status())
+    plain = msgspec.json.encode(sample_status())
     assert decode(plain, ClusterStatus) == decode(plain.replace(b'"web"', b'"w\\u0065b"'), ClusterStatus)
 
 
@@ -89,7 +89,7 @@ def _strings(value: Any) -> Iterator[str]:
                 yield from (key, *_strings(item))
 
 
-LINE = msgspec.json.encode(status())
+LINE = msgspec.json.encode(sample_status())
 
 
 @given(st.lists(st.tuples(st.integers(0, len(LINE) - 1), st.integers(0, 255)), min_size=1, max_size=4))

@@ -25,7 +25,7 @@ from hbcore.api.schema import (
 )
 from hbcore.cli import render
 from hbcore.cli.operate.status import diff_statuses, parse_time_option
-from tests.support.api.memory_backend import status
+from tests.support.api.memory_backend import sample_status
 
 NOW = time.mktime((2026, 11, 22, 12, 0, 0, 0, 0, -1))
 PLAIN = render.Colorizer(io.StringIO())
@@ -77,14 +77,14 @@ def test_names() -> None:
 
 def test_everything_a_status_knows_is_shown() -> None:
     full = msgspec.structs.replace(
-        status(),
+        sample_status(),
         at=NOW,
         pending=2,
         pings=[PingNodeStatus(name="192.168.100.254", state="up", rtt_ms=0.2)],
         alarms=[Alarm(code="a", text="the VIP answers elsewhere", since=NOW - 75, about="vip", severity="critical")],
         rules=[LocationOverride(group="vip", node="node1", kind="pin", by="root", at="t", expires="2026-11-23", reason="why")],
         values=[EffectiveSetting(option="keepalive", value="100 ms", source="ours", heartbeats="1 s")],
-        groups=[msgspec.structs.replace(status().groups[0], since=NOW - 3600, wanted="stopped",
+        groups=[msgspec.structs.replace(sample_status().groups[0], since=NOW - 3600, wanted="stopped",
                                         weight_why=Message(code="w", text="httpd may run twice"))],
     )  # fmt: skip
     text = "\n".join(render.format_status(full, PLAIN, 0.31))
@@ -145,13 +145,13 @@ def test_what_the_planner_says_stands_below_the_effect() -> None:
 
 def test_an_operators_stop_is_said_once() -> None:
     why = [Message(code="why-stopped-by-operator", text="stopped by the operator")]
-    stopped = msgspec.structs.replace(status().groups[0], wanted="stopped", state="stopped", why=why)
-    text = "\n".join(render.format_status(msgspec.structs.replace(status(), groups=[stopped]), PLAIN, 0.0))
+    stopped = msgspec.structs.replace(sample_status().groups[0], wanted="stopped", state="stopped", why=why)
+    text = "\n".join(render.format_status(msgspec.structs.replace(sample_status(), groups=[stopped]), PLAIN, 0.0))
     assert text.count("stopped by") == 1
 
 
 def test_changes_name_what_came_and_went() -> None:
-    before, after = status(), status("node2.xiaofei.com")
+    before, after = sample_status(), sample_status("node2.xiaofei.com")
     assert list(diff_statuses(before, before)) == []
     assert ("group", "vip", "started node1.xiaofei.com", "started node2.xiaofei.com") in diff_statuses(before, after)
     alone = msgspec.structs.replace(before, links=[])
@@ -161,11 +161,11 @@ def test_changes_name_what_came_and_went() -> None:
 
 def test_many_addresses_side_by_side_have_one_line() -> None:
     """Of one that differs there is a line of its own."""
-    (group, *_) = status().groups
+    (group, *_) = sample_status().groups
     address = replace(group.resources[0], agent="address", state="started", failcount=0, why=[])
     many = [replace(address, name=f"10.0.0.{n}", state="failed" if n == 30 else "started") for n in range(1, 41)]
     script = replace(address, name="httpd", agent="script")
-    full = replace(status(), groups=[replace(group, resources=[*many, script])])
+    full = replace(sample_status(), groups=[replace(group, resources=[*many, script])])
     text = "\n".join(render.format_status(full, PLAIN, 0.0))
     assert re.search(r"10\.0\.0\.1 to 10\.0\.0\.29 +started +29 addresses", text)
     assert re.search(r"10\.0\.0\.30 +failed", text) and re.search(r"10\.0\.0\.31 to 10\.0\.0\.40", text)

@@ -19,22 +19,22 @@ from hbcore.admin.check.preflight import format_problems, problems_to_json, run_
 from hbcore.config.parsers import authkeys, ha_cf, haresources
 from hbcore.config.parsers.haresources import format_resource
 from hbcore.model.config import MS, SECOND, Media, Severity
-from tests.support.config.corpus import NAMES, PARTS, TREES, findings, found, plant
+from tests.support.config.corpus import CONFIG_FILES, CORPUS_DIR, NAMES, check_config, copy_config, format_findings
 
 pytestmark = pytest.mark.system
 
 
 def test_there_are_enough_and_each_names_its_source() -> None:
     assert len(NAMES) >= 30
-    sources = [(TREES / name / "SOURCE").read_text(encoding="utf-8") for name in NAMES]
+    sources = [(CORPUS_DIR / name / "SOURCE").read_text(encoding="utf-8") for name in NAMES]
     assert all(re.search(r"^https?://\S+$", source, re.MULTILINE) for source in sources)
     assert len(set(sources)) == len(NAMES)
-    assert all({p.name for p in (TREES / n).iterdir()} <= {*PARTS, "SOURCE", "FINDINGS"} for n in NAMES)
+    assert all({p.name for p in (CORPUS_DIR / n).iterdir()} <= {*CONFIG_FILES, "SOURCE", "FINDINGS"} for n in NAMES)
 
 
 @pytest.mark.parametrize("name", NAMES)
 def test_what_is_found_in_a_posted_configuration(name: str, tmp_path: Path) -> None:
-    assert found(name, tmp_path / "ha.d") == (TREES / name / "FINDINGS").read_text().splitlines()
+    assert check_config(name, tmp_path / "ha.d") == (CORPUS_DIR / name / "FINDINGS").read_text().splitlines()
 
 
 # -- damages -----------------------------------------------------------------------------------------------------------
@@ -125,17 +125,17 @@ DAMAGES: tuple[Damage, ...] = (
 @pytest.mark.parametrize("seed", range(200))
 def test_no_word_of_a_damaged_configuration_goes_unseen(seed: int, tmp_path: Path) -> None:
     dice = random.Random(seed)
-    directory = plant(NAMES[seed % len(NAMES)], tmp_path / "ha.d")
-    parts = [p for p in PARTS if (directory / p).exists()]
+    directory = copy_config(NAMES[seed % len(NAMES)], tmp_path / "ha.d")
+    parts = [p for p in CONFIG_FILES if (directory / p).exists()]
     part = parts[seed // len(DAMAGES) % len(parts)]
     damage = DAMAGES[seed % len(DAMAGES)]
     before = (directory / part).read_text(encoding="utf-8")
     after = damage(dice, before)
     (directory / part).write_text(after, encoding="utf-8", newline="")
     examined = run_preflight(directory, check_host=False)
-    lines = {p: (directory / p).read_bytes().count(b"\n") + 1 for p in PARTS if (directory / p).exists()}
+    lines = {p: (directory / p).read_bytes().count(b"\n") + 1 for p in CONFIG_FILES if (directory / p).exists()}
     for problem in examined.problems:
-        assert problem.location.file in PARTS
+        assert problem.location.file in CONFIG_FILES
         assert 0 <= problem.location.line <= lines.get(problem.location.file, 0), problem
     for line in format_problems(examined.problems):
         assert line.isprintable() and "{" not in line.replace("{{", "")
@@ -154,17 +154,17 @@ def test_no_word_of_a_damaged_configuration_goes_unseen(seed: int, tmp_path: Pat
 
 @pytest.mark.parametrize("mode", MODES, ids=oct)
 def test_a_wrong_mode_is_told(mode: int, tmp_path: Path) -> None:
-    directory = plant("slpcat-freebsd", tmp_path / "ha.d")
+    directory = copy_config("slpcat-freebsd", tmp_path / "ha.d")
     assert run_preflight(directory, check_host=False).keys is not None
     (directory / "authkeys").chmod(mode)
     examined = run_preflight(directory, check_host=False)
     assert examined.keys is None and examined.config is None
-    assert "authkeys error authkeys-mode" in findings(examined.problems)
+    assert "authkeys error authkeys-mode" in format_findings(examined.problems)
     assert f"chmod 600 {directory}/authkeys" in "\n".join(format_problems(examined.problems))
 
 
 def test_a_strange_word_among_resources_is_a_script_that_is_missed(tmp_path: Path) -> None:
-    directory = plant("slpcat-freebsd", tmp_path / "ha.d")
+    directory = copy_config("slpcat-freebsd", tmp_path / "ha.d")
     (directory / "haresources").write_text(f"ha1.example.com IPaddr::10.0.2.17/32/bge0 {STRANGE}\n")
     examined = run_preflight(directory)
     assert examined.config is None

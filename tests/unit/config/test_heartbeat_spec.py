@@ -14,7 +14,7 @@ from hbcore.admin.check.preflight import format_problems, run_preflight
 from hbcore.config.parsers import ha_cf, haresources
 from hbcore.config.parsers.ha_cf_directives import IGNORED, KNOWN, REJECTED, SUPPORTED
 from hbcore.model.config import MS, Severity
-from tests.support.config.invalid_configs import BASE, write
+from tests.support.config.invalid_configs import BASE, write_config
 
 # all that heartbeat 3.0.6 knows, and what it is answered with here
 HONOURS = """
@@ -35,7 +35,7 @@ stonith_host
 def said(tmp_path: Path, **changed: str) -> list[str]:
     """What check says of the base with another ha.cf, authkeys or haresources; notes are left out."""
     files = {**BASE, **{name.replace("_", "."): text for name, text in changed.items()}}
-    problems = run_preflight(write(tmp_path / "ha.d", files), check_host=False).problems
+    problems = run_preflight(write_config(tmp_path / "ha.d", files), check_host=False).problems
     return [line for line in format_problems(problems) if ": note: " not in line]
 
 
@@ -65,14 +65,14 @@ def test_what_is_known_beyond_heartbeat_was_believed_to_be_its() -> None:
 def test_helpers_are_known_by_name_whether_they_are_there_or_not(helper: str, tmp_path: Path) -> None:
     assert not Path(f"/nowhere/{helper}").exists()
     ha = BASE["ha.cf"] + f"respawn hacluster /nowhere/{helper} -x\n"
-    examined = run_preflight(write(tmp_path / "ha.d", {**BASE, "ha.cf": ha}), check_host=False)
+    examined = run_preflight(write_config(tmp_path / "ha.d", {**BASE, "ha.cf": ha}), check_host=False)
     (line,) = [line for line in format_problems(examined.problems) if line.startswith("ha.cf:10: ")]
     severity = "warning" if helper == "dopd" else "note"  # without dopd, stale DRBD data can be promoted
     assert line.startswith(f"ha.cf:10: {severity}: {helper} ") and examined.config is not None
 
 
 def test_a_nodeinfo_is_not_passed_over(tmp_path: Path) -> None:
-    directory = write(tmp_path / "ha.d", BASE)
+    directory = write_config(tmp_path / "ha.d", BASE)
     (directory / "nodeinfo").write_text("node2\n")
     told = format_problems(run_preflight(directory, check_host=False).problems)
     assert any(line.startswith("nodeinfo: warning: ") and "uname -n" in line for line in told)
@@ -150,14 +150,14 @@ def test_e2_order_and_words(text: str, line: int, word: str, tmp_path: Path) -> 
 
 def test_e2_a_number_sign_within_a_key_is_part_of_it_and_0_is_a_number(tmp_path: Path) -> None:
     text = f"# the keys\nauth 0\n0 sha256 {KEY}#{KEY}\n"
-    examined = run_preflight(write(tmp_path / "ha.d", {**BASE, "authkeys": text}), check_host=False)
+    examined = run_preflight(write_config(tmp_path / "ha.d", {**BASE, "authkeys": text}), check_host=False)
     assert examined.keys is not None and examined.keys.signing_key.secret == f"{KEY}#{KEY}".encode()
 
 
 # heartbeat looks at the read bits of group and others alone: 0620 and 0601 passed
 @pytest.mark.parametrize("mode", [0o640, 0o660, 0o620, 0o604, 0o602, 0o601, 0o644, 0o777])
 def test_e2_nobody_else_may_touch_the_keys(mode: int, tmp_path: Path) -> None:
-    directory = write(tmp_path / "ha.d", BASE)
+    directory = write_config(tmp_path / "ha.d", BASE)
     (directory / "authkeys").chmod(mode)
     examined = run_preflight(directory, check_host=False)
     (line,) = [line for line in format_problems(examined.problems) if line.startswith("authkeys")]
@@ -170,7 +170,7 @@ def test_e2_nobody_else_may_touch_the_keys(mode: int, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("mode", [0o600, 0o400])
 def test_e2_the_owner_alone_may(mode: int, tmp_path: Path) -> None:
-    directory = write(tmp_path / "ha.d", BASE)
+    directory = write_config(tmp_path / "ha.d", BASE)
     (directory / "authkeys").chmod(mode)
     assert run_preflight(directory, check_host=False).keys is not None
 
@@ -196,7 +196,7 @@ def test_e3_dotted_names_are_names_and_no_expressions(tmp_path: Path) -> None:
     """heartbeat's `node.c` is a regular expression, and selects nodeXc, too."""
     ha = BASE["ha.cf"].replace("node node1\nnode node2", "node node.c nodeXc")
     config = run_preflight(
-        write(tmp_path / "a", {**BASE, "ha.cf": ha, "haresources": "node.c 10.0.0.1\nnodexc 10.0.0.2\n"}),
+        write_config(tmp_path / "a", {**BASE, "ha.cf": ha, "haresources": "node.c 10.0.0.1\nnodexc 10.0.0.2\n"}),
         check_host=False,
     ).config
     assert config is not None
@@ -237,7 +237,7 @@ def test_the_files_of_heartbeats_own_sanity_check(tmp_path: Path) -> None:
         "authkeys": f"auth 1\n1 sha1 {KEY}\n2 md5 {KEY}\n3 crc\n",
         "haresources": "dummy IPaddr::10.253.252.251/30\n",
     }
-    examined = run_preflight(write(tmp_path / "ha.d", files), check_host=False)
+    examined = run_preflight(write_config(tmp_path / "ha.d", files), check_host=False)
     errors = [(p.location.file, p.location.line) for p in examined.problems if p.severity is Severity.ERROR]
     assert [(file, line) for file, line in errors if line != 6] == [("ha.cf", 5), ("ha.cf", 7), ("haresources", 1)]
     assert examined.keys is not None and [k.id for k in examined.keys.keys] == [1, 2, 3]

@@ -13,7 +13,7 @@ from hbcore.config.parsers import authkeys
 from hbcore.config.syntax.lines import MAX_PROBLEMS
 from hbcore.model.config import Severity
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
-from tests.support.config.invalid_configs import BASE, write
+from tests.support.config.invalid_configs import BASE, write_config
 
 HEX = "0576e27920f46d92"
 
@@ -24,7 +24,7 @@ def errors(loaded: LoadResult) -> list[tuple[str, int, str]]:
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
-    return write(tmp_path / "ha.d", BASE)
+    return write_config(tmp_path / "ha.d", BASE)
 
 
 def test_a_good_directory_loads(directory: Path) -> None:

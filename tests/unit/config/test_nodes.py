@@ -17,7 +17,7 @@ from hbcore.config import members
 from hbcore.config.load import LoadResult, load_config
 from hbcore.model.config import ClusterConfig, Severity
 from hbcore.model.heartbeat import MAX_NODES
-from tests.support.config.invalid_configs import BASE, write
+from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.paths import ROOT
 
 MCAST = "mcast eth0 225.0.0.1 694 1 0\n"
@@ -47,7 +47,7 @@ def told(loaded: LoadResult) -> list[str]:
 
 
 def read(directory: Path, given: dict[str, str], me: str | None = None) -> ClusterConfig:
-    loaded = load_config(write(directory, given), me)
+    loaded = load_config(write_config(directory, given), me)
     assert loaded.config is not None, told(loaded)
     return loaded.config
 
@@ -61,7 +61,7 @@ def test_more_nodes_than_the_engine_runs_are_refused_by_one_sentence(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, media: str, yaml: str
 ) -> None:
     monkeypatch.setattr(members, "MAX_CLUSTER_NODES", 2)
-    examined = run_preflight(write(tmp_path / "ha.d", cluster(4, yaml, media=media)), check_host=False)
+    examined = run_preflight(write_config(tmp_path / "ha.d", cluster(4, yaml, media=media)), check_host=False)
     assert examined.config is None
     assert format_problems(p for p in examined.problems if p.severity is Severity.ERROR) == [
         "ha.cf:3: error: node3 makes 4 nodes, but this version runs at most 2: remove the others"
@@ -83,7 +83,7 @@ def test_each_number_of_nodes_loads_in_one_line_or_in_many(tmp_path: Path, count
 
 @pytest.mark.usefixtures("many")
 def test_33_nodes_are_too_many(tmp_path: Path) -> None:
-    assert told(load_config(write(tmp_path / "ha.d", cluster(33)))) == [
+    assert told(load_config(write_config(tmp_path / "ha.d", cluster(33)))) == [
         "ha.cf:33: error: node33 makes 33 nodes, but this version runs at most 32: remove the others"
     ]
 
@@ -122,7 +122,7 @@ def test_the_documents_examples_are_right(tmp_path: Path) -> None:
     three, witness = examples()
     assert sorted(three) == sorted(witness) == sorted(BASE)
     for name, given in (("three", three), ("witness", witness)):
-        assert told(load_config(write(tmp_path / name, given), "node3")) == []
+        assert told(load_config(write_config(tmp_path / name, given), "node3")) == []
         problems = run_preflight(tmp_path / name, "node2", check_host=False).problems
         assert [p.code for p in problems if p.severity is not Severity.NOTE] == ["key-weak"], (
             "the key is to be replaced"
@@ -181,7 +181,7 @@ MISTAKES = {
 @pytest.mark.parametrize("name", MISTAKES)
 def test_a_mistake_is_told_once_in_its_line(tmp_path: Path, name: str) -> None:
     count, yaml, sentence = MISTAKES[name]
-    loaded = load_config(write(tmp_path / "ha.d", cluster(count, yaml)))
+    loaded = load_config(write_config(tmp_path / "ha.d", cluster(count, yaml)))
     assert told(loaded) == [sentence]
     assert (loaded.config is None) is ("error" in sentence)
 
@@ -189,8 +189,8 @@ def test_a_mistake_is_told_once_in_its_line(tmp_path: Path, name: str) -> None:
 @pytest.mark.usefixtures("many")
 def test_a_serial_line_is_for_two_nodes(tmp_path: Path) -> None:
     media = MCAST + "baud 115200\nserial /dev/ttyS0\n"
-    assert told(load_config(write(tmp_path / "two", cluster(2, media=media)))) == []
-    assert told(load_config(write(tmp_path / "three", cluster(3, media=media)))) == [
+    assert told(load_config(write_config(tmp_path / "two", cluster(2, media=media)))) == []
+    assert told(load_config(write_config(tmp_path / "three", cluster(3, media=media)))) == [
         "ha.cf:6: error: /dev/ttyS0 joins only two machines, but there are 3 nodes: write mcast or bcast, which "
         "reach all"
     ]
@@ -201,7 +201,9 @@ def test_a_faulty_line_of_a_node_does_not_make_its_groups_faulty(tmp_path: Path)
     given = cluster(3, "witness: [node2]\n", "node3 10.0.0.100/24 httpd\n")
     for name, line in (("blank", "node\u00a0node3"), ("word", "nodes node3")):
         wrong = {**given, "ha.cf": given["ha.cf"].replace("node node3", line)}
-        assert [line.partition(": ")[0] for line in told(load_config(write(tmp_path / name, wrong)))] == ["ha.cf:3"]
+        assert [line.partition(": ")[0] for line in told(load_config(write_config(tmp_path / name, wrong)))] == [
+            "ha.cf:3"
+        ]
 
 
 VOTES = "nodes need {} for a majority, so they survive no more failures than {} do: "
@@ -221,7 +223,7 @@ VOTES = "nodes need {} for a majority, so they survive no more failures than {} 
     ],
 )
 def test_an_even_number_of_votes_is_noted(tmp_path: Path, count: int, yaml: str, note: str) -> None:
-    loaded = load_config(write(tmp_path / "ha.d", cluster(count, yaml)))
+    loaded = load_config(write_config(tmp_path / "ha.d", cluster(count, yaml)))
     assert told(loaded) == [note] * bool(note) and loaded.config is not None
 
 
@@ -256,11 +258,13 @@ def test_each_node_needs_a_ucast_line(tmp_path: Path, targets: str, own: str, er
 
 @pytest.mark.usefixtures("many")
 def test_check_refuses_files_whose_ucast_lines_leave_out_a_node(tmp_path: Path) -> None:
-    directory = write(tmp_path / "ha.d", cluster(3, media="ucast eth0 10.0.0.2\n"))
+    directory = write_config(tmp_path / "ha.d", cluster(3, media="ucast eth0 10.0.0.2\n"))
     examined = run_preflight(directory, check_host=False)
     assert examined.config is None and "ucast-few" in [p.code for p in examined.problems]
     assert (
-        run_preflight(write(tmp_path / "two", cluster(2, media="ucast eth0 10.0.0.2\n")), check_host=False).config
+        run_preflight(
+            write_config(tmp_path / "two", cluster(2, media="ucast eth0 10.0.0.2\n")), check_host=False
+        ).config
         is not None
     )
 
@@ -271,7 +275,7 @@ def test_check_refuses_files_whose_ucast_lines_leave_out_a_node(tmp_path: Path) 
 @pytest.mark.usefixtures("many")
 def test_a_witness_needs_no_scripts_and_no_network_for_groups(tmp_path: Path) -> None:
     web = "node1 203.0.113.77 httpd no-such-script\n"
-    directory = write(
+    directory = write_config(
         tmp_path / "ha.d", cluster(3, "witness: [node3]\nguard: auto\n", web, MCAST.replace("eth0", "lo"))
     )
     here = {node: {p.code for p in run_preflight(directory, node).problems} for node in ("node2", "node3")}

@@ -21,7 +21,7 @@ from hbcore.config.syntax.lines import MAX_PROBLEMS
 from hbcore.config.syntax.values import ParseFailure, format_config_time, parse_time_ns
 from hbcore.model.config import MS, Media, Problem, Severity
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
-from tests.support.config.invalid_configs import BASE, MISTAKES
+from tests.support.config.invalid_configs import BASE, INVALID_CONFIGS
 
 pytestmark = pytest.mark.system
 
@@ -76,7 +76,7 @@ def test_no_text_crashes_a_parser(text: str) -> None:
 
 
 @settings(max_examples=300)
-@given(st.integers(0), st.sampled_from([BASE, *(m.files for m in MISTAKES)]), st.sampled_from(sorted(BASE)))
+@given(st.integers(0), st.sampled_from([BASE, *(m.files for m in INVALID_CONFIGS)]), st.sampled_from(sorted(BASE)))
 def test_no_mutation_of_a_file_crashes_what_reads_all(seed: int, base: dict[str, str], file: str) -> None:
     files = {**base, file: mutated(seed, base[file])}
     ha, ha_problems = ha_cf.parse(files["ha.cf"])

@@ -15,14 +15,14 @@ from hbcore.admin.check.preflight import format_problems
 from hbcore.config.syntax import values
 from hbcore.model.config import MS, SECOND, AppliedDefault, GuardMode, Severity, Timing
 from hbcore.model.timing import PROFILES
-from tests.support.config.profiles import accepted, read, told
+from tests.support.config.profiles import config_errors, parse_config, parse_valid
 
 # -- profiles ----------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("profile", PROFILES)
 def test_a_profile_gives_all_times_and_is_named(profile: str) -> None:
-    config = accepted("", f"profile: {profile}\n")
+    config = parse_valid("", f"profile: {profile}\n")
     assert config.timing == PROFILES[profile]
     assert {c.profile for c in config.applied_defaults} == {profile}
     assert [c.option for c in config.applied_defaults] == [
@@ -31,13 +31,13 @@ def test_a_profile_gives_all_times_and_is_named(profile: str) -> None:
 
 
 def test_without_one_it_is_standard() -> None:
-    assert accepted("", "").timing == PROFILES["standard"] == Timing()
-    assert {c.profile for c in accepted("", "").applied_defaults} == {"standard"}
-    assert accepted("", "").digest() == accepted("", "profile: standard\n").digest()
+    assert parse_valid("", "").timing == PROFILES["standard"] == Timing()
+    assert {c.profile for c in parse_valid("", "").applied_defaults} == {"standard"}
+    assert parse_valid("", "").digest() == parse_valid("", "profile: standard\n").digest()
 
 
 def test_the_files_may_refine_a_profile_and_say_its_own_times() -> None:
-    times = accepted("keepalive 20ms\ninitdead 30\n", "profile: fast\ntiming: {warntime: 60ms, deadping: 1}\n")
+    times = parse_valid("keepalive 20ms\ninitdead 30\n", "profile: fast\ntiming: {warntime: 60ms, deadping: 1}\n")
     fast = PROFILES["fast"]
     assert (times.timing.warntime_ns, times.timing.initdead_ns, times.timing.deadping_ns) == (
         60 * MS, 30 * SECOND, SECOND,
@@ -62,14 +62,14 @@ def test_the_files_may_refine_a_profile_and_say_its_own_times() -> None:
 def test_another_keepalive_or_deadtime_beside_a_profile_is_one_error(
     times: str, yaml: str, line: int, theirs: str
 ) -> None:
-    (text,) = told(times, yaml)
+    (text,) = config_errors(times, yaml)
     assert text.startswith(f"hbcore.yaml:{line}: error: profile ") and theirs in text
 
 
 @pytest.mark.parametrize("profile, near", [("fst", "fast"), ("Fast", "fast"), ("vn", "vm"), ("standart", "standard"),
                                            ("", "standard"), ("lan", "wan")])  # fmt: skip
 def test_an_unknown_profile_is_refused_with_the_nearest(profile: str, near: str) -> None:
-    (text,) = told("", f"profile: {profile}\n")
+    (text,) = config_errors("", f"profile: {profile}\n")
     assert text.startswith("hbcore.yaml:2: error: profile cannot be ") and f"did you mean {near}?" in text
 
 
@@ -77,31 +77,31 @@ def test_an_unknown_profile_is_refused_with_the_nearest(profile: str, near: str)
 
 
 def test_times_may_stand_in_either_file() -> None:
-    both = accepted("keepalive 200ms\n", "timing:\n  deadtime: 2\n  initdead: 20\n")
-    assert both.timing == accepted("keepalive 200ms\ndeadtime 2\ninitdead 20\n", "").timing
-    assert both.digest() == accepted("", "timing: {keepalive: 200ms, deadtime: 2, initdead: 20}\n").digest()
+    both = parse_valid("keepalive 200ms\n", "timing:\n  deadtime: 2\n  initdead: 20\n")
+    assert both.timing == parse_valid("keepalive 200ms\ndeadtime 2\ninitdead 20\n", "").timing
+    assert both.digest() == parse_valid("", "timing: {keepalive: 200ms, deadtime: 2, initdead: 20}\n").digest()
     assert [c.option for c in both.applied_defaults] == ["warntime", "deadping", "auto_failback"]
 
 
 def test_a_time_is_said_in_one_file() -> None:
-    assert told("deadtime 2\n", "timing:\n  deadtime: 2\n") == [
+    assert config_errors("deadtime 2\n", "timing:\n  deadtime: 2\n") == [
         "hbcore.yaml:3: error: deadtime already stands in ha.cf:4, and only one place can count: remove one of the two"
     ]
 
 
 def test_what_does_not_go_together_is_told_in_the_file_that_says_it() -> None:
-    (deadtime,) = told("keepalive 400ms\n", "timing: {deadtime: 500ms}\n")
+    (deadtime,) = config_errors("keepalive 400ms\n", "timing: {deadtime: 500ms}\n")
     assert deadtime.startswith("hbcore.yaml:2: error: deadtime 500ms must be more than twice keepalive 400ms")
-    (initdead,) = told("deadtime 20\n", "timing: {initdead: 10}\n")
+    (initdead,) = config_errors("deadtime 20\n", "timing: {initdead: 10}\n")
     assert initdead.startswith("hbcore.yaml:2: error: initdead 10 is shorter")
-    (deadping,) = told("deadping 100ms\n", "timing: {keepalive: 100ms}\n")
+    (deadping,) = config_errors("deadping 100ms\n", "timing: {keepalive: 100ms}\n")
     assert deadping.startswith("ha.cf:4: error: deadping 100ms")
 
 
 def test_the_figures_of_profile_fast_alone_are_refused_by_the_word_that_gives_them() -> None:
-    (text,) = told("keepalive 20ms\ndeadtime 100ms\n", "")
+    (text,) = config_errors("keepalive 20ms\ndeadtime 100ms\n", "")
     assert "deadtime 190ms or more" in text and "`profile: fast`" in text
-    assert accepted("keepalive 20ms\ndeadtime 100ms\n", "profile: fast\n").timing == PROFILES["fast"]
+    assert parse_valid("keepalive 20ms\ndeadtime 100ms\n", "profile: fast\n").timing == PROFILES["fast"]
 
 
 # -- what check offers ----------------------------------------------------------------------------------------------
@@ -131,7 +131,7 @@ def written(keepalive: int, deadtime: int, place: str) -> tuple[str, str]:
 def test_what_check_offers_is_accepted_and_nothing_else_is_wrong_then(
     keepalive: int, deadtime: int, place: str
 ) -> None:
-    config, problems = read(*written(keepalive, deadtime, place))
+    config, problems = parse_config(*written(keepalive, deadtime, place))
     errors = [p for p in problems if p.severity is Severity.ERROR]
     if not errors:
         assert config is not None
@@ -153,15 +153,15 @@ def test_what_check_offers_is_accepted_and_nothing_else_is_wrong_then(
             if name in args
         )
     for offered in [{**asked, option: time(word)} for option, word in ways] or [asked]:
-        config, problems = read(*written(offered["keepalive"], offered["deadtime"], place))
+        config, problems = parse_config(*written(offered["keepalive"], offered["deadtime"], place))
         assert problems == () and config is not None
 
 
 @pytest.mark.parametrize("deadtime", [30, 162, 169])
 def test_a_deadtime_alone_is_offered_with_the_keepalive_it_would_take(deadtime: int) -> None:
-    (said,) = [text for text in told(f"deadtime {deadtime}ms\n", "") if "deadtime" in text]
+    (said,) = [text for text in config_errors(f"deadtime {deadtime}ms\n", "") if "deadtime" in text]
     assert "170ms or more" in said
-    assert accepted("deadtime 170ms\n", "").timing.keepalive_ns == 10 * MS
+    assert parse_valid("deadtime 170ms\n", "").timing.keepalive_ns == 10 * MS
 
 
 def time(word: str) -> int:
@@ -176,7 +176,7 @@ MIXED = "node1 10.0.0.1 httpd\nnode2 10.0.0.2 mysql\nnode1 named\n"  # light, he
 
 
 def guards(yaml: str, groups: str = MIXED) -> list[GuardMode]:
-    return [g.guard for g in accepted("", yaml, groups).groups]
+    return [g.guard for g in parse_valid("", yaml, groups).groups]
 
 
 def test_a_guard_is_used_where_it_can_unless_another_is_asked_for() -> None:
@@ -201,13 +201,13 @@ def test_a_guard_is_used_where_it_can_unless_another_is_asked_for() -> None:
     ],
 )
 def test_a_guard_that_cannot_work_is_refused(yaml: str, line: int, word: str) -> None:
-    (text,) = told("", yaml, MIXED)
+    (text,) = config_errors("", yaml, MIXED)
     assert text.startswith(f"hbcore.yaml:{line}: ") and word in text and text.endswith("write `guard: auto`")
 
 
 def test_a_guard_is_part_of_the_definition() -> None:
     def digests(yaml: str) -> tuple[int, int]:
-        config = accepted("", yaml)
+        config = parse_valid("", yaml)
         return config.digest(), config.groups[0].digest()
 
     found = [digests(f"guard: {guard}\n") for guard in GuardMode]

@@ -19,12 +19,14 @@ from hbcore.sim.cluster.daemon import POWER_OFF_DELAY_NS, AgentBehavior
 from hbcore.sim.cluster.world import NetworkNoise
 from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
 from hbcore.sim.network_faults import report_carrier
-from tests.support.engine.majority import DB, Play, database, run_exclusively, running
+from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running, run_exclusively
 from tests.support.sim.health_observer import status_of
 
 GROUP = "mysqld0"
 GRACE_S, PAST_EVERY_DELAY_S = 5, 20
-PAIR, WITNESS, THREE = (with_ping_node(database(nodes, witnesses=count)) for nodes, count in ((2, 0), (3, 1), (3, 0)))
+PAIR, WITNESS, THREE = (
+    with_ping_node(database_config(nodes, witnesses=count)) for nodes, count in ((2, 0), (3, 1), (3, 0))
+)
 FENCED = {
     "two nodes": with_fence_devices(PAIR),
     "two and a witness": with_fence_devices(WITNESS),
@@ -46,35 +48,35 @@ with_fencing, every_setup = on(FENCED), on(SETUPS)
 both_policies = on({"two nodes": PAIR, "three nodes": THREE})
 
 
-def settled(config: ClusterConfig) -> Play:
-    play = Play(config)
-    assert running(play) == ["node1"]
-    play.judge.counts.clear()
+def settled(config: ClusterConfig) -> MajoritySim:
+    play = MajoritySim(config)
+    assert nodes_running(play) == ["node1"]
+    play.checker.counts.clear()
     return play
 
 
-def resets(play: Play) -> int:
-    return play.judge.counts["switched off"] + play.judge.counts["restarted by the watchdog"]
+def resets(play: MajoritySim) -> int:
+    return play.checker.counts["switched off"] + play.checker.counts["restarted by the watchdog"]
 
 
-def assert_undisturbed(play: Play) -> None:
-    assert (running(play), play.judge.counts["group-stopped"], resets(play)) == (["node1"], 0, 0)
+def assert_undisturbed(play: MajoritySim) -> None:
+    assert (nodes_running(play), play.checker.counts["group-stopped"], resets(play)) == (["node1"], 0, 0)
     assert play.owners(GROUP) == ["node1"]
 
 
-def seconds_until(play: Play, condition: Callable[[], object], limit_s: float = 30) -> float:
+def seconds_until(play: MajoritySim, condition: Callable[[], object], limit_s: float = 30) -> float:
     begun = play.world.now
     while not condition():
-        assert play.world.now - begun < limit_s * SECOND, play.judge.describe_state()
+        assert play.world.now - begun < limit_s * SECOND, play.checker.describe_state()
         run_exclusively(play, 0.05)
     return (play.world.now - begun) / SECOND
 
 
-def health_states(play: Play) -> set[str]:
+def health_states(play: MajoritySim) -> set[str]:
     return {evaluate_health(status).state for machine in play.world.machines if (status := status_of(machine))}
 
 
-def unplug(play: Play, *numbers: int) -> None:
+def unplug(play: MajoritySim, *numbers: int) -> None:
     play.world.network.interface_faults |= {(number - 1, DEVICE): "silent" for number in numbers}
 
 
@@ -124,7 +126,7 @@ def test_switch_reboot_with_a_late_port_causes_no_fencing(config: ClusterConfig,
     run_exclusively(play, 3)
     play.world.network.heal()
     run_exclusively(play, 8)
-    assert (len(running(play)), resets(play)) == (1, 0)
+    assert (len(nodes_running(play)), resets(play)) == (1, 0)
 
 
 @both_policies
@@ -139,7 +141,7 @@ def test_gateway_that_drops_pings_does_not_move_the_database(config: ClusterConf
 def test_unreachable_gateway_moves_the_database_after_the_grace_period(config: ClusterConfig) -> None:
     play = settled(config)
     play.world.network.pings_cut.add(0)
-    assert GRACE_S - 0.2 <= seconds_until(play, lambda: running(play) == ["node2"]) <= GRACE_S + 1
+    assert GRACE_S - 0.2 <= seconds_until(play, lambda: nodes_running(play) == ["node2"]) <= GRACE_S + 1
 
 
 # -- Takeover ----------------------------------------------------------------------------------------------------------
@@ -149,10 +151,10 @@ def test_unreachable_gateway_moves_the_database_after_the_grace_period(config: C
 def test_frozen_owner_is_fenced_once_after_the_grace_period(config: ClusterConfig) -> None:
     play = settled(config)
     play.node(1).freeze()
-    took_s = seconds_until(play, lambda: running(play) == ["node2"]) - POWER_OFF_DELAY_NS / SECOND
+    took_s = seconds_until(play, lambda: nodes_running(play) == ["node2"]) - POWER_OFF_DELAY_NS / SECOND
     assert GRACE_S - 0.2 <= took_s <= GRACE_S + 1
     run_exclusively(play, 6)
-    assert (running(play), resets(play)) == (["node2"], 1)
+    assert (nodes_running(play), resets(play)) == (["node2"], 1)
 
 
 @pytest.mark.parametrize("stop_s", [0.1, 10])
@@ -160,44 +162,44 @@ def test_unfenced_takeover_waits_for_the_isolated_owner_to_stop(stop_s: float) -
     play = settled(PAIR)
     play.node(1).agents[DB] = AgentBehavior(stop_ns=int(stop_s * SECOND))
     unplug(play, 1)
-    assert seconds_until(play, lambda: running(play) == ["node2"]) <= 20
+    assert seconds_until(play, lambda: nodes_running(play) == ["node2"]) <= 20
 
 
 def test_unfenced_takeover_counts_from_the_silence_of_the_machine() -> None:
     """The heartbeats fail long before the owner is isolated."""
     play = settled(PAIR)
     play.node(1).agents[DB] = AgentBehavior(stop_ns=10 * SECOND)
-    play.part(1)
+    play.partition(1)
     run_exclusively(play, 18)
     unplug(play, 1)
-    seconds_until(play, lambda: running(play) == ["node2"])
+    seconds_until(play, lambda: nodes_running(play) == ["node2"])
 
 
 def test_unfenced_takeover_honours_the_longer_grace_period_of_the_owner() -> None:
     patient = replace(PAIR, timing=replace(PAIR.timing, grace_ns=20 * SECOND))
-    play = Play(PAIR, lambda play: setattr(play.node(1), "config", patient))
+    play = MajoritySim(PAIR, lambda play: setattr(play.node(1), "config", patient))
     unplug(play, 1)
-    seconds_until(play, lambda: running(play) == ["node2"], 40)
+    seconds_until(play, lambda: nodes_running(play) == ["node2"], 40)
 
 
 def test_stop_longer_than_the_allowance_is_reported() -> None:
     play = settled(replace(PAIR, timing=replace(PAIR.timing, stop_allowance_ns=SECOND)))
     play.node(1).agents[DB] = AgentBehavior(stop_ns=2 * SECOND)
     assert play.node(1).run_command("standby", "node1") == ""
-    seconds_until(play, lambda: running(play) == ["node2"])
-    assert play.judge.counts["stop-slow"] == 1
+    seconds_until(play, lambda: nodes_running(play) == ["node2"])
+    assert play.checker.counts["stop-slow"] == 1
 
 
 def test_fenced_node_that_boots_within_the_deadtime_does_not_block_the_takeover() -> None:
     config = with_fence_devices(PAIR)
     timing = replace(config.timing, keepalive_ns=SECOND, deadtime_ns=10 * SECOND, warntime_ns=5 * SECOND)
-    play = Play(replace(config, timing=timing))
-    seconds_until(play, lambda: running(play) == ["node1"])
+    play = MajoritySim(replace(config, timing=timing))
+    seconds_until(play, lambda: nodes_running(play) == ["node1"])
     run_exclusively(play, 12)
-    play.part(1)
-    seconds_until(play, lambda: running(play) == ["node2"])
+    play.partition(1)
+    seconds_until(play, lambda: nodes_running(play) == ["node2"])
     run_exclusively(play, PAST_EVERY_DELAY_S)
-    assert (running(play), resets(play), play.node(1).powered) == (["node2"], 1, True)
+    assert (nodes_running(play), resets(play), play.node(1).powered) == (["node2"], 1, True)
 
 
 @pytest.mark.parametrize("disk_ms", [150, 1500])
@@ -206,7 +208,7 @@ def test_slow_disks_delay_an_election_without_preventing_it(disk_ms: int) -> Non
     for machine in play.world.machines:
         machine.disk_latency_ns = disk_ms * MS
     assert play.node(1).run_command("standby", "node1") == ""
-    assert seconds_until(play, lambda: running(play) == ["node2"]) <= 1 + 8 * disk_ms / 1000
+    assert seconds_until(play, lambda: nodes_running(play) == ["node2"]) <= 1 + 8 * disk_ms / 1000
 
 
 @pytest.mark.parametrize("node", [2, 3], ids=["candidate", "witness"])
@@ -215,9 +217,9 @@ def test_election_completes_as_soon_as_a_failed_disk_is_repaired(node: int) -> N
     play.node(node).disk_full = True
     play.node(1).request_shutdown()
     run_exclusively(play, 3)
-    assert running(play) == []
+    assert nodes_running(play) == []
     play.node(node).disk_full = False
-    seconds_until(play, lambda: running(play) == ["node2"], 2)
+    seconds_until(play, lambda: nodes_running(play) == ["node2"], 2)
 
 
 # -- Watchdog ----------------------------------------------------------------------------------------------------------
@@ -240,7 +242,7 @@ def test_restarting_hbcored_does_not_postpone_the_watchdog(restart_after_s: int)
     unplug(play, 1)
     run_exclusively(play, restart_after_s)
     play.node(1).kill_pulse()
-    seconds_until(play, lambda: running(play) == ["node2"])
+    seconds_until(play, lambda: nodes_running(play) == ["node2"])
     assert resets(play) == 1
 
 
@@ -251,24 +253,24 @@ def test_restarting_hbcored_does_not_postpone_the_watchdog(restart_after_s: int)
 def test_owner_that_receives_nothing_is_fenced(config: ClusterConfig) -> None:
     play = settled(config)
     play.world.network.firewalled.add(0)
-    assert seconds_until(play, lambda: running(play) == ["node2"]) >= GRACE_S
+    assert seconds_until(play, lambda: nodes_running(play) == ["node2"]) >= GRACE_S
     run_exclusively(play, PAST_EVERY_DELAY_S)
-    assert (running(play), resets(play)) == (["node2"], 1)
+    assert (nodes_running(play), resets(play)) == (["node2"], 1)
 
 
 def test_owner_that_receives_nothing_gives_up_a_non_exclusive_group() -> None:
-    play = Play(with_ping_node(build_cluster(2)))
+    play = MajoritySim(with_ping_node(build_cluster(2)))
     play.world.network.firewalled.add(0)
     play.run(10)
     assert play.owners() == ["node2"]
 
 
 def test_lost_heartbeats_and_lost_gateway_do_not_stop_a_non_exclusive_group() -> None:
-    play = Play(with_ping_node(build_cluster(2)))
-    play.part(1)
+    play = MajoritySim(with_ping_node(build_cluster(2)))
+    play.partition(1)
     play.world.network.ping_down = True
     play.run(10)
-    assert (play.owners(), play.judge.downtimes) == (["node1"], [])
+    assert (play.owners(), play.checker.downtimes) == (["node1"], [])
 
 
 @with_fencing
@@ -276,9 +278,9 @@ def test_failed_stop_leads_to_fencing(config: ClusterConfig) -> None:
     play = settled(config)
     play.node(1).agents[DB] = AgentBehavior(failing=frozenset({"stop"}))
     assert play.node(1).run_command("standby", "node1") == ""
-    seconds_until(play, lambda: running(play) == ["node2"], 10)
+    seconds_until(play, lambda: nodes_running(play) == ["node2"], 10)
     run_exclusively(play, 6)
-    assert (running(play), resets(play)) == (["node2"], 1)
+    assert (nodes_running(play), resets(play)) == (["node2"], 1)
 
 
 @pytest.mark.parametrize("fault", ["standby left", "witness left"])
@@ -288,18 +290,18 @@ def test_failed_stop_does_not_fence_an_indispensable_node(fault: str) -> None:
     assert play.node(1).run_command("standby", "node1") == ""
     play.node(2 if fault == "standby left" else 3).request_shutdown()
     run_exclusively(play, 15)
-    assert (running(play), resets(play)) == (["node1"], 0)
+    assert (nodes_running(play), resets(play)) == (["node1"], 0)
 
 
 @with_fencing
 def test_unsent_fence_is_cancelled_when_contact_returns(config: ClusterConfig) -> None:
     play = settled(with_delay(config, 4))
-    play.part(1)
-    seconds_until(play, lambda: play.judge.counts["fencing"])
+    play.partition(1)
+    seconds_until(play, lambda: play.checker.counts["fencing"])
     play.world.network.heal()
     run_exclusively(play, 10)
     assert_undisturbed(play)
-    assert (play.judge.counts["fencing"], play.judge.counts["fence-cancelled"]) == (1, 1)
+    assert (play.checker.counts["fencing"], play.checker.counts["fence-cancelled"]) == (1, 1)
 
 
 def test_unsent_fence_is_cancelled_when_the_stop_succeeds() -> None:
@@ -308,34 +310,34 @@ def test_unsent_fence_is_cancelled_when_the_stop_succeeds() -> None:
     play = settled(with_delay(replace(THREE, groups=(replace(group, resources=impatient),)), 6))
     play.node(1).agents[DB] = AgentBehavior(hanging=frozenset({"stop"}))
     assert play.node(1).run_command("standby", "node1") == ""
-    seconds_until(play, lambda: play.judge.counts["fencing-stop-failed"])
+    seconds_until(play, lambda: play.checker.counts["fencing-stop-failed"])
     play.node(1).kernel.services.discard(DB)
     assert play.node(1).run_command("group-clear", "", GROUP) == ""
     run_exclusively(play, 10)
-    assert (running(play), resets(play)) == (["node2"], 0)
+    assert (nodes_running(play), resets(play)) == (["node2"], 0)
 
 
 @with_fencing
 def test_nothing_starts_on_a_node_while_its_fence_is_in_flight(config: ClusterConfig) -> None:
     play = settled(config)
     play.node(1).freeze()
-    seconds_until(play, lambda: play.judge.counts["fencing"])
+    seconds_until(play, lambda: play.checker.counts["fencing"])
     play.node(1).kill_services()
     play.node(1).thaw()
     run_exclusively(play, 0.3)
     play.node(1).kill_daemon()  # its successor finds the database stopped
     while not resets(play):
         run_exclusively(play, 0.01)
-        assert running(play) == []
-    seconds_until(play, lambda: running(play))
+        assert nodes_running(play) == []
+    seconds_until(play, lambda: nodes_running(play))
 
 
 def test_unsent_fence_is_cancelled_when_the_fencer_loses_quorum() -> None:
     play = settled(with_delay(WITNESS, 4))
-    play.part(1)
-    seconds_until(play, lambda: play.judge.counts["fencing"])
+    play.partition(1)
+    seconds_until(play, lambda: play.checker.counts["fencing"])
     play.world.network.heal()
-    play.part(2)
+    play.partition(2)
     run_exclusively(play, 6)
     assert_undisturbed(play)
 
@@ -343,15 +345,15 @@ def test_unsent_fence_is_cancelled_when_the_fencer_loses_quorum() -> None:
 def test_two_nodes_that_have_stopped_everything_do_not_fence_each_other() -> None:
     play = settled(with_fence_devices(PAIR))
     play.world.network.switches_down.add(DEVICE)
-    play.part(1)
+    play.partition(1)
     run_exclusively(play, 10)
     play.world.network.switches_down.clear()
-    seconds_until(play, lambda: running(play))
-    assert play.judge.counts["fencing"] == 1
+    seconds_until(play, lambda: nodes_running(play))
+    assert play.checker.counts["fencing"] == 1
 
 
 def test_standby_without_carrier_does_not_fence_the_owner() -> None:
-    play = settled(with_fence_devices(database(2)))  # without a ping node
+    play = settled(with_fence_devices(database_config(2)))  # without a ping node
     play.world.network.interface_faults[1, DEVICE] = "down"
     report_carrier(play.node(2), DEVICE)
     run_exclusively(play, 8)
@@ -362,7 +364,7 @@ def test_gateway_that_fails_with_the_owner_does_not_prevent_the_takeover() -> No
     play = settled(with_fence_devices(WITNESS))
     play.world.network.ping_down = True
     play.node(1).power_off()
-    seconds_until(play, lambda: running(play) == ["node2"], 8)
+    seconds_until(play, lambda: nodes_running(play) == ["node2"], 8)
 
 
 def test_node_fenced_under_forced_quorum_stays_off() -> None:
@@ -379,16 +381,16 @@ def test_node_fenced_under_forced_quorum_stays_off() -> None:
             1, daemon.engine.plan(play.node(2).now, Command(CommandVerb.FENCE, "node3", device=True)), Actor()
         )
     )
-    seconds_until(play, lambda: running(play) == ["node2"])
+    seconds_until(play, lambda: nodes_running(play) == ["node2"])
     run_exclusively(play, 4)
     assert [machine.powered for machine in play.world.machines] == [False, True, False]
 
 
 def test_five_nodes_choose_one_fencer() -> None:
-    play = settled(with_delay(database(5), 8))
+    play = settled(with_delay(database_config(5), 8))
     play.node(1).freeze()
-    seconds_until(play, lambda: running(play) == ["node2"])
-    assert (play.judge.counts["fencing"], resets(play)) == (1, 1)
+    seconds_until(play, lambda: nodes_running(play) == ["node2"])
+    assert (play.checker.counts["fencing"], resets(play)) == (1, 1)
 
 
 def test_owner_is_fenced_when_its_last_link_fails_long_after_the_others() -> None:
@@ -396,25 +398,25 @@ def test_owner_is_fenced_when_its_last_link_fails_long_after_the_others() -> Non
     play.world.network.heartbeats_cut |= {(DEVICE, 0, 1), (DEVICE, 1, 0)}
     run_exclusively(play, 8)
     play.node(1).freeze()
-    assert seconds_until(play, lambda: running(play) == ["node2"]) >= GRACE_S
+    assert seconds_until(play, lambda: nodes_running(play) == ["node2"]) >= GRACE_S
 
 
 @on({"three nodes": THREE, "two nodes": PAIR})
 def test_node_that_answers_cannot_be_confirmed_off(config: ClusterConfig) -> None:
     play = settled(config)
-    play.part(1)
+    play.partition(1)
     run_exclusively(play, 2)
     assert play.node(2).run_command("fence", "node1") == "fence-answers"
     play.node(1).power_off()
     run_exclusively(play, 2)
     assert play.node(2).run_command("fence", "node1") == ""
-    seconds_until(play, lambda: running(play) == ["node2"], 2)
+    seconds_until(play, lambda: nodes_running(play) == ["node2"], 2)
 
 
 @on({"two and a witness": WITNESS, "three nodes": THREE})
 def test_rebooted_nodes_cannot_confirm_off_an_owner_that_answers(config: ClusterConfig) -> None:
     play = settled(config)
-    play.part(1)
+    play.partition(1)
     for number in (2, 3):
         play.node(number).power_off()
         play.node(number).boot()
@@ -430,13 +432,13 @@ def test_rebooted_nodes_cannot_confirm_off_an_owner_that_answers(config: Cluster
     play.node(1).power_off()
     run_exclusively(play, 3)
     assert play.node(2).run_command("fence", "node1") == ""
-    seconds_until(play, lambda: running(play) == ["node2"], 2)
+    seconds_until(play, lambda: nodes_running(play) == ["node2"], 2)
 
 
 @on({"two and a witness": WITNESS, "three nodes": THREE})
 def test_rebooted_node_cannot_force_quorum_while_the_owner_answers(config: ClusterConfig) -> None:
     play = settled(config)
-    play.part(2)
+    play.partition(2)
     play.node(2).power_off()
     play.node(2).boot()
     run_exclusively(play, 14)
@@ -453,7 +455,7 @@ def test_failed_move_is_not_repeated(config: ClusterConfig) -> None:
     play.node(2).agents[DB] = AgentBehavior(failing=frozenset({"start"}))
     assert play.node(1).run_command("group-move", "node2", GROUP) == ""
     run_exclusively(play, 35)  # past two backoff periods
-    assert (len(running(play)), play.judge.counts["start-failed"], play.judge.counts["moving"]) == (1, 1, 1)
+    assert (len(nodes_running(play)), play.checker.counts["start-failed"], play.checker.counts["moving"]) == (1, 1, 1)
 
 
 @both_policies
@@ -476,9 +478,9 @@ def test_failed_nodes_are_retried_with_backoff(config: ClusterConfig) -> None:
     play.node(1).kill_services()
     play.node(1).kill_daemon()
     run_exclusively(play, 25)
-    assert play.judge.counts["start-failed"] == 2 * len(config.nodes)  # at once, and after 10 s
+    assert play.checker.counts["start-failed"] == 2 * len(config.nodes)  # at once, and after 10 s
     play.node(2).agents.clear()
-    seconds_until(play, lambda: running(play) == ["node2"], 15)
+    seconds_until(play, lambda: nodes_running(play) == ["node2"], 15)
 
 
 @both_policies
@@ -489,14 +491,14 @@ def test_node_whose_monitor_failed_once_is_used_again_as_the_last_resort(config:
     resources = tuple(replace(resource, policy=policy) for resource in group.resources)
     play = settled(replace(config, groups=(replace(group, resources=resources),)))
     for number, machine in enumerate(play.world.machines, 1):
-        seconds_until(play, lambda: running(play))
+        seconds_until(play, lambda: nodes_running(play))
         run_exclusively(play, 2)  # a status is trusted only after it has reported "running"
-        assert running(play) == [f"node{number}"]
+        assert nodes_running(play) == [f"node{number}"]
         machine.kill_services()
     machine.agents[DB] = AgentBehavior(failing=frozenset({"start"}))  # the last node does not recover
-    seconds_until(play, lambda: running(play))
+    seconds_until(play, lambda: nodes_running(play))
     run_exclusively(play, PAST_EVERY_DELAY_S)
-    assert running(play) == ["node1"]
+    assert nodes_running(play) == ["node1"]
 
 
 @both_policies
@@ -504,15 +506,17 @@ def test_failback_waits_until_the_failure_has_expired(config: ClusterConfig) -> 
     (group,) = config.groups
     resources = tuple(replace(resource, policy=ResourcePolicy(forget_ns=15 * SECOND)) for resource in group.resources)
     config = replace(config, groups=(replace(group, resources=resources, failback=True),))
-    play = Play(config, lambda play: play.node(1).agents.update({DB: AgentBehavior(failing=frozenset({"start"}))}))
-    seconds_until(play, lambda: running(play) == ["node2"])
+    play = MajoritySim(
+        config, lambda play: play.node(1).agents.update({DB: AgentBehavior(failing=frozenset({"start"}))})
+    )
+    seconds_until(play, lambda: nodes_running(play) == ["node2"])
     play.node(1).agents.clear()
-    assert seconds_until(play, lambda: running(play) == ["node1"]) >= 13
+    assert seconds_until(play, lambda: nodes_running(play) == ["node1"]) >= 13
 
 
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_failback_backs_off_and_ends_whatever_displaces_the_group(nodes: int) -> None:
-    play = Play(with_ping_node(build_cluster(nodes)))
+    play = MajoritySim(with_ping_node(build_cluster(nodes)))
     waits_s = []
     for _ in range(3):
         play.world.network.pings_cut.add(0)

@@ -12,7 +12,7 @@ from hbcore.model.config import MS, SECOND
 from hbcore.model.effects import LogEvent, StoredGroup, StoredState
 from hbcore.model.events import OperationOutcome, ProbeFinished, ProbeReply
 from hbcore.model.heartbeat import GroupRunState, NodeMode, OwnershipState
-from tests.support.engine.single_node import KNOWN, PEERS, Lone, owner, standby
+from tests.support.engine.single_node import KNOWN_PEER, PEER_MAC, SingleNode, non_owner_node, owner_node
 from tests.support.engine.two_nodes import PING, VIP
 
 # -- the peer ----------------------------------------------------------------------------------------------------------
@@ -23,8 +23,8 @@ from tests.support.engine.two_nodes import PING, VIP
     [("none", 0, False), ("none", 1, True), ("same", 0, False), ("same", 1, False), ("other", 0, True)],
 )
 def test_who_said_nothing_of_its_files_defines_nothing_differently(has: str, config: int, differs: bool) -> None:
-    lone = Lone()
-    heard = lone.beat(digest=7 if has == "other" else None)
+    lone = SingleNode()
+    heard = lone.heartbeat(digest=7 if has == "other" else None)
     words = replace(heard.heartbeat.report, config_digest=config)
     if has == "none":
         words = replace(words, groups=())
@@ -34,14 +34,14 @@ def test_who_said_nothing_of_its_files_defines_nothing_differently(has: str, con
 
 
 def test_a_first_claim_of_all_begins_at_one() -> None:
-    lone = Lone(stored=StoredState())
+    lone = SingleNode(stored=StoredState())
     while not lone.group.is_owner:
         lone.run(100)
     assert lone.group.ownership.epoch == 1
 
 
 def test_a_machine_that_cannot_be_asked_counts_as_alive_and_an_answer_for_a_deadtime() -> None:
-    lone = standby()
+    lone = non_owner_node()
     state, probing = lone.engine.state, lone.group.address_probe
 
     def machine() -> bool | None:
@@ -74,21 +74,21 @@ def test_a_machine_that_cannot_be_asked_counts_as_alive_and_an_answer_for_a_dead
 def test_the_peer_is_told_otherwise_heard_by_name_and_on_its_way_to_lost_not_as_one_way(
     mode: NodeMode, two_way: bool, codes: list[str]
 ) -> None:
-    lone = standby()
-    lone.out.clear()
+    lone = non_owner_node()
+    lone.effects.clear()
     lone.run(
         600 if two_way else 2600,
-        lone.beat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED, mode=mode, two_way=two_way),
+        lone.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED, mode=mode, two_way=two_way),
     )
     lone.run(700)
-    told = [n for n in lone.out if isinstance(n, LogEvent) and n.code.startswith("peer-")]
+    told = [n for n in lone.effects if isinstance(n, LogEvent) and n.code.startswith("peer-")]
     assert [n.code for n in told] == codes and {n.about for n in told} == {"node1"}
 
 
 @pytest.mark.parametrize(("ms", "settled"), [(80, False), (100, True)])
 def test_who_is_lost_for_long_is_settled(ms: int, settled: bool) -> None:
-    lone = owner()
-    lone.run(500, lone.beat(epoch=4))
+    lone = owner_node()
+    lone.run(500, lone.heartbeat(epoch=4))
     silent_from = lone.engine.state.peer.lost_at_ns() - 500 * MS
     lone.run((silent_from + lone.engine.state.lease.settled_ns - lone.now) // MS - 100 + ms)
     assert lone.group.settled is settled
@@ -96,24 +96,28 @@ def test_who_is_lost_for_long_is_settled(ms: int, settled: bool) -> None:
 
 def test_an_answer_from_before_it_was_mine_was_the_owners() -> None:
     for before_ns, stops in ((1, False), (0, True)):
-        lone = owner()
+        lone = owner_node()
         lone.group.address_probe.pending_id = 77
         begun_ns = lone.group.ownership.persist_requested_ns - before_ns
-        lone.step(ProbeFinished(77, begun_ns, lone.now, (ProbeReply(VIP, PEERS, True),)))
+        lone.step(ProbeFinished(77, begun_ns, lone.now, (ProbeReply(VIP, PEER_MAC, True),)))
         assert ("peer-answers" in lone.codes) is stops
 
 
 # -- what the table is asked -------------------------------------------------------------------------------------------
 
 
-def inputs(lone: Lone) -> DecisionInputs:
+def inputs(lone: SingleNode) -> DecisionInputs:
     return lone.engine.state.decision_inputs(lone.group, lone.now)
 
 
 def test_who_has_the_right_and_who_was_given_it() -> None:
-    assert inputs(owner()).has_ownership and not inputs(standby()).has_ownership and not inputs(owner()).peer_released
-    lone = Lone(status=OperationOutcome.UNKNOWN)  # else it had taken it at once
-    lone.run(100, lone.beat(OwnershipState.RELEASED, 9))
+    assert (
+        inputs(owner_node()).has_ownership
+        and not inputs(non_owner_node()).has_ownership
+        and not inputs(owner_node()).peer_released
+    )
+    lone = SingleNode(status=OperationOutcome.UNKNOWN)  # else it had taken it at once
+    lone.run(100, lone.heartbeat(OwnershipState.RELEASED, 9))
     assert inputs(lone).peer_released and not inputs(lone).has_ownership
     assert not inputs(lone).in_hold_off
     lone.group.ownership.hold_off_until_ns = lone.now + 1
@@ -127,20 +131,20 @@ def test_who_has_the_right_and_who_was_given_it() -> None:
 def test_of_two_rights_the_higher_epoch_counts_and_of_equal_ones_the_node_where_it_is_at_home(
     me: int, epoch: int, knows: bool, outranks: bool
 ) -> None:
-    lone = Lone(stored=replace(KNOWN, groups=(StoredGroup("web", 4, assigned=True),)), me=me)
-    lone.step(lone.beat(OwnershipState.CLAIMS, epoch, two_way=False))
+    lone = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),)), index=me)
+    lone.step(lone.heartbeat(OwnershipState.CLAIMS, epoch, two_way=False))
     i = inputs(lone)
     assert (i.peer_claims, i.peer_knows_epoch, i.peer_outranks) == (True, knows, outranks)
 
 
 def test_of_whom_nothing_is_heard_no_right_is_known() -> None:
-    lone = Lone(stored=replace(KNOWN, groups=(StoredGroup("web", 1, assigned=True),)))
+    lone = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 1, assigned=True),)))
     assert not inputs(lone).peer_knows_epoch and inputs(lone).peer_mac_known
-    assert not inputs(Lone(stored=StoredState())).peer_mac_known
+    assert not inputs(SingleNode(stored=StoredState())).peer_mac_known
 
 
 def test_the_peers_machine_and_a_neighbour_count_from_when_they_were_asked() -> None:
-    lone = owner()
+    lone = owner_node()
     probing, lease_ns = lone.group.address_probe, lone.engine.state.lease.lease_ns
     found = []
     for asked_ns in (0, lone.now - lease_ns - 1, lone.now - lease_ns, lone.now):
@@ -155,7 +159,7 @@ def test_the_peers_machine_and_a_neighbour_count_from_when_they_were_asked() -> 
 
 
 def test_the_network_is_proved_by_the_control_or_in_suspension_by_a_neighbour() -> None:
-    lone = owner()
+    lone = owner_node()
     state, group = lone.engine.state, lone.group
     control = state.connectivity[PING]
     control.last_success_ns, group.address_probe.neighbour_seen_ns = lone.now - 100 * MS, lone.now - 50 * MS
@@ -169,7 +173,7 @@ def test_the_network_is_proved_by_the_control_or_in_suspension_by_a_neighbour() 
 
 
 def test_a_neighbours_answer_counts_for_four_rounds() -> None:
-    lone = owner()
+    lone = owner_node()
     found = []
     for asked_ns in (0, lone.now - NEIGHBOUR_FRESH_NS - 1, lone.now - NEIGHBOUR_FRESH_NS, lone.now):
         lone.group.address_probe.neighbour_seen_ns = asked_ns
@@ -178,7 +182,7 @@ def test_a_neighbours_answer_counts_for_four_rounds() -> None:
 
 
 def test_a_control_is_steady_from_when_it_is_first_asked_at_the_earliest() -> None:
-    lone = Lone(asked_ms=10)
+    lone = SingleNode(ping_age_ms=10)
     control = lone.engine.state.connectivity[PING]
     assert control.is_ok(lone.now) and not control.is_steady(lone.now)
     assert not inputs(lone).connectivity_stable
@@ -190,14 +194,14 @@ def test_a_control_is_steady_from_when_it_is_first_asked_at_the_earliest() -> No
 
 
 def test_at_rest_it_goes_by_what_both_had_last_and_by_its_own_again_when_they_agree() -> None:
-    lone = standby()
+    lone = non_owner_node()
     written = lone.group.configured
     both = replace(written, resources=written.resources[:1])
     lone.group.last_shared = both
     assert (lone.group.to_stored().last_shared, lone.group.to_stored().active_definition) == (both, None)
-    beat = lone.beat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED, digest=7)
+    beat = lone.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED, digest=7)
     lone.step(beat)
-    assert lone.group.definition == both and not lone.ran("status")[2:], "it knows all that is left"
+    assert lone.group.definition == both and not lone.resources_run("status")[2:], "it knows all that is left"
     assert (
         lone.group.to_stored().active_definition == both
         and lone.group.environment.problem == Blocker.HOST_NOT_INSPECTED
@@ -206,13 +210,15 @@ def test_at_rest_it_goes_by_what_both_had_last_and_by_its_own_again_when_they_ag
     lone.step(beat)
     assert lone.group.definition == both, "not in the middle of something"
     lone.group.lifecycle.resources[0].op, lone.slow = 0, True
-    lone.step(lone.beat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
-    assert lone.group.definition == written and lone.ran("status")[2:] == ["httpd"], "what is new is asked about"
+    lone.step(lone.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
+    assert lone.group.definition == written and lone.resources_run("status")[2:] == ["httpd"], (
+        "what is new is asked about"
+    )
 
 
 @pytest.mark.parametrize("agreed", [False, True])
 def test_files_that_differ_keep_a_group_from_starting_unless_both_had_something(agreed: bool) -> None:
-    lone = Lone(stored=StoredState())
-    lone.run(100, lone.beat(OwnershipState.RELEASED, 4, digest=7))
+    lone = SingleNode(stored=StoredState())
+    lone.run(100, lone.heartbeat(OwnershipState.RELEASED, 4, digest=7))
     lone.group.last_shared = lone.group.configured if agreed else None
     assert lone.engine.state.find_local_blocker(lone.group, lone.now) == ("" if agreed else "config-differs")

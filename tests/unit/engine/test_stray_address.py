@@ -7,7 +7,7 @@ import pytest
 from hbcore.model.config import SECOND
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
-from tests.support.engine.majority import DB, Play, database, run_exclusively, running
+from tests.support.engine.majority import DB, MajoritySim, database_config, nodes_running, run_exclusively
 
 GROUP = "mysqld0"
 
@@ -20,40 +20,40 @@ def start_by_hand(machine: SimMachine) -> None:
 
 
 @pytest.fixture(params=[(2, 0), (3, 1), (3, 0)], ids=["two nodes", "two and a witness", "three nodes"])
-def play(request: pytest.FixtureRequest) -> Play:
+def play(request: pytest.FixtureRequest) -> MajoritySim:
     nodes, witnesses = request.param
-    return Play(database(nodes, witnesses=witnesses))
+    return MajoritySim(database_config(nodes, witnesses=witnesses))
 
 
-def stop_group(play: Play) -> None:
+def stop_group(play: MajoritySim) -> None:
     assert play.node(1).run_command("group-stop", group=GROUP) == ""
     play.run(2)  # past the hold-off, so that node1 starts the group again
 
 
-def test_copy_of_a_stopped_group_is_stopped_before_the_group_starts(play: Play) -> None:
+def test_copy_of_a_stopped_group_is_stopped_before_the_group_starts(play: MajoritySim) -> None:
     stop_group(play)
     start_by_hand(play.node(2))
     play.world.run(1)
     assert play.node(1).run_command("group-start", group=GROUP) == ""
     run_exclusively(play, 2)
-    assert running(play) == ["node1"]
+    assert nodes_running(play) == ["node1"]
 
 
-def test_copy_is_stopped_while_the_owner_is_starting(play: Play) -> None:
+def test_copy_is_stopped_while_the_owner_is_starting(play: MajoritySim) -> None:
     stop_group(play)
     play.node(1).agents[DB] = AgentBehavior(start_ns=2 * SECOND)
     assert play.node(1).run_command("group-start", group=GROUP) == ""
     play.run(0.2)
     start_by_hand(play.node(2))
     play.world.run(5)
-    assert running(play) == ["node1"]
+    assert nodes_running(play) == ["node1"]
 
 
-def test_copy_is_stopped_once_the_owner_is_heard_again(play: Play) -> None:
-    play.part(1)
+def test_copy_is_stopped_once_the_owner_is_heard_again(play: MajoritySim) -> None:
+    play.partition(1)
     play.run(2)
     start_by_hand(play.node(2))
     play.world.run(1)
     play.world.network.heal()
     play.world.run(3)
-    assert running(play) == ["node1"]
+    assert nodes_running(play) == ["node1"]

@@ -22,7 +22,7 @@ from hbtui.views.rows import Row, ViewContext, event_rows, group_rows, node_rows
 from hbtui.views.sparkline import BUCKET_S, LOST_SAMPLE, MAX_BUCKETS, SampleSeries, render_sparkline, scale_step
 from hbtui.views.wrap import wrap_runs
 from screens.dialogs.plan import is_effect_done
-from tests.support.tui.memory_cluster import ONE, TWO, Cluster, many, troubled, two_nodes
+from tests.support.tui.memory_cluster import NODE1, NODE2, FakeCluster, degraded_status, healthy_status, large_status
 
 
 def text_of(rows: list[Row]) -> list[str]:
@@ -85,18 +85,19 @@ def test_a_timing_in_a_status_is_read_back() -> None:
 
 
 def test_short_names_only_where_they_stay_distinct() -> None:
-    assert formatting.build_short_names([ONE, TWO]) == {ONE: "node1", TWO: "node2"}
+    assert formatting.build_short_names([NODE1, NODE2]) == {NODE1: "node1", NODE2: "node2"}
     assert formatting.build_short_names(["a.x", "a.y"]) == {"a.x": "a.x", "a.y": "a.y"}
     assert formatting.build_short_names(["10.0.0.1", "10.0.0.2"]) == {"10.0.0.1": "10.0.0.1", "10.0.0.2": "10.0.0.2"}
     assert formatting.build_short_names(["n1", "n2"]) == {"n1": "n1", "n2": "n2"}
 
 
 def test_sentences_take_short_names_only_for_whole_names() -> None:
-    short = formatting.build_short_names([ONE, TWO])
+    short = formatting.build_short_names([NODE1, NODE2])
     assert (
-        formatting.shorten_node_names(f"{ONE}: run `hbctl online {TWO}`.", short) == "node1: run `hbctl online node2`."
+        formatting.shorten_node_names(f"{NODE1}: run `hbctl online {NODE2}`.", short)
+        == "node1: run `hbctl online node2`."
     )
-    for kept in (f"my{ONE}", f"www.{ONE}", f"{ONE}-old", f"x-{ONE}", "node1"):
+    for kept in (f"my{NODE1}", f"www.{NODE1}", f"{NODE1}-old", f"x-{NODE1}", "node1"):
         assert formatting.shorten_node_names(kept, short) == kept
     assert formatting.shorten_node_names("a.x and a.y", formatting.build_short_names(["a.x", "a.y"])) == "a.x and a.y"
 
@@ -129,7 +130,7 @@ def test_any_text_is_a_filter(text: str) -> None:
 
 
 def test_a_group_stays_with_the_resource_that_matches() -> None:
-    status = many(4, 6, 3)
+    status = large_status(4, 6, 3)
     rows = group_rows(status, ViewContext(UNICODE, row_filter=filter.parse("res-002-1")))
     assert [row.key for row in rows if not row.is_note] == ["group:group-002", "resource:group-002/res-002-1"]
 
@@ -159,7 +160,7 @@ def test_wrap_hangs_under_the_label() -> None:
 
 
 def test_rows_of_the_healthy_cluster() -> None:
-    status, view = two_nodes(), ViewContext(UNICODE, width=56)
+    status, view = healthy_status(), ViewContext(UNICODE, width=56)
     nodes = text_of(node_rows(status, view))
     assert nodes[0].startswith("✔ node1") and "self" in nodes[0]
     assert "two-way" in nodes[1] and "✔ eth0 mcast up" in nodes[2] and "0.4 ms" in nodes[2]
@@ -167,17 +168,17 @@ def test_rows_of_the_healthy_cluster() -> None:
     groups = text_of(group_rows(status, view))
     assert groups[0].startswith("▾ ✔ 192.168.100.100 started node1") and groups[0].endswith("3h07m")
     assert "httpd started node1" in groups[2] and "comes first in haresources" in groups[3]
-    assert group_rows(status, view) == group_rows(two_nodes(status.at), view), "equal input, equal rows"
+    assert group_rows(status, view) == group_rows(healthy_status(status.at), view), "equal input, equal rows"
 
 
 def test_a_moved_group_shows_home_and_pin() -> None:
-    rows = text_of(group_rows(troubled(), ViewContext(UNICODE, width=56)))
+    rows = text_of(group_rows(degraded_status(), ViewContext(UNICODE, width=56)))
     assert "node2 ⇄ node1" in rows[0]
     assert "pinned to node2 by root until 2026-11-22 17:00" in rows[1]
 
 
 def test_folded_groups_show_one_row_unless_something_is_wrong() -> None:
-    status = many(2, 3, 4)
+    status = large_status(2, 3, 4)
     assert len(group_rows(status, ViewContext(UNICODE, is_folded=lambda name: True))) == 3
     broken = msgspec.structs.replace(
         status.groups[0], state="blocked", why=[Message(code="w", text="fence or confirm")]
@@ -188,13 +189,13 @@ def test_folded_groups_show_one_row_unless_something_is_wrong() -> None:
 
 
 def test_keys_of_rows_are_unique() -> None:
-    for status in (two_nodes(), troubled(), many(5, 9, 3)):
+    for status in (healthy_status(), degraded_status(), large_status(5, 9, 3)):
         view = ViewContext(UNICODE)
         for rows in (node_rows(status, view), group_rows(status, view)):
             assert len({row.key for row in rows}) == len(rows)
-    cluster = Cluster(two_nodes())
+    cluster = FakeCluster(healthy_status())
     for _ in range(3):
-        cluster.say("link", "again")
+        cluster.emit_event("link", "again")
     assert len({row.key for row in event_rows(cluster.log, ViewContext(UNICODE), [])}) == 4
 
 
@@ -224,10 +225,10 @@ def test_every_glyph_is_one_cell(glyphs: Glyphs) -> None:
 # --- detail and protection ---
 
 
-@pytest.mark.parametrize("make", [two_nodes, troubled])
+@pytest.mark.parametrize("make", [healthy_status, degraded_status])
 def test_every_row_has_a_detail(make: object) -> None:
     status: ClusterStatus = make()  # type: ignore[operator]
-    cluster, view = Cluster(status), ViewContext(UNICODE)
+    cluster, view = FakeCluster(status), ViewContext(UNICODE)
     rows = [*node_rows(status, view), *group_rows(status, view), *event_rows(cluster.log, view, [])]
     for row in rows:
         if not row.is_note:
@@ -239,12 +240,12 @@ def test_every_row_has_a_detail(make: object) -> None:
 
 def test_protection_spells_out_holes_and_our_values() -> None:
     said = "\n".join(
-        "".join(t for t, _ in line) for line in detail.render_protection(two_nodes(), ViewContext(UNICODE))
+        "".join(t for t, _ in line) for line in detail.render_protection(healthy_status(), ViewContext(UNICODE))
     )
     for wanted in ("classic: ", "H1:", "H7:", "keepalive 100 ms (heartbeat 1 s)", "deadtime 500 ms", "mcast eth0"):
         assert wanted in said
-    bare = msgspec.structs.replace(two_nodes(), values=[], protection=msgspec.structs.replace(
-        two_nodes().protection, level="full", holes=[]))  # fmt: skip
+    bare = msgspec.structs.replace(healthy_status(), values=[], protection=msgspec.structs.replace(
+        healthy_status().protection, level="full", holes=[]))  # fmt: skip
     assert "no known hole" in str(detail.render_protection(bare, ViewContext(UNICODE)))
 
 
@@ -252,7 +253,7 @@ def test_protection_spells_out_holes_and_our_values() -> None:
 
 
 def test_freshness_in_words() -> None:
-    source = StatusSource("x", phase="live", status=two_nodes(), received_at=100.0)
+    source = StatusSource("x", phase="live", status=healthy_status(), received_at=100.0)
     assert header.describe_freshness(source, 100.3) == ("live", "ok")
     assert header.describe_freshness(source, 102.9)[0] == "live 2.9 s"
     assert header.describe_freshness(source, 104.2) == ("stale 4.2 s", "alarm")
@@ -267,9 +268,9 @@ def test_freshness_in_words() -> None:
 @pytest.mark.parametrize("width", [12, 40, 60, 80, 100, 120, 200])
 def test_the_age_is_never_dropped_from_the_top_line(width: int) -> None:
     source = StatusSource(
-        "x", phase="live", role="operator", node=ONE, transport="ssh", status=two_nodes(), received_at=100.0
+        "x", phase="live", role="operator", node=NODE1, transport="ssh", status=healthy_status(), received_at=100.0
     )
-    other = StatusSource("y", phase="lost", node=TWO, retry_at=200.0)
+    other = StatusSource("y", phase="lost", node=NODE2, retry_at=200.0)
     runs = header.render_top_line([source, other], source, 100.3, 0.0, UNICODE, width)
     text = "".join(t for t, _ in runs)
     assert "live" in text
@@ -282,15 +283,15 @@ def test_the_age_is_never_dropped_from_the_top_line(width: int) -> None:
 @pytest.mark.parametrize("width", range(60, 130))
 def test_the_other_nodes_keep_their_distance(width: int) -> None:
     source = StatusSource(
-        "x", phase="live", role="admin", node=ONE, transport="local", status=two_nodes(), received_at=100.0
+        "x", phase="live", role="admin", node=NODE1, transport="local", status=healthy_status(), received_at=100.0
     )
-    other = StatusSource("y", phase="live", role="admin", node=TWO, status=two_nodes(), received_at=100.0)
+    other = StatusSource("y", phase="live", role="admin", node=NODE2, status=healthy_status(), received_at=100.0)
     text = "".join(t for t, _ in header.render_top_line([source, other], source, 100.3, 0.0, UNICODE, width))
     assert "ADMIN" not in text or "  ADMIN" in text, text
 
 
 def test_alarms_worst_first_and_counted() -> None:
-    base = troubled()
+    base = degraded_status()
     quiet = msgspec.structs.replace(base.alarms[0], text="quiet", severity="warning", since=base.at)
     status = msgspec.structs.replace(base, alarms=[quiet, quiet, *base.alarms])
     lines = ["".join(t for t, _ in line) for line in header.render_alarm_lines(status, UNICODE, 0.0, 1, 80)]
@@ -301,17 +302,17 @@ def test_alarms_worst_first_and_counted() -> None:
 
 
 def test_effects_are_done_when_the_status_shows_them() -> None:
-    status = two_nodes()
+    status = healthy_status()
     group: GroupStatus = status.groups[0]
     stop, start = (
-        PlannedEffect(kind="stop", subject=group.name, node=ONE),
-        PlannedEffect(kind="start", subject=group.name, node=TWO),
+        PlannedEffect(kind="stop", subject=group.name, node=NODE1),
+        PlannedEffect(kind="start", subject=group.name, node=NODE2),
     )
-    move = PlannedEffect(kind="move", subject=group.name, node=ONE, to=TWO)
+    move = PlannedEffect(kind="move", subject=group.name, node=NODE1, to=NODE2)
     assert [is_effect_done(e, status) for e in (stop, start, move)] == [False, False, False]
-    on_two = msgspec.structs.replace(status, groups=[msgspec.structs.replace(group, node=TWO)])
+    on_two = msgspec.structs.replace(status, groups=[msgspec.structs.replace(group, node=NODE2)])
     assert [is_effect_done(e, on_two) for e in (stop, start, move)] == [True, True, True]
-    unknown = msgspec.structs.replace(status, groups=[msgspec.structs.replace(group, state="unknown", node=TWO)])
+    unknown = msgspec.structs.replace(status, groups=[msgspec.structs.replace(group, state="unknown", node=NODE2)])
     assert is_effect_done(move, unknown) is False, "unknown is not started"
     assert is_effect_done(PlannedEffect(kind="rule", subject=group.name), status) is None
 
@@ -332,17 +333,17 @@ def test_ids_are_unique_and_keys_do_not_clash_or_get_eaten() -> None:
 
 
 def test_stale_status_is_unknown_and_the_history_bar_uses_a_live_source() -> None:
-    dead = StatusSource("x", phase="lost", node=ONE, status=two_nodes(), received_at=50.0)
-    live = StatusSource("y", phase="live", node=TWO, status=troubled(), received_at=100.0)
+    dead = StatusSource("x", phase="lost", node=NODE1, status=healthy_status(), received_at=50.0)
+    live = StatusSource("y", phase="live", node=NODE2, status=degraded_status(), received_at=100.0)
     assert header.describe_health(dead, 100.3)[1] == "UNKNOWN"
-    ((text, _),) = header.render_history_line([dead, live], two_nodes(), 100.3, 0.0, 200)
+    ((text, _),) = header.render_history_line([dead, live], healthy_status(), 100.3, 0.0, 200)
     assert header.describe_health(live, 100.3)[1] in text and "OK" not in text
 
 
 def test_alarms_of_other_nodes_are_listed_when_the_source_is_stale() -> None:
-    other = msgspec.structs.replace(troubled(), node=TWO)
-    opinions = NodeViewSet(polled_peers={TWO: PeerPollState(TWO, build_node_view(other, 100.0))})
-    dead = StatusSource("x", phase="lost", node=ONE, status=two_nodes(), received_at=50.0)
+    other = msgspec.structs.replace(degraded_status(), node=NODE2)
+    opinions = NodeViewSet(polled_peers={NODE2: PeerPollState(NODE2, build_node_view(other, 100.0))})
+    dead = StatusSource("x", phase="lost", node=NODE1, status=healthy_status(), received_at=50.0)
     known = opinions.list_alarms(StatusStore({"x": dead}), dead, 100.3)
     assert [one.alarm.code for one in known] == [alarm.code for alarm in other.alarms] != []
-    assert TWO in known[0].alarm.text
+    assert NODE2 in known[0].alarm.text

@@ -7,13 +7,13 @@ from msgspec.structs import replace
 
 from hbcore.ipc import protocol
 from hbcore.model.events import HeartbeatReceived
-from tests.support.links.heartbeats import RULE, YOUNG, with_rules
+from tests.support.links.heartbeats import OVERRIDE, SAMPLE_HEARTBEAT, with_overrides
 
 
 def test_a_heartbeat_without_news_brings_the_same_report_again() -> None:
-    first = HeartbeatReceived("eth0", 10**15, YOUNG, 10**15 - 5, rtt_ns=3)
-    again = replace(first, at_ns=10**15 + 7, duplicate=True, heartbeat=replace(YOUNG, ping_ages_ms=(8,)))
-    news = replace(first, heartbeat=with_rules(RULE))
+    first = HeartbeatReceived("eth0", 10**15, SAMPLE_HEARTBEAT, 10**15 - 5, rtt_ns=3)
+    again = replace(first, at_ns=10**15 + 7, duplicate=True, heartbeat=replace(SAMPLE_HEARTBEAT, ping_ages_ms=(8,)))
+    news = replace(first, heartbeat=with_overrides(OVERRIDE))
     got = []
     for event in (first, again, news, first):
         packet = protocol.encode(event)

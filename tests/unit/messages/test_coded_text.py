@@ -20,7 +20,7 @@ from hbcore.daemon.event_log import EventLog
 from hbcore.messages import CATALOG, format_message, i18n
 from hbcore.messages.coded_text import MAX_DEPTH, MAX_SIZE, MessageRef, coded, join_reasons, ref_of, render
 from hbcore.model.effects import LogEvent
-from tests.support.api.memory_backend import status
+from tests.support.api.memory_backend import sample_status
 
 T = TypeVar("T")
 ZH = {"LANG": "zh_CN.UTF-8"}
@@ -53,7 +53,9 @@ def test_translation_does_not_depend_on_the_senders_wording(monkeypatch: pytest.
 
 def test_only_messages_are_translated() -> None:
     link = schema.LinkStatus(name="eth0", peer="late", state="late", rtt_ms=None, reason=coded("link-is-late"))
-    assert receive(replace(status(), links=[link])).links == [replace(link, reason="最近一次心跳已晚于 warntime")]
+    assert receive(replace(sample_status(), links=[link])).links == [
+        replace(link, reason="最近一次心跳已晚于 warntime")
+    ]
     assert translate(link) is link
 
 
@@ -96,7 +98,7 @@ def test_error_from_a_server_is_translated_and_sanitized() -> None:
 def test_alert_is_translated_by_the_process_that_sends_it() -> None:
     alarm = schema.Alarm(code="alarm-lost", text=coded("alarm-lost", node="node2"), since=1.0)
     stored = msgspec.json.encode(
-        compose_alert(Incident("node2", 1.0, 1.0, (alarm,)), replace(status(), node="a", groups=[]))
+        compose_alert(Incident("node2", 1.0, 1.0, (alarm,)), replace(sample_status(), node="a", groups=[]))
     )
     with i18n.use_language(ZH):
         title, body = delivery.merge_messages([msgspec.json.decode(stored, type=AlertMessage)], 0, 0.0)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from hbcore.model.config import MS, GroupDef, GuardMode, LinkConfig, Media, Resource, Timing
-from tests.support.engine.two_nodes import config
+from tests.support.engine.two_nodes import two_node_config
 
 
 def test_group_digests_are_distinct_and_fit_32_bits() -> None:
@@ -14,7 +14,7 @@ def test_group_digests_are_distinct_and_fit_32_bits() -> None:
 
 
 def test_what_must_be_equal_changes_it_and_nothing_else() -> None:
-    one = config()
+    one = two_node_config()
     (web,) = one.groups
     asked = replace(web, guard=GuardMode.REQUIRED)
     others = (
@@ -29,7 +29,7 @@ def test_what_must_be_equal_changes_it_and_nothing_else() -> None:
 
 
 def test_who_runs_groups_and_who_only_votes() -> None:
-    two = config()
+    two = two_node_config()
     assert (two.uses_majority, two.resource_nodes, two.peers_of("node1")) == (False, two.nodes, ("node2",))
     four = replace(two, nodes=("d", "a", "c", "b"), witnesses=("c", "a"))
     assert (four.uses_majority, four.resource_nodes, four.peers_of("a")) == (True, ("d", "b"), ("d", "c", "b"))

@@ -15,7 +15,7 @@ import pytest
 from hbcore.admin.check import mounts
 from hbcore.agents import metadata, ocf
 from hbcore.config.load import load_config
-from tests.support.config.invalid_configs import BASE, write
+from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.paths import ROOT
 
 CHECK = [sys.executable, "-m", "hbcore.cli.hbctl", "check", "--node", "node1"]
@@ -36,7 +36,7 @@ def check(directory: Path, machine: str = "") -> list[str]:
 
 
 def one_group(tmp_path: Path, resources: str) -> Path:
-    return write(tmp_path / "ha.d", {**BASE, "haresources": f"node1 192.168.100.100/24/eth0 {resources}\n"})
+    return write_config(tmp_path / "ha.d", {**BASE, "haresources": f"node1 192.168.100.100/24/eth0 {resources}\n"})
 
 
 @pytest.mark.needs("ip", "unshare")
@@ -104,7 +104,7 @@ def test_a_disk_that_two_machines_would_write_to(tmp_path: Path) -> None:
     groups = "".join(
         f"node1 10.0.0.{n} Filesystem::{device}::/srv/x::ext4\n" for n, device in ((1, disk), (2, "/none"))
     )
-    config = load_config(write(tmp_path / "ha.d", {**BASE, "haresources": groups})).config
+    config = load_config(write_config(tmp_path / "ha.d", {**BASE, "haresources": groups})).config
     assert config is not None
     fstab = tmp_path / "fstab"
     for options, codes in (("defaults", ["disk-at-boot"]), ("defaults,noauto", [])):
@@ -127,7 +127,7 @@ def test_a_file_system_that_is_none(tmp_path: Path, kind: str, told: tuple[str, 
     kinds = mounts.list_supported_fstypes(proc, modules, helpers)
     assert kinds == {"sysfs", "ext4", "erofs", "beegfs"}
     group = f"node1 10.0.0.1 Filesystem::/dev/null::/srv/x::{kind}\n"
-    config = load_config(write(tmp_path / "ha.d", {**BASE, "haresources": group})).config
+    config = load_config(write_config(tmp_path / "ha.d", {**BASE, "haresources": group})).config
     assert config is not None
     found = [(one.code, dict(one.args)["near"]) for one in mounts.find_problems(config, tmp_path / "fstab", kinds)]
     assert found == ([told] if told else [])
@@ -153,6 +153,6 @@ def test_each_agent_is_asked_what_it_says_of_its_parameters(tmp_path: Path, reso
 def test_one_run_tells_mistakes_of_form_and_what_lies_behind_them(tmp_path: Path) -> None:
     groups = "node1 192.168.100.100/24/eth9 Filesystem::/dev/null::/srv/x::etc4 htpd\n"
     files = {**BASE, "ha.cf": BASE["ha.cf"].replace("deadtime 500ms", "deadtime 500xs"), "haresources": groups}
-    told = "\n".join(check(write(tmp_path / "ha.d", files), "ip addr add 192.168.100.11/24 dev eth0\n"))
+    told = "\n".join(check(write_config(tmp_path / "ha.d", files), "ip addr add 192.168.100.11/24 dev eth0\n"))
     for part in ("500xs", "eth9", "etc4", "htpd"):
         assert part in told, told

@@ -14,7 +14,7 @@ import pytest
 
 from hbcore.admin.check.preflight import format_problems, probe_guard_error, run_preflight
 from hbcore.host.process import realtime
-from tests.support.config.invalid_configs import BASE, write
+from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
@@ -50,7 +50,7 @@ def check(directory: Path, *arguments: str, net: bool = False) -> tuple[int, lis
 
 def hbcored(place: Path, files: dict[str, str]) -> tuple[int, str, list[str]]:
     state, runtime = place / "state", place / "run"
-    config = write(place / "ha.d", files)
+    config = write_config(place / "ha.d", files)
     done = run("hbcore.cli.hbcored", "--config", str(config), "--state", str(state), "--runtime", str(runtime))
     return done.returncode, done.stderr, [path.name for path in (state, runtime) if path.exists()]
 
@@ -68,14 +68,14 @@ def test_profile_fast_is_refused_without_real_time(tmp_path: Path) -> None:
 
 
 def test_profile_fast_is_accepted_where_real_time_is_granted(tmp_path: Path) -> None:
-    examined = run_preflight(write(tmp_path / "ha.d", FAST), "node1")
+    examined = run_preflight(write_config(tmp_path / "ha.d", FAST), "node1")
     assert [p.code for p in examined.problems].count("fast-needs-realtime") == bool(realtime.probe_scheduling())
     assert (examined.config is None) is bool(realtime.probe_scheduling())
 
 
 @pytest.mark.parametrize("profile", ["standard", "vm", "wan"])
 def test_the_other_profiles_need_no_real_time(tmp_path: Path, profile: str) -> None:
-    directory = write(tmp_path / "ha.d", {**PLAIN, "hbcore.yaml": f"schema: 1\nprofile: {profile}\n"})
+    directory = write_config(tmp_path / "ha.d", {**PLAIN, "hbcore.yaml": f"schema: 1\nprofile: {profile}\n"})
     assert check(directory) == (0, [])
 
 
@@ -99,12 +99,12 @@ def test_a_required_guard_is_refused_where_the_kernel_refuses_it(tmp_path: Path)
 
 def test_a_required_guard_is_accepted_where_the_kernel_gives_it(tmp_path: Path) -> None:
     """Over a network of its own root of the namespace may decide."""
-    assert check(write(tmp_path / "ha.d", GUARDED), net=True) == (0, [])
+    assert check(write_config(tmp_path / "ha.d", GUARDED), net=True) == (0, [])
 
 
 @pytest.mark.parametrize("guard", ["auto", "off"])
 def test_the_kernel_is_not_asked_where_no_guard_is_required(tmp_path: Path, guard: str) -> None:
-    directory = write(tmp_path / "ha.d", {**PLAIN, "hbcore.yaml": f"schema: 1\nguard: {guard}\n"})
+    directory = write_config(tmp_path / "ha.d", {**PLAIN, "hbcore.yaml": f"schema: 1\nguard: {guard}\n"})
     code, lines = check(directory)
     assert code == 0
     assert len(lines) == (2 if guard == "off" else 0) and all("(H6)" in line for line in lines)
@@ -112,7 +112,7 @@ def test_the_kernel_is_not_asked_where_no_guard_is_required(tmp_path: Path, guar
 
 def test_this_kernel_answers_with_a_name_or_nothing(tmp_path: Path) -> None:
     trouble = probe_guard_error()
-    examined = run_preflight(write(tmp_path / "ha.d", GUARDED), "node1")
+    examined = run_preflight(write_config(tmp_path / "ha.d", GUARDED), "node1")
     told = [line for line in format_problems(examined.problems) if "must be guarded" in line]
     assert len(told) == (examined.config is None) == bool(trouble)
     assert all(trouble in line for line in told)

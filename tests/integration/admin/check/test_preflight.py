@@ -24,7 +24,7 @@ from hbcore.host.net.vip_placement import format_names
 from hbcore.model import serial_timing
 from hbcore.model.config import Severity
 from hbcore.model.timing import STANDARD
-from tests.support.config.invalid_configs import BASE, SCRIPT, write
+from tests.support.config.invalid_configs import BASE, SCRIPT, write_config
 
 
 def put(path: Path, mode: int = 0o755) -> Path:
@@ -124,7 +124,7 @@ def files(ha_cf: str = "", haresources: str = "") -> dict[str, str]:
 
 def test_devices_are_looked_at_only_where_this_is_a_node(tmp_path: Path) -> None:
     text = BASE["ha.cf"].replace("mcast eth0", "mcast nodev0")
-    directory = write(tmp_path / "ha.d", files(text, "node1 192.168.100.100/24/nodev1 httpd\n"))
+    directory = write_config(tmp_path / "ha.d", files(text, "node1 192.168.100.100/24/nodev1 httpd\n"))
     assert told(directory) == []  # no node is named and uname -n is none
     assert "node-elsewhere" in [p.code for p in run_preflight(directory).problems]
     assert told(directory, "node1", here=False) == []
@@ -140,13 +140,15 @@ def test_devices_are_looked_at_only_where_this_is_a_node(tmp_path: Path) -> None
 
 def test_a_device_that_many_addresses_wait_for_is_told_once(tmp_path: Path) -> None:
     text = "node1 " + " ".join(f"192.168.100.{n}/24/nodev1" for n in range(10, 90)) + " httpd\n"
-    (line,) = (line for line in told(write(tmp_path / "ha.d", files(haresources=text)), "node1") if "nodev1" in line)
+    (line,) = (
+        line for line in told(write_config(tmp_path / "ha.d", files(haresources=text)), "node1") if "nodev1" in line
+    )
     assert "192.168.100.10, 192.168.100.11, " in line and "192.168.100.89 (80)" in line and len(line) < 400
 
 
 def test_a_device_that_looks_like_a_typing_error_is_told_so(tmp_path: Path) -> None:
     text = BASE["ha.cf"].replace("mcast eth0", "mcast loo")
-    directory = write(tmp_path / "ha.d", files(text, "node1 192.168.100.100/24/loo httpd\n"))
+    directory = write_config(tmp_path / "ha.d", files(text, "node1 192.168.100.100/24/loo httpd\n"))
     lines = told(directory, "node1")
     assert len(lines) == 2 and all("did you mean lo?" in line for line in lines), lines
 
@@ -154,7 +156,7 @@ def test_a_device_that_looks_like_a_typing_error_is_told_so(tmp_path: Path) -> N
 def test_loopback_is_a_device_and_a_ping_to_oneself_is_refused(tmp_path: Path) -> None:
     text = BASE["ha.cf"].replace("mcast eth0", "mcast lo")
     own = next((ip for ip in sorted(list_local_addresses()) if not ip.startswith("127.")), None)
-    directory = write(tmp_path / "ha.d", files(text, "node1 192.168.100.100/24/lo httpd\n"))
+    directory = write_config(tmp_path / "ha.d", files(text, "node1 192.168.100.100/24/lo httpd\n"))
     assert told(directory, "node1") == []
     if own is not None:
         (directory / "ha.cf").write_text(text.replace("192.168.100.254", own))
@@ -166,13 +168,13 @@ def test_loopback_is_a_device_and_a_ping_to_oneself_is_refused(tmp_path: Path) -
 
 def test_an_address_without_a_subnet_here_is_warned_of(tmp_path: Path) -> None:
     text = BASE["ha.cf"].replace("mcast eth0", "mcast lo")
-    directory = write(tmp_path / "ha.d", files(text, "node1 203.0.113.77 httpd\n"))
+    directory = write_config(tmp_path / "ha.d", files(text, "node1 203.0.113.77 httpd\n"))
     (line,) = told(directory, "node1")
     assert line.startswith("haresources:1: warning: no subnet of this machine has 203.0.113.77")
 
 
 def test_no_control_is_a_hole(tmp_path: Path) -> None:
-    directory = write(tmp_path / "ha.d", files(BASE["ha.cf"].replace("ping", "#ping")))
+    directory = write_config(tmp_path / "ha.d", files(BASE["ha.cf"].replace("ping", "#ping")))
     (line,) = told(directory, here=False)
     assert line.startswith("ha.cf: warning: no ping node is named")
     assert "H3" in line
@@ -180,7 +182,7 @@ def test_no_control_is_a_hole(tmp_path: Path) -> None:
 
 
 def test_a_missing_script_is_an_error_here_and_no_matter_elsewhere(tmp_path: Path) -> None:
-    directory = write(tmp_path / "ha.d", BASE)
+    directory = write_config(tmp_path / "ha.d", BASE)
     (directory / "resource.d" / "httpd").unlink()
     put(directory / "resource.d" / "apache2")
     (line,) = told(directory)
@@ -190,7 +192,7 @@ def test_a_missing_script_is_an_error_here_and_no_matter_elsewhere(tmp_path: Pat
 
 
 def test_an_unusable_script_beside_the_files_is_told_everywhere(tmp_path: Path) -> None:
-    directory = write(tmp_path / "ha.d", BASE)
+    directory = write_config(tmp_path / "ha.d", BASE)
     (directory / "resource.d" / "httpd").chmod(0o644)
     (line,) = told(directory, here=False)
     assert f"chmod 755 {directory}/resource.d/httpd" in line
@@ -206,7 +208,7 @@ def test_an_unusable_script_beside_the_files_is_told_everywhere(tmp_path: Path) 
 
 
 def test_one_path_is_noted_two_are_not(tmp_path: Path) -> None:
-    directory = write(tmp_path / "ha.d", BASE)
+    directory = write_config(tmp_path / "ha.d", BASE)
     assert "one-link" in [p.code for p in run_preflight(directory).problems]
     (directory / "ha.cf").write_text(BASE["ha.cf"] + "bcast eth0\n")
     assert "one-link" in [p.code for p in run_preflight(directory).problems], "the same wire"
@@ -215,7 +217,7 @@ def test_one_path_is_noted_two_are_not(tmp_path: Path) -> None:
 
 
 def test_notes_alone_do_not_refuse(tmp_path: Path) -> None:
-    examined = run_preflight(write(tmp_path / "ha.d", BASE))
+    examined = run_preflight(write_config(tmp_path / "ha.d", BASE))
     assert {p.severity for p in examined.problems} == {Severity.NOTE}
     assert examined.config is not None
 
@@ -275,7 +277,7 @@ def test_this_machine_reads_as_the_kernel_has_it(tmp_path: Path) -> None:
     assert [is_ipv6_enabled(name, tmp_path) for name in ("eth0", "eth1", "eth7")] == [True, False, False]
     assert [read_arp_ignore(name, tmp_path) for name in ("eth0", "lo", "eth7")] == [8, 1, 1]
     text = BASE["ha.cf"].replace("mcast eth0", "mcast lo")
-    directory = write(tmp_path / "ha.d", files(text, "node1 192.168.100.100/24/lo httpd\n"))
+    directory = write_config(tmp_path / "ha.d", files(text, "node1 192.168.100.100/24/lo httpd\n"))
     lines = format_problems(run_preflight(directory, "node1", proc=tmp_path).problems)
     assert [line for line in lines if "arp_ignore" in line] == [
         "haresources:1: warning: lo has arp_ignore 1, so it does not answer for 192.168.100.100, and the other "
@@ -291,7 +293,7 @@ def test_an_ipv6_address_on_this_machine(tmp_path: Path) -> None:
     conf.mkdir(parents=True)
     (net / "dev").write_text("\n\n  eth0: 0\n")
     (net / "if_inet6").write_text("20010db8000000000000000000000002 02 40 00 80     eth0\n")
-    directory = write(tmp_path / "ha.d", files(haresources="node1 2001:db8::5 httpd\nnode1 2001:db9::5 named\n"))
+    directory = write_config(tmp_path / "ha.d", files(haresources="node1 2001:db8::5 httpd\nnode1 2001:db9::5 named\n"))
     for value, due in (("0", []), ("1", ["ipv6-off"])):
         (conf / "disable_ipv6").write_text(value + "\n")
         problems = [
@@ -312,7 +314,7 @@ def test_who_wrote_no_times_gets_those_that_the_serial_line_carries(tmp_path: Pa
     groups = "".join(f"node1 10.0.0.{n}\n" for n in range(10))
     text = "mcast lo 225.0.0.1 694 1 0\nnode node1 node2\nserial /dev/ttyS0\n"
     for more, fits in (("", True), ("deadtime 500ms\n", False)):
-        loaded = load_config(write(tmp_path / str(fits), {**BASE, "ha.cf": text + more, "haresources": groups}))
+        loaded = load_config(write_config(tmp_path / str(fits), {**BASE, "ha.cf": text + more, "haresources": groups}))
         assert (loaded.config is not None) is fits, loaded.problems
         if loaded.config is not None:
             timing = loaded.config.timing
@@ -333,7 +335,9 @@ def test_who_wrote_no_times_gets_those_that_the_serial_line_carries(tmp_path: Pa
 )
 def test_serial_lines_are_looked_at(tmp_path: Path, device: str, code: str | None, severity: Severity | None) -> None:
     text = BASE["ha.cf"].replace("eth0", "lo") + f"baud 115200\nserial {device}\n"
-    directory = write(tmp_path / "ha.d", BASE | {"ha.cf": text, "haresources": "node1 192.168.100.100/24/lo httpd\n"})
+    directory = write_config(
+        tmp_path / "ha.d", BASE | {"ha.cf": text, "haresources": "node1 192.168.100.100/24/lo httpd\n"}
+    )
     found = [
         (p.code, p.severity, p.location.line) for p in run_preflight(directory, "node1").problems if "serial" in p.code
     ]
@@ -360,7 +364,7 @@ def test_a_peer_that_is_not_on_the_wire(tmp_path: Path, line: str, astray: bool)
     (proc / "net" / "route").write_text(f"Iface Destination Gateway Flags RefCnt Use Metric Mask\n{row}\n")
     (proc / "net" / "if_inet6").write_text("20010db8000000000000000000000001 02 40 00 80     eth0\n")
     text = BASE["ha.cf"] + line + "\n"
-    directory = write(tmp_path / "ha.d", BASE | {"ha.cf": text})
+    directory = write_config(tmp_path / "ha.d", BASE | {"ha.cf": text})
     found = [
         p.location.line for p in run_preflight(directory, "node1", proc=proc).problems if p.code == "ucast-no-subnet"
     ]
@@ -393,7 +397,7 @@ def test_a_peer_that_is_not_on_the_wire(tmp_path: Path, line: str, astray: bool)
 def test_who_and_what_a_respawn_line_names(tmp_path: Path, line: str, told: str) -> None:
     files = {**BASE, "ha.cf": BASE["ha.cf"] + line + "\n"}
     number = len(files["ha.cf"].splitlines())
-    found = [p for p in run_preflight(write(tmp_path / "a", files)).problems if p.code.startswith("respawn-")]
+    found = [p for p in run_preflight(write_config(tmp_path / "a", files)).problems if p.code.startswith("respawn-")]
     assert format_problems(found) == ([f"ha.cf:{number}: {told}"] if told else [])
-    elsewhere = run_preflight(write(tmp_path / "b", files), check_host=False).problems
+    elsewhere = run_preflight(write_config(tmp_path / "b", files), check_host=False).problems
     assert not [p for p in elsewhere if p.code.startswith("respawn-")]

@@ -27,8 +27,8 @@ from hbcore.api.client.public import (
 from hbcore.api.client.session import BACKOFF_LOCAL_S
 from hbcore.api.schema import Action, ClusterEvent
 from hbcore.api.server.server import ApiServer
-from tests.support.api.memory_backend import Cluster, status
-from tests.support.lvs.servers import serving, silent
+from tests.support.api.memory_backend import FakeBackend, sample_status
+from tests.support.lvs.servers import serving, silent_handler
 
 
 @pytest.fixture
@@ -74,7 +74,7 @@ async def window(path: Path) -> AsyncIterator[Window]:
     await made.close()
 
 
-async def serve(path: Path, cluster: Cluster) -> ApiServer:
+async def serve(path: Path, cluster: FakeBackend) -> ApiServer:
     server = ApiServer(cluster, path)
     await server.start()
     return server
@@ -89,7 +89,7 @@ async def test_a_daemon_that_comes_later_goes_and_comes_again(path: Path, window
     assert isinstance(lost, Disconnected) and lost.code == "no-daemon" and lost.retry_in_s == BACKOFF_LOCAL_S[0]
     second = await window.until(lambda n: isinstance(n, Disconnected))
     assert isinstance(second, Disconnected) and (second.attempt, second.retry_in_s) == (2, BACKOFF_LOCAL_S[1])
-    cluster = Cluster()
+    cluster = FakeBackend()
     server = await serve(path, cluster)
     hello = await window.until(lambda n: isinstance(n, Connected))
     assert isinstance(hello, Connected) and hello.hello.role == "admin"
@@ -105,7 +105,7 @@ async def test_a_daemon_that_comes_later_goes_and_comes_again(path: Path, window
 
 
 async def test_each_event_comes_once_also_those_of_the_time_apart(path: Path, window: Window) -> None:
-    cluster = Cluster()
+    cluster = FakeBackend()
     server = await serve(path, cluster)
     seen: list[int] = []
 
@@ -137,11 +137,11 @@ async def test_each_event_comes_once_also_those_of_the_time_apart(path: Path, wi
 
 
 async def test_news_follow_the_daemon(path: Path, window: Window) -> None:
-    cluster = Cluster()
+    cluster = FakeBackend()
     server = await serve(path, cluster)
     await window.until(is_snapshot)
-    cluster.now, before = status("node2.xiaofei.com"), time.monotonic()
-    server.publish_status(cluster.now)
+    cluster.current_status, before = sample_status("node2.xiaofei.com"), time.monotonic()
+    server.publish_status(cluster.current_status)
     now = await window.until(lambda n: isinstance(n, StatusUpdate) and n.status.groups[0].node == "node2.xiaofei.com")
     assert isinstance(now, StatusUpdate) and before <= now.received_at <= time.monotonic()
     client = window.session.client
@@ -150,12 +150,12 @@ async def test_news_follow_the_daemon(path: Path, window: Window) -> None:
 
 
 async def test_a_window_that_looks_away_gets_the_newest_snapshot_and_all_events(path: Path) -> None:
-    server = await serve(path, Cluster())
+    server = await serve(path, FakeBackend())
     async with connect(str(path)) as client:
         notes = client.subscribe()
         await anext(notes)
         for number in range(50):
-            server.publish_status(msgspec.structs.replace(status(), generation=number))
+            server.publish_status(msgspec.structs.replace(sample_status(), generation=number))
             server.publish_event(ClusterEvent(id=number, at=1.0, node="n", code="c", text="t"))
             await asyncio.sleep(0.001)
         for _ in range(2):  # answers pass by one status, and the second one by none
@@ -169,7 +169,7 @@ async def test_a_window_that_looks_away_gets_the_newest_snapshot_and_all_events(
 async def test_waking_tries_at_once(path: Path) -> None:
     window = Window(path, backoff_s=(3600,))
     await window.until(lambda n: isinstance(n, Disconnected))
-    server = await serve(path, Cluster())
+    server = await serve(path, FakeBackend())
     window.session.retry_now()
     await window.until(lambda n: isinstance(n, Connected))
     await window.close()
@@ -177,7 +177,7 @@ async def test_waking_tries_at_once(path: Path) -> None:
 
 
 async def test_closing_is_quick_while_connected_trying_and_waiting(path: Path) -> None:
-    async with serving(silent, path):
+    async with serving(silent_handler, path):
         for delay in (0.0, 0.1):
             window = Window(path)
             await asyncio.sleep(delay)
@@ -238,7 +238,7 @@ async def test_a_daemon_that_says_nothing_is_named(path: Path, monkeypatch: pyte
 
 
 async def test_who_waits_hears_of_the_end(path: Path) -> None:
-    cluster = Cluster()
+    cluster = FakeBackend()
     cluster.hang = True
     server = await serve(path, cluster)
     async with connect(str(path)) as client:

@@ -34,8 +34,8 @@ from hbcore.api.client.ssh_paramiko import AUTH_TIMEOUT_S
 from hbcore.api.client.target import parse_host
 from hbcore.api.client.transport import SSH_CONNECT_TIMEOUT_S
 from hbcore.api.schema import Action
-from tests.support.api.memory_backend import status
-from tests.support.api.sshd import HBCTL, LONG_S, USER, Place, _keygen, place
+from tests.support.api.memory_backend import sample_status
+from tests.support.api.sshd import HBCTL, TIMEOUT_S, USER, SshNode, _keygen, place
 from tests.support.cluster.queries import until
 from tests.support.lvs.servers import listening
 from tests.support.paths import ROOT
@@ -51,15 +51,15 @@ def way(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> str:
     return str(request.param)
 
 
-async def test_look_act_and_follow_from_afar(place: Place, way: str) -> None:
+async def test_look_act_and_follow_from_afar(place: SshNode, way: str) -> None:
     async with connect("node1", tool="hbtui") as client:
         assert client.hello.node == "node1.xiaofei.com" and client.hello.role == "admin"
         assert (await client.get_status()).cluster == "web"
         assert (await client.execute_action(Action(verb="standby", reason="from afar"))).accepted
         notes = client.subscribe()
         assert isinstance(await anext(notes), StatusUpdate)
-        place.loop.call_soon_threadsafe(place.server.publish_status, status("node2.xiaofei.com"))
-        async with asyncio.timeout(LONG_S):
+        place.loop.call_soon_threadsafe(place.server.publish_status, sample_status("node2.xiaofei.com"))
+        async with asyncio.timeout(TIMEOUT_S):
             note = await anext(notes)
         assert isinstance(note, StatusUpdate) and note.status.groups[0].node == "node2.xiaofei.com"
     (actor,) = place.cluster.actors
@@ -67,24 +67,24 @@ async def test_look_act_and_follow_from_afar(place: Place, way: str) -> None:
     assert actor.ssh.startswith("127.0.0.1 ") and actor.ssh.endswith(f" 127.0.0.1 {place.port}")
 
 
-async def test_round_trips_are_short(place: Place, way: str) -> None:
+async def test_round_trips_are_short(place: SshNode, way: str) -> None:
     async with connect("node1") as client:
         times = sorted([await client.ping() for _ in range(50)])
     assert times[25] < 0.05
 
 
-async def test_a_forced_command_makes_a_viewer_whatever_is_asked(place: Place, way: str) -> None:
+async def test_a_forced_command_makes_a_viewer_whatever_is_asked(place: SshNode, way: str) -> None:
     forced = f"{HBCTL} --socket {place.dir}/hbcore.sock stdio --role viewer"
-    place.allow(f'command="{forced}",restrict')
+    place.authorize_key(f'command="{forced}",restrict')
     async with connect("node1", role="admin") as client:
         assert client.hello.role == "viewer"
         with pytest.raises(ControlError) as error:
             await client.execute_action(Action(verb="standby"))
         assert error.value.code == "role-too-low"
-    assert place.cluster.acted == []
+    assert place.cluster.actions == []
 
 
-async def test_our_own_wish_to_look_only_is_kept(place: Place, way: str) -> None:
+async def test_our_own_wish_to_look_only_is_kept(place: SshNode, way: str) -> None:
     async with connect("node1", role="viewer") as client:
         assert client.hello.role == "viewer"
 
@@ -111,7 +111,7 @@ async def web_port() -> AsyncIterator[int]:
     ],
 )
 async def test_each_way_to_fail_has_its_sentence(
-    place: Place, way: str, monkeypatch: pytest.MonkeyPatch, breakage: str, codes: set[str], web_port: int
+    place: SshNode, way: str, monkeypatch: pytest.MonkeyPatch, breakage: str, codes: set[str], web_port: int
 ) -> None:
     target = "node1"
     if breakage == "daemon":
@@ -137,15 +137,15 @@ async def test_each_way_to_fail_has_its_sentence(
 # -- host keys (ssh itself guards its own; these are paramiko's)
 
 
-def _fingerprint(place: Place) -> str:
+def _fingerprint(place: SshNode) -> str:
     line = subprocess.run(
         ["ssh-keygen", "-lf", str(place.dir / "host.pub")], capture_output=True, text=True, check=True
     ).stdout
     return line.split()[1]
 
 
-async def test_an_unknown_host_is_refused_where_nobody_can_be_asked(place: Place) -> None:
-    place.known.write_text("")
+async def test_an_unknown_host_is_refused_where_nobody_can_be_asked(place: SshNode) -> None:
+    place.known_hosts.write_text("")
     with pytest.raises(ControlError) as error:
         async with connect("node1"):
             pass
@@ -153,8 +153,8 @@ async def test_an_unknown_host_is_refused_where_nobody_can_be_asked(place: Place
 
 
 @pytest.mark.parametrize("answer", ["once", "save", "abort"])
-async def test_a_person_decides_on_an_unknown_host(place: Place, answer: str) -> None:
-    place.known.write_text("")
+async def test_a_person_decides_on_an_unknown_host(place: SshNode, answer: str) -> None:
+    place.known_hosts.write_text("")
     asked: list[UnknownHostKey] = []
 
     async def ask(question: UnknownHostKey) -> str:
@@ -175,14 +175,14 @@ async def test_a_person_decides_on_an_unknown_host(place: Place, answer: str) ->
         await look()
     want = UnknownHostKey(host="127.0.0.1", port=place.port, key_type="ssh-ed25519", fingerprint=_fingerprint(place))
     assert asked == [want] * (2 if answer == "once" else 1)
-    assert saved.exists() == (answer == "save") and place.known.read_text() == ""
+    assert saved.exists() == (answer == "save") and place.known_hosts.read_text() == ""
     if answer == "save":
         assert saved.stat().st_mode & 0o777 == 0o600
 
 
-async def test_a_changed_host_key_is_never_accepted(place: Place, way: str) -> None:
+async def test_a_changed_host_key_is_never_accepted(place: SshNode, way: str) -> None:
     _keygen(place.dir / "other")
-    place.know(place.dir / "other.pub")
+    place.trust_host_key(place.dir / "other.pub")
 
     async def trusting(question: UnknownHostKey) -> str:
         return "save"
@@ -196,11 +196,11 @@ async def test_a_changed_host_key_is_never_accepted(place: Place, way: str) -> N
         assert _fingerprint(place) in str(error.value)
 
 
-async def test_the_agents_key_is_used_and_named_when_refused(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_agents_key_is_used_and_named_when_refused(place: SshNode, monkeypatch: pytest.MonkeyPatch) -> None:
     agent = place.dir / "agent.sock"
     process = subprocess.Popen(["ssh-agent", "-D", "-a", str(agent)], stdout=subprocess.DEVNULL)
     try:
-        until(agent.exists, LONG_S, 0.02)
+        until(agent.exists, TIMEOUT_S, 0.02)
         monkeypatch.setenv("SSH_AUTH_SOCK", str(agent))
         env = {**os.environ, "SSH_AUTH_SOCK": str(agent)}
         subprocess.run(["ssh-add", "-q", str(place.dir / "key")], env=env, check=True, stderr=subprocess.DEVNULL)
@@ -216,7 +216,7 @@ async def test_the_agents_key_is_used_and_named_when_refused(place: Place, monke
         process.wait()
 
 
-async def test_a_locked_key_file_is_named(place: Place) -> None:
+async def test_a_locked_key_file_is_named(place: SshNode) -> None:
     subprocess.run(["ssh-keygen", "-q", "-p", "-P", "", "-N", "secret", "-f", str(place.dir / "key")], check=True)
     with pytest.raises(ControlError, match=r"key \(locked: ssh-add it\)"):
         async with connect("node1"):
@@ -226,23 +226,23 @@ async def test_a_locked_key_file_is_named(place: Place) -> None:
 # -- ssh_config
 
 
-async def test_a_jump_host_is_jumped_over(place: Place, way: str) -> None:
-    place.configure(f"  ProxyJump {USER}@127.0.0.2:{place.port}")
+async def test_a_jump_host_is_jumped_over(place: SshNode, way: str) -> None:
+    place.write_ssh_config(f"  ProxyJump {USER}@127.0.0.2:{place.port}")
     text = place.config.read_text().replace("Host node1", "Host behind")
     place.config.write_text(text)
     async with connect("behind") as client:
         assert (await client.get_status()).cluster == "web"
 
 
-async def test_jumps_without_end_are_refused(place: Place) -> None:
-    place.configure("  ProxyJump node1")
+async def test_jumps_without_end_are_refused(place: SshNode) -> None:
+    place.write_ssh_config("  ProxyJump node1")
     with pytest.raises(ControlError) as error:
         async with connect("node1"):
             pass
     assert error.value.code == "too-many-jumps"
 
 
-async def test_a_proxy_command_and_an_alias_are_honoured(place: Place, way: str) -> None:
+async def test_a_proxy_command_and_an_alias_are_honoured(place: SshNode, way: str) -> None:
     helper = place.dir / "pass"
     helper.write_text(
         f"#!{sys.executable}\nimport os, socket, sys, threading\n"
@@ -252,15 +252,15 @@ async def test_a_proxy_command_and_an_alias_are_honoured(place: Place, way: str)
         "while d := s.recv(65536): os.write(1, d)\n"
     )
     helper.chmod(0o755)
-    place.configure(f"  ProxyCommand {helper} %h %p\n  HostKeyAlias the-node")
+    place.write_ssh_config(f"  ProxyCommand {helper} %h %p\n  HostKeyAlias the-node")
     kind, blob = (place.dir / "host.pub").read_text().split()[:2]
-    place.known.write_text(f"the-node {kind} {blob}\n")
+    place.known_hosts.write_text(f"the-node {kind} {blob}\n")
     async with connect("node1") as client:
         await client.get_status()
 
 
-def test_settings_are_the_same_from_ssh_and_from_the_parser(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
-    place.configure("  ProxyJump a.example, b@c:7\n  HostKeyAlias x")
+def test_settings_are_the_same_from_ssh_and_from_the_parser(place: SshNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    place.write_ssh_config("  ProxyJump a.example, b@c:7\n  HostKeyAlias x")
     asked = [load_ssh_settings(parse_host(name)) for name in ("node1", "me@node1:99", "elsewhere")]
     with monkeypatch.context() as without_ssh:
         without_ssh.setenv("PATH", "/nonexistent")
@@ -273,21 +273,21 @@ def test_settings_are_the_same_from_ssh_and_from_the_parser(place: Place, monkey
 
 
 async def _until(news: Any, wanted: Callable[[Any], bool]) -> Any:
-    async with asyncio.timeout(LONG_S):
+    async with asyncio.timeout(TIMEOUT_S):
         async for item in news:
             if wanted(item):
                 return item
     raise AssertionError("the news ended")
 
 
-async def test_a_session_comes_back_when_the_node_does(place: Place, way: str) -> None:
+async def test_a_session_comes_back_when_the_node_does(place: SshNode, way: str) -> None:
     session = ClientSession("node1", tool="test")
     news = session.stream_updates()
     await _until(news, lambda n: isinstance(n, StatusUpdate))
-    await asyncio.to_thread(place.cut)
+    await asyncio.to_thread(place.kill_sshd)
     lost = await _until(news, lambda n: isinstance(n, Disconnected))
     assert lost.retry_in_s is not None and 0.4 < lost.retry_in_s < 0.6
-    await asyncio.to_thread(place.start)
+    await asyncio.to_thread(place.start_sshd)
     session.retry_now()
     await _until(news, lambda n: isinstance(n, Connected))
     await session.close()
@@ -319,7 +319,7 @@ def test_the_process_ends_at_once_while_ssh_still_hangs(tmp_path: Path) -> None:
         )
         env = {**os.environ, "PYTHONPATH": str(ROOT)}
         done = subprocess.run(
-            [sys.executable, "-c", code], env=env, capture_output=True, text=True, timeout=LONG_S, check=True
+            [sys.executable, "-c", code], env=env, capture_output=True, text=True, timeout=TIMEOUT_S, check=True
         )
         assert time.monotonic() - float(done.stdout) < SSH_CONNECT_TIMEOUT_S / 2
         assert done.stderr == ""
@@ -328,18 +328,18 @@ def test_the_process_ends_at_once_while_ssh_still_hangs(tmp_path: Path) -> None:
 # -- hbctl
 
 
-def test_hbctl_from_afar(place: Place, way: str) -> None:
+def test_hbctl_from_afar(place: SshNode, way: str) -> None:
     env = {**os.environ, "PYTHONPATH": str(ROOT)}
 
     def hbctl(*words: str) -> subprocess.CompletedProcess[str]:
         argv = [sys.executable, "-m", "hbcore.cli.hbctl", "--host", "node1", *words]
         return subprocess.run(
-            argv, env=env, capture_output=True, text=True, timeout=LONG_S, stdin=subprocess.DEVNULL, check=False
+            argv, env=env, capture_output=True, text=True, timeout=TIMEOUT_S, stdin=subprocess.DEVNULL, check=False
         )
 
     assert json.loads(hbctl("status", "--json").stdout)["cluster"] == "web"
     assert hbctl("standby", "node2", "--wait").returncode == 0
-    assert place.cluster.acted[0].node == "node2.xiaofei.com"
+    assert place.cluster.actions[0].node == "node2.xiaofei.com"
     place.run(place.server.close())
     done = hbctl("status")
     assert done.returncode == 3 and "hbcored does not run" in done.stderr and "Traceback" not in done.stderr
@@ -376,7 +376,7 @@ asyncio.run(asyncio.wait_for(main(), 40))
 
 
 @pytest.mark.parametrize("program", [HBCTL_MAIN, HBTUI_MAIN], ids=["hbctl", "hbtui"])
-def test_clients_connect_without_linux_only_names(place: Place, way: str, program: str) -> None:
+def test_clients_connect_without_linux_only_names(place: SshNode, way: str, program: str) -> None:
     argv = [sys.executable, "-c", WITHOUT_LINUX + program, "--host", "node1", "status"]
-    done = subprocess.run(argv, check=False, capture_output=True, text=True, cwd=ROOT, timeout=LONG_S)
+    done = subprocess.run(argv, check=False, capture_output=True, text=True, cwd=ROOT, timeout=TIMEOUT_S)
     assert done.returncode == 0, done.stderr

@@ -39,15 +39,15 @@ from hbcore.engine.operator.postconditions import PendingCommand
 from hbcore.history.store import HistoryStore
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
-from tests.support.api.memory_backend import Cluster, Raw, raw, status
-from tests.support.engine.single_node import Lone
+from tests.support.api.memory_backend import FakeBackend, RawClient, raw_client, sample_status
+from tests.support.engine.single_node import SingleNode
 from tests.support.engine.two_nodes import NAMES
 
 VIEWER = '{"id":1,"method":"hello","params":{"role":"viewer"}}'
 CLIENTS, EACH = 20, 10
 
 
-class Watched(Cluster):
+class Watched(FakeBackend):
     """`turns`: in which turn of the loop each plan was made. `spin_s`: how long one keeps the thread busy."""
 
     def __init__(self) -> None:
@@ -94,15 +94,15 @@ async def cluster(path: Path) -> AsyncIterator[Watched]:
 
 
 @contextlib.asynccontextmanager
-async def viewers(path: Path, count: int) -> AsyncIterator[list[Raw]]:
+async def viewers(path: Path, count: int) -> AsyncIterator[list[RawClient]]:
     async with contextlib.AsyncExitStack() as stack:
-        made = [await stack.enter_async_context(raw(path)) for _ in range(count)]
+        made = [await stack.enter_async_context(raw_client(path)) for _ in range(count)]
         for client in made:
-            assert (await client.ask(VIEWER))["result"]["role"] == "viewer"
+            assert (await client.request(VIEWER))["result"]["role"] == "viewer"
         yield made
 
 
-async def flood(clients: list[Raw]) -> None:
+async def flood(clients: list[RawClient]) -> None:
     """Each sends EACH plans at once, and reads all answers."""
     for client in clients:
         client.writer.write(b'{"id":2,"method":"plan","params":{"verb":"standby"}}\n' * EACH)
@@ -113,12 +113,12 @@ async def flood(clients: list[Raw]) -> None:
 
 @pytest.mark.parametrize("role", ["viewer", "operator", "admin"])
 async def test_a_request_is_as_long_as_the_role_may_send(cluster: Watched, path: Path, role: Role) -> None:
-    async with raw(path) as client:
-        await client.ask(VIEWER.replace("viewer", role))
+    async with raw_client(path) as client:
+        await client.request(VIEWER.replace("viewer", role))
         for more in (0, 1):
             line = json.dumps({"id": 2, "method": "ping", "x": ""})
             line = line.replace('""', '"' + "x" * (MAX_REQUEST_BYTES[role] - len(line) - 1 + more) + '"')
-            answer = await client.ask(line)
+            answer = await client.request(line)
             assert answer.get("result") == (None if more else {})
         assert answer["error"]["data"] == "line-too-long" and str(MAX_REQUEST_BYTES[role]) in answer["error"]["message"]
         assert await client.reader.read() == b""
@@ -168,8 +168,8 @@ async def test_those_who_wait_together_share_one_status_and_none_is_older_than_t
             assert "result" in await client.read()
         assert cluster.asked - before < CLIENTS / 2
         for number in range(3):
-            cluster.now = msgspec.structs.replace(cluster.now, generation=number)
-            assert (await clients[0].ask('{"id":3,"method":"status"}'))["result"]["generation"] == number
+            cluster.current_status = msgspec.structs.replace(cluster.current_status, generation=number)
+            assert (await clients[0].request('{"id":3,"method":"status"}'))["result"]["generation"] == number
 
 
 async def test_clients_are_served_in_turn(cluster: Watched, path: Path) -> None:
@@ -179,7 +179,7 @@ async def test_clients_are_served_in_turn(cluster: Watched, path: Path) -> None:
             client.writer.write(b'{"id":2,"method":"plan","params":{"verb":"standby"}}\n' * EACH)
         await greedy[0].read()
         before = len(cluster.turns)
-        await modest.ask('{"id":2,"method":"ping"}')
+        await modest.request('{"id":2,"method":"ping"}')
         assert len(cluster.turns) - before <= 2 * CLIENTS
 
 
@@ -195,8 +195,8 @@ async def test_the_engine_has_half_of_the_time_whatever_clients_ask(cluster: Wat
 
 
 async def test_a_client_that_reads_no_answers_has_little_waiting(cluster: Watched, path: Path) -> None:
-    async with raw(path) as client:
-        size = len(json.dumps((await client.ask('{"id":1,"method":"status"}'))["result"], separators=(",", ":")))
+    async with raw_client(path) as client:
+        size = len(json.dumps((await client.request('{"id":1,"method":"status"}'))["result"], separators=(",", ":")))
         client.writer.transport.pause_reading()  # type: ignore[attr-defined]
         client.writer.write(b'{"id":2,"method":"status"}\n' * 10_000)
         before = -1
@@ -216,12 +216,12 @@ async def test_a_thousand_who_wait_for_the_same_do_not_look_a_thousand_times_as_
             looks += 1
             return super().get(key, default)
 
-    engine = Lone().engine
+    engine = SingleNode().engine
     engine.pending_commands = Tickets({7: PendingCommand(0, CommandPlan(Command(CommandVerb.ONLINE)))})
     keys = Keyring(1, (AuthKey(1, AuthMethod.CRC),))
     journal = EventLog(NAMES[0], None, lambda _: None)
     backend = DaemonBackend(
-        engine, journal, status, lambda _: None, OutputStore(), AgentCatalog(AgentPaths(tmp_path), (), {}, tmp_path),
+        engine, journal, sample_status, lambda _: None, OutputStore(), AgentCatalog(AgentPaths(tmp_path), (), {}, tmp_path),
         PeerClients(
             NAMES[0], engine.state.config, keys, tmp_path, on_event=journal.add_peer_event, on_connected=lambda _: None, log=lambda *_: None
         ),
@@ -237,9 +237,9 @@ async def test_who_says_nothing_gives_its_place_to_a_newcomer(
     cluster: Watched, path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with contextlib.AsyncExitStack() as stack:
-        subscriber = await stack.enter_async_context(raw(path))
-        await subscriber.ask('{"id":1,"method":"subscribe"}')
-        silent = [await stack.enter_async_context(raw(path)) for _ in range(MAX_CLIENTS - 1)]
+        subscriber = await stack.enter_async_context(raw_client(path))
+        await subscriber.request('{"id":1,"method":"subscribe"}')
+        silent = [await stack.enter_async_context(raw_client(path)) for _ in range(MAX_CLIENTS - 1)]
         for client in silent:
             client.writer.write(b'{"id":1,"meth')  # half a line is nothing said
         with pytest.raises(ControlError, match=str(MAX_CLIENTS)):
@@ -247,16 +247,16 @@ async def test_who_says_nothing_gives_its_place_to_a_newcomer(
                 pass
         monkeypatch.setattr(server, "EVICT_IDLE_AFTER_S", 0.0)
         for _, client in zip(range(3), silent, strict=False):
-            newcomer = await stack.enter_async_context(raw(path))
-            assert "result" in await newcomer.ask('{"id":1,"method":"subscribe"}')
+            newcomer = await stack.enter_async_context(raw_client(path))
+            assert "result" in await newcomer.request('{"id":1,"method":"subscribe"}')
             assert await client.reader.read() == b"", "the one that was quiet for longest"
-        assert "result" in await subscriber.ask('{"id":2,"method":"ping"}')
+        assert "result" in await subscriber.request('{"id":2,"method":"ping"}')
 
 
 async def test_viewers_do_not_take_the_places_kept_for_admins(cluster: Watched, path: Path) -> None:
     async with viewers(path, MAX_CLIENTS) as clients:
         for client in clients:
-            await client.ask('{"id":2,"method":"subscribe"}')
+            await client.request('{"id":2,"method":"subscribe"}')
         async with contextlib.AsyncExitStack() as stack:
             for _ in range(RESERVED_ADMIN_SLOTS):
                 admin = await stack.enter_async_context(connect(str(path)))
@@ -264,4 +264,4 @@ async def test_viewers_do_not_take_the_places_kept_for_admins(cluster: Watched, 
             async with connect(str(path)) as one_more:  # in the place of the last viewer
                 assert one_more.hello.role == "admin"
         for client in itertools.islice(clients, MAX_CLIENTS - RESERVED_ADMIN_SLOTS - 1):
-            assert "result" in await client.ask('{"id":3,"method":"ping"}')
+            assert "result" in await client.request('{"id":3,"method":"ping"}')

@@ -29,8 +29,8 @@ from hbcore.api.server.auth import CallerCredentials, resolve_role
 from hbcore.api.server.connection import ClientConnection
 from hbcore.api.server.listener import listen
 from hbcore.api.server.server import MAX_CLIENTS, RESERVED_ADMIN_SLOTS, ApiServer
-from tests.support.api.client_probe import PROBE
-from tests.support.api.memory_backend import Cluster, raw, status
+from tests.support.api.client_probe import PROBE_SOURCE
+from tests.support.api.memory_backend import FakeBackend, raw_client, sample_status
 from tests.support.wait import async_until
 
 ROOT = os.geteuid() == 0
@@ -46,12 +46,12 @@ def path() -> Iterator[Path]:
 
 
 @pytest.fixture
-def cluster() -> Cluster:
-    return Cluster()
+def cluster() -> FakeBackend:
+    return FakeBackend()
 
 
 @pytest.fixture
-async def server(cluster: Cluster, path: Path) -> AsyncIterator[ApiServer]:
+async def server(cluster: FakeBackend, path: Path) -> AsyncIterator[ApiServer]:
     made = ApiServer(cluster, path)
     await made.start()
     yield made
@@ -66,7 +66,7 @@ async def test_the_first_line_is_the_hello(server: ApiServer, path: Path) -> Non
     writer.close()
 
 
-async def test_every_method_of_the_table_answers_its_type(server: ApiServer, path: Path, cluster: Cluster) -> None:
+async def test_every_method_of_the_table_answers_its_type(server: ApiServer, path: Path, cluster: FakeBackend) -> None:
     async with connect(str(path), tool="test") as client:
         assert (await client.get_status()).cluster == "web"
         assert [event.id for event in await client.get_events(since=1003.0)] == [3, 4, 5]
@@ -82,7 +82,7 @@ async def test_every_method_of_the_table_answers_its_type(server: ApiServer, pat
         assert outcome.accepted and (await client.wait_settled(outcome.ticket)).ok
         begun = time.monotonic()
         assert 0 < await client.ping() <= time.monotonic() - begun
-    assert cluster.acted[0].reason == "update"
+    assert cluster.actions[0].reason == "update"
 
 
 @pytest.mark.parametrize(
@@ -103,24 +103,24 @@ async def test_every_method_of_the_table_answers_its_type(server: ApiServer, pat
     ],
 )
 async def test_a_wrong_request_is_answered_and_harms_nothing(
-    server: ApiServer, path: Path, cluster: Cluster, line: str, code: str
+    server: ApiServer, path: Path, cluster: FakeBackend, line: str, code: str
 ) -> None:
-    async with raw(path) as client:
-        assert (await client.ask(line))["error"]["data"] == code
-        assert (await client.ask('{"id":2,"method":"ping"}')) == {"jsonrpc": "2.0", "id": 2, "result": {}}
-    assert cluster.acted == []
+    async with raw_client(path) as client:
+        assert (await client.request(line))["error"]["data"] == code
+        assert (await client.request('{"id":2,"method":"ping"}')) == {"jsonrpc": "2.0", "id": 2, "result": {}}
+    assert cluster.actions == []
 
 
 async def test_a_line_over_the_bound_ends_only_its_own_connection(server: ApiServer, path: Path) -> None:
-    async with raw(path) as other, raw(path) as client:
+    async with raw_client(path) as other, raw_client(path) as client:
         client.writer.write(b"x" * (MAX_REQUEST_BYTES["admin"] + 10))
         assert (await client.read())["error"]["data"] == "line-too-long"
         assert await client.reader.read() == b""
-        assert "result" in await other.ask('{"id":2,"method":"ping"}')
+        assert "result" in await other.request('{"id":2,"method":"ping"}')
 
 
 async def test_a_failing_backend_is_an_error_not_an_end(
-    server: ApiServer, path: Path, cluster: Cluster, caplog: pytest.LogCaptureFixture
+    server: ApiServer, path: Path, cluster: FakeBackend, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def broken(ticket: int, timeout_s: float) -> Any:
         raise RuntimeError("secret detail")
@@ -152,45 +152,45 @@ def test_roles() -> None:
 
 @pytest.mark.parametrize("asked", ["viewer", "operator", "admin"])
 async def test_a_role_only_goes_down(server: ApiServer, path: Path, asked: str) -> None:
-    async with raw(path) as client:
+    async with raw_client(path) as client:
         for role, want in ((asked, asked), ("admin", asked)):
-            hello = await client.ask('{"id":1,"method":"hello","params":{"role":"ROLE"}}'.replace("ROLE", role))
+            hello = await client.request('{"id":1,"method":"hello","params":{"role":"ROLE"}}'.replace("ROLE", role))
             assert hello["result"]["role"] == want
 
 
-async def test_a_viewer_can_do_nothing_but_look(server: ApiServer, path: Path, cluster: Cluster) -> None:
-    async with raw(path) as client:
-        await client.ask('{"id":1,"method":"hello","params":{"role":"viewer"}}')
+async def test_a_viewer_can_do_nothing_but_look(server: ApiServer, path: Path, cluster: FakeBackend) -> None:
+    async with raw_client(path) as client:
+        await client.request('{"id":1,"method":"hello","params":{"role":"viewer"}}')
         for name, method in METHODS.items():
             params = {"verb": "standby", "ticket": 1, "timeout_s": 0, "group": "vip", "resource": "httpd", "name": "x",
                       "at": 0}  # fmt: skip
-            answer = await client.ask(json.dumps({"id": 3, "method": name, "params": params}))
+            answer = await client.request(json.dumps({"id": 3, "method": name, "params": params}))
             assert ("error" in answer) == (method.min_role != "viewer")
             if name == "subscribe":
                 assert "result" in answer
-    assert cluster.acted == []
+    assert cluster.actions == []
 
 
 async def test_an_order_that_belongs_to_the_files_is_for_admins(
-    server: ApiServer, path: Path, cluster: Cluster
+    server: ApiServer, path: Path, cluster: FakeBackend
 ) -> None:
     act = json.dumps({"id": 3, "method": "act", "params": {"verb": "group-inherit", "group": "x y"}})
-    async with raw(path) as client:
-        assert "result" in await client.ask(act)
-        await client.ask('{"id":1,"method":"hello","params":{"role":"operator"}}')
-        assert (await client.ask(act))["error"]["data"] == "role-too-low"
-    assert len(cluster.acted) == 1
+    async with raw_client(path) as client:
+        assert "result" in await client.request(act)
+        await client.request('{"id":1,"method":"hello","params":{"role":"operator"}}')
+        assert (await client.request(act))["error"]["data"] == "role-too-low"
+    assert len(cluster.actions) == 1
 
 
 async def test_the_actor_is_the_kernels_word_and_the_tools_word_is_bounded(
-    server: ApiServer, path: Path, cluster: Cluster
+    server: ApiServer, path: Path, cluster: FakeBackend
 ) -> None:
-    async with raw(path) as client:
+    async with raw_client(path) as client:
         for address in ("192.0.2.7 50000 192.0.2.1 22", "198.51.100.1 1 2 3"):
             params = {"tool": "wid\x1bget" + "x" * 500, "ssh": address, "uid": 0}
-            await client.ask(json.dumps({"id": 1, "method": "hello", "params": params}))
+            await client.request(json.dumps({"id": 1, "method": "hello", "params": params}))
         action = {"verb": "standby", "reason": "up\ndate" + "é" * 500, "actor": {"uid": 12}}
-        await client.ask(json.dumps({"id": 2, "method": "act", "params": action}))
+        await client.request(json.dumps({"id": 2, "method": "act", "params": action}))
     (actor,) = cluster.actors
     assert actor.uid == os.geteuid()
     assert actor.ssh == "192.0.2.7 50000 192.0.2.1 22", "the bridge speaks first, who comes after it cannot change that"
@@ -223,7 +223,7 @@ def test_the_kernel_names_the_other_end() -> None:
 
 
 async def _as(uid: int, groups: list[int], path: Path) -> tuple[int, list[dict[str, Any]]]:
-    command = ["/usr/bin/python3", "-I", "-c", PROBE, str(path)]  # ours may be where that user cannot look
+    command = ["/usr/bin/python3", "-I", "-c", PROBE_SOURCE, str(path)]  # ours may be where that user cannot look
     child = await asyncio.create_subprocess_exec(
         *command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, user=uid, group=uid, extra_groups=groups
     )
@@ -233,7 +233,7 @@ async def _as(uid: int, groups: list[int], path: Path) -> tuple[int, list[dict[s
 
 
 @pytest.mark.skipif(not ROOT, reason="becoming other users takes root")
-async def test_members_of_the_group_operate_and_others_are_kept_out(path: Path, cluster: Cluster) -> None:
+async def test_members_of_the_group_operate_and_others_are_kept_out(path: Path, cluster: FakeBackend) -> None:
     nobody, daemon, games = 65534, 1, 60  # uid and gids that every Debian has
     path.parent.chmod(0o750)  # as hbcored makes it
     made = ApiServer(cluster, path, group_roles={"daemon": "operator", "games": "viewer"})
@@ -250,7 +250,7 @@ async def test_members_of_the_group_operate_and_others_are_kept_out(path: Path, 
     path.chmod(0o666)
     code, lines = await _as(nobody, [], path)
     assert [line["error"]["data"] for line in lines] == ["not-permitted"], "and so does the server"
-    assert len(cluster.acted) == 1
+    assert len(cluster.actions) == 1
     await made.close()
 
 
@@ -262,7 +262,7 @@ def test_without_the_group_the_socket_is_its_owners_alone(path: Path) -> None:
 # -- the socket file
 
 
-async def test_a_second_daemon_does_not_take_the_socket(server: ApiServer, path: Path, cluster: Cluster) -> None:
+async def test_a_second_daemon_does_not_take_the_socket(server: ApiServer, path: Path, cluster: FakeBackend) -> None:
     with pytest.raises(ControlError) as error:
         await ApiServer(cluster, path).start()
     assert error.value.code == "control-busy"
@@ -270,7 +270,7 @@ async def test_a_second_daemon_does_not_take_the_socket(server: ApiServer, path:
         await client.ping()
 
 
-async def test_a_stale_socket_is_replaced_and_a_file_is_not(path: Path, cluster: Cluster) -> None:
+async def test_a_stale_socket_is_replaced_and_a_file_is_not(path: Path, cluster: FakeBackend) -> None:
     with socket.socket(socket.AF_UNIX) as dead:
         dead.bind(str(path))
         dead.listen()
@@ -286,7 +286,7 @@ async def test_a_stale_socket_is_replaced_and_a_file_is_not(path: Path, cluster:
     assert error.value.code == "control-path-taken" and path.read_text() == "mine"
 
 
-async def test_closing_leaves_a_successors_socket_alone(path: Path, cluster: Cluster) -> None:
+async def test_closing_leaves_a_successors_socket_alone(path: Path, cluster: FakeBackend) -> None:
     old = ApiServer(cluster, path)
     await old.start()
     path.unlink()
@@ -298,7 +298,7 @@ async def test_closing_leaves_a_successors_socket_alone(path: Path, cluster: Clu
     await new.close()
 
 
-async def test_a_path_the_kernel_would_cut_is_refused(cluster: Cluster, tmp_path: Path) -> None:
+async def test_a_path_the_kernel_would_cut_is_refused(cluster: FakeBackend, tmp_path: Path) -> None:
     with pytest.raises(ControlError, match="at most 107"):
         await ApiServer(cluster, tmp_path / ("x" * 120)).start()
     with pytest.raises(ControlError, match="No such file"):
@@ -311,7 +311,7 @@ async def test_a_path_the_kernel_would_cut_is_refused(cluster: Cluster, tmp_path
 async def test_too_many_clients_are_told_so(server: ApiServer, path: Path) -> None:
     async with contextlib.AsyncExitStack() as stack:
         for _ in range(MAX_CLIENTS):
-            await stack.enter_async_context(raw(path))
+            await stack.enter_async_context(raw_client(path))
         with pytest.raises(ControlError) as error:
             async with connect(str(path)):
                 pass
@@ -321,24 +321,24 @@ async def test_too_many_clients_are_told_so(server: ApiServer, path: Path) -> No
 
 
 async def test_requests_that_wait_are_bounded_and_do_not_block_others(
-    server: ApiServer, path: Path, cluster: Cluster
+    server: ApiServer, path: Path, cluster: FakeBackend
 ) -> None:
     cluster.hang = True
-    async with raw(path) as client:
+    async with raw_client(path) as client:
         for number in range(ClientConnection.MAX_IN_FLIGHT + 1):
             client.writer.write(b'{"id":%d,"method":"settled","params":{"ticket":1,"timeout_s":3600}}\n' % number)
         assert (await client.read())["error"]["data"] == "too-many-requests"
-        assert "result" in await client.ask('{"id":99,"method":"ping"}')
+        assert "result" in await client.request('{"id":99,"method":"ping"}')
     await async_until(lambda: server.client_count == 0)  # what waited for a client that left is gone with it
 
 
 def _big(number: int) -> ClusterStatus:
-    return msgspec.structs.replace(status(), generation=number, counters={f"c{n:05}": n for n in range(20_000)})
+    return msgspec.structs.replace(sample_status(), generation=number, counters={f"c{n:05}": n for n in range(20_000)})
 
 
 async def test_a_slow_reader_gets_the_newest_status_not_all(server: ApiServer, path: Path) -> None:
-    async with raw(path) as client:
-        await client.ask('{"id":1,"method":"subscribe"}')
+    async with raw_client(path) as client:
+        await client.request('{"id":1,"method":"subscribe"}')
         client.writer.transport.pause_reading()  # type: ignore[attr-defined]
         for number in range(100):
             server.publish_status(_big(number))
@@ -354,9 +354,9 @@ async def test_a_slow_reader_gets_the_newest_status_not_all(server: ApiServer, p
 
 async def test_a_reader_that_stops_is_dropped_at_a_bound_of_memory(server: ApiServer, path: Path) -> None:
     event = ClusterEvent(id=1, at=1.0, node="n", code="c", text="t" * 4000)
-    async with raw(path) as stuck, raw(path) as good:
+    async with raw_client(path) as stuck, raw_client(path) as good:
         for client in (stuck, good):
-            await client.ask('{"id":1,"method":"subscribe"}')
+            await client.request('{"id":1,"method":"subscribe"}')
         stuck.writer.transport.pause_reading()  # type: ignore[attr-defined]
         got = 0
         for number in range(1, 3000):
@@ -375,8 +375,8 @@ async def test_a_reader_that_takes_nothing_for_long_is_dropped(
     server: ApiServer, path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(ClientConnection, "STALL_TIMEOUT_S", 0.3)
-    async with raw(path) as client:
-        await client.ask('{"id":1,"method":"subscribe"}')
+    async with raw_client(path) as client:
+        await client.request('{"id":1,"method":"subscribe"}')
         client.writer.transport.pause_reading()  # type: ignore[attr-defined]
         while not server.dropped_clients:
             server.publish_status(_big(1))
@@ -385,7 +385,7 @@ async def test_a_reader_that_takes_nothing_for_long_is_dropped(
 
 
 async def test_a_client_that_asks_without_reading_is_asked_to_wait(server: ApiServer, path: Path) -> None:
-    async with raw(path) as client:
+    async with raw_client(path) as client:
         client.writer.transport.pause_reading()  # type: ignore[attr-defined]
         for number in range(4_000):
             client.writer.write(b'{"id":%d,"method":"status"}\n' % number)
@@ -397,21 +397,21 @@ async def test_a_client_that_asks_without_reading_is_asked_to_wait(server: ApiSe
 
 
 async def test_answers_still_leave_when_the_client_only_half_closes(
-    server: ApiServer, path: Path, cluster: Cluster
+    server: ApiServer, path: Path, cluster: FakeBackend
 ) -> None:
-    async with raw(path) as client:
+    async with raw_client(path) as client:
         client.writer.write(b'{"id":1,"method":"act","params":{"verb":"standby"}}\n{"id":2,"method":"ping"}\n')
         client.writer.write_eof()
         answers = [json.loads(line) async for line in client.reader]
     assert {answer["id"] for answer in answers} == {1, 2}
-    assert len(cluster.acted) == 1
+    assert len(cluster.actions) == 1
 
 
 async def test_a_status_is_encoded_once_for_all(server: ApiServer, path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with contextlib.AsyncExitStack() as stack:
-        clients = [await stack.enter_async_context(raw(path)) for _ in range(10)]
+        clients = [await stack.enter_async_context(raw_client(path)) for _ in range(10)]
         for client in clients:
-            await client.ask('{"id":1,"method":"subscribe"}')
+            await client.request('{"id":1,"method":"subscribe"}')
         lines: list[bytes] = []
         send = ClientConnection.send_status
 
@@ -420,7 +420,7 @@ async def test_a_status_is_encoded_once_for_all(server: ApiServer, path: Path, m
             send(peer, line)
 
         monkeypatch.setattr(ClientConnection, "send_status", seen)
-        server.publish_status(status())
+        server.publish_status(sample_status())
         for client in clients:
             assert (await client.read())["method"] == "status"
     assert len(lines) == 10 and len({id(line) for line in lines}) == 1

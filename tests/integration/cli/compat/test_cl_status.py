@@ -17,8 +17,8 @@ import pytest
 from hbcore.api import schema
 from hbcore.cli.compat import cl_status
 from hbcore.cli.compat.cl_status import ClStatusQuery, classify_held_resources, evaluate_query
-from tests.support.api.hbctl import NODE1, NODE2, Served
-from tests.support.api.memory_backend import status
+from tests.support.api.hbctl import NODE1, NODE2, ServerThread
+from tests.support.api.memory_backend import sample_status
 from tests.support.forking import run_module
 
 pytestmark = pytest.mark.system
@@ -27,22 +27,24 @@ PING = "192.168.100.254"
 
 
 @pytest.fixture(scope="module")
-def served() -> Iterator[Served]:
+def served() -> Iterator[ServerThread]:
     directory = Path(tempfile.mkdtemp(prefix="cl-"))
-    made = Served(directory)
+    made = ServerThread(directory)
     values = [
         schema.EffectiveSetting(option="keepalive", value="100 ms", source="ours"),
         schema.EffectiveSetting(option="deadtime", value="1.5 s", source="file"),
         schema.EffectiveSetting(option="auto_failback", value="on", source="ours"),
     ]
     pings = [schema.PingNodeStatus(name=PING, state="up"), schema.PingNodeStatus(name="192.168.100.253", state="down")]
-    made.cluster.now = msgspec.structs.replace(made.cluster.now, values=values, pings=pings, version="1.2")
+    made.cluster.current_status = msgspec.structs.replace(
+        made.cluster.current_status, values=values, pings=pings, version="1.2"
+    )
     yield made
     made.close()
     shutil.rmtree(directory)
 
 
-def ask(served: Served, *words: str) -> tuple[int, str, str]:
+def ask(served: ServerThread, *words: str) -> tuple[int, str, str]:
     done = run_module("hbcore.cli.compat.cl_status", words, env=served.env)
     return done.returncode, done.stdout, done.stderr
 
@@ -72,11 +74,11 @@ def ask(served: Served, *words: str) -> tuple[int, str, str]:
         (f"nodestatus -m {NODE2}", 0, f"{NODE2} is a normal node and active.\n"),
     ],
 )
-def test_it_answers_as_scripts_expect(served: Served, line: str, code: int, said: str) -> None:
+def test_it_answers_as_scripts_expect(served: ServerThread, line: str, code: int, said: str) -> None:
     assert ask(served, *line.split()) == (code, said, "")
 
 
-def test_more_words_where_asked_for(served: Served) -> None:
+def test_more_words_where_asked_for(served: ServerThread) -> None:
     code, said, _ = ask(served, "hbstatus", "-v")
     assert code == 0 and "version:\t1.2\n" in said and "managed by:\tharesources\n" in said
     assert f"{NODE2}\tactive\t(nodetype: normal)\n\teth0\tup\n" in said
@@ -98,13 +100,13 @@ def test_more_words_where_asked_for(served: Served) -> None:
         (f"clientstatus {NODE1} ipfail 100", 1, "built in"),
     ],
 )
-def test_what_is_wrong_or_not_there_is_said(served: Served, line: str, code: int, told: str) -> None:
+def test_what_is_wrong_or_not_there_is_said(served: ServerThread, line: str, code: int, told: str) -> None:
     found, _, note = ask(served, *line.split())
     assert found == code
     assert told in note and "Traceback" not in note
 
 
-def test_without_a_daemon(served: Served, tmp_path: Path) -> None:
+def test_without_a_daemon(served: ServerThread, tmp_path: Path) -> None:
     argv = [sys.executable, "-m", "hbcore.cli.compat.cl_status"]
     env = {**served.env, "HBCORE_RUNTIME": str(tmp_path)}
     done = subprocess.run([*argv, "hbstatus"], env=env, capture_output=True, text=True, timeout=60, check=False)
@@ -113,7 +115,7 @@ def test_without_a_daemon(served: Served, tmp_path: Path) -> None:
     assert done.returncode == 1 and done.stdout == "" and "does not run on this machine" in done.stderr
 
 
-def test_one_who_takes_the_connection_and_says_nothing(served: Served) -> None:
+def test_one_who_takes_the_connection_and_says_nothing(served: ServerThread) -> None:
     """heartbeat's program was ended by its alarm after five seconds, with 12."""
     runtime = Path(tempfile.mkdtemp(prefix="cl-"))
     with socket.socket(socket.AF_UNIX) as mute:
@@ -126,7 +128,7 @@ def test_one_who_takes_the_connection_and_says_nothing(served: Served) -> None:
     assert done.returncode == 12 and done.stdout == "" and "has said nothing" in done.stderr
 
 
-def test_one_who_is_no_daemon(served: Served) -> None:
+def test_one_who_is_no_daemon(served: ServerThread) -> None:
     runtime = Path(tempfile.mkdtemp(prefix="cl-"))
     with socket.socket(socket.AF_UNIX) as other:
         other.bind(str(runtime / "hbcore.sock"))
@@ -143,7 +145,7 @@ def test_one_who_is_no_daemon(served: Served) -> None:
 
 
 def changed(**fields: Any) -> schema.ClusterStatus:
-    return msgspec.structs.replace(status(), **fields)
+    return msgspec.structs.replace(sample_status(), **fields)
 
 
 def heard(how: str, state: Any = "offline") -> list[schema.NodeStatus]:
@@ -159,7 +161,7 @@ def test_a_node_that_is_not_there(how: str, said: str, code: int) -> None:
 
 
 def test_a_link_heard_one_way_is_not_called_up() -> None:
-    link = msgspec.structs.replace(status().links[0], state="one-way")
+    link = msgspec.structs.replace(sample_status().links[0], state="one-way")
     found = evaluate_query(ClStatusQuery("hblinkstatus", (NODE2, "eth0")), changed(links=[link]))
     assert (found.lines, found.exit_code) == (
         ("dead",),
@@ -169,7 +171,7 @@ def test_a_link_heard_one_way_is_not_called_up() -> None:
 
 def groups(*owners: str | None, state: Any = "started") -> list[schema.GroupStatus]:
     """At home on node1, node2, node1, ... ; `owners`: where each is."""
-    one = status().groups[0]
+    one = sample_status().groups[0]
     homes = ([NODE1, NODE2], [NODE2, NODE1])
     return [
         msgspec.structs.replace(one, name=f"g{n}", prefer=homes[n % 2], node=owner, state=state)

@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 
 from hbcore.host.neighbor import arp_frames
-from tests.support.api.hbctl import NODE1, Served
+from tests.support.api.hbctl import NODE1, ServerThread
 from tests.support.forking import run_module
-from tests.support.net.netns import in_namespace, two_nodes
+from tests.support.net.netns import in_namespace, namespace_pair
 from tests.support.paths import ROOT
 from tests.support.wait import until
 
@@ -27,49 +27,49 @@ COMPAT = [sys.executable, "-m", "hbcore.cli.compat.main"]
 
 
 @pytest.fixture
-def served() -> Iterator[Served]:
+def served() -> Iterator[ServerThread]:
     directory = Path(tempfile.mkdtemp(prefix="old-"))
-    made = Served(directory)
+    made = ServerThread(directory)
     yield made
     made.close()
     shutil.rmtree(directory)
 
 
-def old(served: Served, *words: str) -> subprocess.CompletedProcess[str]:
+def old(served: ServerThread, *words: str) -> subprocess.CompletedProcess[str]:
     return run_module("hbcore.cli.compat.main", words, env=served.env)
 
 
 @pytest.mark.parametrize("scope", ["", "all", "local", "foreign", "failback"])
 @pytest.mark.parametrize("name", ["hb_standby", "hb_takeover"])
-def test_it_asks_what_hbctl_asks_under_its_own_name(served: Served, name: str, scope: str) -> None:
+def test_it_asks_what_hbctl_asks_under_its_own_name(served: ServerThread, name: str, scope: str) -> None:
     done = old(served, name, *([scope] if scope else []))
     assert (done.returncode, done.stderr) == (0, "")
-    (action,) = served.cluster.acted
+    (action,) = served.cluster.actions
     assert (action.verb, action.node, action.scope) == (name.removeprefix("hb_"), NODE1, scope or "all")
     assert [actor.tool for actor in served.cluster.actors] == [name]
 
 
 @pytest.mark.parametrize("words", [["al"], ["node2"], ["all", "local"], ["--yes"]])
-def test_other_words_do_nothing(served: Served, words: list[str]) -> None:
+def test_other_words_do_nothing(served: ServerThread, words: list[str]) -> None:
     done = old(served, "hb_standby", *words)
     assert done.returncode == 1 and words[0] in done.stderr and "usage: hb_standby [all|local|" in done.stderr
-    assert served.cluster.acted == []
+    assert served.cluster.actions == []
 
 
-def test_help_needs_no_daemon(served: Served) -> None:
+def test_help_needs_no_daemon(served: ServerThread) -> None:
     done = old(served, "hb_takeover", "--help")
     assert done.returncode == 0 and done.stdout.startswith("usage: hb_takeover [all|")
-    assert served.cluster.acted == []
+    assert served.cluster.actions == []
 
 
-def test_where_nothing_can_be_done_it_is_said(served: Served, tmp_path: Path) -> None:
+def test_where_nothing_can_be_done_it_is_said(served: ServerThread, tmp_path: Path) -> None:
     """heartbeat's script wrote its message and answered 0, whether somebody read it or not."""
     env = {**served.env, "HBCORE_RUNTIME": str(tmp_path)}
     done = subprocess.run([*COMPAT, "hb_standby"], env=env, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 1 and done.stderr.startswith("hb_standby: hbcored does not run")
 
 
-def test_a_name_nobody_had(served: Served) -> None:
+def test_a_name_nobody_had(served: ServerThread) -> None:
     done = old(served, "hb_dance")
     assert done.returncode == 1 and "hb_standby, hb_takeover" in done.stderr
 
@@ -86,7 +86,7 @@ def send_arp(*words: str) -> subprocess.CompletedProcess[str]:
 
 @in_namespace
 def test_the_neighbours_hear_pairs_of_request_and_reply() -> None:
-    a, b = two_nodes()
+    a, b = namespace_pair()
     with b:
         ear = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(arp_frames.ETHERTYPE))
         ear.bind(("eth0", arp_frames.ETHERTYPE))
@@ -113,7 +113,7 @@ def test_the_neighbours_hear_pairs_of_request_and_reply() -> None:
 
 @in_namespace
 def test_the_pidfile_ends_the_one_before_and_nobody_else() -> None:
-    a, _ = two_nodes()
+    a, _ = namespace_pair()
     folder = Path(tempfile.mkdtemp())
     path = folder / "run" / "send_arp-10.0.0.100"
     words = ["-p", str(path), "-r", "1000", "-i", "1000", "eth0", "10.0.0.100", "auto", "x", "x"]

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.api.sshd import HBCTL, LONG_S, Place
+from tests.support.api.sshd import HBCTL, TIMEOUT_S, SshNode
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.needs("sshd", "ssh", "ssh-keygen", "ps", "setpriv")
@@ -31,7 +31,7 @@ TOLD = {"keys": "reload hbcored", "files": "hbctl restart"}
 class Pair:
     """Our directory (`here`) and the one of node1 (`there`), which sshd leads to."""
 
-    def __init__(self, place: Place) -> None:
+    def __init__(self, place: SshNode) -> None:
         self.place = place
         self.here, self.there = place.dir / "here", place.dir / "there"
         for folder in (self.here, self.there):
@@ -61,7 +61,7 @@ class Pair:
     def run(self, *words: str) -> subprocess.CompletedProcess[str]:
         argv = [sys.executable, "-m", "hbcore.cli.compat.main", "ha_propagate", *words]
         done = subprocess.run(
-            argv, env=self.env, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=LONG_S, check=False
+            argv, env=self.env, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TIMEOUT_S, check=False
         )
         for key in (KEY, OTHER):
             assert key not in done.stdout + done.stderr
@@ -72,7 +72,7 @@ class Pair:
         leader, follower = pty.openpty()
         process = subprocess.Popen(argv, env=self.env, stdin=follower, stdout=follower, stderr=follower)
         os.close(follower)
-        screen, asked, end = "", False, time.monotonic() + LONG_S
+        screen, asked, end = "", False, time.monotonic() + TIMEOUT_S
         while process.poll() is None or select.select([leader], [], [], 0)[0]:
             assert time.monotonic() < end, screen
             if not select.select([leader], [], [], 0.1)[0]:
@@ -92,16 +92,16 @@ class Pair:
 
 
 @pytest.fixture(scope="module")
-def place() -> Iterator[Place]:
+def place() -> Iterator[SshNode]:
     directory = Path(tempfile.mkdtemp(prefix="hbprop-"))
-    made = Place(directory)
+    made = SshNode(directory)
     yield made
     made.close()
     shutil.rmtree(directory)
 
 
 @pytest.fixture
-def pair(place: Place, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pair]:
+def pair(place: SshNode, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pair]:
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
     made = Pair(place)
     yield made
@@ -186,13 +186,13 @@ def test_what_is_wrong_here_goes_nowhere(pair: Pair) -> None:
 
 
 def test_a_node_that_is_not_known_gets_no_key(pair: Pair) -> None:
-    known = pair.place.known.read_text()
-    pair.place.known.write_text("")
+    known = pair.place.known_hosts.read_text()
+    pair.place.known_hosts.write_text("")
     pair.write(pair.there, "ha.cf", HA_CF.replace("100ms", "200ms"))
     try:
         done = pair.run("--yes")
     finally:
-        pair.place.known.write_text(known)
+        pair.place.known_hosts.write_text(known)
     assert done.returncode == 1 and "known_hosts" in done.stderr
     assert "200ms" in (pair.there / "ha.cf").read_text()
 
@@ -229,6 +229,6 @@ def test_only_the_files_of_a_configuration_are_received(pair: Pair, name: str) -
     env = {**pair.env, "HBCORE_CONFIG": str(pair.there)}
     argv = [sys.executable, "-m", "hbcore.cli.hbctl", "receive"]
     line = json.dumps({"files": [{"name": name, "data": ""}]}) + '\n{"really": true}\n'
-    done = subprocess.run(argv, env=env, input=line, capture_output=True, text=True, timeout=LONG_S, check=False)
+    done = subprocess.run(argv, env=env, input=line, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert done.returncode == 1 and "is not a file that is copied" in done.stdout
     assert pair.listing() == ["authkeys", "ha.cf", "haresources"]

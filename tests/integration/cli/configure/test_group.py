@@ -15,7 +15,7 @@ import pytest
 from hbcore.admin.check.preflight import has_errors, run_preflight
 from hbcore.config.load import load_config
 from hbcore.host.storage.config_versions import VERSIONED_FILES, VersionStore
-from tests.support.config.invalid_configs import BASE, SCRIPT, write
+from tests.support.config.invalid_configs import BASE, SCRIPT, write_config
 from tests.support.forking import run_module
 from tests.support.paths import ROOT
 
@@ -24,7 +24,7 @@ SHOP = ("192.168.100.110/24/eth0", "Filesystem::/dev/sdb1::/srv::ext4", "ocf:hea
 
 @pytest.fixture
 def place(tmp_path: Path) -> Path:
-    directory = write(tmp_path / "ha.d", BASE)
+    directory = write_config(tmp_path / "ha.d", BASE)
     (directory / "resource.d/Filesystem").unlink()  # the OCF agent stands for it, as on a new machine
     return directory
 

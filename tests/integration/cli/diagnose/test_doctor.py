@@ -40,7 +40,7 @@ from hbcore.host import procfs
 from hbcore.host.firewall.inspect_nftables import SimulatedPacket
 from hbcore.messages import CATALOG, format_message
 from hbcore.model.config import SECOND, Severity
-from tests.support.config.invalid_configs import BASE, write
+from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.forking import run_module
 from tests.support.paths import ROOT
 
@@ -65,7 +65,7 @@ def root(tmp_path: Path) -> Path:
 
 def found(root: Path, tmp_path: Path) -> set[tuple[str, bool, bool]]:
     folder = tmp_path / "ha.d"
-    config = load_config(folder if folder.exists() else write(folder, {**BASE, "haresources": RESOURCES})).config
+    config = load_config(folder if folder.exists() else write_config(folder, {**BASE, "haresources": RESOURCES})).config
     assert config is not None
     running = {name for _, name in procfs.list_processes(root)}
     return {(s.unit, s.enabled, s.runs) for s in collect.find_managed_services(config, root, running)}
@@ -125,7 +125,7 @@ def test_other_managers(root: Path) -> None:
     ],
 )
 def test_a_mount_point_that_is_not_there(root: Path, tmp_path: Path, line: str) -> None:
-    config = load_config(write(tmp_path / "ha.d", {**BASE, "haresources": f"node1 {line}\n"})).config
+    config = load_config(write_config(tmp_path / "ha.d", {**BASE, "haresources": f"node1 {line}\n"})).config
     assert config is not None
     assert [f.path for f in collect.find_missing_mount_points(config, root)] == ["/srv/www"]
     (root / "srv/www").mkdir(parents=True)
@@ -146,7 +146,7 @@ def test_names_and_users(tmp_path: Path) -> None:
     assert set(collect.resolve_hostname("localhost")) <= {"127.0.0.1", "::1"} and collect.resolve_hostname("localhost")
     assert collect.resolve_hostname("no-such-name.invalid") == []
     ha_cf = BASE["ha.cf"] + "respawn daemon /bin/true\n"
-    config = load_config(write(tmp_path / "ha.d", {**BASE, "ha.cf": ha_cf})).config
+    config = load_config(write_config(tmp_path / "ha.d", {**BASE, "ha.cf": ha_cf})).config
     assert config is not None
     assert "daemon" in {user.name for user in collect.find_service_users(config)}
     assert "root" not in {user.name for user in collect.find_service_users(config)}
@@ -333,7 +333,7 @@ def test_every_finding_has_both_sentences_and_fills_them() -> None:
 
 
 def test_facts_are_answered_as_asked_and_nothing_else(tmp_path: Path) -> None:
-    config = str(write(tmp_path / "ha.d", BASE))
+    config = str(write_config(tmp_path / "ha.d", BASE))
     before = time.time_ns()
     done = hbctl(
         "facts", stdin='{"what":"facts"}\n{"what":"clock"}\n', HBCORE_CONFIG=config, HBCORE_NODE="node1",
@@ -356,7 +356,7 @@ def test_facts_out_of_bounds_are_refused(changed: dict[str, Any]) -> None:
 
 def test_what_check_says_is_said_with_a_fix_and_the_keys_are_not(tmp_path: Path) -> None:
     files = {**BASE, "ha.cf": BASE["ha.cf"].replace("eth0", "eth77"), "authkeys": BASE["authkeys"]}
-    folder = write(tmp_path / "ha.d", files)
+    folder = write_config(tmp_path / "ha.d", files)
     (folder / "authkeys").chmod(0o644)
     done = hbctl("doctor", "--config", str(folder), HBCORE_NODE="node1", HBCORE_RUNTIME=str(tmp_path))
     assert done.returncode == 1 and done.stderr == ""
@@ -370,7 +370,7 @@ def test_what_check_says_is_said_with_a_fix_and_the_keys_are_not(tmp_path: Path)
 
 
 def test_a_peer_that_cannot_be_reached_is_a_finding(tmp_path: Path) -> None:
-    folder = write(tmp_path / "ha.d", BASE)
+    folder = write_config(tmp_path / "ha.d", BASE)
     done = hbctl(
         "doctor", "--config", str(folder), "--peer", "127.0.0.1:1", "--json", HBCORE_NODE="node1",
         HBCORE_RUNTIME=str(tmp_path),

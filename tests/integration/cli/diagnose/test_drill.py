@@ -24,7 +24,7 @@ from hbcore.sim.invariants.checker import InvariantChecker
 from hbcore.sim.run import build_world, run_plan, settle_limit_ns
 from hbcore.sim.scenario import REPAIR_AT_NS, RunPlan, draw_plan
 from hbcore.sim.shrink import shrink_plan
-from tests.support.config.invalid_configs import BASE, write
+from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.forking import run_module
 from tests.support.paths import ROOT
 
@@ -55,7 +55,7 @@ def drill(directory: Path, *words: str) -> subprocess.CompletedProcess[str]:
 def test_a_refusal_names_the_place_and_the_right_thing(
     tmp_path: Path, files: dict[str, str], place: str, right: str
 ) -> None:
-    directory = write(tmp_path / "ha.d", files)
+    directory = write_config(tmp_path / "ha.d", files)
     done = drill(directory, "--seeds", "1")
     assert (done.returncode, done.stdout) == (1, "")
     assert done.stderr.startswith(f"hbctl: {directory}/{place}") and right in done.stderr
@@ -69,7 +69,7 @@ def test_no_directory(tmp_path: Path) -> None:
 
 
 def test_another_machine_is_not_drilled(tmp_path: Path) -> None:
-    done = drill(write(tmp_path / "ha.d", BASE), "--host", "root@127.0.0.1")
+    done = drill(write_config(tmp_path / "ha.d", BASE), "--host", "root@127.0.0.1")
     assert (done.returncode, done.stdout) == (2, "") and "on this machine" in done.stderr
 
 
@@ -83,7 +83,7 @@ TWO_WIRES = {
 
 
 def loaded(tmp_path: Path, files: dict[str, str]) -> ClusterConfig:
-    config = load_config(write(tmp_path / "ha.d", files)).config
+    config = load_config(write_config(tmp_path / "ha.d", files)).config
     assert config is not None
     return config
 
@@ -133,7 +133,7 @@ def assumed(directory: Path) -> set[str]:
 
 def test_on_a_node_its_own_kernel_is_asked_for_the_guard(tmp_path: Path) -> None:
     here = {name: text.replace("node1", os.uname().nodename.lower()) for name, text in BASE.items()}
-    directory = write(tmp_path / "ha.d", here)
+    directory = write_config(tmp_path / "ha.d", here)
     if os.geteuid() != 0:  # who may set up no guard may not ask for one either
         assert assumed(directory) == {"drill-guard-unasked"}
         return
@@ -147,26 +147,26 @@ def test_on_a_node_its_own_kernel_is_asked_for_the_guard(tmp_path: Path) -> None
 
 
 def test_elsewhere_the_guard_is_taken_to_work_and_that_is_said(tmp_path: Path) -> None:
-    directory = write(tmp_path / "ha.d", BASE)
+    directory = write_config(tmp_path / "ha.d", BASE)
     assert load_drill_setup(directory).guard_capable == (True, True)
     assert assumed(directory) == {"drill-guard-unasked"}
 
 
 def test_nothing_is_said_of_a_guard_that_nothing_needs(tmp_path: Path) -> None:
-    assert assumed(write(tmp_path / "ha.d", {**BASE, "haresources": "node1 httpd\n"})) == set()
+    assert assumed(write_config(tmp_path / "ha.d", {**BASE, "haresources": "node1 httpd\n"})) == set()
 
 
 @pytest.mark.parametrize("address, pings", [("192.168.100.100/24", 1), ("10.0.0.1/24", 0), ("192.168.100.100/32", 1)])
 def test_a_ping_node_counts_unless_it_is_outside_the_known_subnets(tmp_path: Path, address: str, pings: int) -> None:
     """As hbcored has it (hbcore.daemon.monitors.host_facts)."""
-    directory = write(tmp_path / "ha.d", {**BASE, "haresources": f"node1 {address}/eth0 httpd\n"})
+    directory = write_config(tmp_path / "ha.d", {**BASE, "haresources": f"node1 {address}/eth0 httpd\n"})
     assert len(load_drill_setup(directory).config.pings) == pings
     assert ("drill-no-control" in assumed(directory)) is (pings == 0)
 
 
 def test_a_second_service_network_is_said_not_to_be_one(tmp_path: Path) -> None:
     two = {**BASE, "haresources": "node1 192.168.100.100/24/eth0 httpd\nnode2 192.168.100.101/24/eth1 named\n"}
-    assert load_drill_setup(write(tmp_path / "ha.d", two)).assumptions[-1] == (
+    assert load_drill_setup(write_config(tmp_path / "ha.d", two)).assumptions[-1] == (
         "drill-one-network", (("service", "eth0"), ("others", "eth1")),
     )  # fmt: skip
 
@@ -206,12 +206,12 @@ def test_a_slow_cluster_is_given_as_much_more_time(tmp_path: Path) -> None:
 
 def test_where_nobody_took_over_that_is_said(tmp_path: Path) -> None:
     assert "NOTHING SHOWN" in "\n".join(
-        _format_report(load_drill_setup(write(tmp_path / "ha.d", BASE)), DrillTotals(runs=1), (), 1.0)
+        _format_report(load_drill_setup(write_config(tmp_path / "ha.d", BASE)), DrillTotals(runs=1), (), 1.0)
     )
 
 
 def test_a_killed_worker_is_told(tmp_path: Path) -> None:
-    line = [*HBCTL, "drill", "--config", str(write(tmp_path / "ha.d", BASE)), "--seeds", "1000"]
+    line = [*HBCTL, "drill", "--config", str(write_config(tmp_path / "ha.d", BASE)), "--seeds", "1000"]
     with subprocess.Popen(line, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as playing:
         children = Path(f"/proc/{playing.pid}/task/{playing.pid}/children")
         deadline = time.monotonic() + 60
@@ -225,7 +225,7 @@ def test_a_killed_worker_is_told(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_what_cannot_be_written_is_one_sentence(tmp_path: Path) -> None:
-    line = [*HBCTL, "drill", "--config", str(write(tmp_path / "ha.d", BASE)), "--seeds", "1"]
+    line = [*HBCTL, "drill", "--config", str(write_config(tmp_path / "ha.d", BASE)), "--seeds", "1"]
     with open("/dev/full", "w") as full:
         done = subprocess.run(line, cwd=ROOT, stdout=full, stderr=subprocess.PIPE, text=True, timeout=120, check=False)
     assert done.returncode == 1 and done.stderr.startswith("hbctl: The output could not be written")
@@ -239,7 +239,7 @@ def test_what_cannot_be_written_is_one_sentence(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_figures_are_those_of_all_runs_and_the_same_each_time(tmp_path: Path) -> None:
-    directory = write(tmp_path / "ha.d", BASE)
+    directory = write_config(tmp_path / "ha.d", BASE)
     one, other = (json.loads(drill(directory, "--seeds", "3", "--json").stdout) for _ in range(2))
     bounds = [settle_limit_ns(draw_plan(seed, load_config(directory).config)) / MS for seed in range(3)]
     assert one["bound_ms"] == max(bounds) > bounds[0]
@@ -289,7 +289,7 @@ def gone(pids: list[int]) -> bool:
 
 @pytest.mark.slow
 def test_real_work_goes_first_and_ctrl_c_tells_what_was_found(tmp_path: Path) -> None:
-    main, workers, screen = begun(write(tmp_path / "ha.d", BASE))
+    main, workers, screen = begun(write_config(tmp_path / "ha.d", BASE))
     assert {os.getpriority(os.PRIO_PROCESS, pid) for pid in (main.pid, *workers)} == {19}
     os.killpg(main.pid, signal.SIGINT)
     out, _ = main.communicate(timeout=60)
@@ -301,7 +301,7 @@ def test_real_work_goes_first_and_ctrl_c_tells_what_was_found(tmp_path: Path) ->
 
 @pytest.mark.slow
 def test_no_worker_outlives_the_command(tmp_path: Path) -> None:
-    main, workers, screen = begun(write(tmp_path / "ha.d", BASE))
+    main, workers, screen = begun(write_config(tmp_path / "ha.d", BASE))
     main.kill()
     main.communicate(timeout=60)
     assert workers and gone(workers)
@@ -309,7 +309,7 @@ def test_no_worker_outlives_the_command(tmp_path: Path) -> None:
 
 
 def test_a_reader_that_goes_is_no_error(tmp_path: Path) -> None:
-    directory = write(tmp_path / "ha.d", BASE)
+    directory = write_config(tmp_path / "ha.d", BASE)
     command = f"set -o pipefail; {' '.join(HBCTL)} drill --config {directory} --seeds 1 | true"
     done = subprocess.run(["bash", "-c", command], cwd=ROOT, capture_output=True, timeout=120, check=False)
     assert (done.returncode, done.stderr) == (0, b"")
@@ -331,7 +331,16 @@ sys.exit(main(sys.argv[1:]))
 
 
 def test_what_broke_is_told_in_a_few_lines(tmp_path: Path) -> None:
-    line = [sys.executable, "-c", BROKEN, "drill", "--config", str(write(tmp_path / "ha.d", BASE)), "--seeds", "1"]
+    line = [
+        sys.executable,
+        "-c",
+        BROKEN,
+        "drill",
+        "--config",
+        str(write_config(tmp_path / "ha.d", BASE)),
+        "--seeds",
+        "1",
+    ]
     done = subprocess.run(line, cwd=ROOT, capture_output=True, text=True, timeout=300, check=False)
     assert (done.returncode, done.stderr) == (1, "")
     text, _, tale_of_it = done.stdout.partition("\nSeed 0, faults: 0. ")

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.config.invalid_configs import BASE, write
+from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.forking import run_module
 
 FAULTS = {
@@ -34,7 +34,7 @@ def told(tmp_path: Path, least: Set[str] = FAULTS, **changed: str) -> tuple[dict
     """
     names = {"ha_cf": "ha.cf", "hbcore_yaml": "hbcore.yaml"}
     files = {**BASE, **{names.get(name, name): text for name, text in changed.items()}}
-    done = hbctl("explain", str(write(tmp_path / "ha.d", files)), "--json")
+    done = hbctl("explain", str(write_config(tmp_path / "ha.d", files)), "--json")
     assert done.stderr == "" and done.returncode == 0
     whole = json.loads(done.stdout)
     parts = {
@@ -236,7 +236,7 @@ def test_the_text_says_the_same(tmp_path: Path) -> None:
     ],
 )
 def test_files_with_an_error_are_not_explained(tmp_path: Path, files: dict[str, str], word: str) -> None:
-    directory = write(tmp_path / "ha.d", files)
+    directory = write_config(tmp_path / "ha.d", files)
     done = hbctl("explain", str(directory))
     assert (done.returncode, done.stdout) == (1, "")
     assert done.stderr.startswith(f"hbctl: {directory}/{word}") and "then explain again" in done.stderr

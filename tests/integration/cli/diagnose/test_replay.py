@@ -18,8 +18,8 @@ from hbcore import __version__
 from hbcore.history.recording_format import RecordedStep, RecordingEncoder, RecordingHeader, read_recording
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import ShutdownRequested, Tick
-from tests.support.daemon.recorder import begun, files
-from tests.support.engine.single_node import START
+from tests.support.daemon.recorder import recording_paths, start_recorder
+from tests.support.engine.single_node import START_NS
 from tests.support.forking import run_module
 
 
@@ -31,11 +31,11 @@ def replay(*words: str | Path, state: Path | None = None) -> subprocess.Complete
 @pytest.fixture
 def recording(tmp_path: Path) -> Path:
     """A daemon that was told to leave."""
-    recorder = begun(tmp_path)
+    recorder = start_recorder(tmp_path)
     for event in (Tick(), ShutdownRequested(), Tick()):
-        recorder.step(START, event)
+        recorder.step(START_NS, event)
     recorder.close()
-    (path,) = files(tmp_path)
+    (path,) = recording_paths(tmp_path)
     return path
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.api.hbctl import NODE2, Served
+from tests.support.api.hbctl import NODE2, ServerThread
 
 OLD = {
     *(f"usr/{folder}/heartbeat/hb_{name}" for folder in ("share", "lib", "lib64") for name in ("standby", "takeover")),
@@ -27,9 +27,9 @@ ENTRY = "usr/local/lib/hbtui/compat"
 
 
 @pytest.fixture
-def served() -> Iterator[Served]:
+def served() -> Iterator[ServerThread]:
     directory = Path(tempfile.mkdtemp(prefix="inst-"))
-    made = Served(directory)
+    made = ServerThread(directory)
     yield made
     made.close()
     shutil.rmtree(directory)
@@ -39,7 +39,7 @@ def tree(root: Path) -> set[str]:
     return {str(path.relative_to(root)) for path in root.rglob("*") if path.is_symlink() or not path.is_dir()}
 
 
-def test_the_old_names_do_their_work_where_heartbeat_had_them(served: Served, tmp_path: Path) -> None:
+def test_the_old_names_do_their_work_where_heartbeat_had_them(served: ServerThread, tmp_path: Path) -> None:
     done = served.hbctl("install-compat", "--prefix", str(tmp_path), "--json")
     assert done.returncode == 0 and {*json.loads(done.stdout)["installed"]} == {
         str(tmp_path / p) for p in OLD | {ENTRY}
@@ -53,14 +53,14 @@ def test_the_old_names_do_their_work_where_heartbeat_had_them(served: Served, tm
         return subprocess.run(argv, env=served.env, capture_output=True, text=True, timeout=60, check=False)
 
     assert run("cl_status", "nodestatus", NODE2).stdout == "active\n"
-    assert run("hb_standby", "local").returncode == 0 and served.cluster.acted[-1].scope == "local"
+    assert run("hb_standby", "local").returncode == 0 and served.cluster.actions[-1].scope == "local"
     assert run("hb_takeover", "nonsense").stderr.startswith("hb_takeover: nonsense is not one of")
     assert "usage: ha_propagate" in run("ha_propagate", "--help").stdout
     assert "usage: send_arp" in run("send_arp", "--help").stdout
     moved.rename(tmp_path)
 
 
-def test_again_and_away(served: Served, tmp_path: Path) -> None:
+def test_again_and_away(served: ServerThread, tmp_path: Path) -> None:
     for _ in range(2):
         assert served.hbctl("install-compat", "--prefix", str(tmp_path)).returncode == 0
     mine = tmp_path / "usr/share/heartbeat/my-own"
@@ -73,7 +73,7 @@ def test_again_and_away(served: Served, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("kind", ["file", "link", "folder"])
-def test_what_is_heartbeats_own_stays(served: Served, tmp_path: Path, kind: str) -> None:
+def test_what_is_heartbeats_own_stays(served: ServerThread, tmp_path: Path, kind: str) -> None:
     theirs = tmp_path / "usr/bin/cl_status"
     theirs.parent.mkdir(parents=True)
     if kind == "file":
@@ -89,7 +89,7 @@ def test_what_is_heartbeats_own_stays(served: Served, tmp_path: Path, kind: str)
     assert os.path.lexists(theirs)
 
 
-def test_where_nothing_may_be_written(served: Served, tmp_path: Path) -> None:
+def test_where_nothing_may_be_written(served: ServerThread, tmp_path: Path) -> None:
     (tmp_path / "usr").write_text("a file")
     done = served.hbctl("install-compat", "--prefix", str(tmp_path))
     assert done.returncode == 1 and "cannot be written" in done.stderr and "Traceback" not in done.stderr

@@ -27,18 +27,18 @@ from tests.support.links.udp import (
     BCAST,
     GROUP,
     GROUP6,
-    Node,
-    arrived,
+    NamespacedLinks,
+    add_ipv6,
     mcast,
     mcast6,
-    opened,
-    shout,
-    silent,
-    six,
+    open_links,
+    receive_datagrams,
+    send_datagram,
+    stays_silent,
     ucast,
     ucast6,
 )
-from tests.support.net.netns import Net, in_namespace, two_nodes
+from tests.support.net.netns import NetNamespace, in_namespace, namespace_pair
 from tests.support.paths import ROOT
 from tests.support.wait import until
 
@@ -160,43 +160,43 @@ def test_no_more_than_the_medium_needs() -> None:
 # -- the kernel --------------------------------------------------------------------------------------------------------
 
 
-def fresh() -> tuple[Net, Net]:
-    a, b = two_nodes()
-    six(a, 1)
-    six(b, 2)
+def fresh() -> tuple[NetNamespace, NetNamespace]:
+    a, b = namespace_pair()
+    add_ipv6(a, 1)
+    add_ipv6(b, 2)
     return a, b
 
 
-def wall(net: Net, rules: str = "") -> None:
+def wall(net: NetNamespace, rules: str = "") -> None:
     with net:
         subprocess.run(["nft", "-f", "-"], input=WALL.format(rules=rules), text=True, check=True)
 
 
-def old_wall(net: Net, kind: str) -> None:
+def old_wall(net: NetNamespace, kind: str) -> None:
     with net:
         for family in ("ip", "ip6"):
             subprocess.run([f"{family}tables-{kind}", "-P", "INPUT", "DROP"], check=True)
 
 
-def typed(net: Net, lines: Sequence[str], kind: str = "") -> None:
+def typed(net: NetNamespace, lines: Sequence[str], kind: str = "") -> None:
     """As an administrator would."""
     with net:
         for line in lines:
             subprocess.run(["sh", "-ec", re.sub(r"^(ip6?tables)", rf"\1-{kind}", line) if kind else line], check=True)
 
 
-def forgotten(*nets: Net) -> None:
+def forgotten(*nets: NetNamespace) -> None:
     """Who lives where must be asked anew."""
     for net in nets:
         with net:
             subprocess.run(["ip", "-6", "neigh", "flush", "dev", "eth0"], check=True)
 
 
-def media() -> Iterator[tuple[Net, Net, Node, Node, list[SimulatedPacket]]]:
+def media() -> Iterator[tuple[NetNamespace, NetNamespace, NamespacedLinks, NamespacedLinks, list[SimulatedPacket]]]:
     """Of each medium two machines, their links, and what node2 wants to be opened."""
     for name, (one, two) in PAIRS.items():
         a, b = fresh()
-        node1, node2 = opened(a, one), opened(b, two)
+        node1, node2 = open_links(a, one), open_links(b, two)
         with b:
             packets = wanted(two)
         yield a, b, node1, node2, packets
@@ -205,16 +205,16 @@ def media() -> Iterator[tuple[Net, Net, Node, Node, list[SimulatedPacket]]]:
         node2.close()
 
 
-def passes(a: Net, b: Net, node1: Node, node2: Node) -> bool:
+def passes(a: NetNamespace, b: NetNamespace, node1: NamespacedLinks, node2: NamespacedLinks) -> bool:
     """A beat gets through, with nothing known of the other machine; nothing else does."""
     forgotten(a, b)
     node1.send(b"beat")
     ready, _, _ = select.select([node2.fileno()], [], [], 0.3)
-    shout(a, b"stray", "10.0.0.2", port=695)
-    return bool(ready) and [d.data for d in arrived(node2)] == [b"beat"]
+    send_datagram(a, b"stray", "10.0.0.2", port=695)
+    return bool(ready) and [d.data for d in receive_datagrams(node2)] == [b"beat"]
 
 
-def heard(port: int, net: Net) -> socket.socket:
+def heard(port: int, net: NetNamespace) -> socket.socket:
     with net:
         ear = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     ear.bind(("", port))
@@ -260,7 +260,7 @@ def test_beats_of_each_medium_pass_a_wall_of_the_old_iptables() -> None:
 @in_namespace
 def test_without_neighbour_discovery_unicast_of_ipv6_does_not_pass() -> None:
     a, b = fresh()
-    node1, node2 = opened(a, ucast6("fd00::2")), opened(b, ucast6("fd00::1"))
+    node1, node2 = open_links(a, ucast6("fd00::2")), open_links(b, ucast6("fd00::1"))
     wall(b)
     beats, _, discovery = firewall.format_nftables(wanted(ucast6("fd00::1")))
     typed(b, [beats])
@@ -275,7 +275,7 @@ def test_the_switch_may_ask_who_is_in_the_groups() -> None:
     """The kernel tells what it heard: an IGMPv2 query makes it speak version 2, queries of MLD it counts."""
     a, b = fresh()
     links = (mcast(), mcast6())
-    node2 = opened(b, *links)
+    node2 = open_links(b, *links)
 
     def asked() -> tuple[bool, int]:
         with a:
@@ -290,7 +290,7 @@ def test_the_switch_may_ask_who_is_in_the_groups() -> None:
             mld.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_HOPOPTS, ALERT)
             mld.bind(("fe80::1", 0, 0, index))
             mld.sendto(QUERY6, ("ff02::1", 0, 0, index))
-        silent(node2, 0.1)
+        stays_silent(node2, 0.1)
         with b:
             lines = Path("/proc/thread-self/net/igmp").read_text().splitlines()
             counted = re.search(r"Icmp6InGroupMembQueries\s+(\d+)", Path("/proc/thread-self/net/snmp6").read_text())

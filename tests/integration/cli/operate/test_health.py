@@ -12,9 +12,9 @@ from msgspec.structs import replace
 from hbcore.api.analysis.health import evaluate_health
 from hbcore.api.schema import Alarm, ClusterStatus, Quorum
 from hbcore.cli.operate.health import CRITICAL, OK, UNKNOWN, WARNING, build_result, format_plugin_output
-from tests.support.api.hbctl import HBCTL, Served, runtime, served
-from tests.support.api.memory_backend import status
-from tests.support.tui.memory_cluster import troubled, two_nodes
+from tests.support.api.hbctl import HBCTL, ServerThread, runtime, served
+from tests.support.api.memory_backend import sample_status
+from tests.support.tui.memory_cluster import degraded_status, healthy_status
 
 __all__ = ["runtime", "served"]
 
@@ -23,8 +23,8 @@ FIGURE = re.compile(r"[a-z_]+=[0-9.]+s?;[0-9.]*;[0-9.]*;[0-9.]*;[0-9.]*")
 
 
 def test_health_of_the_rest() -> None:
-    assert evaluate_health(two_nodes()).state == "ok" and evaluate_health(troubled()).state == "critical"
-    status = two_nodes()
+    assert evaluate_health(healthy_status()).state == "ok" and evaluate_health(degraded_status()).state == "critical"
+    status = healthy_status()
     for node_state in ("standby", "offline", "unclean", "joining", "maintenance"):
         node = replace(status.nodes[1], state=node_state)
         assert evaluate_health(replace(status, nodes=[status.nodes[0], node])).state == "warning"
@@ -38,11 +38,11 @@ def alarming(severity: str, text: str = "node2 | is lost", about: str = "") -> C
     found = [
         Alarm(code="a", text=text, since=1.0, about=about, severity="critical" if severity == "critical" else "warning")
     ]
-    return replace(status(), alarms=found)
+    return replace(sample_status(), alarms=found)
 
 
 def group(state: str, wanted: str = "started") -> ClusterStatus:
-    now = status()
+    now = sample_status()
     return replace(now, groups=[replace(now.groups[0], state=state, wanted=wanted)])
 
 
@@ -64,16 +64,16 @@ def test_health_of_groups(state: str, wanted: str, expected: str) -> None:
 
 def away(state: str) -> ClusterStatus:
     """The other node has it."""
-    now = status()
+    now = sample_status()
     return replace(now, nodes=[now.nodes[0], replace(now.nodes[1], state=state)])
 
 
 @pytest.mark.parametrize(
     ("now", "age", "state", "word"),
     [
-        (status(), 0.1, OK, "2 of 2 nodes online, 1 of 1 groups started"),
-        (status(), None, OK, "2 of 2"),
-        (status(), 31.0, UNKNOWN, "out of date"),
+        (sample_status(), 0.1, OK, "2 of 2 nodes online, 1 of 1 groups started"),
+        (sample_status(), None, OK, "2 of 2"),
+        (sample_status(), 31.0, UNKNOWN, "out of date"),
         (alarming("warning"), 0.1, WARNING, "node2 / is lost"),
         (alarming("critical"), 0.1, CRITICAL, "node2 / is lost"),
         (group("failed"), 0.1, CRITICAL, "vip is failed"),
@@ -84,7 +84,7 @@ def away(state: str) -> ClusterStatus:
         (group("stopped", "stopped"), 0.1, OK, "0 of 1"),
         (replace(alarming("critical", "why", "vip"), groups=group("failed").groups), 0.1, CRITICAL, "- why |"),
         (replace(alarming("warning"), groups=group("failed").groups), 0.1, CRITICAL, "no clients. (and 1 more"),
-        (replace(status(), quorum=Quorum(quorate=False, votes=1, expected=3, mode="")), 0.1, CRITICAL, "1 of 3"),
+        (replace(sample_status(), quorum=Quorum(quorate=False, votes=1, expected=3, mode="")), 0.1, CRITICAL, "1 of 3"),
     ],
 )  # fmt: skip
 def test_the_worst_comes_first(now: ClusterStatus, age: float | None, state: int, word: str) -> None:
@@ -99,10 +99,10 @@ def test_the_worst_comes_first(now: ClusterStatus, age: float | None, state: int
         assert (evaluate_health(now).state == "ok") == (found.state == OK), "hbtui --once says the same"
 
 
-def test_what_a_check_gets(served: Served) -> None:
+def test_what_a_check_gets(served: ServerThread) -> None:
     done = served.hbctl("health")
     assert (done.returncode, done.stderr) == (0, "") and done.stdout.startswith("HBTUI OK - 2 of 2 nodes online")
-    served.cluster.now = alarming("warning")
+    served.cluster.current_status = alarming("warning")
     done = served.hbctl("health")
     assert done.returncode == 1 and done.stdout.startswith("HBTUI WARNING - ")
     assert '"state":"WARNING"' in served.hbctl("health", "--json").stdout

@@ -34,8 +34,8 @@ from hbcore.api.schema import (
     PingNodeStatus,
 )
 from hbcore.messages import CATALOG
-from tests.support.api.hbctl import HBCTL, NODE1, NODE2, Served, runtime, served
-from tests.support.api.memory_backend import status
+from tests.support.api.hbctl import HBCTL, NODE1, NODE2, ServerThread, runtime, served
+from tests.support.api.memory_backend import sample_status
 
 __all__ = ["runtime", "served"]
 
@@ -65,7 +65,7 @@ def read(text: str) -> dict[str, float]:
 
 def full() -> ClusterStatus:
     """With something of everything."""
-    now = status()
+    now = sample_status()
     return replace(
         now,
         at=1_700_000_000.25,
@@ -150,7 +150,7 @@ def test_a_named_cluster_keeps_its_name() -> None:
     )
 
 
-def test_hbctl_prints_them_and_puts_them_into_a_file(served: Served) -> None:
+def test_hbctl_prints_them_and_puts_them_into_a_file(served: ServerThread) -> None:
     done = served.hbctl("metrics")
     assert done.returncode == 0 and done.stderr == ""
     assert read(done.stdout)["hbcore_up"] == 1
@@ -182,7 +182,7 @@ def test_no_daemon_is_an_answer(runtime: Path) -> None:
 
 
 @contextmanager
-def listening(served: Served, address: str = "127.0.0.1:0") -> Iterator[tuple[str, str]]:
+def listening(served: ServerThread, address: str = "127.0.0.1:0") -> Iterator[tuple[str, str]]:
     """The address that it tells, and all that it said before."""
     argv = [*HBCTL, "metrics", "--listen", address]
     with subprocess.Popen(argv, env=served.env, stderr=subprocess.PIPE, text=True) as process:
@@ -219,7 +219,7 @@ async def test_however_many_ask_the_daemon_is_asked_once() -> None:
     assert len(set(await asyncio.gather(*visits))) == len(asked) == 1
 
 
-def test_an_address_serves_the_metrics_and_nothing_else(served: Served) -> None:
+def test_an_address_serves_the_metrics_and_nothing_else(served: ServerThread) -> None:
     with listening(served) as (url, said):
         assert said.count("\n") == 1, "nothing to warn of"
         code, text = visit(url)
@@ -229,7 +229,7 @@ def test_an_address_serves_the_metrics_and_nothing_else(served: Served) -> None:
         assert visit(url, method="POST")[0] == 405
 
 
-def test_whoever_holds_its_visits_open_keeps_nobody_away(served: Served) -> None:
+def test_whoever_holds_its_visits_open_keeps_nobody_away(served: ServerThread) -> None:
     with listening(served) as (url, _):
         port = int(url.split(":")[2].split("/")[0])
         silent = [socket.create_connection(("127.0.0.1", port)) for _ in range(40)]
@@ -241,12 +241,12 @@ def test_whoever_holds_its_visits_open_keeps_nobody_away(served: Served) -> None
             one.close()
 
 
-def test_an_address_for_others_comes_with_a_warning(served: Served) -> None:
+def test_an_address_for_others_comes_with_a_warning(served: ServerThread) -> None:
     with listening(served, "0.0.0.0:0") as (_, said):
         assert "Whoever reaches 0.0.0.0" in said
 
 
-def test_an_address_that_is_taken_or_none_is_told(served: Served) -> None:
+def test_an_address_that_is_taken_or_none_is_told(served: ServerThread) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         done = served.hbctl("metrics", "--listen", f"127.0.0.1:{taken.getsockname()[1]}")
     assert done.returncode == 1 and "in use" in done.stderr

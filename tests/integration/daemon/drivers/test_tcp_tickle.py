@@ -25,10 +25,10 @@ from hbcore.ipc.protocol import ClientFlows
 from hbcore.messages import format_message
 from hbcore.model.config import MS, Address, GroupDef, Resource, Timing, Weight
 from hbcore.model.tcp_flows import Flow, FlowsByAddress
-from tests.support.net.guard_testbed import swap, ticket
-from tests.support.net.tcp import CLIENT, FOUR, SIX, TCP_REPAIR, Server, ip, put
+from tests.support.net.guard_testbed import begin_renewal, commit_renewal
+from tests.support.net.tcp import CLIENT4, SERVER4, SERVER6, TCP_REPAIR, TcpServer, add_loopback_addresses, ip
 from tests.support.paths import ROOT, module_name
-from tests.support.wait import async_until, later
+from tests.support.wait import advance_loop_clock, async_until
 
 pytestmark = pytest.mark.system
 
@@ -42,7 +42,7 @@ class Host:
         self.told: list[tuple[str, Mapping[str, str], str]] = []
         self.here = True
         self.old = ConnectionResetter(
-            [FOUR, SIX], lambda: self.held, self._send, lambda *note: self.told.append(note), self._has, silenced
+            [SERVER4, SERVER6], lambda: self.held, self._send, lambda *note: self.told.append(note), self._has, silenced
         )
 
     def _send(self, message: ClientFlows) -> None:
@@ -58,9 +58,9 @@ class Host:
         watching.cancel()
 
 
-def orphan(server: Server) -> tuple[socket.socket, Flow]:
+def orphan(server: TcpServer) -> tuple[socket.socket, Flow]:
     """A client that waits, whose server's end is no more."""
-    theirs, ours = server.pair(FOUR, CLIENT)
+    theirs, ours = server.connect(SERVER4, CLIENT4)
     ours.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
     ours.close()
     theirs.setblocking(False)
@@ -88,18 +88,18 @@ async def ended(theirs: socket.socket, seconds: float) -> bool:
 async def nothing_is_sent_before_the_gate_is_open() -> None:
     """What is sent before would be lost."""
     connection_reset.TICKLE_SCHEDULE_S = (0.0,)
-    put(FOUR, CLIENT)
-    theirs, flow = orphan(Server())
-    web = GroupDef("web", ("a", "b"), (Resource(FOUR, "address", "IPaddr2", (), Address(FOUR)),), Weight.LIGHT)
+    add_loopback_addresses(SERVER4, CLIENT4)
+    theirs, flow = orphan(TcpServer())
+    web = GroupDef("web", ("a", "b"), (Resource(SERVER4, "address", "IPaddr2", (), Address(SERVER4)),), Weight.LIGHT)
     gates = GateManager(Timing(), lambda: (web,), lambda ips: None)
     gates.on_guard_status("")
-    assert gates.install_gates([FOUR]) == "" and gates.is_silenced(FOUR)
+    assert gates.install_gates([SERVER4]) == "" and gates.is_silenced(SERVER4)
     host, guard = Host(gates.is_silenced), Guard()
-    host.old.on_peer_flows(((FOUR, (flow,)),))
-    host.old.announce("lo", [FOUR])
+    host.old.on_peer_flows(((SERVER4, (flow,)),))
+    host.old.announce("lo", [SERVER4])
     assert not await ended(theirs, 0.7) and not host.told
-    ticket(guard, [FOUR], 60_000 * MS)
-    swap(guard, [FOUR], 60_000 * MS, fresh=True)
+    begin_renewal(guard, [SERVER4], 60_000 * MS)
+    commit_renewal(guard, [SERVER4], 60_000 * MS, fresh=True)
     begun = time.monotonic()
     assert await ended(theirs, 30)
     print(f"reset {(time.monotonic() - begun) * 1000:.0f} ms after the gate opened")
@@ -109,80 +109,80 @@ async def nothing_is_sent_before_the_gate_is_open() -> None:
 
 async def it_is_repeated_for_who_is_away_and_forgotten_afterwards() -> None:
     connection_reset.TICKLE_SCHEDULE_S = (0.0, 1000, 2000, 2000)
-    put(FOUR, CLIENT)
-    theirs, flow = orphan(Server())
+    add_loopback_addresses(SERVER4, CLIENT4)
+    theirs, flow = orphan(TcpServer())
     nft("table ip away { chain out { type filter hook output priority 0; ip saddr 10.1.1.1 drop; }; }")
     host = Host()
-    host.old.on_peer_flows(((FOUR, (flow,)), ("10.9.9.9", (flow,))))
-    host.old.announce("lo", [FOUR])
+    host.old.on_peer_flows(((SERVER4, (flow,)), ("10.9.9.9", (flow,))))
+    host.old.announce("lo", [SERVER4])
     assert not await ended(theirs, 0.15)
     nft("delete table ip away")
-    later(1000)
+    advance_loop_clock(1000)
     assert await ended(theirs, 30)
-    later(10_000)
+    advance_loop_clock(10_000)
     await async_until(lambda: all(reset.done() for reset in host.old._resets.values()))
-    again, same = orphan(Server())
-    host.old.announce("lo", [FOUR])
+    again, same = orphan(TcpServer())
+    host.old.announce("lo", [SERVER4])
     assert not await ended(again, 0.3) and same.port, "nobody told of this one"
     assert [args["count"] for _, args, _ in host.told] == ["1"]
 
 
 async def an_address_that_is_gone_sends_nothing() -> None:
-    put(FOUR, CLIENT)
+    add_loopback_addresses(SERVER4, CLIENT4)
     for how in ("hushed", "not here", "gone"):
-        theirs, flow = orphan(Server())
+        theirs, flow = orphan(TcpServer())
         host = Host()
-        host.old.on_peer_flows(((FOUR, (flow,)),))
+        host.old.on_peer_flows(((SERVER4, (flow,)),))
         host.here = how != "not here"
         if how == "gone":
-            ip("addr", "del", f"{FOUR}/32", "dev", "lo")
-        host.old.announce("lo", [FOUR])
+            ip("addr", "del", f"{SERVER4}/32", "dev", "lo")
+        host.old.announce("lo", [SERVER4])
         if how == "hushed":
-            host.old.stop_announcing([FOUR])
+            host.old.stop_announcing([SERVER4])
         assert not await ended(theirs, 0.2), how
         assert not host.told
 
 
 async def what_the_other_node_does_not_name_stays() -> None:
-    put(FOUR, CLIENT)
-    theirs, flow = orphan(Server())
+    add_loopback_addresses(SERVER4, CLIENT4)
+    theirs, flow = orphan(TcpServer())
     host = Host()
-    host.old.on_peer_flows(((FOUR, (flow,)),))
-    host.old.on_peer_flows(((SIX, ()),))  # it gave FOUR away
-    host.old.announce("lo", [FOUR])
+    host.old.on_peer_flows(((SERVER4, (flow,)),))
+    host.old.on_peer_flows(((SERVER6, ()),))  # it gave FOUR away
+    host.old.announce("lo", [SERVER4])
     assert await ended(theirs, 30)
-    theirs, flow = orphan(Server())
-    host.old.on_peer_flows(((FOUR, (flow,)),))
-    host.old.on_peer_flows(((FOUR, ()),))  # it has FOUR, and the connection ended
-    host.old.announce("lo", [FOUR])
+    theirs, flow = orphan(TcpServer())
+    host.old.on_peer_flows(((SERVER4, (flow,)),))
+    host.old.on_peer_flows(((SERVER4, ()),))  # it has FOUR, and the connection ended
+    host.old.announce("lo", [SERVER4])
     assert not await ended(theirs, 0.2)
 
 
 async def what_is_held_is_told_and_once_more_when_it_goes() -> None:
-    put(FOUR, CLIENT, SIX)
-    server, host = Server(), Host()
-    first, kept = server.pair(FOUR, CLIENT)
+    add_loopback_addresses(SERVER4, CLIENT4, SERVER6)
+    server, host = TcpServer(), Host()
+    first, kept = server.connect(SERVER4, CLIENT4)
     async with host.watching():
         await asyncio.sleep(0.1)
     assert host.sent == [], "nothing is held"
-    host.held = {FOUR, "10.7.7.7"}
+    host.held = {SERVER4, "10.7.7.7"}
     connection_reset.MIN_POLL_INTERVAL_S = connection_reset.MAX_POLL_INTERVAL_S = 3600  # no look comes by itself
     async with host.watching():
         await async_until(lambda: host.sent)
-        assert host.sent == [((FOUR, (server.flow(first),)),)]
-        second, kept2 = server.pair(FOUR, CLIENT)
+        assert host.sent == [((SERVER4, (server.flow(first),)),)]
+        second, kept2 = server.connect(SERVER4, CLIENT4)
         host.held = set()
-        host.old.stop_announcing([FOUR])
+        host.old.stop_announcing([SERVER4])
         await async_until(lambda: host.sent[1:])
-    assert host.sent[1:] == [((FOUR, (server.flow(first), server.flow(second))),)]
+    assert host.sent[1:] == [((SERVER4, (server.flow(first), server.flow(second))),)]
     assert kept and kept2
 
 
 async def a_kernel_that_lists_nothing_is_told_of_once() -> None:
     tcp_tickle._SOCK_DIAG = 31  # a netlink family that no kernel has: its own refusal
-    put(FOUR)
+    add_loopback_addresses(SERVER4)
     host = Host()
-    host.held = {FOUR}
+    host.held = {SERVER4}
     for _ in range(2):
         async with host.watching():
             await async_until(lambda: host.told)

@@ -14,7 +14,7 @@ from tests.tools.kernel61 import boot
 @pytest.mark.timeout(boot.TIMEOUT_S + 60)
 def test_ten_leases_are_renewed_and_end_on_debian_12s_own_kernel() -> None:
     try:
-        boot.kernel()
+        boot.fetch_kernel()
     except (LookupError, subprocess.CalledProcessError) as error:
         pytest.skip(f"Debian's Linux 6.1 cannot be had: {error}")
     told = boot.boot(["-m", "tests.tools.kernel61.leases"])

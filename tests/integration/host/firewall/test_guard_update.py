@@ -12,7 +12,18 @@ from hbcore.engine.pulse.leases import GateUpdate, RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard, LeasedAddresses
 from hbcore.host.netlink.nftables import NftMessage
 from hbcore.host.netlink.nftables_socket import NftRejection
-from tests.support.net.guard_testbed import OTHER4, V4, V6, Echoes, World, every, exactly, nft, sleep_ticks, tick_ns
+from tests.support.net.guard_testbed import (
+    OTHER4,
+    V4,
+    V6,
+    GuardTestbed,
+    PingStream,
+    all_probes,
+    assert_observed,
+    nft,
+    sleep_ticks,
+    tick_ns,
+)
 from tests.support.net.netns import in_namespace
 from tests.support.wait import until
 
@@ -239,28 +250,28 @@ def test_another_process_goes_on_with_what_was_shared() -> None:
 @in_namespace
 def test_packets_pass_while_it_is_shared_and_not_after() -> None:
     """No packet is lost when leases come together; all close at their time, and a new right to one opens no other."""
-    world = World()
+    world = GuardTestbed()
     with world.node:
         guard = Guard()
     one, other = (V4, V6), (OTHER4, *MORE)
     assert guard.install_gates(map(Gate, one + other)) == ""
-    world.configure(V4, V6, OTHER4)
+    world.add_addresses(V4, V6, OTHER4)
     assert turn(guard, one, other, fresh=True) == [RenewalResult.DONE] * 2
     for address in one:
-        with Echoes(world, address) as echoes:
+        with PingStream(world, address) as echoes:
             for _ in range(50):
                 assert turn(guard, one, other) == [RenewalResult.DONE] * 2
                 time.sleep(0.002)
-            exactly(every(V4, V6, OTHER4), lambda: world.asked(V4, V6, OTHER4))
+            assert_observed(all_probes(V4, V6, OTHER4), lambda: world.answered_probes(V4, V6, OTHER4))
             before = tick_ns()
             assert turn(guard, one, other, ns=SHORT) == [RenewalResult.DONE] * 2
             after = time.monotonic_ns()
             until(lambda echoes=echoes, end=after + SHORT: echoes.sent[-1:] > [end])  # type: ignore[misc]
         assert max(echoes.sent[number] for number in echoes.answered) < after + SHORT
         lost = set(range(len(echoes.sent))) - echoes.answered
-        assert echoes.gone[min(lost)] > before + SHORT - 2 * JIFFY, "it was open until then"
-        assert world.asked(V4, V6, OTHER4) == set()
+        assert echoes.sent_after[min(lost)] > before + SHORT - 2 * JIFFY, "it was open until then"
+        assert world.answered_probes(V4, V6, OTHER4) == set()
         assert turn(guard, one, other) == [RenewalResult.EXPIRED] * 2
         assert turn(guard, other, fresh=True) == turn(guard, other) == [RenewalResult.DONE]
-        exactly(every(OTHER4), lambda: world.asked(V4, V6, OTHER4))
+        assert_observed(all_probes(OTHER4), lambda: world.answered_probes(V4, V6, OTHER4))
         assert turn(guard, one, fresh=True) == [RenewalResult.DONE]

@@ -16,8 +16,8 @@ from typing import Literal
 import pytest
 
 from hbcore.host.firewall.inspect_nftables import DropVerdict, SimulatedPacket, find_dropping_chain, read_ruleset
-from tests.support.links.udp import arrived, mcast, opened, silent, ucast
-from tests.support.net.netns import in_namespace, ip, two_nodes
+from tests.support.links.udp import mcast, open_links, receive_datagrams, stays_silent, ucast
+from tests.support.net.netns import in_namespace, ip, namespace_pair
 
 ENVIRONMENT = {**os.environ, "XTABLES_LOCKFILE": os.devnull}
 INPUT = "type filter hook input priority 0; policy {policy};"
@@ -266,16 +266,16 @@ def test_old_rules_that_cannot_be_listed_are_not_denied() -> None:
 @in_namespace
 def test_a_peers_beats_are_answers_to_ours_and_others_are_not() -> None:
     """Why a rule for answers lets unicast in, but neither multicast nor broadcast."""
-    a, b = two_nodes()
+    a, b = namespace_pair()
     for one, two, answers in ((ucast("10.0.0.2"), ucast("10.0.0.1"), True), (mcast(), mcast(), False)):
-        node1, node2 = opened(a, one), opened(b, two)
+        node1, node2 = open_links(a, one), open_links(b, two)
         with b:
             load(HEAD.format(policy="drop", rules="ct state established accept", more="return"))
         node1.send(b"before ours")
-        assert silent(node2)
+        assert stays_silent(node2)
         node2.send(b"ours")
         node1.send(b"after it")
-        assert arrived(node2) if answers else silent(node2)
+        assert receive_datagrams(node2) if answers else stays_silent(node2)
         node1.close()
         node2.close()
 

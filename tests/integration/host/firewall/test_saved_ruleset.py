@@ -18,15 +18,15 @@ from tests.support.net.guard_testbed import (
     OTHER4,
     V4,
     V6,
-    World,
-    every,
-    exactly,
-    guarded,
+    GuardTestbed,
+    all_probes,
+    assert_observed,
+    close_gates,
+    install_guard,
     nft,
-    opened,
-    renewed,
+    open_gates,
+    renew_gates,
     ruleset,
-    shut,
 )
 from tests.support.net.netns import in_namespace
 from tests.support.wait import until
@@ -46,7 +46,7 @@ def without_expiry(text: str) -> list[str]:
     return sorted(re.sub(r"expires \w+|,", " ", text).split())
 
 
-def reload_after_reboot_and_with_flush(world: World) -> None:
+def reload_after_reboot_and_with_flush(world: GuardTestbed) -> None:
     with world.node:
         saved = ruleset()
         nft(FLUSH)
@@ -57,55 +57,55 @@ def reload_after_reboot_and_with_flush(world: World) -> None:
 
 @in_namespace
 def test_reloaded_ruleset_filters_the_same_packets() -> None:
-    world = World()
-    guard = guarded(world, *map(Gate, (V4, V6, OTHER4, *MANY)))
-    world.configure(V4, V6, OTHER4)
+    world = GuardTestbed()
+    guard = install_guard(world, *map(Gate, (V4, V6, OTHER4, *MANY)))
+    world.add_addresses(V4, V6, OTHER4)
     with world.node:
         nft(FIREWALL)
     reload_after_reboot_and_with_flush(world)
-    sniffer = world.listen()
+    sniffer = world.sniff()
     for address in (V4, V6):
-        world.speak_from(address)
-    assert sniffer.signs() == set()
-    assert world.asked() == set()
+        world.send_from(address)
+    assert sniffer.read_packets() == set()
+    assert world.answered_probes() == set()
 
-    opened(guard, V4, V6, *MANY)
+    open_gates(guard, V4, V6, *MANY)
     reload_after_reboot_and_with_flush(world)
-    exactly(every(V4, V6), lambda: world.asked(V4, V6, OTHER4))
+    assert_observed(all_probes(V4, V6), lambda: world.answered_probes(V4, V6, OTHER4))
 
-    assert renewed(guard, V4, V6, *MANY) is RenewalResult.DONE  # moves the addresses to the shared lease
+    assert renew_gates(guard, V4, V6, *MANY) is RenewalResult.DONE  # moves the addresses to the shared lease
     reload_after_reboot_and_with_flush(world)
-    exactly(every(V4, V6), lambda: world.asked(V4, V6, OTHER4))
+    assert_observed(all_probes(V4, V6), lambda: world.answered_probes(V4, V6, OTHER4))
     with world.node:
         nft("flush set inet hbcore_guard alive; flush set arp hbcore_guard alive")
-    assert world.asked() == set()
+    assert world.answered_probes() == set()
 
 
 @in_namespace
 def test_reloaded_ruleset_still_blocks_neighbor_discovery_alone() -> None:
     """For a load balancer's address only the Neighbor Discovery rules apply, so no other rule can hide a fault."""
-    world = World()
-    guard = guarded(world, Gate(V6, neighbor_only=True))
-    world.configure(V6)
+    world = GuardTestbed()
+    guard = install_guard(world, Gate(V6, neighbor_only=True))
+    world.add_addresses(V6)
     reload_after_reboot_and_with_flush(world)
-    exactly(every(V6) - {(V6, "neighbour")}, lambda: world.asked(V6))
-    opened(guard, V6)
-    exactly(every(V6), lambda: world.asked(V6))
+    assert_observed(all_probes(V6) - {(V6, "neighbour")}, lambda: world.answered_probes(V6))
+    open_gates(guard, V6)
+    assert_observed(all_probes(V6), lambda: world.answered_probes(V6))
 
 
 @in_namespace
 def test_restored_lease_expires_and_the_address_can_be_acquired_again() -> None:
-    world = World()
-    opened(guarded(world), V4, V6, ns=1000 * MS)
+    world = GuardTestbed()
+    open_gates(install_guard(world), V4, V6, ns=1000 * MS)
     with world.node:
         load(FLUSH + ruleset())
-    world.configure()
-    after_reboot = guarded(world)
+    world.add_addresses()
+    after_reboot = install_guard(world)
     until(lambda: after_reboot.read_remaining_ns(V4) is None and after_reboot.read_remaining_ns(V6) is None)
-    assert world.asked() == set()
-    assert renewed(after_reboot, V4, V6) is RenewalResult.EXPIRED
-    opened(after_reboot, V4, V6)
-    exactly(every(V4, V6), world.asked)
+    assert world.answered_probes() == set()
+    assert renew_gates(after_reboot, V4, V6) is RenewalResult.EXPIRED
+    open_gates(after_reboot, V4, V6)
+    assert_observed(all_probes(V4, V6), world.answered_probes)
     assert after_reboot.remove_gates([V4, V6]) == ""
     with world.node:
         assert ruleset() == ""
@@ -115,15 +115,15 @@ def test_restored_lease_expires_and_the_address_can_be_acquired_again() -> None:
 def test_renewals_do_not_prolong_a_restored_shared_lease() -> None:
     guard = Guard()
     assert guard.install_gates(map(Gate, (V4, V6, *MANY))) == ""
-    opened(guard, V4, V6, *MANY)
-    assert renewed(guard, V4, V6, *MANY, ns=1000 * MS) is RenewalResult.DONE
+    open_gates(guard, V4, V6, *MANY)
+    assert renew_gates(guard, V4, V6, *MANY, ns=1000 * MS) is RenewalResult.DONE
     saved = ruleset()
-    assert shut(guard, (V4, V6)) is RenewalResult.DONE
+    assert close_gates(guard, (V4, V6)) is RenewalResult.DONE
     load(FLUSH + saved)
-    opened(guard, *MANY)
+    open_gates(guard, *MANY)
     until(
         lambda: (
-            renewed(guard, *MANY) is RenewalResult.DONE
+            renew_gates(guard, *MANY) is RenewalResult.DONE
             and guard.read_remaining_ns(V4) is guard.read_remaining_ns(V6) is None
         )
     )
@@ -131,8 +131,8 @@ def test_renewals_do_not_prolong_a_restored_shared_lease() -> None:
 
 @in_namespace
 def test_heartbeat_process_revokes_a_restored_lease() -> None:
-    pulse, kernel = guard_renewal.gates(), Guard()
-    assert guard_renewal.renewed(pulse, fresh=True) is RenewalResult.DONE
+    pulse, kernel = guard_renewal.make_renewer(), Guard()
+    assert guard_renewal.renew_lease(pulse, fresh=True) is RenewalResult.DONE
     saved = ruleset()
     for text in (FLUSH + saved, saved):
         pulse.close_gates(["web"])

@@ -14,7 +14,17 @@ import pytest
 
 from hbcore.host.net import tcp_tickle
 from hbcore.model.tcp_flows import Flow
-from tests.support.net.tcp import CLIENT, CLIENT6, FOUR, OTHER, SIX, TCP_REPAIR, Server, ip, put
+from tests.support.net.tcp import (
+    CLIENT4,
+    CLIENT6,
+    OTHER4,
+    SERVER4,
+    SERVER6,
+    TCP_REPAIR,
+    TcpServer,
+    add_loopback_addresses,
+    ip,
+)
 from tests.support.paths import ROOT, module_name
 from tests.support.wait import until
 
@@ -22,65 +32,68 @@ from tests.support.wait import until
 
 
 def connections_are_found_by_address() -> None:
-    put(FOUR, OTHER, CLIENT, SIX, CLIENT6)
-    server = Server()
-    four = [server.pair(FOUR, CLIENT) for _ in range(3)]
-    other = [server.pair(OTHER, CLIENT)]
-    six = [server.pair(SIX, CLIENT6) for _ in range(2)]
+    add_loopback_addresses(SERVER4, OTHER4, CLIENT4, SERVER6, CLIENT6)
+    server = TcpServer()
+    four = [server.connect(SERVER4, CLIENT4) for _ in range(3)]
+    other = [server.connect(OTHER4, CLIENT4)]
+    six = [server.connect(SERVER6, CLIENT6) for _ in range(2)]
     kept = [
         *four,
         *other,
         *six,
-        server.pair("127.0.0.1", "127.0.0.1"),
-        server.pair(FOUR, FOUR),
-        server.pair(FOUR, "127.0.0.1"),
+        server.connect("127.0.0.1", "127.0.0.1"),
+        server.connect(SERVER4, SERVER4),
+        server.connect(SERVER4, "127.0.0.1"),
     ]
-    due = {ip: {server.flow(theirs) for theirs, _ in pairs} for ip, pairs in ((FOUR, four), (OTHER, other), (SIX, six))}
+    due = {
+        ip: {server.flow(theirs) for theirs, _ in pairs}
+        for ip, pairs in ((SERVER4, four), (OTHER4, other), (SERVER6, six))
+    }
     for ips in (
-        [FOUR],
-        [SIX],
-        [SIX, FOUR],
-        [FOUR, SIX],
-        [FOUR, OTHER, SIX],
+        [SERVER4],
+        [SERVER6],
+        [SERVER6, SERVER4],
+        [SERVER4, SERVER6],
+        [SERVER4, OTHER4, SERVER6],
         ["10.9.9.9"],
-        [SIX, "10.9.9.9", OTHER],
+        [SERVER6, "10.9.9.9", OTHER4],
         [],
     ):
         found = tcp_tickle.list_established(ips)
         assert {ip: set(flows) for ip, flows in found.items()} == {ip: due.get(ip, set()) for ip in ips}, ips
     many = [f"10.2.{n >> 8}.{n & 255}" for n in range(500)]
-    assert set(tcp_tickle.list_established([*many, OTHER])[OTHER]) == due[OTHER], "as many addresses as anybody has"
+    assert set(tcp_tickle.list_established([*many, OTHER4])[OTHER4]) == due[OTHER4], "as many addresses as anybody has"
     # the server said all and waits; the client said all and waits
     four[0][1].shutdown(socket.SHUT_WR)
     four[1][0].shutdown(socket.SHUT_WR)
     rest = {server.flow(theirs) for theirs, _ in four[1:]}  # who knows the end is out
-    until(lambda: set(tcp_tickle.list_established([FOUR])[FOUR]) == rest)
+    until(lambda: set(tcp_tickle.list_established([SERVER4])[SERVER4]) == rest)
     assert kept
 
 
 def as_many_as_the_bound_are_read_of_each_family() -> None:
     """More than that are not, and what was not read of one family is not in the way of the other."""
-    put(FOUR, CLIENT, SIX, CLIENT6)
-    both, four = Server(), socket.create_server((FOUR, 0))
+    add_loopback_addresses(SERVER4, CLIENT4, SERVER6, CLIENT6)
+    both, four = TcpServer(), socket.create_server((SERVER4, 0))
     with ExitStack() as stack:
         for number in range(400):  # more than the kernel has ready at once
-            theirs = socket.create_connection(four.getsockname(), 30, (CLIENT, 0))
-            for sock in (theirs, four.accept()[0], *(both.pair(SIX, CLIENT6) if number < 5 else ())):
+            theirs = socket.create_connection(four.getsockname(), 30, (CLIENT4, 0))
+            for sock in (theirs, four.accept()[0], *(both.connect(SERVER6, CLIENT6) if number < 5 else ())):
                 stack.enter_context(sock)
-        assert [len(tcp_tickle.list_established([FOUR, SIX])[ip]) for ip in (FOUR, SIX)] == [400, 5]
+        assert [len(tcp_tickle.list_established([SERVER4, SERVER6])[ip]) for ip in (SERVER4, SERVER6)] == [400, 5]
         tcp_tickle.MAX_SOCKETS = 100
-        found = tcp_tickle.list_established([FOUR, SIX])
-        assert 100 <= len(found[FOUR]) < 400, "to the end of what was read already"
-        assert len(found[SIX]) == 5
+        found = tcp_tickle.list_established([SERVER4, SERVER6])
+        assert 100 <= len(found[SERVER4]) < 400, "to the end of what was read already"
+        assert len(found[SERVER6]) == 5
 
 
 def a_client_that_waits_is_reset_when_its_server_is_no_more() -> None:
     """The server's kernel forgets the connection without a word, as a machine without power does."""
-    put(FOUR, CLIENT, SIX, CLIENT6)
-    for address, client in ((FOUR, CLIENT), (SIX, CLIENT6)):
-        server = Server()
-        theirs, ours = server.pair(address, client)
-        living, here = server.pair(address, client)
+    add_loopback_addresses(SERVER4, CLIENT4, SERVER6, CLIENT6)
+    for address, client in ((SERVER4, CLIENT4), (SERVER6, CLIENT6)):
+        server = TcpServer()
+        theirs, ours = server.connect(address, client)
+        living, here = server.connect(address, client)
         flow = server.flow(theirs)
         ours.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
         ours.close()
@@ -102,18 +115,20 @@ def a_client_that_waits_is_reset_when_its_server_is_no_more() -> None:
 
 
 def nothing_leaves_from_an_address_that_is_not_here() -> None:
-    put(CLIENT)
+    add_loopback_addresses(CLIENT4)
     try:
-        tcp_tickle.send_tickles(FOUR, [Flow(1, socket.inet_pton(socket.AF_INET, CLIENT), 2)])
+        tcp_tickle.send_tickles(SERVER4, [Flow(1, socket.inet_pton(socket.AF_INET, CLIENT4), 2)])
         raise AssertionError("it left")
     except OSError as error:
         assert error.errno == 99, error  # EADDRNOTAVAIL
-    put(FOUR)
+    add_loopback_addresses(SERVER4)
     assert (
-        tcp_tickle.send_tickles(FOUR, [Flow(1, socket.inet_pton(socket.AF_INET, ip), 2) for ip in ("10.9.9.9", CLIENT)])
+        tcp_tickle.send_tickles(
+            SERVER4, [Flow(1, socket.inet_pton(socket.AF_INET, ip), 2) for ip in ("10.9.9.9", CLIENT4)]
+        )
         == 1
     )
-    assert tcp_tickle.send_tickles(FOUR, [Flow(1, socket.inet_pton(socket.AF_INET, "255.255.255.255"), 2)]) == 0
+    assert tcp_tickle.send_tickles(SERVER4, [Flow(1, socket.inet_pton(socket.AF_INET, "255.255.255.255"), 2)]) == 0
 
 
 FIREWALL = """table ip firewall {
@@ -143,15 +158,15 @@ def firewalls_that_drop_what_is_invalid_let_it_through() -> None:
     while os.readlink(f"/proc/{holder.pid}/ns/net") == os.readlink("/proc/self/ns/net"):
         time.sleep(0.01)
     ip("link", "add", "v0", "type", "veth", "peer", "name", "v1", "netns", str(holder.pid))
-    ip("addr", "add", f"{FOUR}/24", "dev", "v0")
+    ip("addr", "add", f"{SERVER4}/24", "dev", "v0")
     ip("link", "set", "v0", "up")
-    for words in (("addr", "add", f"{CLIENT}/24", "dev", "v1"), ("link", "set", "v1", "up")):
+    for words in (("addr", "add", f"{CLIENT4}/24", "dev", "v1"), ("link", "set", "v1", "up")):
         subprocess.run([*inside, "ip", *words], check=True, timeout=10)
-    server = socket.create_server((FOUR, 0))
+    server = socket.create_server((SERVER4, 0))
     port = server.getsockname()[1]
     rules = FIREWALL.replace("SERVED", str(port))
     subprocess.run([*inside, "nft", rules], check=True, timeout=10)
-    waiting = [*inside, sys.executable, "-c", CONNECT, FOUR, str(port)]
+    waiting = [*inside, sys.executable, "-c", CONNECT, SERVER4, str(port)]
     with subprocess.Popen(waiting, stdout=subprocess.PIPE, text=True) as client:
         assert client.stdout is not None
         client_port = int(client.stdout.readline())
@@ -159,16 +174,18 @@ def firewalls_that_drop_what_is_invalid_let_it_through() -> None:
         ours.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
         ours.close()
         subprocess.run(["nft", rules], check=True, timeout=10)  # only now, so that it has not seen the connection
-        assert tcp_tickle.send_tickles(FOUR, [Flow(port, socket.inet_pton(socket.AF_INET, CLIENT), client_port)]) == 1
+        assert (
+            tcp_tickle.send_tickles(SERVER4, [Flow(port, socket.inet_pton(socket.AF_INET, CLIENT4), client_port)]) == 1
+        )
         assert client.stdout.read().strip() == "ConnectionResetError"
     holder.kill()
     holder.wait()
 
 
 def what_is_accepted_or_ends_shows_in_the_counts() -> None:
-    put(FOUR, CLIENT)
-    server, before = Server(), tcp_tickle.read_tcp_counters()
-    theirs, ours = server.pair(FOUR, CLIENT)
+    add_loopback_addresses(SERVER4, CLIENT4)
+    server, before = TcpServer(), tcp_tickle.read_tcp_counters()
+    theirs, ours = server.connect(SERVER4, CLIENT4)
     after = tcp_tickle.read_tcp_counters()
     assert after != before == (0, 0) and tcp_tickle.read_tcp_counters() == after
     ours.close()

@@ -17,7 +17,7 @@ from hbcore.model.config import SECOND, Address, Resource
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import OperationOutcome
 from tests.support.net import vip_testbed
-from tests.support.net.vip_testbed import BASE, Case, captured, ip, ip_batch, put
+from tests.support.net.vip_testbed import BASE_IP, Case, capture_frames, ip, ip_batch, set_sysctl
 from tests.support.wait import async_until
 
 MANY = [f"10.20.{n // 250}.{n % 250 + 1}" for n in range(500)]
@@ -39,26 +39,28 @@ def outcomes(found: list[VipResult]) -> Counter[tuple[str, str]]:
 
 @case
 async def they_come_and_go_together() -> None:
-    async with vip_testbed.host(MANY) as here:
+    async with vip_testbed.local_host(MANY) as here:
         addresses = here.addresses
-        here.base()
+        here.add_base_address()
         assert outcomes(await addresses.add(wanted())) == {("ok", "address-up"): 500}
-        labels = here.have()
-        assert {f"{one}/16" for one in MANY} | {f"{BASE}/24"} == labels.keys()
+        labels = here.list_addresses()
+        assert {f"{one}/16" for one in MANY} | {f"{BASE_IP}/24"} == labels.keys()
         assert set(labels.values()) == {"eth0", *(f"eth0:{n}" for n in range(500))}, "each has a label of its own"
         assert outcomes(await addresses.add(wanted())) == {("ok", "address-adopted"): 500}
         every = [Address(one) for one in MANY]
         assert outcomes(await addresses.query(every)) == {("running", "address-present"): 500}
         assert outcomes(await addresses.remove(every[:-1])) == {("ok", "address-down"): 499}
-        assert here.have().keys() == {f"{BASE}/24", f"{MANY[-1]}/16"}, "the first one was the others' primary address"
+        assert here.list_addresses().keys() == {f"{BASE_IP}/24", f"{MANY[-1]}/16"}, (
+            "the first one was the others' primary address"
+        )
         assert outcomes(await addresses.remove(every)) == {("ok", "address-down"): 1, ("ok", "address-absent"): 499}
 
 
 @case
 async def each_has_its_own_answer() -> None:
     """Refused by the kernel, late, without a place, found elsewhere: no other one suffers."""
-    async with vip_testbed.host([*MANY, "fd00:20::1"]) as here:
-        put("eth0", "disable_ipv6", 1, family=6)
+    async with vip_testbed.local_host([*MANY, "fd00:20::1"]) as here:
+        set_sysctl("eth0", "disable_ipv6", 1, family=6)
         ip("link", "add", "eth1", "type", "bridge")
         ip("addr", "add", f"{MANY[7]}/32", "dev", "eth1")
         ip("addr", "add", f"{MANY[8]}/24", "dev", "eth0")
@@ -72,14 +74,14 @@ async def each_has_its_own_answer() -> None:
         }  # fmt: skip
         assert {n: (found[n][0].value, found[n][1]) for n in odd} == odd
         assert outcomes(found)["ok", "address-up"] == 497
-        assert here.have().keys() == {f"{one}/16" for n, one in enumerate(MANY) if n not in odd}
-        assert here.have("eth1") == {}
+        assert here.list_addresses().keys() == {f"{one}/16" for n, one in enumerate(MANY) if n not in odd}
+        assert here.list_addresses("eth1") == {}
 
 
 @case
 async def their_ends_and_those_of_others() -> None:
     """Some stay, some have an end, in one call."""
-    async with vip_testbed.host(MANY) as here:
+    async with vip_testbed.local_host(MANY) as here:
         asked = [(address, 0, 90 if n % 2 else None) for n, (address, *_) in enumerate(wanted(MANY[:10]))]
         assert {found[0] for found in await here.addresses.add(asked)} == {OperationOutcome.OK}
         ends = {a.ip: a.expires for a in await here.netlink.list_addresses() if a.ip in MANY}
@@ -88,9 +90,9 @@ async def their_ends_and_those_of_others() -> None:
 
 @case
 async def all_are_announced() -> None:
-    async with vip_testbed.host(MANY) as here:
+    async with vip_testbed.local_host(MANY) as here:
         due = {(one, op) for one in MANY for op in (1, 2)}
-        async with captured(here) as heard:
+        async with capture_frames(here) as heard:
             await here.addresses.add(wanted())
             await async_until(lambda: {(f["sender"], f["op"]) for f in heard} >= due)
         first = {f["sender"]: f["at"] for f in reversed(heard) if f["sender"] in MANY}.values()
@@ -99,13 +101,13 @@ async def all_are_announced() -> None:
 
 @case
 async def who_has_them_is_asked_and_every_answer_is_read() -> None:
-    async with vip_testbed.host(MANY) as here:
-        here.base()
+    async with vip_testbed.local_host(MANY) as here:
+        here.add_base_address()
         half = MANY[::2]
-        ip_batch("".join(f"addr add {one}/16 dev p0\n" for one in half), here.peer.inside)
+        ip_batch("".join(f"addr add {one}/16 dev p0\n" for one in half), here.peer.nsenter)
         mac = here.peer.mac
         here.arp.watch({"eth0": MANY})
-        found = await here.arp.probe("eth0", MANY, BASE, confirm_macs=[mac])
+        found = await here.arp.probe("eth0", MANY, BASE_IP, confirm_macs=[mac])
         print(f"probe of {len(MANY)}: {(found.ended_ns - found.started_ns) / 1e6:.0f} ms")
         assert found.error == "" and found.replies.keys() == set(MANY)
         answered = {one: [(a.mac, a.confirmed) for a in answers] for one, answers in found.replies.items() if answers}
@@ -114,8 +116,8 @@ async def who_has_them_is_asked_and_every_answer_is_read() -> None:
 
 @case
 async def what_the_kernel_tells_of_many_comes_together() -> None:
-    async with vip_testbed.host(MANY) as here:
-        put("eth0", "disable_ipv6", 1, family=6)  # or its own address is told of once its DAD is over
+    async with vip_testbed.local_host(MANY) as here:
+        set_sysctl("eth0", "disable_ipv6", 1, family=6)  # or its own address is told of once its DAD is over
         heard: list[list[NetlinkEvent]] = []
 
         async def listen() -> None:
@@ -138,8 +140,8 @@ async def what_the_kernel_tells_of_many_comes_together() -> None:
 @case
 async def operations_that_meet_wait_for_each_other() -> None:
     """Two that share addresses, each with them in another order; what comes later is done later."""
-    async with vip_testbed.host(MANY) as here:
-        runner = here.runner()
+    async with vip_testbed.local_host(MANY) as here:
+        runner = here.make_runner()
 
         async def run(operation: str, ips: list[str]) -> set[OperationOutcome]:
             resources = [Resource(one, "address", "IPaddr", address=Address(one, 16, "eth0")) for one in ips]
@@ -151,7 +153,7 @@ async def operations_that_meet_wait_for_each_other() -> None:
         some = MANY[:50]
         orders = [run(operation, some[:: 1 if n % 3 else -1]) for n, operation in enumerate(["start", "stop"] * 5)]
         assert await asyncio.gather(*orders) == [{OperationOutcome.OK}] * 10
-        assert here.have() == {}
+        assert here.list_addresses() == {}
 
 
 def test_no_more_leave_in_one_go_than_a_switch_bears() -> None:
@@ -174,4 +176,4 @@ if __name__ == "__main__":
     if sys.argv[1] in CASES:
         asyncio.run(asyncio.wait_for(CASES[sys.argv[1]](), 100))
     else:
-        vip_testbed.on_the_peer(*sys.argv[1:])
+        vip_testbed.run_peer_role(*sys.argv[1:])

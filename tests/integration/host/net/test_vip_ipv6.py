@@ -48,7 +48,7 @@ from hbcore.model.events import OperationOutcome
 from hbcore.model.heartbeat import InterfaceInfo
 from tests.support.net import vip_testbed
 from tests.support.net.guard_testbed import ruleset
-from tests.support.net.vip_testbed import GHOST, Case, Host, ip, put, quick
+from tests.support.net.vip_testbed import FOREIGN_MAC, Case, LocalHost, assert_probe_within, ip, set_sysctl
 from tests.support.wait import async_until
 
 pytestmark = pytest.mark.system
@@ -83,13 +83,13 @@ def send(address: str, inside: list[str]) -> subprocess.Popen[bytes]:
 
 
 @asynccontextmanager
-async def host(*, base: bool = True) -> AsyncIterator[Host]:
-    async with vip_testbed.host((VIP, OTHER, LOCAL, FAR, vip_testbed.VIP), __file__) as here:
+async def host(*, base: bool = True) -> AsyncIterator[LocalHost]:
+    async with vip_testbed.local_host((VIP, OTHER, LOCAL, FAR, vip_testbed.VIP), __file__) as here:
         wake("eth0", [])
-        wake("p0", here.peer.inside)
+        wake("p0", here.peer.nsenter)
         settled = ("-6", "addr", "show", "scope", "link", "-tentative")
         await async_until(lambda: all("fe80" in shown(*settled) for shown in (ip, here.peer.ip)))
-        here.peer.ip("addr", "replace", f"{vip_testbed.PEER}/24", "dev", "p0")
+        here.peer.ip("addr", "replace", f"{vip_testbed.PEER_IP}/24", "dev", "p0")
         here.peer.ip("addr", "add", f"{PEER}/64", "dev", "p0", "nodad")
         if base:
             ip("addr", "add", f"{BASE}/64", "dev", "eth0", "nodad")
@@ -131,7 +131,7 @@ def source_for(address: str) -> str:
         return str(s.getsockname()[0])
 
 
-async def link_local(here: Host) -> str:
+async def link_local(here: LocalHost) -> str:
     return next(
         a.ip for a in (await here.addresses.read_interfaces()).get_base_addresses("eth0") if a.ip.startswith("fe80:")
     )
@@ -144,15 +144,15 @@ async def link_local(here: Host) -> str:
 async def add_and_remove_are_idempotent() -> None:
     async with host() as here:
         vip = Address(VIP)
-        assert await here.outcome(vip, "look") == ("stopped", "address-absent")
-        assert await here.outcome(vip) == ("ok", "address-up")
+        assert await here.run_operation(vip, "look") == ("stopped", "address-absent")
+        assert await here.run_operation(vip) == ("ok", "address-up")
         assert have() == {f"{BASE}/64": {"nodad"}, f"{VIP}/64": {"nodad", "deprecated", "noprefixroute"}}
         assert lives(VIP) == 2**32 - 1
-        assert await here.outcome(vip, "look") == ("running", "address-present")
-        assert await here.outcome(vip) == ("ok", "address-adopted")
-        assert await here.outcome(vip, "down") == ("ok", "address-down")
+        assert await here.run_operation(vip, "look") == ("running", "address-present")
+        assert await here.run_operation(vip) == ("ok", "address-adopted")
+        assert await here.run_operation(vip, "down") == ("ok", "address-down")
         assert (list(have()), routes()) == ([f"{BASE}/64"], ["fd00:100::/64"])
-        assert await here.outcome(vip, "down") == ("ok", "address-absent")
+        assert await here.run_operation(vip, "down") == ("ok", "address-absent")
 
 
 @case
@@ -162,9 +162,9 @@ async def it_serves_at_once_and_is_nobodys_source() -> None:
         put6("eth0", "accept_dad", 1)
         server = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
         server.bind(("::", 7))
-        await here.outcome(Address(VIP))
+        await here.run_operation(Address(VIP))
         assert "tentative" not in have()[f"{VIP}/64"], "it would be for a second and more"
-        asking = send(VIP, here.peer.inside)
+        asking = send(VIP, here.peer.nsenter)
         assert server.recvfrom(16)[0] == b"x"
         asking.wait()
         assert source_for(PEER) == BASE
@@ -175,17 +175,17 @@ async def it_serves_at_once_and_is_nobodys_source() -> None:
 @case
 async def refusals() -> None:
     async with host(base=False) as here:
-        assert await here.outcome(Address(VIP)) == ("unready", "address-no-subnet")
-        assert await here.outcome(Address(VIP, 64, "eth9")) == ("unready", "address-no-device")
-        assert await here.outcome(Address(VIP, None, "eth0")) == ("unready", "address-no-prefix")
+        assert await here.run_operation(Address(VIP)) == ("unready", "address-no-subnet")
+        assert await here.run_operation(Address(VIP, 64, "eth9")) == ("unready", "address-no-device")
+        assert await here.run_operation(Address(VIP, None, "eth0")) == ("unready", "address-no-prefix")
         late = await here.up(Address(VIP, 64, "eth0"), clock.now_ns() - 1)
         assert late[:2] == (OperationOutcome.LATE, "address-late")
         put6("eth0", "disable_ipv6", 1)
-        assert await here.outcome(Address(VIP, 64, "eth0")) == ("failed", "address-ipv6-off")
-        assert await here.outcome(Address(VIP, 64, "eth0"), "down") == ("ok", "address-absent")
+        assert await here.run_operation(Address(VIP, 64, "eth0")) == ("failed", "address-ipv6-off")
+        assert await here.run_operation(Address(VIP, 64, "eth0"), "down") == ("ok", "address-absent")
         put6("eth0", "disable_ipv6", 0)
         ip("link", "set", "eth0", "down")
-        assert await here.outcome(Address(VIP, 64, "eth0")) == ("unready", "address-device-down")
+        assert await here.run_operation(Address(VIP, 64, "eth0")) == ("unready", "address-device-down")
         assert have() == {}
 
 
@@ -198,9 +198,9 @@ async def one_place_only() -> None:
         ip("addr", "add", f"{VIP}/128", "dev", "eth0", "nodad")
         ip("addr", "add", f"{VIP}/64", "dev", "eth1", "nodad")
         ip("addr", "add", f"{VIP}/128", "dev", "lo")  # a director's: not ours to touch
-        assert await here.outcome(Address(VIP)) == ("ok", "address-up")
+        assert await here.run_operation(Address(VIP)) == ("ok", "address-up")
         assert (set(have()), have("eth1")) == ({f"{VIP}/64", f"{BASE}/64"}, {})
-        await here.outcome(Address(VIP), "down")
+        await here.run_operation(Address(VIP), "down")
         assert list(have()) == [f"{BASE}/64"]
         assert f"{VIP}/128" in have("lo")
 
@@ -212,10 +212,10 @@ async def a_link_local_one_is_of_its_card_alone() -> None:
         ip("link", "set", "eth1", "up")
         ip("addr", "add", f"{LOCAL}/64", "dev", "eth1", "nodad")  # another machine's in all but name
         vip = Address(LOCAL, 64, "eth0")
-        assert await here.outcome(vip, "look") == ("stopped", "address-absent")
-        assert await here.outcome(vip) == ("ok", "address-up")
+        assert await here.run_operation(vip, "look") == ("stopped", "address-absent")
+        assert await here.run_operation(vip) == ("ok", "address-up")
         assert await here.addresses.filter_present({LOCAL: "eth0"})
-        assert await here.outcome(vip, "down") == ("ok", "address-down")
+        assert await here.run_operation(vip, "down") == ("ok", "address-down")
         assert not await here.addresses.filter_present({LOCAL: "eth0"})
         assert LOCAL in ip("-6", "addr", "show", "dev", "eth1")
 
@@ -228,23 +228,23 @@ async def one_the_kernel_refused_is_not_there_and_is_mended() -> None:
         put6("eth0", "accept_dad", 1)
         ip("addr", "add", f"{VIP}/64", "dev", "eth0")
         await async_until(lambda: "dadfailed" in have().get(f"{VIP}/64", set()))
-        assert await here.outcome(Address(VIP), "look") == ("stopped", "address-absent")
+        assert await here.run_operation(Address(VIP), "look") == ("stopped", "address-absent")
         assert not await here.addresses.filter_present({VIP: ""})
-        assert await here.outcome(Address(VIP)) == ("ok", "address-up")
+        assert await here.run_operation(Address(VIP)) == ("ok", "address-up")
         assert "dadfailed" not in have()[f"{VIP}/64"]
-        assert await here.outcome(Address(VIP), "look") == ("running", "address-present")
-        assert await here.outcome(Address(VIP), "down") == ("ok", "address-down")
+        assert await here.run_operation(Address(VIP), "look") == ("running", "address-present")
+        assert await here.run_operation(Address(VIP), "down") == ("ok", "address-down")
 
 
 @case
 async def emergency_removal_by_pulse() -> None:
     async with host() as here:
         for address in (VIP, OTHER):
-            await here.outcome(Address(address))
+            await here.run_operation(Address(address))
         sock = rtnetlink.open_socket()
         assert rtnetlink.delete_addresses(sock, [rtnetlink.InterfaceAddress(index(), VIP, 64)]) == [0]
         assert set(have()) == {f"{OTHER}/64", f"{BASE}/64"}
-        vip_testbed.removed_at_once(rtnetlink.InterfaceAddress(index(), VIP, 64), "nodad")
+        vip_testbed.assert_fast_removal(rtnetlink.InterfaceAddress(index(), VIP, 64), "nodad")
         assert rtnetlink.delete_addresses(sock, [rtnetlink.InterfaceAddress(index(), VIP, 64)]) == [0]  # gone is gone
         assert rtnetlink.delete_addresses(sock, [rtnetlink.InterfaceAddress(9999, VIP, 64)]) == [0]
         put6("eth0", "disable_ipv6", 1)
@@ -268,16 +268,16 @@ async def reports_of_the_kernel() -> None:
         listening = asyncio.create_task(listen())
         await async_until(lambda: bool(heard))
         for address in (VIP, OTHER):
-            await here.outcome(Address(address))
+            await here.run_operation(Address(address))
         await async_until(lambda: {r.ip for r in heard if isinstance(r, AddressEvent)} >= {VIP, OTHER})
-        await here.outcome(Address(VIP), "down")
+        await here.run_operation(Address(VIP), "down")
         await async_until(lambda: gone() == [(VIP, True)])
         ip("addr", "del", f"{OTHER}/64", "dev", "eth0")
         await async_until(lambda: gone() == [(VIP, True), (OTHER, False)])
-        await here.outcome(Address(VIP))
+        await here.run_operation(Address(VIP))
         ip("addr", "del", f"{VIP}/64", "dev", "eth0")
         await async_until(lambda: gone()[2:] == [(VIP, False)])
-        await here.outcome(Address(VIP), "down")
+        await here.run_operation(Address(VIP), "down")
         await here.up(Address(VIP), valid_s=1)
         await async_until(lambda: gone()[3:] == [(VIP, False)])  # its end
         listening.cancel()
@@ -298,7 +298,7 @@ def told(address: str) -> list[str]:
 async def an_address_ends_unless_it_is_refreshed() -> None:
     """Both families; the refresh changes nothing but the end, and never brings back what is gone."""
     async with host() as here:
-        here.base()
+        here.add_base_address()
         sock = rtnetlink.open_socket()
         vips = {Address(vip_testbed.VIP): 24, Address(VIP): 64, Address(FAR, 64, "eth0"): 64}
 
@@ -349,7 +349,7 @@ async def a_refresh_without_the_trick_would_bring_it_back() -> None:
 @case
 async def a_refresh_is_quick() -> None:
     async with host() as here:
-        here.base()
+        here.add_base_address()
         sock = rtnetlink.open_socket()
         for vip, prefix in ((vip_testbed.VIP, 24), (VIP, 64)):
             await here.up(Address(vip), valid_s=5)
@@ -368,18 +368,18 @@ async def an_end_takes_no_other_address_along() -> None:
     """IPv4, no base address when it came, promote_secondaries 0, and nobody there when the kernel takes it off."""
     async with host() as here:
         for key in ("all", "eth0"):
-            put(key, "promote_secondaries", 0)
+            set_sysctl(key, "promote_secondaries", 0)
         await here.up(Address(vip_testbed.VIP, 24, "eth0"), valid_s=1)
-        here.base()
+        here.add_base_address()
         await ended(vip_testbed.VIP)
-        assert lives(vip_testbed.BASE) is not None
+        assert lives(vip_testbed.BASE_IP) is not None
         assert sysctl.get_effective("eth0", "promote_secondaries") == 1
 
 
 @case
 async def what_is_found_gets_the_end_that_is_asked_for() -> None:
     async with host() as here:
-        here.base()
+        here.add_base_address()
         for vip in (Address(vip_testbed.VIP), Address(VIP), Address(FAR, 64, "eth0")):
             for valid_s, ends in ((None, False), (9, True), (5, True), (None, False), (5, True)):
                 assert (await here.up(vip, valid_s=valid_s))[0] is OperationOutcome.OK
@@ -389,14 +389,14 @@ async def what_is_found_gets_the_end_that_is_asked_for() -> None:
                     (route,) = json.loads(ip("-6", "-j", "route", "show", "2001:db8::/64"))
                     assert route.get("expires", 0) in range(*((valid_s - 3, valid_s + 1) if valid_s else (0, 1))), route
             assert "expires" not in ip("-6", "route", "show", "fd00:100::/64")
-            await here.outcome(vip, "down")
+            await here.run_operation(vip, "down")
             assert "fd00:100::/64" in routes()
 
 
 @case
 async def the_runner_hands_the_end_on() -> None:
     async with host() as here:
-        runner = here.runner()
+        runner = here.make_runner()
         vip = Resource(VIP, "address", "IPv6addr", address=Address(VIP, 64, "eth0"))
         said = []
         for operation in ("status", "start", "status", "stop", "status"):
@@ -447,7 +447,7 @@ def config(*addresses: Address, pings: tuple[str, ...] = ()) -> ClusterConfig:
     return ClusterConfig("test", ("node1", "node2"), (link,), pings, (group,))
 
 
-async def gather(here: Host, address: Address, pings: tuple[str, ...] = ()) -> host_facts.HostNetworkFacts:
+async def gather(here: LocalHost, address: Address, pings: tuple[str, ...] = ()) -> host_facts.HostNetworkFacts:
     written = config(address, pings=pings)
     return host_facts.gather(written, written.groups, await here.addresses.read_interfaces(), Path("/nowhere"))
 
@@ -480,16 +480,16 @@ async def facts_of_the_host() -> None:
         assert look.local_ips == {"eth0": (BASE, own)}
         assert [(p.ip, p.prefix, p.ifindex) for p in look.placements] == [(VIP, 64, index())]
 
-        here.base()  # the same card has IPv4, too: then the peer's machine and the network are asked for by that
+        here.add_base_address()  # the same card has IPv4, too: then the peer's machine and the network are asked for by that
         assert (await here.addresses.read_interfaces()).list_service_interfaces(
             [Address(VIP), Address(vip_testbed.VIP)], ["eth0"]
-        ) == (InterfaceInfo(mac, vip_testbed.BASE),)
+        ) == (InterfaceInfo(mac, vip_testbed.BASE_IP),)
         pings = ("10.9.9.9", "192.168.100.254")
         for wanted, source in ((Address(VIP), BASE), (Address(FAR, 64, "eth0"), own)):
             look = await gather(here, wanted, pings=pings)
             (group,) = look.event.groups
             assert (group.source, group.ping_target) == (source, "192.168.100.254")
-        assert look.local_ips == {"eth0": (vip_testbed.BASE, BASE, own)}
+        assert look.local_ips == {"eth0": (vip_testbed.BASE_IP, BASE, own)}
         ip("route", "add", "default", "via", "192.168.100.253")
         (group,) = (await gather(here, Address(VIP))).event.groups
         assert group.ping_target == "192.168.100.253"
@@ -498,7 +498,7 @@ async def facts_of_the_host() -> None:
 @case
 async def connectivity_check_does_not_depend_on_the_vip_prefix() -> None:
     async with host() as here:
-        here.base()
+        here.add_base_address()
         host_routes = Address(vip_testbed.VIP, 32, "eth0"), Address(vip_testbed.VIP, 32), Address(VIP, 128, "eth0")
         vips = (*host_routes, Address("203.0.113.9", 29, "eth0"), Address(FAR, 128, "eth0"))
 
@@ -528,10 +528,10 @@ async def stale_gate_of_an_unconfigured_address_is_lifted_at_startup() -> None:
 @case
 async def neighbours_of_both_families() -> None:
     async with host() as here:
-        for address in (PEER, vip_testbed.PEER):
+        for address in (PEER, vip_testbed.PEER_IP):
             ip("neigh", "replace", address, "lladdr", here.peer.mac.hex(":"), "dev", "eth0", "nud", "stale")
-        assert [n.ip for n in await here.addresses.list_neighbors("eth0")] == [vip_testbed.PEER, PEER]
-        assert [n.ip for n in await here.addresses.list_neighbors("eth0", 1)] == [vip_testbed.PEER]
+        assert [n.ip for n in await here.addresses.list_neighbors("eth0")] == [vip_testbed.PEER_IP, PEER]
+        assert [n.ip for n in await here.addresses.list_neighbors("eth0", 1)] == [vip_testbed.PEER_IP]
 
 
 # --- Neighbour Discovery --------------------------------------------------------------------------------------------
@@ -554,7 +554,7 @@ async def probe_of_a_living_peer() -> None:
             return found
 
         for source, others in ((BASE, (BASE, own)), (own, (own,)), (BASE, ()), ("", ())):
-            await quick(190, partial(probe, source, others))
+            await assert_probe_within(190, partial(probe, source, others))
         (foreign,) = (await here.arp.probe("eth0", [VIP], BASE)).replies[VIP]
         assert (foreign.mac, foreign.confirmed) == (mac, False)
 
@@ -562,19 +562,19 @@ async def probe_of_a_living_peer() -> None:
 @case
 async def probe_finds_silence_in_95_ms_and_asks_in_both_protocols_at_once() -> None:
     async with host() as here:
-        here.base()
+        here.add_base_address()
         own = tuple(a.ip for a in (await here.addresses.read_interfaces()).get_base_addresses("eth0"))
 
         async def probe() -> ProbeResult:
-            found = await here.arp.probe("eth0", [VIP, vip_testbed.VIP], vip_testbed.BASE, other_sources=own)
+            found = await here.arp.probe("eth0", [VIP, vip_testbed.VIP], vip_testbed.BASE_IP, other_sources=own)
             assert found.replies == {VIP: [], vip_testbed.VIP: []}
             assert found.error == ""
             return found
 
-        await quick(115, probe)
+        await assert_probe_within(115, probe)
         here.peer.ip("addr", "add", f"{VIP}/64", "dev", "p0", "nodad")
         here.peer.ip("addr", "add", f"{vip_testbed.VIP}/24", "dev", "p0")
-        for source in (vip_testbed.BASE, BASE):  # whichever family the group's first address has
+        for source in (vip_testbed.BASE_IP, BASE):  # whichever family the group's first address has
             found = await here.arp.probe(
                 "eth0", [VIP, vip_testbed.VIP], source, confirm_macs=[here.peer.mac], other_sources=own
             )
@@ -588,9 +588,9 @@ async def probe_finds_silence_in_95_ms_and_asks_in_both_protocols_at_once() -> N
 async def a_switch_that_answers_for_a_dead_machine_is_not_confirmed() -> None:
     """Questions to the group are answered with the dead machine's MAC; unicast ones reach nobody."""
     async with host() as here:
-        ghost, own = bytes.fromhex(GHOST.replace(":", "")), await link_local(here)
+        ghost, own = bytes.fromhex(FOREIGN_MAC.replace(":", "")), await link_local(here)
         for source, others in ((BASE, (BASE, own)), (BASE, ()), ("", ())):
-            async with here.peer.program("suppress", VIP, GHOST):
+            async with here.peer.spawn("suppress", VIP, FOREIGN_MAC):
                 found = await here.arp.probe("eth0", [VIP], source, confirm_macs=[ghost], other_sources=others)
             (answer,) = found.replies[VIP]
             assert (answer.mac, answer.confirmed) == (ghost, False), (source, others)
@@ -600,7 +600,7 @@ async def a_switch_that_answers_for_a_dead_machine_is_not_confirmed() -> None:
 async def our_own_cards_are_nobody() -> None:
     async with host() as here:
         here.arp.local_macs = frozenset()
-        here.peer.second_wire()
+        here.peer.add_second_link()
         put6("eth1", "accept_dad", 0)
         ip("addr", "add", f"{VIP}/128", "dev", "eth1", "nodad")
         assert len((await here.arp.probe("eth0", [VIP], BASE)).replies[VIP]) == 1  # it does answer itself
@@ -620,8 +620,8 @@ async def a_probe_that_cannot_leave_says_so() -> None:
 async def announcing() -> None:
     async with host() as here:
         put6("eth0", "forwarding", 1)
-        await vip_testbed.believed_at_once(here, VIP)
-        heard = await vip_testbed.announced_in_time(here, VIP)
+        await vip_testbed.assert_peer_cache_updated(here, VIP)
+        heard = await vip_testbed.assert_announce_schedule(here, VIP)
         assert {(f["op"], f["to"], f["target"]) for f in heard} == {(2, "33:33:00:00:00:01", "ff02::1")}
         assert {f["flags"] for f in heard} == {"a0"}, "override, and a router's"
         assert len(heard) <= 5, heard
@@ -632,13 +632,13 @@ async def no_announcement_after_the_address_went() -> None:
     async with host() as here:
 
         async def ours() -> None:
-            await here.outcome(Address(VIP), "down")
+            await here.run_operation(Address(VIP), "down")
 
         async def theirs() -> None:
             ip("addr", "del", f"{VIP}/64", "dev", "eth0")
 
         for remove in (ours, theirs):
-            assert {f["flags"] for f in await vip_testbed.silent_once_gone(here, VIP, remove)} == {"20"}
+            assert {f["flags"] for f in await vip_testbed.assert_silent_after_removal(here, VIP, remove)} == {"20"}
 
 
 def joined() -> bool:
@@ -652,18 +652,18 @@ async def sightings() -> None:
         assert not joined()
         here.arp.watch({"eth0": [VIP, OTHER]})
         assert joined()
-        await vip_testbed.told_at_most_every_100_ms(here, VIP)
-        asking = send(OTHER, here.peer.inside)
-        await async_until(lambda: bool(here.seen))
+        await vip_testbed.assert_reports_rate_limited(here, VIP)
+        asking = send(OTHER, here.peer.nsenter)
+        await async_until(lambda: bool(here.observed))
         asking.wait()
-        assert {(s.ip, s.mac, s.kind) for s in here.seen} == {(OTHER, here.peer.mac, "question")}
-        here.seen.clear()
-        async with here.peer.program("ask", OTHER, PEER, vip_testbed.MARK.decode()):
-            await async_until(lambda: (OTHER, here.peer.mac, "probe") in [(s.ip, s.mac, s.kind) for s in here.seen])
-        here.seen.clear()
-        put6("p0", "accept_dad", 1, here.peer.inside)  # a machine that comes to have it asks for it first
+        assert {(s.ip, s.mac, s.kind) for s in here.observed} == {(OTHER, here.peer.mac, "question")}
+        here.observed.clear()
+        async with here.peer.spawn("ask", OTHER, PEER, vip_testbed.PROBE_MARK.decode()):
+            await async_until(lambda: (OTHER, here.peer.mac, "probe") in [(s.ip, s.mac, s.kind) for s in here.observed])
+        here.observed.clear()
+        put6("p0", "accept_dad", 1, here.peer.nsenter)  # a machine that comes to have it asks for it first
         here.peer.ip("addr", "add", f"{VIP}/64", "dev", "p0")
-        await async_until(lambda: (VIP, "question") in [(s.ip, s.kind) for s in here.seen])
+        await async_until(lambda: (VIP, "question") in [(s.ip, s.kind) for s in here.observed])
         here.arp.watch({})
         assert not joined()
 
@@ -680,10 +680,10 @@ def test_addresses_ipv6(name: str) -> None:
 def on_the_peer(role: str, *words: str) -> None:
     """What the machine at the other end does: ask, listen, say, suppress."""
     if role == "ask":
-        asyncio.run(vip_testbed.keep_asking(*words))
-    sock = vip_testbed.wire(ndp.ETHERTYPE)
+        asyncio.run(vip_testbed.probe_forever(*words))
+    sock = vip_testbed.open_packet_socket(ndp.ETHERTYPE)
     if role == "listen":
-        vip_testbed.listen(sock, ndp.parse_frame)
+        vip_testbed.print_frames(sock, ndp.parse_frame)
         return
     mac = bytes.fromhex(words[1].replace(":", ""))
     if role == "say":

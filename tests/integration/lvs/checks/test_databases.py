@@ -18,15 +18,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.lvs.checks import ask, check
-from tests.support.lvs.servers import Manner, listening, reserved
-from tests.support.programs import found
+from tests.support.lvs.checks import make_check, run_check
+from tests.support.lvs.servers import ConnectionHandler, listening, reserved_port
+from tests.support.programs import find_program
 
 
 @contextmanager
 def running(port: int, *argv: str | Path, end: signal.Signals = signal.SIGTERM) -> Iterator[None]:
     """Until it takes connections, and then until the end of the test."""
-    with subprocess.Popen([found(str(argv[0])) or argv[0], *argv[1:]], stdout=-3, stderr=-3) as daemon:
+    with subprocess.Popen([find_program(str(argv[0])) or argv[0], *argv[1:]], stdout=-3, stderr=-3) as daemon:
         try:
             while daemon.poll() is None:
                 try:
@@ -40,7 +40,9 @@ def running(port: int, *argv: str | Path, end: signal.Signals = signal.SIGTERM) 
 
 
 def run(*argv: str | Path, text: str = "") -> None:
-    subprocess.run([found(str(argv[0])) or argv[0], *argv[1:]], input=text.encode(), check=True, capture_output=True)
+    subprocess.run(
+        [find_program(str(argv[0])) or argv[0], *argv[1:]], input=text.encode(), check=True, capture_output=True
+    )
 
 
 # MySQL
@@ -55,7 +57,7 @@ GRANT ALL ON site.* TO me@'%';
 
 @pytest.fixture(scope="module")
 def mariadb() -> Iterator[int]:
-    with reserved() as port, tempfile.TemporaryDirectory() as data:  # a short path, for the socket
+    with reserved_port() as port, tempfile.TemporaryDirectory() as data:  # a short path, for the socket
         options = ["--no-defaults", f"--datadir={data}", "--user=root", "--innodb-log-file-size=16M"]
         run("mariadb-install-db", *options, "--auth-root-authentication-method=normal", "--skip-test-db")
         run("mariadbd", *options, "--bootstrap", text=TABLES)
@@ -76,7 +78,7 @@ def mariadb() -> Iterator[int]:
     ],
 )
 async def test_a_row_makes_a_mysql_server_healthy(mariadb: int, text: str, said: str) -> None:
-    answer = await ask(check(f"service=mysql\n login=me\n {text}", mariadb, timeout=60))
+    answer = await run_check(make_check(f"service=mysql\n login=me\n {text}", mariadb, timeout=60))
     assert answer.code == said, answer
 
 
@@ -94,7 +96,7 @@ async def test_a_damaged_answer_is_no_row() -> None:
 
     heard: list[bytes] = []
     async with listening(serve) as port:
-        answer = await ask(check('service=mysql\n login=me\n request="SELECT 1"', port))
+        answer = await run_check(make_check('service=mysql\n login=me\n request="SELECT 1"', port))
     assert answer.code == "server-foreign" and b"SELECT 1" in heard[2]
 
 
@@ -109,7 +111,7 @@ PGSQL = 'service=pgsql\n login=me\n passwd=hunter2\n database=site\n request="SE
 LOGGED_IN = packet(b"R", bytes(4)) + packet(b"S", b"server_version\x0015.0\0") + packet(b"Z", b"I")
 
 
-def fake_postgres(*replies: bytes, repeat: bytes = b"") -> Manner:
+def fake_postgres(*replies: bytes, repeat: bytes = b"") -> ConnectionHandler:
     """Decline TLS, answer each request with the next reply, then send `repeat` forever. NONCE is the client's."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -144,7 +146,7 @@ HOSTILE_SERVERS = {
 async def test_hostile_postgresql_server_fails_the_check(name: str) -> None:
     server, code = HOSTILE_SERVERS[name]
     async with listening(server) as port:
-        answer = await ask(check(PGSQL, port, timeout=60))
+        answer = await run_check(make_check(PGSQL, port, timeout=60))
     assert answer.code == code and "hunter2" not in repr(answer), answer
 
 
@@ -160,7 +162,7 @@ ROLES = "SET password_encryption = md5; " + "".join(
 def postgres() -> Iterator[int]:
     (programs,) = sorted(Path("/usr/lib/postgresql").glob("*/bin"))[-1:]
     user = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"] if os.geteuid() == 0 else ["env"]
-    with reserved() as port, tempfile.TemporaryDirectory() as place:
+    with reserved_port() as port, tempfile.TemporaryDirectory() as place:
         data, passwd = Path(place) / "data", Path(place) / "passwd"
         passwd.write_text("hunter2\n")
         if os.geteuid() == 0:
@@ -180,7 +182,7 @@ def postgres() -> Iterator[int]:
 async def test_a_row_makes_a_postgresql_server_healthy(postgres: int) -> None:
     async def said(request: str, login: str = "me", passwd: str = "hunter2") -> str:
         text = f'service=pgsql\n login={login}\n passwd={passwd}\n database=postgres\n request="{request}"'
-        answer = await ask(check(text, postgres, timeout=60))
+        answer = await run_check(make_check(text, postgres, timeout=60))
         return answer.code if answer.code != "server-said" else answer.args[0][1]
 
     while (first := await said("SELECT 1")) == "the database system is starting up":
@@ -193,7 +195,7 @@ async def test_a_row_makes_a_postgresql_server_healthy(postgres: int) -> None:
     assert await said("SHOW transaction_read_only") == "server-well"
     assert await said("SET statement_timeout = 5000; SELECT 1 WHERE false") == "server-empty"
     slow_query = 'service=pgsql\n login=me\n passwd=hunter2\n database=postgres\n request="SELECT pg_sleep(60)"'
-    assert (await ask(check(slow_query, postgres, timeout=1))).code == "server-silent"
+    assert (await run_check(make_check(slow_query, postgres, timeout=1))).code == "server-silent"
     assert "syntax error" in await said("SELEC")
     assert "authentication failed" in await said("SELECT 1", passwd="wrong")
     assert await said(ROLES + "SELECT 1") == "server-well"
@@ -222,7 +224,7 @@ def slapd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
     conf = place / "slapd.conf"
     conf.write_text(SLAPD.format(place=place))
     run("slapadd", "-f", conf, text=ENTRY)
-    with reserved() as port, running(port, "slapd", "-d", "0", "-f", conf, "-h", f"ldap://127.0.0.1:{port}"):
+    with reserved_port() as port, running(port, "slapd", "-d", "0", "-f", conf, "-h", f"ldap://127.0.0.1:{port}"):
         yield port
 
 
@@ -241,4 +243,4 @@ def slapd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
     ],
 )
 async def test_an_entry_makes_a_directory_server_healthy(slapd: int, text: str, said: str) -> None:
-    assert (await ask(check(f"service=ldap\n {text}", slapd, timeout=60))).code == said
+    assert (await run_check(make_check(f"service=ldap\n {text}", slapd, timeout=60))).code == said

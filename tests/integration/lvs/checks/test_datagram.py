@@ -16,9 +16,9 @@ import pytest
 
 from hbcore.lvs.checks.base import HealthCheck
 from hbcore.lvs.checks.runner import CheckRunner
-from tests.support.lvs.checks import ask, check
+from tests.support.lvs.checks import make_check, run_check
 from tests.support.lvs.servers import listening
-from tests.support.net.netns import in_namespace, ip, two_nodes
+from tests.support.net.netns import in_namespace, ip, namespace_pair
 
 pytestmark = pytest.mark.system
 
@@ -97,7 +97,9 @@ async def test_a_name_server_has_to_know_an_address(text: str, healthy: bool, pr
         writer.write(struct.pack("!H", len(reply)) + reply)
 
     async with listening(by_tcp) as port, answering(lambda wire: [b"x", b"other", named(wire)], port):
-        assert (await ask(check(f"service=dns\n protocol={protocol}\n {text}", port, timeout=20))).ok is healthy
+        assert (
+            await run_check(make_check(f"service=dns\n protocol={protocol}\n {text}", port, timeout=20))
+        ).ok is healthy
 
 
 async def test_what_is_too_long_for_a_datagram_is_asked_by_tcp() -> None:
@@ -110,7 +112,7 @@ async def test_what_is_too_long_for_a_datagram_is_asked_by_tcp() -> None:
 
     async with listening(by_tcp) as port, answering(cut, port):
         text = "service=dns\n protocol=udp\n request=www.example.com\n receive=10.1.2.3"
-        assert (await ask(check(text, port, timeout=20))).ok
+        assert (await run_check(make_check(text, port, timeout=20))).ok
 
 
 # telephones
@@ -132,7 +134,7 @@ async def test_a_telephone_server_answers_options(status: str, healthy: bool) ->
 
     async with listening(by_tcp) as port, answering(reply, port):
         for protocol in ("udp", "tcp"):
-            answer = await ask(check(f"service=sip\n protocol={protocol}", port, timeout=20))
+            answer = await run_check(make_check(f"service=sip\n protocol={protocol}", port, timeout=20))
             assert answer.ok is healthy, protocol
 
 
@@ -141,7 +143,7 @@ async def test_a_telephone_server_answers_options(status: str, healthy: bool) ->
 
 @in_namespace
 def test_a_machine_is_healthy_while_it_answers_a_ping() -> None:
-    here, there = two_nodes()
+    here, there = namespace_pair()
     with there:
         ip("address add fd00::2/64 dev eth0 nodad")
     with here:

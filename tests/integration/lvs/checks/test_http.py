@@ -6,11 +6,11 @@ import asyncio
 
 import pytest
 
-from tests.support.lvs.checks import ask, check
-from tests.support.lvs.servers import Manner, listening
+from tests.support.lvs.checks import make_check, run_check
+from tests.support.lvs.servers import ConnectionHandler, listening
 
 
-def pages(replies: dict[str, str], heard: list[str]) -> Manner:
+def pages(replies: dict[str, str], heard: list[str]) -> ConnectionHandler:
     """By the first line of the request; `heard` gets the whole of each."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -46,7 +46,7 @@ async def test_the_page_tells_whether_a_web_server_is_healthy(text: str, healthy
         "GET /welcome": "200 OK|Welcome",
     }
     async with listening(pages(replies, heard)) as port:
-        assert (await ask(check(f"service=http\n virtualhost=www.example.com\n {text}", port))).ok is healthy
+        assert (await run_check(make_check(f"service=http\n virtualhost=www.example.com\n {text}", port))).ok is healthy
         assert "Host: www.example.com\r\n" in heard[0], "clients know the port of the virtual service"
 
 
@@ -54,8 +54,8 @@ async def test_a_proxy_is_asked_for_the_whole_address_and_gets_the_login() -> No
     heard: list[str] = []
     async with listening(pages({"GET http://www.example.com/a": "200 OK|Test Page"}, heard)) as port:
         text = "service=http_proxy\n request=http://www.example.com/{}\n receive=Test\n login=me\n passwd=hunter2"
-        assert (await ask(check(text.format("a"), port))).ok
-        assert not (await ask(check(text.format("b"), port))).ok
+        assert (await run_check(make_check(text.format("a"), port))).ok
+        assert not (await run_check(make_check(text.format("b"), port))).ok
     assert "Host: www.example.com\r\n" in heard[0]
     assert "Proxy-Authorization: Basic bWU6aHVudGVyMg==\r\n" in heard[0]
     assert "\r\nAuthorization" not in heard[0]

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from hbcore.messages import format_message
-from tests.support.lvs.checks import ask, check
-from tests.support.lvs.servers import Manner, leaving, listening, reciting
+from tests.support.lvs.checks import make_check, run_check
+from tests.support.lvs.servers import ConnectionHandler, closing_handler, listening, scripted_handler
 
 LOGIN = "\n login=me\n passwd=hun ter\\2"
 IMAP = {"a LOGIN": "* CAPABILITY IMAP4\r\na OK in\r\n"}
@@ -45,8 +45,8 @@ REDIS = {'AUTH "me" "hun ter\\\\2"': "+OK\r\n", "PING": "+PONG\r\n"}
 async def test_a_server_is_healthy_if_it_says_so(
     text: str, greeting: str, replies: dict[str, str], healthy: bool
 ) -> None:
-    async with listening(reciting(greeting, replies)) as port:
-        answer = await ask(check(text, port))
+    async with listening(scripted_handler(greeting, replies)) as port:
+        answer = await run_check(make_check(text, port))
     assert answer.ok is healthy, answer
     assert "hun ter" not in format_message(answer.code, **dict(answer.args))
 
@@ -64,9 +64,9 @@ def certificate(tmp_path: Path) -> ssl.SSLContext:
 
 async def test_encrypted_mail_is_not_taken_for_plain_mail(certificate: ssl.SSLContext) -> None:
     for service, greeting in (("imaps", "* OK\r\n"), ("pops", "+OK\r\n")):
-        async with listening(reciting(greeting, {}), certificate) as port:
-            assert (await ask(check(f"service={service}", port))).ok
-            assert not (await ask(check(f"service={service[:-1]}", port, timeout=1))).ok
+        async with listening(scripted_handler(greeting, {}), certificate) as port:
+            assert (await run_check(make_check(f"service={service}", port))).ok
+            assert not (await run_check(make_check(f"service={service[:-1]}", port, timeout=1))).ok
 
 
 # simpletcp
@@ -87,23 +87,23 @@ async def test_a_simple_request_goes_out_as_written_and_our_side_stays_open(rece
     """With ldirectord 4.12 it lost its first slash, and the end of our side followed."""
     async with listening(once) as port:
         text = f'service=simpletcp\n request="/status\\n"\n {f"receive={receive}" if receive else ""}'
-        assert (await ask(check(text, port, timeout=60 if healthy else 1))).ok is healthy
+        assert (await run_check(make_check(text, port, timeout=60 if healthy else 1))).ok is healthy
 
 
 async def test_a_server_that_says_nothing_is_not_healthy_without_receive() -> None:
     """ldirectord 4.12 took a dead server for healthy then."""
-    async with listening(leaving) as port:
+    async with listening(closing_handler) as port:
         for service in ("simpletcp", "ftp\n request=index.txt"):
-            assert not (await ask(check(f"service={service}", port))).ok
+            assert not (await run_check(make_check(f"service={service}", port))).ok
 
 
 # ftp
 
 
-def files(data: int, heard: list[str]) -> Manner:
+def files(data: int, heard: list[str]) -> ConnectionHandler:
     place = f"227 Passive (10,9,9,9,{data // 256},{data % 256}).\r\n"
     replies = {"USER anonymous": "331-hm\r\n 230 not yet\r\n331 and?\r\n", "PASS": "230 in\r\n", "PASV": place}
-    return reciting(
+    return scripted_handler(
         "220 hello\r\n", replies | {"RETR /index.txt": "150-a file\r\n150 here\r\n226-all\r\n226 sent\r\n"}, heard
     )
 
@@ -126,11 +126,11 @@ async def test_a_file_comes_by_ftp(text: str, healthy: bool) -> None:
 
     heard: list[str] = []
     async with listening(sent) as data, listening(files(data, heard)) as port:
-        assert (await ask(check(f"service=ftp\n {text}", port))).ok is healthy
+        assert (await run_check(make_check(f"service=ftp\n {text}", port))).ok is healthy
     assert heard[0] == "USER anonymous"
 
 
 async def test_an_empty_file_is_no_answer() -> None:
     """ldirectord 4.12 was content with it."""
-    async with listening(leaving) as data, listening(files(data, [])) as port:
-        assert not (await ask(check("service=ftp\n request=index.txt", port))).ok
+    async with listening(closing_handler) as data, listening(files(data, [])) as port:
+        assert not (await run_check(make_check("service=ftp\n request=index.txt", port))).ok

@@ -12,22 +12,29 @@ from hbcore.config.lvs.ldirectord import CHECK_TYPES, UNSUPPORTED_SERVICES
 from hbcore.config.syntax.values import SERVICE_BY_PORT
 from hbcore.lvs.checks.runner import CheckRunner
 from hbcore.messages import CATALOG, format_message
-from tests.support.lvs.checks import ask, check
-from tests.support.lvs.servers import Manner, flooding, leaving, listening, saying, silent
+from tests.support.lvs.checks import make_check, run_check
+from tests.support.lvs.servers import (
+    ConnectionHandler,
+    closing_handler,
+    fixed_reply_handler,
+    flooding_handler,
+    listening,
+    silent_handler,
+)
 
 ASKED = sorted({*SERVICE_BY_PORT.values(), "simpletcp"} - {*UNSUPPORTED_SERVICES})
 WORDS = 'login="me"\n passwd="hunter2"\n request="http://x/"\n receive="never said"\n checkcommand=false\n'
 NOISE = random.Random(7).randbytes(3000)
-MANNERS: dict[str, Manner] = {
-    "leaves": leaving,
-    "is silent": silent,
-    "speaks something else": saying(b"HELP, WHAT IS THIS?\r\n" * 3),
-    "makes noise": saying(NOISE),
-    "is full of zeros": saying(bytes(3000)),
-    "never ends its line": flooding(b"x" * 4096),
-    "never ends its answer": flooding(b"999-more\r\n" * 400),
-    "never ends its answer, by IMAP": flooding(b"* more\r\n" * 400),
-    "never ends its zeros": flooding(bytes(4096)),
+MANNERS: dict[str, ConnectionHandler] = {
+    "leaves": closing_handler,
+    "is silent": silent_handler,
+    "speaks something else": fixed_reply_handler(b"HELP, WHAT IS THIS?\r\n" * 3),
+    "makes noise": fixed_reply_handler(NOISE),
+    "is full of zeros": fixed_reply_handler(bytes(3000)),
+    "never ends its line": flooding_handler(b"x" * 4096),
+    "never ends its answer": flooding_handler(b"999-more\r\n" * 400),
+    "never ends its answer, by IMAP": flooding_handler(b"* more\r\n" * 400),
+    "never ends its zeros": flooding_handler(bytes(4096)),
 }
 
 
@@ -38,7 +45,7 @@ async def test_whatever_a_server_does_becomes_an_answer_in_time(manner: str) -> 
         texts = [
             f"service={service}\n protocol={protocol}\n {WORDS}" for service in ASKED for protocol in ("tcp", "udp")
         ]
-        answers = await asyncio.gather(*(asker.run(check(text, port, timeout=1)) for text in texts))
+        answers = await asyncio.gather(*(asker.run(make_check(text, port, timeout=1)) for text in texts))
     for text, answer in zip(texts, answers, strict=True):
         assert not answer.ok, text
         assert answer.code in CATALOG, (text, answer)
@@ -49,18 +56,18 @@ async def test_whatever_a_server_does_becomes_an_answer_in_time(manner: str) -> 
 async def test_what_the_parser_lets_through_is_known(kind: str) -> None:
     async with CheckRunner() as asker:
         for service in (*ASKED, "none"):
-            async with listening(leaving) as port:
-                answer = await asker.run(check(f"checktype={kind}\n service={service}\n {WORDS}", port))
+            async with listening(closing_handler) as port:
+                answer = await asker.run(make_check(f"checktype={kind}\n service={service}\n {WORDS}", port))
             assert answer.code in CATALOG
 
 
 async def test_servers_that_hang_hold_up_no_other() -> None:
     """With five hung servers ldirectord 4.12 asked the others ten times as seldom."""
-    async with CheckRunner() as asker, listening(silent) as hung, listening(saying(b"OK")) as well:
+    async with CheckRunner() as asker, listening(silent_handler) as hung, listening(fixed_reply_handler(b"OK")) as well:
         texts = [f"service={service}\n {WORDS}" for service in ASKED for _ in range(20)]
-        waiting = [asyncio.create_task(asker.run(check(text, hung, timeout=60))) for text in texts]
+        waiting = [asyncio.create_task(asker.run(make_check(text, hung, timeout=60))) for text in texts]
         await asyncio.sleep(0)  # all have begun
-        assert (await asker.run(check("service=simpletcp\n receive=OK\n request=x", well, timeout=60))).ok
+        assert (await asker.run(make_check("service=simpletcp\n receive=OK\n request=x", well, timeout=60))).ok
         assert not any(task.done() for task in waiting)
         for task in waiting:
             task.cancel()
@@ -70,8 +77,8 @@ async def test_servers_that_hang_hold_up_no_other() -> None:
 async def test_a_server_that_never_stops_costs_little_memory() -> None:
     tracemalloc.start()
     for service in ("mysql", "pgsql", "ldap", "ftp", "simpletcp"):
-        async with listening(flooding(b"R\x3f\xff\xff\xff" + bytes(1 << 20))) as port:
-            assert not (await ask(check(f"service={service}\n {WORDS}", port))).ok
+        async with listening(flooding_handler(b"R\x3f\xff\xff\xff" + bytes(1 << 20))) as port:
+            assert not (await run_check(make_check(f"service={service}\n {WORDS}", port))).ok
     _, most = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert most < 50 << 20

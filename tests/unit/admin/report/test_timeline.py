@@ -12,10 +12,10 @@ from hbcore.admin.report.timeline import FaultTimeline, NodeHistory, build_timel
 from hbcore.api.schema import Alarm, ClusterEvent, ClusterStatus, HistoryRecord
 from hbcore.cli.diagnose.report import format_report
 from hbcore.messages.coded_text import coded
-from tests.support.api.memory_backend import status
+from tests.support.api.memory_backend import sample_status
 
-ONE, TWO = (node.name for node in status().nodes)
-GROUP = status().groups[0].name
+ONE, TWO = (node.name for node in sample_status().nodes)
+GROUP = sample_status().groups[0].name
 START, END = 1000.0, 2000.0
 
 
@@ -27,7 +27,7 @@ def event(at: float, node: str, code: str, about: str = GROUP, **args: str) -> C
 
 def seen(by: str, heard: str = "two-way", *alarms: Alarm) -> ClusterStatus:
     """The cluster as `by` sees it."""
-    found = status()
+    found = sample_status()
     nodes = [replace(node, heard="self" if node.name == by else heard) for node in found.nodes]
     return replace(found, node=by, nodes=nodes, alarms=list(alarms))
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, MANUAL_TAKEOVER, SECOND, OnFail, ResourcePolicy
-from tests.support.config.profiles import accepted, told
+from tests.support.config.profiles import config_errors, parse_valid
 
 
 def cares(yaml: str, groups: str = "node1 10.0.0.1 httpd mysql\n") -> list[ResourcePolicy]:
-    (group,) = accepted("", yaml, groups).groups
+    (group,) = parse_valid("", yaml, groups).groups
     return [r.policy for r in group.resources if r.address is None]
 
 
@@ -33,7 +33,7 @@ def test_care_alone_is_enough_for_a_group_to_be_named() -> None:
 
 def test_care_is_part_of_the_definition_and_none_leaves_it_as_it_was() -> None:
     def digest(yaml: str) -> int:
-        (group,) = accepted("", yaml, "node1 10.0.0.1 httpd mysql\n").groups
+        (group,) = parse_valid("", yaml, "node1 10.0.0.1 httpd mysql\n").groups
         return group.digest()
 
     plain = digest("groups:\n  10.0.0.1: {weight: light}\n")
@@ -58,13 +58,13 @@ def test_care_is_part_of_the_definition_and_none_leaves_it_as_it_was() -> None:
     ],
 )
 def test_what_is_wrong_is_told_with_its_line(care: str, words: str) -> None:
-    (text,) = told("", tagged(care), "node1 10.0.0.1 httpd mysql\n")
+    (text,) = config_errors("", tagged(care), "node1 10.0.0.1 httpd mysql\n")
     assert text.startswith("hbcore.yaml:6: ") and words in text, text
 
 
 def test_a_resource_the_group_has_not_is_told_with_the_nearest() -> None:
     yaml = "groups:\n  10.0.0.1:\n    resources:\n      htpd: {monitor: 30}\n      10.0.0.1: {monitor: 30}\n"
-    near, address = told("", yaml)
+    near, address = config_errors("", yaml)
     assert near == "hbcore.yaml:5: error: group 10.0.0.1 has no resource htpd; did you mean httpd?"
     assert address.startswith("hbcore.yaml:6: error: 10.0.0.1 is an address")
 
@@ -80,11 +80,13 @@ def test_a_resource_the_group_has_not_is_told_with_the_nearest() -> None:
     ],
 )
 def test_when_a_group_is_taken_over(said: str, takeover_ns: int) -> None:
-    (group,) = accepted("", f"groups: {{10.0.0.1: {{takeover: {said}}}}}\n", "node1 10.0.0.1 httpd\n").groups
+    (group,) = parse_valid("", f"groups: {{10.0.0.1: {{takeover: {said}}}}}\n", "node1 10.0.0.1 httpd\n").groups
     assert group.takeover_delay_ns == takeover_ns
 
 
 @pytest.mark.parametrize(("said", "failback"), [("auto", True), ("manual", False)])
 def test_whether_a_group_goes_home(said: str, failback: bool) -> None:
-    config = accepted("auto_failback off\n", f"groups: {{10.0.0.1: {{failback: {said}}}}}\n", "node1 10.0.0.1 httpd\n")
+    config = parse_valid(
+        "auto_failback off\n", f"groups: {{10.0.0.1: {{failback: {said}}}}}\n", "node1 10.0.0.1 httpd\n"
+    )
     assert config.has_auto_failback(config.groups[0]) is failback

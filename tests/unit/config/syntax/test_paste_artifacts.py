@@ -16,7 +16,7 @@ from hbcore.admin.check.preflight import format_problems
 from hbcore.config.load import load_config
 from hbcore.config.parsers import authkeys, ha_cf, haresources
 from hbcore.config.syntax.paste_artifacts import FOREIGN_COMMENT_MARKS, find_artifact
-from tests.support.config.invalid_configs import BASE, write
+from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.paths import ROOT
 
 FOREIGN = {
@@ -74,7 +74,7 @@ def test_the_offered_line_mends_a_whole_file(tmp_path: Path) -> None:
         "haresources": "node1 \u201c192.168.100.100/24\u201d \\\\\n  httpd\n",
         "authkeys": BASE["authkeys"],
     }
-    directory = write(tmp_path / "ha.d", pasted)
+    directory = write_config(tmp_path / "ha.d", pasted)
     for _ in range(4):
         found = load_config(directory)
         for problem in found.problems:

@@ -13,11 +13,11 @@ from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_f
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership.peer import PeerLink
 from hbcore.model.heartbeat import GroupRunState, OwnershipState
-from tests.support.daemon.incidents import Watch
-from tests.support.engine.single_node import Lone, owner, standby
+from tests.support.daemon.incidents import IncidentCollector
+from tests.support.engine.single_node import SingleNode, non_owner_node, owner_node
 
 
-def where(lone: Lone) -> str:
+def where(lone: SingleNode) -> str:
     (text,) = (
         alarm.text
         for alarm in build_status(lone.engine, StatusInputs(), lone.now).alarms
@@ -27,8 +27,8 @@ def where(lone: Lone) -> str:
 
 
 def test_the_file_is_named_in_which_the_other_node_has_more() -> None:
-    lone = owner()
-    same = lone.beat(epoch=4)
+    lone = owner_node()
+    same = lone.heartbeat(epoch=4)
     report = replace(same.heartbeat.report, config_digest=1)
     (word,) = report.groups
     another = replace(word, group=word.group + 1)
@@ -38,23 +38,23 @@ def test_the_file_is_named_in_which_the_other_node_has_more() -> None:
         )
         assert where(lone) == file
         lone.now += 100_000_000
-        same = lone.beat(epoch=4)
+        same = lone.heartbeat(epoch=4)
 
 
 def test_a_group_there_is_told_since_when_it_is_so() -> None:
     """Not since when this node last had anything to do with it."""
-    lone, extra = standby(), StatusInputs()
+    lone, extra = non_owner_node(), StatusInputs()
     build_status(lone.engine, extra, lone.now)
     kept = extra.remote_groups["web"] = "failed", lone.engine.state.peer.name, 1000.0
     (group,) = build_status(lone.engine, extra, lone.now).groups
     assert group.state == "started" and group.since and group.since > 1000.0, "it changed just now"
-    lone.run(200, lone.beat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
+    lone.run(200, lone.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
     assert build_status(lone.engine, extra, lone.now).groups[0].since == group.since != kept[2]
 
 
 def test_a_link_that_was_silent_before_is_not_why_a_node_is_lost() -> None:
     """Its power went; what is first in the status is also the first line of a message."""
-    lone = owner()
+    lone = owner_node()
     lone.engine.state.peer.links["eth1"] = PeerLink("eth1", "ucast")
     lone.run(3000)
     unplugged = {name: ("link-no-carrier", {"device": name}) for name in ("eth0", "eth1")}
@@ -65,7 +65,7 @@ def test_a_link_that_was_silent_before_is_not_why_a_node_is_lost() -> None:
     ):
         now = build_status(lone.engine, StatusInputs(link_causes=causes), lone.now)
         assert now.alarms[0].code == first and "alarm-unheard" in [alarm.code for alarm in now.alarms]
-        ((_, told),) = Watch().see(now, 5)
+        ((_, told),) = IncidentCollector().observe(now, 5)
         assert told.alarms[0].code == first
 
 
@@ -76,10 +76,10 @@ def test_a_sentence_bears_a_few_names(count: int, text: str) -> None:
     assert abbreviate_names([f"a{n}" for n in range(count)]) == text
 
 
-def healthy_owner(alarm_flags: int = 0, state: GroupRunState = GroupRunState.STOPPED) -> Lone:
+def healthy_owner(alarm_flags: int = 0, state: GroupRunState = GroupRunState.STOPPED) -> SingleNode:
     """Return the owner of a pair whose peer sends these flags and this state of the group."""
-    lone = owner()
-    beat = lone.beat(epoch=4, state=state)
+    lone = owner_node()
+    beat = lone.heartbeat(epoch=4, state=state)
     lone.step(
         replace(beat, heartbeat=replace(beat.heartbeat, report=replace(beat.heartbeat.report, alarm_flags=alarm_flags)))
     )
@@ -103,7 +103,9 @@ def test_real_servers_decide_health_on_both_nodes(
     lone, extra = healthy_owner(), StatusInputs(directors={"lb.cf": LvsDirector(serving=serving, services=[service])})
     status = build_status(lone.engine, extra, lone.now)
     assert evaluate_health(status).state == expected
-    sent = Watch().see(replace(status, nodes=sorted(status.nodes, key=lambda node: node.heard != "self")), 70)
+    sent = IncidentCollector().observe(
+        replace(status, nodes=sorted(status.nodes, key=lambda node: node.heard != "self")), 70
+    )
     assert [second - 1 for second, _ in sent] == ([alert_s] if alert_s else [])
     peer = healthy_owner(compute_alarm_flags(lone.engine.state, extra, lone.now))
     assert evaluate_health(build_status(peer.engine, StatusInputs(), peer.now)).state == expected

@@ -21,21 +21,21 @@ from hbcore.model.events import (
     OperationOutcome,
 )  # fmt: skip
 from hbcore.model.heartbeat import OwnershipState
-from tests.support.engine.single_node import Lone, found, owner, shut
+from tests.support.engine.single_node import SingleNode, owner_node, restarted_owner, suspended_owner
 from tests.support.engine.two_nodes import VIP
 
 
 @pytest.mark.rule("guard")
 def test_a_lapsed_owner_opens_again_only_where_the_peer_neither_holds_nor_claims() -> None:
     for stand, opens in ((OwnershipState.HOLDS, False), (OwnershipState.CLAIMS, False), (OwnershipState.NONE, True)):
-        lone = shut()
-        lone.run(100, lone.beat(stand, 3))
+        lone = suspended_owner()
+        lone.run(100, lone.heartbeat(stand, 3))
         assert (lone.group.phase is not GroupPhase.SUSPENDED) is opens, stand
 
 
 def test_a_beat_from_before_the_lapse_opens_nothing() -> None:
-    lone = owner()
-    lone.step(lone.beat(epoch=4))
+    lone = owner_node()
+    lone.step(lone.heartbeat(epoch=4))
     lone.step(LeaseExpired("web", lone.now))
     lone.run(200)
     assert lone.engine.state.peer.state(lone.now) is PeerState.TWO_WAY and lone.group.phase is GroupPhase.SUSPENDED
@@ -43,7 +43,7 @@ def test_a_beat_from_before_the_lapse_opens_nothing() -> None:
 
 @pytest.mark.rule("O6")
 def test_a_lapse_of_the_lease_before_this_one_shuts_nothing() -> None:
-    lone = owner()
+    lone = owner_node()
     for before_ns in (1, 0):
         lone.step(LeaseExpired("web", lone.group.lifecycle.opened_ns - before_ns))
         assert (lone.group.phase is GroupPhase.RUNNING) is (before_ns > 0)
@@ -51,12 +51,12 @@ def test_a_lapse_of_the_lease_before_this_one_shuts_nothing() -> None:
 
 @pytest.mark.rule("O6")
 def test_after_a_deadtime_a_lapse_is_a_release_whoever_hears_it() -> None:
-    lone = shut()
-    lone.control = False
+    lone = suspended_owner()
+    lone.ping_answers = False
     lone.run(480)
     assert lone.group.is_owner
     lone.run(100)
-    assert lone.said().ownership is OwnershipState.RELEASED and not lone.group.is_owner
+    assert lone.last_report().ownership is OwnershipState.RELEASED and not lone.group.is_owner
 
 
 @pytest.mark.parametrize(
@@ -65,7 +65,7 @@ def test_after_a_deadtime_a_lapse_is_a_release_whoever_hears_it() -> None:
 def test_what_runs_after_a_restart_and_lost_its_lease_is_shut_where_nothing_gates_it(
     guard: str, told: str, phase: GroupPhase
 ) -> None:
-    lone = found()
+    lone = restarted_owner()
     lone.step(GuardStatus(guard))
     lone.slow = True
     lone.step(LeaseExpired("web", lone.now))
@@ -75,33 +75,37 @@ def test_what_runs_after_a_restart_and_lost_its_lease_is_shut_where_nothing_gate
 
 
 def test_a_lapse_before_it_is_known_what_runs_is_taken_up_then() -> None:
-    lone = Lone(slow=True)
+    lone = SingleNode(slow=True)
     lone.step(LeaseExpired("web", lone.now))
     assert lone.group.phase.value == "probing" and "lapsed" not in lone.codes
     lone.step(
-        *(OperationFinished(e.op, OperationOutcome.RUNNING, "", MS) for e in lone.out if isinstance(e, RunOperation))
+        *(
+            OperationFinished(e.op, OperationOutcome.RUNNING, "", MS)
+            for e in lone.effects
+            if isinstance(e, RunOperation)
+        )
     )
     assert lone.group.phase is GroupPhase.SUSPENDED and lone.codes.count("lapsed") == 1
 
 
 def test_a_lapse_while_it_stops_is_the_reason_from_then_on_and_its_addresses_go_first() -> None:
-    lone = owner()
+    lone = owner_node()
     lone.slow = True
     lone.engine.state.overrides.put("run", "web", "stopped", now_s=0)
-    lone.run(100, lone.beat(epoch=4))
-    assert (lone.group.phase, lone.group.lifecycle.stop_reason[0], lone.ran("stop")) == (
+    lone.run(100, lone.heartbeat(epoch=4))
+    assert (lone.group.phase, lone.group.lifecycle.stop_reason[0], lone.resources_run("stop")) == (
         GroupPhase.STOPPING,
         "stopped-by-operator",
         ["httpd"],
     )
     for _ in range(2):
         lone.step(LeaseExpired("web", lone.now))
-    assert (lone.group.lifecycle.stop_reason[0], lone.ran("stop"), lone.codes.count("lapsed")) == (
+    assert (lone.group.lifecycle.stop_reason[0], lone.resources_run("stop"), lone.codes.count("lapsed")) == (
         "lapsed",
         ["httpd", VIP],
         1,
     )
-    other = owner()
+    other = owner_node()
     other.step(LeaseExpired("web", other.now, True))
     assert "lapsed-late" in other.codes and "lapsed" not in other.codes
 
@@ -110,11 +114,11 @@ SECOND_VIP = Resource("second", "address", "192.168.100.101", (), Address("192.1
 
 
 def test_of_two_at_work_each_has_its_own_result() -> None:
-    lone = owner(more=(SECOND_VIP,))
-    lone.out.clear()
+    lone = owner_node(extra_resources=(SECOND_VIP,))
+    lone.effects.clear()
     lone.slow = True
     lone.step(LeaseExpired("web", lone.now))
-    _, last = [e for e in lone.out if isinstance(e, RunOperation)]
+    _, last = [e for e in lone.effects if isinstance(e, RunOperation)]
     lone.step(OperationFinished(last.op, OperationOutcome.OK, "", MS))
     assert [m.state for m in lone.group.lifecycle.resources] == [
         ResourcePhase.STOPPING,
@@ -124,40 +128,44 @@ def test_of_two_at_work_each_has_its_own_result() -> None:
 
 
 def test_two_addresses_go_at_once_and_each_is_asked_after_a_stop_that_failed() -> None:
-    lone = owner(more=(SECOND_VIP,))
-    lone.out.clear()
+    lone = owner_node(extra_resources=(SECOND_VIP,))
+    lone.effects.clear()
     lone.slow = True
     lone.step(LeaseExpired("web", lone.now))
     lone.step(
-        *(OperationFinished(e.op, OperationOutcome.FAILED, "", MS) for e in lone.out if isinstance(e, RunOperation))
+        *(OperationFinished(e.op, OperationOutcome.FAILED, "", MS) for e in lone.effects if isinstance(e, RunOperation))
     )
-    assert (lone.ran("stop"), lone.ran("status")) == ([VIP, "second"], [VIP, "second"])
+    assert (lone.resources_run("stop"), lone.resources_run("status")) == ([VIP, "second"], [VIP, "second"])
 
 
 @pytest.mark.rule("processes")
 def test_what_pulse_gave_away_is_no_longer_mine() -> None:
-    lone = owner()
+    lone = owner_node()
     lone.step(GroupsAbandoned((("web", 9),)))
     assert not lone.group.is_owner and lone.group.ownership.epoch == 9 and "abandoned" in lone.codes
-    lone.run(100, lone.beat(epoch=4))
-    assert lone.group.phase is GroupPhase.IDLE and lone.said().ownership is OwnershipState.RELEASED
-    stopped = [e for e in lone.out if isinstance(e, LogEvent) and e.code == "group-stopped"]
+    lone.run(100, lone.heartbeat(epoch=4))
+    assert lone.group.phase is GroupPhase.IDLE and lone.last_report().ownership is OwnershipState.RELEASED
+    stopped = [e for e in lone.effects if isinstance(e, LogEvent) and e.code == "group-stopped"]
     assert dict(stopped[-1].args)["why"] == "abandoned"
 
 
 def test_what_pulse_gave_away_before_it_is_known_to_run_is_stopped_then() -> None:
-    lone = Lone(slow=True, status=OperationOutcome.RUNNING)
+    lone = SingleNode(slow=True, status=OperationOutcome.RUNNING)
     lone.step(GroupsAbandoned((("web", 9),)))
     lone.slow = False
     lone.step(
-        *(OperationFinished(e.op, OperationOutcome.RUNNING, "", MS) for e in lone.out if isinstance(e, RunOperation))
+        *(
+            OperationFinished(e.op, OperationOutcome.RUNNING, "", MS)
+            for e in lone.effects
+            if isinstance(e, RunOperation)
+        )
     )
-    stopped = [e for e in lone.out if isinstance(e, LogEvent) and e.code == "group-stopped"]
-    assert lone.ran("stop") == ["httpd", VIP] and dict(stopped[-1].args)["why"] == "abandoned"
+    stopped = [e for e in lone.effects if isinstance(e, LogEvent) and e.code == "group-stopped"]
+    assert lone.resources_run("stop") == ["httpd", VIP] and dict(stopped[-1].args)["why"] == "abandoned"
 
 
 @pytest.mark.rule("guard")
 def test_only_light_groups_are_gated() -> None:
     for weight in Weight:
-        held = [e for e in owner(weight).out if isinstance(e, SetLeases)][-1].held
+        held = [e for e in owner_node(weight).effects if isinstance(e, SetLeases)][-1].held
         assert [one.gated for one in held] == [weight is Weight.LIGHT]

@@ -23,19 +23,19 @@ from tests.support.engine.plan_states import (
     STATES,
     A,
     B,
-    at,
-    in_state,
-    ordered,
-    plans,
+    plan_all_commands,
+    run_commands,
+    running_groups,
+    sim_in_state,
     two_groups,
 )
-from tests.support.engine.two_nodes import NAMES, PING, Duo
+from tests.support.engine.two_nodes import NAMES, PING, TwoNodeSim
 from tests.support.paths import ROOT
 
 FILE = ROOT / "tests/data/plans.txt"
 
 
-def shown(duo: Duo, plan: CommandPlan) -> list[str]:
+def shown(duo: TwoNodeSim, plan: CommandPlan) -> list[str]:
     """All of a plan, in short."""
 
     def args(pairs: tuple[tuple[str, str], ...]) -> str:
@@ -57,8 +57,8 @@ def shown(duo: Duo, plan: CommandPlan) -> list[str]:
     return [*lines, f"level {plan.level}" + (f", undo: {plan.undo}" if plan.undo else "")]
 
 
-def now_s(duo: Duo) -> int:
-    engine = duo.boxes[1].engine or duo.boxes[0].engine
+def now_s(duo: TwoNodeSim) -> int:
+    engine = duo.nodes[1].engine or duo.nodes[0].engine
     assert engine is not None
     return engine.state.unix_s(duo.world.machines[1].now)
 
@@ -66,11 +66,11 @@ def now_s(duo: Duo) -> int:
 def told(state: str) -> str:
     """Of each node that runs: what it answers, but what it answers at home as well."""
     out = []
-    home, duo = in_state("at home"), in_state(state)
-    for number in [n for n in (0, 1) if duo.boxes[n].engine is not None]:
+    home, duo = sim_in_state("at home"), sim_in_state(state)
+    for number in [n for n in (0, 1) if duo.nodes[n].engine is not None]:
         out.append(f"== {state}, asked on {NAMES[number]}")
-        known = {text: shown(home, plan) for text, plan in plans(home, number).items()}
-        for text, plan in plans(duo, number).items():
+        known = {text: shown(home, plan) for text, plan in plan_all_commands(home, number).items()}
+        for text, plan in plan_all_commands(duo, number).items():
             if state == "at home" or shown(duo, plan) != known[text]:
                 out += [text, *(f"    {line}" for line in shown(duo, plan))]
         out.append("")
@@ -85,15 +85,15 @@ def test_a_plan_is_shown_as_it_was_read(state: str) -> None:
 
 def test_an_order_that_cannot_be_met_says_what_is_missing_and_old_tickets_are_forgotten() -> None:
     duo = two_groups()
-    duo.boxes[1].fails = {"start httpd"}
-    duo.order(0, "group-move", B, "web")
+    duo.nodes[1].fails = {"start httpd"}
+    duo.command(0, "group-move", B, "web")
     duo.run(1)
-    engine = duo.boxes[0].engine
+    engine = duo.nodes[0].engine
     assert engine is not None
     (ticket,) = engine.pending_commands.values()
     assert ticket.unmet == [Unmet("failed-there", (("group", "web"), ("node", B)), final=True)]
     assert not ticket.done_ns
-    duo.boxes[1].fails = set()
+    duo.nodes[1].fails = set()
     machine = duo.world.machines[0]
     for number in range(2 * MAX_PENDING_COMMANDS):
         verb = "group-start" if number % 2 else "group-stop"
@@ -119,58 +119,58 @@ def test_an_order_is_done_when_it_is_so(
     asked: int, order: tuple[str, ...], group: str, there: set[int], missing: str
 ) -> None:
     duo = two_groups()
-    engine = duo.boxes[asked].engine
+    engine = duo.nodes[asked].engine
     assert engine is not None
-    duo.order(asked, *order)
+    duo.command(asked, *order)
     duo.run(0.003)
     (ticket,) = engine.pending_commands.values()
     assert missing in [unmet.code for unmet in ticket.unmet]
     so_ns = 0
     while not ticket.done_ns and duo.now < ticket.started_ns + 5 * SECOND:
-        if so_ns == 0 and {n for n, groups in enumerate(at(duo)) if group in groups} == there:
+        if so_ns == 0 and {n for n, groups in enumerate(running_groups(duo)) if group in groups} == there:
             so_ns = duo.now
         duo.run(0.001)
     assert 0 < so_ns <= ticket.done_ns < so_ns + SECOND // 2 and not ticket.unmet
 
 
 def test_the_word_that_a_node_is_off_is_kept_for_the_life_that_was_lost() -> None:
-    duo = in_state("node1 off")
-    engine = duo.boxes[1].engine
+    duo = sim_in_state("node1 off")
+    engine = duo.nodes[1].engine
     assert engine is not None and not engine.state.peer.fenced
     for order, fenced in (
         (("group-stop", "", "job"), False),
         (("group-start", "", "job"), False),
         (("fence", A), True),
     ):
-        assert not duo.order(1, *order).refused
+        assert not duo.command(1, *order).refused
         duo.run(0.1)
         assert engine.state.peer.fenced is fenced
-    about = [(note.code, note.about) for note in duo.boxes[1].notes if note.code.startswith("asked-")]
+    about = [(note.code, note.about) for note in duo.nodes[1].log_events if note.code.startswith("asked-")]
     assert about == [("asked-group-stop", "job"), ("asked-group-start", "job"), ("asked-fence", A)]
 
 
 def test_an_order_with_a_scope_does_that_and_no_more() -> None:
     duo = two_groups()
-    duo.order(0, "standby", A, "", "local")
+    duo.command(0, "standby", A, "", "local")
     duo.run(3)
-    engine = duo.boxes[0].engine
+    engine = duo.nodes[0].engine
     assert engine is not None
     assert [(r.kind, r.subject, r.value) for r in engine.state.overrides.all()] == [("pin", "web", B)]
 
 
 def test_nobody_waits_for_the_word_of_a_node_that_died_before_it_stopped() -> None:
     duo = two_groups()
-    duo.order(1, "group-stop", "", "web")
+    duo.command(1, "group-stop", "", "web")
     duo.power_off(0)
     duo.run(12)  # until a probe has found the address free
-    engine = duo.boxes[1].engine
+    engine = duo.nodes[1].engine
     assert engine is not None
     (ticket,) = engine.pending_commands.values()
     assert ticket.plan.expected == (("web", ""),) and ticket.done_ns and not ticket.unmet
 
 
 def test_what_is_forgotten_or_lifted_does_not_hide_what_is_in_the_way_behind_it() -> None:
-    duo = in_state("web fails on node1")
+    duo = sim_in_state("web fails on node1")
     machine = duo.world.machines[0]
     told = [GroupEnvironment(name, "eth0", machine.base_ip, PING, "script-missing-here") for name in ("web", "job")]
     machine.send_event(InterfacesRead((InterfaceInfo(machine.mac, machine.base_ip),), tuple(told)))
@@ -181,16 +181,16 @@ def test_what_is_forgotten_or_lifted_does_not_hide_what_is_in_the_way_behind_it(
 
 
 def test_all_groups_of_who_comes_back_from_standby_are_expected_there() -> None:
-    duo = two_groups(home=A)
-    ordered(("standby", A))(duo)
-    assert at(duo) == (set(), {"web", "job"})
-    assert duo.order(0, "online", A).expected == (("web", A), ("job", A))
+    duo = two_groups(preferred=A)
+    run_commands(("standby", A))(duo)
+    assert running_groups(duo) == (set(), {"web", "job"})
+    assert duo.command(0, "online", A).expected == (("web", A), ("job", A))
 
 
 @pytest.mark.parametrize("what", ["failures-go", "failback-again"])
 def test_a_clear_says_what_it_forgets_where_that_is_all(what: str) -> None:
     duo = two_groups()
-    engine = duo.boxes[0].engine
+    engine = duo.nodes[0].engine
     assert engine is not None
     group = engine.state.groups["web"]
     if what == "failures-go":
@@ -202,27 +202,27 @@ def test_a_clear_says_what_it_forgets_where_that_is_all(what: str) -> None:
 
 
 def test_a_clear_forgets_failures_and_tries_alike() -> None:
-    duo = in_state("web fails on node1")
-    engine = duo.boxes[0].engine
+    duo = sim_in_state("web fails on node1")
+    engine = duo.nodes[0].engine
     assert engine is not None
     members = engine.state.groups["web"].lifecycle.resources
     members[-1].failures = members[-1].stop_failures = 2
-    duo.order(0, "group-clear", "", "web")
+    duo.command(0, "group-clear", "", "web")
     assert [(m.failures, m.stop_failures) for m in members] == [(0, 0)] * len(members)
 
 
 def test_a_cleanup_forgets_on_both_nodes_and_leaves_the_group_where_it_was_moved() -> None:
     duo = two_groups()
-    ordered(("group-move", "", "web"))(duo)
+    run_commands(("group-move", "", "web"))(duo)
     engines = [machine.engine for machine in duo.world.machines]
     assert all(engines)
     groups = [engine.state.groups["web"] for engine in engines if engine]
     for group in groups:
         group.lifecycle.resources[-1].failures = 3
-    assert not duo.order(0, "cleanup", "", "web").refused
+    assert not duo.command(0, "cleanup", "", "web").refused
     duo.run(3)
     assert [group.lifecycle.resources[-1].failures for group in groups] == [0, 0]
-    assert at(duo) == (set(), {"web", "job"})
+    assert running_groups(duo) == (set(), {"web", "job"})
     assert [(rule.kind, rule.value) for rule in engines[1].state.overrides.all() if rule.subject == "web"] == [  # type: ignore[union-attr]
         ("clear", "cleared"), ("pin", B),
     ]  # fmt: skip
@@ -230,7 +230,7 @@ def test_a_cleanup_forgets_on_both_nodes_and_leaves_the_group_where_it_was_moved
 
 def test_an_order_writes_who_gave_it_and_for_how_long() -> None:
     duo = two_groups()
-    engine = duo.boxes[0].engine
+    engine = duo.nodes[0].engine
     assert engine is not None
     now = duo.world.machines[0].now
     order = Command(CommandVerb("group-move"), B, "web")

@@ -14,9 +14,9 @@ from hbcore.model.config import SECOND, FenceDevice
 from hbcore.model.events import Actor, CommandReceived, FenceFinished, Tick
 from hbcore.sim.cluster.machine import SimMachine
 from hbcore.sim.majority_scenario import with_fence_devices
-from tests.support.engine.majority import Play, database
-from tests.support.engine.plan_states import A, B, at, in_state, two_groups
-from tests.support.engine.single_node import owner
+from tests.support.engine.majority import MajoritySim, database_config
+from tests.support.engine.plan_states import A, B, running_groups, sim_in_state, two_groups
+from tests.support.engine.single_node import owner_node
 from tests.support.paths import ROOT
 
 # hbctl commands that do not change the cluster's state. Any other command must be in the table of postconditions.
@@ -66,7 +66,7 @@ def test_every_state_changing_hbctl_command_has_a_documented_postcondition() -> 
 
 
 def test_command_is_pending_until_the_peer_has_received_it() -> None:
-    duo = two_groups(home=A)
+    duo = two_groups(preferred=A)
     duo.cut((0, 1))
     command = execute(duo.world.machines[0], "standby", B)
     duo.run(2)
@@ -77,7 +77,7 @@ def test_command_is_pending_until_the_peer_has_received_it() -> None:
 
 
 def test_command_fails_if_it_cannot_be_saved() -> None:
-    duo = two_groups(home=A)
+    duo = two_groups(preferred=A)
     duo.world.machines[0].disk_full = True
     command = execute(duo.world.machines[0], "standby", B)
     duo.run(1)
@@ -95,28 +95,28 @@ def test_command_fails_if_a_later_one_reverts_it() -> None:
 
 @pytest.mark.parametrize(("group", "runs_on"), [("web", 0), ("job", 1)])
 def test_stop_is_pending_while_the_group_runs_on_an_unreachable_node(group: str, runs_on: int) -> None:
-    duo = in_state("beats cut")
+    duo = sim_in_state("beats cut")
     command = execute(duo.world.machines[1 - runs_on], "group-stop", group=group)
     duo.run(3)
-    assert group in at(duo)[runs_on]
+    assert group in running_groups(duo)[runs_on]
     assert result(command) == ("pending", {"stop-unconfirmed"})
     duo.heal()
     duo.run(3)
-    assert group not in at(duo)[runs_on]
+    assert group not in running_groups(duo)[runs_on]
     assert result(command) == ("done", set())
 
 
 def test_stop_is_pending_if_the_unreachable_peer_takes_the_group_over() -> None:
-    duo = in_state("beats cut")
+    duo = sim_in_state("beats cut")
     command = execute(duo.world.machines[0], "group-stop", group="web")
     duo.run(6)
-    assert "web" in at(duo)[1]
+    assert "web" in running_groups(duo)[1]
     assert result(command) == ("pending", {"stop-unconfirmed"})
 
 
 def test_stop_without_quorum_is_pending() -> None:
-    play = Play(database())
-    play.part(3)
+    play = MajoritySim(database_config())
+    play.partition(3)
     play.run(2)
     command = execute(play.node(3), "group-stop", group=play.world.config.groups[0].name)
     play.run(1)
@@ -128,30 +128,30 @@ def test_stop_without_quorum_is_pending() -> None:
 
 def test_clear_fails_if_the_stop_fails_again() -> None:
     duo = two_groups()
-    duo.boxes[1].fails = {"stop cron"}
+    duo.nodes[1].fails = {"stop cron"}
     duo.run(0.1)
     for verb in ("group-stop", "group-clear"):
         command = execute(duo.world.machines[0], verb, group="job")
         duo.run(14)
-        assert "job" in at(duo)[1]
+        assert "job" in running_groups(duo)[1]
         assert result(command) == ("failed", {"stop-failed-there"}), verb
 
 
 @pytest.mark.parametrize(("failing", "expected"), [((0,), ("done", set())), ((0, 1), ("failed", {"failed-there"}))])
 def test_start_succeeds_on_any_node(failing: tuple[int, ...], expected: tuple[str, set[str]]) -> None:
-    duo = in_state("web stopped")
+    duo = sim_in_state("web stopped")
     for number in failing:
-        duo.boxes[number].fails = {"start httpd"}
+        duo.nodes[number].fails = {"start httpd"}
     command = execute(duo.world.machines[0], "group-start", group="web")
     duo.run(3)
     assert result(command) == expected
 
 
 def test_clear_fails_if_the_planned_failback_fails() -> None:
-    duo = in_state("web fails on node1")
+    duo = sim_in_state("web fails on node1")
     command = execute(duo.world.machines[1], "group-clear", group="web")
     duo.run(8)
-    assert "web" in at(duo)[1]
+    assert "web" in running_groups(duo)[1]
     assert result(command) == ("failed", {"failed-there"})
 
 
@@ -159,7 +159,7 @@ def test_clear_fails_if_the_planned_failback_fails() -> None:
     ("error", "expected"), [("", ("done", set())), ("no route to host", ("failed", {"fence-device-failed"}))]
 )
 def test_fence_of_an_idle_node_waits_for_the_device(error: str, expected: tuple[str, set[str]]) -> None:
-    lone = owner()
+    lone = owner_node()
     state = lone.engine.state
     state.config = replace(state.config, fencing=(FenceDevice(B, "fence_lab"),))
     plan = lone.engine.plan(lone.now, Command(CommandVerb.FENCE, B, device=True))
@@ -175,8 +175,8 @@ def test_fence_of_an_idle_node_waits_for_the_device(error: str, expected: tuple[
 
 
 def test_fence_succeeds_if_the_node_reboots_within_the_deadtime() -> None:
-    config = with_fence_devices(database(2))
-    play = Play(replace(config, timing=replace(config.timing, deadtime_ns=10 * SECOND, initdead_ns=20 * SECOND)))
+    config = with_fence_devices(database_config(2))
+    play = MajoritySim(replace(config, timing=replace(config.timing, deadtime_ns=10 * SECOND, initdead_ns=20 * SECOND)))
     machine = play.node(1)
     assert machine.engine is not None
     assert machine.run_command("fence", "node2", device=True) == ""
@@ -186,8 +186,8 @@ def test_fence_succeeds_if_the_node_reboots_within_the_deadtime() -> None:
 
 
 def test_online_does_not_wait_for_a_stopped_group() -> None:
-    duo = in_state("node1 in standby")
-    assert not duo.order(1, "group-stop", "", "web").refused
+    duo = sim_in_state("node1 in standby")
+    assert not duo.command(1, "group-stop", "", "web").refused
     duo.run(1)
     command = execute(duo.world.machines[1], "online", A)
     duo.run(3)

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
 from hbcore.model.config import ClusterConfig
 from hbcore.sim.majority_scenario import build_cluster
-from tests.support.engine.majority import Play
+from tests.support.engine.majority import MajoritySim
 
 SIZES = pytest.mark.parametrize("nodes", [2, 3])
 WEB, DB = "httpd1", "httpd0"  # their homes are node2 and node1
@@ -21,13 +21,13 @@ def related(nodes: int, **relations: tuple[str, ...]) -> ClusterConfig:
     return replace(config, groups=(first, replace(second, **relations)))
 
 
-def begun(config: ClusterConfig) -> Play:
-    play = Play(config)
+def begun(config: ClusterConfig) -> MajoritySim:
+    play = MajoritySim(config)
     play.run(6)
     return play
 
 
-def plan(play: Play, at: int, order: Command) -> CommandPlan:
+def plan(play: MajoritySim, at: int, order: Command) -> CommandPlan:
     engine = play.node(at).engine
     assert engine is not None
     return engine.plan(play.world.now, order)

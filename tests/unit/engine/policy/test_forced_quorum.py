@@ -9,7 +9,7 @@ from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND, ClusterConfig
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_fence_devices, with_ping_node
-from tests.support.engine.majority import Play, boot, database, run_exclusively, running
+from tests.support.engine.majority import MajoritySim, boot, database_config, nodes_running, run_exclusively
 
 with_majority = pytest.mark.parametrize("witnesses", [1, 0], ids=["two and a witness", "three nodes"])
 GROUP = "mysqld0"
@@ -20,45 +20,45 @@ def watched(config: ClusterConfig) -> ClusterConfig:
     return replace(config, watchdog="/dev/watchdog")
 
 
-def engine_state(play: Play, node: int = 2) -> EngineState:
+def engine_state(play: MajoritySim, node: int = 2) -> EngineState:
     engine = play.node(node).engine
     assert engine is not None
     return engine.state
 
 
-def lose(play: Play, *numbers: int) -> Play:
+def lose(play: MajoritySim, *numbers: int) -> MajoritySim:
     for number in numbers:
         play.node(number).power_off()
     run_exclusively(play, 3)
     return play
 
 
-def force(play: Play) -> None:
+def force(play: MajoritySim) -> None:
     assert play.node(2).run_command("force-quorum") == ""
     run_exclusively(play, 1)
 
 
-def confirm_off(play: Play, *numbers: int, on: int = 2) -> None:
+def confirm_off(play: MajoritySim, *numbers: int, on: int = 2) -> None:
     for number in numbers:
         assert play.node(on).run_command("fence", f"node{number}") == ""
     run_exclusively(play, 2)
 
 
-def forced_database(config: ClusterConfig) -> Play:
+def forced_database(config: ClusterConfig) -> MajoritySim:
     """Return a cluster whose survivor runs the database under forced quorum."""
-    play = lose(Play(config), 1, 3)
+    play = lose(MajoritySim(config), 1, 3)
     force(play)
     confirm_off(play, 1, 3)
-    assert running(play) == ["node2"]
+    assert nodes_running(play) == ["node2"]
     return play
 
 
-def isolate_survivor(play: Play) -> None:
-    play.part(2)
+def isolate_survivor(play: MajoritySim) -> None:
+    play.partition(2)
     play.world.network.lan_cut = True
 
 
-def return_unheard(play: Play) -> None:
+def return_unheard(play: MajoritySim) -> None:
     """Boot the absent nodes so that they hear the survivor, which gets no more from them than the handshake needs."""
     for number in (1, 3):
         boot(play, number)
@@ -73,7 +73,7 @@ def return_unheard(play: Play) -> None:
 
 @with_majority
 def test_commands_are_refused_until_quorum_is_forced(witnesses: int) -> None:
-    play = lose(Play(build_cluster(3, witnesses=witnesses)), 1, 3)
+    play = lose(MajoritySim(build_cluster(3, witnesses=witnesses)), 1, 3)
     survivor = play.node(2)
     assert survivor.run_command("group-stop", "", "httpd0") == ""
     for verb in ("takeover", "group-move", "group-start"):
@@ -81,24 +81,24 @@ def test_commands_are_refused_until_quorum_is_forced(witnesses: int) -> None:
     force(play)
     assert survivor.run_command("group-start", "", "httpd0") == ""
     play.run(3)
-    assert (play.owners(), play.judge.counts["lapsed"]) == (["node2"], 0)
+    assert (play.owners(), play.checker.counts["lapsed"]) == (["node2"], 0)
     assert survivor.engine is not None
     assert all(command.done_ns for command in survivor.engine.pending_commands.values())
 
 
 def test_refused_where_it_is_not_needed() -> None:
-    assert lose(Play(build_cluster(2)), 1).node(2).run_command("force-quorum") == "force-two-nodes"
-    assert lose(Play(build_cluster(3)), 1).node(2).run_command("force-quorum") == "force-has-quorum"
-    assert lose(Play(build_cluster(3, witnesses=1)), 1, 2).node(3).run_command("force-quorum") == "force-witness"
+    assert lose(MajoritySim(build_cluster(2)), 1).node(2).run_command("force-quorum") == "force-two-nodes"
+    assert lose(MajoritySim(build_cluster(3)), 1).node(2).run_command("force-quorum") == "force-has-quorum"
+    assert lose(MajoritySim(build_cluster(3, witnesses=1)), 1, 2).node(3).run_command("force-quorum") == "force-witness"
 
 
 @with_majority
 def test_refused_while_an_absent_node_answers(witnesses: int) -> None:
-    play = Play(build_cluster(3, witnesses=witnesses))
+    play = MajoritySim(build_cluster(3, witnesses=witnesses))
     play.world.network.heartbeats_cut |= {(DEVICE, 1, 0), (DEVICE, 1, 2)}
     play.run(3)
     assert play.node(2).run_command("force-quorum") == "force-node-heard"
-    play.part(2)
+    play.partition(2)
     play.run(3)
     assert play.node(2).run_command("force-quorum") == "force-node-answers"
     lose(play, 1, 3)
@@ -109,54 +109,54 @@ def test_refused_while_an_absent_node_answers(witnesses: int) -> None:
 @with_majority
 def test_exclusive_group_waits_until_every_absent_node_is_confirmed_off(witnesses: int) -> None:
     """The absent nodes are a working majority, so their watchdogs prove nothing."""
-    play = Play(watched(database(3, witnesses=witnesses)))
+    play = MajoritySim(watched(database_config(3, witnesses=witnesses)))
     isolate_survivor(play)
     run_exclusively(play, 3)
     force(play)
     run_exclusively(play, PAST_ALL_DELAYS_S)
-    assert running(play) == ["node1"]
+    assert nodes_running(play) == ["node1"]
     confirm_off(lose(play, 1, 3), 1)
-    assert running(play) == []
+    assert nodes_running(play) == []
     confirm_off(play, 3)
     run_exclusively(play, PAST_ALL_DELAYS_S)
-    assert running(play) == ["node2"]
+    assert nodes_running(play) == ["node2"]
 
 
 def test_node_that_left_must_be_confirmed_off_too() -> None:
-    play = Play(database())
+    play = MajoritySim(database_config())
     play.node(3).request_shutdown()
     force(lose(play, 1))
     confirm_off(play, 1)
-    assert running(play) == []
+    assert nodes_running(play) == []
     confirm_off(play, 3)
-    assert running(play) == ["node2"]
+    assert nodes_running(play) == ["node2"]
 
 
 def test_only_confirmations_since_the_loss_of_quorum_count() -> None:
-    play = lose(Play(database()), 3)
+    play = lose(MajoritySim(database_config()), 3)
     confirm_off(play, 3)
     confirm_off(lose(play, 1), 1)
     force(play)
-    assert running(play) == []
+    assert nodes_running(play) == []
     confirm_off(play, 3)
-    assert running(play) == ["node2"]
+    assert nodes_running(play) == ["node2"]
 
 
 @with_majority
 def test_absent_nodes_are_fenced(witnesses: int) -> None:
-    play = Play(with_fence_devices(database(3, witnesses=witnesses)))
+    play = MajoritySim(with_fence_devices(database_config(3, witnesses=witnesses)))
     isolate_survivor(play)
     run_exclusively(play, 3)
     force(play)
     for _ in range(PAST_ALL_DELAYS_S):
         run_exclusively(play, 1)
-        if running(play) == ["node2"]:
+        if nodes_running(play) == ["node2"]:
             return
     pytest.fail("the survivor did not take over")
 
 
 def test_refused_while_the_majority_relies_on_the_watchdog() -> None:
-    play = Play(watched(database()))
+    play = MajoritySim(watched(database_config()))
     play.node(1).agents[GROUP, "proxy"] = AgentBehavior(hanging=frozenset({"stop"}))
     lose(play, 2, 3)
     assert play.node(1).run_command("force-quorum") == "force-watchdog"
@@ -166,36 +166,36 @@ def test_refused_while_the_majority_relies_on_the_watchdog() -> None:
 @pytest.mark.parametrize("fencing", [False, True], ids=["unfenced", "fenced"])
 def test_returning_majority_waits_until_the_survivor_is_off(witnesses: int, fencing: bool) -> None:
     """The returning nodes have stored that the survivor was confirmed off during an earlier outage."""
-    config = database(3, witnesses=witnesses)
-    play = lose(Play(with_fence_devices(config) if fencing else config), 2)
+    config = database_config(3, witnesses=witnesses)
+    play = lose(MajoritySim(with_fence_devices(config) if fencing else config), 2)
     confirm_off(play, 2, on=1)
     lose(play, 1, 3)
     boot(play, 2)
     run_exclusively(play, 12)
     force(play)
     confirm_off(play, 1, 3)
-    assert running(play) == ["node2"]
+    assert nodes_running(play) == ["node2"]
     isolate_survivor(play)
     boot(play, 1, 3)
     run_exclusively(play, PAST_ALL_DELAYS_S)
     if not fencing:
-        assert running(play) == ["node2"]
+        assert nodes_running(play) == ["node2"]
         confirm_off(lose(play, 2), 2, on=1)
-    assert running(play) == ["node1"]
+    assert nodes_running(play) == ["node1"]
 
 
 @with_majority
 def test_returning_majority_does_not_rely_on_the_survivors_watchdog(witnesses: int) -> None:
-    play = forced_database(watched(database(3, witnesses=witnesses)))
+    play = forced_database(watched(database_config(3, witnesses=witnesses)))
     return_unheard(play)
     isolate_survivor(play)
     run_exclusively(play, PAST_ALL_DELAYS_S)
-    assert running(play) == ["node2"]
+    assert nodes_running(play) == ["node2"]
 
 
 def test_majority_that_hears_a_forced_node_starts_nothing() -> None:
     """The survivor reports the group as stopped, but will start it without asking for votes."""
-    play = Play(build_cluster(3, groups=2, heavy=1))
+    play = MajoritySim(build_cluster(3, groups=2, heavy=1))
     assert play.node(1).run_command("group-move", "node1", "mysqld1") == ""
     play.run(2)
     force(lose(play, 1, 3))
@@ -208,26 +208,26 @@ def test_majority_that_hears_a_forced_node_starts_nothing() -> None:
 @pytest.mark.parametrize("returning", [1, 3])
 def test_real_majority_ends_it_without_an_interruption(witnesses: int, returning: int) -> None:
     config = watched(build_cluster(3, groups=2, witnesses=witnesses, heavy=1))
-    play = Play(replace(config, auto_failback=False))
+    play = MajoritySim(replace(config, auto_failback=False))
     assert play.node(1).run_command("group-move", "node1", "mysqld1") == ""
     play.run(2)
     assert play.node(1).run_command("group-clear", "", "mysqld1") == ""
     play.run(1)
     force(lose(play, 1, 3))
     confirm_off(play, 1, 3)
-    play.judge.counts.clear()
+    play.checker.counts.clear()
     play.node(returning).disk_latency_ns = SECOND  # its vote for the exclusive group comes late
     boot(play, returning)
     play.run(8)
     assert [play.owners(group.name) for group in config.groups] == [["node2"], ["node2"]]
-    assert (play.judge.counts["forced-quorum-ended"], play.judge.counts["lapsed"]) == (1, 0)
+    assert (play.checker.counts["forced-quorum-ended"], play.checker.counts["lapsed"]) == (1, 0)
     lose(play, returning)
     assert play.owners(config.groups[0].name) == []
 
 
 @with_majority
 def test_it_survives_a_daemon_restart_but_not_a_reboot(witnesses: int) -> None:
-    play = lose(Play(build_cluster(3, witnesses=witnesses)), 1, 3)
+    play = lose(MajoritySim(build_cluster(3, witnesses=witnesses)), 1, 3)
     force(play)
     play.node(2).kill_daemon()
     play.run(3)
@@ -238,24 +238,26 @@ def test_it_survives_a_daemon_restart_but_not_a_reboot(witnesses: int) -> None:
 
 
 def test_second_survivor_neither_forces_quorum_nor_gets_the_group() -> None:
-    play = lose(Play(build_cluster(5)), 3, 4, 5)
+    play = lose(MajoritySim(build_cluster(5)), 3, 4, 5)
     force(play)
-    play.judge.counts.clear()
+    play.checker.counts.clear()
     assert play.node(1).run_command("force-quorum") == "force-already"
     play.run(5)
-    assert (play.owners(), play.judge.counts["moving"]) == (["node2"], 0)
+    assert (play.owners(), play.checker.counts["moving"]) == (["node2"], 0)
 
 
-@pytest.mark.parametrize("config", [build_cluster(3), database(), watched(with_fence_devices(database()))])
+@pytest.mark.parametrize(
+    "config", [build_cluster(3), database_config(), watched(with_fence_devices(database_config()))]
+)
 def test_removing_a_node_leaves_a_serving_pair(config: ClusterConfig) -> None:
     config = with_ping_node(config)
-    play = lose(Play(config), 1, 3)
+    play = lose(MajoritySim(config), 1, 3)
     groups = tuple(replace(group, prefer=("node1", "node2")) for group in config.groups)
     fencing = tuple(device for device in config.fencing if device.node != "node3")
     pair = replace(config, nodes=("node1", "node2"), groups=groups, fencing=fencing)
     confirm_off(play, 1, 3)
     force(play)
-    play.judge.counts.clear()
+    play.checker.counts.clear()
     for step in (replace(pair, majority=True), pair):
         assert play.node(2).hot_restart(step) == ""
         play.node(2).hang_daemon()  # the new daemon takes longer than a lease to get going
@@ -264,5 +266,5 @@ def test_removing_a_node_leaves_a_serving_pair(config: ClusterConfig) -> None:
         play.run(2)
     play.run(PAST_ALL_DELAYS_S)
     assert play.owners(groups[0].name) == ["node2"]
-    assert (play.judge.counts["lapsed"], play.judge.counts["group-stopped"]) == (0, 0)
+    assert (play.checker.counts["lapsed"], play.checker.counts["group-stopped"]) == (0, 0)
     assert not engine_state(play).quorum_forced

@@ -24,19 +24,29 @@ from hbcore.sim.majority_scenario import (
     with_takeover_delay,
     with_watchdog,
 )
-from tests.support.engine.majority import DB, PROXY, Play, boot, cold_start, database, run_exclusively, running, state
+from tests.support.engine.majority import (
+    DB,
+    PROXY,
+    MajoritySim,
+    boot,
+    cold_start,
+    database_config,
+    database_state,
+    nodes_running,
+    run_exclusively,
+)
 
 
 def test_all_vote_for_the_home_node_and_it_runs_the_group() -> None:
-    play = Play(build_cluster(5))
+    play = MajoritySim(build_cluster(5))
     assert (play.owners(), set(play.votes())) == (["node1"], {"node1"})
 
 
 def test_power_loss_is_answered_within_a_deadtime_and_some_milliseconds() -> None:
-    play = Play(build_cluster(3))
+    play = MajoritySim(build_cluster(3))
     play.node(1).power_off()
     play.run(2)
-    ((_, gap_ns),) = play.judge.downtimes
+    ((_, gap_ns),) = play.checker.downtimes
     assert (play.owners(), play.votes()) == (["node2"], ["off", "node2", "node2"])
     assert gap_ns <= 620 * MS
     play.node(1).boot()
@@ -47,15 +57,15 @@ def test_power_loss_is_answered_within_a_deadtime_and_some_milliseconds() -> Non
 @pytest.mark.parametrize("alone", [1, 2])
 def test_a_minority_runs_nothing(alone: int) -> None:
     """Where the owner is alone it is silent before the others start; where another one is, nothing happens."""
-    play = Play(build_cluster(3))
-    play.part(alone)
+    play = MajoritySim(build_cluster(3))
+    play.partition(alone)
     play.run(3)
     assert play.owners() == (["node2"] if alone == 1 else ["node1"])
-    assert play.judge.downtimes == [] if alone == 2 else len(play.judge.downtimes) == 1
+    assert play.checker.downtimes == [] if alone == 2 else len(play.checker.downtimes) == 1
 
 
 def test_without_a_majority_nothing_runs_and_with_one_it_starts_by_itself() -> None:
-    play = Play(build_cluster(5))
+    play = MajoritySim(build_cluster(5))
     for number in (3, 4, 5):
         play.node(number).power_off()
     play.run(3)
@@ -66,8 +76,8 @@ def test_without_a_majority_nothing_runs_and_with_one_it_starts_by_itself() -> N
 
 
 def test_one_that_found_its_service_running_and_has_no_majority_can_be_stopped() -> None:
-    play = Play(build_cluster(3))
-    play.part(1)
+    play = MajoritySim(build_cluster(3))
+    play.partition(1)
     play.node(1).kill_pulse()
     play.run(2)
     assert play.node(1).kernel.services
@@ -77,7 +87,7 @@ def test_one_that_found_its_service_running_and_has_no_majority_can_be_stopped()
 
 
 def test_a_witness_votes_and_never_runs_a_group() -> None:
-    play = Play(build_cluster(3, witnesses=1))
+    play = MajoritySim(build_cluster(3, witnesses=1))
     play.node(1).power_off()
     play.run(2)
     assert play.owners() == ["node2"]
@@ -87,46 +97,46 @@ def test_a_witness_votes_and_never_runs_a_group() -> None:
 
 
 def test_without_the_witness_nothing_moves() -> None:
-    play = Play(build_cluster(3, witnesses=1))
+    play = MajoritySim(build_cluster(3, witnesses=1))
     play.node(3).power_off()
     play.run(3)
-    assert (play.owners(), play.judge.downtimes) == (["node1"], [])
+    assert (play.owners(), play.checker.downtimes) == (["node1"], [])
 
 
 def test_who_is_cut_off_from_the_clients_hands_the_group_over_and_has_it_back() -> None:
     """The heartbeats still arrive by another way."""
-    play = Play(with_ping_node(build_cluster(4, witnesses=1)))
+    play = MajoritySim(with_ping_node(build_cluster(4, witnesses=1)))
     play.world.network.pings_cut |= {0, 1}
     play.run(2)
     assert play.owners() == ["node3"], "node2 would be the next one, but is cut off, too"
-    assert all(gap_ns <= 150 * MS for _, gap_ns in play.judge.downtimes)
+    assert all(gap_ns <= 150 * MS for _, gap_ns in play.checker.downtimes)
     play.world.network.pings_cut.clear()
     play.run(4)
     assert play.owners() == ["node1"]
 
 
 def test_where_nobody_reaches_the_ping_node_nothing_moves() -> None:
-    play = Play(with_ping_node(build_cluster(3)))
+    play = MajoritySim(with_ping_node(build_cluster(3)))
     for silent_s in (0.2, 0.4, 0.7, 3.0):
         play.world.network.ping_down = True
         play.run(silent_s)
         play.world.network.ping_down = False
         play.run(1)
-    assert (play.owners(), play.judge.downtimes) == (["node1"], [])
+    assert (play.owners(), play.checker.downtimes) == (["node1"], [])
 
 
 def test_one_that_is_cut_off_runs_the_group_where_no_other_can() -> None:
-    play = Play(with_ping_node(build_cluster(3)))
+    play = MajoritySim(with_ping_node(build_cluster(3)))
     for node in ("node2", "node3"):
         assert play.node(1).run_command("standby", node) == ""
     play.world.network.pings_cut.add(0)
     play.run(3)
-    assert (play.owners(), play.judge.downtimes) == (["node1"], [])
+    assert (play.owners(), play.checker.downtimes) == (["node1"], [])
 
 
 def test_an_address_that_no_kernel_silences_expires_before_it_is_taken_over() -> None:
     config = build_cluster(3)
-    play = Play(replace(config, groups=tuple(replace(group, guard=GuardMode.OFF) for group in config.groups)))
+    play = MajoritySim(replace(config, groups=tuple(replace(group, guard=GuardMode.OFF) for group in config.groups)))
     play.node(1).freeze()
     play.run(5)
     assert play.votes()[1:] == ["node1"] * 2
@@ -137,7 +147,7 @@ def test_an_address_that_no_kernel_silences_expires_before_it_is_taken_over() ->
 @pytest.mark.timeout(20)
 def test_pulse_sleeps_while_its_daemon_hangs_and_the_others_are_lost() -> None:
     """It looked without a pause who is late, and used a whole processor."""
-    play = Play(build_cluster(3))
+    play = MajoritySim(build_cluster(3))
     node = play.node(3)
     node.hang_daemon()
     assert node.pulse is not None
@@ -151,18 +161,18 @@ def test_pulse_sleeps_while_its_daemon_hangs_and_the_others_are_lost() -> None:
 
 
 def test_standby_moves_the_group_and_the_node_still_votes() -> None:
-    play = Play(build_cluster(3))
+    play = MajoritySim(build_cluster(3))
     assert play.node(1).run_command("standby", "node1") == ""
     play.run(2)
     assert (play.owners(), play.votes()) == (["node2"], ["node2"] * 3)
-    assert all(gap_ns <= 150 * MS for _, gap_ns in play.judge.downtimes)
+    assert all(gap_ns <= 150 * MS for _, gap_ns in play.checker.downtimes)
     play.node(2).power_off()
     play.run(2)
     assert play.owners() == ["node3"], "a node in standby takes nothing, but its vote makes the majority"
 
 
 def test_an_operator_moves_a_group_to_any_node() -> None:
-    play = Play(build_cluster(4))
+    play = MajoritySim(build_cluster(4))
     assert play.node(2).run_command("group-move", "node4", "httpd0") == ""
     play.run(2)
     assert play.owners() == ["node4"]
@@ -172,7 +182,7 @@ def test_an_operator_moves_a_group_to_any_node() -> None:
 
 
 def test_a_heavy_group_waits_until_its_silent_owner_is_proved_to_be_off() -> None:
-    play = Play(build_cluster(3, heavy=1))
+    play = MajoritySim(build_cluster(3, heavy=1))
     play.node(1).power_off()
     play.run(5)
     assert (play.owners("mysqld0"), play.votes("mysqld0")) == ([], ["off", "node1", "node1"])
@@ -182,7 +192,7 @@ def test_a_heavy_group_waits_until_its_silent_owner_is_proved_to_be_off() -> Non
 
 
 def test_a_heavy_group_is_taken_when_its_owner_is_back_without_it() -> None:
-    play = Play(build_cluster(3, heavy=1))
+    play = MajoritySim(build_cluster(3, heavy=1))
     play.node(1).power_off()
     play.run(2)
     play.node(1).boot()
@@ -191,32 +201,32 @@ def test_a_heavy_group_is_taken_when_its_owner_is_back_without_it() -> None:
 
 
 def test_a_heavy_group_runs_on_without_a_majority() -> None:
-    play = Play(build_cluster(3, heavy=1))
-    play.part(1)
+    play = MajoritySim(build_cluster(3, heavy=1))
+    play.partition(1)
     play.run(5)
-    assert (play.owners("mysqld0"), play.judge.downtimes) == (["node1"], [])
+    assert (play.owners("mysqld0"), play.checker.downtimes) == (["node1"], [])
 
 
 @pytest.mark.parametrize("kill", [SimMachine.kill_daemon, SimMachine.kill_pulse])
 def test_a_heavy_group_without_a_majority_survives_its_managers(kill: Callable[[SimMachine], None]) -> None:
-    play = Play(build_cluster(3, heavy=1))
-    play.part(1)
+    play = MajoritySim(build_cluster(3, heavy=1))
+    play.partition(1)
     play.run(1)
     kill(play.node(1))
     play.run(4)
-    assert (play.owners("mysqld0"), play.votes("mysqld0"), play.judge.downtimes) == (["node1"], ["node1"] * 3, [])
+    assert (play.owners("mysqld0"), play.votes("mysqld0"), play.checker.downtimes) == (["node1"], ["node1"] * 3, [])
 
 
 def test_the_owners_daemon_is_replaced_and_no_client_notices() -> None:
-    play = Play(build_cluster(3))
+    play = MajoritySim(build_cluster(3))
     play.node(1).kill_daemon()
     play.run(3)
-    assert (play.owners(), play.judge.downtimes) == (["node1"], [])
+    assert (play.owners(), play.checker.downtimes) == (["node1"], [])
 
 
 def test_the_vote_for_a_heavy_group_outlives_a_restart_of_the_voters() -> None:
-    play = Play(build_cluster(3, heavy=1))
-    play.part(1)
+    play = MajoritySim(build_cluster(3, heavy=1))
+    play.partition(1)
     for number in (2, 3):
         play.node(number).power_off()
         play.run(0.2)
@@ -227,7 +237,7 @@ def test_the_vote_for_a_heavy_group_outlives_a_restart_of_the_voters() -> None:
 
 def test_after_its_start_a_node_gives_no_vote_for_a_deadtime() -> None:
     """It may have given one in its life before, and somebody may still count that."""
-    play = Play(build_cluster(3))
+    play = MajoritySim(build_cluster(3))
     play.node(3).kill_hbcored()
     play.run(0.1)
     play.node(3).start_hbcored()
@@ -251,22 +261,24 @@ BROKEN_PROBES = [
 
 @pytest.mark.parametrize("agent", BROKEN_PROBES)
 def test_witness_without_the_service_votes(agent: AgentBehavior) -> None:
-    play = Play(build_cluster(3, witnesses=1), lambda play: play.node(3).agents.update({("httpd0", "httpd"): agent}))
+    play = MajoritySim(
+        build_cluster(3, witnesses=1), lambda play: play.node(3).agents.update({("httpd0", "httpd"): agent})
+    )
     play.node(1).power_off()
     play.run(2)
     assert play.owners() == ["node2"]
 
 
 def test_witness_leaves_its_own_service_alone() -> None:
-    play = cold_start(database(witnesses=1))
+    play = cold_start(database_config(witnesses=1))
     play.node(3).kernel.services.add(PROXY)
     boot(play, 1, 2, 3)
     run_exclusively(play, 3)
-    assert (running(play), running(play, PROXY)) == (["node1"], ["node1", "node3"])
+    assert (nodes_running(play), nodes_running(play, PROXY)) == (["node1"], ["node1", "node3"])
 
 
 def test_owner_reconfigured_as_witness_stops_the_group_first() -> None:
-    play = Play(database())
+    play = MajoritySim(database_config())
     (group,) = play.world.config.groups
     config = replace(play.world.config, witnesses=("node1",), groups=(replace(group, prefer=("node2", "node3")),))
     for machine in play.world.machines:
@@ -274,19 +286,19 @@ def test_owner_reconfigured_as_witness_stops_the_group_first() -> None:
         machine.config = config
         machine.start_hbcored()
     run_exclusively(play, 4)
-    assert running(play) == ["node2"]
+    assert nodes_running(play) == ["node2"]
 
 
 @pytest.mark.parametrize("partitioned", [False, True])
 @pytest.mark.parametrize("daemon_restarts", [False, True])
 def test_rebooted_owner_starts_nothing_on_its_stored_vote(partitioned: bool, daemon_restarts: bool) -> None:
-    play = Play(database())
+    play = MajoritySim(database_config())
     play.node(1).power_off()
     play.run(1)
     assert play.node(3).run_command("fence", "node1") == ""
     play.run(2)
     if partitioned:
-        play.part(1)
+        play.partition(1)
     play.node(1).kernel.services.add(PROXY)
     boot(play, 1)
     if daemon_restarts:
@@ -295,12 +307,12 @@ def test_rebooted_owner_starts_nothing_on_its_stored_vote(partitioned: bool, dae
     run_exclusively(play, 3)
     play.world.network.heal()
     run_exclusively(play, 2)
-    assert (running(play), running(play, PROXY)) == (["node2"], ["node2"])
+    assert (nodes_running(play), nodes_running(play, PROXY)) == (["node2"], ["node2"])
 
 
 @pytest.mark.parametrize("watchdog", [False, True])
 def test_group_found_running_stops_before_it_starts_elsewhere(watchdog: bool) -> None:
-    config = database()
+    config = database_config()
     config = replace(config, groups=(replace(config.groups[0], failback=True),))
     play = cold_start(with_watchdog(config) if watchdog else config)
     play.node(2).agents[DB] = AgentBehavior(stop_ns=3 * SECOND)
@@ -309,24 +321,24 @@ def test_group_found_running_stops_before_it_starts_elsewhere(watchdog: bool) ->
     run_exclusively(play, 2)
     boot(play, 2)
     run_exclusively(play, 11)
-    assert running(play) == ["node1"]
+    assert nodes_running(play) == ["node1"]
 
 
 @pytest.mark.parametrize("nodes", [(1, 2), (1, 2, 3)])
 def test_two_nodes_that_find_resources_running_agree_on_one_owner(nodes: tuple[int, ...]) -> None:
-    play = cold_start(with_fence_devices(database()))
+    play = cold_start(with_fence_devices(database_config()))
     play.node(1).kernel.services.add(PROXY)
     play.node(2).kernel.services.add(DB)
     play.node(2).agents[DB] = AgentBehavior(stop_ns=3 * SECOND)
     boot(play, *nodes)
     run_exclusively(play, 14)
-    assert len(running(play)) == 1
-    assert running(play, PROXY) == running(play)
+    assert len(nodes_running(play)) == 1
+    assert nodes_running(play, PROXY) == nodes_running(play)
 
 
 @pytest.mark.parametrize("fault", ["stop fails", "partition"])
 def test_group_found_running_blocks_a_start_until_its_node_is_off(fault: str) -> None:
-    play = cold_start(database())
+    play = cold_start(database_config())
     play.node(2).kernel.services.add(DB)
     play.node(2).agents[DB] = (
         AgentBehavior(failing=frozenset({"stop"})) if fault == "stop fails" else AgentBehavior(stop_ns=60 * SECOND)
@@ -336,48 +348,48 @@ def test_group_found_running_blocks_a_start_until_its_node_is_off(fault: str) ->
     assert play.node(1).run_command("standby", "node2") == ""
     run_exclusively(play, 1)
     if fault == "partition":
-        play.part(2)
+        play.partition(2)
     run_exclusively(play, 13)
     play.node(2).power_off()
     run_exclusively(play, 2)
-    assert running(play) == []
+    assert nodes_running(play) == []
     assert play.node(3).run_command("fence", "node2") == ""
     run_exclusively(play, 2)
-    assert running(play) == ["node1"]
+    assert nodes_running(play) == ["node1"]
 
 
 def test_owner_that_lost_its_state_keeps_the_group() -> None:
-    play = Play(database())
+    play = MajoritySim(database_config())
     assert play.node(1).run_command("group-move", "node2", "mysqld0") == ""
     play.run(1)
     assert play.node(1).run_command("group-clear", "", "mysqld0") == ""
     play.run(1)
-    play.judge.downtimes.clear()
+    play.checker.downtimes.clear()
     play.node(2).kill_hbcored()
     play.node(2).kernel.stored = StoredState()
     play.node(2).start_hbcored()
     play.run(4)
-    assert (running(play), play.votes("mysqld0"), play.judge.downtimes) == (["node2"], ["node2"] * 3, [])
+    assert (nodes_running(play), play.votes("mysqld0"), play.checker.downtimes) == (["node2"], ["node2"] * 3, [])
 
 
 @pytest.mark.parametrize("partitioned", [False, True])
 @pytest.mark.parametrize("kill", [SimMachine.kill_daemon, SimMachine.kill_pulse])
 def test_restarted_owner_obeys_a_stop_command(kill: Callable[[SimMachine], None], partitioned: bool) -> None:
-    play = Play(database())
+    play = MajoritySim(database_config())
     if partitioned:
-        play.part(1)
+        play.partition(1)
     kill(play.node(1))
     play.run(2)
     engine = play.node(1).engine
     assert engine is not None
-    assert (running(play), engine.state.groups["mysqld0"].is_owner) == (["node1"], True)
+    assert (nodes_running(play), engine.state.groups["mysqld0"].is_owner) == (["node1"], True)
     assert play.node(1).run_command("group-stop", "", "mysqld0") == ""
     play.run(0.5)
-    assert running(play) == []
+    assert nodes_running(play) == []
 
 
 def test_found_resource_does_not_override_a_manual_takeover() -> None:
-    play = Play(with_takeover_delay(database(5)))
+    play = MajoritySim(with_takeover_delay(database_config(5)))
     play.node(1).power_off()
     play.run(3)
     assert play.node(3).run_command("fence", "node1") == ""
@@ -385,29 +397,29 @@ def test_found_resource_does_not_override_a_manual_takeover() -> None:
     play.node(2).kernel.services.add(PROXY)
     boot(play, 2)
     run_exclusively(play, 4)
-    assert (running(play), running(play, PROXY)) == ([], [])
+    assert (nodes_running(play), nodes_running(play, PROXY)) == ([], [])
 
 
 @pytest.mark.parametrize("agent", BROKEN_PROBES)
 def test_inconclusive_probe_blocks_an_exclusive_group(agent: AgentBehavior) -> None:
-    play = cold_start(database())
+    play = cold_start(database_config())
     play.node(2).kernel.services.add(DB)
     play.node(2).agents[DB] = agent
     boot(play, 1, 2, 3)
     run_exclusively(play, 14)
-    play.part(2)
+    play.partition(2)
     run_exclusively(play, 2)
     assert play.node(3).run_command("fence", "node2") == "fence-answers"
     play.node(2).power_off()
     run_exclusively(play, 1)
     assert play.node(3).run_command("fence", "node2") == ""
     run_exclusively(play, 2)
-    assert running(play) == ["node1"]
+    assert nodes_running(play) == ["node1"]
 
 
 @pytest.mark.parametrize("watchdog", [False, True])
 def test_found_resource_does_not_override_an_inconclusive_probe(watchdog: bool) -> None:
-    play = Play(with_watchdog(database()) if watchdog else database())
+    play = MajoritySim(with_watchdog(database_config()) if watchdog else database_config())
     for machine in play.world.machines:
         machine.power_off()
     play.node(1).kernel.services.add(PROXY)
@@ -417,23 +429,23 @@ def test_found_resource_does_not_override_an_inconclusive_probe(watchdog: bool) 
     run_exclusively(play, 1)
     boot(play, 1)
     run_exclusively(play, 3)
-    assert state(play, 1) is not GroupRunState.STARTED
+    assert database_state(play, 1) is not GroupRunState.STARTED
 
 
 def test_hot_restart_does_not_override_an_inconclusive_probe() -> None:
-    play = cold_start(database())
+    play = cold_start(database_config())
     play.node(2).kernel.services.add(DB)
     play.node(2).agents[DB] = AgentBehavior(failing=STATUS)
     boot(play, 1, 2, 3)
     run_exclusively(play, 2)
-    play.part(2)
+    play.partition(2)
     run_exclusively(play, 1)
     assert play.node(1).hot_restart(play.node(1).config) == ""
     run_exclusively(play, 2)
 
 
 def test_added_group_waits_until_every_live_server_has_probed_it() -> None:
-    config = database()
+    config = database_config()
     play = cold_start(config)
     for machine in play.world.machines:
         machine.config = replace(config, groups=())
@@ -443,11 +455,11 @@ def test_added_group_waits_until_every_live_server_has_probed_it() -> None:
         run_exclusively(play, 2)
         assert machine.hot_restart(config) == ""
     run_exclusively(play, 2)
-    assert (running(play), running(play, PROXY)) == (["node3"], ["node3"])
+    assert (nodes_running(play), nodes_running(play, PROXY)) == (["node3"], ["node3"])
 
 
 def test_node_lost_while_probing_is_fenced_with_the_owner() -> None:
-    play = Play(with_fence_devices(database(5)))
+    play = MajoritySim(with_fence_devices(database_config(5)))
     play.node(5).agents[DB] = AgentBehavior(hanging=STATUS)
     play.node(5).kill_daemon()
     play.run(1)
@@ -456,11 +468,11 @@ def test_node_lost_while_probing_is_fenced_with_the_owner() -> None:
     play.node(5).agents.clear()
     play.node(1).power_off()
     run_exclusively(play, 9)
-    assert running(play) == ["node2"]
+    assert nodes_running(play) == ["node2"]
 
 
 def test_returning_owner_with_an_old_epoch_does_not_evict_its_successor() -> None:
-    play = Play(database())
+    play = MajoritySim(database_config())
     for verb in ("group-stop", "group-start"):  # raises node1's epoch
         assert play.node(1).run_command(verb, "", "mysqld0") == ""
         play.run(1.5)
@@ -474,12 +486,12 @@ def test_returning_owner_with_an_old_epoch_does_not_evict_its_successor() -> Non
     boot(play, 1)
     for _ in range(20):
         play.world.run(0.1)
-        assert running(play) == ["node2"]
+        assert nodes_running(play) == ["node2"]
 
 
 @pytest.mark.parametrize("kind", RELATIONS)
 def test_constraint_on_a_deleted_group_is_dropped_at_reload(kind: str) -> None:
-    play = Play(with_constraint(build_cluster(3, 2), kind))
+    play = MajoritySim(with_constraint(build_cluster(3, 2), kind))
     remaining = build_cluster(3, 2).groups[1]
     assert play.node(3).hot_restart(replace(play.world.config, groups=(remaining,))) == ""
     play.run(1)
@@ -488,18 +500,18 @@ def test_constraint_on_a_deleted_group_is_dropped_at_reload(kind: str) -> None:
 
 @pytest.mark.parametrize("operation", ["status", "stop"])
 def test_planned_move_is_refused_unless_a_third_node_is_known_to_be_stopped(operation: str) -> None:
-    play = Play(database())
+    play = MajoritySim(database_config())
     play.node(3).kernel.services.add(PROXY)
     play.node(3).agents[PROXY] = AgentBehavior(failing=frozenset({operation}))
     play.node(3).kill_daemon()
     run_exclusively(play, 2)
     assert play.node(1).run_command("group-move", "node2", "mysqld0") != ""
     run_exclusively(play, 1)
-    assert (running(play), play.judge.downtimes) == (["node1"], [])
+    assert (nodes_running(play), play.checker.downtimes) == (["node1"], [])
 
 
 def test_what_if_counts_only_nodes_that_can_vote_for_the_group() -> None:
-    play = Play(
+    play = MajoritySim(
         build_cluster(3), lambda play: play.node(3).agents.update({("httpd0", "httpd"): AgentBehavior(failing=STATUS)})
     )
     engine = play.node(2).engine
@@ -545,7 +557,7 @@ def test_a_vote_for_an_earlier_claim_does_not_count() -> None:
 
 def test_a_claim_after_a_restart_is_younger_than_what_the_former_pulse_sent() -> None:
     """Else votes for a claim that was given up before the restart would count for the new one."""
-    play = Play(build_cluster(3))
+    play = MajoritySim(build_cluster(3))
     former = play.node(1).pulse
     assert former is not None
     state = former.core.export_state()
@@ -584,7 +596,7 @@ def test_majority_is_reported_again_after_an_expiry_and_to_a_new_daemon() -> Non
 def test_a_group_that_stays_away_and_one_that_goes_home() -> None:
     config = build_cluster(3, 2)
     stays, goes = config.groups
-    play = Play(replace(config, groups=(replace(stays, failback=False, prefer=goes.prefer), goes)))
+    play = MajoritySim(replace(config, groups=(replace(stays, failback=False, prefer=goes.prefer), goes)))
     play.node(2).power_off()
     play.run(2)
     assert (play.owners("httpd0"), play.owners("httpd1")) == (["node3"], ["node3"])

@@ -23,7 +23,7 @@ from hbcore.model.events import (
     Tick,
 )  # fmt: skip
 from hbcore.model.heartbeat import Connectivity, GroupRunState, NodeMode, OwnershipState
-from tests.support.engine.single_node import KNOWN, Lone, owner, resting, standby
+from tests.support.engine.single_node import KNOWN_PEER, SingleNode, non_owner_node, owner_node, stopped_owner
 from tests.support.engine.two_nodes import PING
 
 OBSTACLES = (
@@ -39,8 +39,8 @@ OBSTACLES = (
 
 @pytest.mark.parametrize("code", OBSTACLES)
 def test_each_thing_that_keeps_a_group_from_this_node_is_named_alone(code: str) -> None:
-    lone = Lone()
-    lone.step(lone.beat(digest=7 if code == "config-differs" else None))
+    lone = SingleNode()
+    lone.step(lone.heartbeat(digest=7 if code == "config-differs" else None))
     state, group = lone.engine.state, lone.group
     state.membership.leaving, group.lifecycle.failed = code == "leaving", code == "start-failed-here"
     if code == "stopped-by-operator":
@@ -74,8 +74,8 @@ def test_each_thing_that_keeps_a_group_from_this_node_is_named_alone(code: str) 
 def test_each_thing_that_keeps_a_group_from_the_other_node_is_named_alone(
     heard: dict[str, Any], codes: list[str]
 ) -> None:
-    lone = Lone()
-    given = lone.beat(**{name: heard[name] for name in heard if name in ("mode", "two_way", "digest", "control")})
+    lone = SingleNode()
+    given = lone.heartbeat(**{name: heard[name] for name in heard if name in ("mode", "two_way", "digest", "control")})
     words = given.heartbeat.report
     told = {name: heard[name] for name in heard if name in ("ready", "failed", "state")}
     groups = heard.get("groups", tuple(replace(word, **told) for word in words.groups))
@@ -89,14 +89,14 @@ def test_each_thing_that_keeps_a_group_from_the_other_node_is_named_alone(
 
 
 def test_a_standby_that_was_ordered_here_counts_before_the_other_says_it() -> None:
-    lone = Lone()
-    lone.step(lone.beat())
+    lone = SingleNode()
+    lone.step(lone.heartbeat())
     lone.engine.state.overrides.put("mode", "node2", "standby", now_s=0)
     assert list(lone.engine.state._peer_blockers(lone.engine.state.peer, lone.group, lone.now)) == ["peer-standby"]
 
 
 def test_three_failbacks_in_ten_minutes_are_enough() -> None:
-    lone = Lone()
+    lone = SingleNode()
     now_s = lone.engine.state.unix_s(lone.now)
     for ago, enough in (((1, 2, 600), False), ((1, 2), False), ((1, 2, 599), True)):
         lone.group.failback.history_s = tuple(now_s - s for s in ago)
@@ -104,41 +104,41 @@ def test_three_failbacks_in_ten_minutes_are_enough() -> None:
         assert lone.group.failback.manual is enough
 
 
-def away(ms: int = 3000) -> Lone:
+def away(ms: int = 3000) -> SingleNode:
     """It runs on the node that is not its home, which could take it since then."""
-    lone = Lone(me=1)
-    lone.run(200, lone.beat(OwnershipState.RELEASED, 4))
-    lone.run(400, lone.beat(epoch=4))
+    lone = SingleNode(index=1)
+    lone.run(200, lone.heartbeat(OwnershipState.RELEASED, 4))
+    lone.run(400, lone.heartbeat(epoch=4))
     since_ns = lone.now - ms * MS
     lone.engine.state.peer_history(lone.group).eligible_since_ns = lone.engine.state.peer.two_way_since_ns = since_ns
     return lone
 
 
-def placed(lone: Lone) -> tuple[str | None, str]:
+def placed(lone: SingleNode) -> tuple[str | None, str]:
     found = choose_placement(lone.engine.state, lone.group, lone.now)
     return found.node, found.code
 
 
 def test_what_failed_before_a_boot_is_tried_again_only_where_it_has_to_be() -> None:
     """A failback would interrupt the service; but nobody waits for a person while nothing else could run it."""
-    failed = replace(KNOWN, groups=(StoredGroup("web", 4, failed=True),))
-    home = Lone(stored=failed)
-    home.run(1000, home.beat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
-    said = home.said()
+    failed = replace(KNOWN_PEER, groups=(StoredGroup("web", 4, failed=True),))
+    home = SingleNode(stored=failed)
+    home.run(1000, home.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
+    said = home.last_report()
     assert said.failed_earlier and said.ready and not said.refuses_start
     assert home.group.to_stored().failed_earlier and not home.group.to_stored().failed, "also after another boot"
     lone = away()
-    lone.run(200, lone.beat(epoch=4, failed=True))
+    lone.run(200, lone.heartbeat(epoch=4, failed=True))
     assert placed(lone) == ("node2", "failback-doubted")
     lone.engine.state.overrides.put("mode", "node2", "standby", now_s=0)
     assert placed(lone) == ("node1", "standby-here"), "an operator wants it"
-    home.claims().run(3000)
+    home.run_until_claiming().run(3000)
     assert home.group.is_owner and home.group.phase is GroupPhase.RUNNING, "the other node is lost"
     assert not home.group.to_stored().failed_earlier
 
 
 def test_a_group_goes_home_unless_something_is_named() -> None:
-    assert placed(owner()) == ("node1", ""), "it is at home"
+    assert placed(owner_node()) == ("node1", ""), "it is at home"
     assert placed(away()) == ("node1", "failback")
     lone = away()
     lone.group.failback.manual = True
@@ -149,11 +149,11 @@ def test_a_group_goes_home_unless_something_is_named() -> None:
     assert placed(lone) == ("node2", "pinned")
     lone.engine.state.overrides.put("pin", "web", "node1", now_s=0)
     assert placed(lone) == ("node1", "pinned")
-    lone.step(lone.beat(epoch=4, mode=NodeMode.LEAVING))
+    lone.step(lone.heartbeat(epoch=4, mode=NodeMode.LEAVING))
     assert placed(lone) == ("node2", "peer-not-ready"), "it is pinned there and cannot be"
     lone.engine.state.overrides.put("mode", "node2", "standby", now_s=0)
     assert placed(lone) == ("node2", "peer-not-ready"), "it could be nowhere"
-    lone.step(lone.beat(epoch=4))
+    lone.step(lone.heartbeat(epoch=4))
     assert placed(lone) == ("node1", "standby-here")
     lone.engine.state.overrides.put("run", "web", "stopped", now_s=0)
     assert placed(lone) == (None, "stopped-by-operator")
@@ -161,13 +161,13 @@ def test_a_group_goes_home_unless_something_is_named() -> None:
 
 def test_what_keeps_it_from_home_is_named_and_begins_the_wait_anew() -> None:
     lone = away()
-    lone.step(lone.beat(epoch=4, mode=NodeMode.LEAVING))
+    lone.step(lone.heartbeat(epoch=4, mode=NodeMode.LEAVING))
     assert (
         placed(lone) == ("node2", "peer-not-ready")
         and lone.engine.state.peer_history(lone.group).eligible_since_ns == 0
     )
     lone.run(20)
-    lone.step(lone.beat(epoch=4))
+    lone.step(lone.heartbeat(epoch=4))
     assert (
         placed(lone) == ("node2", "failback-waits")
         and lone.engine.state.peer_history(lone.group).eligible_since_ns == lone.now
@@ -180,11 +180,11 @@ def test_what_runs_is_not_moved_because_of_what_only_a_start_needs(problem: str)
     """A daemon that follows one that ended hears the other node before it has looked at its own interfaces. A script is
     away for a moment while somebody edits it or copies a new one.
     """
-    lone = owner()
+    lone = owner_node()
     lone.group.environment = replace(lone.group.environment, problem=problem)
-    lone.run(2000, lone.beat(epoch=4))
+    lone.run(2000, lone.heartbeat(epoch=4))
     assert placed(lone) == ("node1", "") and lone.group.phase is GroupPhase.RUNNING and "moving" not in lone.codes
-    idle = resting()
+    idle = stopped_owner()
     idle.group.environment = replace(idle.group.environment, problem=problem)
     idle.engine.state.overrides.put("run", "web", "", now_s=0)
     assert placed(idle) == ("node2", problem)
@@ -195,8 +195,8 @@ def test_what_runs_is_not_moved_because_of_what_only_a_start_needs(problem: str)
     [(False, False, True), (True, False, False), (True, True, True), (False, True, True)],
 )
 def test_a_node_in_standby_starts_only_what_the_other_in_standby_cannot(mine: bool, theirs: bool, starts: bool) -> None:
-    lone = Lone()
-    lone.step(lone.beat(mode=NodeMode.STANDBY if theirs else NodeMode.ONLINE))
+    lone = SingleNode()
+    lone.step(lone.heartbeat(mode=NodeMode.STANDBY if theirs else NodeMode.ONLINE))
     if mine:
         lone.engine.state.overrides.put("mode", "node1", "standby", now_s=0)
     assert lone.engine.state.is_eligible(lone.group, lone.now) is starts
@@ -225,57 +225,57 @@ def test_a_failback_after_a_loss_is_counted_and_the_last_eight_are_kept(
     lone.group.failback.unplanned, lone.group.failback.history_s = unplanned, tuple(range(7))
     if pinned:
         lone.engine.state.overrides.put("pin", "web", pinned, now_s=0)
-    lone.step(lone.beat(epoch=4))
+    lone.step(lone.heartbeat(epoch=4))
     assert "moving" in lone.codes and len(lone.group.failback.history_s) == counts
     now_s = lone.engine.state.unix_s(lone.now)
     lone = away()
     lone.group.failback.unplanned, lone.group.failback.history_s = True, tuple(range(8))
-    lone.step(lone.beat(epoch=4))
+    lone.step(lone.heartbeat(epoch=4))
     assert lone.group.failback.history_s == (*range(1, 8), now_s)
 
 
 def test_a_group_is_where_somebody_who_is_there_holds_it() -> None:
-    lone = Lone(me=1)
+    lone = SingleNode(index=1)
     found = []
     for stand, mode in (
         (OwnershipState.NONE, NodeMode.ONLINE),
         (OwnershipState.HOLDS, NodeMode.ONLINE),
         (OwnershipState.HOLDS, NodeMode.BYE),
     ):
-        lone.step(lone.beat(stand, 4, mode=mode, state=GroupRunState.STARTED))
+        lone.step(lone.heartbeat(stand, 4, mode=mode, state=GroupRunState.STARTED))
         found.append(locate_group(lone.engine.state, lone.group, lone.now))
     assert found == ["", "node1", ""]
-    assert locate_group(owner().engine.state, owner().group, owner().now) == "node1"
+    assert locate_group(owner_node().engine.state, owner_node().group, owner_node().now) == "node1"
 
 
 def test_what_the_nodes_define_differently_is_not_moved_though_it_may_run() -> None:
-    lone = standby(me=0)
-    lone.run(300, lone.beat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED, digest=lone.group.digest + 1))
+    lone = non_owner_node(index=0)
+    lone.run(300, lone.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED, digest=lone.group.digest + 1))
     plan = lone.engine.plan(lone.now, Command(CommandVerb("takeover")))
     assert (plan.refused, dict(plan.refused_args)["why"]) == ("cannot-move", "config-differs")
 
 
 @pytest.mark.parametrize("bare", [False, True])
 def test_the_machine_of_who_left_counts_where_there_is_no_address_to_ask_for(bare: bool) -> None:
-    lone = Lone(Weight.HEAVY, bare=bare, status=OperationOutcome.UNKNOWN)  # else it had taken it at once
-    lone.machine = True
-    lone.run(200, lone.beat(mode=NodeMode.BYE))
+    lone = SingleNode(Weight.HEAVY, no_address=bare, status=OperationOutcome.UNKNOWN)  # else it had taken it at once
+    lone.peer_answers = True
+    lone.run(200, lone.heartbeat(mode=NodeMode.BYE))
     lone.run(700)
     i = lone.engine.state.decision_inputs(lone.group, lone.now)
     assert (i.peer, i.peer_host_alive) == (PeerState.LOST, bare)
 
 
 def test_who_forgets_the_failures_of_what_runs_nowhere_promises_no_way_home() -> None:
-    lone = Lone(me=1)
-    lone.step(lone.beat(epoch=4))
+    lone = SingleNode(index=1)
+    lone.step(lone.heartbeat(epoch=4))
     lone.group.lifecycle.failed = True
     plan = lone.engine.plan(lone.now, Command(CommandVerb("group-clear"), "", "web"))
     assert [line.code for line in plan.steps] == ["failures-go"] and plan.expected == ()
 
 
 def test_who_lost_the_other_and_has_not_asked_yet_says_so() -> None:
-    lone = Lone(me=1)
-    lone.run(300, lone.beat(epoch=4))
+    lone = SingleNode(index=1)
+    lone.run(300, lone.heartbeat(epoch=4))
     lone._probes = []
     said = []
     for _ in range(100):

@@ -13,13 +13,13 @@ from hbcore.engine.pulse.renumbering import ECHO_ONLY, renumber_state
 from hbcore.model.config import MS, ClusterConfig, Voters
 from hbcore.sim.majority_scenario import build_cluster
 from hbcore.sim.membership_scenario import with_nodes
-from tests.support.engine.majority import Play
+from tests.support.engine.majority import MajoritySim
 
 WHOLE = build_cluster(5, 2, witnesses=1)
 ALL = WHOLE.nodes
 
 
-class Changing(Play):
+class Changing(MajoritySim):
     """Nodes that are not in the list yet are off."""
 
     def __init__(self, config: ClusterConfig, seconds: float = 3) -> None:
@@ -30,7 +30,7 @@ class Changing(Play):
             machine.config = config
         self.start(*config.nodes)
         self.run(seconds if config.uses_majority else 13)
-        self.judge.downtimes.clear()
+        self.checker.downtimes.clear()
 
     def start(self, *nodes: str) -> None:
         for machine in self.world.machines:
@@ -56,7 +56,7 @@ def test_a_pair_gets_a_witness_and_then_more_nodes_without_a_gap() -> None:
     assert play.change(with_nodes(WHOLE, three), pair) == ["", ""]
     assert play.change(with_nodes(WHOLE, (*three, "node3")), three) == ["", "", ""]
     assert play.change(with_nodes(WHOLE, three), three) == ["successor-not-off"] * 3
-    assert (play.owners("httpd0"), play.owners("httpd1"), play.judge.downtimes) == (["node1"], ["node2"], [])
+    assert (play.owners("httpd0"), play.owners("httpd1"), play.checker.downtimes) == (["node1"], ["node2"], [])
     play.node(1).power_off()
     play.run(2)
     assert play.owners("httpd0") == ["node2"]
@@ -68,13 +68,13 @@ def test_three_become_two_and_those_go_by_what_the_network_tells_again() -> None
     play.run(1.5)
     assert play.change(with_nodes(WHOLE, ALL[:2], majority=True), ALL[:2]) == ["", ""]
     assert play.change(with_nodes(WHOLE, ALL[:2]), ALL[:2]) == ["", ""]
-    assert (play.owners("httpd0"), play.judge.downtimes) == (["node1"], [])
+    assert (play.owners("httpd0"), play.checker.downtimes) == (["node1"], [])
     assert play.node(1).engine.state.groups["httpd0"].decision.startswith("O")  # type: ignore[union-attr]
 
 
 def test_while_both_have_to_agree_none_goes_on_alone() -> None:
     play = Changing(with_nodes(WHOLE, ALL[:2], majority=True))
-    play.part(1)
+    play.partition(1)
     play.run(2)
     assert (play.owners("httpd0"), play.owners("httpd1")) == ([], [])
 
@@ -150,7 +150,7 @@ def test_a_lease_is_no_longer_and_is_renewed_by_what_both_rules_count() -> None:
 def test_nodes_that_do_not_agree_who_has_a_database_keep_their_list() -> None:
     """A vote for it lasts for ever, and the next majority has to know it."""
     heavy = build_cluster(3, 1, heavy=1)
-    play = Play(heavy)
+    play = MajoritySim(heavy)
     state = play.node(1).engine.state  # type: ignore[union-attr]
     four = replace(heavy, nodes=(*heavy.nodes, "node4"))
     assert check_membership_change(state, four.voters, four.digest(), state.pulse.drained_ns) == ("", "")

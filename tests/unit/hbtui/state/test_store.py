@@ -10,23 +10,23 @@ import pytest
 from hbcore.api.client.public import ControlError, resolve_node_target
 from hbcore.api.schema import ClusterEvent
 from hbtui.state.store import MAX_EVENTS, STALE_AFTER_S, StatusStore
-from tests.support.tui.memory_cluster import ONE, TWO, many, two_nodes
+from tests.support.tui.memory_cluster import NODE1, NODE2, healthy_status, large_status
 
 
 def test_the_screen_stays_with_its_source_while_that_is_fresh() -> None:
     store = StatusStore()
     for target in ("a", "b"):
         store.add_source(target).phase = "live"
-    store.publish("a", two_nodes(), 100.0)
-    store.publish("b", msgspec.structs.replace(two_nodes(), node=TWO), 100.5)
+    store.publish("a", healthy_status(), 100.0)
+    store.publish("b", msgspec.structs.replace(healthy_status(), node=NODE2), 100.5)
     looked = store.select_source(100.6)
     assert looked is not None
     other = store.sources["b" if looked.target == "a" else "a"]
-    store.publish(other.target, two_nodes(), looked.received_at + 2.0)
+    store.publish(other.target, healthy_status(), looked.received_at + 2.0)
     assert store.select_source(looked.received_at + STALE_AFTER_S - 0.01) is looked
     fell_silent = looked.received_at + STALE_AFTER_S
     assert store.select_source(fell_silent) is other
-    store.publish(looked.target, two_nodes(), fell_silent + 0.1)
+    store.publish(looked.target, healthy_status(), fell_silent + 0.1)
     assert store.select_source(fell_silent + 0.2) is other, "no jumping back while this one is fresh"
     other.phase = "lost"
     assert store.select_source(fell_silent + 0.3) is looked
@@ -44,26 +44,26 @@ def test_a_source_nobody_heard_of_is_shown_as_it_is() -> None:
 def test_histories_follow_the_links_that_exist() -> None:
     store = StatusStore()
     store.add_source("a").phase = "live"
-    store.publish("a", many(30, 1, 1), 10.0)
+    store.publish("a", large_status(30, 1, 1), 10.0)
     assert len(store.latencies.for_node("n01.example.org")) == 30
-    store.publish("a", two_nodes(), 11.0)
+    store.publish("a", healthy_status(), 11.0)
     assert not store.latencies.for_node("n01.example.org"), "a node that is gone is forgotten"
-    assert set(store.latencies.for_node(ONE)) == {f"link:{TWO}/eth0", "ping:192.168.100.254"}
-    down = msgspec.structs.replace(two_nodes().links[0], state="down", rtt_ms=None)
-    store.publish("a", msgspec.structs.replace(two_nodes(), links=[down]), 16.0)
-    assert store.latencies.for_node(ONE)[f"link:{TWO}/eth0"].recent(16.0, 2) == (0.41, float("inf"))
+    assert set(store.latencies.for_node(NODE1)) == {f"link:{NODE2}/eth0", "ping:192.168.100.254"}
+    down = msgspec.structs.replace(healthy_status().links[0], state="down", rtt_ms=None)
+    store.publish("a", msgspec.structs.replace(healthy_status(), links=[down]), 16.0)
+    assert store.latencies.for_node(NODE1)[f"link:{NODE2}/eth0"].recent(16.0, 2) == (0.41, float("inf"))
 
 
-def event(number: int, at: float, node: str = ONE) -> ClusterEvent:
+def event(number: int, at: float, node: str = NODE1) -> ClusterEvent:
     return ClusterEvent(id=number, at=at, node=node, code="x", text=f"event {number}")
 
 
 def test_events_come_once_each_and_in_order_of_time() -> None:
     store = StatusStore()
-    assert store.add_events([event(2, 2.0), event(1, 1.0), event(1, 1.5, TWO)]) == 3
+    assert store.add_events([event(2, 2.0), event(1, 1.0), event(1, 1.5, NODE2)]) == 3
     assert store.add_events([event(2, 2.0), event(1, 1.0)]) == 0
     assert store.add_events([event(1, 9.0)]) == 1, "a restarted daemon counts from 1 again"
-    assert [(e.id, e.node) for e in store.events] == [(1, ONE), (1, TWO), (2, ONE), (1, ONE)]
+    assert [(e.id, e.node) for e in store.events] == [(1, NODE1), (1, NODE2), (2, NODE1), (1, NODE1)]
     store.add_events([event(n, 10.0 + n) for n in range(MAX_EVENTS * 2)])
     assert len(store.events) == MAX_EVENTS
     assert store.events[-1].id == MAX_EVENTS * 2 - 1

@@ -37,15 +37,27 @@ from hbcore.model.heartbeat import (
     max_groups,
 )
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
-from tests.support.links.heartbeats import CLUSTER, GROUP, KEYS, RING, RULE, SHA1, YOUNG, longest, with_rules
+from tests.support.links.heartbeats import (
+    CLUSTER,
+    GROUP,
+    KEYRING,
+    KEYS,
+    OVERRIDE,
+    SAMPLE_HEARTBEAT,
+    SHA1,
+    largest_heartbeat,
+    with_overrides,
+)
 
 
-def read(data: bytes, ring: Keyring = RING) -> Heartbeat | RejectReason:
+def read(data: bytes, ring: Keyring = KEYRING) -> Heartbeat | RejectReason:
     return decode(data, ring, CLUSTER, 2)
 
 
 def with_groups(*groups: GroupReport) -> Heartbeat:
-    return replace(YOUNG, report=replace(YOUNG.report, groups=groups), ping_ages_ms=(312,) * len(groups))
+    return replace(
+        SAMPLE_HEARTBEAT, report=replace(SAMPLE_HEARTBEAT.report, groups=groups), ping_ages_ms=(312,) * len(groups)
+    )
 
 
 # -- layout ------------------------------------------------------------------------------------------------------------
@@ -69,7 +81,7 @@ def test_layout_computed_by_hand() -> None:
     )
     header = b"\x89hbc" + bytes([2, 2]) + len(payload).to_bytes(2, "big") + CLUSTER
     digest = hmac.new(b"0576e27920f46d92", header + payload, hashlib.sha1).digest()
-    assert encode(YOUNG, SHA1) == header + digest + payload
+    assert encode(SAMPLE_HEARTBEAT, SHA1) == header + digest + payload
 
 
 def test_a_report_without_news_is_the_same_object() -> None:
@@ -78,16 +90,16 @@ def test_a_report_without_news_is_the_same_object() -> None:
         assert isinstance(got, Heartbeat)
         return got
 
-    first = heard(YOUNG)
-    later = replace(YOUNG, header=replace(YOUNG.header, seq=6, echoes=()), ping_ages_ms=(7,))
+    first = heard(SAMPLE_HEARTBEAT)
+    later = replace(SAMPLE_HEARTBEAT, header=replace(SAMPLE_HEARTBEAT.header, seq=6, echoes=()), ping_ages_ms=(7,))
     assert heard(later) == later and heard(later).report is first.report
     assert heard(with_groups(replace(GROUP, epoch=8))).report.groups[0].epoch == 8
-    assert heard(YOUNG).report is first.report, "also after others were heard"
+    assert heard(SAMPLE_HEARTBEAT).report is first.report, "also after others were heard"
 
 
 @pytest.mark.parametrize("nodes", [3, 5, 8, 32])
 def test_largest_permitted_heartbeat_fits(nodes: int) -> None:
-    beat, count = longest(), max_groups(nodes)
+    beat, count = largest_heartbeat(), max_groups(nodes)
     beat = replace(
         beat,
         header=replace(beat.header, echoes=beat.header.echoes * (nodes - 1)),
@@ -99,20 +111,20 @@ def test_largest_permitted_heartbeat_fits(nodes: int) -> None:
 
 @pytest.mark.parametrize(("key", "length"), list(zip(KEYS, (4, 20, 16, 32), strict=True)))
 def test_every_method_signs_and_verifies(key: AuthKey, length: int) -> None:
-    data = encode(YOUNG, key)
-    assert len(data) == len(encode(YOUNG, KEYS[0])) - 4 + length
-    assert read(data) == YOUNG
+    data = encode(SAMPLE_HEARTBEAT, key)
+    assert len(data) == len(encode(SAMPLE_HEARTBEAT, KEYS[0])) - 4 + length
+    assert read(data) == SAMPLE_HEARTBEAT
 
 
 V6 = InterfaceInfo(b"\x02\0\0\0\0\2", "2001:db8::5")
 
 
 def with_services(*services: InterfaceInfo) -> Heartbeat:
-    return replace(YOUNG, report=replace(YOUNG.report, interfaces=services))
+    return replace(SAMPLE_HEARTBEAT, report=replace(SAMPLE_HEARTBEAT.report, interfaces=services))
 
 
 def test_an_interface_with_ipv6_only_computed_by_hand() -> None:
-    beat = with_services(*YOUNG.report.interfaces, V6)
+    beat = with_services(*SAMPLE_HEARTBEAT.report.interfaces, V6)
     data = encode(beat, SHA1)
     spelled = bytes.fromhex(
         "020000000001 0a000001  020000000002 00000000"
@@ -134,18 +146,18 @@ def test_a_base_address_of_ipv6_goes_where_there_is_room() -> None:
 
 
 def test_crc_is_plain_crc32() -> None:
-    data = encode(YOUNG, KEYS[0])
+    data = encode(SAMPLE_HEARTBEAT, KEYS[0])
     assert data[16:20] == zlib.crc32(data[:16] + data[20:]).to_bytes(4, "big")
 
 
 def test_sizes_the_docstring_tells() -> None:
-    echo = replace(YOUNG.header.echoes[0], seq=2**31 + 5)
-    old = replace(YOUNG, header=replace(YOUNG.header, seq=2**31 + 5, echoes=(echo,)))
-    assert (len(encode(YOUNG, SHA1)), len(encode(old, SHA1))) == (132, 136)
+    echo = replace(SAMPLE_HEARTBEAT.header.echoes[0], seq=2**31 + 5)
+    old = replace(SAMPLE_HEARTBEAT, header=replace(SAMPLE_HEARTBEAT.header, seq=2**31 + 5, echoes=(echo,)))
+    assert (len(encode(SAMPLE_HEARTBEAT, SHA1)), len(encode(old, SHA1))) == (132, 136)
     assert len(encode(with_groups(GROUP, GROUP), SHA1)) == 150
-    data = encode(longest(), KEYS[3])
+    data = encode(largest_heartbeat(), KEYS[3])
     assert len(data) == 1398 < MAX_BYTES
-    assert decode(data, RING, CLUSTER, 256) == longest()
+    assert decode(data, KEYRING, CLUSTER, 256) == largest_heartbeat()
     for figure in ("1398", "132 bytes", "136 after", "adds 18"):
         assert figure in (envelope.__doc__ or "")
 
@@ -154,12 +166,12 @@ def test_rotation_both_keys_verify_whoever_signs() -> None:
     before, after = Keyring(2, KEYS), Keyring(4, KEYS)
     for signing in (before, after):
         for reading in (before, after):
-            assert read(encode(YOUNG, signing.signing_key), reading) == YOUNG
+            assert read(encode(SAMPLE_HEARTBEAT, signing.signing_key), reading) == SAMPLE_HEARTBEAT
 
 
 # -- one class for every datagram --------------------------------------------------------------------------------------
 
-GOOD = encode(YOUNG, SHA1)
+GOOD = encode(SAMPLE_HEARTBEAT, SHA1)
 PAYLOAD = GOOD[36:]
 
 
@@ -184,9 +196,15 @@ PAYLOAD = GOOD[36:]
         (GOOD[:-1] + bytes([GOOD[-1] ^ 1]), RejectReason.BAD_SIGNATURE),
         (GOOD[:16] + bytes(20) + PAYLOAD, RejectReason.BAD_SIGNATURE),
         (GOOD[:8] + b"another1" + GOOD[16:], RejectReason.BAD_SIGNATURE),
-        (encode(YOUNG, AuthKey(2, AuthMethod.SHA1, b"guess")), RejectReason.BAD_SIGNATURE),
-        (encode(replace(YOUNG, header=replace(YOUNG.header, cluster=b"another1")), SHA1), RejectReason.FOREIGN_CLUSTER),
-        (encode(replace(YOUNG, header=replace(YOUNG.header, node=2)), SHA1), RejectReason.UNKNOWN_NODE),
+        (encode(SAMPLE_HEARTBEAT, AuthKey(2, AuthMethod.SHA1, b"guess")), RejectReason.BAD_SIGNATURE),
+        (
+            encode(replace(SAMPLE_HEARTBEAT, header=replace(SAMPLE_HEARTBEAT.header, cluster=b"another1")), SHA1),
+            RejectReason.FOREIGN_CLUSTER,
+        ),
+        (
+            encode(replace(SAMPLE_HEARTBEAT, header=replace(SAMPLE_HEARTBEAT.header, node=2)), SHA1),
+            RejectReason.UNKNOWN_NODE,
+        ),
         (sign_payload(b"", CLUSTER, SHA1, VERSION), RejectReason.MALFORMED),
         (sign_payload(b"\xdd\xff\xff\xff\xff", CLUSTER, SHA1, VERSION), RejectReason.MALFORMED),
         (sign_payload(PAYLOAD + b"\0", CLUSTER, SHA1, VERSION), RejectReason.MALFORMED),
@@ -199,7 +217,7 @@ def test_class(data: bytes, reject: RejectReason) -> None:
 
 def test_a_key_of_another_method_does_not_verify() -> None:
     """Whoever strips the key to crc, which needs none, is refused where crc is not listed under that number."""
-    assert read(encode(YOUNG, AuthKey(2, AuthMethod.CRC))) in {
+    assert read(encode(SAMPLE_HEARTBEAT, AuthKey(2, AuthMethod.CRC))) in {
         RejectReason.TRUNCATED,
         RejectReason.OVERSIZED,
         RejectReason.BAD_SIGNATURE,
@@ -267,7 +285,7 @@ BAD_REPORT = [
 @pytest.mark.parametrize(("part", "field", "value"), [*((0, *o) for o in BAD_HEAD), *((1, *o) for o in BAD_REPORT)])
 def test_out_of_bounds_is_malformed(part: int, field: int, value: object) -> None:
     head: list[object] = msgspec.msgpack.decode(PAYLOAD, type=list[object])
-    assert read(sign_payload(msgspec.msgpack.encode(head), CLUSTER, SHA1, VERSION)) == YOUNG
+    assert read(sign_payload(msgspec.msgpack.encode(head), CLUSTER, SHA1, VERSION)) == SAMPLE_HEARTBEAT
     assert isinstance(head[8], bytes)
     report = msgspec.msgpack.decode(head[8], type=list[object])
     if part:
@@ -292,34 +310,38 @@ def test_text_that_is_not_utf8_is_malformed() -> None:
 
 def test_ages_and_epochs_are_capped() -> None:
     beat = with_groups(replace(GROUP, epoch=2**63 - 1))
-    echo = replace(YOUNG.header.echoes[0], age_us=10**15)
-    got = read(encode(replace(beat, header=replace(YOUNG.header, echoes=(echo,))), SHA1))
+    echo = replace(SAMPLE_HEARTBEAT.header.echoes[0], age_us=10**15)
+    got = read(encode(replace(beat, header=replace(SAMPLE_HEARTBEAT.header, echoes=(echo,))), SHA1))
     assert isinstance(got, Heartbeat)
     assert got.header.echoes[0].age_us == 65_504_000
     assert got.report.groups[0].epoch == 2**47 - 1
 
 
 def test_free_text_is_cleaned_not_refused() -> None:
-    rude = replace(RULE, by="a\x1b[31mb", reason="line\nfeed \u202e" + "x" * 200)
-    got = read(encode(with_rules(rude), SHA1))
+    rude = replace(OVERRIDE, by="a\x1b[31mb", reason="line\nfeed \u202e" + "x" * 200)
+    got = read(encode(with_overrides(rude), SHA1))
     assert isinstance(got, Heartbeat)
     assert got.report.overrides[0].by == "a?[31mb"
     assert got.report.overrides[0].reason == ("line?feed ?" + "x" * 200)[:MAX_REASON]
 
 
 def test_names_out_of_bounds_are_a_bug_of_ours() -> None:
-    for rule in (replace(RULE, subject="a b"), replace(RULE, value="asleep"), replace(RULE, subject="x" * 65)):
+    for rule in (
+        replace(OVERRIDE, subject="a b"),
+        replace(OVERRIDE, value="asleep"),
+        replace(OVERRIDE, subject="x" * 65),
+    ):
         with pytest.raises(AssertionError):
-            encode(with_rules(rule), SHA1)
+            encode(with_overrides(rule), SHA1)
 
 
 def test_rules_that_do_not_fit_take_turns_and_keep_their_reasons() -> None:
     rules = tuple(
-        replace(RULE, subject=f"node{i}", version=i, reason=f"{i:02}" + "r" * 118) for i in range(MAX_OVERRIDES)
+        replace(OVERRIDE, subject=f"node{i}", version=i, reason=f"{i:02}" + "r" * 118) for i in range(MAX_OVERRIDES)
     )
     seen: set[Override] = set()
     for seq in range(200):
-        beat = with_rules(*rules, seq=seq)
+        beat = with_overrides(*rules, seq=seq)
         data = encode(beat, SHA1)
         assert len(data) <= MAX_BYTES
         got = read(data)
@@ -332,7 +354,7 @@ def test_rules_that_do_not_fit_take_turns_and_keep_their_reasons() -> None:
 
 def test_a_rule_too_long_beside_many_groups_goes_without_its_reason() -> None:
     groups = tuple(replace(GROUP, group=i) for i in range(MAX_GROUPS))
-    rule = replace(RULE, reason="r" * MAX_REASON)
+    rule = replace(OVERRIDE, reason="r" * MAX_REASON)
     beat = with_groups(*groups)
     got = read(encode(replace(beat, report=replace(beat.report, overrides=(rule,))), SHA1))
     assert isinstance(got, Heartbeat)
@@ -341,8 +363,10 @@ def test_a_rule_too_long_beside_many_groups_goes_without_its_reason() -> None:
 
 
 def test_the_longest_beat_leaves_its_rules_for_later() -> None:
-    beat = longest()
-    got = decode(encode(replace(beat, report=replace(beat.report, overrides=(RULE,))), KEYS[3]), RING, CLUSTER, 256)
+    beat = largest_heartbeat()
+    got = decode(
+        encode(replace(beat, report=replace(beat.report, overrides=(OVERRIDE,))), KEYS[3]), KEYRING, CLUSTER, 256
+    )
     assert got == beat
 
 
@@ -434,6 +458,6 @@ def test_any_bytes_rightly_signed_get_one_class(payload: bytes, key: AuthKey) ->
 
 def test_of_many_echoes_each_is_found_as_it_was_sent() -> None:
     echoes = tuple(Echo(node, 2**63 + node, 2**31 + node, node * 1000) for node in range(31))
-    got = read(encode(replace(YOUNG, header=replace(YOUNG.header, echoes=echoes)), SHA1))
+    got = read(encode(replace(SAMPLE_HEARTBEAT, header=replace(SAMPLE_HEARTBEAT.header, echoes=echoes)), SHA1))
     assert isinstance(got, Heartbeat)
     assert [got.header.find_echo(node) for node in range(32)] == [*echoes, None]

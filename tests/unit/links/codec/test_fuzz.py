@@ -20,7 +20,7 @@ from hbcore.model.heartbeat import (
     OwnershipState,
 )
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
-from tests.support.links.fuzz import CLUSTER, damaged, misused, some_beat, unsigned
+from tests.support.links.fuzz import CLUSTER, corrupt_bytes, corrupt_fields, random_heartbeat, unauthenticated_datagram
 
 DATAGRAMS = 100_000
 KEYS = (
@@ -83,17 +83,17 @@ def in_bounds(beat: Heartbeat) -> bool:
 @pytest.mark.system
 def test_one_class_for_each_of_a_hundred_thousand() -> None:
     rng = random.Random(694)
-    pool = [(encode(some_beat(rng), key), key) for key in KEYS for _ in range(100)]
+    pool = [(encode(random_heartbeat(rng), key), key) for key in KEYS for _ in range(100)]
     classes: Counter[str] = Counter()
     for n in range(DATAGRAMS):
         good, key = rng.choice(pool)
         rightly = n % 2 == 0
         if rightly:
             payload = good[len(good) - int.from_bytes(good[6:8], "big") :]
-            payload = misused(payload, rng) if rng.random() < 0.5 else damaged(payload, rng)
+            payload = corrupt_fields(payload, rng) if rng.random() < 0.5 else corrupt_bytes(payload, rng)
             data = sign_payload(payload, CLUSTER if rng.random() < 0.98 else b"another1", key, good[4])
         else:
-            data = unsigned(good, key, rng)
+            data = unauthenticated_datagram(good, key, rng)
         got = decode(data, RING, CLUSTER, 2)
         if isinstance(got, Heartbeat):
             assert in_bounds(got)
