@@ -318,7 +318,7 @@ class HbApp(TypeaheadApp):
     def action_stop(self) -> None:
         self._open_group_plan("group-stop")
 
-    def action_home(self) -> None:
+    def action_failback(self) -> None:
         self._open_group_plan("group-clear")
 
     def action_cleanup(self) -> None:
@@ -344,7 +344,7 @@ class HbApp(TypeaheadApp):
             (f" {_('back')}", "muted"),
         )
         picker = PickerDialog(
-            format_message("tui-move-to", group=group.called), (Column("NODE", 0),), rows, self.model.glyphs, hint
+            format_message("tui-move-to", group=group.display_name), (Column("NODE", 0),), rows, self.model.glyphs, hint
         )
 
         def on_pick(name: str | None) -> None:
@@ -436,8 +436,8 @@ class HbApp(TypeaheadApp):
         if group is None:
             self.notify(format_message("tui-select-group"), markup=False)
             return
-        title = format_message("tui-form-delete", group=group.called)
-        self.push_screen(ReviewDialog(self.model, title, ["delete", group.name], group.called))
+        title = format_message("tui-form-delete", group=group.display_name)
+        self.push_screen(ReviewDialog(self.model, title, ["delete", group.name], group.display_name))
 
     def switch_cluster(self, targets: Sequence[str]) -> None:
         """To another cluster."""
@@ -454,15 +454,15 @@ class HbApp(TypeaheadApp):
 
     # --- the past ---
 
-    def action_past(self, direction: int, problems_only: bool = False) -> None:
+    def action_history(self, direction: int, problems_only: bool = False) -> None:
         def step(at: float) -> Awaitable[HistoryPoint | None]:
             return self._history.step(at, direction, problems_only=problems_only)
 
         if direction < 0 or self.model.history_point is not None:
             self.run_worker(self.navigate_history(step, direction), group="past", exit_on_error=False)
 
-    def action_past_trouble(self, direction: int) -> None:
-        self.action_past(direction, True)
+    def action_history_problem(self, direction: int) -> None:
+        self.action_history(direction, True)
 
     def show_history(self, at: float) -> None:
         self.run_worker(self.navigate_history(lambda __: self._history.seek(at), -1), group="past", exit_on_error=False)
@@ -543,7 +543,7 @@ class HbApp(TypeaheadApp):
     def action_links(self) -> None:
         self.open_page(LinksPage(self.model))
 
-    def action_fleet(self) -> None:
+    def action_clusters(self) -> None:
         self.open_page(ClustersPage(self.model, settings.default_path()))
 
     def action_settings(self) -> None:
@@ -552,7 +552,7 @@ class HbApp(TypeaheadApp):
     def action_overrides(self) -> None:
         self.open_page(OverridesPage(self.model))
 
-    def action_ran(self) -> None:
+    def action_command_log(self) -> None:
         self.open_page(CommandLogPage(self.model))
 
     def action_what_if(self) -> None:
@@ -569,7 +569,7 @@ class HbApp(TypeaheadApp):
             self.model.folds[group.name] = not self.model.is_folded(group.name)
             self.repaint()
 
-    def action_alarm(self) -> None:
+    def action_alarms(self) -> None:
         self.open_page(AlarmsPage(self.model))
 
     def show_object(self, key: str) -> None:

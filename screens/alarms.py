@@ -23,10 +23,10 @@ from screens.dialogs.plan import PlanDialog
 
 class AlarmsPage(InputPage, TextPage):
     PLACEHOLDER_CODE, MAX_INPUT_LENGTH = "tui-seen-reason", 200
-    MUTATING_ACTIONS = ("seen",)
+    MUTATING_ACTIONS = ("acknowledge",)
     BINDINGS = [
         *(Binding(str(number), f"choose({number})", "Choose", id=f"alarms.choice{number}") for number in range(1, 6)),
-        Binding("a", "seen", "Seen", id="alarms.seen"),
+        Binding("a", "acknowledge", "Seen", id="alarms.seen"),
     ]
 
     def __init__(self, model: AppModel) -> None:
@@ -82,7 +82,7 @@ class AlarmsPage(InputPage, TextPage):
 
     # --- acknowledging ---
 
-    def action_seen(self) -> None:
+    def action_acknowledge(self) -> None:
         if (blocker := self.model.read_only_reason()) is not None:
             self.notify(format_message(blocker), severity="warning", markup=False)
         elif self.model.source.supports("acknowledge") and any(

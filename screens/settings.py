@@ -63,7 +63,7 @@ class KeyCaptureDialog(ModalScreen[str]):
 
 
 class SettingsPage(TablePage):
-    BINDINGS = [Binding("delete", "usual", "As it was", id="settings.usual")]
+    BINDINGS = [Binding("delete", "reset", "As it was", id="settings.usual")]
     COLUMNS = (Column("", 14), Column("", 0))
 
     def __init__(self, model: AppModel, path: Path) -> None:
@@ -122,7 +122,7 @@ class SettingsPage(TablePage):
         elif pressed:
             self.save_setting(["key", key_id], [pressed])
 
-    def action_usual(self) -> None:
+    def action_reset(self) -> None:
         kind, __, name = self.table.cursor_key.partition(":")
         if kind in ("colours", "glyphs", "key"):
             self.save_setting([kind, name] if name else [kind], [])

@@ -69,7 +69,9 @@ class WhatIfPage(TableDetailPage):
         for node in status.nodes if status else ():
             style = get_state_style(NODE_STYLES, node.state)
             mark = view.glyphs.bad if node.name in self.failed_nodes else " "
-            groups = " ".join(group.called for group in status.groups if node.name in group.nodes) if status else ""
+            groups = (
+                " ".join(group.display_name for group in status.groups if node.name in group.nodes) if status else ""
+            )
             cells: tuple[Cell, ...] = (
                 ((f"{mark} ", "bad"), (self.model.short_name(node.name), "strong")), cell(style.label, style.tone),
                 cell(groups or "-", "text" if groups else "muted"),

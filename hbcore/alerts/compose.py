@@ -105,4 +105,4 @@ def _format_group_line(group: GroupStatus) -> str:
         code = "alert-unsure"
     else:
         code = {"started": "alert-runs", "starting": "alert-starts"}.get(group.state, "alert-down")
-    return coded(code, group=group.called, node=group.node or "-", why=reason)
+    return coded(code, group=group.display_name, node=group.node or "-", why=reason)

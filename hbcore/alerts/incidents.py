@@ -142,7 +142,7 @@ def record_peer_notification(
 def _compute_level(subject: str, alarms: Collection[Alarm], status: ClusterStatus) -> int:
     if all(alarm.code == GROUP_PENDING for alarm in alarms):
         return WARNING
-    if any(group.name == subject and group.down for group in status.groups):
+    if any(group.name == subject and group.is_down for group in status.groups):
         return DOWN
     return CRITICAL if any(alarm.severity == "critical" for alarm in alarms) else WARNING
 

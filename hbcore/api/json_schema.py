@@ -39,7 +39,7 @@ def export_schema() -> dict[str, Any]:
         "api": API_VERSION,
         "envelope": "JSON-RPC 2.0, one message a line; the server speaks first",
         "error": {"$ref": REF_TEMPLATE.format(name="RpcError")},
-        "first line": {"$ref": REF_TEMPLATE.format(name="Hello")},
+        "first line": {"$ref": REF_TEMPLATE.format(name=ServerHello.__name__)},
         "methods": methods,
         "notifications": notifications,
         "types": {name: types[name] for name in sorted(types)},

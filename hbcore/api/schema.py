@@ -205,12 +205,12 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     failover_blocker: Message | None = None  # why it could not fail over now; only set while it is started
 
     @property
-    def called(self) -> str:
+    def display_name(self) -> str:
         """How people know it."""
         return self.title or self.name
 
     @property
-    def down(self) -> bool:
+    def is_down(self) -> bool:
         """It should run, and does not; one that is on its way, or of which nobody knows, is not down."""
         return self.wanted == "started" and self.state in ("stopped", "failed", "blocked")
 

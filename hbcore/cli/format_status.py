@@ -18,7 +18,7 @@ from hbcore.messages import i18n
 
 def main() -> None:
     """Format standard input in the language of the environment."""
-    i18n.choose(os.environ)
+    i18n.set_language(os.environ)
     status, events = msgspec.json.decode(sys.stdin.buffer.read(), type=tuple[ClusterStatus, list[ClusterEvent]])
     lines = render.format_status(status, render.Colorizer(sys.stdout), None)
     if events:

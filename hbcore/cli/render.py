@@ -250,7 +250,7 @@ def _build_group_row(group: GroupStatus, status: ClusterStatus) -> Row:
     preference = (
         format_message("show-home", nodes=format_message("show-else").join(group.prefer)) if group.prefer else ""
     )
-    return group.called, StateLabel(group.state), location, _format_age(group.since, status), preference
+    return group.display_name, StateLabel(group.state), location, _format_age(group.since, status), preference
 
 
 def _build_resource_rows(items: Sequence[ResourceStatus], status: ClusterStatus) -> list[Row]:

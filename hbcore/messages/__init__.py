@@ -1,6 +1,6 @@
 """The message catalog: the text for every message code, used by the command line, the log and the TUI.
 
-Each module in `en` has a `SENTENCES` table of `str.format` templates, and each code is in exactly one of them. `i18n`
+Each module in `en` has a `MESSAGES` table of `str.format` templates, and each code is in exactly one of them. `i18n`
 translates them with gettext. `say` formats a message for this process, and `coded_text.coded` one that is sent to a
 client. Both show an unknown code or a missing argument as it is.
 """
@@ -37,7 +37,7 @@ _CATALOG_MODULES = (
     config, engine, agents, api, cli, init, explain, doctor, lab, links, lvs, compat, pacemaker, service,
     sim, tui, alerts, monitoring, report, split_brain,
 )  # fmt: skip
-CATALOG: Mapping[str, str] = {code: text for module in _CATALOG_MODULES for code, text in module.SENTENCES.items()}
+CATALOG: Mapping[str, str] = {code: text for module in _CATALOG_MODULES for code, text in module.MESSAGES.items()}
 
 
 class _TemplateArgs(dict[str, object]):

@@ -72,7 +72,7 @@ class TypeaheadApp(App[int]):
 
     def pop_screen(self) -> AwaitComplete:
         """What was typed for a dialog is not for the screen behind it; but for one that it `leads_on` to."""
-        if not getattr(self.screen, "leads_on", False):
+        if not getattr(self.screen, "keeps_typeahead", False):
             self.discard_typeahead()
         return super().pop_screen()
 
@@ -132,7 +132,7 @@ class TypeaheadApp(App[int]):
                 async with asyncio.timeout(MARKER_RETRY_S):
                     await self._marker_received.wait()
 
-    def on_typed_app_marker(self, message: Marker) -> None:
+    def on_typeahead_app_marker(self, message: Marker) -> None:
         if message.seq == self._marker_seq:  # not one that was sent again, and came after all
             self.post_message(events.Callback(callback=self._marker_received.set))
 

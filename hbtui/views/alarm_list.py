@@ -56,7 +56,9 @@ def render_page(
         lines.append(
             (
                 (
-                    format_message("tui-ran-twice", group=dual_run.group.called, nodes=nodes, since=since, until=until),
+                    format_message(
+                        "tui-ran-twice", group=dual_run.group.display_name, nodes=nodes, since=since, until=until
+                    ),
                     "warn",
                 ),
             )
@@ -160,7 +162,9 @@ def render_matrix(
         votes = f"{quorum.votes}/{quorum.expected}" if quorum.mode != "classic" else ""
         runs.append((f"{partition_label}{votes}".ljust(7), "muted" if stale or quorum.quorate else "bad"))
         runs.append((formatting.format_age(now - view.received_at).ljust(7), "warn" if stale else "muted"))
-        active_groups = {group.name: group.called for group in view.status.groups if group.name in view.active_since}
+        active_groups = {
+            group.name: group.display_name for group in view.status.groups if group.name in view.active_since
+        }
         group_runs = [
             (f"{display_name} ", "bad" if name in conflicting_groups else "text")
             for name, display_name in active_groups.items()

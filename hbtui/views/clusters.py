@@ -46,7 +46,7 @@ def describe_worst_problem(status: ClusterStatus) -> str:
     short_names = formatting.build_short_names([node.name for node in status.nodes])
     problems = [alarm.text for alarm in sort_alarms(status.all_alarms)[:1]]
     problems += [
-        f"{group.called} {_(group.state)}: {join_messages(group.why)}"
+        f"{group.display_name} {_(group.state)}: {join_messages(group.why)}"
         for group in status.groups
         if group.wanted == "started" and group.state != "started"
     ]

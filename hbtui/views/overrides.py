@@ -51,7 +51,7 @@ def _iter_location_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
 
 
 def _group_display_name(status: ClusterStatus, override: LocationOverride) -> str:
-    return next((group.called for group in status.groups if group.name == override.group), override.group)
+    return next((group.display_name for group in status.groups if group.name == override.group), override.group)
 
 
 def _iter_state_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
@@ -75,9 +75,9 @@ def _iter_state_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
             yield make_entry(node.state, node.name, node.name, Action(verb=verb, node=node.name))
     for group in status.groups:
         if group.wanted == "stopped":
-            yield make_entry("stopped", group.name, group.called, Action(verb="group-start", group=group.name))
+            yield make_entry("stopped", group.name, group.display_name, Action(verb="group-start", group=group.name))
         if any(message.code == "pcmk-group-unmanaged" for message in group.why):
-            yield make_entry("unmanaged", group.name, group.called, Action(verb="group-manage", group=group.name))
+            yield make_entry("unmanaged", group.name, group.display_name, Action(verb="group-manage", group=group.name))
 
 
 def build_columns(width: int) -> tuple[Column, ...]:

@@ -340,7 +340,7 @@ def _group_row(status: ClusterStatus, view: ViewContext, group: GroupStatus, sho
     name: Cell = (
         (fold + " ", "muted"),
         (view.glyphs[style.glyph] + " ", style.tone),
-        (group.called, "strong"),
+        (group.display_name, "strong"),
     )
     preferred = short_names.get(group.prefer[0], group.prefer[0]) if group.prefer else "-"
     failcount = sum(resource.failcount for resource in group.resources)

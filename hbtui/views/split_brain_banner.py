@@ -60,7 +60,7 @@ def render_resolved(dual_run: DualRun, short_names: Mapping[str, str], glyphs: G
     """Once the nodes agree again: nobody may overlook that data was written twice."""
     nodes = format_message("tui-both").join(short_names.get(node, node) for node in dual_run.nodes)
     duration = formatting.format_duration(dual_run.until - dual_run.since)
-    text = format_message("tui-band-over", group=dual_run.group.called, nodes=nodes, span=duration)
+    text = format_message("tui-band-over", group=dual_run.group.display_name, nodes=nodes, span=duration)
     return [_render_line(text, "warn", glyphs, width)]
 
 
@@ -70,7 +70,7 @@ def _describe_partitions(
     partitions = find_partitions(views, contradictions)
     for partition in partitions if len(partitions) > 1 else []:
         active_per_node = [view.active_since for view in views if view.node in partition.nodes]
-        display_names = {g.name: g.called for view in views for g in view.status.groups}
+        display_names = {g.name: g.display_name for view in views for g in view.status.groups}
         names = sorted({display_names[name] for active in active_per_node for name in active})
         more = f", +{len(names) - MAX_GROUP_NAMES}" if len(names) > MAX_GROUP_NAMES else ""
         yield format_message(

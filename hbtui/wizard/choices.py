@@ -24,7 +24,7 @@ def list_choices(
         case "nodes":
             return [(node.name, node.name) for node in (status.nodes if status else ())]
         case "groups":
-            return [(group.name, group.called) for group in (status.groups if status else ())]
+            return [(group.name, group.display_name) for group in (status.groups if status else ())]
         case "agents" | "fence-agents":
             return [(agent, agent) for agent in agents]
         case "services":

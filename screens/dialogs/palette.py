@@ -62,7 +62,7 @@ def iter_commands(app: PaletteHost) -> Iterator[PaletteEntry]:
         if model.source.supports("if-off"):
             yield f"what if {node.name} dies", _("changes nothing"), partial(app.open_what_if, node.name)
     for group in status.groups:
-        yield f"{_('group')} {group.called}", _("show it"), partial(app.show_object, f"group:{group.name}")
+        yield f"{_('group')} {group.display_name}", _("show it"), partial(app.show_object, f"group:{group.name}")
 
 
 def _iter_actions(status: ClusterStatus) -> Iterator[tuple[str, Action]]:
@@ -75,7 +75,7 @@ def _iter_actions(status: ClusterStatus) -> Iterator[tuple[str, Action]]:
     for mode in ("on", "off"):
         yield f"maintenance {mode}", Action(verb=f"maintenance-{mode}")
     for group in status.groups:
-        name = group.called
+        name = group.display_name
         for verb in ("start", "stop", "clear", "restart", "unmanage", "manage"):
             yield f"{verb} {name}", Action(verb=f"group-{verb}", group=group.name)
         for node in status.nodes:
@@ -96,7 +96,7 @@ class PaletteProvider(Provider):
 
     async def search(self, query: str) -> Hits:
         at = parse_timestamp(query, time.time())
-        if at is not None and self._host.is_action_enabled("past"):
+        if at is not None and self._host.is_action_enabled("history"):
             name = format_message("tui-past-to", at=format_datetime(at))
             yield Hit(
                 1.0,

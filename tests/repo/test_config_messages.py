@@ -76,7 +76,7 @@ def calls() -> Iterator[tuple[str, set[str], bool]]:
             if not isinstance(node, ast.Call):
                 continue
             name = node.func.attr if isinstance(node.func, ast.Attribute) else getattr(node.func, "id", "")
-            index = {"error": 1, "warning": 1, "note": 1, "fault": 0}.get(name)
+            index = {"error": 1, "warning": 1, "note": 1, "make_failure": 0}.get(name)
             if index is None or len(node.args) <= index:
                 continue
             given = {keyword.arg for keyword in node.keywords if keyword.arg is not None}
@@ -84,7 +84,7 @@ def calls() -> Iterator[tuple[str, set[str], bool]]:
                 continue  # arguments of another place: BUILT has them
             for constant in ast.walk(node.args[index]):
                 if isinstance(constant, ast.Constant) and isinstance(constant.value, str):
-                    yield constant.value, given, name == "fault"
+                    yield constant.value, given, name == "make_failure"
 
 
 def asked(sentence: str) -> set[str]:

@@ -39,14 +39,21 @@ ENTRY_POINTS = {
 
 
 def started_modules(path: Path) -> Iterator[str]:
-    """Yield the first argument of each call of `hbcore.command` or `hbcore.modest` in a source file."""
+    """Yield the first argument of each call of `hbcore.python_argv` or `hbcore.low_priority_argv` in a source file."""
     nodes = list(ast.walk(ast.parse(path.read_text("utf-8"))))
     imports = [node for node in nodes if isinstance(node, ast.ImportFrom) and node.module == "hbcore"]
     launchers = {
-        name.asname or name.name for node in imports for name in node.names if name.name in ("command", "modest")
+        name.asname or name.name
+        for node in imports
+        for name in node.names
+        if name.name in ("python_argv", "low_priority_argv")
     }
     for node in nodes:
-        if isinstance(node, ast.Call) and ast.unparse(node.func) in {*launchers, "hbcore.command", "hbcore.modest"}:
+        if isinstance(node, ast.Call) and ast.unparse(node.func) in {
+            *launchers,
+            "hbcore.python_argv",
+            "hbcore.low_priority_argv",
+        }:
             module = node.args[0]
             assert isinstance(module, ast.Constant), f"{path}:{node.lineno}: name the module with a string literal"
             yield str(module.value)

@@ -19,15 +19,15 @@ ENGINE = "".join(path.read_text(encoding="utf-8") for path in ENGINE_FILES)
 CALLS = {
     "log.add",
     "LogEvent",
-    "Refused",
+    "PlacementFailure",
     "CommandRefusedError",
-    "said",
-    "say",
+    "make_message",
+    "format_message",
     "alarm",
     "ControlError",
     "LabError",
     "LinkError",
-    "Told",
+    "PulseLogEvent",
 }
 
 
@@ -63,7 +63,7 @@ def test_every_code_in_the_source_has_a_sentence() -> None:
 def test_a_code_stands_in_one_part_only() -> None:
     seen: dict[str, str] = {}
     for part in _CATALOG_MODULES:
-        for code in part.SENTENCES:
+        for code in part.MESSAGES:
             assert code not in seen, f"{code} in {part.__name__} and {seen[code]}"
             seen[code] = part.__name__
 

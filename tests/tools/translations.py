@@ -32,8 +32,9 @@ MO_FILE = PO_FILE.with_suffix(".mo")
 HEADER_DATE = datetime(2026, 1, 1, tzinfo=UTC)  # fixed, so that the output depends only on the messages
 
 LABELS = {  # function -> which of its arguments a person reads
-    "_": (0,), "Column": (0,), "Look": (2,), "Key": (2, 4), "Kind": (1,), "Field": (1, 2), "Template": (1, 2),
-    "entry": (0,), "said_lines": (0,), "Button": (0,), "Now": (2,), "_section": (0,), "Binding": (2,),
+    "_": (0,), "Column": (0,), "StateStyle": (2,), "KeyBinding": (2, 4), "WizardResourceKind": (1,),
+    "FormField": (1, 2), "GroupTemplate": (1, 2), "labeled_line": (0,), "message_lines": (0,), "Button": (0,),
+    "CommandEquivalent": (2,), "_render_section": (0,), "Binding": (2,),
 }  # fmt: skip
 
 HINT = re.compile(r"[a-z]|Esc|Enter|Del|F\d( F\d)?")  # a key, and behind it in a tuple what it does
@@ -66,7 +67,7 @@ def extract_labels() -> dict[str, str]:
             for place in LABELS.get(name, ()):
                 if isinstance(node, ast.Call) and place < len(node.args):
                     found |= {f"={text}": text for text in _texts(node.args[place])}
-            for word in node.keywords if isinstance(node, ast.Call) and name == "Field" else ():
+            for word in node.keywords if isinstance(node, ast.Call) and name == "FormField" else ():
                 if word.arg == "hint":
                     found |= {f"={text}": text for text in _texts(word.value) if EXAMPLE.search(text) is None}
     assert not unused, f"LABELS names functions that were renamed or removed: {sorted(unused)}"

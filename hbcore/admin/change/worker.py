@@ -118,7 +118,7 @@ def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
 
 def preview_change(config_dir: Path, store: VersionStore, argv: Sequence[str]) -> DraftResult:
     """What a change would do, for a person to read before it is made."""
-    command = _select_command_module(argv).line(argv)
+    command = _select_command_module(argv).format_command(argv)
     try:
         draft = _build_draft(config_dir, store, argv)
     except ControlError as error:
@@ -146,7 +146,9 @@ def apply_change(config_dir: Path, params: ApplyParams) -> int:
             raise ControlError("review-changed", name=SHARED_FILES[0])
         if draft.has_errors:
             raise ControlError("review-refused")
-        number = draft.write(_select_command_module(params.words).line(params.words), params.reason, params.by)
+        number = draft.write(
+            _select_command_module(params.words).format_command(params.words), params.reason, params.by
+        )
     except ControlError as error:
         write_reply(ApplyResult(refused=error.message))
         return 0
@@ -163,7 +165,7 @@ def apply_change(config_dir: Path, params: ApplyParams) -> int:
 def _build_draft(config_dir: Path, store: VersionStore, argv: Sequence[str]) -> Changeset:
     """Raises ControlError."""
     command = _select_command_module(argv)
-    return changeset.prepare(config_dir, store, *command.changed(command.parsed(argv), config_dir, store))
+    return changeset.prepare(config_dir, store, *command.prepare_change(command.parse_command(argv), config_dir, store))
 
 
 def _select_command_module(argv: Sequence[str]) -> Any:

@@ -154,7 +154,7 @@ def find_down_groups(status: ClusterStatus) -> Iterator[DownGroup]:
     """Groups that should run and do not, without those that an alarm names."""
     alarmed = {alarm.about for alarm in status.alarms}
     for group in status.groups:
-        if group.down and group.name not in alarmed:
+        if group.is_down and group.name not in alarmed:
             yield DownGroup(group.name, "; ".join(reason.text for reason in group.why)[:MAX_TEXT_CHARS] or "-")
 
 

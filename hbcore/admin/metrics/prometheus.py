@@ -105,7 +105,7 @@ def _build_cluster_metrics(status: ClusterStatus) -> Iterator[Metric]:
             for severity in ("warning", "critical")
         ],
     )
-    titles = {group.name: group.called for group in status.groups}
+    titles = {group.name: group.display_name for group in status.groups}
     yield Metric(
         "hbcore_alarm",
         [
@@ -160,7 +160,7 @@ def _build_link_metrics(status: ClusterStatus) -> Iterator[Metric]:
 
 
 def _build_group_metrics(status: ClusterStatus) -> Iterator[Metric]:
-    groups = [({"group": group.called}, group) for group in status.groups]
+    groups = [({"group": group.display_name}, group) for group in status.groups]
     yield Metric(
         "hbcore_group_state",
         [s for labels, g in groups for s in _make_state_samples(g.state, get_args(GroupState), **labels)],

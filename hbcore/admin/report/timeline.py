@@ -218,15 +218,20 @@ def _find_link_faults(histories: Sequence[NodeHistory], events: Sequence[Cluster
         link_name = event.about
         ends = [
             _find_first_time(
-                history, event.at, lambda s: all(link.state == "up" for link in s.links if link.name == link_name)
-            )  # noqa: B023
+                history,
+                event.at,
+                lambda s: all(link.state == "up" for link in s.links if link.name == link_name),  # noqa: B023
+            )
             for history in histories
         ]
         until = None if None in ends else max((end for end in ends if end is not None), default=None)
         recovered_at[link_name] = until
         reasons = _find_link_reasons(
-            histories, event.at, until, lambda status, link: link.name == link_name and _are_all_nodes_present(status)
-        )  # noqa: B023
+            histories,
+            event.at,
+            until,
+            lambda status, link: link.name == link_name and _are_all_nodes_present(status),  # noqa: B023
+        )
         yield TimelineFault("link", link_name, event.node, event.at, until, said=reasons)
 
 

@@ -84,7 +84,7 @@ def evaluate_health(status: ClusterStatus, *, stale: bool = False) -> ClusterHea
         if explained.isdisjoint({(problem.about, problem.state), (problem.about, "critical")})
     ]
     problems.sort(key=lambda problem: WORST_FIRST.index(problem.state))
-    manual = [group.called for group in status.groups if group.wanted == "started" and group.takeover == "manual"]
+    manual = [group.display_name for group in status.groups if group.wanted == "started" and group.takeover == "manual"]
     return ClusterHealth(problems[0].state if problems else "ok", problems, manual)
 
 
@@ -99,7 +99,7 @@ def find_group_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
     for group in status.groups:
         if group.kind == "fencing" or group.state == "started":
             continue
-        if group.down:
+        if group.is_down:
             yield _make_group_problem("critical", GROUP_DOWN, group)
         elif group.wanted == "started" and group.node in absent:
             yield _make_group_problem("critical", GROUP_OWNER_LOST, group)
@@ -113,7 +113,7 @@ def _make_group_problem(state: HealthState, code: str, group: GroupStatus) -> He
 
 def describe_group_problem(code: str, group: GroupStatus) -> str:
     """Return the message of one of the `group_problems`, as a `CodedText`."""
-    return coded(code, group=group.called, state=group.state, node=group.node)
+    return coded(code, group=group.display_name, state=group.state, node=group.node)
 
 
 def _find_cluster_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
@@ -141,7 +141,7 @@ def _find_failover_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
     for group in status.groups:
         if group.kind == "fencing":
             if group.state != "started":
-                text = format_message("health-fence-device", device=group.called, state=group.state)
+                text = format_message("health-fence-device", device=group.display_name, state=group.state)
                 yield HealthProblem("warning", "health-fence-device", group.name, text)
         elif blocker := group.failover_blocker:
             yield HealthProblem("warning", blocker.code, group.name, blocker.text)

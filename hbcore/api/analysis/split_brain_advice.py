@@ -115,7 +115,7 @@ def collect_groups(views: Iterable[NodeView]) -> dict[str, GroupStatus]:
 
 def group_display_name(name: str, views: Iterable[NodeView]) -> str:
     group = collect_groups(views).get(name)
-    return group.called if group is not None else name
+    return group.display_name if group is not None else name
 
 
 def _is_heavy(name: str, views: Iterable[NodeView]) -> bool:

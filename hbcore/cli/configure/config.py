@@ -87,8 +87,9 @@ def _prepare_rollback(versions: VersionStore, target: StoredVersion) -> tuple[Fi
 
 def _print_history(args: argparse.Namespace, history: list[StoredVersion], versions: VersionStore) -> None:
     if args.json:
-        fields = ("number", "at", "by", "what", "reason")
-        print_json([{name: getattr(version, name) for name in fields} for version in history])
+        print_json(
+            [{"number": v.number, "at": v.at, "by": v.by, "what": v.command, "reason": v.reason} for v in history]
+        )
         return
     rows = [
         (

@@ -85,7 +85,7 @@ def _mask_secrets(value: Any) -> Any:
 def format_report(
     timeline: FaultTimeline, history: ClusterHistory, status: ClusterStatus, since: float, until: float
 ) -> Iterator[str]:
-    labels = {group.name: group.called for group in status.groups}
+    labels = {group.name: group.display_name for group in status.groups}
     yield format_message(
         "report-head",
         cluster=status.cluster,
@@ -128,7 +128,7 @@ def _format_verdict(timeline: FaultTimeline, status: ClusterStatus) -> str:
     not_running = [group for group in status.groups if group.wanted == "started" and group.state != "started"]
     kinds = {"unknown": "unsure", "starting": "moving", "stopping": "moving"}
     for kind in ("down", "unsure", "moving"):
-        if groups := [group.called for group in not_running if kinds.get(group.state, "down") == kind]:
+        if groups := [group.display_name for group in not_running if kinds.get(group.state, "down") == kind]:
             return format_message(f"report-verdict-{kind}", groups=", ".join(groups))
     if any(fault.until is None for fault in timeline.faults):
         return format_message("report-verdict-open")
@@ -163,7 +163,7 @@ def _format_action_items(timeline: FaultTimeline, status: ClusterStatus, labels:
         if group.state != "started" and group.wanted == "started":
             code = "report-do-unsure" if group.state == "unknown" else "report-do-down"
             reason = group.why[0].text if group.why else format_message("report-no-reason")
-            yield format_message(code, group=group.called, node=group.node or "-", why=reason)
+            yield format_message(code, group=group.display_name, node=group.node or "-", why=reason)
     open_faults = [fault for fault in timeline.faults if fault.until is None]
     for kind in ("node", "service", "link", "alarm"):
         for fault in open_faults:
@@ -240,7 +240,7 @@ def _format_fault_details(
     yield from (_format_outage(item, labels, outage_code) for item in fault.outages)
     node_still_down = fault.kind == "node" and fault.until is None
     unknown_groups = [
-        item.called
+        item.display_name
         for item in status.groups
         if node_still_down and item.state == "unknown" and item.node == fault.about
     ]

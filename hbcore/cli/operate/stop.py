@@ -79,7 +79,7 @@ def _groups_survived(before: ClusterStatus, after: dict[str, GroupStatus]) -> bo
         if group.name not in _list_running_groups(before):
             continue
         moved = current is not None and current.state == "started" and current.node != before.node
-        if (group.node == before.node and not moved) or (current is not None and current.down):
+        if (group.node == before.node and not moved) or (current is not None and current.is_down):
             return False
     return True
 
@@ -197,5 +197,5 @@ def _describe_group(name: str, group: GroupStatus | None) -> str:
     if group is None or group.state == "unknown":
         return format_message("stop-group-unknown", group=name)
     if group.state == "started":
-        return format_message("stop-group-running", group=group.called, node=group.node)
-    return format_message("stop-group-not-running", group=group.called, state=group.state)
+        return format_message("stop-group-running", group=group.display_name, node=group.node)
+    return format_message("stop-group-not-running", group=group.display_name, state=group.state)

@@ -247,7 +247,7 @@ class _LdirectordParser:
         if isinstance(target, ParseFailure):
             self._report_failure(line, "virtual", target)
         else:
-            service.options["place" if isinstance(target, LvsEndpoint) else "mark"] = target
+            service.options["endpoint" if isinstance(target, LvsEndpoint) else "mark"] = target
 
     def _apply_option(self, line: ConfigLine, option: str, value: str, section: LdirectordSection) -> None:
         if option in REAL_KEYS:
@@ -302,7 +302,7 @@ class _LdirectordParser:
 
     def _build_service(self, section: LdirectordSection) -> VirtualServiceConfig:
         """What the service says, then what the whole file says, then what follows from its port."""
-        endpoint: LvsEndpoint | None = section.options.get("place")
+        endpoint: LvsEndpoint | None = section.options.get("endpoint")
         port = endpoint.port if endpoint else 0
         ipv6 = endpoint is not None and ":" in endpoint.host
         defaults = {
@@ -317,7 +317,7 @@ class _LdirectordParser:
         )
         options.setdefault("protocol", "fwm" if endpoint is None else "udp" if port == 53 else "tcp")
         if isinstance(checktype := options.get("checktype"), int):
-            options |= {"checktype": "negotiate", "connects": checktype}
+            options |= {"checktype": "negotiate", "connect_checks": checktype}
         has_port = bool(port or "checkport" in section.options or service in values.PORT_BY_SERVICE)
         has_port = has_port or (bool(section.real_servers) and all(real.endpoint.port for real in section.real_servers))
         if service == "none" and "service" not in section.options and checktype in (None, "negotiate"):

@@ -34,7 +34,7 @@ _MAX_PASSES = 8  # an escape may hide another
 MAX_COMMENT_CHARS = 40  # of what is offered; the rest of a comment is the person's own
 
 
-TYPOGRAPHIC_QUOTES = "“”„‟«»″"  # where quotes mean something, they meant these
+DOUBLE_QUOTES = "“”„‟«»″"  # where quotes mean something, they meant these
 
 
 class PasteArtifact(Struct, frozen=True):
@@ -91,7 +91,7 @@ def _fix_line(raw: str, inline_comments: bool, quoted: bool) -> tuple[str, tuple
             index += 1
             continue
         code, length, replacement, args = artifact
-        if quoted and raw[index] in TYPOGRAPHIC_QUOTES:
+        if quoted and raw[index] in DOUBLE_QUOTES:
             replacement = '"'
         first = first or (code, index + 1, args)
         pieces.append(replacement)

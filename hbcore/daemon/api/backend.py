@@ -57,7 +57,7 @@ class DaemonBackend:
         engine: Engine,
         event_log: EventLog,
         build_status: Callable[[], ClusterStatus],
-        step: Callable[[get_events.Event], None],
+        step: Callable[[events.Event], None],
         outputs: OutputStore,
         catalog: AgentCatalog,
         peers: PeerClients,

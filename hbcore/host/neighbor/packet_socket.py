@@ -31,7 +31,7 @@ _MAX_DRAIN_BATCHES = 64  # draining reads at most this many times _PER_WAKE fram
 _DEVICE_GONE_ERRNOS = (errno.ENXIO, errno.ENODEV, errno.EBADF)
 
 PacketHandler = Callable[
-    ["Port", NeighborPacket, int, bytes], None
+    ["PacketSocket", NeighborPacket, int, bytes], None
 ]  # on which port, what, when, and that card's MAC then
 
 

@@ -149,7 +149,7 @@ class VersionStore:
             for name in VERSIONED_FILES:
                 if current.files[name] != before.get(name):
                     raise ConcurrentChangeError(name)
-            metadata = {"at": at, "by": by, "what": command, "reason": reason, "nodes": nodes}
+            metadata = {"at": at, "by": by, "command": command, "reason": reason, "nodes": nodes}
             return self._write_version(
                 current, id or generate_version_id(), {name: after.get(name) for name in VERSIONED_FILES}, metadata
             )
@@ -166,7 +166,7 @@ class VersionStore:
                 return current
             if compute_shared_digest(current.files) != base_digest:
                 raise ConcurrentChangeError(SHARED_FILES[0])
-            metadata = {name: getattr(version, name) for name in ("at", "by", "what", "reason", "nodes")}
+            metadata = {name: getattr(version, name) for name in ("at", "by", "command", "reason", "nodes")}
             shared = {name: version.files.get(name) for name in SHARED_FILES}
             return self._write_version(
                 current, version.id, {**current.files, **shared, **(local_files or {})}, metadata

@@ -34,7 +34,7 @@ class DetachedProcess(Struct, frozen=True):
 
     pidfd: int
 
-    def send_signal(self, signum: send_signal.Signals) -> None:
+    def send_signal(self, signum: signal.Signals) -> None:
         with suppress(ProcessLookupError):
             signal.pidfd_send_signal(self.pidfd, signum)
 

@@ -162,7 +162,7 @@ class LabNode:
                     pids.append(pid)
         return pids
 
-    def signal_processes(self, kind: str, signum: signal_processes.Signals) -> list[int]:
+    def signal_processes(self, kind: str, signum: signal.Signals) -> list[int]:
         """Sends a signal to all of a kind until no new one appears (they may fork meanwhile); returns whom it hit.
         After SIGSTOP they have stopped."""
         signaled: set[int] = set()

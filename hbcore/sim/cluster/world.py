@@ -132,7 +132,7 @@ class SimWorld:
 
     def send_heartbeat(self, source: SimMachine, heartbeat: Heartbeat) -> None:
         network = self.network
-        loss, duplication = (max(getattr(noise, name) for noise in self.noises) for name in ("loss", "twice"))
+        loss, duplication = (max(getattr(noise, name) for noise in self.noises) for name in ("loss", "duplication"))
         paths = [(target, link) for target in source.peers for link in self.config.links]
         for target, link in paths:
             if not network.can_deliver_heartbeat(link.device, source.index, target.index):

@@ -34,7 +34,7 @@ fencing:
   node1: {{agent: fence_lab, port: {port}, action: off}}
   node2: {{agent: fence_lab}}
 """
-AGENT = (sys.executable, "-c", "from hbcore.lab.pacemaker import agent; agent()")
+AGENT = (sys.executable, "-c", "from hbcore.lab.pacemaker import install_fence_agent; install_fence_agent()")
 
 
 def begun(c: Cluster, nodes: Sequence[str], port: str = "node1") -> None:

@@ -39,8 +39,8 @@ serve() {
 BEGIN = f"""{LOAD_MODULES % "ip_vs ip_vs_rr ip_vs_wrr"}{WEB}
 serve 127.0.0.2; serve 127.0.0.3
 python - <<END
-from hbcore.host.netlink.ipvs import Balancer, Manner, Service
-Balancer().service("add", Service("10.9.0.200", 80, 6), Manner("rr"))
+from hbcore.host.netlink.ipvs import IpvsClient, IpvsServiceKey, IpvsServiceOptions
+IpvsClient().change_service("add", IpvsServiceKey("10.9.0.200", 80, 6), IpvsServiceOptions("rr"))
 END
 setsid python -m hbcore.lvs /run/host/ldirectord.cf >/run/host/director.err 2>&1 &
 """

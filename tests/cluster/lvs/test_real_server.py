@@ -46,7 +46,7 @@ ASK = """
 import errno, socket, sys
 from hbcore.host.neighbor import protocol
 ip, port = sys.argv[1], int(sys.argv[2])
-how, six = protocol.of(ip), ":" in ip
+how, six = protocol.get_codec(ip), ":" in ip
 with (
     socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.htons(how.ETHERTYPE)) as wire,
     socket.socket(socket.AF_INET6 if six else socket.AF_INET, socket.SOCK_DGRAM) as client,
@@ -64,7 +64,7 @@ with (
     said = set()
     try:
         while True:
-            said.add(getattr(how.read(wire.recv(2000)), "sender", ""))
+            said.add(getattr(how.parse_frame(wire.recv(2000)), "sender_ip", ""))
     except BlockingIOError:
         print(name, "claimed" if ip in said else "unclaimed", sep=",")
 """

@@ -148,17 +148,17 @@ def test_what_runs_nowhere_says_why_for_each_node(c: Cluster) -> None:
 
 FOLLOW = """
 import asyncio, sys
-from hbcore.api.client.public import Snapshot, connect
+from hbcore.api.client.public import StatusUpdate, connect
 from hbcore.api.schema import Action
 async def main():
     async with connect() as client, asyncio.timeout(60):
-        plan = await client.plan(Action(verb="standby", node="node2"))
+        plan = await client.plan_action(Action(verb="standby", node="node2"))
         other = await asyncio.create_subprocess_exec(*"crm_standby -N node3 -v on".split())
         await other.wait()
         async for note in client.subscribe():
-            if isinstance(note, Snapshot) and any(n.state == "standby" for n in note.status.nodes):
+            if isinstance(note, StatusUpdate) and any(n.state == "standby" for n in note.status.nodes):
                 break
-        late = await client.act(Action(verb="standby", node="node2", generation=plan.generation))
+        late = await client.execute_action(Action(verb="standby", node="node2", generation=plan.generation))
         print(late.accepted, late.plan.refused.code)
 asyncio.run(main())
 """
@@ -195,9 +195,9 @@ async def main():
         while done < 50:
             verb, before = ("online" if done % 2 else "standby"), written
             begun = time.monotonic()
-            plan = await client.plan(Action(verb=verb, node="node3"))
+            plan = await client.plan_action(Action(verb=verb, node="node3"))
             plan_s = time.monotonic() - begun
-            outcome = await client.act(Action(verb=verb, node="node3", generation=plan.generation))
+            outcome = await client.execute_action(Action(verb=verb, node="node3", generation=plan.generation))
             done, refused = done + outcome.accepted, refused + (not outcome.accepted)
             assert int((await tool("--query", "--quiet")) or 0) >= before, "a change of the other one is gone"
         over = True
@@ -225,7 +225,7 @@ from hbcore.api.errors import ControlError
 from hbcore.pacemaker import snapshot
 os.setgroups([]); os.setgid(65534); os.setuid(65534)
 try:
-    asyncio.run(snapshot.look())
+    asyncio.run(snapshot.capture())
 except ControlError as error:
     print(error)
 """

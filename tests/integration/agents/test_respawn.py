@@ -92,7 +92,7 @@ async def test_they_end_in_reverse_order_each_after_the_one_before(tmp_path: Pat
 
 
 async def test_one_that_does_not_listen_is_killed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("hbcore.agents.respawn.STOP_S", 0.3)
+    monkeypatch.setattr("hbcore.agents.respawn.STOP_TIMEOUT_S", 0.3)
     kept = Kept(tmp_path, f"trap '' TERM; echo $$ >{tmp_path}/pid; while :; do sleep 0.1; done")
     await kept.until(lambda: (tmp_path / "pid").exists() and (tmp_path / "pid").read_text())
     await kept.children.stop()

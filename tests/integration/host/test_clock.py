@@ -74,7 +74,7 @@ def inside(body: str, *, limit: int | None = None, userns: bool = False) -> str:
 
 def test_real_time_or_a_code_and_children_fall_back() -> None:
     code, policy, child = inside(
-        "code = realtime.schedule()\n"
+        "code = realtime.enable_scheduling()\n"
         "print(code, os.sched_getscheduler(0) & 0xff, sep=',', end=',', flush=True)\n"
         "pid = os.fork()\n"
         "if pid == 0: print(os.sched_getscheduler(0) & 0xff, flush=True); os._exit(0)\n"
@@ -88,7 +88,7 @@ def test_real_time_or_a_code_and_children_fall_back() -> None:
 def test_asking_for_real_time_changes_nothing_and_is_right(userns: bool) -> None:
     before, would, after, code = inside(
         "resource.setrlimit(resource.RLIMIT_RTPRIO, (0, 0))\n"
-        "print(os.sched_getscheduler(0), realtime.refused(), os.sched_getscheduler(0), realtime.schedule(), sep=',')",
+        "print(os.sched_getscheduler(0), realtime.probe_scheduling(), os.sched_getscheduler(0), realtime.enable_scheduling(), sep=',')",
         userns=userns,
     ).split(",")
     assert before == after == str(int(os.SCHED_OTHER))
@@ -97,7 +97,7 @@ def test_asking_for_real_time_changes_nothing_and_is_right(userns: bool) -> None
 
 def test_ordinary_undoes_both() -> None:
     said = inside(
-        "realtime.schedule(); realtime.protect(); realtime.ordinary()\n"
+        "realtime.enable_scheduling(); realtime.set_oom_score_adj(); realtime.restore_defaults()\n"
         "print(os.sched_getscheduler(0) & 0xff, open('/proc/self/oom_score_adj').read())"
     )
     assert said.split()[0] == str(os.SCHED_OTHER)

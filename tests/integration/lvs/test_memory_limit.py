@@ -13,7 +13,7 @@ from hbcore.lvs.memory_limit import MAX_DATA_BYTES
 PROGRAM = """
 import asyncio, sys, threading
 from hbcore.lvs.__main__ import main
-from hbcore.lvs.checks.external import run
+from hbcore.lvs.checks.external import run_program
 
 assert main() == 2
 try:
@@ -25,7 +25,7 @@ for _ in range(500):
     threading.Thread(target=release.wait, daemon=True).start()
 release.set()
 check = "import resource, sys; sys.exit(resource.getrlimit(resource.RLIMIT_DATA)[0] != {hard})"
-print(asyncio.run(run([sys.executable, "-c", check])))
+print(asyncio.run(run_program([sys.executable, "-c", check])))
 """
 
 

@@ -70,7 +70,7 @@ FIELDS: dict[type, FieldSpec] = {
     PulseCore: _field_spec(
         constant="lease_timing _timing _elections _uses_majority _steady_state",
         ages={"_last_received_ns": 1},
-        custom="leases duplicate_detector peers pings daemon _frame _send_times _next_heartbeat_ns _stall_detector",
+        custom="leases duplicate_detector peers pings daemon _last_header _send_times _next_heartbeat_ns _stall_detector",
         reset={
             "released_epochs": dict,
             "_last_sent_ns": int,
@@ -174,7 +174,7 @@ FIELDS: dict[type, FieldSpec] = {
             "fenced_by_device": bool,
             "unreachable_since_ns": int,
             "fence_attempt": FenceAttempt,
-            "frame": lambda: None,
+            "last_header": lambda: None,
             "_lost_at_ns": int,
         },
     ),
@@ -191,7 +191,7 @@ FIELDS: dict[type, FieldSpec] = {
         },
     ),
     Group: _field_spec(
-        constant="definition deadtime_ns environment configured wire_id digest ballot carrier_lost_ns",
+        constant="definition deadtime_ns environment configured wire_id digest election carrier_lost_ns",
         verbatim="settled",
         custom="ownership failback claim lifecycle address_probe log last_shared isolated_since_ns",
         reset={

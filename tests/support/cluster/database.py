@@ -37,7 +37,9 @@ FSYNC_MS = (0, 20, 60, 5, 0)
 STATE_DIR, STATE_MB = "/var/lib/hbcore", 8
 HA_CF = "logfile /var/log/ha-log\nmcast {interface} 225.100.0.1 694 1 0\nnode {nodes}\nping 192.168.100.254\n"
 AUTHKEYS = f"auth 1\n1 sha256 {'5d9a8133' * 8}\n"  # nodes accept configuration changes only under a strong key
-INSTALL_AGENT = shlex.join((sys.executable, "-c", "from hbcore.lab.pacemaker import agent; agent()"))
+INSTALL_AGENT = shlex.join(
+    (sys.executable, "-c", "from hbcore.lab.pacemaker import install_fence_agent; install_fence_agent()")
+)
 SLOW_DISK = shlex.join((sys.executable, "-I", "-S", str(Path(__file__).with_name("slow_disk.py")), "/var/log/fsync-ms"))
 BOOT_SCRIPT = f"""[ -x /usr/sbin/fence_lab ] || {INSTALL_AGENT}
 if [ -e /var/log/next-boot ]; then . /var/log/next-boot; rm /var/log/next-boot; fi

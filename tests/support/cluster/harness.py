@@ -57,7 +57,7 @@ class RunResult(Struct, frozen=True):
 class Cluster:
     """`command`: what each node starts at boot (None: hbcored, (): nothing). `config`: a folder for each node's
     /etc/ha.d (None: the tutorial's files and the lab's httpd). `address`: the one that serves ("": the tutorial's).
-    `prefix`: before the lab's own command, e.g. setpriv. `interfaces`, `state_mb`: see hbcore.lab.lab.Plan."""
+    `prefix`: before the lab's own command, e.g. setpriv. `interfaces`, `state_mb`: see hbcore.lab.lab.LabSpec."""
 
     def __init__(
         self,

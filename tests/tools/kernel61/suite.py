@@ -14,15 +14,18 @@ import traceback
 from collections.abc import Callable
 from types import ModuleType
 
-from tests.integration.host.firewall import test_guard_update
-from tests.support.net import guard_testbed
+from tests.integration.host.firewall import test_guard, test_guard_update
 from tests.support.net.netns import NetNamespace
 from tests.tools.kernel61 import leases
 
 
 def collect_test_bodies(module: ModuleType) -> dict[str, Callable[[], None]]:
+    """Return the undecorated `in_namespace` tests of a module by name. Exit with an error if it has none."""
     tests = {name: getattr(test, "__wrapped__", None) for name, test in vars(module).items() if name[:5] == "test_"}
-    return {name: body for name, body in tests.items() if body is not None}
+    bodies = {name: body for name, body in tests.items() if body is not None}
+    if not bodies:
+        sys.exit(f"no tests collected from {module.__name__}")
+    return bodies
 
 
 def run_isolated(body: Callable[[], None]) -> bool:
@@ -40,8 +43,9 @@ def run_isolated(body: Callable[[], None]) -> bool:
 
 def main() -> int:
     keyword = sys.argv[1] if len(sys.argv) > 1 else ""
+    bodies = collect_test_bodies(test_guard) | collect_test_bodies(test_guard_update)
     failures = leases.main()
-    for name, body in (collect_test_bodies(guard_testbed) | collect_test_bodies(test_guard_update)).items():
+    for name, body in bodies.items():
         if keyword in name:
             started = time.monotonic()
             passed = run_isolated(body)

@@ -28,20 +28,20 @@ def test_the_exported_file_is_complete() -> None:
 
 
 def _drop(schema: Schema) -> None:
-    del schema["types"]["Node"]["properties"]["heard"]
+    del schema["types"]["NodeStatus"]["properties"]["heard"]
 
 
 def _rename(schema: Schema) -> None:
-    fields = schema["types"]["Group"]["properties"]
+    fields = schema["types"]["GroupStatus"]["properties"]
     fields["owner"] = fields.pop("node")
 
 
 def _retype(schema: Schema) -> None:
-    schema["types"]["Event"]["properties"]["at"] = {"type": "string"}
+    schema["types"]["ClusterEvent"]["properties"]["at"] = {"type": "string"}
 
 
 def _reword(schema: Schema) -> None:
-    schema["types"]["Node"]["properties"]["state"]["enum"].append("asleep")
+    schema["types"]["NodeStatus"]["properties"]["state"]["enum"].append("asleep")
 
 
 def _require(schema: Schema) -> None:
@@ -50,7 +50,7 @@ def _require(schema: Schema) -> None:
 
 
 def _loosen(schema: Schema) -> None:
-    schema["types"]["Status"]["required"].remove("groups")
+    schema["types"]["ClusterStatus"]["required"].remove("groups")
 
 
 def _remove(schema: Schema) -> None:
@@ -68,8 +68,8 @@ def _forget(schema: Schema) -> None:
 @pytest.mark.parametrize(
     ("change", "word"),
     [
-        (_drop, "Node.heard"), (_rename, "Group.node"), (_retype, "Event.at"), (_reword, "Node.state"),
-        (_require, "Action.token"), (_loosen, "Status.groups"), (_remove, "settled"), (_raise_role, "act"),
+        (_drop, "NodeStatus.heard"), (_rename, "GroupStatus.node"), (_retype, "ClusterEvent.at"), (_reword, "NodeStatus.state"),
+        (_require, "Action.token"), (_loosen, "ClusterStatus.groups"), (_remove, "settled"), (_raise_role, "act"),
         (_forget, "event"),
     ],
 )  # fmt: skip
@@ -84,8 +84,8 @@ def test_each_incompatible_change_is_named(change: Callable[[Schema], None], wor
 
 def test_additions_are_compatible() -> None:
     new = copy.deepcopy(export_schema())
-    new["types"]["Status"]["properties"]["mood"] = {"type": "string"}
-    new["types"]["Status"]["required"].append("mood")
+    new["types"]["ClusterStatus"]["properties"]["mood"] = {"type": "string"}
+    new["types"]["ClusterStatus"]["required"].append("mood")
     new["types"]["Action"]["properties"]["hint"] = {"type": "string"}
     new["methods"]["sing"] = new["methods"]["ping"]
     assert find_breaking_changes(export_schema(), new) == []
@@ -93,7 +93,7 @@ def test_additions_are_compatible() -> None:
 
 def test_the_file_is_not_overwritten_by_a_breaking_schema(tmp_path: Path) -> None:
     old = copy.deepcopy(export_schema())
-    old["types"]["Node"]["properties"]["mood"] = {"type": "string"}
+    old["types"]["NodeStatus"]["properties"]["mood"] = {"type": "string"}
     path = tmp_path / "api.json"
     path.write_text(json.dumps(old))
     assert main([str(path)]) == 1

@@ -90,11 +90,11 @@ def asked_ms(lone: SingleNode, seconds: int, **heard: Any) -> list[int]:
 
 def test_an_owner_asks_for_its_address_every_two_seconds_and_the_other_every_ten() -> None:
     for pace_ns, lone, heard in (
-        (OWNER_PROBE_INTERVAL_NS, owner_node(), {"stand": OwnershipState.NONE}),
+        (OWNER_PROBE_INTERVAL_NS, owner_node(), {"ownership": OwnershipState.NONE}),
         (
             NON_OWNER_PROBE_INTERVAL_NS,
             non_owner_node(),
-            {"stand": OwnershipState.HOLDS, "state": GroupRunState.STARTED},
+            {"ownership": OwnershipState.HOLDS, "state": GroupRunState.STARTED},
         ),
     ):
         at = asked_ms(lone, 35, **heard)

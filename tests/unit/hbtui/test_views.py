@@ -212,8 +212,8 @@ def test_every_glyph_is_one_cell(glyphs: Glyphs) -> None:
         "fence",
         "moved",
         "ping",
-        "open",
-        "shut",
+        "expanded",
+        "collapsed",
         "lost",
     ):
         assert cell_len(glyphs[name]) == 1, name

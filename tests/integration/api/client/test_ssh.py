@@ -312,8 +312,8 @@ def test_the_process_ends_at_once_while_ssh_still_hangs(tmp_path: Path) -> None:
         deaf.bind(("127.0.0.1", 0))
         deaf.listen()
         code = (
-            "import asyncio, time\nfrom hbcore.api.client.public import Session\n"
-            f"async def main():\n s = Session('127.0.0.1:{deaf.getsockname()[1]}')\n n = s.news()\n"
+            "import asyncio, time\nfrom hbcore.api.client.public import ClientSession\n"
+            f"async def main():\n s = ClientSession('127.0.0.1:{deaf.getsockname()[1]}')\n n = s.stream_updates()\n"
             " t = asyncio.create_task(anext(n, None))\n await asyncio.sleep(0.7)\n"
             " print(time.monotonic(), flush=True)\n await s.close()\nasyncio.run(main())"
         )

@@ -122,7 +122,7 @@ async def test_a_line_over_the_bound_ends_only_its_own_connection(server: ApiSer
 async def test_a_failing_backend_is_an_error_not_an_end(
     server: ApiServer, path: Path, cluster: FakeBackend, caplog: pytest.LogCaptureFixture
 ) -> None:
-    async def broken(ticket: int, timeout_s: float) -> Any:
+    async def broken(command_id: int, timeout_s: float) -> Any:
         raise RuntimeError("secret detail")
 
     cluster.wait_settled = broken  # type: ignore[method-assign]

@@ -147,8 +147,8 @@ def test_a_file_behind_a_link_stays_there_and_keeps_its_mode(place: Path) -> Non
 KILLED = """
 import os, sys
 from pathlib import Path
-from hbcore.config.load import load
-from hbcore.host.storage.config_versions import Versions
+from hbcore.config.load import load_config
+from hbcore.host.storage.config_versions import VersionStore
 left = int(sys.argv[2])
 def step(event, args):
     global left
@@ -156,11 +156,11 @@ def step(event, args):
         left -= 1
         if left < 0:
             os._exit(137)
-versions = Versions(Path(sys.argv[1]))
-before = versions.present()
+versions = VersionStore(Path(sys.argv[1]))
+before = versions.read_files()
 after = {**before, "haresources": b"new", "hbcore.yaml": b"new", "ha.cf": None, "ldirectord.cf": None}
 sys.addaudithook(step)
-versions.commit(before, after, at=0, by="me", what="change")
+versions.commit(before, after, at=0, by="me", command="change")
 """
 
 

@@ -251,10 +251,10 @@ def refused_by(guard: Guard, before: Callable[[], object] = lambda: None) -> lis
     """How much the kernel refuses in each transaction from now on. `before`: somebody acts just before the first."""
     commit, refusals = guard._commit, list[int]()
 
-    def counted(messages: Sequence[NftMessage], generation: int = 0, rehearse: bool = False) -> list[NftRejection]:
+    def counted(messages: Sequence[NftMessage], generation: int = 0, dry_run: bool = False) -> list[NftRejection]:
         if not refusals:
             before()
-        refused = commit(messages, generation, rehearse)
+        refused = commit(messages, generation, dry_run)
         refusals.append(len(refused))
         return refused
 
@@ -581,12 +581,12 @@ _OTHER = """
 import os, signal, sys
 from hbcore.engine.pulse.leases import RenewalResult
 from hbcore.host.firewall.guard import MS, Gate, Guard
-from tests.support.net.guard_testbed import swap, ticket
+from tests.support.net.guard_testbed import begin_renewal, commit_renewal
 guard = Guard()
-assert guard.install([Gate(ip) for ip in sys.argv[1:]]) == ""
-assert ticket(guard, sys.argv[1:], 60_000 * MS) is RenewalResult.DONE
-assert swap(guard, sys.argv[1:], 60_000 * MS, fresh=True) is RenewalResult.DONE
-assert ticket(guard, sys.argv[1:], 60_000 * MS) is RenewalResult.DONE
+assert guard.install_gates([Gate(ip) for ip in sys.argv[1:]]) == ""
+assert begin_renewal(guard, sys.argv[1:], 60_000 * MS) is RenewalResult.DONE
+assert commit_renewal(guard, sys.argv[1:], 60_000 * MS, fresh=True) is RenewalResult.DONE
+assert begin_renewal(guard, sys.argv[1:], 60_000 * MS) is RenewalResult.DONE
 os.kill(os.getpid(), signal.SIGKILL)
 """
 

@@ -182,10 +182,10 @@ def disturbed(guard: Guard, act: Callable[[], object], times: int = 1) -> None:
     """Somebody acts between the look and the commit, so many times."""
     commit, left = guard._commit, iter(range(times))
 
-    def late(messages: Sequence[NftMessage], generation: int = 0, rehearse: bool = False) -> list[NftRejection]:
+    def late(messages: Sequence[NftMessage], generation: int = 0, dry_run: bool = False) -> list[NftRejection]:
         if next(left, None) is not None:
             act()
-        return commit(messages, generation, rehearse)
+        return commit(messages, generation, dry_run)
 
     guard._commit = late  # type: ignore[method-assign]
 

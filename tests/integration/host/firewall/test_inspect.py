@@ -281,7 +281,7 @@ def test_a_peers_beats_are_answers_to_ours_and_others_are_not() -> None:
 
 
 def test_where_nft_cannot_be_asked_nothing_is_said() -> None:
-    program = "import asyncio; from hbcore.host.firewall.inspect_nftables import ruleset; print(asyncio.run(ruleset()))"
+    program = "import asyncio; from hbcore.host.firewall.inspect_nftables import read_ruleset; print(asyncio.run(read_ruleset()))"
     done = subprocess.run(
         ["/usr/bin/env", "PATH=/nowhere", sys.executable, "-c", program], capture_output=True, text=True, check=True
     )

@@ -58,7 +58,7 @@ def test_a_descriptor_that_somebody_made_non_blocking_gets_all() -> None:
 TALKS = """
 import logging, os, sys, warnings
 from hbcore.host.process import async_writer
-async_writer.patient_stderr(str)
+async_writer.install_async_stderr(str)
 for n in range(3000):
     print("a line of some length, as events have them", n, file=sys.stderr, flush=True)
 logging.getLogger("x").error("by logging")
@@ -123,7 +123,7 @@ def test_all_ways_to_speak_lead_there() -> None:
 def test_a_closed_standard_error_is_nobody_elses_number() -> None:
     """Python has no sys.stderr then, and the first socket would get descriptor 2."""
     code = (
-        "from hbcore.host.process import async_writer; import os; async_writer.patient_stderr(str); "
+        "from hbcore.host.process import async_writer; import os; async_writer.install_async_stderr(str); "
         "print(os.readlink('/proc/self/fd/2'))"
     )
     argv = ["sh", "-c", '"$0" -c "$1" 2>&-', sys.executable, code]

@@ -17,7 +17,7 @@ HOLDER = """
 import os, subprocess, sys
 from pathlib import Path
 from hbcore.host.process import instance_lock
-assert instance_lock.take(Path(sys.argv[2])) == 0
+assert instance_lock.acquire(Path(sys.argv[2])) == 0
 if sys.argv[3] == "spawn":
     os.posix_spawn("/bin/sleep", ["sleep", "60"], {})
 if sys.argv[3] == "script":

@@ -35,12 +35,12 @@ a\x0cb
 FULL = ["/srv/data", "/srv/many small files", "/srv/my files"]
 INSIDE = """
 import asyncio, subprocess, sys
-from hbcore.host.storage.free_space import full
+from hbcore.host.storage.free_space import find_full_filesystems
 place = sys.argv[1]
 subprocess.run(["mount", "-t", "tmpfs", "-o", "size=20m", "tmpfs", place], check=True)
-print(place in asyncio.run(full()))
+print(place in asyncio.run(find_full_filesystems()))
 subprocess.run(["sh", "-c", f"cat /dev/zero > '{place}/backup'"], stderr=subprocess.DEVNULL)
-print(place in asyncio.run(full()))
+print(place in asyncio.run(find_full_filesystems()))
 """
 
 

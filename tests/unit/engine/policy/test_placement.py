@@ -64,7 +64,7 @@ def test_each_thing_that_keeps_a_group_from_this_node_is_named_alone(code: str) 
         ({"mode": NodeMode.STANDBY}, ["peer-standby"]),
         ({"mode": NodeMode.LEAVING}, ["peer-not-ready"]),
         ({"digest": 7}, ["config-differs"]),
-        ({"control": Connectivity.FAILED}, ["peer-isolated"]),
+        ({"connectivity": Connectivity.FAILED}, ["peer-isolated"]),
         ({"ready": False}, ["peer-not-ready"]),
         ({"ready": False, "mode": NodeMode.STANDBY}, ["peer-standby"]),
         ({"failed": True, "state": GroupRunState.FAILED}, ["start-failed-peer"]),
@@ -75,7 +75,9 @@ def test_each_thing_that_keeps_a_group_from_the_other_node_is_named_alone(
     heard: dict[str, Any], codes: list[str]
 ) -> None:
     lone = SingleNode()
-    given = lone.heartbeat(**{name: heard[name] for name in heard if name in ("mode", "two_way", "digest", "control")})
+    given = lone.heartbeat(
+        **{name: heard[name] for name in heard if name in ("mode", "two_way", "digest", "connectivity")}
+    )
     words = given.heartbeat.report
     told = {name: heard[name] for name in heard if name in ("ready", "failed", "state")}
     groups = heard.get("groups", tuple(replace(word, **told) for word in words.groups))

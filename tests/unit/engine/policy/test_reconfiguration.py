@@ -154,7 +154,7 @@ def test_nodes_that_do_not_agree_who_has_a_database_keep_their_list() -> None:
     state = play.node(1).engine.state  # type: ignore[union-attr]
     four = replace(heavy, nodes=(*heavy.nodes, "node4"))
     assert check_membership_change(state, four.voters, four.digest(), state.pulse.drained_ns) == ("", "")
-    state.groups["mysqld0"].ballot.vote = "node2"
+    state.groups["mysqld0"].election.vote = "node2"
     assert check_membership_change(state, four.voters, four.digest(), state.pulse.drained_ns) == (
         "successor-votes",
         "mysqld0",
