@@ -1,7 +1,7 @@
-"""The interface between the control server and a cluster engine. hbctl and every window use it.
+"""The interface between the API server and the cluster software, implemented for hbcored and for Pacemaker.
 
-Owns that interface. The server has checked the role of who asks before it calls (methods.METHODS). Invariant: what an
-engine cannot do is missing in its `abilities`, and no window offers it. Must not know any engine.
+The server checks the caller's role against `methods.METHODS` before it calls the backend. A backend leaves the features
+that it does not support out of its `capabilities`, so that clients do not offer them.
 """
 
 from __future__ import annotations
@@ -31,37 +31,59 @@ from hbcore.api.schema import (
 
 
 class ClusterBackend(Protocol):
-    """A refusal is an answer with a code and a sentence, or a ControlError; any other exception is a fault. Only
-    `status` and `events` are answered at once, from what is known; what has to ask or wait is async.
+    """The cluster software behind the API server.
+
+    A backend refuses a request by returning a result with a refusal message, or by raising `ControlError`. Any other
+    exception is an internal error. `get_status` and `get_events` return at once, from memory; methods that may have to
+    wait are coroutines.
     """
 
     @property
     def capabilities(self) -> BackendCapabilities:
-        """Verbs, edits and answers that are not named here have no key in the window."""
+        """The supported actions, edits and queries. The TUI has no key binding for any others."""
 
-    def get_status(self) -> ClusterStatus: ...
+    def get_status(self) -> ClusterStatus:
+        """Return the current status."""
 
     def get_events(self, since: float | None, limit: int, *, local_only: bool) -> list[ClusterEvent]:
-        """`own`: only those of this node."""
+        """Return the newest events, oldest first.
+
+        Args:
+            since: The earliest Unix time to include, or None for all retained events.
+            limit: The maximum number of events.
+            local_only: Include only events that occurred on this node.
+        """
 
     async def get_output(self, params: OutputParams, *, local_only: bool) -> list[OperationOutput]:
-        """`own`: only what ran on this node."""
+        """Return the output of a resource's latest operations; with `local_only`, only on this node."""
 
     async def get_directors(self, *, local_only: bool) -> list[LvsDirector]:
-        """The load balancers; `own`: only on this node."""
+        """Return the load balancers of all reachable nodes; with `local_only`, only of this node."""
 
     async def get_history(self, params: HistoryParams) -> HistorySegment | msgspec.Raw:
-        """What was written down around a moment. An engine without it has no "past" in its `abilities`."""
+        """Return the history segment for a point in time, possibly already encoded.
 
-    async def list_agents(self, params: AgentsParams) -> list[str]: ...
+        A backend without history leaves "past" out of `capabilities.answers`.
+        """
 
-    async def describe_agent(self, name: str) -> AgentDetails: ...
+    async def list_agents(self, params: AgentsParams) -> list[str]:
+        """Return the names of the installed agents that match `params`."""
 
-    async def plan_action(self, action: Action) -> ActionPlan: ...
+    async def describe_agent(self, name: str) -> AgentDetails:
+        """Return an agent's metadata. `name` is as in `AgentParams`."""
 
-    async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse: ...
+    async def plan_action(self, action: Action) -> ActionPlan:
+        """Return what an action would do, without executing it."""
 
-    async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult: ...
+    async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
+        """Start or refuse an action on behalf of `actor`, without waiting for its outcome."""
+
+    async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
+        """Wait up to `timeout_s` for the action whose `ActionResponse.ticket` is `command_id`."""
 
     async def handle_config_request(self, method: str, params: ApiStruct) -> Any:
-        """One of methods.FILES; what its row in the table says, or that as msgspec.Raw."""
+        """Handle one of `methods.CONFIG_METHODS`.
+
+        Returns:
+            The result type that `methods.METHODS` specifies, or its encoded form as `msgspec.Raw`.
+        """

@@ -13,12 +13,12 @@ from hbcore.messages.coded_text import coded, localize
 
 
 def make_message(code: str, **args: object) -> Message:
-    """`args`: what stands in the braces of the sentence of `code` (hbcore.messages)."""
+    """Build the message `code` from `hbcore.messages`, with `args` as the values of its placeholders."""
     return Message(code=code, text=coded(code, **args))
 
 
 class ControlError(Exception):
-    """`code` is stable, for programs; str() is for people.
+    """An API failure or refusal, with a stable `code` for programs and a message for users.
 
     The message is made from `code` and `args`, unless `text` is given. That must be sanitized already, and is
     translated if it is a `CodedText`.
@@ -45,7 +45,11 @@ class ControlError(Exception):
 
 
 def check_helper_reply(reply: bytes) -> msgspec.Raw:
-    """JSON in which a program of ours answers. Raises the ControlError that it has in its place: {"error": Said}."""
+    """Return a helper process's JSON reply unchanged, unless it reports an error.
+
+    Raises:
+        ControlError: The reply has the form {"error": Message}.
+    """
     if reply.startswith(b'{"error":'):
         message = msgspec.json.decode(reply, type=dict[str, Message])["error"]
         raise ControlError(message.code, message.coded)

@@ -1,8 +1,7 @@
-"""The control API as JSON Schema: `python -m hbcore.api.json_schema [FILE]` prints it, or writes FILE
-(docs/reference/api.json).
+"""Export the control API as JSON Schema, and detect incompatible changes.
 
-Owns what counts as an incompatible change. Invariant: FILE is not overwritten by a schema that breaks its readers while
-the API's MAJOR stays the same. Must not know sockets.
+`python -m hbcore.api.json_schema [FILE]` prints the schema or writes it to FILE, normally docs/reference/api.json. It
+refuses to overwrite FILE with an incompatible schema unless the API's major version has changed.
 """
 
 from __future__ import annotations
@@ -23,6 +22,7 @@ _ANNOTATION_KEYS = ("description", "title", "default")
 
 
 def export_schema() -> dict[str, Any]:
+    """Return the API's methods, notifications and types as a JSON-serializable document."""
     method_types = [t for m in METHODS.values() for t in (m.params, m.result)]
     schemas, types = msgspec.json.schema_components(
         [*method_types, *NOTIFICATIONS.values(), ServerHello, RpcError], ref_template=REF_TEMPLATE
@@ -47,7 +47,10 @@ def export_schema() -> dict[str, Any]:
 
 
 def find_breaking_changes(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
-    """Reasons why a program written for the schema `old` would fail with `new`; none where MAJOR was raised."""
+    """List the changes in the schema `new` that would break a client written for `old`.
+
+    The list is empty if the major versions differ, because a new major version may break clients.
+    """
     if old["api"].partition(".")[0] != new["api"].partition(".")[0]:
         return []
     return list(_iter_breaking_changes(old, new))
@@ -84,7 +87,7 @@ def _iter_breaking_changes(old: dict[str, Any], new: dict[str, Any]) -> Iterator
 
 
 def _normalize_schema(schema: Any) -> Any:
-    """`shape` without its prose; the order of alternatives and of enum values does not matter."""
+    """Return `schema` without annotations and with its lists sorted, for comparison."""
     if isinstance(schema, dict):
         return {key: _normalize_schema(value) for key, value in schema.items() if key not in _ANNOTATION_KEYS}
     if isinstance(schema, list):
@@ -93,7 +96,7 @@ def _normalize_schema(schema: Any) -> Any:
 
 
 def _find_referenced_types(schemas: list[Any], types: dict[str, Any]) -> set[str]:
-    """Names of the types that `shapes` lead to."""
+    """Return the names of the types that `schemas` refer to, directly or indirectly."""
     names: set[str] = set()
     pending: list[Any] = list(schemas)
     while pending:

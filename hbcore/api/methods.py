@@ -1,8 +1,7 @@
-"""The methods of the control API: what each takes, what it answers, and who may call it.
+"""The methods of the control API, with their parameters, results and required roles.
 
-Owns the one table of roles and shapes that server, client and the exported schema share, and how long a request may be.
-Invariant: a method that is not in the table does not exist, and roles are decided nowhere else.
-Must not know sockets.
+The server, the client and the exported JSON Schema all use `METHODS`. A method that is not in this table does not
+exist, and the role that a request requires is defined only in this module.
 """
 
 from __future__ import annotations
@@ -52,7 +51,14 @@ from hbcore.api.schema import (
 
 
 class MethodSpec(msgspec.Struct, frozen=True):
-    """`least`: the least role that may call it. `files`: about the configuration's files, and slow."""
+    """The signature and access rule of one API method.
+
+    Attributes:
+        params: The type of its parameters.
+        result: The type of its result.
+        min_role: The lowest role that may call it.
+        is_config: It reads or changes the configuration, and may be slow.
+    """
 
     params: type[ApiStruct]
     result: Any
@@ -74,12 +80,12 @@ METHODS: dict[str, MethodSpec] = {
     "plan": MethodSpec(Action, ActionPlan, "viewer"),
     "settled": MethodSpec(SettleParams, SettleResult, "viewer"),
     "act": MethodSpec(Action, ActionResponse, "operator"),
-    # the configuration's files, in which passwords may stand
+    # These require the admin role, because the configuration may contain passwords.
     "survey": MethodSpec(InventoryParams, list[NodeInventory], "admin", is_config=True),
     "written": MethodSpec(GroupConfigParams, GroupConfigInfo, "admin", is_config=True),
     "draft": MethodSpec(DraftParams, DraftResult, "admin", is_config=True),
     "apply": MethodSpec(ApplyParams, ApplyResult, "admin", is_config=True),
-    # the same, asked by other nodes
+    # Nodes call these on each other to replicate the configuration.
     "versions": MethodSpec(EmptyPayload, list[ConfigVersionInfo], "admin", is_config=True),
     "version": MethodSpec(ConfigVersionParams, ConfigVersionInfo, "admin", is_config=True),
     "examine": MethodSpec(ValidateConfigParams, ValidateConfigResult, "admin", is_config=True),
@@ -93,11 +99,11 @@ NOTIFICATIONS: dict[str, type[ApiStruct]] = {"status": ClusterStatus, "event": C
 
 ROLE_RANK: dict[Role, int] = {"viewer": 0, "operator": 1, "admin": 2}
 
-# Bytes of a request with its line end. Only an admin's may carry a whole configuration.
+# The maximum length of a request, including its newline. Only an admin needs to send a whole configuration.
 MAX_REQUEST_BYTES: dict[Role, int] = {"viewer": 16 << 10, "operator": 16 << 10, "admin": 640 << 10}
 
 
-# Orders that belong to a change of the files, by the verb of their Action.
+# Values of `Action.verb` that are part of a configuration change, and therefore require the admin role.
 ADMIN_VERBS = ("group-inherit",)
 
 
@@ -106,5 +112,5 @@ def can_call(role: Role, method: MethodSpec) -> bool:
 
 
 def lower_role(role: Role, requested: Role | None) -> Role:
-    """The lower one of two roles: a client can give up rights, but not gain any."""
+    """Return the lower of two roles: a client can give up privileges, but cannot gain any."""
     return requested if requested is not None and ROLE_RANK[requested] < ROLE_RANK[role] else role

@@ -1,9 +1,8 @@
-"""Removes what is harmful from text that came from outside, once, on both ends of the control socket.
+"""Decode API messages and sanitize their strings, on both ends of the control socket.
 
-Owns `decode` (a JSON line into a message) and `clean` (one string). Invariant: no string that passed has a C0 or C1
-control, DEL, a line or paragraph separator or a bidirectional override in it, and none is longer than MAX_TEXT bytes;
-so no node and no operator can move a cursor, fake a line or fill a screen somewhere else.
-Must not know what the messages mean.
+A sanitized string contains no C0 or C1 control character, DEL, line or paragraph separator or bidirectional override,
+and is at most MAX_TEXT_BYTES long. Text from a node or an operator therefore cannot move the cursor, forge a line or
+flood the screen of another user.
 """
 
 from __future__ import annotations
@@ -17,12 +16,12 @@ import msgspec
 
 T = TypeVar("T")
 
-MAX_TEXT_BYTES = 4096  # bytes of UTF-8: longer than any sentence of ours, short enough for 2,000 resources in a line
+MAX_TEXT_BYTES = 4096  # UTF-8; longer than any built-in message, but 2,000 resources still fit in one line
 
-# U+061C, U+200E-F, U+202A-E, U+2066-9 reorder what a person reads; U+2028-9 break lines; U+FEFF is invisible.
+# U+061C, U+200E-F, U+202A-E and U+2066-9 reorder displayed text; U+2028-9 break lines; U+FEFF is invisible.
 _UNSAFE_CHARS = re.compile("[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]+")
 
-# The same in the bytes of a JSON line. A backslash may hide any of them, so it also means: look closer.
+# The same characters in encoded JSON. A backslash is suspect too, because an escape can encode any of them.
 _SUSPECT_BYTES = re.compile(
     rb"[\\\x00-\x1f\x7f]|\xc2[\x80-\x9f]|\xd8\x9c|\xe2\x80[\x8e\x8f\xa8-\xae]|\xe2\x81[\xa6-\xa9]|\xef\xbb\xbf"
 )
@@ -31,11 +30,11 @@ _SUSPECT_LEAD_BYTES = bytes([*range(0x20), 0x5C, 0x7F, 0xC2, 0xD8, 0xE2, 0xEF])
 
 
 class MalformedMessageError(Exception):
-    """The line is not a message of the type asked for."""
+    """The line is not a valid message of the expected type."""
 
 
 def sanitize_text(text: str, max_bytes: int = MAX_TEXT_BYTES) -> str:
-    """`text` without harmful characters (each run becomes one space), at most `limit` bytes of UTF-8."""
+    """Replace each run of unsafe characters with a space, and truncate to `max_bytes` bytes of UTF-8."""
     text = _UNSAFE_CHARS.sub(" ", text[: max_bytes * 2]).strip(" ") if _UNSAFE_CHARS.search(text) else text
     if len(text) * 4 <= max_bytes:
         return text
@@ -54,13 +53,13 @@ def _sanitize_value(value: Any) -> Any:
 
 
 def is_safe_line(line: bytes) -> bool:
-    """True where no string in `line` can need cleaning: the common case, decided without decoding.
+    """True if no string in the JSON `line` can need sanitizing. This common case is detected without decoding.
 
-    The first bytes of every suspect are looked for by translate(), 20 times as fast as the expression.
+    `bytes.translate` first looks for the lead bytes of suspect sequences, 20 times faster than the regular expression.
     """
     if len(line.translate(None, _SUSPECT_LEAD_BYTES)) != len(line) and _SUSPECT_BYTES.search(line):
         return False
-    # A longer string has a whole block without a quote in it: so most lines need no look at each string.
+    # An overlong string spans a whole block without a quote, so most lines need no check of each string.
     blocks = range(0, len(line) - _BLOCK_BYTES + 1, _BLOCK_BYTES)
     return (
         all(line.find(b'"', offset, offset + _BLOCK_BYTES) >= 0 for offset in blocks)
@@ -74,9 +73,12 @@ def _get_decoder(message_type: Hashable) -> msgspec.json.Decoder[Any]:
 
 
 def decode(line: bytes, message_type: type[T]) -> T:
-    """The message in `line`, cleaned. Raises MalformedError with what is wrong and where in the message.
+    """Decode a JSON line as `message_type` and sanitize its strings.
 
-    What `kind` has no field for costs nothing but its reading, and bytes stay as they are.
+    Unknown fields are skipped without being sanitized, and `bytes` fields are left unchanged.
+
+    Raises:
+        MalformedMessageError: The line is invalid. The error describes the problem and its location in the message.
     """
     try:
         message = cast(T, _get_decoder(cast(Hashable, message_type)).decode(line))
@@ -89,7 +91,11 @@ def decode(line: bytes, message_type: type[T]) -> T:
 
 
 def decode_envelope(line: bytes, message_type: type[T]) -> T:
-    """The outer message, its msgspec.Raw parts untouched; `decode` them before any use."""
+    """Decode the outer message without sanitizing it. Pass its `msgspec.Raw` parts to `decode` before use.
+
+    Raises:
+        MalformedMessageError: The line is invalid.
+    """
     try:
         return cast(T, _get_decoder(cast(Hashable, message_type)).decode(line))
     except (msgspec.MsgspecError, RecursionError, UnicodeError) as error:

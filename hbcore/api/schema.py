@@ -1,14 +1,20 @@
-"""The control API's shapes: what `hbctl --json` prints and what the windows are built from.
+"""The message types of the control API, which `hbctl --json` prints and the TUI displays.
 
-Owns names and types of every message on the control socket, which grow by additions: nothing is renamed.
-Invariant: a client with the same API MAJOR understands every message; unknown fields are ignored.
-Must not know the engine, sockets or screens.
+The protocol is JSON-RPC 2.0 with one message per line. The server's first line is a `ServerHello`. A request looks like
+this:
 
-Wire: JSON-RPC 2.0, one message a line. The server's first line is a `Hello`. Requests: {"jsonrpc": "2.0", "id": 1,
-"method": "status", "params": {}}. After "subscribe" the server sends notifications {"method": "status", "params":
-Status} (at each change and at least once a second) and {"method": "event", "params": Event}.
+    {"jsonrpc": "2.0", "id": 1, "method": "status", "params": {}}
+
+`hbcore.api.methods` lists the methods. After "subscribe", the server also sends two kinds of notification: "status"
+with a `ClusterStatus`, on every change and at least once a second, and "event" with a `ClusterEvent`.
+
+The API changes only by addition, and nothing is renamed. Unknown fields are ignored, so a client understands every
+server with the same major version in `API_VERSION`.
 
 Texts are English. A field such as `text_ref` has the code and arguments of the text beside it; see `TextStruct`.
+
+The class docstrings are exported to docs/reference/api.json, so they use JSON's null, true and false. "Unix time" is in
+seconds, and "the responding node" is the node to which the client is connected.
 """
 
 from __future__ import annotations
@@ -34,7 +40,7 @@ AgentClass = Literal["script", "lsb", "ocf", "systemd"]
 
 
 class ApiStruct(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """Base of all messages: immutable, keyword-only; unknown fields are ignored when read."""
+    """Base of all messages. They are immutable and keyword-only, and decoding ignores unknown fields."""
 
 
 class TextStruct(ApiStruct, frozen=True, kw_only=True):
@@ -68,7 +74,14 @@ class TextStruct(ApiStruct, frozen=True, kw_only=True):
 
 
 class Message(TextStruct, frozen=True, kw_only=True):
-    """A code with its sentence beside it."""
+    """A human-readable message with a code for programs.
+
+    Attributes:
+        code: A stable identifier. Match on this, not on the text.
+        text: The message in English.
+        text_ref: The catalog code and arguments from which a client can translate `text`. Absent for free text. Every
+            field with the suffix "_ref" in this API works the same way.
+    """
 
     code: str
     text: str
@@ -76,7 +89,15 @@ class Message(TextStruct, frozen=True, kw_only=True):
 
 
 class Quorum(ApiStruct, frozen=True, kw_only=True):
-    """`forced`: an operator has forced quorum on the answering node; `quorate` is then true without a majority."""
+    """The quorum state of the responding node.
+
+    Attributes:
+        quorate: The node has quorum. Always true in two-node mode, which does not vote.
+        votes: The number of votes present: the node itself and those with which it has two-way contact.
+        expected: The total number of votes in the cluster.
+        mode: "majority", or "classic" for two-node mode. With Pacemaker, the value of no-quorum-policy.
+        forced: An operator has forced quorum on this node. `quorate` is then true without a majority.
+    """
 
     quorate: bool
     votes: int
@@ -86,12 +107,30 @@ class Quorum(ApiStruct, frozen=True, kw_only=True):
 
 
 class Protection(ApiStruct, frozen=True, kw_only=True):
+    """How well a group, or the whole cluster, is protected against running on two nodes at once.
+
+    Attributes:
+        level: One of the following. A cluster has the level of its least protected group.
+            "full": A lost owner is known to be off before another node takes over.
+            "address": A majority decides, and the kernel silences the addresses of a node that has lost it.
+            "classic": Two-node mode presumes that a lost peer is dead, unless a ping or an address probe disagrees.
+            "none": None of these safeguards applies.
+        holes: The protection gaps: failures in which a group could still run twice. They are listed even while the
+            cluster is healthy; see docs/internals/safety.md.
+    """
+
     level: ProtectionLevel
     holes: list[Message]
 
 
 class Alarm(TextStruct, frozen=True, kw_only=True):
-    """Something a person must know now. `since` unix seconds; `about`: node, group or link name."""
+    """A current problem that needs an operator's attention. It is identified by `code` and `about`.
+
+    Attributes:
+        code: A stable identifier of the kind of problem.
+        since: Unix time at which the problem began.
+        about: The name of the affected node, group, link or other object; "" if there is none.
+    """
 
     code: str
     text: str
@@ -102,7 +141,32 @@ class Alarm(TextStruct, frozen=True, kw_only=True):
 
 
 class NodeStatus(ApiStruct, frozen=True, kw_only=True):
-    """`heard`: how the answering node hears it: "self" | "two-way" | "one-way" | "lost" | "left" | "never"."""
+    """A cluster node, as seen by the responding node.
+
+    Attributes:
+        state: "joining" if the node has not been heard yet or has not finished joining. "unclean" if resources may be
+            running there unmanaged. "maintenance" and "fencing" occur only with Pacemaker.
+        heard: The responding node's heartbeat contact with this node.
+            "self": It is the responding node.
+            "two-way": Each receives the other's heartbeats.
+            "one-way": Its heartbeats arrive, but do not acknowledge the responding node's.
+            "lost": It has been silent for the deadtime.
+            "left": It announced a clean shutdown.
+            "never": It has not been heard since startup, and initdead has not passed.
+        incarnation: Identifies one run of hbcored on the node. It increases with every start, but not with a hot
+            restart. 0 if unknown.
+        version: The node's hbcore release; "" if unknown.
+        why: Explanations of `state`, such as who put the node in standby.
+        failures: On the responding node, the sum of its resources' fail counts. On a peer, the number of groups that it
+            reports as failed. With Pacemaker, the number of resources that have failed there.
+        control: The worst result of the node's connectivity checks: "ok", "no" (failed), "suspended" (ignored, because
+            it fails on both nodes) or "none" (no check, or no result).
+        unreachable: Why the responding node cannot fetch this node's events and resource output; otherwise null.
+        definition: A digest of the configuration that the node has loaded. It is equal on nodes that agree.
+        alarms: A peer's alarms, as summarized in its heartbeats. The responding node's own are in
+            `ClusterStatus.alarms`.
+        unverified: The node's periodic checks that have no current result.
+    """
 
     name: str
     state: NodeState
@@ -111,15 +175,28 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
     version: str = ""
     why: list[Message] = []
     failures: int = 0
-    control: str = "none"  # ok | no | suspended | none : can that node reach its reference address
-    unreachable: Message | None = None  # why its events and output are not to be had here
-    definition: str = ""  # of what it runs by; equal where the nodes agree
-    alarms: list[Alarm] = []  # of another node, as summarized in its heartbeats; see Status.all_alarms
-    unverified: list[Message] = []  # its periodic checks that have no current result
+    control: str = "none"
+    unreachable: Message | None = None
+    definition: str = ""
+    alarms: list[Alarm] = []
+    unverified: list[Message] = []
 
 
 class LinkStatus(TextStruct, frozen=True, kw_only=True):
-    """As seen by the answering node. `age_ms`: since the last beat on it."""
+    """One heartbeat link to one peer, as seen by the responding node.
+
+    Attributes:
+        name: The name of the link. It is unique only together with `peer`.
+        peer: The node at the other end.
+        state: "up", "late" (no heartbeat for the warntime), "one-way" (heartbeats arrive, but the peer does not
+            acknowledge this node's) or "down" (no heartbeat for the deadtime).
+        rtt_ms: The round-trip time; null unless the link works in both directions.
+        reason: Why the link is not up, or its current error; null if there is nothing to report.
+        media: The link type, as in ha.cf: "ucast", "mcast", "bcast", "ucast6", "mcast6" or "serial". With Pacemaker,
+            "knet".
+        age_ms: The time since the last heartbeat arrived on the link; null if unknown.
+        late: The number of late or lost heartbeats in the last 5 minutes.
+    """
 
     TEXT_FIELD: ClassVar[str] = "reason"
 
@@ -131,12 +208,17 @@ class LinkStatus(TextStruct, frozen=True, kw_only=True):
     reason_ref: MessageRef | UnsetType = UNSET
     media: str = ""
     age_ms: float | None = None
-    late: int = 0  # late or lost beats in the last 5 minutes
+    late: int = 0
 
 
 class FenceDeviceStatus(TextStruct, frozen=True, kw_only=True):
-    """A device that switches a node off, as this node finds it. `asked`: when it last was, unix seconds; `error`: why
-    it did not answer.
+    """A fence device, with the result of the responding node's latest check of it.
+
+    Attributes:
+        node: The node that the device fences.
+        agent: The name of the fence agent.
+        asked: Unix time of the latest check; null if there has been none.
+        error: Why that check failed; "" if it did not.
     """
 
     TEXT_FIELD: ClassVar[str] = "error"
@@ -149,7 +231,13 @@ class FenceDeviceStatus(TextStruct, frozen=True, kw_only=True):
 
 
 class PingNodeStatus(ApiStruct, frozen=True, kw_only=True):
-    """A ping node. Where a node does not reach it, that node takes nothing over."""
+    """A ping node, as seen by the responding node. A node that cannot reach it does not take over.
+
+    Attributes:
+        state: "down" if there has been no reply for the time set by deadping.
+        rtt_ms: The round-trip time; null while the ping node is down.
+        age_ms: The time since the last reply; null if there has been none.
+    """
 
     name: str
     state: Literal["up", "down"]
@@ -158,21 +246,41 @@ class PingNodeStatus(ApiStruct, frozen=True, kw_only=True):
 
 
 class ResourceStatus(TextStruct, frozen=True, kw_only=True):
+    """One resource of a group.
+
+    Attributes:
+        name: The name of the resource. An instance of a Pacemaker clone is called NAME@NODE.
+        agent: The agent that manages it, with its class, or "address" for a service address.
+        state: "started", "starting", "stopped", "stopping", "failed" or "unknown"; with Pacemaker also "blocked". For a
+            resource on a peer, hbcored reports the state of its group.
+        node: The node on which it runs; null if there is none.
+        failcount: Its failures on the responding node since they were last cleared. With Pacemaker, its fail count on
+            `node`, or on all nodes if it is not running.
+        detail: A short description, such as "192.168.100.100/24 eth0:0" or the path of the script. May be empty.
+        since: Unix time of the last state change; null if unknown.
+        why: Explanations of `state`. Only Pacemaker explains individual resources.
+    """
+
     TEXT_FIELD: ClassVar[str] = "detail"
 
     name: str
     agent: str
-    state: str  # started | starting | stopped | stopping | failed | unknown
+    state: str
     node: str | None
     failcount: int
-    detail: str = ""  # e.g. "192.168.100.100/24 eth0:0" or the script's path
+    detail: str = ""
     detail_ref: MessageRef | UnsetType = UNSET
-    since: float | None = None  # unix seconds of the last state change
+    since: float | None = None
     why: list[Message] = []
 
 
 class CloneInstance(ApiStruct, frozen=True, kw_only=True):
-    """One of the nodes on which a clone runs. `role`: promoted | unpromoted | "". `state`: as Resource.state."""
+    """One instance of a Pacemaker clone or bundle.
+
+    Attributes:
+        role: "promoted" or "unpromoted"; "" if the clone is not promotable.
+        state: As in `ResourceStatus.state`.
+    """
 
     node: str
     role: str = ""
@@ -180,9 +288,33 @@ class CloneInstance(ApiStruct, frozen=True, kw_only=True):
 
 
 class GroupStatus(ApiStruct, frozen=True, kw_only=True):
-    """`title`: what people call it, "" where it has only the name of its first resource. `kind`: with Pacemaker
-    group | resource | clone | promotable | bundle | fencing (a device that switches nodes off), else "". `node`: None
-    also where it runs on several nodes, which `placements` lists then.
+    """A resource group: resources that run on the same node and start in order.
+
+    With Pacemaker, every top-level resource is presented as a group.
+
+    Attributes:
+        name: The identifier used in requests. With hbcored, it comes from the group's first resource.
+        title: The name to display; "" if none is configured.
+        state: The actual state. "blocked" means that the cluster cannot proceed with the group, usually because a
+            resource failed to stop. "unknown" means that it has not been probed yet, or may be running on a lost node.
+        node: The node on which it runs or may be running. Null if there is none, or if there are several; `placements`
+            then lists them.
+        prefer: The nodes on which it should run, most preferred first.
+        why: Explanations of its state and placement, such as why it cannot start.
+        resources: Its resources, in start order.
+        weight: "heavy" for an exclusive group, which must never run on two nodes at once. "light" for a non-exclusive
+            group, which tolerates a short overlap.
+        weight_why: Why the group is classified that way.
+        epoch: A counter that increases whenever ownership of the group changes.
+        since: Unix time of the last state change; null if unknown.
+        wanted: The target state. It is "stopped" if an operator has stopped the group.
+        failback: "auto" if the group returns to its preferred node automatically, otherwise "manual". With Pacemaker,
+            "".
+        kind: With Pacemaker, "group", "resource", "clone", "promotable", "bundle" or "fencing" (a fence device). With
+            hbcored, "".
+        placements: The active instances of a clone or bundle; otherwise empty.
+        takeover: "manual" if, by configuration, the group waits for an operator when its node is lost.
+        failover_blocker: Why the group could not fail over now. Null if it could, or if it is not started.
     """
 
     name: str
@@ -201,38 +333,54 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     failback: str = "auto"
     kind: str = ""
     placements: list[CloneInstance] = []
-    takeover: Literal["auto", "manual"] = "auto"  # "manual": if its node is lost, it waits for an operator
-    failover_blocker: Message | None = None  # why it could not fail over now; only set while it is started
+    takeover: Literal["auto", "manual"] = "auto"
+    failover_blocker: Message | None = None
 
     @property
     def display_name(self) -> str:
-        """How people know it."""
+        """The group's title, or its name if it has none."""
         return self.title or self.name
 
     @property
     def is_down(self) -> bool:
-        """It should run, and does not; one that is on its way, or of which nobody knows, is not down."""
+        """True if the group should run but does not. A group in transition or in an unknown state is not down."""
         return self.wanted == "started" and self.state in ("stopped", "failed", "blocked")
 
     @property
     def nodes(self) -> list[str]:
-        """Where it runs."""
+        """The nodes on which the group runs."""
         return list(dict.fromkeys(instance.node for instance in self.placements)) or ([self.node] if self.node else [])
 
 
 class LocationOverride(ApiStruct, frozen=True, kw_only=True):
+    """An operator's override of where a group runs.
+
+    Attributes:
+        kind: "pin" keeps the group on `node`. "ban" keeps it off `node`, and occurs only with Pacemaker.
+        by: The user who set it; "" if unknown.
+        at: When it was set, in ISO 8601 format and UTC; "" if unknown.
+        expires: When it expires, in ISO 8601 format; null if it lasts until it is cleared.
+        reason: The operator's comment, if any.
+    """
+
     group: str
     node: str
     kind: Literal["pin", "ban"]
-    by: str  # "" where it is not known, as is `at`
-    at: str  # ISO 8601, UTC
+    by: str
+    at: str
     expires: str | None
     reason: str | None
 
 
 class StateOverride(ApiStruct, frozen=True, kw_only=True):
-    """What an operator ordered, and what holds until somebody takes it back: beside `rules` a node in "standby" or a
-    group that is "stopped". `at`: as in Rule.
+    """An operator's override of the state of a node or group. It lasts until it is reverted.
+
+    Attributes:
+        kind: "standby" for a node, or "stopped" for a group.
+        subject: The name of the node or group.
+        by: The user who set it; "" if unknown.
+        at: When it was set, in ISO 8601 format and UTC; "" if unknown.
+        reason: The operator's comment, if any.
     """
 
     kind: str
@@ -243,7 +391,15 @@ class StateOverride(ApiStruct, frozen=True, kw_only=True):
 
 
 class Acknowledgment(ApiStruct, frozen=True, kw_only=True):
-    """Somebody has seen the alarm of this `code` and `about`. `at`: unix seconds. It ends with the alarm."""
+    """A record that an operator has seen an alarm. It does not apply if the alarm clears and returns.
+
+    Attributes:
+        code: The `code` of the alarm.
+        about: The `about` of the alarm.
+        by: The user who acknowledged it.
+        at: Unix time of the acknowledgment.
+        reason: The operator's comment, if any.
+    """
 
     code: str
     about: str
@@ -253,8 +409,14 @@ class Acknowledgment(ApiStruct, frozen=True, kw_only=True):
 
 
 class EffectiveSetting(ApiStruct, frozen=True, kw_only=True):
-    """A timing or policy value: whose choice it is; where the files left it out, the profile it comes from and
-    heartbeat's own default.
+    """The value in effect of a timing or policy option, and where it comes from.
+
+    Attributes:
+        option: The name of the option, such as "deadtime".
+        value: The value formatted for display, such as "500 ms".
+        source: "file" if the configuration sets it, or "ours" if hbcore's default applies.
+        heartbeats: If the default applies, the default of Linux-HA heartbeat, for comparison; otherwise null.
+        profile: If the default applies, the profile that provides it; otherwise null.
     """
 
     option: str
@@ -265,7 +427,31 @@ class EffectiveSetting(ApiStruct, frozen=True, kw_only=True):
 
 
 class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
-    """One immutable snapshot. `at`: unix seconds when the node made it; the reader shows its age."""
+    """A snapshot of the cluster, as seen by one node.
+
+    Attributes:
+        api: The API version, as MAJOR.MINOR.
+        cluster: The name of the cluster.
+        node: The responding node, which took the snapshot.
+        coordinator: Pacemaker's Designated Controller (DC). Null if there is none, and always with hbcored.
+        generation: A number that changes with the state on which plans depend; see `Action.generation`. It is not
+            comparable between nodes.
+        protection: The protection level of the cluster, with the gaps of all groups.
+        links: The responding node's heartbeat links, with one entry for each link and peer.
+        rules: The pins and bans in effect.
+        at: Unix time of the snapshot, by the responding node's clock.
+        version: The hbcore release, or "Pacemaker" followed by its version.
+        pings: The targets of the responding node's connectivity checks.
+        standing: The overrides that keep nodes in standby or groups stopped.
+        alarms: The responding node's own alarms. Those of its peers are in `NodeStatus.alarms`.
+        acknowledged: Acknowledgments of alarms.
+        values: The timing and policy settings in effect.
+        power: The fence devices that the responding node checks. With Pacemaker, fence devices are in `groups`.
+        counters: The number of datagrams received on the heartbeat links, by class, such as "accepted" or
+            "bad-signature".
+        pending: The number of accepted commands that have not finished. With Pacemaker, the number of running resource
+            operations.
+    """
 
     api: str
     cluster: str
@@ -286,22 +472,34 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     acknowledged: list[Acknowledgment] = []
     values: list[EffectiveSetting] = []
     power: list[FenceDeviceStatus] = []
-    counters: dict[str, int] = {}  # datagrams by class
-    pending: int = 0  # commands not settled yet
+    counters: dict[str, int] = {}
+    pending: int = 0
 
     @property
     def all_alarms(self) -> list[Alarm]:
-        """The answering node's own `alarms`, followed by those that the other nodes report."""
+        """The responding node's own `alarms`, followed by those that the other nodes report."""
         return [*self.alarms, *(alarm for node in self.nodes for alarm in node.alarms)]
 
     @property
     def software(self) -> str:
-        """What runs the cluster, with its version."""
+        """The name and version of the cluster software."""
         return self.version if " " in self.version else f"hbcore {self.version}".strip()
 
 
 class ActorInfo(ApiStruct, frozen=True, kw_only=True):
-    """Who asked. uid and login uid are what the kernel says; the rest is what the tool says of itself."""
+    """The user and program that issued a command.
+
+    With hbcored, `uid`, `login` and `name` are derived from the kernel's credentials. The other fields are supplied by
+    the client and are not verified.
+
+    Attributes:
+        uid: The user ID of the client process; null if unknown.
+        login: Its login user ID, which sudo does not change; null if unknown.
+        name: The user name of `login`, or of `uid` if there is no login user ID; "" if unknown.
+        ssh: The origin of the client's SSH session, from SSH_CONNECTION; "" if there is none.
+        tool: The name of the client program, such as "hbctl".
+        reason: The operator's comment on the command.
+    """
 
     uid: int | None = None
     login: int | None = None
@@ -312,7 +510,19 @@ class ActorInfo(ApiStruct, frozen=True, kw_only=True):
 
 
 class ClusterEvent(TextStruct, frozen=True, kw_only=True):
-    """`at`, `node` and `id` name it, whoever tells it; `id` grows. `at`: unix seconds. `kind` decides its glyph."""
+    """An entry in the cluster's event log.
+
+    `at`, `node` and `id` together identify an event, whichever node reports it.
+
+    Attributes:
+        id: An increasing sequence number, assigned by `node`.
+        at: Unix time of the event.
+        node: The node on which it occurred.
+        code: A stable identifier of the type of event.
+        kind: A broad category, from which the TUI chooses a symbol.
+        about: The name of the affected node, group, link or other object; "" if there is none.
+        actor: The user whose command caused the event; otherwise null.
+    """
 
     id: int
     at: float
@@ -327,8 +537,10 @@ class ClusterEvent(TextStruct, frozen=True, kw_only=True):
 
 
 class StatusDelta(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):
-    """What is different in a Status since the one before. Of nodes, links and groups only those that changed; the rest
-    is whole, or None where it is as it was.
+    """The changes between two consecutive `ClusterStatus` snapshots in the history.
+
+    `nodes`, `links` and `groups` contain only the entries that changed, each in full. Every other field replaces the
+    field of the same name in the previous status, and is absent or null if that did not change.
     """
 
     nodes: list[NodeStatus] = []
@@ -347,8 +559,16 @@ class StatusDelta(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class HistoryRecord(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):
-    """What a node wrote down at one moment: all of its status, what changed in it, or an event. `booted`: the machine
-    was started since the record before.
+    """One entry in a node's history. It has exactly one of `whole`, `changes` and `event`.
+
+    Values that change constantly, such as counters and the ages of links, are not recorded.
+
+    Attributes:
+        at: Unix time of the entry.
+        whole: A full status.
+        changes: The changes since the previous status.
+        event: An event from any node.
+        booted: The machine has booted since the previous record.
     """
 
     at: float
@@ -359,16 +579,26 @@ class HistoryRecord(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class HistoryParams(ApiStruct, frozen=True, kw_only=True):
-    """What `node` wrote down around `at`, in unix seconds; "": the node that is asked."""
+    """Parameters of "past", which returns one segment of a node's history.
+
+    Attributes:
+        at: The Unix time that the segment should cover. If none does, the nearest segment is returned.
+        node: The node whose history to read; "" for the responding node.
+    """
 
     at: float
     node: str = ""
 
 
 class HistorySegment(ApiStruct, frozen=True, kw_only=True):
-    """Records in their order, the first of which is whole, unless there are none. `until`: when the next part begins,
-    in unix seconds; None: this is the newest. `before`: when the former part began; None: this is the oldest. `now`: by
-    that node's clock.
+    """A contiguous part of one node's history.
+
+    Attributes:
+        node: The node that recorded it.
+        records: The records in the order written. The first, if there is any, has a full status.
+        until: Unix time at which the next segment begins; null if this is the newest.
+        before: Unix time at which the previous segment begins; null if this is the oldest.
+        now: The current Unix time by the clock of `node`.
     """
 
     node: str
@@ -379,7 +609,21 @@ class HistorySegment(ApiStruct, frozen=True, kw_only=True):
 
 
 class PlannedEffect(ApiStruct, frozen=True, kw_only=True):
-    """One line of a plan. `outage_ms` None: not known yet."""
+    """One expected consequence of an action or a configuration change.
+
+    Attributes:
+        kind: What happens to `subject`.
+            "stop", "start", "move": It stops, starts or moves to another node.
+            "keep": It stays where it is.
+            "rule": An override is set or removed, or failures are cleared.
+            "mode": Its mode changes, as when a node enters standby or is fenced.
+            "blocked": It should start or move, but cannot.
+        subject: The name of a group, resource or node.
+        node: The node on which it happens; for a move, the source.
+        to: The destination of a move. Pacemaker also uses it for the node of a "rule" and the operation of a "mode".
+        outage_ms: The estimated downtime; null if there is no estimate.
+        said: An explanation, such as why the group is blocked.
+    """
 
     kind: Literal["stop", "start", "move", "keep", "rule", "mode", "blocked"]
     subject: str
@@ -390,10 +634,18 @@ class PlannedEffect(ApiStruct, frozen=True, kw_only=True):
 
 
 class ActionPlan(ApiStruct, frozen=True, kw_only=True):
-    """What an action would do, from the state `generation`. `refused` set: it would not be done, and why.
+    """A preview of what an action would do.
 
-    `level` is how it has to be confirmed (1 at once, 2 plan dialog, 3 type the name, 4 type and countdown).
-    `undo` has the hbctl lines that take it back, with " && " between them, "" where there are none.
+    Attributes:
+        action: The `verb` of the action.
+        command: The equivalent command line.
+        generation: The `ClusterStatus.generation` on which the plan is based.
+        effects: The expected consequences.
+        warnings: Risks that the operator should read before confirming.
+        refused: Why the action would be refused; null if it is allowed.
+        level: The confirmation that a client should require: 1 for none, 2 to show the plan and ask, 3 to have the user
+            type a name, 4 to add a countdown to that. 0 if there is nothing to confirm.
+        undo: The hbctl commands that revert the action, joined by " && "; "" if there are none.
     """
 
     action: str
@@ -407,18 +659,33 @@ class ActionPlan(ApiStruct, frozen=True, kw_only=True):
 
 
 class Action(ApiStruct, frozen=True, kw_only=True):
-    """A request to act.
+    """An operator's command. "plan" previews it, and "act" executes it.
 
-    `verb`: standby | online | takeover | group-start | group-stop | group-move | group-clear | cleanup | fence;
-    force-quorum; acknowledge, which says that somebody has seen `alarm` (its code, a space, and what it is about); and
-    group-inherit, by which hbctl lets orders follow a group whose name changes in the files. Two verbs can only be
-    previewed: if-off (a node fails) and shutdown (hbcored stops on this node).
-
-    `resource`: of `group`, for cleanup; for group-inherit the group's former name. `also`: further nodes that are
-    lost at the same time, for if-off.
-
-    `generation`: the plan's, when it came from one; the node refuses a stale one
-    ("state-changed").
+    Attributes:
+        verb: The command. `BackendCapabilities.verbs` lists those available. hbcored has the following.
+            "standby", "online": Put `node` in standby, or take it out of standby.
+            "takeover": Move the groups in `scope` to `node`.
+            "group-start", "group-stop": Start or stop `group`.
+            "group-move": Move `group` to `node` and pin it there.
+            "group-clear": Remove the pin of `group` and clear its failures.
+            "cleanup": Clear the failures of `group`, which contains `resource`.
+            "fence": Fence `node`.
+            "force-quorum": Let the responding node run groups without a majority.
+            "acknowledge": Record that an operator has seen `alarm`.
+            "group-inherit": Transfer overrides to `group` when a configuration change renames it. Requires admin.
+            "if-off": Forecast the failure of `node`. Preview only.
+            "shutdown": Forecast stopping hbcored on the responding node. Preview only.
+        scope: The groups affected by "standby" and "takeover", as in heartbeat's hb_standby and hb_takeover: "all",
+            "local" (those that prefer `node`), "foreign" (those that prefer another node) or "failback" (like "foreign"
+            for "standby", and like "local" for "takeover").
+        reason: The operator's comment, which is recorded with the command.
+        generation: The `generation` of the plan that the user confirmed. If the state has changed since, the action is
+            refused with the code "state-changed". Null skips this check.
+        confirm_off: For "fence": use no fence device, because the operator confirms that the node is already off.
+        tool: The name of the client program. Defaults to the one given in "hello".
+        resource: For "cleanup", a resource of `group`. For "group-inherit", the group's former name.
+        also: For "if-off", further nodes that fail at the same time.
+        alarm: For "acknowledge", the `code` and `about` of the alarm, separated by a space.
     """
 
     verb: str
@@ -435,7 +702,13 @@ class Action(ApiStruct, frozen=True, kw_only=True):
 
 
 class ActionResponse(ApiStruct, frozen=True, kw_only=True):
-    """Answer to "act": accepted (and the plan that runs), or refused. `ticket` is waited for with "settled"."""
+    """The result of "act". An accepted action may not have taken effect yet.
+
+    Attributes:
+        accepted: The action is being executed. If false, `plan.refused` has the reason.
+        plan: The plan that is being executed, or was refused.
+        ticket: The ID to pass to "settled" to wait for the outcome; 0 if there is nothing to wait for.
+    """
 
     accepted: bool
     plan: ActionPlan
@@ -443,7 +716,14 @@ class ActionResponse(ApiStruct, frozen=True, kw_only=True):
 
 
 class SettleResult(ApiStruct, frozen=True, kw_only=True):
-    """Answer to "settled" {ticket, timeout_s}: done is False where it timed out; `said` says what is missing."""
+    """The result of "settled": the outcome of an accepted action.
+
+    Attributes:
+        done: The action has finished, successfully or not. False if the wait timed out.
+        ok: The action had its intended effect.
+        said: What has failed or is still outstanding.
+        elapsed_ms: How long the action took, or has taken so far.
+    """
 
     done: bool
     ok: bool
@@ -452,9 +732,16 @@ class SettleResult(ApiStruct, frozen=True, kw_only=True):
 
 
 class BackendCapabilities(ApiStruct, frozen=True, kw_only=True):
-    """What the engine behind the socket can do. `verbs`: of Action. `edits`: of groups in the files: add, edit, delete.
-    `answers`: what else it can be asked: output, fence-agents. `scopes`: of standby and takeover. `options`: those of
-    `hbctl group add` which the form has as fields.
+    """The features that the cluster software supports. A client should offer only these.
+
+    Attributes:
+        engine: "hbcore" or "pacemaker".
+        verbs: The supported values of `Action.verb`.
+        edits: The supported changes to the configuration of groups: "add", "edit" and "delete".
+        answers: The supported optional queries: the methods "output", "directors" and "past", and "fence-agents" for
+            `AgentsParams.fencing`.
+        scopes: The supported values of `Action.scope`.
+        options: The options of `hbctl group add` that a form should offer as fields.
     """
 
     engine: str
@@ -466,7 +753,18 @@ class BackendCapabilities(ApiStruct, frozen=True, kw_only=True):
 
 
 class ServerHello(ApiStruct, frozen=True, kw_only=True):
-    """First line of the server on socket and stdio."""
+    """The first line that the server sends, on the socket or through `hbctl stdio`, and the result of "hello".
+
+    Attributes:
+        product: Always "hbcore", whichever backend is in use.
+        version: The server's hbcore release.
+        api: The API version, as MAJOR.MINOR. Client and server must have the same major version.
+        role: The client's role. A viewer can read and preview, an operator can also execute actions, and an admin can
+            also read and change the configuration.
+        node: The name of the responding node.
+        cluster: The name of its cluster.
+        abilities: The supported features; null if the server predates this field.
+    """
 
     product: str
     version: str
@@ -474,16 +772,23 @@ class ServerHello(ApiStruct, frozen=True, kw_only=True):
     role: Role
     node: str = ""
     cluster: str = ""
-    abilities: BackendCapabilities | None = None  # None: a daemon that is older than this question
+    abilities: BackendCapabilities | None = None
 
 
 class EmptyPayload(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of a method that takes none, and the answer of one that has nothing to say."""
+    """The parameters of a method that takes none, or the result of one that returns nothing."""
 
 
 class HelloParams(ApiStruct, frozen=True, kw_only=True):
-    """Who speaks. `role` only lowers what the kernel granted; of `ssh` (SSH_CONNECTION) the first word counts.
-    `node`: another node, whose daemon asks; it gets only what this one knows by itself.
+    """Parameters of "hello", with which a client introduces itself.
+
+    Attributes:
+        role: The role to use for the rest of the connection. It can only lower the current role; null keeps it.
+        tool: The name of the client program, which is recorded with its commands.
+        ssh: The client's SSH_CONNECTION. Only its first word, the address, is displayed. Once set, it cannot be
+            changed on the same connection.
+        node: Set only for connections from another cluster node, to the name of that node. The server then returns only
+            its own events, output, directors and history, and sends no "status" notifications.
     """
 
     role: Role | None = None
@@ -493,21 +798,36 @@ class HelloParams(ApiStruct, frozen=True, kw_only=True):
 
 
 class EventsParams(ApiStruct, frozen=True, kw_only=True):
-    """Events at or after `since` (unix seconds; None: all kept), the newest `limit` of them, oldest first."""
+    """Parameters of "events", which returns the newest matching events, oldest first.
+
+    Attributes:
+        since: Return only events at or after this Unix time; null for all retained events.
+        limit: The maximum number of events. The server clamps it to between 1 and 1000.
+    """
 
     since: float | None = None
     limit: int = 100
 
 
 class SettleParams(ApiStruct, frozen=True, kw_only=True):
-    """Wait until the action behind `ticket` (Outcome) is through, at most `timeout_s` seconds."""
+    """Parameters of "settled", which waits until an accepted action has finished.
+
+    Attributes:
+        ticket: The `ticket` of an `ActionResponse` or `ApplyResult`.
+        timeout_s: How long to wait, at most 3600. A timeout does not cancel the action.
+    """
 
     ticket: int
     timeout_s: float = 60.0
 
 
 class OutputParams(ApiStruct, frozen=True, kw_only=True):
-    """Of a resource of `group`; `operation` None: of each."""
+    """Parameters of "output", which returns the output of a resource's latest operations.
+
+    Attributes:
+        resource: The name of a resource in `group`.
+        operation: The operation of interest; null for all.
+    """
 
     group: str
     resource: str
@@ -515,9 +835,17 @@ class OutputParams(ApiStruct, frozen=True, kw_only=True):
 
 
 class OperationOutput(TextStruct, frozen=True, kw_only=True):
-    """The last run of an operation on `node`. `outcome`: ok | failed | running | stopped | unknown; `exit`:
-    the exit code, negative for a signal, None where there was none; `said`: the outcome's sentence. `lines`: the last
-    64 KiB of what it printed; a line too long for one goes on in the next. `at`: unix seconds of its end.
+    """The result and output of the latest run of one resource operation on one node.
+
+    Attributes:
+        outcome: "ok" or "failed"; for a status operation, "running", "stopped", "unknown" or "unproved" (it
+            succeeded, but the script may not implement it).
+        exit: The exit code, or the negated number of the signal that ended the process; null if there was neither.
+        said: A description of the outcome.
+        at: Unix time at which the operation finished.
+        took_ms: Its duration.
+        lines: The last 64 KiB of its output. A very long line is split into several entries.
+        node: The node on which it ran.
     """
 
     TEXT_FIELD: ClassVar[str] = "said"
@@ -536,22 +864,37 @@ class OperationOutput(TextStruct, frozen=True, kw_only=True):
 
 
 class AgentsParams(ApiStruct, frozen=True, kw_only=True):
-    """`kind` None: of each class. `fencing`: only those that switch nodes off, which Pacemaker has."""
+    """Parameters of "agents", which lists the names of the installed agents.
+
+    Attributes:
+        kind: List only agents of this class; null for all classes.
+        fencing: List fence agents instead of resource agents. Only the Pacemaker backend returns any.
+    """
 
     kind: AgentClass | None = None
     fencing: bool = False
 
 
 class AgentParams(ApiStruct, frozen=True, kw_only=True):
-    """`name`: as in haresources: ocf:heartbeat:Filesystem, systemd:apache2, lsb:x, or a plain word. With Pacemaker also
-    stonith:fence_ipmilan.
+    """Parameters of "agent", which describes one agent.
+
+    Attributes:
+        name: The agent as written in haresources: "ocf:heartbeat:Filesystem", "systemd:apache2", "lsb:nginx" or the
+            name of a script. With Pacemaker, also a fence agent such as "stonith:fence_ipmilan".
     """
 
     name: str
 
 
 class AgentParameter(ApiStruct, frozen=True, kw_only=True):
-    """`default` None: it has none."""
+    """One parameter of an agent, from its metadata.
+
+    Attributes:
+        type: The declared type of the value, such as "string", "integer" or "boolean".
+        default: The default value; null if there is none.
+        short: A one-line description.
+        about: The long description.
+    """
 
     name: str
     required: bool
@@ -562,8 +905,15 @@ class AgentParameter(ApiStruct, frozen=True, kw_only=True):
 
 
 class AgentDetails(ApiStruct, frozen=True, kw_only=True):
-    """`kind`: heartbeat | lsb | ocf | systemd, how it is asked. `problem`: why there is nothing more to say; `about`:
-    lines. `parameters`: the required ones first.
+    """The description of an agent.
+
+    Attributes:
+        kind: The calling convention: "heartbeat", "lsb", "ocf" or "systemd"; "stonith" for a Pacemaker fence agent.
+        path: The path of the agent on the responding node; "" if unknown.
+        short: A one-line description.
+        about: The lines of the long description.
+        parameters: Its parameters, required ones first.
+        problem: Why the description is missing or incomplete; otherwise null.
     """
 
     name: str
@@ -576,8 +926,15 @@ class AgentDetails(ApiStruct, frozen=True, kw_only=True):
 
 
 class NodeChange(ApiStruct, frozen=True, kw_only=True):
-    """What changes in the `node` and `ucast` lines of ha.cf, the rest of which is each node's own. `add`, `drop`:
-    names, "" for none. `ucast`: lines of the new node, without their first word. `gone`: addresses whose lines go.
+    """A change of the node list, which each node applies to the `node` and `ucast` lines of its ha.cf.
+
+    ha.cf is not replicated, because the rest of it may differ between nodes.
+
+    Attributes:
+        add: The name of the node to add; "" for none.
+        drop: The name of the node to remove; "" for none. If both are set, the new node replaces the old one.
+        ucast: The `ucast` lines to add for the new node, each as "INTERFACE ADDRESS".
+        gone: The addresses whose `ucast` lines are removed.
     """
 
     add: str = ""
@@ -587,10 +944,18 @@ class NodeChange(ApiStruct, frozen=True, kw_only=True):
 
 
 class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
-    """haresources and hbcore.yaml as somebody left them. `id`: the same on all nodes; "" for files that were edited by
-    hand since the last version. `digest`: of both files. `at`: unix seconds.
-    `what`: the command line. `files`: by name, None where there is none; only in answer to "version". `nodes`: what
-    changes with it in each node's ha.cf.
+    """One version of the replicated configuration files, haresources and hbcore.yaml.
+
+    Attributes:
+        id: Identifies the version on all nodes; "" for files that were edited by hand since the last version.
+        digest: A digest of both files.
+        at: Unix time at which the version was created.
+        by: The user who created it.
+        what: The command line that created it.
+        reason: The operator's comment, if any.
+        files: The contents by file name, in base64; null for a file that does not exist. Empty in the result of
+            "versions".
+        nodes: The change that the version makes to each node's ha.cf; null if there is none.
     """
 
     id: str
@@ -604,18 +969,31 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
 
 
 class ConfigVersionParams(ApiStruct, frozen=True, kw_only=True):
+    """Parameters of "version", which returns the configuration version `id` with its files."""
+
     id: str
 
 
 class ValidateConfigParams(ApiStruct, frozen=True, kw_only=True):
-    """What `hbctl check` would say with these files in the place of the node's own; `files` as in Version."""
+    """Parameters of "examine", which runs `hbctl check` on proposed files without installing them.
+
+    Attributes:
+        files: The files to check in place of the node's own, as in `ConfigVersionInfo.files`.
+        nodes: A proposed change to the node's ha.cf, if any.
+    """
 
     files: dict[str, bytes | None]
     nodes: NodeChange | None = None
 
 
 class ConfigFinding(TextStruct, frozen=True, kw_only=True):
-    """`place`: file, or file:line. `about`: the values in its sentence, as the files have them."""
+    """A problem found in the configuration.
+
+    Attributes:
+        code: A stable identifier of the kind of problem.
+        place: Its location, as FILE or FILE:LINE. With Pacemaker, the name of the group.
+        about: The values that `text` mentions, as written in the configuration.
+    """
 
     severity: Literal["error", "warning", "note"]
     code: str
@@ -626,8 +1004,13 @@ class ConfigFinding(TextStruct, frozen=True, kw_only=True):
 
 
 class ValidateConfigResult(ApiStruct, frozen=True, kw_only=True):
-    """`found`: what the node's own files do not have. `definition`: as Node.definition once this is loaded. `base`:
-    digest of the node's own files.
+    """The result of "examine".
+
+    Attributes:
+        found: The problems that the proposed files would introduce. Existing problems are omitted, unless they would
+            keep the node from starting.
+        definition: The node's `NodeStatus.definition` once it has loaded the files; "" if they cannot be loaded.
+        base: The digest of the node's current files, for `InstallConfigParams.onto`.
     """
 
     found: list[ConfigFinding]
@@ -636,34 +1019,59 @@ class ValidateConfigResult(ApiStruct, frozen=True, kw_only=True):
 
 
 class InstallConfigParams(ApiStruct, frozen=True, kw_only=True):
-    """Replace the files by those of `version`, where their digest is still `onto`."""
+    """Parameters of "take", which installs a configuration version on a node without loading it.
+
+    Attributes:
+        version: The version to install, including its files.
+        onto: The expected digest of the node's current files. If they differ, the request is refused.
+    """
 
     version: ConfigVersionInfo
     onto: str
 
 
 class InstallConfigResult(ApiStruct, frozen=True, kw_only=True):
-    """`refused`: why nothing was replaced."""
+    """The result of "take".
+
+    Attributes:
+        refused: Why the files were not replaced; null on success.
+    """
 
     refused: Message | None = None
 
 
 class InventoryParams(ApiStruct, frozen=True, kw_only=True):
-    """`own`: only of this node."""
+    """Parameters of "survey", which lists the services and disks of each node.
+
+    Attributes:
+        own: Survey only the responding node.
+    """
 
     own: bool = False
 
 
 class ServiceInfo(ApiStruct, frozen=True, kw_only=True):
-    """`word`: as haresources has it. `at_boot`: the machine starts it by itself."""
+    """A service that is installed on a node.
+
+    Attributes:
+        word: The service as it would be written in haresources.
+        at_boot: The service is enabled to start at boot, outside the cluster's control.
+    """
 
     word: str
     at_boot: bool = False
 
 
 class DiskInfo(ApiStruct, frozen=True, kw_only=True):
-    """One with a file system. `path`: the name that it keeps; `device`: as the kernel calls it now. `size`: bytes;
-    `mounted`: where, "" for nowhere.
+    """A block device that has a file system.
+
+    Attributes:
+        path: A path that persists across reboots, if there is one; otherwise the same as `device`.
+        device: The current kernel device path, such as "/dev/sdb1".
+        fs: The type of the file system.
+        label: The label of the file system; "" if it has none.
+        size: The size in bytes.
+        mounted: The mount point; "" if it is not mounted.
     """
 
     path: str
@@ -675,7 +1083,7 @@ class DiskInfo(ApiStruct, frozen=True, kw_only=True):
 
 
 class NodeInventory(ApiStruct, frozen=True, kw_only=True):
-    """The services and disks that a node offers for groups."""
+    """The services and disks on one node that could be added to a group."""
 
     node: str
     services: list[ServiceInfo]
@@ -683,9 +1091,17 @@ class NodeInventory(ApiStruct, frozen=True, kw_only=True):
 
 
 class LvsServer(TextStruct, frozen=True, kw_only=True):
-    """A real server. `place`: its address and port, `name` as the file has it. `weight`: by the file. `state`: fallback
-    means that it is one, and gets the connections now. `since`: unix seconds; `said`: its last answer in words.
-    `connections`: that are active, None on a node that does not balance.
+    """A real server of a virtual service.
+
+    Attributes:
+        place: Its address and port.
+        name: Its host name, if the configuration uses one.
+        weight: Its configured weight.
+        state: "up" or "down" according to its health check, or "unknown" before the first result. "drained" if it is up
+            but receives no new connections. "fallback" for the fallback server, which is listed only while in use.
+        since: Unix time at which its health last changed; null if unknown.
+        said: A description of the latest health check result.
+        connections: The number of active connections; null on a node that is not balancing the service.
     """
 
     TEXT_FIELD: ClassVar[str] = "said"
@@ -701,8 +1117,14 @@ class LvsServer(TextStruct, frozen=True, kw_only=True):
 
 
 class LvsService(ApiStruct, frozen=True, kw_only=True):
-    """A virtual service: `place` is its address and port, or `mark NUMBER`; `name` the same as the file has it, where
-    that is another. `title`: its servicename there.
+    """A virtual service of a load balancer.
+
+    Attributes:
+        place: Its address and port, or "mark NUMBER" for a firewall mark.
+        name: The same with the host name that the configuration uses; "" if that equals `place`.
+        title: Its `servicename` in the configuration, if any.
+        scheduler: The IPVS scheduler, such as "rr" or "wlc".
+        servers: Its real servers.
     """
 
     place: str
@@ -713,8 +1135,14 @@ class LvsService(ApiStruct, frozen=True, kw_only=True):
 
 
 class LvsDirector(ApiStruct, frozen=True, kw_only=True):
-    """A load balancer as `node` has it. `file`: what it works by. `serving`: its kernel balances now. `troubles`: what
-    keeps it from that, or from reading its file. `current`: it has applied the file as it is now.
+    """The state of one load balancer on one node.
+
+    Attributes:
+        file: The path of its configuration file, in ldirectord.cf format.
+        serving: The node's kernel is balancing connections for it now.
+        services: Its virtual services.
+        troubles: Errors that keep it from balancing or from reading its file.
+        current: The current contents of the file have been applied.
     """
 
     node: str = ""
@@ -726,16 +1154,26 @@ class LvsDirector(ApiStruct, frozen=True, kw_only=True):
 
 
 class DirectorsParams(ApiStruct, frozen=True, kw_only=True):
-    """The load balancers of all nodes that answer."""
+    """Parameters of "directors", which returns the load balancers of all reachable nodes."""
 
 
 class GroupConfigParams(ApiStruct, frozen=True, kw_only=True):
+    """Parameters of "written", which returns the configuration of `group`."""
+
     group: str
 
 
 class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
-    """A group as the files have it. `resources`: its words in haresources, the first one names it. `note`: the comment
-    above it. `title`: as Group.title. `relations`: what its rules say, by the option of `hbctl group` that sets them.
+    """The configuration of one group.
+
+    Attributes:
+        home: Its preferred node. With Pacemaker, any number of nodes, separated by spaces.
+        resources: Its resources as written in haresources. With hbcored, the first one gives the group its name.
+        note: The comment above it in haresources. With Pacemaker, its description.
+        weight: As in `GroupStatus.weight`, or "auto" if that is derived from the resources.
+        title: As in `GroupStatus.title`.
+        relations: With Pacemaker, its constraints. Each key is the option of `hbctl group` that sets one, such as
+            "starts-after", and each value is a list of names separated by spaces.
     """
 
     home: str
@@ -747,18 +1185,29 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
 
 
 class DraftParams(ApiStruct, frozen=True, kw_only=True):
-    """A change of the files on all nodes. `words`: those behind `hbctl group`, e.g. ["add", "192.168.100.100"]; or
-    `lvs` and those behind it, e.g. ["lvs", "drain", "192.168.100.3"].
+    """Parameters of "draft", which previews a cluster-wide configuration change.
+
+    Attributes:
+        words: The arguments that follow `hbctl group`, such as ["add", "192.168.100.100"]. For a load balancer, "lvs"
+            and the arguments that follow it, such as ["lvs", "drain", "192.168.100.3"].
     """
 
     words: list[str]
 
 
 class DraftResult(ApiStruct, frozen=True, kw_only=True):
-    """What a change would do. `files`: by name, the difference as diff -u has it. `found`: by node. `stops`: groups
-    that are stopped first. `later`: groups that go on as they are until their next start. `down`: nodes that take it on
-    their return. `base`: of the files that it is made from. `refused`: why there is no such change. `effects`: what
-    Pacemaker's scheduler makes of it.
+    """A preview of what a configuration change would do.
+
+    Attributes:
+        command: The equivalent command line.
+        files: The lines of a unified diff, by file name.
+        found: The problems that validation found, by node.
+        stops: The groups that are stopped before the change is made.
+        later: The groups that keep their old definition until their next start.
+        down: The nodes that are down and will receive the change when they return.
+        base: A digest of what the preview is based on, for `ApplyParams.base`.
+        refused: Why the change cannot be made; otherwise null.
+        effects: With Pacemaker, the actions that its scheduler would take.
     """
 
     command: str
@@ -773,7 +1222,15 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
 
 
 class ApplyParams(ApiStruct, frozen=True, kw_only=True):
-    """`base`: of the Drafted that a person saw. `by`: the server knows who asks."""
+    """Parameters of "apply", which makes a configuration change that was previewed with "draft".
+
+    Attributes:
+        words: As in `DraftParams.words`.
+        base: The `DraftResult.base` of the preview that the user confirmed. If it is out of date, the change is
+            refused.
+        reason: The operator's comment, which is stored with the change.
+        by: Ignored in requests. The server replaces it with the name of the authenticated user.
+    """
 
     words: list[str]
     base: str
@@ -782,8 +1239,15 @@ class ApplyParams(ApiStruct, frozen=True, kw_only=True):
 
 
 class ApplyResult(ApiStruct, frozen=True, kw_only=True):
-    """All nodes have the files and load them: each is done when its Node.definition is `definition`. With `ticket` that
-    is waited for by "settled" instead. `group`: the name of the group now.
+    """The result of "apply". On success, the change is stored but may not have taken effect yet.
+
+    Attributes:
+        refused: Why the change was not made; null on success.
+        version: With hbcored, the number of the new configuration version.
+        definition: With hbcored, the digest of the new configuration. A node has loaded the change once its
+            `NodeStatus.definition` has this value.
+        ticket: With Pacemaker, the ID to pass to "settled" to wait for the change to take effect; otherwise 0.
+        group: With Pacemaker, the name of the group after the change; "" if there is none.
     """
 
     refused: Message | None = None
@@ -794,7 +1258,14 @@ class ApplyResult(ApiStruct, frozen=True, kw_only=True):
 
 
 class RpcError(TextStruct, frozen=True, kw_only=True):
-    """JSON-RPC error object; `data` names the code of the sentence in `message`."""
+    """A JSON-RPC error object.
+
+    Attributes:
+        code: A standard JSON-RPC 2.0 error code, or -32000 (refused), -32001 (not permitted), -32002 (too many requests
+            in progress) or -32003 (too many clients).
+        message: The error message in English.
+        data: A stable identifier of the error, such as "role-too-low".
+    """
 
     TEXT_FIELD: ClassVar[str] = "message"
 
@@ -808,13 +1279,19 @@ ABSENT = msgspec.Raw()
 
 
 class RpcRequest(ApiStruct, frozen=True, kw_only=True, tag_field="jsonrpc", tag="2.0"):
+    """A JSON-RPC request. If it has no `id`, the server responds only to report an error."""
+
     method: str
     id: int | None = None
     params: msgspec.Raw = msgspec.Raw(b"{}")
 
 
 class RpcResponse(ApiStruct, frozen=True, kw_only=True, omit_defaults=True, tag_field="jsonrpc", tag="2.0"):
-    """`result` or `error`; a notification carries `method` and `params` and no id. Raw parts are ABSENT, never null."""
+    """A JSON-RPC response or notification from the server.
+
+    A response has `id` and either `result` or `error`. A notification has `method` and `params`, and no `id`. An unused
+    `result` or `params` is `ABSENT` and is omitted from the JSON, never null.
+    """
 
     id: int | UnsetType | None = UNSET
     result: msgspec.Raw = ABSENT

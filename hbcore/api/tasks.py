@@ -1,7 +1,4 @@
-"""Jobs that live together: when the first one ends, all do.
-
-Owns their end. Must not know what they do.
-"""
+"""Run asyncio tasks that share a lifetime: when one ends, all do."""
 
 from __future__ import annotations
 
@@ -11,7 +8,11 @@ from typing import Any
 
 
 async def run_until_first_done(*coroutines: Coroutine[Any, Any, Any]) -> BaseException | None:
-    """Returns when one of them has ended, and the others with it. The fault that ended it, None where it had none."""
+    """Run the coroutines until one finishes, then cancel the others and wait for them.
+
+    Returns:
+        The exception that the finished coroutine raised, or None if it returned normally.
+    """
     tasks = [asyncio.create_task(coroutine) for coroutine in coroutines]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

@@ -1,1 +1,6 @@
-"""Pure functions of status snapshots: cluster health, split-brain detection and status deltas."""
+"""Pure functions that analyze status snapshots, shared by the daemon and its clients.
+
+`health` evaluates one node's status. `split_brain` compares the statuses of several nodes to find contradictions, which
+`split_brain_advice` turns into alarms and recovery options. `status_delta` computes and applies the differences between
+statuses, in which the history is stored.
+"""

@@ -54,13 +54,13 @@ class HealthProblem(Struct, frozen=True):
 
 
 class ClusterHealth(Struct, frozen=True):
-    """The result of `health`.
+    """The result of `evaluate_health`.
 
     Attributes:
         state: The state of the worst problem, or "ok" if there is none.
         problems: The problems, worst first.
-        manual_failover: The wanted groups that, by configuration, wait for an operator if their node is lost. This is
-            a risk that the administrator has chosen, not a problem.
+        manual_failover: The wanted groups that, by configuration, wait for an operator if their node is lost. This is a
+            risk that the administrator has chosen, not a problem.
     """
 
     state: HealthState
@@ -69,7 +69,7 @@ class ClusterHealth(Struct, frozen=True):
 
 
 def evaluate_health(status: ClusterStatus, *, stale: bool = False) -> ClusterHealth:
-    """Evaluate a status. If the caller knows that it is `stale`, the result is "unknown" whatever it says."""
+    """Evaluate a status. If the caller knows that it is `stale`, the result is always "unknown"."""
     if stale:
         return ClusterHealth(
             "unknown", [HealthProblem("unknown", "health-stale", status.node, format_message("health-stale"))]
@@ -112,7 +112,7 @@ def _make_group_problem(state: HealthState, code: str, group: GroupStatus) -> He
 
 
 def describe_group_problem(code: str, group: GroupStatus) -> str:
-    """Return the message of one of the `group_problems`, as a `CodedText`."""
+    """Return the message for a problem code from `find_group_problems`, as a `CodedText`."""
     return coded(code, group=group.display_name, state=group.state, node=group.node)
 
 

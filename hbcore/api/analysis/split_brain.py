@@ -1,10 +1,12 @@
-"""Whether the nodes contradict each other: each node's own status, laid beside those of the others.
+"""Detect a split brain by comparing the statuses that the nodes report.
 
-Owns which contradictions there are, and when one is sure. Two statuses are never of the same moment, so each takeover
-makes them differ for a while. A contradiction is sure once both nodes have said the same again, and neither took it
-back for GRACE_S after that: a node that died says nothing again, one that wakes up corrects itself, and hbcored tells
-changes at once. What is sure stays so until one of them says otherwise. Invariant: a node of which there is no view
-contradicts nobody. Pure. Must not know how statuses come here, nor sentences.
+Two statuses are never taken at the same moment, so every takeover makes them disagree briefly. A contradiction is
+therefore confirmed only after both nodes have repeated it, and neither has retracted it for another CONFIRM_GRACE_S.
+That is sufficient because a dead node repeats nothing, a node that resumes after a stall corrects itself, and hbcored
+reports changes immediately.
+
+A confirmed contradiction lasts until one of the nodes reports otherwise. A node without a view contradicts no other
+node. The functions are pure.
 """
 
 from __future__ import annotations
@@ -18,34 +20,34 @@ from msgspec.structs import replace
 
 from hbcore.api.schema import ClusterStatus
 
-# owners: a group runs on both. cut: neither hears the other. deaf: only the second one hears the first. places: they
-# hear each other, and differ on where a group runs.
+# "owners": both nodes run the same group. "cut": neither receives the other's heartbeats. "deaf": the second receives
+# the first's, but not vice versa. "places": they are in contact, but disagree about where a group runs.
 ContradictionKind = Literal["owners", "cut", "deaf", "places"]
 
 CONFIRM_GRACE_S = 0.5
-PLACEMENT_GRACE_S = (
-    0.6  # what a node says of a group elsewhere is up to a second old: only what it says so much later counts
-)
-STALE_AFTER_INTERVALS = 1.5  # times as long as the usual pause between its words
-ACTIVE_STATES = (
-    "starting",
-    "started",
-    "blocked",
-)  # states of a group that is up, or may be; one that stops gives it up
+PLACEMENT_GRACE_S = 0.6  # a node's report of a remote group can be a second old, so wait for a later one
+STALE_AFTER_INTERVALS = 1.5  # in multiples of `NodeView.interval_s`
+ACTIVE_STATES = ("starting", "started", "blocked")  # running or possibly running; a stopping group is being released
 IN_CONTACT_STATES = ("one-way", "two-way")
 
 
 class NodeView(Struct, frozen=True):
-    """What a node says itself. `received`: seconds of the reader's clock. `every`: in so many seconds it says it again.
-    `holds`: the groups that run there, and since when (reader's clock). `places`: by node, the groups that it says are
-    there. `off`: nodes that are switched off, as somebody proved to it.
+    """One node's own status, indexed for comparison. All times are in seconds on the client's clock.
+
+    Attributes:
+        received_at: When the status arrived.
+        active_since: The groups that are active on this node, and since when.
+        groups_by_node: The groups that this node believes to be on each node.
+        contact: `NodeStatus.heard` for each other node.
+        fenced_nodes: The nodes that it knows to be fenced or confirmed off.
+        interval_s: The expected time between two statuses from this node.
     """
 
     status: ClusterStatus
     received_at: float
     active_since: Mapping[str, float]
     groups_by_node: Mapping[str, frozenset[str]]
-    contact: Mapping[str, str]  # by other node: schema.Node.heard
+    contact: Mapping[str, str]
     fenced_nodes: frozenset[str]
     interval_s: float
 
@@ -57,14 +59,22 @@ class NodeView(Struct, frozen=True):
         return self.status.node
 
     def last_heartbeat_at(self, node: str) -> float:
-        """When a heartbeat of that node last came there, by the reader's clock; minus infinity for never."""
+        """Return when this node last received a heartbeat from `node`, or minus infinity if never."""
         ages = [link.age_ms for link in self.status.links if link.peer == node and link.age_ms is not None]
         return self.received_at - min(ages, default=float("inf")) / 1000
 
 
 class Contradiction(Struct, frozen=True):
-    """Of `nodes`, on whose words it rests. `group`: that it is about, "" for none. `since`, `seen`: seconds of the
-    reader's clock, when it began, and when it was first seen here; `again`: when both had repeated it, 0 = not yet.
+    """A disagreement between the statuses of two nodes. All times are in seconds on the client's clock.
+
+    Attributes:
+        nodes: The two nodes. For "deaf", the first is the one that receives nothing. For "places", the first is the one
+            whose view of the second is wrong.
+        group: The affected group, or "".
+        since: When the condition began, according to the statuses.
+        first_seen_at: When the client first detected it.
+        repeated_at: When both nodes had reported it again; 0 if they have not yet.
+        confirmed: It has lasted too long to be caused by the timing of the statuses.
     """
 
     kind: ContradictionKind
@@ -81,45 +91,57 @@ class Contradiction(Struct, frozen=True):
 
 
 def build_node_view(status: ClusterStatus, received_at: float, interval_s: float = 1.0) -> NodeView:
+    """Index a node's status for comparison. See `NodeView` for the arguments."""
     active_since: dict[str, float] = {}
     groups_by_node: dict[str, set[str]] = {}
     for group in status.groups:
         for node in group.nodes:
             groups_by_node.setdefault(node, set()).add(group.name)
-            if node == status.node and group.state in ACTIVE_STATES and not group.placements:  # clones run on several
+            if node == status.node and group.state in ACTIVE_STATES and not group.placements:  # not for clones
                 active_since[group.name] = received_at - max(0.0, status.at - (group.since or status.at))
     return NodeView(
-        status, received_at, active_since, {node: frozenset(names) for node, names in groups_by_node.items()},
+        status,
+        received_at,
+        active_since,
+        {node: frozenset(names) for node, names in groups_by_node.items()},
         {node.name: node.heard for node in status.nodes if node.name != status.node},
         frozenset(node.name for node in status.nodes if any(reason.code == "declared-off" for reason in node.why)),
         interval_s,
-    )  # fmt: skip
+    )
 
 
 def find_contradictions(
     views: Sequence[NodeView], previous: Sequence[Contradiction], now: float
 ) -> tuple[Contradiction, ...]:
-    """The contradictions now, in the order in which they are bad; `before`: what the last call answered."""
-    known = {item.key: item for item in previous}
+    """Return the current contradictions between the views, most serious first.
+
+    Args:
+        views: The latest view of each node.
+        previous: The result of the previous call, which carries the progress of confirmation.
+        now: The current time in seconds, on the clock of the views.
+    """
+    known = {contradiction.key: contradiction for contradiction in previous}
     fenced = {node for view in views for node in view.fenced_nodes}
-    alive = [view for view in views if view.node not in fenced or not view.is_stale(now)]  # whoever vouched
+    # Ignore the stale view of a node that any other node knows to be off.
+    alive = [view for view in views if view.node not in fenced or not view.is_stale(now)]
     contradictions = []
-    for item, other in combinations(sorted(alive, key=lambda view: view.node), 2):
-        for detected in _compare_views(item, other, now):
+    for first, second in combinations(sorted(alive, key=lambda view: view.node), 2):
+        for detected in _compare_views(first, second, now):
             tracked = known.get(detected.key, detected)
-            if not tracked.confirmed and (item.is_stale(now) or other.is_stale(now)):  # its next word may be another
+            # A stale view may no longer be true, so confirmation starts over.
+            if not tracked.confirmed and (first.is_stale(now) or second.is_stale(now)):
                 tracked = replace(tracked, first_seen_at=now, repeated_at=0.0)
             contradictions.append(
                 tracked
                 if tracked.confirmed
-                else _update_confirmation(tracked, min(item.received_at, other.received_at), now)
+                else _update_confirmation(tracked, min(first.received_at, second.received_at), now)
             )
     order: tuple[ContradictionKind, ...] = ("owners", "cut", "deaf", "places")
     return tuple(sorted(contradictions, key=lambda item: (order.index(item.kind), item.since)))
 
 
 def _update_confirmation(contradiction: Contradiction, oldest_received_at: float, now: float) -> Contradiction:
-    """`heard`: when the one that was silent for longer last spoke."""
+    """Advance a contradiction toward confirmation. `oldest_received_at` is that of the older view."""
     if contradiction.kind == "places":
         return replace(contradiction, confirmed=oldest_received_at - contradiction.first_seen_at >= PLACEMENT_GRACE_S)
     if oldest_received_at <= contradiction.first_seen_at:

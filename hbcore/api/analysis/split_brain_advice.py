@@ -1,7 +1,7 @@
-"""What contradictions between nodes mean for people: the alarms, the sides, and the safe choices with what follows.
+"""Turn the contradictions from `split_brain` into alarms, partitions and recovery options.
 
-Owns the way from contradictions (split_brain.py) to sentences, and which side is advised to go on. Invariant: each
-choice says what it does to services and data before anybody takes it; none is taken here. Pure. Must not know screens.
+Each option states its effect on services and data, so that the operator can read it before choosing. The functions are
+pure and execute nothing.
 """
 
 from __future__ import annotations
@@ -15,14 +15,18 @@ from hbcore.api.schema import Acknowledgment, Action, Alarm, ClusterStatus, Grou
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_time
 
-CLOCK_SKEW_S = 2.0  # nodes' clocks may differ by so much
-MAX_ACK_AHEAD_S = 60.0  # what was acknowledged by a clock that was further ahead does not count: it would for ever
+CLOCK_SKEW_S = 2.0  # the tolerated difference between the nodes' clocks
+MAX_ACK_AHEAD_S = 60.0  # an acknowledgment dated further ahead is ignored, or it would cover future alarms too
 SPLIT_KINDS = ("owners", "cut")  # kinds that divide the cluster
 
 
 class ClusterPartition(Struct, frozen=True):
-    """Nodes that hear each other. `votes`: the most that one of them counts, 0 where votes do not decide; `majority`:
-    it may run groups by them.
+    """A set of nodes that are in contact with each other.
+
+    Attributes:
+        votes: The highest vote count that any of them reports; 0 in two-node mode.
+        expected_votes: The total number of votes in the cluster; 0 in two-node mode.
+        has_majority: The partition has quorum by vote. Forced quorum does not count.
     """
 
     nodes: tuple[str, ...]
@@ -32,8 +36,14 @@ class ClusterPartition(Struct, frozen=True):
 
 
 class RecoveryOption(Struct, frozen=True):
-    """`command`: the line that does it, "" for none. `action`: the same for a window, to be asked of the node `at`;
-    None where only the line does it.
+    """One way in which an operator can respond to a contradiction.
+
+    Attributes:
+        title: What to do.
+        consequence: Its effect on services and data.
+        command: The shell command that does it, or "".
+        action: The equivalent API action, or None if there is none.
+        via_node: The node to which `action` must be sent.
     """
 
     title: str
@@ -44,7 +54,7 @@ class RecoveryOption(Struct, frozen=True):
 
 
 def find_partitions(views: Sequence[NodeView], contradictions: Iterable[Contradiction]) -> list[ClusterPartition]:
-    """The nodes of which there is a view, by who hears whom; the one with the majority first, then the larger one."""
+    """Group the nodes that have a view into partitions, the one with the majority first, then by size."""
     cut_pairs = {frozenset(item.nodes) for item in contradictions if item.confirmed and item.kind == "cut"}
     remaining = sorted(view.node for view in views)
     by_name = {view.node: view for view in views}
@@ -74,7 +84,10 @@ def find_partitions(views: Sequence[NodeView], contradictions: Iterable[Contradi
 def build_split_brain_alarms(
     views: Sequence[NodeView], contradictions: Sequence[Contradiction], reference: NodeView
 ) -> list[Alarm]:
-    """One for each thing that is wrong. `since` in them is by the clock of `to`, as in its own alarms."""
+    """Return an alarm for each distinct problem among the confirmed contradictions.
+
+    Their `since` is converted to the clock of the node `reference`, to match that node's own alarms.
+    """
     confirmed = [contradiction for contradiction in contradictions if contradiction.confirmed]
     partitions = find_partitions(views, confirmed)
     alarms: dict[tuple[str, str], Alarm] = {}
@@ -87,16 +100,19 @@ def build_split_brain_alarms(
         )
         existing = alarms.get((code, subject))
         alarms[code, subject] = Alarm(
-            code=code, text=format_message(code, **args), about=subject, severity="critical" if contradiction.kind in SPLIT_KINDS else "warning",
+            code=code,
+            text=format_message(code, **args),
+            about=subject,
+            severity="critical" if contradiction.kind in SPLIT_KINDS else "warning",
             since=min(since, existing.since) if existing is not None else since,
-        )  # fmt: skip
+        )
     return list(alarms.values())
 
 
 def _describe_contradiction(
     contradiction: Contradiction, partitions: Sequence[ClusterPartition], views: Sequence[NodeView]
 ) -> tuple[str, str, dict[str, str]]:
-    """Code, what it is about, and the names in its sentence."""
+    """Return the code, subject and message arguments of a contradiction's alarm."""
     first, second = contradiction.nodes
     names = {"one": first, "other": second, "group": contradiction.group}
     if contradiction.kind == "owners":
@@ -110,6 +126,7 @@ def _describe_contradiction(
 
 
 def collect_groups(views: Iterable[NodeView]) -> dict[str, GroupStatus]:
+    """Return the groups of all views by name. The last view that has a group provides its status."""
     return {group.name: group for view in views for group in view.status.groups}
 
 
@@ -124,12 +141,14 @@ def _is_heavy(name: str, views: Iterable[NodeView]) -> bool:
 
 
 def find_acknowledgment(alarm: Alarm, statuses: Iterable[ClusterStatus]) -> Acknowledgment | None:
-    """Who has seen this alarm; one that ended and came back is a new one."""
+    """Return the latest acknowledgment of `alarm`, or None. Those of earlier occurrences do not count."""
     matches = [
-        ack for status in statuses for ack in status.acknowledged
+        ack
+        for status in statuses
+        for ack in status.acknowledged
         if (ack.code, ack.about) == (alarm.code, alarm.about)
         and alarm.since - CLOCK_SKEW_S <= ack.at <= status.at + MAX_ACK_AHEAD_S
-    ]  # fmt: skip
+    ]
     return max(matches, key=lambda ack: ack.at, default=None)
 
 
@@ -138,11 +157,15 @@ def format_acknowledgment(ack: Acknowledgment) -> str:
     return format_message("alarm-seen-by", by=ack.by, at=format_time(ack.at), reason=reason)
 
 
-# -- what can be done --------------------------------------------------------------------------------------------------
+# -- Recovery ----------------------------------------------------------------------------------------------------------
 
 
 def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contradiction]) -> tuple[str, str]:
-    """The node that should go on, and why, as a sentence."""
+    """Return the node that should keep running, and a message that explains the choice.
+
+    The criteria are, in order: the majority or else the largest voting partition, a working connectivity check, the
+    earlier start of a group that runs twice, and the number of running groups.
+    """
     partitions = find_partitions(views, contradictions)
     if partitions and partitions[0].has_majority:
         return partitions[0].nodes[0], format_message("split-keep-majority", node=", ".join(partitions[0].nodes))
@@ -185,7 +208,7 @@ def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contr
 
 
 def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Contradiction]) -> list[RecoveryOption]:
-    """What a person can do about the worst of it, the gentlest first."""
+    """Return the options for the most serious confirmed contradiction, least invasive first."""
     confirmed = [contradiction for contradiction in contradictions if contradiction.confirmed]
     if not confirmed:
         return []
@@ -206,11 +229,13 @@ def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Co
         }
     )
     names = {
-        "goes": victim, "stays": survivor, "groups": ", ".join(dual_owned),
+        "goes": victim,
+        "stays": survivor,
+        "groups": ", ".join(dual_owned),
         "ways": ", ".join(link.name for link in view.status.links if link.peer == victim and link.state != "up") or "-",
         "keeps": _find_latest_owner(worst.group, [view for view in views if view.node in worst.nodes]),
-    }  # fmt: skip
-    votes_suffix = "-votes" if survivor_partition.votes else ""  # then a minority has stopped what it ran
+    }
+    votes_suffix = "-votes" if survivor_partition.votes else ""  # with voting, the minority has stopped its groups
 
     def make_option(title: str, consequence: str, command: str = "", action: Action | None = None) -> RecoveryOption:
         return RecoveryOption(
@@ -224,23 +249,30 @@ def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Co
     fence_code, confirm_flag = ("split-fence", "") if has_fence_device else ("split-off", " --confirm-off")
     return [
         make_option("split-mend", "split-mend-twice" if dual_owned else "split-mend-follows"),
-        make_option("split-stop", "split-stop-idle" if idle else "split-stop-follows", f"ssh {victim} hbctl stop --force"),
         make_option(
-            fence_code, f"{fence_code}{votes_suffix or '-follows'}", f"ssh {survivor} hbctl fence {victim}{confirm_flag}",
+            "split-stop", "split-stop-idle" if idle else "split-stop-follows", f"ssh {victim} hbctl stop --force"
+        ),
+        make_option(
+            fence_code,
+            f"{fence_code}{votes_suffix or '-follows'}",
+            f"ssh {survivor} hbctl fence {victim}{confirm_flag}",
             Action(verb="fence", node=victim, confirm_off=not has_fence_device),
         ),
         make_option("split-wait", "split-wait-twice" if dual_owned else f"split-wait{votes_suffix or '-follows'}"),
-    ]  # fmt: skip
+    ]
 
 
 def _find_latest_owner(name: str, views: Sequence[NodeView]) -> str:
-    """The node that took a group over last: it keeps it once they hear each other (hbcore.engine.policy.two_node_table,
-    O2).
+    """Return the node that took the group over last, and therefore keeps it once contact is restored.
+
+    This mirrors row O2 of `hbcore.engine.policy.two_node_table`.
     """
     rank = {
         view.node: (group.epoch, -group.prefer.index(view.node) if view.node in group.prefer else -len(group.prefer))
-        for view in views for group in view.status.groups if group.name == name
-    }  # fmt: skip
+        for view in views
+        for group in view.status.groups
+        if group.name == name
+    }
     return max(rank, key=lambda node: rank[node], default="")
 
 

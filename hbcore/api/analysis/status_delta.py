@@ -1,7 +1,7 @@
-"""A status as what changed since the one before, and back.
+"""Compute and apply the differences between statuses, for the history.
 
-Owns what counts as a change. Invariant: what alters all the time (ages, counters, latencies of the same size) is none,
-so that a cluster at rest has nothing to write down. Pure. Must not know where it is kept.
+Values that fluctuate constantly, such as ages, counters and similar latencies, do not count as changes, so an idle
+cluster writes no history. The functions are pure.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ from hbcore.api.schema import (
 )
 
 T = TypeVar("T", bound=msgspec.Struct)
-TIME_TOLERANCE_S = 2.0  # a moment is told anew from the age of something, a little differently each time
-NEGLIGIBLE_RTT_MS = 5.0  # latencies below this are alike
-RTT_CHANGE_FACTOR = 4.0  # and so are two of which one is not so many times the other
+TIME_TOLERANCE_S = 2.0  # timestamps are recomputed from ages, so they vary slightly between statuses
+NEGLIGIBLE_RTT_MS = 5.0  # round-trip times below this count as equal
+RTT_CHANGE_FACTOR = 4.0  # round-trip times that differ by less than this factor count as equal
 REPLACED_FIELDS = (
     "quorum",
     "protection",
@@ -42,23 +42,36 @@ REPLACED_FIELDS = (
 
 
 def stabilize(current: ClusterStatus, previous: ClusterStatus | None) -> ClusterStatus:
-    """`now`, with the values of `before` where they differ only as they always do."""
+    """Return `current` without its noise, so that it can be compared with `previous`.
+
+    Counters and ages are cleared. Timestamps and latencies that have hardly changed keep their previous values.
+    """
     links = {_link_key(item): item for item in previous.links} if previous else {}
     groups = {item.name: item for item in previous.groups} if previous else {}
     pings = {item.name: item for item in previous.pings} if previous else {}
     alarms = {(item.code, item.about): item.since for item in previous.alarms} if previous else {}
     return replace(
-        current, generation=0, counters={}, pending=0,
+        current,
+        generation=0,
+        counters={},
+        pending=0,
         links=[_stabilize_link(item, links.get(_link_key(item))) for item in current.links],
         groups=[_stabilize_group(item, groups.get(item.name)) for item in current.groups],
         pings=[_stabilize_ping(item, pings.get(item.name)) for item in current.pings],
-        alarms=[replace(item, since=_stabilize_time(item.since, alarms.get((item.code, item.about)))) for item in current.alarms],
+        alarms=[
+            replace(item, since=_stabilize_time(item.since, alarms.get((item.code, item.about))))
+            for item in current.alarms
+        ],
         power=[replace(item, asked=None) for item in current.power],
-    )  # fmt: skip
+    )
 
 
 def compute_delta(previous: ClusterStatus, current: ClusterStatus) -> StatusDelta | None:
-    """None where nothing changed. Raises ValueError where they have not got the same nodes, links and groups."""
+    """Return the changes between two stabilized statuses, or None if there are none.
+
+    Raises:
+        ValueError: The statuses do not have the same nodes, links and groups in the same order.
+    """
     parts: dict[str, Any] = {
         "nodes": _find_changed(previous.nodes, current.nodes, _name_key),
         "links": _find_changed(previous.links, current.links, _link_key),
@@ -70,19 +83,20 @@ def compute_delta(previous: ClusterStatus, current: ClusterStatus) -> StatusDelt
 
 
 def apply_delta(previous: ClusterStatus, delta: StatusDelta, at: float) -> ClusterStatus:
-    """The status that `changed` was made from."""
+    """Return the status that results from applying `delta` to `previous`, with the Unix time `at`."""
     replaced = {name: value for name in REPLACED_FIELDS if (value := getattr(delta, name)) is not None}
     return replace(
-        previous, at=at,
+        previous,
+        at=at,
         nodes=_merge_changed(previous.nodes, delta.nodes, _name_key),
         links=_merge_changed(previous.links, delta.links, _link_key),
         groups=_merge_changed(previous.groups, delta.groups, _name_key),
         **replaced,
-    )  # fmt: skip
+    )
 
 
 def replay_records(records: Sequence[HistoryRecord]) -> Iterator[tuple[HistoryRecord, ClusterStatus | None]]:
-    """Each record with the status after it; None where there is none yet."""
+    """Yield each record with the status in effect after it, which is None before the first full status."""
     status: ClusterStatus | None = None
     for record in records:
         if record.whole is not None:

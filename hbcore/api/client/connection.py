@@ -1,8 +1,7 @@
-"""A connection to one node's daemon, as hbctl and hbtui use it.
+"""A client connection to one node's API, as used by hbctl and the TUI.
 
-Owns requests, answers and notifications on one `Wire`. Invariant: everything handed out was cleaned by `sanitize`,
-and a reader that is slow gets the newest status and at most MAX_EVENTS events, never a growing backlog.
-Must not know how the bytes travel, nor when to try again (session does).
+Responses and notifications are sanitized, except for raw history. A slow subscriber gets the newest status and at most
+MAX_EVENTS events, so no backlog can grow. The connection is not reopened after a failure; `session` does that.
 """
 
 from __future__ import annotations
@@ -72,22 +71,22 @@ from hbcore.api.schema import (
 )
 
 T = TypeVar("T")
-FileContents = Mapping[str, bytes | None]  # as Version.files
+FileContents = Mapping[str, bytes | None]  # as in `ConfigVersionInfo.files`
 
 CALL_TIMEOUT_S = 5.0
-PLAN_TIMEOUT_S = 20.0  # Pacemaker's scheduler may have hundreds of resources to think about
-RELOAD_TIMEOUT_S = 60.0  # for a node to run by files that it was told to load
-AGENT_TIMEOUT_S = 30.0  # an agent has 10 s to describe itself, and others may be asked before it
-HELLO_TIMEOUT_S = 10.0  # over SSH a slow node needs a moment to start the bridge
-HISTORY_TIMEOUT_S = 15.0  # another node may have to be asked, whose disk is busy
-CONFIG_TIMEOUT_S = 30.0  # a process has to be started for it, on a machine that may be busy
-APPLY_TIMEOUT_S = 360.0  # what goes is stopped first
+PLAN_TIMEOUT_S = 20.0  # Pacemaker's scheduler may have to place hundreds of resources
+RELOAD_TIMEOUT_S = 60.0  # for a node to load a new configuration
+AGENT_TIMEOUT_S = 30.0  # an agent has 10 s to print its metadata, and may be queued behind others
+HELLO_TIMEOUT_S = 10.0  # over SSH, a slow node needs time to start `hbctl stdio`
+HISTORY_TIMEOUT_S = 15.0  # the request may be forwarded to a node with a busy disk
+CONFIG_TIMEOUT_S = 30.0  # the node starts a worker process, possibly under load
+APPLY_TIMEOUT_S = 360.0  # includes stopping the groups that the change removes
 MAX_EVENTS = 1000
 _MAX_BANNER_LINES = 50  # lines a login script may print before the bridge's hello
 
 
 class StatusUpdate(msgspec.Struct, frozen=True):
-    """`received`: time.monotonic() seconds, for the age that the screens show."""
+    """A status notification. `received_at` is its arrival in `time.monotonic()` seconds, to show its age."""
 
     status: ClusterStatus
     received_at: float
@@ -101,12 +100,21 @@ Notification = StatusUpdate | EventUpdate
 
 
 class ApiClient:
-    """Made by `connect`. Every call raises ControlError: "lost", "timeout", or the node's refusal."""
+    """A connection to one node's API. Create it with `connect`.
+
+    Every call may raise `ControlError`, with the code "lost", "timeout", "bad-answer" or that of the node's refusal.
+    `hbcore.api.schema` describes the parameters and results.
+
+    Attributes:
+        target_name: The target, for use in messages.
+        hello: The server's response to "hello".
+        last_received_at: When the last line arrived, in `time.monotonic()` seconds.
+    """
 
     def __init__(self, transport: ApiTransport, target_name: str) -> None:
         self.target_name = target_name
         self.hello: ServerHello
-        self.last_received_at = time.monotonic()  # when the last line came in
+        self.last_received_at = time.monotonic()
         self._transport = transport
         self._ids = itertools.count(1)
         self._pending_calls: dict[int, asyncio.Future[bytes]] = {}
@@ -121,22 +129,27 @@ class ApiClient:
         return await self._call("status", EmptyPayload(), ClusterStatus)
 
     async def get_events(self, since: float | None = None, limit: int = 100) -> list[ClusterEvent]:
+        """Return the newest `limit` events at or after the Unix time `since`, oldest first."""
         return await self._call("events", EventsParams(since=since, limit=limit), list[ClusterEvent])
 
     async def get_output(self, group: str, resource: str, operation: Operation | None = None) -> list[OperationOutput]:
+        """Return the output of a resource's latest `operation`, or of each operation if that is None."""
         params = OutputParams(group=group, resource=resource, operation=operation)
         return await self._call("output", params, list[OperationOutput])
 
     async def get_directors(self) -> list[LvsDirector]:
-        """The load balancers of all nodes that answer."""
+        """Return the load balancers of all reachable nodes."""
         return await self._call("directors", DirectorsParams(), list[LvsDirector])
 
     async def get_history(self, at: float, node: str = "") -> HistorySegment:
-        """What that node wrote down around unix time `at`; "": the one at the other end."""
+        """Return the history segment of `node` for the Unix time `at`; "" means the connected node."""
         return await self._call("past", HistoryParams(at=at, node=node), HistorySegment, HISTORY_TIMEOUT_S)
 
     async def get_raw_history(self, at: float) -> msgspec.Raw:
-        """As it came, for who passes it on: to read it may take long, and who shows it cleans it."""
+        """Return the connected node's history segment for the Unix time `at`, still encoded.
+
+        This is for forwarding, because decoding can be slow. The final recipient must sanitize the result.
+        """
         return await self._call("past", HistoryParams(at=at), msgspec.Raw, HISTORY_TIMEOUT_S)
 
     async def list_agents(self, kind: AgentClass | None = None, *, fencing: bool = False) -> list[str]:
@@ -146,60 +159,71 @@ class ApiClient:
         return await self._call("agent", AgentParams(name=name), AgentDetails, AGENT_TIMEOUT_S)
 
     async def plan_action(self, action: Action) -> ActionPlan:
+        """Return what an action would do, without executing it."""
         return await self._call("plan", action, ActionPlan, PLAN_TIMEOUT_S)
 
     async def execute_action(self, action: Action) -> ActionResponse:
+        """Submit an action. Pass the response's `ticket` to `wait_settled` to await its outcome."""
         return await self._call("act", action, ActionResponse, PLAN_TIMEOUT_S)
 
     async def wait_settled(self, command_id: int, timeout_s: float = 60.0) -> SettleResult:
+        """Wait up to `timeout_s` for the action whose ticket is `command_id` to finish."""
         params = SettleParams(ticket=command_id, timeout_s=timeout_s)
         return await self._call("settled", params, SettleResult, timeout_s + CALL_TIMEOUT_S)
 
     async def get_group_config(self, group: str) -> GroupConfigInfo:
-        """A group as the files have it."""
+        """Return a group's definition as it is written in the configuration."""
         return await self._call("written", GroupConfigParams(group=group), GroupConfigInfo, CONFIG_TIMEOUT_S)
 
     async def get_inventory(self, *, local_only: bool = False) -> list[NodeInventory]:
-        """The services and disks that each node offers for groups. `own`: only of the one that is asked."""
+        """Return the services and disks of each node; with `local_only`, only of the connected node."""
         return await self._call("survey", InventoryParams(own=local_only), list[NodeInventory], CONFIG_TIMEOUT_S)
 
     async def draft_change(self, argv: Sequence[str]) -> DraftResult:
+        """Preview a configuration change. `argv` is as in `DraftParams.words`."""
         return await self._call("draft", DraftParams(words=list(argv)), DraftResult, CONFIG_TIMEOUT_S)
 
     async def apply_change(self, argv: Sequence[str], base: str, reason: str = "") -> ApplyResult:
+        """Apply a previewed configuration change. `base` comes from its `DraftResult`."""
         params = ApplyParams(words=list(argv), base=base, reason=reason)
         return await self._call("apply", params, ApplyResult, APPLY_TIMEOUT_S)
 
     async def list_config_versions(self) -> list[ConfigVersionInfo]:
-        """Of the configuration's files, the newest first."""
+        """Return the node's configuration versions, newest first, without file contents."""
         return await self._call("versions", EmptyPayload(), list[ConfigVersionInfo], CONFIG_TIMEOUT_S)
 
     async def get_config_version(self, version_id: str) -> ConfigVersionInfo:
-        """With its files."""
+        """Return one configuration version, including its file contents."""
         return await self._call("version", ConfigVersionParams(id=version_id), ConfigVersionInfo, CONFIG_TIMEOUT_S)
 
     async def validate_config(self, files: FileContents, nodes: NodeChange | None = None) -> ValidateConfigResult:
+        """Check proposed configuration files on the node, without installing them."""
         return await self._call(
             "examine", ValidateConfigParams(files=dict(files), nodes=nodes), ValidateConfigResult, CONFIG_TIMEOUT_S
         )
 
     async def install_config(self, version: ConfigVersionInfo, base: str) -> InstallConfigResult:
+        """Install a configuration version on the node, if its current files have the digest `base`."""
         return await self._call(
             "take", InstallConfigParams(version=version, onto=base), InstallConfigResult, CONFIG_TIMEOUT_S
         )
 
     async def reload_config(self) -> None:
-        """The daemon there begins to read its files anew; this connection ends when it has."""
+        """Make the daemon start reloading its configuration. The connection closes when it has done so."""
         await self._call("load", EmptyPayload(), EmptyPayload)
 
     async def ping(self, timeout_s: float = 3.0) -> float:
-        """Round trip in seconds."""
+        """Return the round-trip time of an empty request, in seconds."""
         start = time.monotonic()
         await self._call("ping", EmptyPayload(), EmptyPayload, timeout_s)
         return time.monotonic() - start
 
     async def subscribe(self) -> AsyncIterator[Notification]:
-        """The status now, then each change and event, until the connection ends (ControlError). Once per client."""
+        """Yield the current status, then status updates and events. Call this only once per client.
+
+        Raises:
+            ControlError: The connection has ended.
+        """
         self._queue_status(await self._call("subscribe", EmptyPayload(), ClusterStatus))
         while True:
             await self._updated.wait()
@@ -213,16 +237,16 @@ class ApiClient:
                 raise self._disconnect_error
 
     def close(self) -> None:
-        """At once; whoever still waits gets ControlError "lost"."""
+        """Close the connection immediately. Pending calls raise `ControlError` with the code "lost"."""
         if self._read_task is not None:
             self._read_task.cancel()
         self._mark_disconnected(ControlError("lost", where=self.target_name))
         self._transport.close()
 
-    # -- the connection
+    # -- Connection handling -------------------------------------------------------------------------------------------
 
     async def start(self, params: HelloParams) -> None:
-        """Open the wire, take the hello, say who we are. `connect` calls this."""
+        """Open the transport, check the server's API version and send "hello". Called by `connect`."""
         reader = await self._transport.open()
         try:
             async with asyncio.timeout(HELLO_TIMEOUT_S):
@@ -276,7 +300,11 @@ class ApiClient:
         except MalformedMessageError as error:
             disconnect_error = ControlError("bad-answer", where=self.target_name, error=error)
         except ValueError:
-            disconnect_error = ControlError("bad-answer", where=self.target_name, error=f"> {reader._limit} bytes")  # type: ignore[attr-defined]
+            disconnect_error = ControlError(
+                "bad-answer",
+                where=self.target_name,
+                error=f"> {reader._limit} bytes",  # type: ignore[attr-defined]
+            )
         except OSError:
             disconnect_error = ControlError("lost", where=self.target_name)
         self._mark_disconnected(disconnect_error)
@@ -299,7 +327,7 @@ class ApiClient:
                 self._events.append(translate(decode(bytes(response.params), ClusterEvent)))
                 self._updated.set()
             case None if response.id is None and response.error is not None:
-                raise ControlError.from_rpc(response.error)  # of a line that was no request: nothing more comes
+                raise ControlError.from_rpc(response.error)  # not tied to any request, so the connection is unusable
             case None:
                 future = self._pending_calls.get(response.id) if isinstance(response.id, int) else None
                 if future is None or future.done():
@@ -335,7 +363,7 @@ class ApiClient:
         finally:
             del self._pending_calls[request_id]
             if future.done() and not future.cancelled():
-                future.exception()  # seen
+                future.exception()  # marks the exception as retrieved, so that asyncio does not log it
 
 
 @contextlib.asynccontextmanager
@@ -346,15 +374,22 @@ async def connect(
     role: Role | None = None,
     host_key_prompt: HostKeyPrompt | None = None,
 ) -> AsyncIterator[ApiClient]:
-    """A Client for `target` (see target.parse). `role` lowers ours; `ask` decides on unknown SSH hosts (None: refused).
+    """Connect to a node, yield the client, and close it on exit.
 
-    Raises ControlError.
+    Args:
+        target: A parsed target, or a string or None as accepted by `parse_target`.
+        tool: The name of this program, which the node records with its commands.
+        role: A lower role to use than the one that the server grants.
+        host_key_prompt: Decides whether to trust an unknown SSH host key. If None, such hosts are rejected.
+
+    Raises:
+        ControlError: The target is invalid, or the connection failed or was refused.
     """
     resolved = target if isinstance(target, ConnectionTarget) else targets.parse_target(target)
     transport = _create_transport(resolved, role, host_key_prompt)
     client = ApiClient(transport, str(resolved))
     try:
-        # over SSH the bridge knows where we come from; what we know of ourselves would mislead there
+        # Over SSH, `hbctl stdio` reports the origin. This host's own SSH_CONNECTION would be misleading there.
         ssh = os.environ.get("SSH_CONNECTION", "") if resolved.is_local else ""
         await client.start(HelloParams(tool=tool, role=role, ssh=ssh))
         yield client

@@ -1,7 +1,6 @@
-"""Who answers on a machine on which no hbcored runs: where it runs Pacemaker, a process of ours in front of that.
+"""Start the Pacemaker API backend, `hbcore.pacemaker`, on a host that runs Pacemaker instead of hbcored.
 
-Owns finding Pacemaker, and starting that process (hbcore.pacemaker). Invariant: it has its caller's rights and no more,
-talks to its caller only, and ends with it. Must not know what it says.
+The backend process has only the privileges of the client that started it, serves only that client, and exits with it.
 """
 
 from __future__ import annotations
@@ -19,7 +18,11 @@ COROSYNC_CONF = Path("/etc/corosync/corosync.conf")
 
 
 def launch_pacemaker_backend(path: Path) -> socket.socket | None:
-    """Connected to it; None where `path` is not the usual socket, or this machine has no Pacemaker."""
+    """Start a backend process and return a socket connected to it.
+
+    Returns:
+        None, without starting anything, if `path` is not the default control socket or this is not a Pacemaker host.
+    """
     if path != Path(DEFAULT_RUNTIME_DIR, SOCKET_NAME) or not is_pacemaker_host():
         return None
     client_sock, backend_sock = socket.socketpair()
@@ -34,7 +37,7 @@ def launch_pacemaker_backend(path: Path) -> socket.socket | None:
 
 
 def is_pacemaker_host() -> bool:
-    """It runs, or it is what this machine is set up for."""
+    """True if Pacemaker is installed, and either is running or the host has a corosync.conf but no ha.cf."""
     if shutil.which("crm_mon", path=f"{os.environ.get('PATH', '')}:/usr/sbin") is None:
         return False
     ha_cf = Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d"), "ha.cf")

@@ -1,8 +1,9 @@
 """Fetch the status of the nodes that the user did not name, and compare the views of all nodes.
 
 Each such node is reached through the daemons' tunnel when the client runs on a cluster node, and otherwise by SSH to
-its name. These sessions are read-only, never prompt and never block a screen. An unreachable node has a reason instead
-of a view. `compared` does this once, so that a single command shows the same alarms as the TUI.
+its name. These sessions are read-only, never prompt and never block a screen. An unreachable node has an error instead
+of a current view. `add_split_brain_alarms` makes one comparison, so that a single command shows the same alarms as the
+TUI.
 """
 
 from __future__ import annotations
@@ -22,20 +23,26 @@ from hbcore.api.client.target import ConnectionTarget, parse_host, parse_target
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import ClusterStatus
 
-POLL_INTERVAL_S = 1.0  # as often as hbcored speaks to a window
-MAX_FULL_RATE_NODES = 8  # nodes that are asked so often: of more, each is asked less often
+POLL_INTERVAL_S = 1.0  # the rate at which hbcored sends status notifications
+MAX_FULL_RATE_NODES = 8  # with more nodes than this, each is polled less often
 RETRY_DELAYS_S = (1.0, 2.0, 5.0, 10.0)
 PERMANENT_ERROR_CODES = frozenset(
     {"bad-target", "no-ssh", "host-key-unknown", "host-key-refused", "host-key-changed", "ssh-auth", "tui-another-node"}
 )
 
 COMPARE_INTERVAL_S = 0.05
-REPLY_TIMEOUT_S = 1.0  # for the other nodes
+REPLY_TIMEOUT_S = 1.0  # for the first status of the other nodes
 COMPARE_TIMEOUT_S = 3.0
 
 
 class PeerPollState(Struct):
-    """Of one node. `reason`: why there is no present view of it."""
+    """The result of polling one node.
+
+    Attributes:
+        target_name: The target through which the node is reached, for use in messages.
+        view: Its latest view, which is kept after an error; None if it has never responded.
+        error: Why there is no current view, or "".
+    """
 
     target_name: str
     view: NodeView | None = None
@@ -43,31 +50,54 @@ class PeerPollState(Struct):
 
 
 def resolve_node_target(node: str, target: str) -> ConnectionTarget:
-    """From the one that is looked through, which is "" here. Raises ControlError bad-target, control-path-long."""
+    """Return the target through which to reach another node of the cluster.
+
+    Args:
+        node: The name of the node, or "" for `target` itself.
+        target: The target to which the user connected. A socket leads to the node's tunnel socket. An SSH target leads
+            to the node's name, with the same user and port.
+
+    Raises:
+        ControlError: With the code "bad-target" or "control-path-long".
+    """
     entry_target = parse_target(target)
     if not node:
         return entry_target
-    host = parse_host(node).host  # a name that a node told us: nothing else may be in it
+    host = parse_host(node).host  # the name came from a node, so allow only a host name
     if entry_target.socket is not None:
         return parse_target(str(Path(entry_target.socket).parent / "nodes" / host))
     return ConnectionTarget(host=host, user=entry_target.user, port=entry_target.port)
 
 
 class PeerStatusPoller:
-    """`changed` is called when a node is seen, or is not any more, `took` with each status; `clock` is the model's. Who
-    paints does so once a second anyway, and with many nodes each status would be one more time.
+    """Background tasks that poll the status of a set of nodes.
+
+    Attributes:
+        peers: The state of each polled node, by name.
     """
 
     def __init__(
-        self, tool: str, clock: Callable[[], float], on_change: Callable[[], None],
+        self,
+        tool: str,
+        clock: Callable[[], float],
+        on_change: Callable[[], None],
         on_status: Callable[[ClusterStatus], None] = lambda status: None,
-    ) -> None:  # fmt: skip
+    ) -> None:
+        """Create a poller without any nodes.
+
+        Args:
+            tool: The name of this program, for "hello".
+            clock: Returns the time in seconds with which views are stamped.
+            on_change: Called when a node starts responding or its error changes. It is not called for every status: the
+                TUI redraws once a second anyway, and each node would add another redraw.
+            on_status: Called with every status received.
+        """
         self.peers: dict[str, PeerPollState] = {}
         self._tool, self._clock, self._on_change, self._on_status = tool, clock, on_change, on_status
         self._tasks: dict[str, asyncio.Task[None]] = {}
 
     def set_nodes(self, nodes: Iterable[str], target: str) -> None:
-        """Look at these nodes, and at no others."""
+        """Poll exactly these nodes. `target` is as in `resolve_node_target`."""
         wanted = set(nodes)
         for node in self._tasks.keys() - wanted:
             self._tasks.pop(node).cancel()
@@ -95,21 +125,21 @@ class PeerStatusPoller:
                 changed, peer.error = peer.error != error.text, error.text
                 if changed:
                     self._on_change()
-                if error.code in PERMANENT_ERROR_CODES:  # a login that fails again and again locks an account
+                if error.code in PERMANENT_ERROR_CODES:  # repeated failed logins could lock the account
                     return
             await asyncio.sleep(RETRY_DELAYS_S[min(failures, len(RETRY_DELAYS_S) - 1)] * self._interval_factor)
             failures += 1
 
     @property
     def _interval_factor(self) -> float:
-        """By how much the pauses are longer where there are many nodes."""
+        """The factor by which poll and retry intervals are lengthened in a large cluster."""
         return max(1.0, len(self._tasks) / MAX_FULL_RATE_NODES)
 
     async def _poll_status(self, client: ApiClient, node: str, peer: PeerPollState) -> None:
         while True:
             interval_s = POLL_INTERVAL_S * self._interval_factor
             status = await client.get_status()
-            if node not in ("", status.node):  # the name leads to another machine from here
+            if node not in ("", status.node):  # on this host, the name resolves to a different node
                 raise ControlError("tui-another-node", where=peer.target_name, node=status.node)
             changed = peer.view is None or bool(peer.error)
             peer.view, peer.error = build_node_view(status, self._clock(), interval_s), ""
@@ -120,8 +150,16 @@ class PeerStatusPoller:
 
 
 async def add_split_brain_alarms(client: ApiClient, status: ClusterStatus, target: str, tool: str) -> ClusterStatus:
-    """With the alarms that follow from what the other nodes say. Only where they seem to contradict each other it takes
-    COMPARE_S, since one look at them shows them at different moments. `client`: who told `status`, at `target`.
+    """Poll all nodes briefly, and return `status` with alarms for any contradictions between them.
+
+    Statuses are taken at different moments, so an apparent contradiction must be confirmed, which takes up to
+    COMPARE_TIMEOUT_S. Otherwise, this takes at most REPLY_TIMEOUT_S. A Pacemaker status is returned unchanged.
+
+    Args:
+        client: The connection that returned `status`.
+        status: The status to extend.
+        target: The target of `client`.
+        tool: The name of this program, for "hello".
     """
     if client.hello.abilities is not None and client.hello.abilities.engine != "hbcore":
         return status

@@ -1,6 +1,6 @@
-"""All that a window needs to talk to nodes, in one import: connect once, keep a Session, compare what they say.
+"""The client API in one import: single connections, reconnecting sessions and status analysis.
 
-Owns nothing: it names what the files beside it offer to clients. hbtui and screens know this and `schema` only.
+`hbtui` and `screens` may import only this module and `schema` from `hbcore.api`.
 """
 
 from hbcore.api.analysis.health import evaluate_health

@@ -1,6 +1,6 @@
-"""Opens the control socket for somebody on another machine.
+"""Open the control socket on behalf of a remote client, for `hbctl stdio` and the tunnel.
 
-Owns lowering the role before anything of the caller's is passed on. Must not know who the caller is.
+The "hello" exchange that lowers the role is completed before any of the client's data is forwarded.
 """
 
 from __future__ import annotations
@@ -22,7 +22,14 @@ _HELLO_TIMEOUT_S = 8.0
 
 
 def open_control_socket(path: Path, params: HelloParams) -> tuple[socket.socket, ServerHello]:
-    """A connection to the daemon's socket `path`, and its hello with the role that remains. Raises ControlError."""
+    """Connect to the control socket at `path` and send "hello" with `params`.
+
+    Returns:
+        The blocking socket, and the server's response with the resulting role.
+
+    Raises:
+        ControlError: The connection failed, timed out or was refused.
+    """
     sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     sock.settimeout(_HELLO_TIMEOUT_S)
     try:
@@ -51,13 +58,13 @@ def open_control_socket(path: Path, params: HelloParams) -> tuple[socket.socket,
 
 
 def encode_refusal(error: ControlError) -> bytes:
-    """The line that takes the place of a hello."""
+    """Encode the error line that a client receives in place of the server's hello."""
     response = RpcResponse(id=None, error=RpcError(code=-32000, message=error.coded, data=error.code))
     return msgspec.json.encode(response) + b"\n"
 
 
 def _read_line(sock: socket.socket) -> bytes:
-    """One short line, byte by byte: what follows it belongs to the caller."""
+    """Read one short line byte by byte, so that the data after it stays in the socket for the client."""
     line = bytearray()
     while not line.endswith(b"\n") and len(line) < MAX_TEXT_BYTES:
         if not (byte := sock.recv(1)):

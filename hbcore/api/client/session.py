@@ -1,8 +1,7 @@
-"""A connection that comes back: one stream of news about a node, for as long as a window is open.
+"""A subscription to one node that reconnects automatically, for long-running clients such as the TUI.
 
-Owns when to try again. Invariant: `news` never ends by itself and never raises ControlError; a slow consumer gets the
-newest snapshot, not all of them; `close` takes less than a second whatever the network does.
-Must not know what the news means.
+The update stream never ends on its own and never raises `ControlError`; it reports failures as `Disconnected`. A slow
+consumer skips to the newest status. Closing takes less than a second, whatever the state of the network.
 """
 
 from __future__ import annotations
@@ -25,22 +24,31 @@ from hbcore.api.schema import ClusterEvent, Role, ServerHello
 
 BACKOFF_S = (0.5, 1.0, 2.0, 5.0, 10.0)
 BACKOFF_LOCAL_S = (0.2, 0.4, 0.6, 0.8, 1.0)
-# Trying again by ourselves would ask the same person the same question, or lock an account.
+# An automatic retry after these errors would repeat a prompt or lock an account.
 MANUAL_RETRY_CODES = frozenset(
     {"bad-target", "no-ssh", "host-key-unknown", "host-key-refused", "host-key-changed", "ssh-auth"}
 )
-PING_AFTER_IDLE_S = 20.0  # over SSH; a local daemon that is stopped keeps its connection, and the screens show the age
+PING_AFTER_IDLE_S = 20.0  # SSH only: a hung local daemon stays connected, and the TUI shows the status's age
 _PING_TIMEOUT_S = 3.0
 _MAX_QUEUED_UPDATES = 2000
 _MAX_SEEN_EVENTS = 4000
 
 
 class Connected(Struct, frozen=True):
+    """The update that reports a new connection."""
+
     hello: ServerHello
 
 
 class Disconnected(Struct, frozen=True):
-    """`retry_in_s` None: only when `wake` is called. `attempt` counts from 1 since the last connection."""
+    """The update that reports a lost connection or a failed attempt to connect.
+
+    Attributes:
+        code: The code of the `ControlError`.
+        text: Its message.
+        retry_in_s: The delay before the next attempt, or None if the session waits for `ClientSession.retry_now`.
+        attempt: The number of failures since the last successful connection, starting at 1.
+    """
 
     code: str
     text: str
@@ -52,7 +60,11 @@ SessionUpdate = Connected | StatusUpdate | EventUpdate | Disconnected
 
 
 class ClientSession:
-    """`async for item in session.news()`; `session.client` is there while connected, to plan and act."""
+    """A reconnecting subscription. Iterate over `stream_updates` to run it.
+
+    Attributes:
+        client: The current connection, for other API calls; None while disconnected.
+    """
 
     def __init__(
         self,
@@ -64,8 +76,19 @@ class ClientSession:
         backlog_events: int = 200,
         backoff_s: Sequence[float] = (),
     ) -> None:
-        """`history`: how many past events come right after the first connection. `backoff_s`: pauses between attempts,
-        () = as the target is near or far.
+        """Create a session without connecting yet.
+
+        Args:
+            target: As in `connect`.
+            tool: As in `connect`.
+            role: As in `connect`.
+            host_key_prompt: As in `connect`.
+            backlog_events: The maximum number of earlier events to fetch after each connection.
+            backoff_s: The delays between attempts, of which the last repeats. The default depends on whether the target
+                is local.
+
+        Raises:
+            ControlError: The target is invalid.
         """
         self.target = target if isinstance(target, ConnectionTarget) else targets.parse_target(target)
         self.client: ApiClient | None = None
@@ -83,11 +106,11 @@ class ClientSession:
         self._last_event_at: float | None = None
 
     def retry_now(self) -> None:
-        """Try at once instead of at the next step of the backoff."""
+        """Reconnect immediately instead of waiting for the backoff delay."""
         self._retry_requested.set()
 
     async def stream_updates(self) -> AsyncIterator[SessionUpdate]:
-        """Ends only by `close`."""
+        """Connect, and yield connection changes, statuses and events until `close` is called."""
         self._task = asyncio.create_task(self._run())
         try:
             while not self._closed:
@@ -129,7 +152,7 @@ class ClientSession:
             except ControlError as error:
                 delay: float | None = delays[min(attempt, len(delays) - 1)]
                 if delay is not None and not self.target.is_local:
-                    delay *= random.uniform(0.9, 1.1)  # many windows do not come back in step
+                    delay *= random.uniform(0.9, 1.1)  # jitter, so that clients do not all reconnect at once
                 if error.code in MANUAL_RETRY_CODES:
                     delay = None
                 attempt += 1
@@ -141,7 +164,7 @@ class ClientSession:
                     await self._retry_requested.wait()
 
     async def _forward_notifications(self, client: ApiClient) -> None:
-        """Pass on what comes. The events missed meanwhile come first, each event once."""
+        """Queue the events missed while disconnected, then all notifications, without duplicates."""
         keepalive_task = None if self.target.is_local else asyncio.create_task(self._keep_alive(client))
         caught_up = False
         try:
@@ -166,7 +189,10 @@ class ClientSession:
             self._enqueue(EventUpdate(event))
 
     async def _keep_alive(self, client: ApiClient) -> None:
-        """TCP notices a dead path of its own; behind a jump host only an unanswered ping does."""
+        """Ping an idle connection, and close it if there is no response.
+
+        TCP detects a dead path only up to the first jump host.
+        """
         while True:
             await asyncio.sleep(PING_AFTER_IDLE_S / 4)
             if time.monotonic() - client.last_received_at > PING_AFTER_IDLE_S:

@@ -1,11 +1,13 @@
-"""Reaching another machine: hbctl run there over SSH (`stdio`, to its daemon), spoken to through its standard streams.
+"""Reach a remote node's API by running `hbctl stdio` there over SSH, using paramiko or the ssh program.
 
-Owns the choice between paramiko and the ssh program, and the command run on the node.
-Invariant: no password and no key of ours travels; who we are there is decided by sshd and by the daemon's socket.
-Must not know the messages.
+That command, the bridge, connects its standard streams to the control socket. No password or private key is
+transmitted. sshd authenticates the user, and the control socket determines the role.
 
-Environment: HBCORE_SSH=paramiko|ssh chooses (default paramiko, else ssh), HBCORE_SSH_CONFIG names another ssh_config,
-HBCORE_REMOTE is the program on the node (default hbctl; "sudo -n hbctl" works too).
+Environment variables:
+
+- HBCORE_SSH: "paramiko" or "ssh". The default is paramiko if it is installed.
+- HBCORE_SSH_CONFIG: The path of an alternative ssh_config.
+- HBCORE_REMOTE: The program to run on the node, such as "sudo -n hbctl". The default is "hbctl".
 """
 
 from __future__ import annotations
@@ -34,17 +36,23 @@ _STDERR_TAIL_BYTES = 2000
 
 
 def build_remote_command(arguments: str) -> str:
-    """hbctl as it is called on the node. `words` come from closed lists, so nothing here needs quoting."""
+    """Return the remote hbctl command line. `arguments` is not quoted, so it must not contain user input."""
     return f"{os.environ.get('HBCORE_REMOTE') or 'hbctl'} {arguments}"
 
 
 def build_bridge_command(role: Role | None) -> str:
-    """The bridge to the daemon there."""
+    """Return the `hbctl stdio` command line, restricted to `role` if one is given."""
     return build_remote_command("stdio" + (f" --role {role}" if role else ""))
 
 
 def create_ssh_transport(target: ConnectionTarget, command: str, host_key_prompt: HostKeyPrompt | None) -> ApiTransport:
-    """The standard streams of `command` there. Raises ControlError no-ssh where neither way exists."""
+    """Return an unopened transport to the standard streams of `command` on the target host.
+
+    Only paramiko uses `host_key_prompt`.
+
+    Raises:
+        ControlError: With the code "no-ssh", if HBCORE_SSH requires paramiko and it is not installed.
+    """
     preference = os.environ.get("HBCORE_SSH", "")
     if preference != "ssh" and importlib.util.find_spec("paramiko") is not None:
         from hbcore.api.client.ssh_paramiko import ParamikoTransport
@@ -56,7 +64,10 @@ def create_ssh_transport(target: ConnectionTarget, command: str, host_key_prompt
 
 
 class OpenSshTransport:
-    """`ssh -T HOST hbctl stdio`: all of ssh_config, ControlMaster and hardware keys; asks nothing (BatchMode)."""
+    """A transport that runs the ssh program.
+
+    It supports all of ssh_config, including ControlMaster and hardware keys, but never prompts (BatchMode).
+    """
 
     def __init__(self, target: ConnectionTarget, command: str) -> None:
         self._target = target
@@ -100,7 +111,7 @@ class OpenSshTransport:
     async def _forward_stdout(
         self, process: asyncio.subprocess.Process, stdout: asyncio.StreamReader, reader: asyncio.StreamReader
     ) -> None:
-        """The reader ends only when the exit code is known, so that complaint() has an answer."""
+        """Copy stdout to `reader`, delaying end of file until `get_exit_error` has the exit status."""
         while chunk := await stdout.read(65536):
             reader.feed_data(chunk)
         self._exit_status = await process.wait()
@@ -123,7 +134,7 @@ class OpenSshTransport:
         for task in self._tasks:
             task.cancel()
         if self._process is not None:
-            # kills, and closes the pipes too, which a ProxyCommand that outlives its ssh would keep open
+            # This kills ssh and also closes the pipes, which a surviving ProxyCommand would keep open.
             self._process._transport.close()  # type: ignore[attr-defined]
 
     async def wait_closed(self) -> None:

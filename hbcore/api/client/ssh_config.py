@@ -1,7 +1,7 @@
-"""What ssh_config says about a host: asked from `ssh -G`, which knows all of it, else from paramiko's parser.
+"""Read a host's settings from ssh_config.
 
-Owns reading, not acting. Invariant: a host name never reaches ssh as an option (Target forbids a leading "-").
-Must not know connections.
+`ssh -G` is preferred, because it understands the full syntax; paramiko's parser is the fallback. ssh cannot mistake a
+host name for an option, because `parse_host` rejects a leading "-".
 """
 
 from __future__ import annotations
@@ -20,13 +20,23 @@ from msgspec import Struct
 from hbcore.api.client.target import ConnectionTarget
 
 _QUERY_TIMEOUT_S = 5.0
-MAX_INCLUDE_DEPTH = 3  # files that include each other are read so deep
+MAX_INCLUDE_DEPTH = 3  # also ends Include loops
 _DEFAULT_IDENTITIES = ("id_ed25519", "id_ecdsa", "id_rsa")
 _UNSET_VALUES = ("", "none", "no")
 
 
 class SshSettings(Struct, frozen=True):
-    """`name`: what known_hosts calls it (HostKeyAlias or the host name). `jumps`: ProxyJump, nearest hop first."""
+    """The effective SSH settings for one host.
+
+    Attributes:
+        host: The host name or address to connect to (HostName).
+        host_key_name: The name to look up in known_hosts: HostKeyAlias, or else `host`.
+        identities: The private key files (IdentityFile).
+        identities_only: Offer only those of the agent's keys that are in `identities` (IdentitiesOnly).
+        known_hosts: The user's and the system's known_hosts files.
+        jump_hosts: The ProxyJump hosts, nearest first.
+        proxy_command: The ProxyCommand, or "".
+    """
 
     host: str
     port: int
@@ -40,12 +50,12 @@ class SshSettings(Struct, frozen=True):
 
 
 def load_ssh_settings(target: ConnectionTarget) -> SshSettings:
-    """For `to`, whose own user and port win over the files."""
+    """Return the settings for `target`. Its own user and port take precedence over ssh_config."""
     return _build_settings(target, _query_ssh(target) or _parse_with_paramiko(target))
 
 
 def list_ssh_hosts() -> list[str]:
-    """The names that a person gave to hosts in ssh_config: those without a wildcard, in their order."""
+    """Return the Host names in the user's ssh_config that are not patterns, in file order."""
     config_path = os.environ.get("HBCORE_SSH_CONFIG")
     return list(
         dict.fromkeys(
@@ -65,13 +75,16 @@ def _iter_host_aliases(path: Path, depth: int) -> Iterator[str]:
             yield from (name for name in values if not set(name) & set("*?!"))
         elif keyword.lower() == "include" and depth:
             for pattern in values:
-                with suppress(RuntimeError):  # ~somebody, whom nobody knows here
+                with suppress(RuntimeError):  # ~USER with an unknown user
                     for included in sorted(glob.glob(str(path.parent / Path(pattern).expanduser()))):
                         yield from _iter_host_aliases(Path(included), depth - 1)
 
 
 def _query_ssh(target: ConnectionTarget) -> dict[str, list[str]]:
-    """`ssh -G`: one "keyword value" a line, after Include, Match and all defaults. Empty where there is no ssh."""
+    """Return the values that `ssh -G` prints for each keyword, or {} if ssh is missing or fails.
+
+    The values reflect Include, Match and all defaults.
+    """
     program = shutil.which("ssh")
     if program is None:
         return {}

@@ -1,8 +1,8 @@
-"""The SSH transport: one daemon thread per connection owns paramiko, the event loop sees a reader and `write`.
+"""The SSH transport that uses paramiko, including host key checks, authentication and jump hosts.
 
-Owns host keys, authentication order, jump hosts and the bridge's channel. Invariant: an unknown host key is never
-accepted without an answer to `ask`, a changed one never; the loop is never blocked, and leaving waits for no thread.
-Must not know the messages. Imported only when an SSH target is used.
+paramiko runs in daemon threads, so it never blocks the event loop and exiting does not wait for it. An unknown host key
+is accepted only if the user confirms it, and a changed one is always rejected. This module is imported only when an SSH
+target is used.
 """
 
 from __future__ import annotations
@@ -38,23 +38,25 @@ from hbcore.api.errors import ControlError
 
 AUTH_TIMEOUT_S = 15.0
 PROMPT_TIMEOUT_S = 110.0  # sshd's LoginGraceTime is 120 s
-_TCP_USER_TIMEOUT_MS = 10_000  # TCP_USER_TIMEOUT: with a keepalive every 5 s a dead path is noticed in 15 s
+_TCP_USER_TIMEOUT_MS = 10_000  # with a keepalive every 5 s, a dead path is detected within 15 s
 _MAX_HOPS = 4
 _MAX_KEYS = 5  # MaxAuthTries is 6 in sshd_config
 _CHUNK_BYTES = 65536
 
-# What paramiko would print on stderr goes over the screen otherwise.
+# Otherwise paramiko would log to stderr and corrupt the TUI's display.
 logging.getLogger("paramiko").addHandler(logging.NullHandler())
 logging.getLogger("paramiko").propagate = False
 
 
 def hbtui_known_hosts_path() -> Path:
-    """Where "save" puts a host key; ~/.ssh/known_hosts is the user's, not ours."""
+    """Return the file in which accepted host keys are saved. ~/.ssh/known_hosts is never modified."""
     state_dir = os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state"
     return Path(state_dir) / "hbtui" / "known_hosts"
 
 
 class ParamikoTransport:
+    """A transport to the standard streams of a remote command, using paramiko."""
+
     def __init__(self, target: ConnectionTarget, command: str, host_key_prompt: HostKeyPrompt | None) -> None:
         self._target = target
         self._command = command
@@ -65,7 +67,7 @@ class ParamikoTransport:
         self._pending_prompt: concurrent.futures.Future[str] | None = None
         self._exit_error: ControlError | None = None
 
-    # -- the loop's side
+    # -- Called on the event loop --------------------------------------------------------------------------------------
 
     async def open(self) -> asyncio.StreamReader:
         self._loop = asyncio.get_running_loop()
@@ -88,13 +90,13 @@ class ParamikoTransport:
         self._send_queue.put(None)
         if self._pending_prompt is not None:
             self._pending_prompt.cancel()
-        # paramiko's close() joins its thread: not on the event loop's time
+        # paramiko's close() joins its thread, which would block the event loop.
         threading.Thread(target=self._close_clients, daemon=True).start()
 
     async def wait_closed(self) -> None:
-        """The threads end by themselves; waiting for them is what close() must not do."""
+        """Return immediately. The threads exit on their own, and closing must not wait for them."""
 
-    # -- the thread's side
+    # -- Called in the connection's threads ----------------------------------------------------------------------------
 
     def _run(self, reader: asyncio.StreamReader, opened: asyncio.Future[None]) -> None:
         try:
@@ -103,7 +105,7 @@ class ParamikoTransport:
             self._close_clients()
             self._call_on_loop(_resolve_future, opened, error)
             return
-        except Exception as error:  # whatever paramiko raises, the one who waits must hear of it
+        except Exception as error:  # any failure must reach open(), or it would wait forever
             self._close_clients()
             self._call_on_loop(
                 _resolve_future, opened, ControlError("ssh-failed", host=self._target, said=_describe_error(error))
@@ -124,7 +126,10 @@ class ParamikoTransport:
         self._close_clients()
 
     def _call_on_loop(self, callback: Callable[..., object], *args: object, wait: bool = False) -> None:
-        """Run `call` on the loop; `wait` until it ran: a busy loop slows the sender instead of filling memory."""
+        """Schedule `callback` on the event loop.
+
+        With `wait`, block until it has run, so that a busy loop slows the sender instead of filling memory.
+        """
         done = threading.Event()
 
         def run() -> None:
@@ -134,7 +139,7 @@ class ParamikoTransport:
         try:
             self._loop.call_soon_threadsafe(run)
         except RuntimeError:
-            self._closed.set()  # the loop is gone, and with it whoever listened
+            self._closed.set()  # the event loop is closed, so there is no reader left
         while wait and not self._closed.is_set() and not done.wait(0.5):
             pass
 
@@ -157,7 +162,10 @@ class ParamikoTransport:
         return channel
 
     def _connect(self, target: ConnectionTarget, hops_left: int, via: Any = None) -> paramiko.SSHClient:
-        """A logged-in client for `to`; `via`: the channel that reaches it, else its own ProxyJump is followed."""
+        """Return an authenticated client for `target`.
+
+        `via` is an open channel to the target. If it is None, the target's own ssh_config settings determine the route.
+        """
         if self._closed.is_set():
             raise ControlError("lost", where=target)
         if hops_left < 0:
@@ -171,7 +179,7 @@ class ParamikoTransport:
                 client.load_system_host_keys(str(path))
         client.set_missing_host_key_policy(_PromptHostKeyPolicy(self, settings))
         auth = _PublicKeyAuth(settings)
-        # known_hosts names a port only where it is not 22 and no alias stands for both
+        # A known_hosts entry includes the port only if it is not 22 and there is no HostKeyAlias.
         port = settings.port if settings.host_key_name == settings.host else 22
         try:
             client.connect(
@@ -230,7 +238,11 @@ class ParamikoTransport:
         return sock
 
     def confirm_host_key(self, settings: SshSettings, name: str, key: paramiko.PKey) -> None:
-        """Returns where the person trusts `key`. Raises ControlError where not, or where nobody can be asked."""
+        """Prompt the user to trust an unknown host key, and save it if requested.
+
+        Raises:
+            ControlError: There is no prompt, the user did not accept the key in time, or it could not be saved.
+        """
         if self._host_key_prompt is None:
             raise ControlError("host-key-unknown", name=name, kind=key.get_name(), fingerprint=key.fingerprint)
         unknown_key = UnknownHostKey(
@@ -273,7 +285,10 @@ class _PromptHostKeyPolicy(paramiko.MissingHostKeyPolicy):
 
 
 class _PublicKeyAuth(AuthStrategy):
-    """Agent first, then files; with IdentitiesOnly only those of the agent's keys that a file names."""
+    """Public key authentication with the agent's keys first, then key files.
+
+    With IdentitiesOnly, an agent key is offered only if it matches a configured key file.
+    """
 
     def __init__(self, settings: SshSettings) -> None:
         super().__init__(ssh_config=paramiko.SSHConfig())
@@ -296,10 +311,10 @@ class _PublicKeyAuth(AuthStrategy):
                 continue
             try:
                 key_file = paramiko.PKey.from_path(path)
-            except (paramiko.PasswordRequiredException, TypeError):  # TypeError: cryptography's word for it
+            except (paramiko.PasswordRequiredException, TypeError):  # cryptography raises TypeError for this
                 self.tried.append(f"{path} (locked: ssh-add it)")
                 continue
-            except Exception as error:  # cryptography raises many kinds for a file that is no key
+            except Exception as error:  # cryptography raises various exceptions for an invalid key file
                 self.tried.append(f"{path} ({_describe_error(error)})")
                 continue
             offered.add(key_file.asbytes())
@@ -308,7 +323,7 @@ class _PublicKeyAuth(AuthStrategy):
 
 
 def _read_public_key(path: Path) -> bytes | None:
-    """The public half beside a key file, to recognise the agent's copy of it."""
+    """Read the .pub file of a private key, to recognize the same key in the agent; None on failure."""
     try:
         fields = path.with_name(path.name + ".pub").read_text(errors="replace").split()
         return base64.b64decode(fields[1]) if len(fields) > 1 else None

@@ -1,7 +1,7 @@
-"""Reads one status after another. A group that is told again as it was is not read again, and stays the same object.
+"""Decode consecutive statuses, reusing the groups that have not changed.
 
-Owns the memory of the last status. Invariant: what it returns is what `sanitise.decode` would. With 2,000 resources
-that takes a third of the time, and who compares groups finds at once which ones are new. Must not know sockets.
+The result equals that of `sanitize.decode`, but takes a third of the time with 2,000 resources. An unchanged group
+remains the same object, so callers can detect changes by identity.
 """
 
 from __future__ import annotations
@@ -17,11 +17,17 @@ class _RawGroupsStatus(ClusterStatus, frozen=True, kw_only=True):
 
 
 class StatusDecoder:
+    """A decoder that caches the groups of the previous status."""
+
     def __init__(self) -> None:
         self._group_cache: dict[bytes, GroupStatus] = {}
 
     def decode(self, line: bytes) -> ClusterStatus:
-        """Raises MalformedError."""
+        """Decode and sanitize one JSON-encoded status.
+
+        Raises:
+            MalformedMessageError: The line is not a valid status.
+        """
         if not is_safe_line(line):
             return decode(line, ClusterStatus)
         envelope = decode_envelope(line, _RawGroupsStatus)

@@ -1,7 +1,6 @@
-"""The node to connect to: TARGET of `hbtui TARGET`, `hbctl --socket` and `hbctl --host`.
+"""Parse the connection targets of `hbtui TARGET`, `hbctl --socket` and `hbctl --host`.
 
-Owns that grammar. Invariant: a Target that exists cannot be mistaken for an option by ssh, and its parts are bounded.
-Must not know how to connect.
+The parts of a parsed target are limited in length, and ssh cannot mistake them for options.
 """
 
 from __future__ import annotations
@@ -15,13 +14,16 @@ from msgspec import Struct
 from hbcore.api.errors import ControlError
 from hbcore.api.server.listener import check_socket_path, default_socket_path
 
-# A host name or address: RFC 1123 letters plus "_" (many have it), ":" and "%zone" for IPv6. No leading "-".
+# A host name or address: RFC 1123 characters, "_" (common in practice), and ":" and "%zone" for IPv6. No leading "-".
 _HOST_PATTERN = re.compile(r"[A-Za-z0-9_:][A-Za-z0-9_.:%-]{0,253}\Z")
 _USER_PATTERN = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@\\-]{0,63}\Z")
 
 
 class ConnectionTarget(Struct, frozen=True):
-    """Exactly one of `socket` and `host` is set. `port` and `user` None: as ssh_config says."""
+    """A local socket or an SSH host. Exactly one of `socket` and `host` is set.
+
+    If `user` or `port` is None, ssh_config determines it.
+    """
 
     socket: Path | None = None
     host: str = ""
@@ -40,9 +42,12 @@ class ConnectionTarget(Struct, frozen=True):
 
 
 def parse_target(text: str | None) -> ConnectionTarget:
-    """Nothing: the local daemon. A path (has a "/", or is a socket): that socket. Else [USER@]HOST[:PORT].
+    """Parse a socket path or [USER@]HOST[:PORT]. None or "" selects the local daemon.
 
-    Raises ControlError: bad-target, control-path-long.
+    The text is a path if it contains a "/" or names an existing socket.
+
+    Raises:
+        ControlError: With the code "bad-target" or "control-path-long".
     """
     if not text:
         path = default_socket_path()
@@ -55,7 +60,11 @@ def parse_target(text: str | None) -> ConnectionTarget:
 
 
 def parse_host(text: str) -> ConnectionTarget:
-    """[USER@]HOST[:PORT], IPv6 with a port as [ADDRESS]:PORT, which any HOST may be. Raises ControlError bad-target."""
+    """Parse [USER@]HOST[:PORT]. HOST may be in brackets, which an IPv6 address with a port requires.
+
+    Raises:
+        ControlError: With the code "bad-target".
+    """
     user, at_sign, rest = text.rpartition("@")
     port = ""
     if rest.startswith("["):

@@ -1,7 +1,7 @@
-"""Translate the messages in an answer of the control API. Nodes always answer in English.
+"""Translate the messages in a response of the control API. Nodes always respond in English.
 
-Each text is rendered again from its code and arguments. Free text, and a message that this release does not know,
-stay as they came.
+Each text is rendered again from its code and arguments. Free text, and messages that this release does not know, are
+left unchanged.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""The line transport between an API client and a node: the `Wire` protocol, the local socket, and SSH exit codes.
+"""The transport between an API client and a node: its interface, the local socket, and SSH exit codes.
 
-A transport only moves bytes, and `close()` never waits for the other side. The SSH timeouts and `ssh_exit_error` are
-shared by the two SSH transports, `ssh` and `ssh_paramiko`.
+A transport only moves bytes, and `close()` never waits for the other side. The SSH timeouts and `translate_ssh_exit`
+are shared by the two SSH transports, `ssh` and `ssh_paramiko`.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from hbcore.api.client.pacemaker_launcher import launch_pacemaker_backend
 from hbcore.api.errors import ControlError
 from hbcore.api.sanitize import sanitize_text
 
-MAX_REPLY_BYTES = 16 << 20  # bytes a line from a node may have: 2,000 resources are 0.3 MiB
+MAX_REPLY_BYTES = 16 << 20  # per line; a status with 2,000 resources takes 0.3 MiB
 NO_DAEMON_ERRNOS = (errno.ENOENT, errno.ECONNREFUSED, errno.ENOTDIR, errno.ECONNRESET, errno.EPIPE)
 
 SSH_CONNECT_TIMEOUT_S = 5.0
@@ -27,7 +27,7 @@ SSH_KEEPALIVE_S = 5
 
 
 class UnknownHostKey(Struct, frozen=True):
-    """An SSH host nobody knows yet. `fingerprint` is SHA256 as ssh-keygen -l shows it."""
+    """An SSH host key that is not in known_hosts. `fingerprint` is SHA256, as shown by `ssh-keygen -l`."""
 
     host: str
     port: int
@@ -35,29 +35,33 @@ class UnknownHostKey(Struct, frozen=True):
     fingerprint: str
 
 
-# Answers "once", "save" (into hbtui's own known_hosts) or "abort".
+# Returns "once", "save" (to hbtui's own known_hosts) or "abort".
 HostKeyPrompt = Callable[[UnknownHostKey], Awaitable[str]]
 
 
 class ApiTransport(Protocol):
-    """One connection, used once: open, write, close."""
+    """A byte stream to an API server. It cannot be reopened after it is closed."""
 
     async def open(self) -> asyncio.StreamReader:
-        """Connect; the reader ends when the connection does. Raises ControlError."""
+        """Connect, and return a reader that reaches end of file when the connection ends.
+
+        Raises:
+            ControlError: The connection failed.
+        """
 
     def write(self, data: bytes) -> None: ...
 
     def get_exit_error(self) -> ControlError | None:
-        """Why the connection ended, as far as the other side said it; "" where it ended in order."""
+        """Return why the connection ended, or None if the other side reported no error."""
 
     def close(self) -> None: ...
 
     async def wait_closed(self) -> None:
-        """After close(): what can be tidied up within half a second is."""
+        """Wait up to half a second for the cleanup after `close`."""
 
 
 class UnixSocketTransport:
-    """The daemon's socket on this machine."""
+    """A transport to a local socket, or to a new Pacemaker backend if no daemon is listening."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -89,7 +93,7 @@ class UnixSocketTransport:
 
 
 def translate_connect_error(path: Path, error: OSError) -> ControlError:
-    """connect()'s errno in the words of this API; also for the bridge, which connects without asyncio."""
+    """Convert an error from connect(2) on the control socket into a `ControlError`."""
     if error.errno in (errno.EACCES, errno.EPERM):
         return ControlError("socket-not-permitted", path=path)
     if error.errno in NO_DAEMON_ERRNOS:
@@ -98,7 +102,10 @@ def translate_connect_error(path: Path, error: OSError) -> ControlError:
 
 
 def translate_ssh_exit(target_name: str, status: int | None, stderr: str) -> ControlError | None:
-    """What the bridge's exit code says (the codes of hbctl; 126 and 127 are the shell's). None: nothing special."""
+    """Convert the exit status of the remote hbctl into an error, or None if it is 0 or unknown.
+
+    Statuses 126 and 127 come from the remote shell. Most errors quote the last line of `stderr`.
+    """
     last_line = sanitize_text(stderr.strip().rpartition("\n")[2], 300)
     match status:
         case None | 0:

@@ -1,7 +1,7 @@
-"""Who is at the other end of a local socket, as the kernel says, and which role that person has.
+"""Identify the client of a Unix socket by its kernel credentials, and determine its role.
 
-Owns the rule "root and the daemon's own uid are admin, members of these groups have their role, others get nothing".
-Invariant: nothing the caller sends is looked at here. Must not know the protocol.
+Root and the daemon's own user are admins. Members of the groups in `GROUP_ROLES` have the corresponding role, and all
+other users are denied. Nothing that the client sends affects the result.
 """
 
 from __future__ import annotations
@@ -19,15 +19,21 @@ from msgspec import Struct
 from hbcore.api.schema import Role
 
 OPERATOR_GROUP, VIEWER_GROUP = "haclient", "haviewer"
-GROUP_ROLES: Mapping[str, Role] = {OPERATOR_GROUP: "operator", VIEWER_GROUP: "viewer"}  # the most powerful first
+GROUP_ROLES: Mapping[str, Role] = {OPERATOR_GROUP: "operator", VIEWER_GROUP: "viewer"}  # highest role first
 _SO_PEERGROUPS = 59  # asm-generic/socket.h, Linux 4.13; the socket module has no name for it
-_MAX_SOCKOPT_BYTES = 1024  # bytes Python's getsockopt() takes: 256 groups
+_MAX_SOCKOPT_BYTES = 1024  # the largest buffer that Python's getsockopt() accepts: 256 groups
 _LOGIN_UID_UNSET = 0xFFFFFFFF  # "not set", audit(7)
 _UCRED = struct.Struct("3i")
 
 
 class CallerCredentials(Struct, frozen=True):
-    """`login`: the uid that logged in, surviving sudo; None where the kernel does not keep it."""
+    """The identity of the process at the other end of a Unix socket.
+
+    Attributes:
+        gids: Its primary and supplementary groups.
+        login_uid: The user that logged in, which sudo does not change; None if the kernel does not record it.
+        name: The user name of `login_uid`, or of `uid` if that is None; "" if it is not in /etc/passwd.
+    """
 
     pid: int
     uid: int
@@ -37,7 +43,7 @@ class CallerCredentials(Struct, frozen=True):
 
 
 def lookup_gid(group: str) -> int | None:
-    """None where this machine has no such group."""
+    """Return the ID of a group, or None if this host has no such group."""
     try:
         return grp.getgrnam(group).gr_gid
     except KeyError:
@@ -45,7 +51,11 @@ def lookup_gid(group: str) -> int | None:
 
 
 def read_credentials(sock: socket.socket) -> CallerCredentials:
-    """Read the credentials of the process that called connect(). OSError where the kernel has none."""
+    """Read the credentials of the process that called connect().
+
+    Raises:
+        OSError: The kernel has no credentials for the socket.
+    """
     pid, uid, gid = _UCRED.unpack(sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size))
     login_uid = _read_login_uid(pid)
     return CallerCredentials(
@@ -58,14 +68,14 @@ def read_credentials(sock: socket.socket) -> CallerCredentials:
 
 
 def resolve_role(caller: CallerCredentials, roles_by_gid: Mapping[int, Role]) -> Role | None:
-    """`groups`: by gid, the most powerful role first."""
+    """Return the caller's role, or None if it has no access. `roles_by_gid` must list the highest role first."""
     if caller.uid in (0, os.geteuid()):
         return "admin"
     return next((role for gid, role in roles_by_gid.items() if gid in caller.gids), None)
 
 
 def _read_supplementary_gids(sock: socket.socket, pid: int) -> list[int]:
-    """The caller's supplementary groups, as they were at connect(); where those are many, as they are now."""
+    """Return the caller's supplementary groups at connect(), or its current ones if it has too many."""
     try:
         return list(array("I", sock.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, _MAX_SOCKOPT_BYTES)))
     except OSError:
@@ -86,7 +96,7 @@ def _read_login_uid(pid: int) -> int | None:
 
 
 def _lookup_username(uid: int) -> str:
-    """From /etc/passwd only, since a directory service may hang, and the daemon with it."""
+    """Look up a user name in /etc/passwd only, because a hung directory service would block the daemon."""
     try:
         with open("/etc/passwd", encoding="utf-8", errors="replace") as passwd:
             for line in passwd:

@@ -1,8 +1,8 @@
 """One client connection of the API server, and the status cache that all connections share.
 
-A connection queues at most MAX_QUEUE bytes and one status, and runs at most MAX_FLIGHT requests at a time, in the order
-set by `fair_queue`. Status is the most expensive response, so waiting clients share one, but never one that is older
-than their request.
+A connection queues at most MAX_QUEUE_BYTES and one status, and runs at most MAX_IN_FLIGHT requests at a time, in the
+order set by `fair_queue`. Status is the most expensive response, so waiting clients share one, but never one that is
+older than their request.
 """
 
 from __future__ import annotations
@@ -53,13 +53,15 @@ from hbcore.redact import redact_secrets
 
 
 class StatusCache:
+    """The latest status, shared by the requests that arrived before it was built."""
+
     def __init__(self, build_status: Callable[[], ClusterStatus]) -> None:
         self._build_status = build_status
         self._built_at = float("-inf")
         self._status: ClusterStatus | None = None
 
     def get(self, requested_at: float) -> ClusterStatus:
-        """`asked`: the loop's time when the question arrived."""
+        """Return a status built no earlier than `requested_at`, the event loop time at which the request arrived."""
         if self._status is None or self._built_at < requested_at:
             self._built_at = asyncio.get_running_loop().time()
             self._status = self._build_status()
@@ -69,16 +71,17 @@ class StatusCache:
 if TYPE_CHECKING:
     from hbcore.api.backend import ClusterBackend
 
+# JSON-RPC 2.0, section 5.1
 _PARSE_ERROR, _INVALID_REQUEST, _METHOD_NOT_FOUND, _INVALID_PARAMS, _INTERNAL_ERROR = (
     -32700,
     -32600,
     -32601,
     -32602,
     -32603,
-)  # JSON-RPC 2.0, section 5.1
+)
 _REFUSED, _NOT_PERMITTED, _BUSY = -32000, -32001, -32002
 MAX_EVENTS = 1000
-# Methods that take their time.
+# Methods that may wait. Each request runs in its own task.
 ASYNC_METHODS = ("plan", "act", "settled", "output", "directors", "past", "agents", "agent", *CONFIG_METHODS)
 MAX_WAIT_S = 3600.0
 FLUSH_TIMEOUT_S = 2.0
@@ -87,7 +90,7 @@ _log = logging.getLogger("hbcore.api")
 
 
 class _RequestError(Exception):
-    """A request that is answered with an error."""
+    """An error to return to the client as a JSON-RPC error response."""
 
     def __init__(self, rpc_code: int, code: str, **args: object) -> None:
         super().__init__(code)
@@ -95,25 +98,43 @@ class _RequestError(Exception):
 
 
 class ClientConnection:
-    """`node`, `cluster`: what the hello says of this daemon. `role` only goes down."""
+    """The server side of one client's connection.
 
-    MAX_QUEUE_BYTES = 4 << 20  # bytes; some 10,000 events, which all peers share
-    PAUSE_READING_BYTES = 64 << 10  # bytes that wait before nothing more of it is read
+    The constructor's `node` and `cluster` are the names that the `ServerHello` reports.
+
+    Attributes:
+        subscribed: The client has called "subscribe".
+        too_slow: The client was disconnected because it did not read its output.
+        role: The client's role. It can be lowered, but never raised.
+        caller: The client's kernel credentials.
+        from_node: The name of the node from which the connection is tunneled, or "" for an ordinary client.
+    """
+
+    MAX_QUEUE_BYTES = 4 << 20  # about 10,000 events; all connections share the encoded lines
+    PAUSE_READING_BYTES = 64 << 10  # stop reading requests while more output than this is queued
     MAX_IN_FLIGHT = 16
-    STALL_TIMEOUT_S = 30.0  # a reader that takes nothing for so long is dropped
+    STALL_TIMEOUT_S = 30.0  # a client that reads nothing for this long is disconnected
 
     def __init__(
-        self, backend: ClusterBackend, status_cache: StatusCache, fair_queue: FairQueue, reader: asyncio.StreamReader,
-        writer: asyncio.StreamWriter, caller: CallerCredentials, role: Role, node: str, cluster: str,
-    ) -> None:  # fmt: skip
+        self,
+        backend: ClusterBackend,
+        status_cache: StatusCache,
+        fair_queue: FairQueue,
+        reader: asyncio.StreamReader,
+        writer: asyncio.StreamWriter,
+        caller: CallerCredentials,
+        role: Role,
+        node: str,
+        cluster: str,
+    ) -> None:
         self.subscribed = False
         self.too_slow = False
         self.role = role
         self.caller = caller
-        self.from_node = ""  # another node, whose daemon this is
+        self.from_node = ""
         self._node = node
         self._cluster = cluster
-        self._last_request_at = asyncio.get_running_loop().time()  # when its last line was complete
+        self._last_request_at = asyncio.get_running_loop().time()
         self._backend = backend
         self._status_cache = status_cache
         self._fair_queue = fair_queue
@@ -125,22 +146,23 @@ class ClientConnection:
         self._queued_bytes = 0
         self._pending_status: bytes | None = None
         self._output_ready = asyncio.Event()
-        self._flushed = asyncio.Event()  # all that waited is on its way
+        self._flushed = asyncio.Event()  # set once all queued output has been written
         self._blocked_since: float | None = None
         self._in_flight: dict[asyncio.Task[None], str] = {}
 
     @property
     def idle_s(self) -> float:
-        """Seconds since it last asked; 0 while it waits for an answer or for news."""
+        """Seconds since the last request; 0 while the client is subscribed or has a request in progress."""
         return 0.0 if self.subscribed or self._in_flight else asyncio.get_running_loop().time() - self._last_request_at
 
     def abort(self) -> None:
-        """At once; what waits for it is lost."""
+        """Close the connection immediately, discarding queued output."""
         self._writer.transport.abort()
 
-    # -- sending
+    # -- Sending -------------------------------------------------------------------------------------------------------
 
     def send(self, line: bytes) -> None:
+        """Queue a line, and disconnect the client if the queue exceeds MAX_QUEUE_BYTES."""
         self._queue.append(line)
         self._queued_bytes += len(line)
         if self._queued_bytes > self.MAX_QUEUE_BYTES:
@@ -149,6 +171,7 @@ class ClientConnection:
         self._output_ready.set()
 
     def send_status(self, line: bytes) -> None:
+        """Queue a status in place of any unsent one, and disconnect the client if it has stalled."""
         self._pending_status = line
         self._output_ready.set()
         since = self._blocked_since
@@ -168,7 +191,7 @@ class ClientConnection:
         return status
 
     async def _write_loop(self) -> None:
-        """Send what waits; drain() holds us while the reader is slow, and the queue keeps its bound meanwhile."""
+        """Write queued output. While a slow client blocks drain(), `send` enforces the queue limit."""
         loop = asyncio.get_running_loop()
         while True:
             await self._output_ready.wait()
@@ -187,10 +210,10 @@ class ClientConnection:
             response = RpcResponse(id=request_id, result=msgspec.Raw(msgspec.json.encode(result)))
         self.send(msgspec.json.encode(response) + b"\n")
 
-    # -- receiving
+    # -- Receiving -----------------------------------------------------------------------------------------------------
 
     async def serve(self) -> None:
-        """Until the client leaves, is dropped, or sends what cannot be a message."""
+        """Handle requests until the client disconnects, is dropped or sends an overlong line."""
         write_task = asyncio.create_task(self._write_loop())
         try:
             self.send(msgspec.json.encode(self._build_hello()) + b"\n")
@@ -211,14 +234,14 @@ class ClientConnection:
                 if line.strip():
                     self._handle_request(line)
             if self._queued_bytes > self.PAUSE_READING_BYTES:
-                await self._flushed.wait()  # who does not read answers may not ask more
+                await self._flushed.wait()  # backpressure on a client that does not read its responses
         if line:
             self._send_response(
                 None, error=_RequestError(_PARSE_ERROR, "line-too-long", most=MAX_REQUEST_BYTES[self.role]).error
             )
 
     async def _read_line(self) -> bytes:
-        """The next line; without its end where it is longer than this role may send, b"" where the client left."""
+        """Read the next line; b"" at end of file. A line that is too long for the role has no newline."""
         line = b""
         while not line.endswith(b"\n"):
             try:
@@ -232,7 +255,10 @@ class ClientConnection:
         return line
 
     async def _flush_and_close(self) -> None:
-        """The client sends no more (perhaps `printf ... | hbctl stdio`): it still gets its answers."""
+        """Send the remaining responses after the client's input has ended, then close.
+
+        This makes `printf ... | hbctl stdio` work. Requests in progress are canceled, except for "act".
+        """
         for task, method in self._in_flight.items():
             if method != "act":
                 task.cancel()
@@ -301,7 +327,7 @@ class ClientConnection:
                 return self._status_cache.get(self._last_request_at)
 
     async def _run_async(self, request: RpcRequest, params: ApiStruct) -> None:
-        """What takes its time."""
+        """Run one of ASYNC_METHODS. A viewer first waits for a slot, except for "settled"."""
         is_throttled = self.role == "viewer" and request.method != "settled"
         async with self._fair_queue.viewer_slots if is_throttled else contextlib.nullcontext():
             await self._call_and_respond(request, params)
@@ -344,7 +370,7 @@ class ClientConnection:
                 self._send_response(request.id, result)
 
     async def _run_action(self, method: str, action: Action) -> ActionPlan | ActionResponse:
-        """What it does at once it does in this client's turn; while it waits, others have theirs."""
+        """Plan or execute an action. The client keeps its turn only until the backend first waits."""
         if action.verb in ADMIN_VERBS and self.role != "admin":
             raise ControlError("role-too-low", method=action.verb, role=self.role, least="admin")
         backend = self._backend
@@ -361,7 +387,7 @@ class ClientConnection:
         _log.exception(format_message("control-internal", method=method))
         return _RequestError(_INTERNAL_ERROR, "control-internal", method=method)
 
-    # -- who
+    # -- Identity and client input -------------------------------------------------------------------------------------
 
     def _build_hello(self) -> ServerHello:
         return ServerHello(
@@ -383,7 +409,7 @@ class ClientConnection:
         )
 
     def _build_actor(self, action: Action) -> ActorInfo:
-        """uid, login and name are the kernel's; ssh and tool are what the client said of itself."""
+        """Combine the kernel's credentials with the SSH origin and tool that the client reported."""
         return ActorInfo(
             uid=self.caller.uid,
             login=self.caller.login_uid,
@@ -395,5 +421,5 @@ class ClientConnection:
 
 
 def _sanitize_reason(text: str) -> str:
-    """It is told on all nodes, and kept."""
+    """Sanitize an operator's comment and redact secrets, because it is sent to all nodes and stored."""
     return redact_secrets(sanitize_text(text, MAX_REASON))

@@ -1,26 +1,28 @@
-"""Shares the daemon's thread between clients: their requests are handled one at a time, in the order of arrival.
+"""Share the daemon's thread fairly between API clients and the engine.
 
-Owns that order, and the pause after a piece. Invariant: between two pieces the event loop goes round, and clients have
-the thread for half of the time at most, however many they are and whatever they ask; the rest is the engine's.
-Must not know what a piece is.
+Requests are handled one at a time, in order of arrival. After each one, the event loop runs and the queue pauses for as
+long as the request took. Clients therefore get at most half of the thread's time, whatever their number and their
+requests, and the rest is left for the engine.
 """
 
 from __future__ import annotations
 
 import asyncio
 
-MAX_VIEWER_REQUESTS = 2  # of their slow questions at a time, however many viewers there are
-MIN_PAUSE_S = 0.001  # epoll counts in milliseconds: shorter pauses are added up until they are worth one
+MAX_VIEWER_REQUESTS = 2  # concurrent slow requests, for all viewers together
+MIN_PAUSE_S = 0.001  # epoll has millisecond resolution, so shorter pauses are accumulated
 
 
 class FairQueue:
-    """`async with turns:` around each piece, which must not wait. `viewers`: around what takes its time and is asked by
-    one who may only look: operators do not wait for it.
+    """An async context manager that grants one client a turn. The code inside it must not wait.
+
+    Attributes:
+        viewer_slots: Held during each slow request of a viewer, so that viewers cannot delay operators.
     """
 
     def __init__(self) -> None:
         self.viewer_slots = asyncio.Semaphore(MAX_VIEWER_REQUESTS)
-        self._lock = asyncio.Lock()  # wakes those who wait in the order in which they came
+        self._lock = asyncio.Lock()  # wakes its waiters in FIFO order
         self._started_at = 0.0
         self._pause_owed_s = 0.0
 

@@ -3,7 +3,7 @@
 A socket that a server still answers on is never replaced. The file is never accessible to more users than intended, not
 even between bind() and chmod(). Additional groups get access through a POSIX ACL (acl(5), linux/posix_acl_xattr.h).
 
-`accept` replaces asyncio's `sock_accept`, which drops a connection that arrives while the wait is being cancelled.
+`accept` replaces asyncio's `sock_accept`, which drops a connection that arrives while the wait is being canceled.
 """
 
 from __future__ import annotations
@@ -25,27 +25,38 @@ DEFAULT_RUNTIME_DIR = "/run/hbcore"
 MAX_PATH_BYTES = 107  # sun_path has 108 bytes, one of them the final NUL: unix(7)
 _BACKLOG = 64
 
-_ACL_HEADER, _ACL_ENTRY = struct.Struct("<I"), struct.Struct("<HHI")  # tag, rights, id
+_ACL_HEADER, _ACL_ENTRY = struct.Struct("<I"), struct.Struct("<HHI")  # entry: tag, permissions, ID
 _ACL_USER_OBJ, _ACL_GROUP_OBJ, _ACL_GROUP, _ACL_MASK, _ACL_OTHER = 0x01, 0x04, 0x08, 0x10, 0x20
 _ACL_UNDEFINED_ID = 0xFFFFFFFF
 ACL_READ, ACL_WRITE, ACL_EXECUTE = 4, 2, 1
 
 
 def default_socket_path() -> Path:
-    """The local daemon's socket: HBCORE_RUNTIME or /run/hbcore."""
+    """Return the path of the local control socket, in $HBCORE_RUNTIME or /run/hbcore."""
     return Path(os.environ.get("HBCORE_RUNTIME") or DEFAULT_RUNTIME_DIR) / SOCKET_NAME
 
 
 def check_socket_path(path: Path) -> None:
-    """Raises ControlError "control-path-long": the kernel would cut or refuse it without saying why."""
+    """Check that `path` fits in a socket address; the kernel would truncate or reject it without explanation.
+
+    Raises:
+        ControlError: With the code "control-path-long".
+    """
     if (length := len(os.fsencode(path))) > MAX_PATH_BYTES:
         raise ControlError("control-path-long", path=path, length=length, most=MAX_PATH_BYTES)
 
 
 def listen(path: Path, gids: Sequence[int]) -> socket.socket:
-    """A listening socket at `path`, for our own user and, where we may give it to them, for members of `groups`.
+    """Create a non-blocking, listening Unix socket, replacing a stale socket file.
 
-    Raises ControlError: control-path-long, control-path-taken, control-busy, control-no-socket.
+    Args:
+        path: Where to create the socket.
+        gids: The groups that may connect in addition to this process's user. They are skipped if this process or the
+            file system cannot grant access to them.
+
+    Raises:
+        ControlError: With the code "control-path-long", "control-path-taken" (the path is not a socket), "control-busy"
+            (another server is listening) or "control-no-socket".
     """
     check_socket_path(path)
     _remove_stale_socket(path)
@@ -59,7 +70,7 @@ def listen(path: Path, gids: Sequence[int]) -> socket.socket:
                 os.chmod(path, 0o660)
                 _grant_directory_access(path.parent, gids)
                 set_acl(path, gids[1:], ACL_READ | ACL_WRITE)
-            except OSError as error:  # an ordinary user's daemon, one to whom a group is unknown, or /run without lists
+            except OSError as error:  # unprivileged daemon, unmapped group ID, or no ACL support
                 if error.errno not in (errno.EPERM, errno.EINVAL, errno.EOPNOTSUPP):
                     raise
         sock.listen(_BACKLOG)
@@ -72,7 +83,7 @@ def listen(path: Path, gids: Sequence[int]) -> socket.socket:
 
 
 def _grant_directory_access(directory: Path, gids: Sequence[int]) -> None:
-    """hbcored makes the folder for itself alone. These may then open files in it by name, but not list it."""
+    """Let the groups traverse, but not list, the runtime directory, which hbcored creates as private."""
     info = directory.stat()
     if info.st_uid == os.geteuid() and not info.st_mode & stat.S_IXOTH:
         os.chown(directory, -1, gids[0])
@@ -90,14 +101,14 @@ def _remove_stale_socket(path: Path) -> None:
     if not stat.S_ISSOCK(mode):
         raise ControlError("control-path-taken", path=path)
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as probe:
-        # EAGAIN: somebody listens and is slow. Only a refused connection proves that nobody does.
+        # EAGAIN means that a server is listening but slow. Only a refused connection proves that there is none.
         if probe.connect_ex(os.fspath(path)) != errno.ECONNREFUSED:
             raise ControlError("control-busy", path=path)
     path.unlink(missing_ok=True)
 
 
 def remove_socket(path: Path, inode: int) -> None:
-    """Remove the socket file if it is still the one we made."""
+    """Remove the socket file, unless it has been replaced by one with a different inode."""
     try:
         if os.lstat(path).st_ino == inode:
             path.unlink()
@@ -106,9 +117,13 @@ def remove_socket(path: Path, inode: int) -> None:
 
 
 async def accept(server_sock: socket.socket) -> tuple[socket.socket, Any]:
-    """The non-blocking socket and its address, as `socket.accept` gives it. `listening` must not block.
+    """Accept a connection on the non-blocking `server_sock`.
 
-    Raises OSError as `accept(2)` does.
+    Returns:
+        The new non-blocking socket and the client's address, as from `socket.accept`.
+
+    Raises:
+        OSError: accept(2) failed.
     """
     loop = asyncio.get_running_loop()
     while True:
@@ -120,7 +135,7 @@ async def accept(server_sock: socket.socket) -> tuple[socket.socket, Any]:
             loop.remove_reader(server_sock.fileno())
         try:
             sock, address = server_sock.accept()
-        except (BlockingIOError, ConnectionAbortedError):  # it went away again
+        except (BlockingIOError, ConnectionAbortedError):  # the client has already disconnected
             continue
         sock.setblocking(False)
         return sock, address
@@ -132,15 +147,26 @@ def _resolve_future(future: asyncio.Future[None]) -> None:
 
 
 def set_acl(path: Path, gids: Sequence[int], permissions: int) -> None:
-    """`groups` have `rights` (READ | WRITE | ENTER), and all others have what the file's mode says. OSError."""
+    """Grant groups access to a file through a POSIX ACL. Other users keep the access that its mode gives them.
+
+    Args:
+        path: The file or directory.
+        gids: The groups. If there are none, nothing is changed.
+        permissions: A combination of ACL_READ, ACL_WRITE and ACL_EXECUTE.
+
+    Raises:
+        OSError: The ACL could not be set.
+    """
     if not gids:
         return
     mode = path.stat().st_mode
     entries = (
-        (_ACL_USER_OBJ, mode >> 6 & 7, _ACL_UNDEFINED_ID), (_ACL_GROUP_OBJ, mode >> 3 & 7, _ACL_UNDEFINED_ID),
+        (_ACL_USER_OBJ, mode >> 6 & 7, _ACL_UNDEFINED_ID),
+        (_ACL_GROUP_OBJ, mode >> 3 & 7, _ACL_UNDEFINED_ID),
         *((_ACL_GROUP, permissions, gid) for gid in sorted(gids)),
-        (_ACL_MASK, mode >> 3 & 7 | permissions, _ACL_UNDEFINED_ID), (_ACL_OTHER, mode & 7, _ACL_UNDEFINED_ID),
-    )  # fmt: skip
+        (_ACL_MASK, mode >> 3 & 7 | permissions, _ACL_UNDEFINED_ID),
+        (_ACL_OTHER, mode & 7, _ACL_UNDEFINED_ID),
+    )
     os.setxattr(
         path, "system.posix_acl_access", _ACL_HEADER.pack(2) + b"".join(_ACL_ENTRY.pack(*entry) for entry in entries)
     )

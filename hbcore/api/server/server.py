@@ -1,8 +1,7 @@
-"""The control server: JSON-RPC 2.0, one message a line, for hbctl and hbtui on this node.
+"""The API server: accept clients on the control socket and publish notifications to them.
 
-Owns the listening socket, the table dispatch with its roles, and who subscribed. Invariant: nothing is answered that
-`methods.METHODS` does not allow the caller's role, and no client can slow the daemon or grow its memory past a bound.
-Must not know the engine: a `ClusterBackend` answers.
+A client can call only the methods that `methods.METHODS` allows for its role, and cannot consume more than a bounded
+amount of the daemon's time or memory. A `ClusterBackend` provides the results.
 """
 
 from __future__ import annotations
@@ -35,31 +34,40 @@ from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
 
 MAX_CLIENTS = 64
-RESERVED_ADMIN_SLOTS = 4  # so that operators' windows cannot lock root out
-EVICT_IDLE_AFTER_S = (
-    30.0  # who neither asks nor waits for so long gives its place to a newcomer, where there is no other
-)
+RESERVED_ADMIN_SLOTS = 4  # so that operators' TUI sessions cannot lock out root
+EVICT_IDLE_AFTER_S = 30.0  # when the server is full, a client idle for this long gives way to a new one
 ACCEPT_RETRY_DELAY_S = 1.0  # as asyncio's own servers do
 
 _log = logging.getLogger("hbcore.api")
 
 
 class ApiServer:
-    """`await start()`; then `publish` at each change and once a second, `announce` each event; `await close()`. Or, in
-    the place of the first and the last, `await serve(SOCKET)`.
+    """The server of the control API.
+
+    Call `start`, then `publish_status` on every change and once a second, `publish_event` for every event, and finally
+    `close`. To serve a single connected socket, call `serve` instead of `start` and `close`.
+
+    Attributes:
+        dropped_clients: The number of clients that were disconnected for reading too slowly.
     """
 
     def __init__(
         self, backend: ClusterBackend, path: Path | None = None, group_roles: Mapping[str, Role] = auth.GROUP_ROLES
     ) -> None:
-        """`groups`: by name, the role of their members, the most powerful first."""
+        """Create a server that is not listening yet.
+
+        Args:
+            backend: Handles the requests.
+            path: The path of the control socket, or None for the default.
+            group_roles: The role of each Unix group's members, by group name, highest role first.
+        """
         self.backend = backend
         self.path = path or listener.default_socket_path()
         self.dropped_clients = 0
-        self._connections: list[ClientConnection] = []  # the oldest first
+        self._connections: list[ClientConnection] = []  # oldest first
         self._fair_queue = FairQueue()
         self._status_cache = StatusCache(backend.get_status)
-        self._node_and_cluster = ("", "")  # node and cluster
+        self._node_and_cluster = ("", "")
         self._tasks: set[asyncio.Task[None]] = set()
         self._operator_group = next(iter(group_roles))
         self._roles_by_gid = {
@@ -74,18 +82,25 @@ class ApiServer:
 
     @property
     def has_subscribers(self) -> bool:
-        """Whether somebody waits for the next status."""
+        """True if any client receives status notifications."""
         return any(client.subscribed and not client.from_node for client in self._connections)
 
     async def start(self) -> None:
-        """Raises ControlError where the socket cannot be had (endpoint.listen)."""
+        """Create the control socket and start accepting clients.
+
+        Raises:
+            ControlError: The socket cannot be created; see `listener.listen`.
+        """
         self._server_sock = listener.listen(self.path, list(self._roles_by_gid))
         self._inode = os.stat(self.path).st_ino
         self._load_names()
         self._tasks.add(asyncio.create_task(self._accept_loop(self._server_sock)))
 
     async def serve(self, sock: socket.socket) -> None:
-        """Nobody but the one at the other end of `sock`, who has started this process, until he leaves."""
+        """Serve only the client on `sock`, which started this process, until it disconnects.
+
+        The client has at least the viewer role.
+        """
         self._load_names()
         caller = auth.read_credentials(sock)
         sock.setblocking(False)
@@ -96,7 +111,7 @@ class ApiServer:
         self._node_and_cluster = (status.node, status.cluster)
 
     async def close(self) -> None:
-        """Stop listening, drop everybody, remove the socket file. The actions under way go on."""
+        """Stop listening, disconnect all clients and remove the socket file. Accepted actions continue."""
         tasks = list(self._tasks)
         for task in tasks:
             task.cancel()
@@ -106,7 +121,7 @@ class ApiServer:
             listener.remove_socket(self.path, self._inode)
 
     def publish_status(self, status: ClusterStatus) -> None:
-        """Send `status` to the windows that subscribed; encoded once, and it takes the place of one not yet sent."""
+        """Send `status` to all subscribers except other nodes, replacing any status not yet sent."""
         subscribers = [client for client in self._connections if client.subscribed and not client.from_node]
         if not subscribers:
             return
@@ -115,7 +130,7 @@ class ApiServer:
             client.send_status(line)
 
     def publish_event(self, event: ClusterEvent) -> None:
-        """Send `event` to the subscribers, each exactly once and in order; to another node only what happened here."""
+        """Send `event` to each subscriber, exactly once and in order. Other nodes get only local events."""
         is_local = event.node == self._node_and_cluster[0]
         subscribers = [
             client for client in self._connections if client.subscribed and (is_local or not client.from_node)
@@ -127,7 +142,7 @@ class ApiServer:
             client.send(line)
 
     async def _accept_loop(self, server_sock: socket.socket) -> None:
-        """One newcomer at a time, in the clients' turn; those behind it wait in the kernel's queue."""
+        """Admit one client per turn of the fair queue. The others wait in the kernel's listen backlog."""
         while True:
             try:
                 sock, _ = await accept(server_sock)
@@ -135,11 +150,15 @@ class ApiServer:
                     admitted = self._admit_client(sock)
                 if admitted is not None:
                     await self._start_connection(sock, *admitted)
-            except OSError:  # no descriptor or no memory is left for it
+            except OSError:  # out of file descriptors or memory
                 await asyncio.sleep(ACCEPT_RETRY_DELAY_S)
 
     async def _start_connection(self, sock: socket.socket, caller: CallerCredentials, role: Role) -> asyncio.Task[None]:
-        """Longer lines than the least role's are put together by the Peer: the reader's limit holds for all."""
+        """Start the task that serves a client.
+
+        The stream's buffer limit is that of the lowest role. `ClientConnection` assembles longer lines from several
+        reads.
+        """
         reader, writer = await asyncio.open_unix_connection(sock=sock, limit=min(MAX_REQUEST_BYTES.values()))
         client = ClientConnection(
             self.backend, self._status_cache, self._fair_queue, reader, writer, caller, role, *self._node_and_cluster
@@ -151,7 +170,7 @@ class ApiServer:
         return task
 
     def _admit_client(self, sock: socket.socket) -> tuple[CallerCredentials, Role] | None:
-        """Who it is and may be; None where it was told why not, and closed."""
+        """Return a new client's credentials and role, or reject it with an error and return None."""
         caller = auth.read_credentials(sock)
         role = auth.resolve_role(caller, self._roles_by_gid)
         if role is None:
@@ -167,9 +186,13 @@ class ApiServer:
         return caller, role
 
     def _choose_eviction(self, role: Role) -> ClientConnection | None:
-        """The client that is dropped for a new one: the one that has been quiet for longest, if for over QUIET_S; else
-        the last viewer, for one who may do more. For an admin also the last of those who took a place kept for admins
-        and then lowered their role.
+        """Choose a client to disconnect in favor of a new one with `role`, or return None.
+
+        The candidates are, in order:
+
+        1. The client that has been idle longest, if for more than EVICT_IDLE_AFTER_S.
+        2. The newest viewer, if the new client has a higher role.
+        3. For an admin, the newest non-admin, if clients have taken reserved admin slots and then lowered their role.
         """
         most_idle = max(self._connections, key=lambda client: client.idle_s)
         if most_idle.idle_s > EVICT_IDLE_AFTER_S:
@@ -184,7 +207,7 @@ class ApiServer:
         try:
             await client.serve()
         except (OSError, asyncio.CancelledError):
-            pass  # the caller went away, or we do: nobody to tell
+            pass  # the client disconnected, or the server is shutting down
         finally:
             client.abort()
             if client in self._connections:
@@ -199,7 +222,7 @@ def _encode_notification(method: str, params: ClusterStatus | ClusterEvent) -> b
 
 
 def _reject_client(sock: socket.socket, rpc_code: int, code: str, **args: object) -> None:
-    """Say why, as far as the new socket's buffer takes it, and close."""
+    """Send an error without blocking, as far as the socket buffer allows, and close the socket."""
     error = RpcError(code=rpc_code, message=coded(code, **args), data=code)
     with sock, contextlib.suppress(OSError):
         sock.send(msgspec.json.encode(RpcResponse(id=None, error=error)) + b"\n")
