@@ -1,1 +1,15 @@
-"""Administrative logic shared by hbctl and the daemon's helper processes."""
+"""Administrative logic shared by hbctl and the daemon's helper processes.
+
+`hbcore.cli` parses arguments, prompts and prints; the subpackages here do the work:
+
+- `check` validates a configuration against this host.
+- `change` validates a configuration change and applies it to all nodes.
+- `doctor` diagnoses a node, or a pair of nodes.
+- `explain` describes how a configuration handles each kind of failure.
+- `report` builds a timeline of past faults.
+- `metrics` exports the status to Prometheus.
+
+The top-level modules are shared helpers. `local_daemon` and `remote_hbctl` talk to the local hbcored and to hbctl on
+another host, `load_config` loads a configuration or fails with its first error, and `name_matching` resolves
+abbreviated names. `inventory` and `offline_agents` list the services, disks and agents of this node.
+"""

@@ -1,6 +1,6 @@
-"""The services and disks that a node offers for groups.
+"""List the services and disks of this node that can be used in a group.
 
-Owns the looking. Invariant: nothing is started, mounted or written; every list is bounded. Must not know groups.
+Nothing is started, mounted or written, and the length of every list is limited.
 """
 
 from __future__ import annotations
@@ -16,9 +16,10 @@ from hbcore.agents.search_path import MAX_DIR_ENTRIES, iter_executables
 from hbcore.api.schema import DiskInfo, NodeInventory, ServiceInfo
 from hbcore.host.procfs import ROOT, list_directory
 
-LSBLK_COLUMNS = ("path", "fstype", "label", "uuid", "size", "mountpoint")  # of lsblk(8)
+LSBLK_COLUMNS = ("path", "fstype", "label", "uuid", "size", "mountpoint")  # see lsblk(8)
 MAX_DISKS = 500
-BY_UUID_DIR = "/dev/disk/by-uuid"  # sdb1 may be sdc1 after a boot
+BY_UUID_DIR = "/dev/disk/by-uuid"  # stable names: sdb1 may become sdc1 after a reboot
+# Content types that cannot be mounted, as blkid(8) names them.
 UNMOUNTABLE_FSTYPES = (
     "swap",
     "LVM2_member",
@@ -26,16 +27,19 @@ UNMOUNTABLE_FSTYPES = (
     "linux_raid_member",
     "drbd",
     "mpath_member",
-)  # as blkid calls them
+)
 
 
 def survey_node(node: str, config_dir: Path, root: Path = ROOT) -> NodeInventory:
-    """`folder`: the configuration directory."""
+    """Return the services and disks of this host, labeled with the name `node`."""
     return NodeInventory(node=node, services=list(list_services(config_dir, root)), disks=list(list_disks(root)))
 
 
 def list_services(config_dir: Path, root: Path = ROOT) -> Iterator[ServiceInfo]:
-    """As haresources has them: scripts of resource.d, then systemd's units, or init scripts where it does not run."""
+    """Yield the available services, named as in haresources.
+
+    The scripts in resource.d come first, followed by systemd units, or by init scripts if systemd is not running.
+    """
     for name in filter(_is_valid_in_haresources, iter_executables(config_dir / "resource.d")):
         yield ServiceInfo(word=name)
     has_systemd = (root / "run/systemd/system").is_dir()  # sd_booted(3)
@@ -50,12 +54,11 @@ def list_services(config_dir: Path, root: Path = ROOT) -> Iterator[ServiceInfo]:
 
 
 def _is_valid_in_haresources(name: str) -> bool:
-    """Whether haresources can have it."""
     return name.isascii() and name.isprintable() and " " not in name
 
 
 def list_disks(root: Path = ROOT) -> Iterator[DiskInfo]:
-    """Those with a file system."""
+    """Yield the block devices that contain a mountable file system."""
     lsblk_json = capture_output(["lsblk", "--json", "--bytes", "--list", "--output", ",".join(LSBLK_COLUMNS)])
     try:
         devices: list[dict[str, Any]] = json.loads(lsblk_json or "{}").get("blockdevices") or []
@@ -65,6 +68,10 @@ def list_disks(root: Path = ROOT) -> Iterator[DiskInfo]:
         if device["fstype"] and device["fstype"] not in UNMOUNTABLE_FSTYPES:
             uuid_path = f"{BY_UUID_DIR}/{device['uuid']}"
             yield DiskInfo(
-                path=uuid_path if (root / uuid_path.lstrip("/")).exists() else device["path"], device=device["path"], fs=device["fstype"],
-                label=device["label"] or "", size=int(device["size"] or 0), mounted=device["mountpoint"] or "",
-            )  # fmt: skip
+                path=uuid_path if (root / uuid_path.lstrip("/")).exists() else device["path"],
+                device=device["path"],
+                fs=device["fstype"],
+                label=device["label"] or "",
+                size=int(device["size"] or 0),
+                mounted=device["mountpoint"] or "",
+            )

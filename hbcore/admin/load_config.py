@@ -1,7 +1,4 @@
-"""A configuration directory that holds a cluster, for the commands that need one; or the first thing to mend in it.
-
-Owns the refusal. Invariant: what is returned has no error. Must not know this machine.
-"""
+"""Load a configuration for commands that need a valid one. It is not checked against this host."""
 
 from __future__ import annotations
 
@@ -15,9 +12,17 @@ from hbcore.model.keys import Keyring
 
 
 def load_valid_config(path: Path, command: str) -> tuple[ClusterConfig, Keyring, tuple[Problem, ...]]:
-    """The cluster of a directory (or of one file of it), its keys, and what is said of it.
+    """Load a configuration, or fail with its first error.
 
-    Raises ControlError no-such-path, or COMMAND-wrong with the place of the first error.
+    Args:
+        path: The configuration directory, or a file in it.
+        command: The name of the calling command, which prefixes the error code.
+
+    Returns:
+        The configuration, its keys, and its warnings and notes.
+
+    Raises:
+        ControlError: `no-such-path`, or `COMMAND-wrong` with the location and text of the first error.
     """
     if not path.exists():
         raise ControlError("no-such-path", path=path)
@@ -25,7 +30,7 @@ def load_valid_config(path: Path, command: str) -> tuple[ClusterConfig, Keyring,
     loaded = load_config(path.absolute())
     if loaded.config is None or loaded.keys is None:
         error = next(problem for problem in loaded.problems if problem.severity is Severity.ERROR)
-        file = path.absolute() / error.location.file  # which is the directory itself where that is missing
+        file = path.absolute() / error.location.file  # the directory itself, if that is what is missing
         location = f"{file}:{error.location.line}" if error.location.line else file
         raise ControlError(
             f"{command}-wrong", where=location, what=format_message(error.code, **dict(error.args)), path=path

@@ -1,7 +1,4 @@
-"""A question to the hbcored that runs on this machine.
-
-Owns connecting, asking and hanging up, all within one time. Must not know what is asked.
-"""
+"""Make blocking API calls to the local hbcored."""
 
 from __future__ import annotations
 
@@ -17,7 +14,16 @@ TIMEOUT_S = 10.0
 
 
 def call(request: Callable[[ApiClient], Awaitable[T]], *, tool: str = "hbctl", timeout_s: float = TIMEOUT_S) -> T:
-    """Raises ControlError, also where the answer takes longer than `seconds`."""
+    """Connect to the local daemon, run one request, and disconnect.
+
+    Args:
+        request: A coroutine function that makes the API call on the given client.
+        tool: The client name to report to the daemon.
+        timeout_s: The limit for connecting, calling and disconnecting together.
+
+    Raises:
+        ControlError: The call failed or timed out.
+    """
 
     async def connect_and_call() -> T:
         async with asyncio.timeout(timeout_s), connect(tool=tool) as client:
@@ -30,5 +36,5 @@ def call(request: Callable[[ApiClient], Awaitable[T]], *, tool: str = "hbctl", t
 
 
 def get_status(*, tool: str = "hbctl", timeout_s: float = TIMEOUT_S) -> ClusterStatus:
-    """Raises ControlError."""
+    """Return the cluster status from the local daemon. Raises ControlError like `call`."""
     return call(ApiClient.get_status, tool=tool, timeout_s=timeout_s)

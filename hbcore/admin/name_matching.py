@@ -1,6 +1,6 @@
-"""Names as people type them: node1 for node1.xiaofei.com, ht for httpd.
+"""Resolve abbreviated node, group and resource names, such as node1 for node1.example.com, or ht for httpd.
 
-Owns completing them, and finding a resource's group. Invariant: a short form is taken only where exactly one name fits.
+An abbreviation is accepted only if it matches exactly one name.
 """
 
 from __future__ import annotations
@@ -14,9 +14,18 @@ from hbcore.api.schema import ClusterStatus
 
 
 def resolve_name(kind: str, given: str, known: Sequence[str], *, allow_prefix: bool = True) -> str:
-    """The one of `known` that `given` names: itself, its first label, or (with `prefix`) its beginning.
+    """Return the known name that the user's input refers to.
 
-    `kind` is "node", "group" or "resource". Raises ControlError unknown-KIND (naming the nearest) or ambiguous-KIND.
+    The input is tried as the exact name, as the name in any case, as its first DNS label, and finally as a prefix.
+
+    Args:
+        kind: "node", "group" or "resource", for the error code.
+        given: The user's input.
+        known: The valid names.
+        allow_prefix: Whether a prefix may match. IP addresses never match by prefix.
+
+    Raises:
+        ControlError: `unknown-KIND`, with the closest name, or `ambiguous-KIND`.
     """
     if given in known:
         return given
@@ -38,7 +47,7 @@ def resolve_name(kind: str, given: str, known: Sequence[str], *, allow_prefix: b
 
 
 def _is_address(name: str) -> bool:
-    """The beginning of one may be another one with a letter missing."""
+    """True if the name is an IP address. A prefix of one may be a mistyped address, so it must not match."""
     try:
         return bool(ip_address(name))
     except ValueError:
@@ -46,8 +55,10 @@ def _is_address(name: str) -> bool:
 
 
 def resolve_cluster_group(given: str, status: ClusterStatus) -> str:
-    """The group of a running cluster that `given` names. Raises ControlError as `group`, or names the group that has a
-    resource of that name.
+    """Return the group of a running cluster that `given` refers to.
+
+    Raises:
+        ControlError: As for `resolve_group`, or `group-of-resource` if `given` is the name of a resource.
     """
     try:
         return resolve_group(given, {g.name: g.title for g in status.groups})
@@ -59,11 +70,18 @@ def resolve_cluster_group(given: str, status: ClusterStatus) -> str:
 
 
 def resolve_group(given: str, titles: Mapping[str, str], *, allow_prefix: bool = True) -> str:
-    """The group that `given` names. `titles`: by group, what people call it or "". Without `prefix` only a whole name
-    counts: what is deleted has to be meant. Raises ControlError as `resolve`.
+    """Return the name of the group that the user's input refers to, by name or title.
+
+    Args:
+        given: The user's input.
+        titles: The title of each group by name, "" if it has none.
+        allow_prefix: If False, only a complete name or title matches. Use this for destructive commands.
+
+    Raises:
+        ControlError: `unknown-group` or `ambiguous-group`.
     """
     with contextlib.suppress(ValueError):
-        given = str(ip_address(given))  # however an IPv6 address is written
+        given = str(ip_address(given))  # normalize the notation of an IPv6 address
     by_title = {title: name for name, title in titles.items() if title}
     known = [*titles, *by_title]
     resolved = resolve_name("group", given, known, allow_prefix=allow_prefix)
@@ -73,8 +91,12 @@ def resolve_group(given: str, titles: Mapping[str, str], *, allow_prefix: bool =
 
 
 def resolve_resource(given: str, in_group: str | None, status: ClusterStatus) -> tuple[str, str]:
-    """The group and the full name of the resource that `given` names, in the group `of` or, with None, in the only one
-    that has it. Raises ControlError as `resolve`, or resource-in-groups.
+    """Return the group and the full name of the resource that `given` refers to.
+
+    If `in_group` is None, all groups are searched.
+
+    Raises:
+        ControlError: A name is unknown or ambiguous, or several groups have the resource (`resource-in-groups`).
     """
     groups = status.groups
     if in_group is not None:

@@ -1,6 +1,6 @@
-"""What this node could run, for hbctl where no hbcored answers.
+"""List and describe this node's resource agents without a running hbcored.
 
-Owns nothing: it is hbcored's catalogue, with what hbcored would hand to it. Must not know what is printed.
+This uses the daemon's `AgentCatalog`, with the search paths and environment that the daemon would give it.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
-"""One conversation with an hbctl on another machine: a JSON message a line, each answered by one.
+"""Exchange requests and replies with hbctl on another host, as one JSON message per line.
 
-Owns the waiting and the bounds. Invariant: what comes back is a message of the kind asked for, cleaned, or a
-ControlError. Must not know what is asked, nor SSH.
+Replies are limited in time and size, sanitized, and decoded to the expected type.
 """
 
 from __future__ import annotations
@@ -22,7 +21,13 @@ T = TypeVar("T")
 
 
 class RemoteHbctl:
-    """`where`: for sentences. `unlike`: code for an answer that is not of ours."""
+    """A session with a remote hbctl process.
+
+    Args:
+        transport: The connection to the process.
+        host: The host's name, for error messages.
+        bad_reply_code: The error code for a reply that cannot be decoded.
+    """
 
     def __init__(self, transport: ApiTransport, host: str, bad_reply_code: str) -> None:
         self._transport, self._host, self._bad_reply_code = transport, host, bad_reply_code
@@ -31,12 +36,16 @@ class RemoteHbctl:
         self._reader = await self._transport.open()
 
     async def call(self, request: msgspec.Struct, reply_type: type[T]) -> T:
-        """Raises ControlError: the way is broken, or what answers is not of ours."""
+        """Send a request and return the decoded reply.
+
+        Raises:
+            ControlError: The connection was lost, no reply arrived in time, or the reply is malformed.
+        """
         self._transport.write(msgspec.json.encode(request) + b"\n")
         try:
             async with asyncio.timeout(REPLY_TIMEOUT_S):
                 while (line := await self._reader.readline()) and not line.lstrip().startswith(b"{"):
-                    pass  # what a login script prints
+                    pass  # skip the output of login scripts
         except TimeoutError:
             raise ControlError("no-answer", where=self._host, seconds=REPLY_TIMEOUT_S) from None
         except (OSError, ValueError):

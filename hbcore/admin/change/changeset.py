@@ -1,8 +1,8 @@
-"""A change of the configuration's files, from the wish to the running cluster.
+"""Apply a change of the configuration files to a running cluster.
 
-Owns what it does on each node, and its two steps: `write` and `load`. Invariant: nothing is written that a node would
-refuse, and a node that refuses leaves the others as they were, or it is said who has the change. Must not know what the
-change is, nor how it is shown or agreed to.
+`prepare` validates the change on every node. `Changeset.write` then stores it, `Changeset.reload` activates it, and
+`Changeset.verify` waits for its effects. Callers check `Changeset.has_errors` first, so that nothing is written that a
+node would reject. If a node still refuses the write, either no node has changed, or the error lists those that have.
 """
 
 from __future__ import annotations
@@ -37,8 +37,16 @@ from hbcore.model.config import Resource
 
 
 class Changeset(Struct, frozen=True):
-    """`cluster` None: only the files here. `found`: by node, "" where there is no cluster. `nodes`: what changes in
-    each node's ha.cf. `needs_quorum`: see `make`.
+    """A validated configuration change that is ready for review.
+
+    Attributes:
+        store: This node's version store.
+        before: The current contents of the files.
+        after: Their new contents.
+        rollout: Access to the running cluster, or None to change only the local files.
+        validations: The validation result of each node. The only key is "" if `rollout` is None.
+        node_change: The edit of the node list that each node applies to its own ha.cf, if any.
+        needs_quorum: See `prepare`.
     """
 
     store: VersionStore
@@ -51,7 +59,7 @@ class Changeset(Struct, frozen=True):
 
     @property
     def changed_files(self) -> list[str]:
-        """Of the files that change."""
+        """The names of the files that change."""
         return [name for name in VERSIONED_FILES if self.before[name] != self.after[name]]
 
     @property
@@ -60,14 +68,15 @@ class Changeset(Struct, frozen=True):
 
     @property
     def removed_groups(self) -> list[str]:
-        """Groups that are stopped first: also those that run here though somebody took them out of the files."""
+        """The groups to stop first, including those that the daemon still has after a manual removal from the files."""
         known = self.rollout.groups if self.rollout is not None else _parse_groups(self.before)
         return sorted(set(known) - set(_parse_groups(self.after)))
 
     @property
     def renamed_groups(self) -> dict[str, str]:
-        """Each new name of a group, with the one that it had, "" for a new group. A group is called by its first
-        resource, so a change of that is another name.
+        """The previous name for each new group name, or "" if the group itself is new.
+
+        By default a group is named after its first resource, so changing that resource renames the group.
         """
         before, after = _parse_groups(self.before), _parse_groups(self.after)
         by_position = dict(zip(after, before, strict=True)) if len(after) == len(before) else {}
@@ -80,7 +89,7 @@ class Changeset(Struct, frozen=True):
 
     @property
     def deferred_groups(self) -> list[str]:
-        """Groups of which something that runs is changed or dropped: that counts from their next start or move."""
+        """The groups with a changed or removed resource. The change takes effect at their next start or move."""
         after = _parse_groups(self.after) if self.rollout is not None else {}
         return [
             group
@@ -90,24 +99,45 @@ class Changeset(Struct, frozen=True):
 
     @property
     def down_nodes(self) -> list[str]:
-        """Nodes that take the change on their return."""
+        """The nodes that are down and will receive the change when they return."""
         return self.rollout.down_nodes if self.rollout is not None else []
 
     def diff_files(self) -> dict[str, list[str]]:
-        """By file, as diff -u has them."""
-        return {n: format_diff(self.before[n] or b"", self.after[n] or b"", n, n)[2:] for n in self.changed_files}
+        """Return the unified diff of each changed file, without the header lines."""
+        return {
+            name: format_diff(self.before[name] or b"", self.after[name] or b"", name, name)[2:]
+            for name in self.changed_files
+        }
 
     def write(self, command: str, reason: str = "", author: str = "") -> int:
-        """The number of the new version here. The nodes replace their files in the order of their names, so of two
-        changes at the same time the first node takes one and refuses the other. Raises ControlError.
+        """Stop the removed groups, and write the new files on every node that is up.
+
+        The nodes are written in the order of their names, so the first node accepts only one of two concurrent changes.
+
+        Args:
+            command: The command line to record in the version history.
+            reason: The operator's reason for the change.
+            author: The user to record; by default, the invoking user.
+
+        Returns:
+            The number of the new version on this node.
+
+        Raises:
+            ControlError: There is no quorum, a removed group did not stop, or a node refused the change.
         """
         rollout = self.rollout
         files = {name: self.after[name] for name in SHARED_FILES}
         author, at = author or get_invoking_user(), time.time()
         version = ConfigVersionInfo(
-            id=generate_version_id(), digest=compute_shared_digest(self.after), at=at, by=author, what=command, reason=reason, files=files,
+            id=generate_version_id(),
+            digest=compute_shared_digest(self.after),
+            at=at,
+            by=author,
+            what=command,
+            reason=reason,
+            files=files,
             nodes=node_change_to_api(self.node_change),
-        )  # fmt: skip
+        )
         if rollout is None:
             return self._write_locally(version)
         self.require_quorum()  # it may have been lost while the operator was reading the draft
@@ -124,7 +154,7 @@ class Changeset(Struct, frozen=True):
                     self._write_on_peer(rollout, node, version)
             except NodeWentDownError:
                 if self.node_change is not None:
-                    raise  # who stays has to be up
+                    raise  # a change of the node list requires all remaining nodes to be up
                 continue
             except ControlError as error:
                 if updated_nodes:
@@ -140,7 +170,12 @@ class Changeset(Struct, frozen=True):
             self.rollout.require_quorum()
 
     def _write_on_peer(self, rollout: Rollout, node: str, version: ConfigVersionInfo) -> None:
-        """Raise Gone if the node was lost and the change can go on without it, otherwise ControlError on failure."""
+        """Write the version on a peer.
+
+        Raises:
+            NodeWentDownError: The node was lost. The caller decides whether to continue without it.
+            ControlError: The node refused the version, or quorum was lost with it.
+        """
         try:
             rollout.push_version(node, version, compute_shared_digest(self.before))
         except NodeWentDownError:
@@ -151,9 +186,15 @@ class Changeset(Struct, frozen=True):
     def _write_locally(self, version: ConfigVersionInfo) -> int:
         try:
             committed = self.store.commit(
-                self.before, self.after, id=version.id, at=version.at, by=version.by, command=version.what, reason=version.reason,
+                self.before,
+                self.after,
+                id=version.id,
+                at=version.at,
+                by=version.by,
+                command=version.what,
+                reason=version.reason,
                 nodes=msgspec.to_builtins(version.nodes),
-            )  # fmt: skip
+            )
             return committed.number
         except ConcurrentChangeError as name:
             raise ControlError("review-changed", name=name) from None
@@ -161,7 +202,11 @@ class Changeset(Struct, frozen=True):
             raise ControlError("receive-failed", path=error.filename or "-", error=error.strerror or error) from None
 
     def reload(self, *, simultaneous: bool = False) -> None:
-        """All nodes run by the new files then. `together`: in the same moment. Raises ControlError."""
+        """Make every node that is up load the new configuration, one at a time unless `simultaneous` is set.
+
+        Raises:
+            ControlError: A node did not load it.
+        """
         if self.rollout is not None:
             self.rollout.reload(
                 {node: result.definition for node, result in self.validations.items()}, simultaneous=simultaneous
@@ -170,7 +215,8 @@ class Changeset(Struct, frozen=True):
     def verify(self) -> None:
         """Wait until the loaded change has taken effect: load balancers have applied it, and new groups run.
 
-        Raises ControlError otherwise. The change stays in place.
+        Raises:
+            ControlError: It did not take effect. The change is not rolled back.
         """
         if self.rollout is None:
             return
@@ -182,16 +228,31 @@ class Changeset(Struct, frozen=True):
 
 
 def prepare(
-    config_dir: Path, store: VersionStore, before: FileContents, after: FileContents, *, local_only: bool = False,
-    node_change: NodeEdit | None = None, needs_quorum: bool = True,
-) -> Changeset:  # fmt: skip
-    """Draft a change and validate it on every node that is up.
+    config_dir: Path,
+    store: VersionStore,
+    before: FileContents,
+    after: FileContents,
+    *,
+    local_only: bool = False,
+    node_change: NodeEdit | None = None,
+    needs_quorum: bool = True,
+) -> Changeset:
+    """Create a changeset and validate it on every node that is up.
 
-    Raises ControlError if a node cannot take part or has a different configuration, if a resource still runs under
-    another group, or if there is no quorum (`Cluster.require_quorum`).
+    Every replicated edit passes through this function.
 
-    Every replicated edit passes through this function. `needs_quorum` is False only to finish or roll back a change of
-    the node list whose first step had quorum.
+    Args:
+        config_dir: The configuration directory.
+        store: Its version store.
+        before: The current contents of the files.
+        after: Their new contents.
+        local_only: Change only this node's files, even if the cluster is running.
+        node_change: The edit of the node list, if any.
+        needs_quorum: False only to finish or roll back a change of the node list whose first step had quorum.
+
+    Raises:
+        ControlError: A node cannot take part or has a different configuration, a resource still runs under another
+            group, or there is no quorum (`Rollout.require_quorum`).
     """
     has_changes = node_change is not None or any(before[name] != after[name] for name in VERSIONED_FILES)
     rollout = Rollout.from_config_dir(config_dir) if has_changes and not local_only else None
@@ -208,7 +269,7 @@ def prepare(
         for group, resource in ((group, resource) for group, names in new_groups.items() for resource in names):
             owners = rollout.groups_by_resource.get(resource, {group})
             former_owners = [owner for owner in owners if owner in new_groups and resource not in new_groups[owner]]
-            if group not in owners and former_owners:  # a group that is gone from the files is stopped first
+            if group not in owners and former_owners:  # a removed group is stopped first, so it is no obstacle
                 raise ControlError("still-runs", resource=resource, group=former_owners[0])
     draft = Changeset(store, before, after, rollout, validations, node_change, needs_quorum)
     draft.require_quorum()
@@ -216,11 +277,13 @@ def prepare(
 
 
 def stop_leftovers(config_dir: Path) -> None:
-    """Stop what runs on this node of groups that the configuration in `folder` no longer has.
+    """Stop the local resources of groups that are no longer in the configuration in `config_dir`.
 
     A node that missed a rename or deletion may boot with a service of the old group running. That keeps it from loading
-    the change, which in turn keeps the new group from starting. A group that is started is left to the operator.
-    Raises ControlError if a group does not stop.
+    the change, which in turn keeps the new group from starting. A fully started group is left to the operator.
+
+    Raises:
+        ControlError: A group did not stop.
     """
     if (rollout := Rollout.from_config_dir(config_dir)) is not None:
         removed = set(rollout.groups) - set(_parse_groups(VersionStore(config_dir).read_files()))
@@ -228,7 +291,7 @@ def stop_leftovers(config_dir: Path) -> None:
 
 
 def get_invoking_user() -> str:
-    """The user who called sudo, else the user of this process."""
+    """Return the user who called sudo, or else the user of this process."""
     sudo_user = os.environ.get("SUDO_USER", "")
     try:
         return sudo_user or pwd.getpwuid(os.getuid()).pw_name
@@ -237,11 +300,11 @@ def get_invoking_user() -> str:
 
 
 def _compute_signature(resources: Mapping[str, Resource]) -> tuple[object, ...]:
-    """Agent, arguments and address of each resource, without its name."""
+    """Return a key that identifies a list of resources regardless of their names."""
     return tuple((resource.agent, resource.kind, resource.args, resource.address) for resource in resources.values())
 
 
 def _parse_groups(files: FileContents) -> dict[str, dict[str, Resource]]:
-    """Groups and their resources, by name."""
+    """Parse haresources into a mapping of group name to resource name to resource."""
     groups = haresources.parse((files["haresources"] or b"").decode("utf-8", "replace"))[0]
     return {group.name: {resource.name: resource for resource in group.resources} for group in groups}

@@ -1,8 +1,8 @@
-"""Groups in Pacemaker's configuration: what `hbctl group add | edit | delete` would do there, and the doing.
+"""Preview and apply `hbctl group add | edit | delete` on a Pacemaker cluster.
 
-Owns the way from typed words to one guarded patch. Invariant: what was shown is what is written, or nothing; what
-others change meanwhile stays. What is taken away is stopped before, since Pacemaker forgets its order with it. Must not
-know who asks.
+A command is turned into one CIB patch, which is applied only if it still matches the preview. Concurrent changes by
+others are preserved. Resources are stopped before they are removed, because Pacemaker forgets their stop order along
+with their definition.
 """
 
 from __future__ import annotations
@@ -48,14 +48,23 @@ from hbcore.pacemaker.status import build_status
 from hbcore.pacemaker.stop_reasons import find_cluster_blocker, strip_clone_suffix
 
 STOP_TIMEOUT_S = 300.0
-AGENT_PATHS = AgentPaths(Path("/nonexistent"))  # Pacemaker runs no scripts of resource.d
+AGENT_PATHS = AgentPaths(Path("/nonexistent"))  # Pacemaker does not use resource.d
 _VERIFY_MESSAGE_PATTERN = re.compile(r"\b(?:error|warning) ?: (.+)")
-UNSUPPORTED_OPTIONS = {"weight": "--weight", "care": "--care"}  # of the options: Pacemaker has nothing like it
+UNSUPPORTED_OPTIONS = {"weight": "--weight", "care": "--care"}  # these have no equivalent in Pacemaker
 
 
 class CibChange(Struct, frozen=True):
-    """`group`: its name afterwards, "" where it is deleted. `stops`: what has to be stopped before, with the resources
-    that run in it. `digest`: of what is written, with its passwords.
+    """A planned change of the CIB.
+
+    Attributes:
+        group: The group's name after the change, or "" if it is deleted.
+        patch: The CIB patch to apply.
+        diffs: The diff of each changed group, with passwords masked.
+        digest: The digest of the diffs before masking. It ties the change to its preview.
+        effects: The actions that Pacemaker's scheduler would take.
+        findings: The errors and warnings for the new configuration.
+        to_stop: The groups and resources to stop first, each with the running resources that it covers.
+        node: The node on which the change was validated.
     """
 
     group: str
@@ -69,7 +78,11 @@ class CibChange(Struct, frozen=True):
 
 
 async def read_group_definition(name: str) -> GroupConfigInfo:
-    """A group as the configuration has it. Raises ControlError."""
+    """Return a group's definition from the CIB.
+
+    Raises:
+        ControlError: The CIB cannot be read, or the name is unknown or ambiguous.
+    """
     cib = (await snapshot.capture()).cib
     group = name_matching.resolve_name("group", name, groups.list_names(cib))
     relations = constraint_edit.read_relations(cib, group)
@@ -84,20 +97,27 @@ async def read_group_definition(name: str) -> GroupConfigInfo:
 
 
 async def preview_change(argv: Sequence[str]) -> DraftResult:
-    """What a change would do, for a person to read before it is made."""
+    """Return the diff, findings and effects of a group command, for review before it is applied."""
     command = format_command(argv)
     try:
         change = await _build_change(argv)
     except ControlError as error:
         return DraftResult(command=command, refused=error.message)
     return DraftResult(
-        command=command, files=dict(change.diffs), found={change.node: list(change.findings)}, stops=list(change.to_stop),
-        base=change.digest, effects=list(change.effects),
-    )  # fmt: skip
+        command=command,
+        files=dict(change.diffs),
+        found={change.node: list(change.findings)},
+        stops=list(change.to_stop),
+        base=change.digest,
+        effects=list(change.effects),
+    )
 
 
 async def apply_change(params: ApplyParams) -> ApplyResult:
-    """Returns when the configuration is changed; what follows from it takes its time."""
+    """Apply a previewed change. Return once the CIB is updated, without waiting for the resulting transition.
+
+    Errors are returned in `ApplyResult.refused`.
+    """
     try:
         change = await _build_change(params.words)
         if change.digest != params.base:
@@ -109,7 +129,7 @@ async def apply_change(params: ApplyParams) -> ApplyResult:
             return ApplyResult(group=await _commit_change(params))
         except BaseException:
             if change.to_stop:
-                with contextlib.suppress(ControlError):  # then it starts again by itself
+                with contextlib.suppress(ControlError):  # if this fails, the holds expire by themselves
                     await _patch_cib(partial(groups.release_holds, names=list(change.to_stop)))
             raise
     except ControlError as error:
@@ -117,7 +137,11 @@ async def apply_change(params: ApplyParams) -> ApplyResult:
 
 
 async def _commit_change(params: ApplyParams) -> str:
-    """The group's name afterwards. Made anew where somebody changes the configuration at that moment. ControlError."""
+    """Apply the patch, rebuilding it if the CIB changes concurrently, and return the group's new name.
+
+    Raises:
+        ControlError: The change no longer matches its preview, or Pacemaker refused it.
+    """
     for _ in range(MAX_PATCH_ATTEMPTS):
         change = await _build_change(params.words)
         if change.digest != params.base:
@@ -131,7 +155,7 @@ async def _commit_change(params: ApplyParams) -> str:
 
 
 async def _build_change(argv: Sequence[str]) -> CibChange:
-    """Raises ControlError."""
+    """Apply a group command to a copy of the CIB, then validate and simulate the result. Raises ControlError."""
     args = parse_command(argv)
     state = await snapshot.capture()
     operations = history.parse_operations(state.cib)
@@ -171,11 +195,11 @@ async def _build_change(argv: Sequence[str]) -> CibChange:
     return CibChange(group, patch, redacted, digest, effects, findings, to_stop, status.node)
 
 
-# -- what the words mean -----------------------------------------------------------------------------------------------
+# -- Editing the CIB ---------------------------------------------------------------------------------------------------
 
 
 def _edit_cib(args: argparse.Namespace, cib: Element, nodes: Sequence[str]) -> str:
-    """Change `cib`. The group's name afterwards, "" where there is none."""
+    """Apply a parsed group command to `cib` in place. Return the group's new name, or "" if it was deleted."""
     if args.act == "undo":
         raise ControlError("pcmk-no-undo")
     group_names = groups.list_names(cib)
@@ -194,8 +218,9 @@ def _edit_cib(args: argparse.Namespace, cib: Element, nodes: Sequence[str]) -> s
     others = [other for other in (*group_names, *groups.map_resources_to_groups(cib)) if other != name]
     relations = {
         kind: [name_matching.resolve_name("group", other, others) for other in text.replace(",", " ").split()]
-        for kind, text in given.items() if text is not None
-    }  # fmt: skip
+        for kind, text in given.items()
+        if text is not None
+    }
     if args.home is not None:
         relations[constraint_edit.PREFERRED_NODE] = (
             [name_matching.resolve_name("node", args.home, nodes)] if args.home else []
@@ -211,12 +236,12 @@ def _edit_cib(args: argparse.Namespace, cib: Element, nodes: Sequence[str]) -> s
             (groups.choose_predecessor(cib, name, spec) if after is None else _resolve_member(after, members), spec)
             for spec, after in args.add
         ],
-    )  # fmt: skip
+    )
     return groups.edit(cib, name, member_edits, settings, _get_advised_timeouts)
 
 
 def _resolve_member(given: str, members: Mapping[str, PrimitiveSpec]) -> str:
-    """By its name in `hbctl status`, or as `written` has it."""
+    """Return the ID of a group member, given its name in `hbctl status` or its `primitives.format_spec` form."""
     for name, member in members.items():
         if given == primitives.format_spec(member):
             return name
@@ -233,7 +258,7 @@ def _get_advised_timeouts(spec: PrimitiveSpec) -> Mapping[str, int]:
 
 
 def _find_agent(spec: PrimitiveSpec) -> ResolvedAgent | MissingAgent | None:
-    """None where only Pacemaker knows where it is."""
+    """Look up a primitive's agent on this host. Return None for classes that only Pacemaker can resolve."""
     resource = _spec_to_resource(spec)
     return find_agent(resource, AGENT_PATHS) if resource is not None else None
 
@@ -251,11 +276,11 @@ def _spec_to_resource(spec: PrimitiveSpec) -> Resource | None:
     return None
 
 
-# -- what is to say about it -------------------------------------------------------------------------------------------
+# -- Diffs and validation ----------------------------------------------------------------------------------------------
 
 
 def _diff_groups(before: Element, after: Element) -> Iterator[tuple[str, list[str]]]:
-    """By group, as diff -u has them."""
+    """Yield the name and unified diff of each changed group, without file and hunk headers."""
     old, new = groups.describe_all(before), groups.describe_all(after)
     for name in dict.fromkeys([*new, *old]):
         old_text, new_text = ("\n".join(descriptions.get(name, ())).encode() for descriptions in (old, new))
@@ -271,7 +296,7 @@ def _diff_groups(before: Element, after: Element) -> Iterator[tuple[str, list[st
 
 
 def _check_changed_resources(before: Element, after: Element, group: str) -> Iterator[ConfigFinding]:
-    """What this node finds wrong with the resources that are new or changed."""
+    """Yield the problems that this node finds with the group's new and changed resources."""
     old_members = {
         member: item for name in groups.list_names(before) for member, item in groups.get_members(before, name).items()
     }
@@ -314,20 +339,24 @@ def _check_resource(spec: PrimitiveSpec) -> Sequence[Problem]:
 
 
 async def _run_crm_verify(cib_path: Path) -> list[str]:
-    """What Pacemaker itself says of a configuration (crm_verify(8)); what is wrong with fencing says
-    hbcore/pacemaker/stop_reasons.py.
+    """Return the errors and warnings of crm_verify(8) for a CIB file.
+
+    Messages about fencing are omitted, because `hbcore.pacemaker.stop_reasons` reports those problems. So are messages
+    about schema validation.
     """
     result = await tools.run("crm_verify", "--xml-file", str(cib_path), "--verbose")
     messages = [match[1] for line in result.stderr.splitlines() if (match := _VERIFY_MESSAGE_PATTERN.search(line))]
     return [text for text in messages if "STONITH" not in text and "schema validation" not in text]
 
 
-# -- what has to stop first --------------------------------------------------------------------------------------------
+# -- Stopping removed resources ----------------------------------------------------------------------------------------
 
 
 def _find_resources_to_stop(before: Element, after: Element, running: Set[str]) -> dict[str, list[str]]:
-    """What is taken away and runs: Pacemaker would forget in which order it has to stop. An address depends on nothing,
-    and stopping it first would interrupt all that starts after it.
+    """Return the running resources that the change removes, in the form of `CibChange.to_stop`.
+
+    They must be stopped first, while Pacemaker still knows their order. An address that is removed from a remaining
+    group is exempt: it depends on nothing, and stopping it first would interrupt every resource that starts after it.
     """
     remaining, to_stop = groups.map_resources_to_groups(after), dict[str, list[str]]()
     for name in groups.list_names(before):
@@ -341,7 +370,7 @@ def _find_resources_to_stop(before: Element, after: Element, running: Set[str]) 
 
 
 async def _simulate_interruptions(cib: Element, to_stop: Mapping[str, Sequence[str]], temp_dir: Path) -> list[Element]:
-    """What stops meanwhile though it stays, as actions of the scheduler."""
+    """Return a restart action for each remaining resource that stopping `to_stop` would interrupt."""
     if not to_stop:
         return []
     held_cib, path = copy.deepcopy(cib), temp_dir / "held.xml"
@@ -362,12 +391,12 @@ async def _simulate_interruptions(cib: Element, to_stop: Mapping[str, Sequence[s
 
 
 def _compute_hold_expiry() -> str:
-    """When what is held starts again by itself, should this process end before its time."""
+    """Return the ISO 8601 time at which held resources start again, in case this process dies."""
     return (datetime.now(UTC) + timedelta(seconds=STOP_TIMEOUT_S)).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 async def _patch_cib(modify: Callable[[Element], None]) -> None:
-    """Change the cluster's configuration, whatever others change at that moment. Raises ControlError."""
+    """Apply `modify` to the live CIB, retrying if it changes concurrently. Raises ControlError on failure."""
     for _ in range(MAX_PATCH_ATTEMPTS):
         before = (await snapshot.capture()).cib
         after = copy.deepcopy(before)
@@ -385,7 +414,7 @@ async def _patch_cib(modify: Callable[[Element], None]) -> None:
 
 
 async def _stop_resources(to_stop: Mapping[str, Sequence[str]]) -> None:
-    """Raises ControlError where something does not stop."""
+    """Stop the given groups and resources with a temporary hold, and wait. Raises ControlError if any stays up."""
     if not to_stop:
         return
 
@@ -411,7 +440,7 @@ async def _stop_resources(to_stop: Mapping[str, Sequence[str]]) -> None:
 
 
 async def _filter_running(names: Sequence[str]) -> list[str]:
-    """Those of them that run somewhere."""
+    """Return those of the named resources that are active on any node."""
     mon = (await snapshot.capture()).mon if names else None
     active = (
         [resource for resource in mon.iter("resource") if resource.get("active") == "true"] if mon is not None else []
@@ -421,7 +450,7 @@ async def _filter_running(names: Sequence[str]) -> list[str]:
 
 
 async def _find_stop_blocker(names: Sequence[str]) -> str:
-    """What keeps them from stopping, as the status has it."""
+    """Return the first reason in the status why the resources do not stop, or ""."""
     state = await snapshot.capture()
     status = build_status(state, history.parse_operations(state.cib), time.time())
     affected_groups = [

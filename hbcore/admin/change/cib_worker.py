@@ -1,7 +1,7 @@
-"""`python -m hbcore.admin.change.cib_worker METHOD`: what config_files answers for hbcored, on a node that runs
-Pacemaker. Parameters come on standard input, the answer goes to standard output, both as JSON.
+"""The helper process that serves configuration requests on a Pacemaker cluster.
 
-Owns which question is answered by whom. Must not know who asks.
+`hbcore.pacemaker.backend` runs it as `python -m hbcore.admin.change.cib_worker METHOD`. It reads the parameters from
+stdin and writes the reply to stdout, both as JSON. `hbcore.admin.change.worker` is the equivalent for hbcored.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ from hbcore.api.schema import (
 )
 from hbcore.pacemaker import fence_agents
 
-REQUEST_TIMEOUT_S = 23.0  # below pacemaker.backend.PATIENCE_S
+REQUEST_TIMEOUT_S = 23.0  # below hbcore.pacemaker.backend.WORKER_TIMEOUT_S
 
 
 async def handle_request(params: msgspec.Struct) -> Any:
-    """Raises ControlError."""
+    """Dispatch a request by the type of its parameters, and return the reply. Raises ControlError on failure."""
     match params:
         case GroupConfigParams(group=name):
             return await cib.read_group_definition(name)
@@ -42,7 +42,7 @@ async def handle_request(params: msgspec.Struct) -> Any:
             return await cib.preview_change(argv)
         case ApplyParams():
             return await cib.apply_change(params)
-        case InventoryParams():  # only this node: there is no channel to the others
+        case InventoryParams():  # this node only: there is no tunnel to the other nodes
             return [inventory.survey_node(os.uname().nodename, cib.AGENT_PATHS.config_dir)]
         case AgentsParams(kind=kind, fencing=fencing):
             return await (fence_agents.list_agents() if fencing else offline_agents.list_agents(kind))
@@ -56,7 +56,7 @@ async def handle_request(params: msgspec.Struct) -> Any:
 
 
 async def _run_with_timeout(job: Coroutine[Any, Any, Any], timeout_s: float | None) -> Any:
-    """Who asks ends this process a little later, and it would leave its files behind."""
+    """Run a job with a timeout that expires before the parent kills this process, so temporary files are removed."""
     try:
         async with asyncio.timeout(timeout_s):
             return await job

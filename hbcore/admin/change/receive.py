@@ -1,10 +1,10 @@
-"""`hbctl receive`: the other end of ha_propagate, run by it on a node over SSH.
+"""`hbctl receive`: the remote end of `hbctl config copy` and ha_propagate, which run it over SSH.
 
-Owns what the two say to each other, and the replacing of files. Invariant: nothing is replaced before this machine has
-examined what would result and the sender has said so; a file is the old one or the new one, whole; authkeys is 0600 at
-every moment, and no part of it goes back. Must not know who sends or why.
+The protocol is one JSON message per line. The sender sends a `FileOffer` and gets an `OfferReply`. It then either
+closes the stream, or sends an `InstallFilesRequest` and gets an `InstallFilesReply`.
 
-One JSON message a line: Offer, then Seen; then Take, or the end; then Taken.
+No file is replaced until this host has validated the resulting configuration and the sender has confirmed. Each file is
+replaced atomically. authkeys is always written with mode 0600, and its contents are never sent back.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from hbcore.messages import format_message
 
 AUTHKEYS_FILE = "authkeys"
 BACKUP_SUFFIX = ".before"
-MAX_LINE_BYTES = 1 << 20  # all files in base64 fit
+MAX_LINE_BYTES = 1 << 20  # enough for all files in base64
 
 T = TypeVar("T")
 
@@ -47,7 +47,14 @@ class FileOffer(msgspec.Struct, frozen=True):
 
 
 class FileComparison(msgspec.Struct, frozen=True):
-    """`now`: what is there, None for what must not be shown and for what is not there. `digest`: of what is there."""
+    """How an offered file compares with the receiver's copy.
+
+    Attributes:
+        name: The file name.
+        state: The result of the comparison.
+        now: The receiver's current contents; None if the file is absent or secret.
+        digest: The SHA-256 digest of the current contents.
+    """
 
     name: str
     state: Literal["absent", "same", "differs"]
@@ -56,7 +63,15 @@ class FileComparison(msgspec.Struct, frozen=True):
 
 
 class OfferReply(msgspec.Struct, frozen=True):
-    """`wrong`: the lines of `hbctl check` for what would result, and `refused` where one of them is an error."""
+    """The receiver's assessment of an offer.
+
+    Attributes:
+        dir: The receiver's configuration directory.
+        files: The comparison for each offered file.
+        wrong: The output of `hbctl check` for the resulting configuration.
+        refused: True if that output contains an error.
+        error: Why the offer could not be assessed, or "".
+    """
 
     dir: str = ""
     files: list[FileComparison] = []
@@ -66,7 +81,13 @@ class OfferReply(msgspec.Struct, frozen=True):
 
 
 class InstallFilesRequest(msgspec.Struct, frozen=True):
-    """Replace them. `reread`: and the hbcored there takes a new authkeys at once. `start`: and systemd starts it."""
+    """The sender's decision on its offer.
+
+    Attributes:
+        really: Replace the files.
+        reread: Then make a running hbcored reload authkeys.
+        start: Then start hbcored through systemd.
+    """
 
     really: bool
     reread: bool = False
@@ -74,6 +95,8 @@ class InstallFilesRequest(msgspec.Struct, frozen=True):
 
 
 class InstallFilesReply(msgspec.Struct, frozen=True):
+    """The result of installing the files. `kept` lists the backup copies that were made."""
+
     replaced: list[str] = []
     kept: list[str] = []
     error: str = ""
@@ -81,7 +104,7 @@ class InstallFilesReply(msgspec.Struct, frozen=True):
 
 
 def run() -> int:
-    """0: what was asked for is done."""
+    """Serve one session on stdin and stdout. Return the exit code: 1 if an error was reported, otherwise 0."""
     config_dir = Path(os.environ.get("HBCORE_CONFIG") or "/etc/ha.d").absolute()
     try:
         offered = _unpack_offer(_read_message(FileOffer))
@@ -137,7 +160,7 @@ def compute_file_digest(data: bytes) -> str:
 def _install_files(
     config_dir: Path, offered: Mapping[str, bytes], before: Mapping[str, bytes | None]
 ) -> InstallFilesReply:
-    """All that differs; where one fails, those before it have been replaced, and it is said."""
+    """Back up and replace each file that differs. After an error, the reply lists the files already replaced."""
     replaced: list[str] = []
     backups: list[str] = []
     try:
@@ -163,7 +186,7 @@ def _install_files(
 
 
 def _choose_file_mode(path: Path) -> int:
-    """As it was, but never open to others where it holds keys."""
+    """Return the mode for a new copy of the file: its current mode, but always 0600 for authkeys."""
     if path.name == AUTHKEYS_FILE:
         return 0o600
     with contextlib.suppress(OSError):
@@ -172,7 +195,7 @@ def _choose_file_mode(path: Path) -> int:
 
 
 def _restrict_permissions(path: Path) -> None:
-    """Also where its content is the same: it may have been too open."""
+    """Remove group and world access. An unchanged file is not rewritten, so it may still have them."""
     if stat.S_IMODE(path.stat().st_mode) & 0o077:
         path.chmod(0o600)
 

@@ -1,7 +1,4 @@
-"""Makes hbcored on this machine load a changed authkeys.
-
-Owns the signal and the waiting for the answer. Must not know where the file came from.
-"""
+"""Make the local hbcored reload authkeys."""
 
 from __future__ import annotations
 
@@ -22,7 +19,11 @@ _RESULT_CODES = ("keys-taken", "keys-kept")
 
 
 async def reload_authkeys() -> str:
-    """ "" where it is in force, or no hbcored runs here; else a sentence."""
+    """Send SIGHUP to hbcored and wait for the event that reports the result.
+
+    Returns:
+        An error message, or "" if the new keys are in use or hbcored is not running.
+    """
     runtime_dir = Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"))
     try:
         if not instance_lock.find_holder(runtime_dir):

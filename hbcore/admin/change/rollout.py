@@ -1,7 +1,7 @@
-"""What a change of the files asks of the nodes of the running cluster.
+"""The API calls and waits that a configuration change needs on the nodes of a running cluster.
 
-Owns how each node is reached and waited for. A node that is down takes the files on its return (config_files.catch_up).
-Must not know what the change is, nor in which order it is made (changeset.py).
+`hbcore.admin.change.changeset` decides their order. Peers are reached through the daemon's tunnel. A node that is down
+fetches the change when it returns (`hbcore.admin.change.worker.catch_up`).
 """
 
 from __future__ import annotations
@@ -32,11 +32,11 @@ from hbcore.messages.coded_text import join_sentences
 from hbcore.tunnel.protocol import node_socket_path
 
 TRANSITION_TIMEOUT_S = 300.0  # a database may take minutes to stop
-REQUEST_TIMEOUT_S = 10.0  # for a channel that begins anew just now
+REQUEST_TIMEOUT_S = 10.0  # long enough for a tunnel to reconnect
 POLL_INTERVAL_S = 0.1
 EFFECT_TIMEOUT_S = 60.0  # limit for a change to take effect, unless a resource is starting
 FAILOVER_WAIT_S = 3.0  # time for another node to take over a group whose start has failed
-INACTIVE_STATES = ("stopped", "failed")  # what did not start was stopped again
+INACTIVE_STATES = ("stopped", "failed")  # a group is stopped after a failed start
 RETRYABLE_ERRORS = (
     "no-daemon",
     "no-daemon-there",
@@ -52,16 +52,27 @@ FileContents = Mapping[str, bytes | None]
 
 
 class NodeWentDownError(ControlError):
-    """The node went down meanwhile."""
+    """A peer went down during the rollout."""
 
     def __init__(self, node: str) -> None:
         super().__init__("node-went", node=node)
 
 
 class Rollout:
-    """The nodes around the daemon that runs by `folder`. `nodes`: all of the list that is in use. `down`: names of
-    those that take the change later; `ended`: that left, or were proved to be off. `groups`: what the daemon knows, by
-    name. `running`: the groups in which a resource of that name runs.
+    """Access to the local daemon and its peers for the duration of one configuration change.
+
+    The attributes come from the status at creation. A peer that goes down later moves from `peers` to `down_nodes`.
+
+    Attributes:
+        local_node: This node's name.
+        config_digest: The digest of the configuration that the local daemon uses.
+        nodes: All nodes of that configuration.
+        peers: The other nodes that are up.
+        down_nodes: The nodes that will receive the change when they return.
+        confirmed_down: The nodes that have left cleanly, or are fenced or confirmed off.
+        quorum_forced: Whether an operator has forced quorum.
+        groups: The status of each group that the daemon knows, by name.
+        groups_by_resource: For each resource name, the groups in which such a resource is not stopped.
     """
 
     def __init__(self, runtime_dir: Path, status: ClusterStatus) -> None:
@@ -82,7 +93,7 @@ class Rollout:
 
     @classmethod
     def from_config_dir(cls, config_dir: Path) -> Rollout | None:
-        """None where no daemon runs here, or not by this folder."""
+        """Return a rollout for the local daemon, or None if it is not running or uses another directory."""
         runtime_dir = Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"))
         if config_dir.resolve() != Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d")).resolve():
             return None
@@ -114,8 +125,9 @@ class Rollout:
             raise ControlError("change-peer-unknown", node=absent[0])
 
     def inherit_overrides(self, group: str, old_name: str, reason: str) -> None:
-        """Before the files have `group`: what operators said of the group of that name is forgotten; what they said of
-        `former`, which gets this name, goes on. `former` "": it is new.
+        """Clear stale overrides of `group`, and give it those of `old_name`, which is being renamed to it.
+
+        Call this before the configuration contains `group`. `old_name` is "" for a new group.
         """
         action = Action(verb="group-inherit", group=group, resource=old_name, reason=reason)
         outcome = local_daemon.call(lambda client: client.execute_action(action))
@@ -171,7 +183,8 @@ class Rollout:
     def stop_groups(self, groups: Iterable[str], reason: str) -> list[str]:
         """Stop the groups, and return those that the operator had not stopped before.
 
-        Raises ControlError if one does not stop. The groups are then enabled again, since the change is abandoned.
+        Raises:
+            ControlError: A group did not stop. The groups are then enabled again, since the change is abandoned.
         """
         stopped: list[str] = []
         try:
@@ -204,7 +217,11 @@ class Rollout:
             time.sleep(POLL_INTERVAL_S)
 
     def start_groups(self, groups: Iterable[str], reason: str) -> None:
-        """Enable the groups that `stop` stopped for an abandoned change. Raises ControlError if some stay stopped."""
+        """Enable the groups that `stop_groups` stopped for an abandoned change.
+
+        Raises:
+            ControlError: Some of them could not be enabled.
+        """
         still_stopped = []
         for name in groups:
             try:
@@ -215,7 +232,7 @@ class Rollout:
             raise ControlError("groups-left-stopped", groups=", ".join(still_stopped))
 
     def _fetch_group(self, name: str) -> GroupStatus | None:
-        """None for one that the daemon does not know: its files were not loaded yet."""
+        """Return a group's current status, or None if the daemon has not loaded a configuration that contains it."""
         return next((group for group in local_daemon.get_status().groups if group.name == name), None)
 
     def _run_group_command(self, verb: str, group: str, reason: str) -> None:
@@ -227,7 +244,11 @@ class Rollout:
     def validate_on_peers(
         self, files: FileContents, node_change: NodeEdit | None = None
     ) -> dict[str, ValidateConfigResult]:
-        """By node. Raises ControlError: a node that is up cannot be asked, or lets itself only be looked at."""
+        """Validate the new files on each peer, and return the results by node. Peers that go down are skipped.
+
+        Raises:
+            ControlError: A peer that is up is unreachable or grants only read access.
+        """
         results = {}
         for node in list(self.peers):
             with contextlib.suppress(NodeWentDownError):
@@ -237,7 +258,7 @@ class Rollout:
         return results
 
     def survey_peers(self) -> list[NodeInventory]:
-        """Of the other nodes that answer at once."""
+        """Return the inventories of the peers. A peer that fails to answer is skipped without a retry."""
 
         async def survey_peer(node: str) -> list[NodeInventory]:
             with contextlib.suppress(ControlError):
@@ -253,20 +274,29 @@ class Rollout:
         return [inventory for reply in asyncio.run(survey_all()) for inventory in reply]
 
     def fetch_latest_version(self, node: str) -> ConfigVersionInfo:
-        """The version of its files, without them. Raises ControlError."""
+        """Return a peer's current configuration version, without file contents. Raises ControlError on failure."""
         return self._call_peer(node, lambda client: client.list_config_versions())[0]
 
     def push_version(self, node: str, version: ConfigVersionInfo, base_digest: str) -> None:
-        """Raises ControlError where the node refuses it; Gone."""
+        """Write a version on a peer, provided that the digest of its shared files is still `base_digest`.
+
+        Raises:
+            NodeWentDownError: The peer went down.
+            ControlError: The peer refused the version or is unreachable.
+        """
         refusal = self._call_peer(node, lambda client: client.install_config(version, base_digest)).refused
         if refusal is not None:
             raise ControlError(refusal.code, refusal.coded)
 
     def reload(self, digests: Mapping[str, str], *, simultaneous: bool = False) -> None:
-        """Each node by the new files, this one last. `definitions`: by node, as Examined has it. `together`: they wait
-        for each other.
+        """Make every node that is up load its new configuration, this node last.
 
-        Raises ControlError where a node does not get there.
+        Args:
+            digests: The expected configuration digest of each node, from `ValidateConfigResult.definition`.
+            simultaneous: Start all reloads before waiting for any, for changes in which the nodes wait for each other.
+
+        Raises:
+            ControlError: A node did not load the configuration.
         """
         if simultaneous:
             self._reload_simultaneously(digests)
@@ -297,9 +327,9 @@ class Rollout:
             time.sleep(POLL_INTERVAL_S)
 
     def _raise_if_down(self, node: str) -> None:
-        """Raises Gone for another node that went down: it takes the change later, as those that were down before."""
+        """Raise NodeWentDownError if a peer is down, and record it among the nodes that catch up later."""
         if node in self.peers:
-            with contextlib.suppress(ControlError):  # this daemon loads its files just now
+            with contextlib.suppress(ControlError):  # the local daemon is reloading
                 if any(peer.name == node and peer.state == "offline" for peer in local_daemon.get_status().nodes):
                     self.peers.remove(node)
                     self.down_nodes.append(node)
@@ -307,15 +337,20 @@ class Rollout:
             raise NodeWentDownError(node)
 
     def _fetch_config_digest(self, name: str) -> str:
-        """By which files, "" where that cannot be said now."""
+        """Return the digest of the configuration that a node uses, or "" if the status is unavailable."""
         try:
             return next(node.definition for node in local_daemon.get_status().nodes if node.name == name)
         except ControlError:
             return ""
 
     def _call_peer(self, node: str, request: Callable[[ApiClient], Awaitable[T]]) -> T:
-        """Asked again for REACH_S where the way broke: a daemon that loads its files is away for a moment. So each
-        question has to be one that does no more the second time. Raises ControlError, Gone.
+        """Make an API call on a peer, retrying for up to REQUEST_TIMEOUT_S after connection errors.
+
+        A daemon is briefly unreachable while it reloads. Because of the retries, `request` must be idempotent.
+
+        Raises:
+            NodeWentDownError: The peer went down.
+            ControlError: The call failed, or the peer grants only read access.
         """
 
         async def connect_and_call() -> T:
@@ -355,7 +390,6 @@ def _list_confirmed_down(status: ClusterStatus) -> list[str]:
 
 
 def node_change_to_api(change: NodeEdit | None) -> NodeChange | None:
-    """As the API has it."""
     if change is None:
         return None
     return NodeChange(add=change.add, drop=change.remove, ucast=list(change.ucast), gone=list(change.old_addresses))

@@ -1,7 +1,7 @@
-"""A copy of the configuration directory with other files in it, to examine them before anything is replaced.
+"""Validate new configuration files in a temporary copy of the configuration directory.
 
-Owns making and removing it. Invariant: it is for us alone, and has the files and scripts of the real one but for those
-that are offered; no key is copied that was not offered. Must not know what is wrong with it.
+Only the current user can access the copy. It contains the new files and symbolic links to all other files and scripts,
+so existing keys are never copied.
 """
 
 from __future__ import annotations
@@ -27,16 +27,24 @@ from hbcore.messages.coded_text import coded
 from hbcore.model.config import Problem
 
 STAGING_PREFIX = ".hbcore-"
-STALE_AFTER_S = 600.0  # nobody looks at files for so long
+STALE_AFTER_S = 600.0  # far longer than any validation takes
 
 
 class RejectedFilesError(Exception):
-    """A sentence for whoever offers the files."""
+    """The offered files cannot be accepted. The message is meant for the sender."""
 
 
 @contextmanager
 def stage_files(config_dir: Path, files: Mapping[str, bytes | None]) -> Iterator[Path]:
-    """`offered`: by name; None: without this file. Raises Wrong, OSError."""
+    """Yield a temporary directory that looks like `config_dir` with some files replaced.
+
+    Args:
+        config_dir: The real configuration directory, which need not exist.
+        files: The new contents by file name. None leaves the file out.
+
+    Raises:
+        OSError: The directory could not be created or filled.
+    """
     parent_dir = config_dir if config_dir.is_dir() else config_dir.parent
     _remove_stale_dirs(parent_dir)
     with tempfile.TemporaryDirectory(prefix=STAGING_PREFIX, dir=parent_dir) as temp_dir:
@@ -54,7 +62,7 @@ def stage_files(config_dir: Path, files: Mapping[str, bytes | None]) -> Iterator
 
 
 def _remove_stale_dirs(parent_dir: Path) -> None:
-    """Remove the copies of processes that were killed."""
+    """Remove staging directories left behind by processes that were killed."""
     for path in parent_dir.glob(f"{STAGING_PREFIX}*"):
         with contextlib.suppress(OSError):
             if time.time() - path.stat().st_mtime > STALE_AFTER_S:
@@ -64,8 +72,15 @@ def _remove_stale_dirs(parent_dir: Path) -> None:
 def validate_files(
     config_dir: Path, files: Mapping[str, bytes | None], running_digest: str = ""
 ) -> ValidateConfigResult:
-    """What `hbctl check` would say with these files; only what it does not say now, unless a node could not
-    start with them at all. `running`: definition of what the daemon runs by, "" where that is not to be compared.
+    """Run the checks of `hbctl check` on the configuration that would result from replacing some files.
+
+    Only new problems are reported, unless the node could not start with the result at all.
+
+    Args:
+        config_dir: The configuration directory.
+        files: The new contents by file name. None removes the file.
+        running_digest: The digest of the configuration that the daemon uses. A warning is added if the current files
+            differ from it; "" skips this comparison.
     """
     node = os.environ.get("HBCORE_NODE")
     current = run_preflight(config_dir, node)
@@ -95,7 +110,7 @@ def validate_files(
 
 
 def _restore_paths(problem: Problem, staging_dir: Path, config_dir: Path) -> Problem:
-    """The same problem, with the path of the real directory."""
+    """Return the problem with the staging directory replaced by the real one in its arguments."""
     return replace(
         problem, args=tuple((name, value.replace(str(staging_dir), str(config_dir))) for name, value in problem.args)
     )
@@ -115,7 +130,11 @@ def _problem_to_api(problem: Problem) -> ConfigFinding:
 
 
 def read_config_file(path: Path) -> bytes | None:
-    """What is there; raises Wrong where it is longer than any configuration: no copy of it could be kept."""
+    """Return the contents of a configuration file, or None if it does not exist.
+
+    Raises:
+        RejectedFilesError: The file exceeds its size limit, so no complete backup could be made.
+    """
     try:
         with path.open("rb") as file:
             data = file.read(get_size_limit(path.name) + 1)

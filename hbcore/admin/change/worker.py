@@ -1,8 +1,7 @@
-"""`python -m hbcore.admin.change.worker METHOD`: what the control API asks of the configuration's files, in a process
-of its own. Parameters come on standard input, the answer goes to standard output, both as JSON.
+"""The helper process that serves the API's configuration requests for hbcored.
 
-Owns the translation between the API and the files. Invariant: what is refused leaves every file as it was. Must not
-know who asks.
+The daemon runs it as `python -m hbcore.admin.change.worker METHOD`. It reads the parameters from stdin and writes the
+reply to stdout, both as JSON. A node that refuses a request leaves all its files unchanged.
 """
 
 from __future__ import annotations
@@ -84,7 +83,7 @@ def _describe_write_error(error: OSError) -> Message:
 
 
 def write_reply(reply: Any) -> None:
-    """One line, and nothing more. The daemon that asked may have ended meanwhile."""
+    """Write the reply to stdout as one line of JSON. A closed pipe is ignored, since the daemon may have exited."""
     with contextlib.suppress(BrokenPipeError), open(1, "wb", buffering=0, closefd=False) as out:
         out.write(msgspec.json.encode(reply) + b"\n")
 
@@ -117,7 +116,7 @@ def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
 
 
 def preview_change(config_dir: Path, store: VersionStore, argv: Sequence[str]) -> DraftResult:
-    """What a change would do, for a person to read before it is made."""
+    """Return the diff, findings and effects of a group or LVS command, for review before it is applied."""
     command = _select_command_module(argv).format_command(argv)
     try:
         draft = _build_draft(config_dir, store, argv)
@@ -125,19 +124,28 @@ def preview_change(config_dir: Path, store: VersionStore, argv: Sequence[str]) -
         return DraftResult(command=command, refused=error.message)
     findings = {node: result.found for node, result in draft.validations.items()}
     return DraftResult(
-        command=command, files=draft.diff_files(), found=findings, stops=draft.removed_groups, later=draft.deferred_groups, down=draft.down_nodes,
+        command=command,
+        files=draft.diff_files(),
+        found=findings,
+        stops=draft.removed_groups,
+        later=draft.deferred_groups,
+        down=draft.down_nodes,
         base=config_versions.compute_shared_digest(draft.before),
-    )  # fmt: skip
+    )
 
 
 def survey_nodes(config_dir: Path, *, local_only: bool) -> list[NodeInventory]:
-    cluster = None if local_only else Rollout.from_config_dir(config_dir)
-    node = cluster.local_node if cluster else os.environ.get("HBCORE_NODE", "")
-    return [inventory.survey_node(node, config_dir), *(cluster.survey_peers() if cluster else [])]
+    rollout = None if local_only else Rollout.from_config_dir(config_dir)
+    node = rollout.local_node if rollout else os.environ.get("HBCORE_NODE", "")
+    return [inventory.survey_node(node, config_dir), *(rollout.survey_peers() if rollout else [])]
 
 
 def apply_change(config_dir: Path, params: ApplyParams) -> int:
-    """Answers once all nodes have the files; then they are loaded, here last."""
+    """Apply a previewed change, and return the exit code.
+
+    The reply is written as soon as all nodes that are up have the new files. They are reloaded afterward, this node
+    last.
+    """
     store = VersionStore(config_dir)
     store.complete_pending()
     try:
@@ -163,34 +171,39 @@ def apply_change(config_dir: Path, params: ApplyParams) -> int:
 
 
 def _build_draft(config_dir: Path, store: VersionStore, argv: Sequence[str]) -> Changeset:
-    """Raises ControlError."""
+    """Parse a command and return its validated changeset. Raises ControlError on failure."""
     command = _select_command_module(argv)
     return changeset.prepare(config_dir, store, *command.prepare_change(command.parse_command(argv), config_dir, store))
 
 
 def _select_command_module(argv: Sequence[str]) -> Any:
-    """The command that has them: `lvs` stands before its words, and of `group` those behind it are enough."""
+    """Return the CLI module for `argv`. LVS commands start with "lvs"; group commands omit the word "group"."""
     return lvs if argv[:1] == ["lvs"] else group
 
 
 def list_versions(store: VersionStore) -> list[ConfigVersionInfo]:
-    """The newest first; what was edited by hand since is the first."""
+    """Return the configuration versions, newest first. Manual edits appear as a first version with an empty ID."""
     versions = [version_to_api(version) for version in store.list_versions()]
     current = store.list_refs()[0]
     return versions if current.id else [ConfigVersionInfo(id="", digest=current.digest), *versions]
 
 
 def version_to_api(version: config_versions.StoredVersion, *, with_files: bool = False) -> ConfigVersionInfo:
-    """As the API has it."""
     texts = {name: version.files.get(name) for name in SHARED_FILES} if with_files else {}
     return ConfigVersionInfo(
-        id=version.id, digest=config_versions.compute_shared_digest(version.files), at=version.at, by=version.by, what=version.command,
-        reason=version.reason, files=texts, nodes=msgspec.convert(version.nodes, NodeChange | None),
-    )  # fmt: skip
+        id=version.id,
+        digest=config_versions.compute_shared_digest(version.files),
+        at=version.at,
+        by=version.by,
+        what=version.command,
+        reason=version.reason,
+        files=texts,
+        nodes=msgspec.convert(version.nodes, NodeChange | None),
+    )
 
 
 def apply_node_change(store: VersionStore, node_change: NodeChange | None) -> dict[str, bytes | None]:
-    """This node's ha.cf with another list of nodes; nothing where that stays."""
+    """Return {"ha.cf": contents} with the node list edited, or {} if `node_change` is None. Nothing is written."""
     if node_change is None:
         return {}
     edit = node_edit.NodeEdit(node_change.add, node_change.drop, tuple(node_change.ucast), tuple(node_change.gone))
@@ -199,11 +212,17 @@ def apply_node_change(store: VersionStore, node_change: NodeChange | None) -> di
 
 
 def accept_version(store: VersionStore, version: ConfigVersionInfo, base_digest: str) -> InstallConfigResult:
-    """A version that was made on another node."""
+    """Write a version made on another node, provided that the digest of the shared files is still `base_digest`."""
     stored = config_versions.StoredVersion(
-        number=0, id=version.id, at=version.at, by=version.by, command=version.what, reason=version.reason,
-        files=version.files, nodes=msgspec.to_builtins(version.nodes),
-    )  # fmt: skip
+        number=0,
+        id=version.id,
+        at=version.at,
+        by=version.by,
+        command=version.what,
+        reason=version.reason,
+        files=version.files,
+        nodes=msgspec.to_builtins(version.nodes),
+    )
     try:
         store.apply_remote(stored, base_digest, apply_node_change(store, version.nodes))
     except ConcurrentChangeError:
@@ -216,40 +235,43 @@ def accept_version(store: VersionStore, version: ConfigVersionInfo, base_digest:
 
 
 async def catch_up(config_dir: Path, runtime_dir: Path, node: str) -> CatchUpResult:
-    """Take the files of `node` where they are newer than ours, and right here. The daemon loads them."""
+    """Fetch the newer configuration versions of a peer, and write them if they are valid on this node.
+
+    Loading them is left to the daemon.
+    """
     store = VersionStore(config_dir)
     store.complete_pending()
     try:
         async with connect(ConnectionTarget(socket=node_socket_path(runtime_dir, node)), tool="hbcored") as client:
             if client.hello.role != "admin":
-                return CatchUpResult()  # a weak key: the alarm that the files differ says what to do
+                return CatchUpResult()  # the key is weak; the configuration mismatch alarm explains what to do
             peer_versions = await client.list_config_versions()
-            local_steps = store.list_refs()
+            local_refs = store.list_refs()
             relation = config_versions.compare_histories(
-                local_steps, [VersionRef(version.id, version.digest) for version in peer_versions]
+                local_refs, [VersionRef(version.id, version.digest) for version in peer_versions]
             )
             if relation is VersionRelation.DIVERGED:
                 return CatchUpResult(code="files-apart", args={"node": node})
             missed = peer_versions[
                 : config_versions.count_missing(
-                    local_steps, [VersionRef(version.id, version.digest) for version in peer_versions]
+                    local_refs, [VersionRef(version.id, version.digest) for version in peer_versions]
                 )
             ]
-            node_changes = [
-                version for version in missed if version.nodes is not None
-            ]  # each changes ha.cf, which no other one brings
+            # Versions do not contain ha.cf, so every missed change of the node list must be replayed.
+            node_changes = [version for version in missed if version.nodes is not None]
             if (
                 relation is VersionRelation.SAME
                 and not node_changes
-                and local_steps[0].id
+                and local_refs[0].id
                 and store.read_files() == store.list_versions()[0].files
             ):
-                return CatchUpResult(definition=validate_files(config_dir, {}).definition)  # nor was ha.cf edited
+                # ha.cf was not edited either
+                return CatchUpResult(definition=validate_files(config_dir, {}).definition)
             if relation is not VersionRelation.BEHIND and not node_changes:
                 return CatchUpResult()
             to_fetch = [*reversed(node_changes), *([] if peer_versions[0] in node_changes else peer_versions[:1])]
             fetched = [await client.get_config_version(version.id) for version in to_fetch]
-    except ControlError:  # the daemon there loads its files just now; it is asked again when it is back
+    except ControlError:  # the peer is reloading; the daemon retries when it is back
         return CatchUpResult()
     for version in fetched:
         if refusal := _validate_and_accept(store, config_dir, version):
@@ -260,7 +282,7 @@ async def catch_up(config_dir: Path, runtime_dir: Path, node: str) -> CatchUpRes
 
 
 def _validate_and_accept(store: VersionStore, config_dir: Path, version: ConfigVersionInfo) -> str:
-    """Takes a version that another node has; why not, "" where it did."""
+    """Validate and write a peer's version. Return the reason for refusing it, or "" on success."""
     findings = validate_files(config_dir, {**version.files, **apply_node_change(store, version.nodes)}).found
     if errors := [finding for finding in findings if finding.severity == "error"]:
         return errors[0].coded

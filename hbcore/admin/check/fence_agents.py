@@ -1,7 +1,4 @@
-"""Whether this machine can use the devices of `fencing` in hbcore.yaml.
-
-Owns this check. Must not know the options of agents, nor ask a device.
-"""
+"""Check that this host can use the devices under `fencing` in hbcore.yaml, without contacting them."""
 
 from __future__ import annotations
 
@@ -13,7 +10,10 @@ from hbcore.model.config import ClusterConfig, Problem
 
 
 def find_problems(config: ClusterConfig) -> tuple[Problem, ...]:
-    """Warnings: without a device the groups still run, and the status has an alarm."""
+    """Warn about missing fence agents and unreadable secret files.
+
+    These are not errors: groups still run without a fence device, and the status shows an alarm.
+    """
     findings = ProblemReport("hbcore.yaml")
     for device in config.fencing:
         if shutil.which(device.agent, path=SEARCH_PATH) is None:

@@ -1,6 +1,6 @@
-"""What is wrong in the files that the load balancers of the groups work by.
+"""Check the configuration files of the groups' load balancers.
 
-Invariant: it keeps no node out, since the other groups go on without it. Must not know how servers are checked.
+These problems never keep a node from starting, because the other groups can run without the load balancer.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from hbcore.model.config import ClusterConfig, GroupDef, Problem
 
 
 def find_problems(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...]:
-    """By file and line; a file of `folder` has its name alone."""
+    """Return the problems of all load balancer resources and their files. Paths in `config_dir` are relative."""
     group_by_file: dict[Path, GroupDef] = {}
     file_problems: list[Problem] = []
     findings = ProblemReport("haresources")
@@ -43,7 +43,7 @@ def find_problems(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...
 
 
 def _check_ipvs_module(file: Path) -> tuple[Problem, ...]:
-    """Whether this machine could balance; the module is loaded once it has to."""
+    """Warn if IPVS is neither loaded nor available as a module. The module is loaded on first use."""
     findings = ProblemReport(file.name)
     if not PROC_IP_VS.exists() and subprocess.run(["modprobe", "-nq", "ip_vs"], check=False).returncode:
         findings.warning(0, "lvs-no-module", release=os.uname().release)
@@ -67,5 +67,5 @@ def _check_director_file(file: Path, config_dir: Path, group: GroupDef) -> Itera
 
 
 def is_ip_address(host: str) -> bool:
-    """And no name."""
+    """True if `host` looks like an IP address rather than a host name."""
     return ":" in host or host.replace(".", "").isdigit()

@@ -1,6 +1,6 @@
-"""What this machine says of the file systems that groups mount.
+"""Check the file systems that groups mount against this host.
 
-Invariant: only looks; a share of another machine is never touched, since its server may hang.
+The checks are read-only. They never access a network share, because its server may hang.
 """
 
 from __future__ import annotations
@@ -15,17 +15,47 @@ from hbcore.host.procfs import read_text
 from hbcore.model.config import ClusterConfig, GroupDef, Problem
 
 FSTAB = Path("/etc/fstab")
-KNOWN_FSTYPES = frozenset({  # that mount(8) and the agent know; a kernel without one of them may still get its module
-    "auto", "bind", "btrfs", "ceph", "cifs", "ext2", "ext3", "ext4", "f2fs", "fuse", "gfs2", "glusterfs", "iso9660",
-    "jfs", "lustre", "nfs", "nfs4", "ntfs", "ntfs3", "ocfs2", "overlay", "reiserfs", "smb3", "tmpfs", "vfat", "xfs",
-    "zfs",
-})  # fmt: skip
+# Types that mount(8) and the agent know. They are never reported, because a missing module may still be installed.
+KNOWN_FSTYPES = frozenset(
+    {
+        "auto",
+        "bind",
+        "btrfs",
+        "ceph",
+        "cifs",
+        "ext2",
+        "ext3",
+        "ext4",
+        "f2fs",
+        "fuse",
+        "gfs2",
+        "glusterfs",
+        "iso9660",
+        "jfs",
+        "lustre",
+        "nfs",
+        "nfs4",
+        "ntfs",
+        "ntfs3",
+        "ocfs2",
+        "overlay",
+        "reiserfs",
+        "smb3",
+        "tmpfs",
+        "vfat",
+        "xfs",
+        "zfs",
+    }
+)
 
 
 def find_problems(
     config: ClusterConfig, fstab: Path = FSTAB, fstypes: Collection[str] | None = None
 ) -> tuple[Problem, ...]:
-    """On this node. `kinds`: file systems that it can mount; None: it is asked."""
+    """Warn about unknown file system types, shared mount points, missing devices, and devices mounted at boot.
+
+    `fstypes` are the types that this host can mount; None detects them when needed.
+    """
     findings = ProblemReport("haresources")
     boot_devices = set(_list_boot_devices(fstab))
     group_by_mount_point: dict[str, GroupDef] = {}
@@ -51,7 +81,10 @@ def find_problems(
 def list_supported_fstypes(
     proc: Path = Path("/proc"), modules: Path | None = None, helpers: Path = Path("/sbin")
 ) -> set[str]:
-    """What the kernel mounts now, what it has modules for (modules.alias, depmod(8)), and what has a mount.KIND."""
+    """Return the file system types that this host can mount.
+
+    They come from /proc/filesystems, from modules.alias (depmod(8)), and from the mount.TYPE helpers.
+    """
     modules = modules or Path("/lib/modules", os.uname().release)
     fstypes = {line.split()[-1] for line in read_text(proc / "filesystems").splitlines() if line.strip()}
     for line in read_text(modules / "modules.alias", 16 << 20).splitlines():
@@ -61,12 +94,12 @@ def list_supported_fstypes(
 
 
 def list_mount_points(proc: Path = Path("/proc")) -> set[str]:
-    """Folders at which something is mounted (proc_pid_mountinfo(5)); none of them is touched."""
+    """Return the current mount points from proc_pid_mountinfo(5), without accessing them."""
     return {line.split()[4] for line in read_text(proc / "self/mountinfo").splitlines()}
 
 
 def _list_boot_devices(fstab: Path) -> Iterator[str]:
-    """Devices that fstab(5) mounts without being asked."""
+    """Yield the real paths of the devices that fstab(5) mounts at boot."""
     for line in read_text(fstab).splitlines() if fstab.is_file() else ():
         device, _, _, options, *_ = [*line.partition("#")[0].split(), "", "", "", ""]
         path = to_device_path(device)

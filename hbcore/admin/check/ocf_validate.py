@@ -1,7 +1,7 @@
-"""What OCF agents say of their own parameters on this machine: `validate-all` (OCF resource agent API 1.1, "Actions").
+"""Let OCF agents validate their parameters with `validate-all` (OCF resource agent API 1.1, "Actions").
 
-Owns asking them, side by side and for a bounded time. Invariant: an answer is advice, and never keeps a node out: what
-an agent misses now may come with the resources before it. Must not know what the parameters mean.
+The agents run concurrently and with a timeout. Their complaints are only warnings, because what an agent is missing now
+may be provided by an earlier resource of its group.
 """
 
 from __future__ import annotations
@@ -26,20 +26,21 @@ from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Problem, Resour
 TIMEOUT_NS = 10 * SECOND
 MAX_CONCURRENCY = 8
 REASON_PATTERN = re.compile(r"(?:^ocf-exit-reason:|\bERROR: )(.+)", re.M)
-# "Exit status codes": a wrong argument, no permission, something not installed, a wrong configuration. 1 may only mean
-# that the group does not run here, and 3 that the agent has no such action.
+# OCF "Exit status codes": invalid argument, insufficient permission, not installed, not configured. 1 may only mean
+# that the group is not running on this node, and 3 that the agent does not implement the action.
 CONFIG_ERROR_EXIT_CODES = (2, 4, 5, 6)
 
 
 def validate_ocf_resources(
     config: ClusterConfig, config_dir: Path, skip: Collection[Resource] = ()
 ) -> tuple[Problem, ...]:
-    """Warnings by line of haresources. `but`: resources that are not asked. () for an ordinary user, to whom agents say
-    other things.
+    """Run `validate-all` for each OCF resource that is not in `skip`, and return warnings for haresources.
+
+    Nothing is checked unless this process runs as root, because agents give other users different results.
     """
     if os.geteuid() != 0:
         return ()
-    with ThreadPoolExecutor(1) as executor:  # the caller's own thread may run a loop already
+    with ThreadPoolExecutor(1) as executor:  # the calling thread may already run an event loop
         return executor.submit(lambda: asyncio.run(_validate_all(config, config_dir, skip))).result()
 
 
@@ -56,9 +57,8 @@ async def _validate_all(config: ClusterConfig, config_dir: Path, skip: Collectio
                 return
             async with semaphore:
                 reason = await _run_validation(agent, resource, env, Path(temp_dir), search_paths.ocf_root)
-            if reason and not any(
-                mount_point in reason for mount_point in unmounted
-            ):  # it lies on a disk that the group brings
+            # Ignore complaints about paths on a file system that is mounted only while its group runs.
+            if reason and not any(mount_point in reason for mount_point in unmounted):
                 findings.warning(group.location.line, "agent-complains", resource=resource.name, said=reason)
 
         targets = [(g, r) for g in config.groups for r in g.resources if r.address is None and r not in skip]
@@ -69,7 +69,7 @@ async def _validate_all(config: ClusterConfig, config_dir: Path, skip: Collectio
 async def _run_validation(
     agent: ResolvedAgent, resource: Resource, env: Mapping[str, str], temp_dir: Path, ocf_root: Path
 ) -> str:
-    """Its reason, "" where it has no objection."""
+    """Run `validate-all` for one resource. Return the agent's complaint about its configuration, or ""."""
     ocf_env = ocf.build_environment(agent.name, resource.name, agent.args, TIMEOUT_NS, temp_dir, ocf_root)
     result = await ScriptRun(agent.path, agent.kind, (), "validate-all", {**env, **ocf_env}).execute(TIMEOUT_NS)
     if result.exit_code not in CONFIG_ERROR_EXIT_CODES:

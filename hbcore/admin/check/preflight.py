@@ -1,11 +1,12 @@
-"""What `hbctl check` prints and what hbcored refuses to start with: one examination for both.
+"""The preflight checks that `hbctl check` reports and that hbcored must pass to start.
 
-Owns the checks that need this machine beside the files: scripts and their parameters, devices, subnets, own addresses,
-what keeps an address silent or off, real-time scheduling, the kernel's guard, and the holes that follow from the files
-alone (safety.md 4: H3, and H6 where it is asked for; hbcore/config/parsers/authkeys.py tells H7). Invariant: `examine`
-only looks and changes nothing; `config` is None where there is any error, but for the file of a load balancer; users,
-own addresses and the kernel's guard are asked for last, by sockets, and only where all else was found right. Must not
-know how anything is run.
+They cover what depends on this host: agents and their parameters, interfaces, subnets, local addresses, settings that
+would silence or disable a virtual address, real-time scheduling, and the kernel guard. They also report the protection
+gaps that follow from the configuration alone (safety.md 4: H3, and H6 if the guard is turned off;
+`hbcore.config.parsers.authkeys` reports H7).
+
+The checks change nothing. Those that may open sockets (users, static and loopback addresses, the guard) run last, and
+only if no error has been found.
 """
 
 from __future__ import annotations
@@ -65,12 +66,18 @@ from hbcore.model.config import (
 from hbcore.model.keys import Keyring
 from hbcore.model.timing import STANDARD, compute_lease_timing, needs_realtime, unfenced_takeover_ns
 
-SLOW_DEADTIME_NS = 10 * SECOND  # heartbeat's tutorials say 30 s; profile wan has 5 s
+SLOW_DEADTIME_NS = 10 * SECOND  # heartbeat tutorials recommend 30 s; the wan profile uses 5 s
 
 
 class PreflightResult(Struct, frozen=True):
-    """`scripts`: kind -> the script found. `problems`: by file and line; config is None where one keeps a node out.
-    `draft`: as hbcore.config.load has it.
+    """The result of `run_preflight`.
+
+    Attributes:
+        config: The configuration, or None if there is an error. Errors in a load balancer's file do not count.
+        keys: The keys from authkeys, if they could be loaded.
+        scripts: The path of the agent that was found for each resource kind.
+        problems: All problems, sorted by file and line.
+        draft: As much of the configuration as could be parsed; see `hbcore.config.load.LoadResult`.
     """
 
     config: ClusterConfig | None
@@ -83,19 +90,21 @@ class PreflightResult(Struct, frozen=True):
 def run_preflight(
     config_dir: Path, node: str | None = None, *, check_host: bool = True, proc: Path = PROC
 ) -> PreflightResult:
-    """Reads a configuration directory and looks whether this machine can run it.
+    """Load a configuration directory and check whether this host can run it.
 
-    `node`: my own name, which must then be one of the nodes; None asks `uname -n`, and does not insist. `here`: may
-    this machine be looked at; its scripts always are then, its network only where it is one of the nodes.
-    False for a configuration meant for another machine: only scripts beside it are found, none is missed.
-    `proc`: where the kernel tells of routes, addresses and switches.
+    Args:
+        config_dir: The configuration directory.
+        node: This node's name, which must then be in the node list. None uses `uname -n` without requiring that.
+        check_host: Check this host's agents and, if it is one of the nodes, its network. Pass False for a configuration
+            meant for another host: agents are then looked up only in `config_dir`, and absent ones are not reported.
+        proc: The procfs mount point from which to read routes, addresses and sysctls.
     """
     loaded = load_config(config_dir, node)
     problems = list(loaded.problems)
     scripts: dict[str, Path] = {}
     config, draft = loaded.config, loaded.draft
     local_node = (node or os.uname().nodename).lower()
-    if draft is not None:  # one run tells all that can be told, whatever is wrong first
+    if draft is not None:  # report as much as possible in one run, even after an error
         local_config = _strip_groups(draft) if check_host and local_node in draft.witnesses else draft
         scripts, agent_problems = _check_agents(local_config, config_dir, check_host)
         problems += (*agent_problems, *(_check_respawn_programs(draft) if check_host else ()))
@@ -128,48 +137,50 @@ def run_preflight(
             )
     config = None if has_errors(problems) else config
     if draft is not None and any(group.is_director for group in draft.groups):
-        from hbcore.admin.check import lvs  # with libraries that only those need who balance
+        from hbcore.admin.check import lvs  # imports libraries that only load balancers need
 
         problems += lvs.find_problems(draft, config_dir)
     return PreflightResult(config, loaded.keys, scripts, tuple(sorted(problems, key=location_sort_key)), draft)
 
 
 def _strip_groups(config: ClusterConfig) -> ClusterConfig:
-    """What a witness has to be able to do: it runs no group, so it needs neither scripts nor networks for one."""
+    """Return the configuration without its groups. A witness runs none, so it needs no agents or networks for them."""
     return replace(config, groups=())
 
 
 def get_local_node_name() -> str:
-    """Of this node, as hbcored takes it."""
+    """Return this node's name as hbcored determines it: HBCORE_NODE or the host name, in lowercase."""
     return (os.environ.get("HBCORE_NODE") or os.uname().nodename).lower()
 
 
 def location_sort_key(problem: Problem) -> tuple[str, int]:
-    """The key to sort problems by: file, then line."""
+    """Return the key that sorts problems by file, then by line."""
     return problem.location.file, problem.location.line
 
 
 def has_errors(problems: Iterable[Problem]) -> bool:
-    """Whether one of them is an error."""
+    """True if any problem has the severity ERROR."""
     return any(p.severity is Severity.ERROR for p in problems)
 
 
 def format_problems(problems: Iterable[Problem], prefix: str = "") -> list[str]:
-    """`file:line: severity: message` lines, as compilers write them. `prefix`: e.g. "/etc/ha.d/"."""
+    """Format problems like compiler diagnostics, as `file:line: severity: message`.
+
+    `prefix`, such as "/etc/ha.d/", is prepended to relative file names.
+    """
     lines = []
     for problem in problems:
         file = problem.location.file
         location = (file if file.startswith("/") else prefix + file) + (
             f":{problem.location.line}" if problem.location.line else ""
         )
-        lines.append(
-            f"{location}: {format_message(f'severity-{problem.severity}')}: {format_message(problem.code, **dict(problem.args))}"
-        )
+        severity = format_message(f"severity-{problem.severity}")
+        lines.append(f"{location}: {severity}: {format_message(problem.code, **dict(problem.args))}")
     return lines
 
 
 def problems_to_json(problems: Iterable[Problem]) -> list[dict[str, str | int]]:
-    """The same, for `--json`: file, line (0: the file as a whole), severity, code, text."""
+    """Convert problems to the objects that `--json` prints. Line 0 refers to the file as a whole."""
     return [
         {
             "file": p.location.file,
@@ -182,11 +193,11 @@ def problems_to_json(problems: Iterable[Problem]) -> list[dict[str, str | int]]:
     ]
 
 
-# -- what the files alone tell --------------------------------------------------------------------------------------
+# -- Configuration and agents ------------------------------------------------------------------------------------------
 
 
 def _check_settings(config: ClusterConfig) -> list[Problem]:
-    """Holes and choices a person should know of before the first start."""
+    """Report the protection gaps and implied settings that an operator should know before the first start."""
     ha_cf = ProblemReport("ha.cf")
     if not config.pings:
         ha_cf.warning(0, "no-control")
@@ -225,7 +236,7 @@ def _check_settings(config: ClusterConfig) -> list[Problem]:
 
 
 def _check_readable_secrets(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...]:
-    """Passwords in a file that every user may read."""
+    """Warn about passwords in a world-readable haresources."""
     findings = ProblemReport("haresources")
     path = config_dir / "haresources"
     with contextlib.suppress(OSError):
@@ -258,13 +269,19 @@ def _check_agents(
 
 
 def check_agent(agent: ResolvedAgent, resource: Resource, line: int, findings: ProblemReport) -> None:
-    """What is wrong with an agent that is here, or with what it is given."""
+    """Check the permissions of an installed agent and the parameters that a resource passes to it.
+
+    Problems are added to `findings` at the given line.
+    """
     _check_permissions(agent.path, line, findings)
     _check_ocf_parameters(agent, resource, line, findings)
 
 
 def _check_start_timeout(agent: ResolvedAgent, resource: Resource, group: GroupDef, findings: ProblemReport) -> None:
-    """Where a unit may take longer than we wait: a database that recovers may need that, and would start on no node."""
+    """Warn if a systemd unit's start timeout exceeds the resource's default one.
+
+    A database in crash recovery may need the longer time, and would then fail to start on every node.
+    """
     if agent.kind is AgentClass.SYSTEMD and resource.policy.start_ns == DEFAULT_RESOURCE_POLICY.start_ns:
         unit_timeout_s = metadata.read_unit_timeouts(agent.path, UNIT_DIRS).get("start", 0)
         if unit_timeout_s * SECOND > DEFAULT_RESOURCE_POLICY.start_ns:
@@ -280,14 +297,14 @@ def _check_start_timeout(agent: ResolvedAgent, resource: Resource, group: GroupD
 
 
 def _check_permissions(path: Path, line: int, findings: ProblemReport) -> None:
-    """Root runs it."""
+    """Warn if an agent is world-writable, because it runs as root."""
     with contextlib.suppress(OSError):
         if path.stat().st_mode & stat.S_IWOTH:
             findings.warning(line, "script-open", path=path)
 
 
 def report_missing_agent(missing: MissingAgent, line: int, config_dir: Path, findings: ProblemReport) -> None:
-    """Say what is there instead."""
+    """Add an error for a missing agent to `findings`, suggesting a similar agent or systemd unit if there is one."""
     code = missing.code
     if code.endswith("-missing"):
         code += ("-near" if missing.suggestion else "") + ("-unit" if missing.suggested_unit else "")
@@ -303,7 +320,10 @@ def report_missing_agent(missing: MissingAgent, line: int, config_dir: Path, fin
 
 
 def _check_ocf_parameters(agent: ResolvedAgent, resource: Resource, line: int, findings: ProblemReport) -> None:
-    """An OCF agent takes its default for a parameter whose name is misspelt, and works on other data without a word."""
+    """Report unknown and missing parameters of an OCF agent.
+
+    An agent silently uses the default for a misspelled parameter, and may then operate on the wrong data.
+    """
     declared = metadata.read_declared_parameters(agent.path) if agent.kind is AgentClass.OCF else {}
     given = {arg.partition("=")[0] for arg in agent.args}
     for name in sorted(given - declared.keys()) if declared else ():
@@ -324,7 +344,7 @@ def _check_ocf_parameters(agent: ResolvedAgent, resource: Resource, line: int, f
 
 
 def _check_respawn_programs(config: ClusterConfig) -> tuple[Problem, ...]:
-    """What the `respawn` lines name, as heartbeat asked for at once."""
+    """Report `respawn` programs that are missing or not executable, as heartbeat did at startup."""
     findings = ProblemReport("ha.cf")
     for respawn in config.respawn:
         program = respawn.argv[0]
@@ -334,7 +354,7 @@ def _check_respawn_programs(config: ClusterConfig) -> tuple[Problem, ...]:
 
 
 def _check_respawn_users(config: ClusterConfig) -> tuple[Problem, ...]:
-    """The users of `respawn` lines. libc may ask a directory service for them, which may start later than hbcored."""
+    """Warn about unknown `respawn` users. They may come from a directory service that starts after hbcored."""
     findings = ProblemReport("ha.cf")
     for respawn in config.respawn:
         try:
@@ -342,13 +362,16 @@ def _check_respawn_users(config: ClusterConfig) -> tuple[Problem, ...]:
         except KeyError:
             suggestion = find_closest(respawn.user, [entry.pw_name for entry in pwd.getpwall()])
             findings.warning(
-                respawn.location.line, "respawn-no-user-near" if suggestion else "respawn-no-user", user=respawn.user,
-                program=respawn.argv[0], near=suggestion or "",
-            )  # fmt: skip
+                respawn.location.line,
+                "respawn-no-user-near" if suggestion else "respawn-no-user",
+                user=respawn.user,
+                program=respawn.argv[0],
+                near=suggestion or "",
+            )
     return findings.finish()
 
 
-# -- what this machine tells ----------------------------------------------------------------------------------------
+# -- Network and kernel ------------------------------------------------------------------------------------------------
 
 
 def _check_network(config: ClusterConfig, proc: Path) -> list[Problem]:
@@ -375,7 +398,7 @@ def _check_network(config: ClusterConfig, proc: Path) -> list[Problem]:
         if ip in local_ips:
             ha_cf.error(0, "ping-is-own", word=ip)
     for group in config.groups:
-        unplaced_ips: dict[str | None, list[str]] = {}  # by the network device that is missing
+        unplaced_ips: dict[str | None, list[str]] = {}  # by missing interface; None if no subnet matches
         for address in group.addresses:
             device = address.device or find_subnet_interface(address.ip, subnets)
             if device is None or device not in devices:
@@ -384,9 +407,14 @@ def _check_network(config: ClusterConfig, proc: Path) -> list[Problem]:
                 haresources.warning(group.location.line, "device-port", device=device, whole=master)
             elif interface_subnet := _find_narrower_subnet(address, device, subnets):
                 haresources.warning(
-                    group.location.line, "vip-wide", ip=address.ip, mask=address.prefix, device=device, subnet=interface_subnet,
+                    group.location.line,
+                    "vip-wide",
+                    ip=address.ip,
+                    mask=address.prefix,
+                    device=device,
+                    subnet=interface_subnet,
                     right=interface_subnet.prefixlen,
-                )  # fmt: skip
+                )
             elif ":" in address.ip:
                 if not is_ipv6_enabled(device, proc):
                     haresources.warning(group.location.line, "ipv6-off", ip=address.ip, device=device)
@@ -412,8 +440,9 @@ def _check_network(config: ClusterConfig, proc: Path) -> list[Problem]:
 
 
 def _suggest_interface(device: str, config: ClusterConfig, devices: Sequence[str], subnets: Subnets) -> str:
-    """What a missing device is probably called here, since cards get other names by a new system or on another machine:
-    the one whose network has the addresses that the files put on the missing one. Else one whose name is similar.
+    """Guess the local name of a missing interface, since names vary between hosts and OS releases.
+
+    Prefer the interface whose subnet contains an address configured for the missing one, then one with a similar name.
     """
     ips = [link.target for link in config.links if link.is_unicast and link.device == device]
     ips += [address.ip for group in config.groups for address in group.addresses if address.device == device]
@@ -424,8 +453,12 @@ def _suggest_interface(device: str, config: ClusterConfig, devices: Sequence[str
 
 def _report_missing_interface(
     device: str, suggestion: str, devices: Sequence[str], code: str, line: int, findings: ProblemReport, **args: str
-) -> None:  # fmt: skip
-    """A network device that is not there may come (a bridge, a slow card), and is looked for all the time."""
+) -> None:
+    """Report a missing interface.
+
+    This is only a warning, because a bridge or a slow NIC may appear later and hbcored keeps watching for it. Using an
+    interface's alternative name is an error.
+    """
     if primary_name := resolve_altname(device):
         findings.error(line, "device-altname", device=device, real=primary_name)
         return
@@ -440,8 +473,10 @@ def _report_missing_interface(
 
 
 def _find_narrower_subnet(address: Address, device: str, subnets: Subnets) -> IPv4Network | IPv6Network | None:
-    """The device's own subnet, where the address is written with a wider one: machines between the two would be looked
-    for on this network, and not behind the router.
+    """Return the interface's subnet if the address is configured with a shorter prefix, otherwise None.
+
+    With that prefix, hosts outside the real subnet would be treated as on-link instead of being reached through the
+    router.
     """
     ip = ip_address(address.ip)
     subnet = next((net for net, interface in subnets if interface == device and ip in net), None)
@@ -449,7 +484,7 @@ def _find_narrower_subnet(address: Address, device: str, subnets: Subnets) -> IP
 
 
 def _is_target_on_link(link: LinkConfig, subnets: Subnets) -> bool:
-    """Whether the other node is in a subnet of this device. A device without an address may still get one."""
+    """True if the unicast target is in a subnet of the link's interface, or the interface has no address yet."""
     interface_subnets = [
         net for net, device in subnets if device == link.device and (net.version == 6) is (":" in link.target)
     ]
@@ -458,7 +493,7 @@ def _is_target_on_link(link: LinkConfig, subnets: Subnets) -> bool:
 
 
 def _check_serial_link(link: LinkConfig, findings: ProblemReport) -> None:
-    """A serial line. One that is not there may come (an adapter), and is looked for all the time."""
+    """Check a serial device. A missing one is only a warning, because hbcored keeps waiting for it to be plugged in."""
     try:
         if not stat.S_ISCHR(os.stat(link.device).st_mode):
             findings.error(link.location.line, "serial-no-line", device=link.device)
@@ -476,13 +511,15 @@ def _check_realtime(config: ClusterConfig) -> tuple[Problem, ...]:
 
 
 def _check_static_addresses(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
-    """A virtual address that is this machine's own: it would leave with the group, and the machine with it. Its own is
-    the one that gives it a subnet, and has no alias. (Of IPv6 none has an alias, so nothing is said.)
+    """Report virtual addresses that are this host's static address, which a failover would take away from it.
+
+    An address counts as static if it has no alias label and is the host's only source of its subnet. IPv6 addresses
+    have no labels, so they are not checked.
     """
     findings = ProblemReport("haresources")
     vips = {address.ip for group in config.groups for address in group.addresses}
     if not vips & list_local_addresses(proc):
-        return ()  # and no socket was opened for it
+        return ()  # avoids opening a netlink socket
     try:
         unaliased = list_non_alias_addresses()
     except OSError:
@@ -498,10 +535,10 @@ def _check_static_addresses(config: ClusterConfig, proc: Path) -> tuple[Problem,
 
 
 def _check_loopback_vips(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
-    """A load balancer's address on lo, for which this machine answers beside the node that runs the group."""
+    """Warn about a load balancer's virtual address on lo if this host would answer ARP for it alongside the owner."""
     findings = ProblemReport("haresources")
     if not {address.ip for group in config.groups for address in group.addresses} & list_local_addresses(proc):
-        return ()  # and no socket was opened for it
+        return ()  # avoids opening a netlink socket
     try:
         loopback_ips = list_loopback_addresses()
     except OSError:
@@ -516,12 +553,15 @@ def _check_loopback_vips(config: ClusterConfig, proc: Path) -> tuple[Problem, ..
 
 
 def _get_silencing_arp_ignore(device: str, mode: int) -> int:
-    """safety.md 5: 8 never answers; on lo 1 and 2 do not either. The silence would look like a free address."""
+    """Return the arp_ignore mode if it suppresses all ARP replies on the interface, otherwise 0.
+
+    Mode 8 always does, and modes 1 and 2 do on lo. The address would then appear to be free (safety.md 5).
+    """
     return mode if mode == 8 or (device == "lo" and mode in (1, 2)) else 0
 
 
 def _check_required_guard(config: ClusterConfig) -> tuple[Problem, ...]:
-    """What stands against the guard that groups require, on this machine."""
+    """Report an error if a group requires the guard and this host cannot provide it."""
     findings = ProblemReport("hbcore.yaml")
     required = [group.name for group in config.groups if group.guard is GuardMode.REQUIRED]
     if required and (error := probe_guard_error()):
@@ -530,8 +570,9 @@ def _check_required_guard(config: ClusterConfig) -> tuple[Problem, ...]:
 
 
 def probe_guard_error() -> str:
-    """Why this kernel cannot guard addresses: the name of an errno, "" where it can. Nothing of it stays."""
-    from hbcore.host.firewall.guard import Guard as KernelGuard  # opens sockets: only once the files were found right
+    """Test the kernel guard without leaving rules behind. Return the errno name, or "" if it works."""
+    # opens sockets, so only used once the configuration is valid
+    from hbcore.host.firewall.guard import Guard as KernelGuard
 
     guard = KernelGuard()
     guard.close()

@@ -1,7 +1,6 @@
-"""Groups that run here and are not in the files any more: `hbctl restart` would refuse these files.
+"""Warn about groups that run on this node but are no longer in the configuration.
 
-Owns that warning, before a restart is tried; hbcore/daemon/hot_restart.py refuses it. Must not know how groups are
-stopped.
+`hbctl restart` would refuse such a configuration (`hbcore.daemon.hot_restart`); this check reports it in advance.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ STATUS_TIMEOUT_S = 3.0
 
 
 def check_removed_groups(config: ClusterConfig) -> tuple[Problem, ...]:
-    """By what hbcored says now; nothing where none runs."""
+    """Return a warning for each removed or renamed group that is active here, or () if hbcored does not answer."""
     try:
         status = local_daemon.get_status(timeout_s=STATUS_TIMEOUT_S)
     except ControlError:

@@ -1,8 +1,6 @@
-"""Whether the `ucast` lines reach every node: each names one machine, so a cluster of many needs one for each.
+"""Check that the `ucast` lines reach every node. Each line addresses one host, so each peer needs its own.
 
-Owns this check, and the reading of /etc/hosts that finds out who is missing. Invariant: only looks; a device
-that has no address yet makes it milder, never stricter, so that no node is refused while it boots. Must not know other
-media.
+An interface that has no address yet can only make the check more lenient, so a node is not refused while it boots.
 """
 
 from __future__ import annotations
@@ -20,10 +18,16 @@ HOSTS_FILE = Path("/etc/hosts")
 def find_problems(
     config: ClusterConfig, local_node: str, local_ips: Collection[str] = (), hosts_file: Path = HOSTS_FILE
 ) -> tuple[Problem, ...]:
-    """`own`: the addresses of this machine, where it is the node `me`.
+    """Return an error if a cluster that uses majority voting has too few `ucast` lines.
 
-    Each other node is named equally often: on one device or on two, or each on a cable of its own. The file is either
-    the same everywhere and names this node, too, or was written for this one.
+    Every peer must be listed equally often: on one interface, on two, or each on its own cable. ha.cf is either the
+    same on all nodes and also lists this one, or is specific to this node.
+
+    Args:
+        config: The configuration.
+        local_node: This node's name.
+        local_ips: This host's addresses if it is `local_node`, otherwise empty.
+        hosts_file: The file used to work out which nodes are missing.
     """
     findings = ProblemReport("ha.cf")
     ucast_links = [link for link in config.links if link.is_unicast]
@@ -37,7 +41,7 @@ def find_problems(
     peers = config.peers_of(local_node)
     missing = [node for node in peers if targets.isdisjoint(addresses.get(node, ()))]
     last = ucast_links[-1]
-    if 0 < len(missing) < len(peers):  # else /etc/hosts has other addresses than the lines
+    if 0 < len(missing) < len(peers):  # otherwise /etc/hosts does not list the addresses that the lines use
         findings.error(
             last.location.line, "ucast-missing", nodes=", ".join(missing), option=last.media, device=last.device
         )
@@ -47,7 +51,7 @@ def find_problems(
 
 
 def read_hosts_file(path: Path = HOSTS_FILE) -> dict[str, set[str]]:
-    """The addresses that /etc/hosts has for each name."""
+    """Return the addresses in a hosts(5) file by lowercase host name."""
     addresses: dict[str, set[str]] = {}
     for line in read_text(path).splitlines():
         address, *names = line.partition("#")[0].split() or [""]

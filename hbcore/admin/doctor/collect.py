@@ -1,7 +1,7 @@
-"""The facts of this node that doctor judges.
+"""Collect the facts about this node for `hbctl doctor`.
 
-Owns how each is found out. Invariant: only looks; each look is bounded in time and size, and what cannot be seen is
-said (`unseen`) or left out, never guessed. `root`: where /proc, /sys and /etc are. Must not know what is wrong.
+Every probe is read-only and limited in time and size. What cannot be determined is listed in `NodeFacts.unseen` or
+omitted, never guessed. The `root` arguments give the directory that contains /proc, /sys and /etc.
 """
 
 from __future__ import annotations
@@ -46,9 +46,9 @@ from hbcore.host.procfs import ROOT, find_udp_port_owners, list_directory, list_
 from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, Problem, Resource, Severity
 
-QUERY_TIMEOUT_S = 3.0  # for getent, nft and the daemon each
+QUERY_TIMEOUT_S = 3.0  # for each external command and for the daemon
 MAX_READ_BYTES = 4 << 20
-NOBODY_UID = 65534  # whose files an NFS server shows where it does not know the user (exports(5), idmapd(8))
+NOBODY_UID = 65534  # the owner that NFS shows for unmapped users (exports(5), idmapd(8))
 OTHER_CLUSTER_MANAGERS = (
     "heartbeat",
     "corosync",
@@ -60,15 +60,21 @@ OTHER_CLUSTER_MANAGERS = (
     "cman",
     "rgmanager",
 )
-# Users that services run as beside those of the services' own names: Debian's, Red Hat's, SUSE's.
+# Service accounts that are not named after their service, on Debian, Red Hat and SUSE.
 SERVICE_USERS = {
-    "httpd": ("www-data", "wwwrun"), "nginx": ("www-data",), "named": ("bind",), "slapd": ("openldap",),
-    "squid": ("proxy",), "exim": ("Debian-exim",), "nfs": ("nobody", "rpcuser", "statd"), "rsyslog": ("syslog",),
-}  # fmt: skip
+    "httpd": ("www-data", "wwwrun"),
+    "nginx": ("www-data",),
+    "named": ("bind",),
+    "slapd": ("openldap",),
+    "squid": ("proxy",),
+    "exim": ("Debian-exim",),
+    "nfs": ("nobody", "rpcuser", "statd"),
+    "rsyslog": ("syslog",),
+}
 
 
 def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
-    """This node, by the configuration in `folder`. Blocks for some seconds at most."""
+    """Inspect this node and the configuration in `config_dir`. May block for a few seconds."""
     uname = os.uname().nodename
     node = preflight.get_local_node_name()
     preflight_result = preflight.run_preflight(config_dir, node)
@@ -123,7 +129,7 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
 
 
 def convert_problems(config_dir: Path, problems: Iterable[Problem]) -> list[ConfigProblemFact]:
-    """What `hbctl check` says, without its notes."""
+    """Convert the errors and warnings of `hbctl check` to facts, and drop its notes."""
     converted = []
     for problem in problems:
         if problem.severity is Severity.NOTE:
@@ -143,7 +149,7 @@ def convert_problems(config_dir: Path, problems: Iterable[Problem]) -> list[Conf
 
 
 def compute_file_digests(config_dir: Path) -> Iterator[ConfigFileDigest]:
-    """Of the files that the two nodes should have alike."""
+    """Yield a truncated digest of each configuration file, for comparison between nodes."""
     for name in CONFIG_FILES:
         if text := read_text(config_dir / name, MAX_READ_BYTES):
             digest = hashlib.sha256(text.encode("utf-8", "replace")).hexdigest()
@@ -151,33 +157,37 @@ def compute_file_digests(config_dir: Path) -> Iterator[ConfigFileDigest]:
 
 
 def find_down_groups(status: ClusterStatus) -> Iterator[DownGroup]:
-    """Groups that should run and do not, without those that an alarm names."""
+    """Yield the groups that should be running but are not, except those that already have an alarm."""
     alarmed = {alarm.about for alarm in status.alarms}
     for group in status.groups:
         if group.is_down and group.name not in alarmed:
             yield DownGroup(group.name, "; ".join(reason.text for reason in group.why)[:MAX_TEXT_CHARS] or "-")
 
 
-# -- names, addresses, cards -------------------------------------------------------------------------------------------
+# -- Names and addresses -----------------------------------------------------------------------------------------------
 
 
 def resolve_hostname(name: str) -> list[str]:
-    """What the resolver of this machine makes of a name; empty where nothing, or not in time."""
+    """Return the addresses that this host resolves a name to, or [] if the lookup fails or times out."""
     getent_output = capture_output(["getent", "ahosts", "--", name])
     return list(dict.fromkeys(line.split()[0] for line in getent_output.splitlines() if line.strip()))[:MAX_ITEMS]
 
 
 def list_mac_addresses(root: Path = ROOT) -> list[str]:
-    """Hardware addresses of all network cards. The loopback has only zeros and is left out."""
+    """Return the MAC addresses of all interfaces, except all-zero ones such as the loopback's."""
     addresses = (read_text(path / "address").strip() for path in list_directory(root / "sys/class/net"))
     return sorted({mac for mac in addresses if mac and mac.strip("0:")})
 
 
-# -- services ----------------------------------------------------------------------------------------------------------
+# -- Services and file systems -----------------------------------------------------------------------------------------
 
 
 def find_managed_services(config: ClusterConfig, root: Path, running: set[str]) -> Iterator[ServiceFact]:
-    """For each resource every systemd unit that may be the same service; without systemd, the program."""
+    """Yield the system services that match a cluster resource and are enabled at boot or running.
+
+    Every systemd unit that may be the same service is checked. Without systemd, the init script and the process names
+    in `running` are checked instead.
+    """
     has_systemd = (root / "run/systemd/system").is_dir()
     for group in config.groups:
         for resource in (r for r in group.resources if r.address is None):
@@ -193,7 +203,7 @@ def find_managed_services(config: ClusterConfig, root: Path, running: set[str]) 
 
 
 def is_enabled_at_boot(unit: str, root: Path, has_systemd: bool = True) -> bool:
-    """`systemctl enable` left a link, or, where systemd does not run, update-rc.d did."""
+    """True if a unit has a link from `systemctl enable` or, without systemd, from update-rc.d."""
     if has_systemd:
         dependency_dirs = (
             f for f in list_directory(root / "etc/systemd/system") if f.suffix in (".wants", ".requires")
@@ -204,7 +214,7 @@ def is_enabled_at_boot(unit: str, root: Path, has_systemd: bool = True) -> bool:
 
 
 def is_unit_running(unit: str, root: Path) -> bool:
-    """A process of that unit runs: asked of the kernel, not of systemd."""
+    """True if the unit's cgroup contains a process. This does not query systemd."""
     for hierarchy in ("sys/fs/cgroup", "sys/fs/cgroup/systemd"):
         cgroup = root / hierarchy / "system.slice" / unit
         if "populated 1" in read_text(cgroup / "cgroup.events") or read_text(cgroup / "cgroup.procs").strip():
@@ -213,14 +223,14 @@ def is_unit_running(unit: str, root: Path) -> bool:
 
 
 def _get_service_names(resource: Resource) -> tuple[str, ...]:
-    """The usual names of the service. A systemd unit has only its own."""
+    """Return the common names of a resource's service. A systemd resource has only its unit name."""
     if resource.agent == "systemd":
         return (resource.kind,)
     return tuple(name for name in list_service_names(resource.kind.rpartition(":")[2]) if "/" not in name)
 
 
 def find_service_users(config: ClusterConfig) -> Iterator[UserFact]:
-    """Whom the services may run as, as far as there are such users here, and those of respawn lines."""
+    """Yield the existing accounts that the configured services may run as, and those of `respawn` lines."""
     candidates = {respawn.user for respawn in config.respawn}
     for resource in (r for group in config.groups for r in group.resources if r.address is None):
         names = set(list_service_names(resource.kind.rpartition(":")[2].removesuffix(".service")))
@@ -234,14 +244,17 @@ def find_service_users(config: ClusterConfig) -> Iterator[UserFact]:
 
 
 def find_missing_mount_points(config: ClusterConfig, root: Path) -> Iterator[MissingMountPoint]:
-    """Mount points that are not there."""
+    """Yield the configured mount points that are not directories on this host."""
     for mount in iter_mounts(config.groups):
         if mount.directory.startswith("/") and not (root / mount.directory.lstrip("/")).is_dir():
             yield MissingMountPoint(mount.group.name, mount.directory)
 
 
 def find_unknown_owners(config: ClusterConfig, root: Path) -> Iterator[UnknownFileOwner]:
-    """Of what is mounted here and belongs to nobody. A program looks: the server of a share may hang."""
+    """Yield the unknown or `nobody` owners of top-level files in the groups' mounted file systems.
+
+    A subprocess lists the files, because the server of a network share may hang.
+    """
     mount_points = {line.split()[4] for line in read_text(root / "proc/self/mountinfo").splitlines()}
     for mount in iter_mounts(config.groups):
         if mount.directory in mount_points:
@@ -259,11 +272,11 @@ def _is_known_uid(uid: int) -> bool:
     return True
 
 
-# -- programs and ports ------------------------------------------------------------------------------------------------
+# -- Processes and ports -----------------------------------------------------------------------------------------------
 
 
 def find_occupied_ports(root: Path, ports: set[int]) -> Iterator[OccupiedPort]:
-    """By others than hbcored, which may run though it cannot be asked."""
+    """Yield the UDP ports that other programs hold. hbcored is ignored: it may be running without answering."""
     for port, program in find_udp_port_owners(root, ports):
         if not program.startswith("hbcored"):
             yield OccupiedPort(port, program)
@@ -277,8 +290,10 @@ def find_other_managers(root: Path, running: set[str]) -> Iterator[ClusterManage
 
 
 def is_netfilter_audited(root: Path, running: set[str]) -> bool:
-    """Whether auditd keeps a line for each commit to the packet filter: 20 a second for each group, which leaves two
-    hours of audit history. A rule `exclude` for NETFILTER_CFG ends that (auditctl(8)).
+    """True if auditd is running and logs every nftables commit.
+
+    The guard commits 20 times per second for each group, which shortens the audit history to two hours. An `exclude`
+    rule for NETFILTER_CFG prevents that (auditctl(8)).
     """
     rules = "".join(read_text(path) for path in sorted((root / "etc/audit/rules.d").glob("*.rules")))
     return "auditd" in running and "NETFILTER_CFG" not in rules + read_text(root / "etc/audit/audit.rules")
@@ -287,7 +302,7 @@ def is_netfilter_audited(root: Path, running: set[str]) -> bool:
 def find_blocked_ports(
     rules: Iterable[dict[str, object]], required_packets: Iterable[inspect_nftables.SimulatedPacket]
 ) -> Iterator[BlockedPort]:
-    """Those of another node that a rule here surely drops."""
+    """Yield the required packets from peers that the local nftables rules are certain to drop."""
     ruleset = list(rules)
     for packet in required_packets:
         verdict = inspect_nftables.find_dropping_chain(ruleset, packet)
@@ -296,7 +311,7 @@ def find_blocked_ports(
 
 
 def _query_status() -> tuple[ClusterStatus | None, str]:
-    """What hbcored says here, or None and the code of why not."""
+    """Return the local daemon's status and "", or None and the error code."""
     try:
         return local_daemon.get_status(timeout_s=QUERY_TIMEOUT_S), ""
     except ControlError as error:
@@ -304,7 +319,7 @@ def _query_status() -> tuple[ClusterStatus | None, str]:
 
 
 def capture_output(argv: list[str]) -> str:
-    """What a program prints, "" where it fails or takes too long."""
+    """Run a command and return its stdout, or "" if it fails or times out."""
     try:
         result = subprocess.run(
             argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=QUERY_TIMEOUT_S, check=False

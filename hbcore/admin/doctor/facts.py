@@ -1,9 +1,7 @@
-"""What doctor knows of a node, and what one hbctl tells another of it over SSH.
+"""The facts that `hbctl doctor` collects about a node, and the messages that carry them over SSH.
 
-Owns those shapes. Invariant: every text and list is bounded, so that what another node says of itself can be decoded
-and believed to be small. Must not know how anything is found out, nor what it means.
-
-One JSON message a line: Ask, then Facts or Clock.
+The protocol is one JSON message per line: a `DoctorRequest` is answered with `NodeFacts` or a `ClockReply`. Every
+string and list has a maximum length, so a remote node's reply is safe to decode.
 """
 
 from __future__ import annotations
@@ -13,8 +11,8 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
-MAX_ITEMS = 256  # of anything: groups, services, addresses
-MAX_TEXT_CHARS = 1000  # letters
+MAX_ITEMS = 256  # for every list
+MAX_TEXT_CHARS = 1000
 BoundedText = Annotated[str, Meta(max_length=MAX_TEXT_CHARS)]
 BoundedTextList = Annotated[list[BoundedText], Meta(max_length=MAX_ITEMS)]
 BoundedInt = Annotated[int, Meta(ge=0, le=2**32)]
@@ -25,13 +23,16 @@ class DoctorRequest(msgspec.Struct, frozen=True):
 
 
 class ClockReply(msgspec.Struct, frozen=True):
-    """The wall clock, nanoseconds since 1970."""
+    """A node's wall clock, in nanoseconds since the Unix epoch."""
 
     unix_ns: Annotated[int, Meta(ge=0, le=2**62)]
 
 
 class ConfigProblemFact(msgspec.Struct, frozen=True):
-    """One line of `hbctl check` that is no note. `place`: file, or file:line. `kind`: what is missing, or ""."""
+    """An error or warning from `hbctl check`.
+
+    `place` is "file" or "file:line". `kind` is the problem's argument of that name, such as a missing agent, or "".
+    """
 
     place: BoundedText
     severity: Literal["error", "warning"]
@@ -41,7 +42,7 @@ class ConfigProblemFact(msgspec.Struct, frozen=True):
 
 
 class ServiceFact(msgspec.Struct, frozen=True):
-    """What a group manages. `unit`: systemd's for it, or the program where there is none."""
+    """A system service that a group manages. `unit` is its systemd unit or, without systemd, its program name."""
 
     group: BoundedText
     resource: BoundedText
@@ -51,7 +52,7 @@ class ServiceFact(msgspec.Struct, frozen=True):
 
 
 class ClusterManagerFact(msgspec.Struct, frozen=True):
-    """Another cluster manager on this machine."""
+    """Another cluster manager that is running or enabled on the node."""
 
     name: BoundedText
     runs: bool
@@ -64,21 +65,21 @@ class UserFact(msgspec.Struct, frozen=True):
 
 
 class MissingMountPoint(msgspec.Struct, frozen=True):
-    """A mount point that is no directory here."""
+    """A group's mount point that is not a directory on the node."""
 
     group: BoundedText
     path: BoundedText
 
 
 class OccupiedPort(msgspec.Struct, frozen=True):
-    """A port of ours that another program has."""
+    """A heartbeat port that another program holds."""
 
     port: BoundedInt
     program: BoundedText
 
 
 class BlockedPort(msgspec.Struct, frozen=True):
-    """What the firewall drops of another node's: heartbeats by UDP, connections by TCP. `chain`: where."""
+    """A port on which the firewall chain `chain` drops a peer's heartbeats (UDP) or tunnel connections (TCP)."""
 
     device: BoundedText
     port: BoundedInt
@@ -87,7 +88,7 @@ class BlockedPort(msgspec.Struct, frozen=True):
 
 
 class UnknownFileOwner(msgspec.Struct, frozen=True):
-    """Files of a mounted folder belong to a user id that no user here has, or to nobody."""
+    """A UID that owns files in a group's file system, and is either unknown on the node or `nobody`."""
 
     group: BoundedText
     path: BoundedText
@@ -95,7 +96,7 @@ class UnknownFileOwner(msgspec.Struct, frozen=True):
 
 
 class AlarmFact(msgspec.Struct, frozen=True):
-    """As the control API has it."""
+    """An alarm from hbcored's status."""
 
     code: BoundedText
     severity: Literal["warning", "critical"]
@@ -103,14 +104,14 @@ class AlarmFact(msgspec.Struct, frozen=True):
 
 
 class DownGroup(msgspec.Struct, frozen=True):
-    """A group that should run and does not, with the reason as hbcored tells it."""
+    """A group that should be running but is not, with the reason that hbcored reports."""
 
     group: BoundedText
     why: BoundedText
 
 
 class ConfigFileDigest(msgspec.Struct, frozen=True):
-    """`digest`: enough to see a difference; of authkeys too little to try keys by."""
+    """A truncated file digest. For authkeys it shows a difference, but is too short for testing guessed keys."""
 
     name: BoundedText
     digest: BoundedText
@@ -123,10 +124,34 @@ class LinkFact(msgspec.Struct, frozen=True):
 
 
 class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """`resolved`: what this node's own name leads to here. `held`: groups that its hbcored has here, in whatever state;
-    `daemon`: one runs. `at_boot`: the system starts it. `alarms`, `down`: what it reports. `audited`: auditd keeps
-    every renewal of the kernel's guard. `files`: those of the configuration. `unseen`: codes of what could not be
-    looked at.
+    """Everything that `hbctl doctor` knows about one node.
+
+    Attributes:
+        node: The node name that hbcored uses.
+        uname: The kernel's host name.
+        config: The path of the configuration directory.
+        nodes: The configured nodes.
+        problems: The errors and warnings of `hbctl check`.
+        resolved: The addresses that the node resolves its own name to.
+        addresses: Its IP addresses.
+        macs: Its MAC addresses.
+        pings: The configured ping nodes.
+        services: The managed services that are enabled at boot or running.
+        users: The accounts that those services may run as.
+        folders: The missing mount points.
+        managers: Other cluster managers.
+        taken: The heartbeat ports that other programs hold.
+        shut: The required ports that the firewall blocks.
+        links: The heartbeat links in hbcored's status.
+        daemon: Whether hbcored is running.
+        held: The groups that hbcored has on this node, in any state.
+        at_boot: Whether hbcored is enabled at boot; always True without systemd.
+        alarms: hbcored's alarms.
+        down: The groups that hbcored reports as down.
+        files: The digests of the configuration files.
+        owners: The unknown owners of files in the groups' file systems.
+        audited: Whether auditd logs every renewal of the guard.
+        unseen: What could not be inspected: "daemon" or "firewall".
     """
 
     node: BoundedText

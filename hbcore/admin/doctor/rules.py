@@ -1,7 +1,7 @@
-"""What is wrong with a node, and with two that are to be one cluster: facts in, findings out.
+"""Diagnostic rules that turn the facts of one node, or of a pair of nodes, into findings.
 
-Owns those judgements and how bad each is. Invariant: pure; each finding has a sentence and a way to mend it, both by
-its code. What `hbctl check` says is passed on, not judged again. Must not know how a fact was found out.
+The rules are pure functions. A finding refers to its description and its fix by message code. Problems from `hbctl
+check` are passed through with their original severity.
 """
 
 from __future__ import annotations
@@ -13,24 +13,41 @@ from msgspec import Struct, field
 from hbcore.admin.doctor.facts import ConfigProblemFact, NodeFacts, ServiceFact
 from hbcore.model.config import SECOND, Severity
 
-MAX_CLOCK_SKEW_NS = SECOND  # logs are read side by side, and rules expire by the wall clock; no lease knows it
+MAX_CLOCK_SKEW_NS = SECOND  # skew confuses logs and the expiry of overrides; leases do not use the wall clock
 PROBLEM_FIXES = {
-    "node-not-here": "name", "key-weak": "key",
-    "authkeys-mode": "mode", "guard-impossible": "guard", "fast-needs-realtime": "realtime",
-    "device-missing": "device", "device-missing-near": "device", "vip-device-missing": "device",
-    "vip-device-missing-near": "device", "file-missing": "init", "directory-missing": "init", "file-unreadable": "root",
-}  # fmt: skip
+    "node-not-here": "name",
+    "key-weak": "key",
+    "authkeys-mode": "mode",
+    "guard-impossible": "guard",
+    "fast-needs-realtime": "realtime",
+    "device-missing": "device",
+    "device-missing-near": "device",
+    "vip-device-missing": "device",
+    "vip-device-missing-near": "device",
+    "file-missing": "init",
+    "directory-missing": "init",
+    "file-unreadable": "root",
+}
 ALARM_FIXES = {
-    "alarm-namesake": "fix-namesake", "alarm-refused": "fix-namesake", "alarm-beside": "fix-namesake",
+    "alarm-namesake": "fix-namesake",
+    "alarm-refused": "fix-namesake",
+    "alarm-beside": "fix-namesake",
     "alarm-last-life": "fix-last-life",
-}  # fmt: skip
+}
 ALARMS_COVERED_BY_CHECK = ("alarm-device",)
 MISSING_AGENT_CODES = ("script-missing", "agent-missing", "unit-missing")
 
 
 class DoctorFinding(Struct, frozen=True):
-    """About `node`. `code`: "dr-..." of words, or check's own; `fix`: "fix-..." of words, "" where the sentence
-    says what to do. `text`: the sentence of check or of hbcored.
+    """A problem found on a node.
+
+    Attributes:
+        node: The affected node.
+        severity: How serious the problem is.
+        code: A "dr-" message code, or the original code of a check problem or an alarm.
+        fix: A "fix-" message code, or "" if the text already explains what to do.
+        args: The arguments of both messages.
+        text: The formatted text of a check problem or an alarm, otherwise "".
     """
 
     node: str
@@ -42,7 +59,7 @@ class DoctorFinding(Struct, frozen=True):
 
 
 def diagnose_node(facts: NodeFacts, peer: NodeFacts | None = None) -> Iterator[DoctorFinding]:
-    """What one node's facts show by themselves. `other`: to tell what is missing on one node only."""
+    """Yield the findings for one node. With `peer`, fixes can point out what is missing on this node only."""
     yield from _diagnose_config(facts, peer)
     yield from _diagnose_daemon(facts, peer)
     if facts.audited:
@@ -74,7 +91,14 @@ def diagnose_node(facts: NodeFacts, peer: NodeFacts | None = None) -> Iterator[D
 
 
 def diagnose_pair(local: NodeFacts, peer: NodeFacts, offset_ns: int, uncertainty_ns: int) -> Iterator[DoctorFinding]:
-    """What only two nodes side by side show. `offset_ns`: its clock minus ours, give or take `unsure_ns`."""
+    """Yield the findings that come from comparing two nodes.
+
+    Args:
+        local: The facts of this node.
+        peer: The facts of the other node.
+        offset_ns: The peer's wall clock minus this node's.
+        uncertainty_ns: The measurement error of `offset_ns`.
+    """
     if local.macs and local.macs == peer.macs:
         yield _make_error(local, "peer-is-self", "peer-is-self", node=local.node)
         return
@@ -90,20 +114,20 @@ def diagnose_pair(local: NodeFacts, peer: NodeFacts, offset_ns: int, uncertainty
     yield from _compare_users(local, peer)
     file_findings = list(_compare_files(local, peer))
     yield from file_findings
-    if any(item.code == "dr-keys" for item in file_findings):
-        return  # no heartbeat of the other node can be read then
-    for item, other in ((local, peer), (peer, local)):
-        for ping in item.pings:
+    if any(facts.code == "dr-keys" for facts in file_findings):
+        return  # with different keys, the nodes cannot read each other's heartbeats anyway
+    for facts, other in ((local, peer), (peer, local)):
+        for ping in facts.pings:
             if ping in other.addresses:
-                yield _make_error(item, "ping-member", "ping-member", ping=ping, node=other.node)
-        if item.daemon and other.daemon:
-            for link in item.links:
+                yield _make_error(facts, "ping-member", "ping-member", ping=ping, node=other.node)
+        if facts.daemon and other.daemon:
+            for link in facts.links:
                 if link.state in ("down", "one-way"):
-                    yield _make_error(item, "link", "link", link=link.name, state=link.state, other=other.node)
+                    yield _make_error(facts, "link", "link", link=link.name, state=link.state, other=other.node)
 
 
 def sort_findings(findings: Iterable[DoctorFinding]) -> list[DoctorFinding]:
-    """The worst first; what two looks found alike once."""
+    """Return the findings without duplicates, the most severe first."""
     severities = list(Severity)
     unique: dict[tuple[object, ...], DoctorFinding] = {}
     for finding in findings:
@@ -133,7 +157,7 @@ def _diagnose_config(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[Docto
 
 
 def _diagnose_daemon(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[DoctorFinding]:
-    """What hbcored itself says is wrong, and whether there is one."""
+    """Yield findings if hbcored is not running or not enabled, and for its alarms and down groups."""
     if not facts.daemon:
         severity = Severity.ERROR if peer is not None and peer.daemon else Severity.NOTE
         yield DoctorFinding(facts.node, severity, "dr-off", "fix-off")
@@ -148,7 +172,7 @@ def _diagnose_daemon(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[Docto
 
 
 def _compare_files(local: NodeFacts, peer: NodeFacts) -> Iterator[DoctorFinding]:
-    """Where both run, hbcored has compared what the files mean."""
+    """Yield a finding for each configuration file that differs, unless hbcored already has an alarm for that."""
     if any(alarm.code == "alarm-config" for alarm in (*local.alarms, *peer.alarms)):
         return
     peer_digests = {file.name: file.digest for file in peer.files}
@@ -171,7 +195,7 @@ def _diagnose_hostname(facts: NodeFacts) -> Iterator[DoctorFinding]:
     if facts.uname.lower() != facts.node:
         yield _make_warning(facts, "name", "uname", node=facts.node, uname=facts.uname)
     if facts.uname.lower().partition(".")[0] == "localhost":
-        return  # it needs a name first, which check says
+        return  # the host needs a name first, which `hbctl check` reports
     if not facts.resolved:
         yield _make_warning(facts, "unresolved", "hosts", node=facts.node, address=_pick_routable_address(facts))
     elif all(ip.startswith("127.") or ip == "::1" for ip in facts.resolved):
@@ -181,7 +205,7 @@ def _diagnose_hostname(facts: NodeFacts) -> Iterator[DoctorFinding]:
 
 
 def _pick_routable_address(facts: NodeFacts) -> str:
-    """One that others can reach."""
+    """Return an address that other hosts can reach, or the placeholder "ADDRESS"."""
     unroutable_prefixes = ("127.", "fe80:", "::1")
     return next((ip for ip in facts.addresses if not ip.startswith(unroutable_prefixes)), "ADDRESS")
 
@@ -212,9 +236,17 @@ def _compare_users(local: NodeFacts, peer: NodeFacts) -> Iterator[DoctorFinding]
         peer_user = peer_users.get(user.name)
         if peer_user is not None and (user.uid, user.gid) != (peer_user.uid, peer_user.gid):
             yield _make_error(
-                peer, "user", "user", user=user.name, node=local.node, other=peer.node,
-                uid=user.uid, gid=user.gid, other_uid=peer_user.uid, other_gid=peer_user.gid,
-            )  # fmt: skip
+                peer,
+                "user",
+                "user",
+                user=user.name,
+                node=local.node,
+                other=peer.node,
+                uid=user.uid,
+                gid=user.gid,
+                other_uid=peer_user.uid,
+                other_gid=peer_user.gid,
+            )
 
 
 def _make_error(facts: NodeFacts, code: str, fix: str, **args: object) -> DoctorFinding:

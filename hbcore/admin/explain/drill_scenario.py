@@ -1,7 +1,8 @@
-"""What hbctl drill plays: a configuration directory as the simulator can have it, and what had to be assumed for it.
+"""Adapt a configuration to the simulator for `hbctl drill`.
 
-Owns the reading, and the differences between this cluster and its simulation. Invariant: where the simulator cannot
-have a protection as it is, it has less, and that is said. Must not know runs.
+Every difference between the real cluster and the simulated one is reported as an assumption. If the simulator cannot
+model a protection exactly, it normally simulates a weaker one. The exception is the guard, which is assumed to work if
+it cannot be tested or the cluster uses majority voting.
 """
 
 from __future__ import annotations
@@ -21,11 +22,17 @@ from hbcore.messages import format_message
 from hbcore.model.config import ClusterConfig, GroupDef, GuardMode, Severity
 from hbcore.sim.cluster.network import find_service_interface
 
-Assumption = tuple[str, tuple[tuple[str, str], ...]]  # a code of words with its arguments
+Assumption = tuple[str, tuple[tuple[str, str], ...]]  # a message code and its arguments
 
 
 class DrillSetup(Struct, frozen=True):
-    """`capable`: kernels that can guard. `assumed`: for a person."""
+    """The cluster that a drill simulates.
+
+    Attributes:
+        config: The configuration, adapted to the simulator.
+        guard_capable: Whether the kernels of the simulated nodes support the guard.
+        assumptions: The differences from the real cluster, to show to the user.
+    """
 
     config: ClusterConfig
     guard_capable: tuple[bool, bool]
@@ -33,7 +40,11 @@ class DrillSetup(Struct, frozen=True):
 
 
 def load_drill_setup(path: Path) -> DrillSetup:
-    """Raises ControlError with the place and the first thing to mend."""
+    """Load the configuration directory at `path`, or the one that contains that file, and adapt it.
+
+    Raises:
+        ControlError: The configuration has an error or no groups.
+    """
     path = path.parent if path.is_file() else path
     config = _load_config(path)
     is_member = os.uname().nodename.lower() in config.nodes
@@ -60,7 +71,7 @@ def _load_config(path: Path) -> ClusterConfig:
 
 
 def _check_startup(path: Path) -> tuple[Assumption, ...]:
-    """Errors that would keep hbcored from starting on this machine, where it is one of the nodes."""
+    """Return a note with the first error that would keep hbcored from starting on this node, if there is one."""
     problems = run_preflight(path.absolute()).problems
     first_error = next((problem for problem in problems if problem.severity is Severity.ERROR), None)
     if first_error is None:
@@ -74,7 +85,7 @@ def _check_startup(path: Path) -> tuple[Assumption, ...]:
 
 
 def _check_guard_support(config: ClusterConfig, *, is_member: bool) -> tuple[bool, tuple[Assumption, ...]]:
-    """Whether this kernel can guard addresses, where this machine is a node; else unknown."""
+    """Return whether to simulate a working guard, and a note on why. Only a cluster node can test its kernel."""
     if not any(group.is_gated for group in config.groups):
         return True, ()
     error = probe_guard_error() if is_member else ""
@@ -90,8 +101,8 @@ def _check_ping_nodes(config: ClusterConfig, subnets: Subnets) -> tuple[ClusterC
     """
     networks = {group.name: _find_interface_subnets(group, subnets) for group in config.groups}
     without_ping = [
-        n
-        for n, nets in networks.items()
+        name
+        for name, nets in networks.items()
         if nets and not any(_is_ping_in_subnets(config, ping, nets) for ping in config.pings)
     ]
     unverified = [group.name for group in config.groups if group.addresses and not networks[group.name]]
@@ -105,7 +116,7 @@ def _is_ping_in_subnets(config: ClusterConfig, ping: str, nets: list[IPv4Network
 
 
 def _find_interface_subnets(group: GroupDef, subnets: Subnets) -> list[IPv4Network | IPv6Network]:
-    """Return the known subnets of the interface of the group's first VIP. A /32 says nothing about them."""
+    """Return the known subnets of the interface of the group's first VIP. A /32 prefix does not identify one."""
     first_vip = next(iter(group.addresses), None)
     if first_vip is None or first_vip.prefix is None or ":" in first_vip.ip:
         return []

@@ -1,7 +1,4 @@
-"""A simulated run as text.
-
-Owns their layout. Invariant: one line for one thing that happened, in its order. Must not know worlds.
-"""
+"""Format a simulated run as text, with one line per event in chronological order."""
 
 from __future__ import annotations
 
@@ -14,11 +11,12 @@ from hbcore.sim.scenario import RunPlan
 
 
 def format_entries(transcript: Iterable[SimLogEntry]) -> Iterator[str]:
-    """`seconds  who  sentence`."""
+    """Yield one line per entry, with the seconds since the start, the node and the message."""
     entries = list(transcript)
     width = max((len(entry.node) for entry in entries), default=0)
     for entry in entries:
-        yield f"{(entry.at_ns - START_TIME_NS) / SECOND:9.3f}  {entry.node or '*':{max(6, width)}} {format_entry(entry)}"
+        elapsed_s = (entry.at_ns - START_TIME_NS) / SECOND
+        yield f"{elapsed_s:9.3f}  {entry.node or '*':{max(6, width)}} {format_entry(entry)}"
 
 
 def format_entry(entry: SimLogEntry) -> str:
@@ -32,8 +30,8 @@ def format_entry(entry: SimLogEntry) -> str:
 
 
 def format_faults(plan: RunPlan) -> Iterator[str]:
-    """Each fault of a plan, as its story would have it."""
-    names = sorted(plan.config.nodes)  # as machines are numbered
+    """Yield each fault of a plan in the syntax of a story file."""
+    names = sorted(plan.config.nodes)  # the simulator numbers the nodes in this order
     for fault in plan.faults:
         fields = [f"{fault.at_ns / SECOND:.3f}", fault.kind, names[fault.node], fault.device, fault.detail]
         fields += [f"ms {fault.amount}"] if fault.amount else []

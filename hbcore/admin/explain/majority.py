@@ -1,6 +1,6 @@
-"""What a cluster does on each fault where a majority decides (docs/decisions/0021). heartbeat 3 had no such clusters.
+"""Explain how a cluster that uses majority voting handles each fault (docs/decisions/0021).
 
-Owns which sentences apply. Invariant: nothing is claimed that the engine does not do. Must not know the sentences.
+The explanations must match the engine's behavior. There is no comparison with heartbeat 3, which had no such clusters.
 """
 
 from __future__ import annotations

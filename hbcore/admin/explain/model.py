@@ -1,7 +1,4 @@
-"""What hbctl explain knows of a cluster: its files, its times, and which kinds of groups there are.
-
-Owns these kinds. Must not know which sentences apply.
-"""
+"""The cluster description that `hbctl explain` works from, and the explanations that it produces."""
 
 from __future__ import annotations
 
@@ -19,7 +16,15 @@ HEAVY_KINDS = ("heavy", "heavy-bare")
 
 
 class ClusterDescription(Struct, frozen=True):
-    """The cluster as the sentences need it. `ipfail`: ha.cf starts it. `left_out`: options that no file says."""
+    """A configuration with the derived values that explanations need. Timing properties of type str are formatted.
+
+    Attributes:
+        config: The configuration.
+        lease: Its lease timing.
+        key_bits: The strength of the weakest key in authkeys.
+        uses_ipfail: Whether ha.cf starts ipfail.
+        defaulted_options: The options that the configuration leaves at their defaults.
+    """
 
     config: ClusterConfig
     lease: LeaseTiming
@@ -28,11 +33,19 @@ class ClusterDescription(Struct, frozen=True):
     defaulted_options: frozenset[str]
 
     def format_groups(self, *kinds: str) -> str:
+        """Return the comma-separated names of the groups of the given kinds (see `classify_group`)."""
         return ", ".join(g.name for g in self.config.groups if self.classify_group(g) in kinds)
 
     def classify_group(self, group: GroupDef) -> str:
-        """gated | open (light, no guard) | bare (light, no address) | fenced (heavy, and its machine is switched off) |
-        watched (heavy, and a watchdog is its proof) | heavy | heavy-bare.
+        """Return the kind of protection that a group has.
+
+        - "gated": non-exclusive, with addresses that the guard protects.
+        - "open": non-exclusive, with addresses but no guard.
+        - "bare": non-exclusive, without addresses.
+        - "fenced": exclusive, and every node that can run it can be fenced.
+        - "watched": exclusive, and protected by majority voting and a watchdog.
+        - "heavy": exclusive with neither protection, with addresses.
+        - "heavy-bare": the same without addresses.
         """
         if group.weight is Weight.HEAVY:
             if set(self.config.resource_nodes) <= set(self.config.fenceable_nodes):
@@ -45,18 +58,18 @@ class ClusterDescription(Struct, frozen=True):
         return "gated" if group.is_gated else "open"
 
     def describe_groups(self, code: str, *kinds: str, **args: object) -> list[MessageSpec]:
-        """The sentence about the groups of these kinds, where there are any."""
+        """Return a list with the message `code` for the groups of the given kinds, or [] if there are none."""
         groups = self.format_groups(*kinds)
         return [(code, {"groups": groups, **args})] if groups else []
 
     @property
     def majority(self) -> int:
-        """So many votes decide."""
+        """The number of votes needed for quorum."""
         return len(self.config.nodes) // 2 + 1
 
     @property
     def tolerated_failures(self) -> int:
-        """So many nodes may fail at once."""
+        """The number of nodes that can fail at once without a loss of quorum."""
         return len(self.config.nodes) - self.majority
 
     @property
@@ -65,10 +78,7 @@ class ClusterDescription(Struct, frozen=True):
 
     @property
     def takeover_delay(self) -> str:
-        """Say how long a takeover waits: until the silent node is LOST, and then for the claim.
-
-        A claim lasts for a round of ARP questions at least.
-        """
+        """The time until a takeover: the deadtime plus the claim, which lasts at least one round of ARP probes."""
         return format_time(self.lease.deadtime_ns + max(self.lease.claim_ns, ROUND_NS))
 
     @property
@@ -93,7 +103,7 @@ class ClusterDescription(Struct, frozen=True):
         return LEGACY_KEEPALIVE_NS if "keepalive" in self.defaulted_options else self.lease.keepalive_ns
 
     def format_hb_value(self, option: str, configured_ns: int) -> str:
-        """What heartbeat would take for a time: its own where no file says it."""
+        """Format the time that heartbeat 3 would use for an option: the configured value, or else its own default."""
         return next(
             (c.heartbeat_default for c in self.config.applied_defaults if c.option == option),
             format_time(configured_ns),
@@ -101,7 +111,14 @@ class ClusterDescription(Struct, frozen=True):
 
 
 class FaultExplanation(Struct, frozen=True):
-    """`here`: what this cluster does, `heartbeat`: what heartbeat 3 did."""
+    """What happens on one kind of fault.
+
+    Attributes:
+        code: The message code that names the fault.
+        behavior: What this cluster does.
+        hb_behavior: What heartbeat 3 would do with the same configuration.
+        gaps: The protection gaps that the fault exposes.
+    """
 
     code: str
     behavior: tuple[MessageSpec, ...]
@@ -110,5 +127,5 @@ class FaultExplanation(Struct, frozen=True):
 
 
 def describe_gap(code: str, groups: str = "", **args: object) -> MessageSpec:
-    """`groups`: whose it is, where not all's."""
+    """Return the message for a protection gap such as "H1". `groups` lists the affected groups; "" means all."""
     return f"hole-{code}", {"groups": groups, **args}

@@ -1,7 +1,7 @@
-"""How resources are monitored, for hbctl explain. Resources with equal settings share one sentence.
+"""Describe the monitoring and timeouts of resources for `hbctl explain`.
 
-Owns which of them do, and what hbcore.yaml says otherwise. Invariant: what fares as all others is not named; an address
-is not asked after by a script, so it is none of these. Must not know the sentences.
+Resources with equal settings share one message, and none is named if all have the same settings. Addresses are left out
+of these messages, because no agent monitors them.
 """
 
 from __future__ import annotations
@@ -12,11 +12,11 @@ from hbcore.config.syntax.values import format_time
 from hbcore.messages import format_message
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, GroupDef, OnFail, ResourcePolicy
 
-MessageSpec = tuple[str, Mapping[str, object]]  # a code of words with its arguments
+MessageSpec = tuple[str, Mapping[str, object]]  # a message code and its arguments
 
 
 def describe_failure_handling(groups: Sequence[GroupDef]) -> list[MessageSpec]:
-    """What follows when a service dies."""
+    """Return the messages that describe what happens when a service fails."""
     return [_describe_failure_policy(policy, names) for policy, names in _group_by_policy(groups, _get_failure_key)]
 
 
@@ -49,7 +49,7 @@ def _describe_failure_policy(policy: ResourcePolicy, names: str) -> MessageSpec:
 def describe_timeouts(
     code: str, groups: Sequence[GroupDef], get_timeout_ns: Callable[[ResourcePolicy], int]
 ) -> list[MessageSpec]:
-    """When an operation that does not end has failed. `limit`: nanoseconds."""
+    """Return the message `code` once for each distinct timeout that `get_timeout_ns` reads from the policies."""
     return [
         (code, {"who": names, "limit": format_time(get_timeout_ns(policy))})
         for policy, names in _group_by_policy(groups, get_timeout_ns)
@@ -59,7 +59,10 @@ def describe_timeouts(
 def _group_by_policy(
     groups: Sequence[GroupDef], key: Callable[[ResourcePolicy], Hashable]
 ) -> list[tuple[ResourcePolicy, str]]:
-    """For each group of resources with equal settings one of them, and the names of all, "" for every one."""
+    """Group the resources by `key`, and return a representative policy and the formatted names for each set.
+
+    The names are "" if there is only one set.
+    """
     buckets: dict[Hashable, tuple[ResourcePolicy, list[str]]] = {}
     for group in groups:
         for resource in (r for r in group.resources if r.address is None):
@@ -75,7 +78,7 @@ def _group_by_policy(
 
 
 def list_custom_settings(group: GroupDef) -> Iterator[tuple[str, str]]:
-    """A resource, and what hbcore.yaml changes for it, with the defaults in brackets."""
+    """Yield the name of each resource that has non-default settings, and those settings as "name value (default)"."""
     for resource in group.resources:
         changes = [
             f"{name} {value} ({default})"
@@ -87,7 +90,7 @@ def list_custom_settings(group: GroupDef) -> Iterator[tuple[str, str]]:
 
 
 def _list_settings(policy: ResourcePolicy) -> Iterator[tuple[str, str, str]]:
-    """By hbcore.yaml's names."""
+    """Yield each setting's name in hbcore.yaml, its value and its default."""
     for name in ("monitor", "start", "stop", "status", "forget"):
         value_ns, default_ns = getattr(policy, f"{name}_ns"), getattr(DEFAULT_RESOURCE_POLICY, f"{name}_ns")
         yield name, format_time(value_ns) if value_ns else "never", format_time(default_ns)

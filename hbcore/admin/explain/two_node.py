@@ -1,8 +1,8 @@
-"""What two nodes do on each fault, beside what heartbeat 3 does with the same files.
+"""Explain how a two-node cluster handles each fault, and what heartbeat 3 would do with the same configuration.
 
-Owns which sentences apply: a table of faults, each with what holds for the kinds of groups there are, by the engine's
-own arithmetic. Invariant: nothing is claimed that the engine does not do; a hole that the files leave open is named
-where it opens. Must not know the sentences.
+`EXPLAINERS` has one function per fault, which selects the messages for the kinds of groups in the cluster, or returns
+None if the fault does not apply. The explanations must match the engine's behavior, so times come from its own
+formulas. Each protection gap is listed with the fault that exposes it.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ from hbcore.model.timing import DAEMON_GRACE_NS, address_lifetime_s
 
 
 def _describe_split_brain_gap(cluster: ClusterDescription) -> list[MessageSpec]:
-    """H1, of groups that must not run twice and of those that no address tells of."""
+    """Return gap H1 for unfenced exclusive groups and for groups that have no address to probe."""
     groups = cluster.format_groups(*HEAVY_KINDS, "bare")
     return [describe_gap("H1", groups)] if groups else []
 
 
 def _describe_unfenced_gap(cluster: ClusterDescription, code: str, ping_nodes: str = "") -> list[MessageSpec]:
-    """A hole of all groups but those whose machine is switched off first."""
+    """Return a protection gap that affects every group that is not protected by fencing."""
     groups = cluster.format_groups(*LIGHT_KINDS, *HEAVY_KINDS, "bare")
     if groups and cluster.format_groups("fenced"):
         return [describe_gap(code, groups, control=ping_nodes)]
@@ -52,16 +52,19 @@ def _explain_power_loss(cluster: ClusterDescription) -> FaultExplanation:
 
 
 def describe_delayed_takeovers(cluster: ClusterDescription) -> list[MessageSpec]:
-    """The groups that are not taken over at once."""
+    """Return a message for each group whose takeover is delayed or manual."""
     return [
-        ("x-power-by-order" if group.takeover_delay_ns == MANUAL_TAKEOVER else "x-power-later",
-         {"group": group.name, "after": format_time(group.takeover_delay_ns)})
-        for group in cluster.config.groups if group.takeover_delay_ns
-    ]  # fmt: skip
+        (
+            "x-power-by-order" if group.takeover_delay_ns == MANUAL_TAKEOVER else "x-power-later",
+            {"group": group.name, "after": format_time(group.takeover_delay_ns)},
+        )
+        for group in cluster.config.groups
+        if group.takeover_delay_ns
+    ]
 
 
 def describe_failback(cluster: ClusterDescription) -> list[MessageSpec]:
-    """What happens when the node returns."""
+    """Return the messages that describe what happens when a failed node returns."""
     config = cluster.config
     messages: list[MessageSpec] = [
         ("x-back-on" if config.auto_failback else "x-back-off", {"well": format_time(2 * cluster.lease.deadtime_ns)})
@@ -135,13 +138,13 @@ def _explain_all_links_down(cluster: ClusterDescription) -> FaultExplanation:
         else _describe_unfenced_gap(cluster, "H3")
     )
     gaps = [*partition_gaps, *_describe_split_brain_gap(cluster)]
-    restart = format_time(cluster.hb_deadtime_ns + SECOND)  # it sleeps so long, that the other may notice
+    restart = format_time(cluster.hb_deadtime_ns + SECOND)  # heartbeat sleeps this long so that the peer notices
     hb_behavior = ("hb-cut", {"deadtime": format_time(cluster.hb_deadtime_ns), "restart": restart})
     return FaultExplanation("when-all-links", tuple(behavior), (hb_behavior,), tuple(gaps))
 
 
 def _explain_interface_failure(cluster: ClusterDescription) -> FaultExplanation | None:
-    """Where heartbeats and addresses may have different devices."""
+    """Explain the failure of a service interface. Return None unless it may differ from the heartbeat interfaces."""
     devices = {a.device for g in cluster.config.groups for a in g.addresses}
     if not devices or {link.device for link in cluster.config.links} == devices:
         return None
@@ -178,7 +181,7 @@ def explain_shutdown(cluster: ClusterDescription) -> FaultExplanation:
 
 
 def explain_service_failure(cluster: ClusterDescription) -> FaultExplanation | None:
-    """`x-address`: of groups that have one."""
+    """Explain the failure of a service and, if any group has addresses, the removal of an address."""
     behavior = monitoring.describe_failure_handling(cluster.config.groups)
     if any(group.addresses for group in cluster.config.groups):
         behavior.append(("x-address", {}))
@@ -199,6 +202,18 @@ def explain_stop_failure(cluster: ClusterDescription) -> FaultExplanation:
 
 
 EXPLAINERS: tuple[Callable[[ClusterDescription], FaultExplanation | None], ...] = (
-    _explain_power_loss, _explain_freeze, explain_process_failure, _explain_pause, explain_one_link_down, _explain_all_links_down, _explain_interface_failure, _explain_ping_node_loss, explain_idle_node_failure, _explain_boot, explain_shutdown,
-    explain_service_failure, explain_start_failure, explain_stop_failure,
-)  # fmt: skip
+    _explain_power_loss,
+    _explain_freeze,
+    explain_process_failure,
+    _explain_pause,
+    explain_one_link_down,
+    _explain_all_links_down,
+    _explain_interface_failure,
+    _explain_ping_node_loss,
+    explain_idle_node_failure,
+    _explain_boot,
+    explain_shutdown,
+    explain_service_failure,
+    explain_start_failure,
+    explain_stop_failure,
+)

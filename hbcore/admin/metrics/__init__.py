@@ -1,1 +1,4 @@
-"""Prometheus metrics: the text format and the HTTP exporter."""
+"""Export the cluster status to Prometheus, for `hbctl metrics`.
+
+`prometheus` converts a status to metrics and formats them. `http_server` serves that text at /metrics.
+"""

@@ -1,7 +1,7 @@
-"""The metrics at an address: a server for GET /metrics and nothing else.
+"""A minimal HTTP server for GET /metrics.
 
-Owns what a stranger may cost us. Invariant: however many ask, the daemon is asked once in FRESH_S; a visit has
-MOST_BYTES and VISIT_S, and the oldest of MOST visits makes room for a new one. Must not know the metrics.
+Clients are unauthenticated, so their cost is limited. The daemon is queried at most once per CACHE_TTL_S. A request may
+take MAX_REQUEST_BYTES and REQUEST_TIMEOUT_S, and at MAX_CONNECTIONS a new connection evicts the oldest one.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ from hbcore.admin.metrics.prometheus import CONTENT_TYPE, Metric, format_metrics
 from hbcore.api.errors import ControlError
 from hbcore.messages import format_message
 
-CACHE_TTL_S = 5.0  # Prometheus asks every 15 s or less often
-REQUEST_TIMEOUT_S = 15.0  # the daemon has metrics.LIMIT_S of it
+CACHE_TTL_S = 5.0  # Prometheus usually scrapes every 15 s or less often
+REQUEST_TIMEOUT_S = 15.0  # includes hbcore.cli.operate.metrics.TIMEOUT_S for querying the daemon
 MAX_REQUEST_BYTES = 8192
 MAX_CONNECTIONS = 16
 METRICS_PATH = b"/metrics"
@@ -27,7 +27,11 @@ MetricsCollector = Callable[[], Awaitable[Sequence[Metric]]]
 
 
 def serve(host: str, port: int, collect: MetricsCollector) -> int:
-    """Until it is ended. Raises ControlError where the address is not to be had, or the daemon not to be asked."""
+    """Serve the metrics from `collect` until canceled, then return exit code 0.
+
+    Raises:
+        ControlError: The address cannot be bound, or the first call of `collect` fails.
+    """
     with contextlib.suppress(asyncio.CancelledError):
         asyncio.run(_serve(host, port, collect))
     return 0
@@ -56,7 +60,7 @@ class MetricsServer:
         self._collect = collect
         self._collected_at_s = -CACHE_TTL_S
         self._cached: asyncio.Future[str] | None = None
-        self._connections: dict[asyncio.StreamWriter, None] = {}  # the oldest first
+        self._connections: dict[asyncio.StreamWriter, None] = {}  # an ordered set, oldest first
 
     async def handle_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if len(self._connections) >= MAX_CONNECTIONS:
@@ -72,7 +76,7 @@ class MetricsServer:
                 writer.close()
                 await writer.wait_closed()
         except (TimeoutError, EOFError, asyncio.LimitOverrunError, OSError, ControlError):
-            pass  # it went away, is too slow, or speaks no HTTP; or we may not ask the daemon any more
+            pass  # the client disconnected, is too slow or sent no HTTP, or the daemon now denies access
         finally:
             self._connections.pop(writer, None)
             writer.transport.abort()
@@ -87,7 +91,7 @@ class MetricsServer:
         return _build_response("200 OK", await self.get_metrics_text(), CONTENT_TYPE, method)
 
     async def get_metrics_text(self) -> str:
-        """What the daemon said within FRESH_S, or says now; one question serves all who wait."""
+        """Return the formatted metrics, cached for CACHE_TTL_S. Concurrent requests share one query."""
         now = time.monotonic()
         if self._cached is None or (self._cached.done() and now - self._collected_at_s >= CACHE_TTL_S):
             self._collected_at_s = now

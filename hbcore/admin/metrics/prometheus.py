@@ -1,8 +1,8 @@
-"""A status as metrics, and metrics in the text format of Prometheus (version 0.0.4).
+"""Convert a cluster status to metrics, and format them in the Prometheus text format (version 0.0.4).
 
-Owns the names, labels and meanings of all metrics; what each one says stands in `words` as `metric-NAME`.
-Invariant: pure; names from outside are escaped, and no series is there twice, since one of either would cost the reader
-all others. A name that people wrote rules for does not change. Must not know who reads it, nor how a status is got.
+This module defines all metric names and labels; the help text of each is the message `metric-NAME`. Users write
+alerting rules against these names, so they must not change. Label values are escaped and duplicate series are dropped,
+because one invalid line would fail the whole scrape.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from hbcore.config.parsers.ha_cf import DEFAULT_CLUSTER
 from hbcore.messages import format_message
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
-DEFAULT_CLUSTER_NAMES = (DEFAULT_CLUSTER, "debian", "hacluster", "")  # what many clusters are called: nobody chose it
-MAX_LABEL_CHARS = 250  # characters of a label: the sentence of an alarm may have a program's whole complaint in it
+DEFAULT_CLUSTER_NAMES = (DEFAULT_CLUSTER, "debian", "hacluster", "")  # defaults, which do not identify a cluster
+MAX_LABEL_CHARS = 250  # an alarm's text may contain a program's entire error output
 
 Labels = Mapping[str, str]
 
@@ -37,12 +37,12 @@ class Metric(Struct, frozen=True):
 
 
 def build_down_metrics(timestamp: float) -> list[Metric]:
-    """No daemon answered at the moment `at` (unix seconds)."""
+    """Return the metrics for a daemon that did not answer at `timestamp`, in Unix seconds."""
     return [_make_gauge("hbcore_up", 0), _make_gauge("hbcore_data_timestamp_seconds", timestamp)]
 
 
 def build_metrics(status: ClusterStatus, directors: Sequence[LvsDirector] = ()) -> list[Metric]:
-    """`directors`: the load balancers of the answering node."""
+    """Return the metrics for a status and for `directors`, the load balancers of the node that reported it."""
     cluster_label = {"cluster": get_cluster_label(status)}
     metrics = [
         _make_gauge("hbcore_up", 1),
@@ -54,7 +54,7 @@ def build_metrics(status: ClusterStatus, directors: Sequence[LvsDirector] = ()) 
         *_build_group_metrics(status),
         *_build_director_metrics(directors),
     ]
-    unlabeled = ("hbcore_up", "hbcore_data_timestamp_seconds")  # as they are where nobody answers
+    unlabeled = ("hbcore_up", "hbcore_data_timestamp_seconds")  # same series as in build_down_metrics
     return [
         metric if metric.name in unlabeled else _add_labels(cluster_label, metric)
         for metric in metrics
@@ -63,7 +63,7 @@ def build_metrics(status: ClusterStatus, directors: Sequence[LvsDirector] = ()) 
 
 
 def get_cluster_label(status: ClusterStatus) -> str:
-    """Its name, or that of its first node: what no other cluster has."""
+    """Return a label that identifies the cluster: its name or, if that is a default, its lowest node name."""
     nodes = [node.name for node in status.nodes] if status.cluster in DEFAULT_CLUSTER_NAMES else []
     return min(nodes, default=status.cluster)
 
@@ -88,7 +88,7 @@ def format_metrics(metrics: Iterable[Metric]) -> str:
     return prometheus_client.generate_latest(SimpleNamespace(collect=lambda: families)).decode()
 
 
-# -- the parts of a status ---------------------------------------------------------------------------------------------
+# -- Metrics by subject ------------------------------------------------------------------------------------------------
 
 
 def _build_cluster_metrics(status: ClusterStatus) -> Iterator[Metric]:
@@ -204,7 +204,7 @@ def _build_director_metrics(directors: Sequence[LvsDirector]) -> Iterator[Metric
     yield Metric("hbcore_real_server_connections", connection_samples)
 
 
-# -- samples -----------------------------------------------------------------------------------------------------------
+# -- Samples -----------------------------------------------------------------------------------------------------------
 
 
 def _make_gauge(name: str, value: float, **labels: str) -> Metric:
@@ -218,7 +218,7 @@ def _add_labels(labels: Labels, metric: Metric) -> Metric:
 
 
 def _make_state_samples(current: str, states: Sequence[str], label: str = "state", /, **labels: str) -> list[Sample]:
-    """A series for each state, 1 for the one that it is: so none begins or ends with a change."""
+    """Return one sample per state, 1 for the current one, so that no series appears or vanishes on a change."""
     return [Sample({**labels, label: state}, state == current) for state in states]
 
 

@@ -1,7 +1,6 @@
-"""What the nodes of a cluster wrote down, put together.
+"""Fetch and merge the recorded history of all nodes.
 
-Owns asking each of them, part by part, and bringing their clocks together. Invariant: an event that several nodes kept
-is there once, and all moments are by the clock of the node that is asked. Must not know what it is for.
+An event that several nodes recorded appears once, and times are converted to the clock of the queried node.
 """
 
 from __future__ import annotations
@@ -16,12 +15,17 @@ from hbcore.admin.report.timeline import NodeHistory
 from hbcore.api.client.public import ApiClient, ControlError, replay_records
 from hbcore.api.schema import ClusterEvent, ClusterStatus, HistoryRecord
 
-CLOCK_TOLERANCE_S = 2.0  # clocks that differ by less are one
+CLOCK_TOLERANCE_S = 2.0  # smaller offsets are ignored
 
 
 class ClusterHistory(Struct, frozen=True):
-    """`missing`: by node, why what it wrote down is not here. `ahead`: by node, how many seconds its clock is before
-    that of the node that was asked, where that matters.
+    """The merged history of a cluster.
+
+    Attributes:
+        node_histories: The history of each node that answered.
+        events: The events of all nodes, in chronological order.
+        errors: Why a node's history is missing, by node.
+        clock_offsets_s: How far each node's clock is ahead of the queried node's, if it exceeds CLOCK_TOLERANCE_S.
     """
 
     node_histories: list[NodeHistory]
@@ -31,7 +35,7 @@ class ClusterHistory(Struct, frozen=True):
 
 
 async def collect_history(client: ApiClient, status: ClusterStatus, since: float, until: float) -> ClusterHistory:
-    """What each node wrote down, as far as it answers."""
+    """Fetch and merge the history of each reachable node between `since` and `until`, in Unix seconds."""
     errors: dict[str, str] = {}
     records: dict[str, list[HistoryRecord]] = {}
     offsets_s: dict[str, float] = {}
@@ -62,7 +66,7 @@ async def _fetch_records(client: ApiClient, node: str, since: float, until: floa
 def merge_histories(
     records: Mapping[str, list[HistoryRecord]], errors: Mapping[str, str], clock_offsets_s: Mapping[str, float]
 ) -> ClusterHistory:
-    """`records`: by node, each by its own clock."""
+    """Merge the records of each node, subtracting that node's clock offset from their times."""
     histories = []
     events: dict[tuple[str, int, float], ClusterEvent] = {}
     for node, node_records in records.items():

@@ -1,8 +1,8 @@
-"""What went wrong in a cluster, from what its nodes wrote down: faults in their order, each with what it did.
+"""Build a timeline of faults and service outages from the recorded history of the nodes.
 
-Owns which events and alarms are one fault, when it was over, and how long each service was gone. Invariant: what only
-follows from a fault is none of its own; a node's silence is explained by that node itself where it can be asked. Pure.
-Must not know how it is written.
+Related events and alarms are merged into one fault with a start and an end; a consequence of a fault is not reported as
+another one. If the history of a lost node is available, it is used to find out why the node was silent. All functions
+are pure, and all times are Unix seconds.
 """
 
 from __future__ import annotations
@@ -22,12 +22,13 @@ from hbcore.messages.coded_text import get_argument, ref_of, remove_subject
 FaultKind = Literal["node", "service", "link", "alarm"]
 
 FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "stop-blocked")
-NO_FAILOVER_ALARMS = ("why-start-failed-here", "alarm-no-spare", "group-blocked")  # alarms that stay after a failure
+NO_FAILOVER_ALARMS = ("why-start-failed-here", "alarm-no-spare", "group-blocked")  # raised after a failure
 FAILURE_DETAILS = {"start-failed": "unstartable", "stop-failed": "stuck", "stop-blocked": "stuck"}
 SPLIT_BRAIN_CODES = ("both-hold", "yielded", "peer-answers")  # a service ran on two nodes
-STALL_EVENTS = ("stalled", "abandoned", "lapsed-late")  # said by a node that did not run for a while
-# Alarms that follow where a node is cut off.
+STALL_EVENTS = ("stalled", "abandoned", "lapsed-late")  # logged by a node after it has stalled
+# Alarms that a node raises as a result of being isolated.
 ISOLATION_ALARMS = ("alarm-control", "alarm-control-restless", "alarm-share", "alarm-power")
+# Alarms that are not faults of their own, because a node, service or link fault covers them.
 SECONDARY_ALARMS = (
     *SPLIT_BRAIN_CODES,
     *CONTACT_LOST_CODES,
@@ -36,15 +37,22 @@ SECONDARY_ALARMS = (
     *NO_FAILOVER_ALARMS,
     "alarm-link",
     "alarm-device",
-)  # by faults of the other kinds
+)
 PLANNED_STOP_CAUSES = ("stopped-by-operator", "pinned", "standby-here", "leaving", "failback")
 ABSENT_STATES = ("lost", "left", "never")
-CORRELATION_WINDOW_S = 3.0  # nodes notice a cut at different moments
-STATUS_LAG_S = 1.5  # a status is written down up to a second after its event
+CORRELATION_WINDOW_S = 3.0  # nodes detect a partition at different times
+STATUS_LAG_S = 1.5  # a status is recorded up to a second after the event that changed it
 
 
 class NodeHistory(Struct, frozen=True):
-    """What one node knew: since when, and what. `boots`: when its machine was started; `lives`: when hbcored was."""
+    """The recorded history of one node.
+
+    Attributes:
+        node: The node's name.
+        snapshots: Each status with the time from which it applied, in chronological order.
+        boot_times: When the host booted.
+        daemon_start_times: When hbcored started.
+    """
 
     node: str
     snapshots: list[tuple[float, ClusterStatus]]
@@ -53,19 +61,36 @@ class NodeHistory(Struct, frozen=True):
 
 
 class ServiceOutage(Struct):
-    """A service that nobody could use. `until` None: it lasts. `ordered`: somebody wanted it, or it went home."""
+    """A period in which a group was unavailable.
+
+    Attributes:
+        group: The group's name.
+        since: The start of the outage.
+        until: Its end, or None if it is ongoing.
+        node: The node that started the group again.
+        ordered: True if the outage was planned: an operator's command, a shutdown or a failback.
+    """
 
     group: str
     since: float
     until: float | None = None
-    node: str = ""  # who started it again
+    node: str = ""
     ordered: bool = False
 
 
 class TimelineFault(Struct):
-    """`about`: the node, group, link or alarm's subject; `node`: where. `fate`: of a lost node, what became of it:
-    off | booted | restarted | froze | cut; of a service: unstartable | stuck; of an alarm:
-    its code. `said`: why, as the nodes have it.
+    """One fault, with the outages that it caused.
+
+    Attributes:
+        kind: What failed.
+        about: The node, group or link that failed, or the subject of the alarm.
+        node: The node on which the fault was observed.
+        since: The start of the fault.
+        until: Its end, or None if it is ongoing.
+        fate: For a node, "off", "booted", "restarted", "froze" or "cut". For a service, "unstartable", "stuck" or "".
+            For an alarm, its code.
+        said: The reasons that the nodes reported.
+        outages: The service outages attributed to the fault.
     """
 
     kind: FaultKind
@@ -80,17 +105,20 @@ class TimelineFault(Struct):
 
 class FaultTimeline(Struct, frozen=True):
     faults: list[TimelineFault]
-    planned_outages: list[ServiceOutage]  # services that were gone for a moment, as somebody wanted
-    split_brain_events: list[ClusterEvent]  # what says that a service ran on two nodes
+    planned_outages: list[ServiceOutage]  # requested, or not attributable to any fault
+    split_brain_events: list[ClusterEvent]  # evidence that a group ran on two nodes
 
 
 def build_timeline(
     histories: Sequence[NodeHistory], events: Sequence[ClusterEvent], since: float, until: float
 ) -> FaultTimeline:
-    """`events`: of all nodes, in their order; those before `since` tell what had begun by then."""
-    history_start = min(
-        (history.snapshots[0][0] for history in histories if history.snapshots), default=since
-    )  # older ones were told a second time
+    """Return the faults and outages between `since` and `until`.
+
+    `events` are those of all nodes, in chronological order. Include events from before `since`, so that faults that
+    were already in progress are found.
+    """
+    # Events from before the first snapshot are old ones that were reported a second time.
+    history_start = min((history.snapshots[0][0] for history in histories if history.snapshots), default=since)
     in_range = [event for event in events if min(history_start, since) - STATUS_LAG_S <= event.at <= until]
     node_faults = _find_node_faults(histories, in_range)
     alarms = [
@@ -117,7 +145,7 @@ def build_timeline(
 
 
 def _find_first_time(history: NodeHistory, after: float, predicate: Callable[[ClusterStatus], bool]) -> float | None:
-    """When that node first had it so."""
+    """Return the time of the node's first snapshot after `after` that satisfies the predicate, or None."""
     return next((max(at, after) for at, status in history.snapshots if at > after and predicate(status)), None)
 
 
@@ -125,11 +153,11 @@ def _find_status_at(history: NodeHistory, at: float) -> ClusterStatus | None:
     return next((status for recorded_at, status in reversed(history.snapshots) if recorded_at <= at), None)
 
 
-# -- nodes -------------------------------------------------------------------------------------------------------------
+# -- Nodes -------------------------------------------------------------------------------------------------------------
 
 
 def _find_node_faults(histories: Sequence[NodeHistory], events: Sequence[ClusterEvent]) -> list[TimelineFault]:
-    """Nodes that others do not hear: of what all say of each other at one time, as few as explain it."""
+    """Find the periods in which nodes were lost. Concurrent losses are attributed to as few nodes as possible."""
     faults: list[TimelineFault] = []
     losses = [event for event in events if event.code in ("peer-lost", "peer-one-way")]
     while losses:
@@ -153,13 +181,14 @@ def _find_node_faults(histories: Sequence[NodeHistory], events: Sequence[Cluster
             )
             fault.until = next(rejoin_times, None)
             is_brief = fault.until is not None and fault.until - began_at < CORRELATION_WINDOW_S
-            if not is_brief or any(event.code == "peer-lost" for event in related):  # else they only just met
+            # otherwise it was a normal handshake
+            if not is_brief or any(event.code == "peer-lost" for event in related):
                 faults.append(_classify_node_fault(fault, histories, events))
     return faults
 
 
 def _find_last_heartbeat_time(histories: Sequence[NodeHistory], event: ClusterEvent) -> float:
-    """When its last heartbeat came, as far as it is known."""
+    """Estimate when the last heartbeat arrived from the peer whose loss the event reports."""
     for history in histories:
         next_status = next((s for at, s in history.snapshots if history.node == event.node and at > event.at), None)
         for alarm in next_status.alarms if next_status else []:
@@ -183,7 +212,7 @@ def _find_deadtime_s(histories: Sequence[NodeHistory]) -> float:
 def _classify_node_fault(
     fault: TimelineFault, histories: Sequence[NodeHistory], events: Sequence[ClusterEvent]
 ) -> TimelineFault:
-    """By the lost node itself, once it can be asked."""
+    """Set the fault's `fate` from the lost node's own history, or to "off" without one. Return the fault."""
     node_history = next((history for history in histories if history.node == fault.about), None)
     end = (fault.until or float("inf")) + STATUS_LAG_S
     if node_history is None:
@@ -204,11 +233,11 @@ def _classify_node_fault(
     return fault
 
 
-# -- links -------------------------------------------------------------------------------------------------------------
+# -- Links -------------------------------------------------------------------------------------------------------------
 
 
 def _find_link_faults(histories: Sequence[NodeHistory], events: Sequence[ClusterEvent]) -> Iterator[TimelineFault]:
-    """One way of the heartbeats, while others still work."""
+    """Yield the failures of individual heartbeat links while other links still worked."""
     recovered_at: dict[str, float | None] = {}
     for event in events:
         if event.code != "link-lost" or (
@@ -241,7 +270,10 @@ def _find_link_reasons(
     until: float | None,
     predicate: Callable[[ClusterStatus, LinkStatus], bool],
 ) -> list[str]:
-    """Why nothing came by a link, as each node had it for the longest time: it takes some seconds to find out."""
+    """Return why the matching links were down, according to each node.
+
+    A node needs a few seconds to find the cause, so the reason that it reported for the longest time is used.
+    """
     durations: dict[tuple[str, str, str], float] = {}
     for history in histories:
         for (at, status), (end, _) in pairwise(
@@ -265,13 +297,13 @@ def _are_all_nodes_present(status: ClusterStatus) -> bool:
     return not any(node.heard in ABSENT_STATES for node in status.nodes)
 
 
-# -- services ----------------------------------------------------------------------------------------------------------
+# -- Services ----------------------------------------------------------------------------------------------------------
 
 
 def _find_service_faults(histories: Sequence[NodeHistory], events: Sequence[ClusterEvent]) -> Iterator[TimelineFault]:
-    """A service that failed on a node, until it could run there again."""
+    """Yield the failures of groups. Each lasts until the group could run on the same node again."""
     faults: dict[tuple[str, str], TimelineFault] = {}
-    restarted: set[tuple[str, str]] = set()  # again there, after it had failed
+    restarted: set[tuple[str, str]] = set()  # groups that have started on a node since they last failed there
     for event in events:
         key = event.about, event.node
         if event.code == "group-started":
@@ -289,7 +321,7 @@ def _find_service_faults(histories: Sequence[NodeHistory], events: Sequence[Clus
 
 
 def _find_recovery_time(histories: Sequence[NodeHistory], event: ClusterEvent) -> float | None:
-    """When every node had it that the service could run there again, and that node was there."""
+    """Return when all nodes saw the failed node as present and able to run the group again, or None if not yet."""
     ends: list[float | None] = []
     for history in histories:
         initial = _find_status_at(history, event.at + STATUS_LAG_S)
@@ -312,13 +344,13 @@ def _is_blocked_on_node(status: ClusterStatus, event: ClusterEvent) -> bool:
 def _find_outages(
     histories: Sequence[NodeHistory], events: Sequence[ClusterEvent], node_faults: Sequence[TimelineFault], since: float
 ) -> Iterator[ServiceOutage]:
-    """Of each service, from the events of its owners."""
+    """Yield the outages of each group, based on the events of its owners."""
     ongoing: dict[str, ServiceOutage] = {}
     initial_statuses = [status for history in histories if (status := _find_status_at(history, since)) is not None]
     owners = {group.name: group.node for status in initial_statuses for group in status.groups if group.node}
 
     def find_owner_loss_time(event: ClusterEvent) -> float:
-        """Since when nobody heard its owner."""
+        """Return when the group's previous owner was lost, or the time of the event if it was not."""
         times = [
             fault.since
             for fault in node_faults
@@ -336,7 +368,7 @@ def _find_outages(
             case "taken-over":
                 ongoing.setdefault(group, ServiceOutage(group, find_owner_loss_time(event)))
             case "group-started":
-                if owners.get(group, event.node) != event.node:  # with a majority nobody says that he takes it over
+                if owners.get(group, event.node) != event.node:  # majority voting logs no "taken-over" event
                     ongoing.setdefault(group, ServiceOutage(group, find_owner_loss_time(event)))
                 owners[group] = event.node
                 if group in ongoing:
@@ -362,23 +394,25 @@ def _is_group_started(groups: Iterable[GroupStatus], name: str) -> bool:
 
 
 def _find_cause(outage: ServiceOutage, faults: Sequence[TimelineFault]) -> TimelineFault | None:
-    """The newest fault that began before it, and could have done it."""
+    """Return the latest fault that could have caused the outage, preferring a failure of the group at that time."""
     candidates = [
-        fault for fault in faults
-        if fault.since <= outage.since + STATUS_LAG_S and (fault.until is None or fault.until >= outage.since)
+        fault
+        for fault in faults
+        if fault.since <= outage.since + STATUS_LAG_S
+        and (fault.until is None or fault.until >= outage.since)
         and (fault.kind == "node" or (fault.kind == "service" and fault.about == outage.group))
-    ]  # fmt: skip
+    ]
     direct = [
         fault for fault in candidates if fault.kind == "service" and abs(fault.since - outage.since) < STATUS_LAG_S
     ]
     return next(reversed(direct or candidates), None)
 
 
-# -- the rest ----------------------------------------------------------------------------------------------------------
+# -- Other alarms ------------------------------------------------------------------------------------------------------
 
 
 def _find_alarm_faults(histories: Sequence[NodeHistory], since: float, until: float) -> Iterator[TimelineFault]:
-    """What else a person had to know, where it lasted."""
+    """Yield a fault for each alarm that no other kind of fault covers and that lasted long enough for an alert."""
     candidates: list[tuple[Alarm, TimelineFault]] = []
     for history in histories:
         ongoing: dict[tuple[str, str], TimelineFault] = {}
@@ -396,12 +430,12 @@ def _find_alarm_faults(histories: Sequence[NodeHistory], since: float, until: fl
         duration_s = (fault.until or until) - fault.since
         in_range = fault.since <= until and (fault.until or until) >= since
         if in_range and duration_s >= DELAY_BY_SEVERITY_S[alarm.severity] and fault.said[0] not in reported:
-            reported.add(fault.said[0])  # several nodes may have it
+            reported.add(fault.said[0])  # several nodes may raise the same alarm
             yield fault
 
 
 def _is_caused_by_isolation(alarm: TimelineFault, node_faults: Sequence[TimelineFault]) -> bool:
-    """A node that is cut off reaches nothing else, either."""
+    """True if the alarm is a side effect of a node fault: an isolated node cannot reach other hosts either."""
     return alarm.fate in ISOLATION_ALARMS and any(
         fault.since - STATUS_LAG_S <= alarm.since <= (fault.until or float("inf")) + STATUS_LAG_S
         for fault in node_faults
