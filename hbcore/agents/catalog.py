@@ -1,7 +1,7 @@
-"""What this node could run: the agents that are here, and what each says about itself.
+"""List and describe the agents that are installed on this node.
 
-Owns that list and the asking, one agent at a time. Invariant: nothing but an OCF agent's meta-data is ever run for it,
-and only an agent that lies in its place under a plain name; bounded in time and size. Must not know the configuration.
+Requests are served one at a time, and are limited in time and size. The only thing ever executed is the `meta-data`
+action of an OCF agent. Names are validated, so that they cannot refer to a file outside the agent directories.
 """
 
 from __future__ import annotations
@@ -27,14 +27,21 @@ from hbcore.model.events import OperationOutcome
 
 EMPTY_METADATA = AgentMetadata()
 AGENT_CLASSES = ("script", "lsb", "ocf", "systemd")
-METADATA_TIMEOUT_S = 10  # for an agent's meta-data
-MAX_HEADER_BYTES = 64 << 10  # bytes of a script or unit that are read
-_AGENT_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@\\+-]*(:[A-Za-z0-9_][A-Za-z0-9_.@\\+-]*)*")  # stays in its folder
+METADATA_TIMEOUT_S = 10
+MAX_HEADER_BYTES = 64 << 10  # how much of a script or unit file is searched for its description
+# cannot leave a directory
+_AGENT_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@\\+-]*(:[A-Za-z0-9_][A-Za-z0-9_.@\\+-]*)*")
 
 
 class AgentCatalogEntry(Struct, frozen=True):
-    """What `Catalogue.show` found. `code`, `args`: what is in the way, "" where nothing is. `cls`: heartbeat | lsb |
-    ocf | systemd.
+    """The result of `AgentCatalog.describe`.
+
+    Attributes:
+        path: The agent's file, or "" if none was found.
+        agent_class: An `AgentClass` value, or "" if there is no usable agent.
+        metadata: The agent's description and parameters.
+        code: The message code of the error, or "" on success.
+        args: The arguments of that message.
     """
 
     path: str = ""
@@ -45,13 +52,19 @@ class AgentCatalogEntry(Struct, frozen=True):
 
 
 class AgentCatalog:
-    """`units`: endings of units that can be resources. `environment`: a script's (script.environment). `scratch`: see
-    ocf.environment.
-    """
+    """The agents that are installed on this node."""
 
     def __init__(
         self, paths: AgentPaths, unit_suffixes: Sequence[str], environment: Mapping[str, str], scratch_dir: Path
     ) -> None:
+        """Create the catalog. Nothing is read until it is queried.
+
+        Args:
+            paths: Where to search for agents.
+            unit_suffixes: The suffixes of the unit types that can be resources, such as ".service".
+            environment: The base environment for OCF agents, from `script.build_environment`.
+            scratch_dir: The directory for the state files of OCF agents (HA_RSCTMP).
+        """
         self._paths = paths
         self._unit_suffixes = tuple(unit_suffixes)
         self._environment = environment
@@ -59,12 +72,18 @@ class AgentCatalog:
         self._lock = asyncio.Lock()
 
     async def list_agents(self, agent_class: str = "") -> list[str]:
-        """As they are written in haresources, sorted by class; `cls` "" = of all of CLASSES."""
+        """Return the agents' names in haresources syntax, sorted by class and then by name.
+
+        `agent_class` is one of AGENT_CLASSES, or "" for all of them.
+        """
         async with self._lock:
             return await asyncio.to_thread(self._list_agents, agent_class)
 
     async def describe(self, spec: str) -> AgentCatalogEntry:
-        """`word`: ocf:PROVIDER:TYPE, systemd:UNIT, lsb:SCRIPT, or a script's name as heartbeat looks it up."""
+        """Return an agent's metadata, or an entry with the reason why it is not available.
+
+        `spec` is ocf:PROVIDER:TYPE, systemd:UNIT, lsb:SCRIPT, or a script name that is looked up as in heartbeat.
+        """
         resource = self._parse_resource(spec)
         if resource is None:
             return AgentCatalogEntry(code="agent-word", args={"word": spec})
@@ -76,12 +95,15 @@ class AgentCatalog:
                 return await self._query_metadata(agent)
             return AgentCatalogEntry(str(agent.path), agent.kind, await asyncio.to_thread(_read_header, agent.path))
 
-    # -- the list ------------------------------------------------------------------------------------------------------
+    # -- Listing agents ------------------------------------------------------------------------------------------------
 
     def _list_agents(self, agent_class: str) -> list[str]:
         listers: dict[str, Callable[[], Iterator[str]]] = {
-            "script": self._iter_scripts, "lsb": self._iter_lsb_scripts, "ocf": self._iter_ocf_agents, "systemd": self._iter_units,
-        }  # fmt: skip
+            "script": self._iter_scripts,
+            "lsb": self._iter_lsb_scripts,
+            "ocf": self._iter_ocf_agents,
+            "systemd": self._iter_units,
+        }
         selected = [class_name for class_name in AGENT_CLASSES if agent_class in ("", class_name)]
         return [
             name
@@ -90,7 +112,7 @@ class AgentCatalog:
         ]
 
     def _iter_scripts(self) -> Iterator[str]:
-        """Those of resource.d, and the OCF agents that heartbeat's own scripts stood for."""
+        """Yield the scripts in `resource.d`, and heartbeat's wrapper names whose OCF agent is installed."""
         yield from iter_executables(self._paths.config_dir / "resource.d")
         for kind in ocf.WRAPPER_PARAMETERS:
             if not ocf.find(f"{ocf.DEFAULT_PROVIDER}:{kind}", self._paths.ocf_root)[1]:
@@ -110,9 +132,10 @@ class AgentCatalog:
                     if entry.name.endswith(self._unit_suffixes):
                         yield f"systemd:{entry.name.removesuffix('.service')}"
 
-    # -- one of them ---------------------------------------------------------------------------------------------------
+    # -- Describing an agent -------------------------------------------------------------------------------------------
 
     def _parse_resource(self, spec: str) -> Resource | None:
+        """Return a resource that uses the agent `spec`, for `find_agent`, or None if the name is invalid."""
         agent_class, colon, name = spec.partition(":")
         if not colon or agent_class not in AGENT_CLASSES:
             agent_class, name = "script", spec
@@ -140,9 +163,17 @@ class AgentCatalog:
         if parsed is None:
             exit_code = "-" if result.exit_code is None else str(result.exit_code)
             summary = output.summarize_output(result.output) or "-"
-            return AgentCatalogEntry(path, agent.kind, code="agent-silent", args={
-                "path": path, "exit": exit_code, "why": result.reason or "-", "said": summary,
-            })  # fmt: skip
+            return AgentCatalogEntry(
+                path,
+                agent.kind,
+                code="agent-silent",
+                args={
+                    "path": path,
+                    "exit": exit_code,
+                    "why": result.reason or "-",
+                    "said": summary,
+                },
+            )
         return AgentCatalogEntry(path, agent.kind, parsed)
 
 

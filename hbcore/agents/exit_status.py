@@ -1,8 +1,7 @@
-"""What an agent's answer means. Pure.
+"""Translate an agent's exit code, output or unit state into an `OperationOutcome`.
 
-Owns the policy for each class: a heartbeat script answers `status` by what it prints, LSB scripts and OCF agents by
-their exit codes, systemd by its unit's state. Invariant: an answer that contradicts itself is UNKNOWN, never STOPPED.
-Must not know processes.
+A heartbeat script reports its status in its output, LSB scripts and OCF agents in their exit code, and systemd in the
+unit's state. Contradictory output counts as STOPPED only if the exit code confirms that. All functions are pure.
 """
 
 from __future__ import annotations
@@ -14,11 +13,13 @@ from hbcore.model.events import OperationOutcome
 
 
 class AgentClass(StrEnum):
+    """The type of a resource agent, which determines how it is called and how its status is interpreted."""
+
     HEARTBEAT = "heartbeat"  # resource.d
     LSB = "lsb"  # init.d
     OCF = "ocf"
     SYSTEMD = "systemd"
-    DIRECTOR = "director"  # no program: a file that our own load balancer works by
+    DIRECTOR = "director"  # not an executable, but a configuration file of the built-in load balancer
 
 
 # LSB 5.0, "Init Script Actions": 0 running, 1 and 2 dead with a pid or lock file left, 3 not running, 4 unknown.
@@ -28,8 +29,9 @@ _LSB_STATUS = {
     2: OperationOutcome.STOPPED,
     3: OperationOutcome.STOPPED,
 }
-# OCF resource agent API 1.1, "Exit status codes", of `monitor`: 0 runs, 7 does not; 8 and 9 are of promotable ones, 190
-# and 191 run degraded. What is not installed (5) runs nowhere here. All others: it failed, and may be half there.
+# OCF resource agent API 1.1, "Exit status codes", for `monitor`: 0 running, 7 not running, 8 and 9 for promoted
+# resources, 190 and 191 degraded. A service that is not installed (5) cannot be running here. Any code that is not in
+# this table means that the resource has failed and may be partly running.
 _OCF_MONITOR = {
     0: OperationOutcome.RUNNING,
     8: OperationOutcome.RUNNING,
@@ -38,13 +40,16 @@ _OCF_MONITOR = {
     5: OperationOutcome.STOPPED,
     7: OperationOutcome.STOPPED,
 }
-# org.freedesktop.systemd1.Unit, ActiveState. One that is "activating" again and again does not run.
+# org.freedesktop.systemd1.Unit, ActiveState. "activating" does not count as running: the unit may be in a restart loop.
 _UNIT_STATES = {
-    "active": OperationOutcome.RUNNING, "reloading": OperationOutcome.RUNNING, "refreshing": OperationOutcome.RUNNING,
-    "inactive": OperationOutcome.STOPPED, "failed": OperationOutcome.STOPPED,
-}  # fmt: skip
+    "active": OperationOutcome.RUNNING,
+    "reloading": OperationOutcome.RUNNING,
+    "refreshing": OperationOutcome.RUNNING,
+    "inactive": OperationOutcome.STOPPED,
+    "failed": OperationOutcome.STOPPED,
+}
 
-# What heartbeat reads as "running" where it stands as a word of its own, and what makes a person doubt that.
+# The words that heartbeat takes for "running", as whole words; then weaker indications of that; then negations.
 _CLEARLY_RUNNING = re.compile(r"\b(OK|[Rr]unning)\b")
 _MAYBE_RUNNING = re.compile(r"OK|\b(?i:ok|running|started|active)\b")
 _NOT_RUNNING = re.compile(
@@ -56,41 +61,40 @@ _SHELL_FAILED = (126, 127)  # the shell could not run it
 
 
 def classify_exit(code: int) -> OperationOutcome:
-    """start, stop: 0 is success, any other exit is not."""
+    """Return the outcome of a start or stop: OK for exit code 0, otherwise FAILED."""
     return OperationOutcome.OK if code == 0 else OperationOutcome.FAILED
 
 
 def classify_status(kind: AgentClass, code: int, stdout: str) -> OperationOutcome:
-    """`code` is the exit code, negative for a signal; `said` what it printed on stdout."""
+    """Return the outcome of a script's or OCF agent's status operation. A negative `code` means a signal."""
     if code < 0 or code in _SHELL_FAILED:
         return OperationOutcome.UNKNOWN
     if kind is AgentClass.OCF:
         return _OCF_MONITOR.get(code, OperationOutcome.FAILED)
     if kind is AgentClass.LSB:
-        conclusive = code != 0 or _MAYBE_RUNNING.search(
-            stdout
-        )  # many scripts know no status, and exit with 0 whatever they are asked
+        # Many scripts do not implement `status`, and exit with 0 for any argument.
+        conclusive = code != 0 or _MAYBE_RUNNING.search(stdout)
         return _LSB_STATUS.get(code, OperationOutcome.UNKNOWN) if conclusive else OperationOutcome.RUNNING_UNVERIFIED
     return _classify_status_text(code, stdout)
 
 
 def classify_unit_state(active_state: str) -> OperationOutcome:
-    """`active`: ActiveState; what is between two states is not known yet."""
+    """Return the outcome for a unit's ActiveState. Transitional states are UNKNOWN."""
     return _UNIT_STATES.get(active_state, OperationOutcome.UNKNOWN)
 
 
 def _classify_status_text(code: int, stdout: str) -> OperationOutcome:
-    """The exit code decides nothing alone; where the words are vague or contradict each other it settles them.
+    """Classify a heartbeat script's status by its output. The exit code only resolves ambiguous output.
 
-    | printed                                          | heartbeat | here                                    |
-    |--------------------------------------------------|-----------|-----------------------------------------|
-    | OK or running as a word, nothing that denies     | running   | running, whatever the exit code         |
-    | both ("running, mountd stopped"); "ok"; "BROKEN" | either    | exit 0: running, 3: stopped, else       |
-    |                                                  |           | unknown                                 |
-    | a denial that heartbeat takes for a yes          | running   | exit 3: stopped, else unknown           |
-    | ("NOT OK", "isn't running")                      |           |                                         |
-    | "not running", "stopped", "usage", nothing       | stopped   | stopped: by the contract of the class a |
-    |                                                  |           | running one says so                     |
+    | output                                       | heartbeat | result                                   |
+    |----------------------------------------------|-----------|------------------------------------------|
+    | the word "OK" or "running", and no negation  | running   | RUNNING for any exit code                |
+    | mixed ("running, mountd stopped") or vague   | either    | exit 0: RUNNING, 3: STOPPED, any other:  |
+    | ("ok", or "BROKEN", which contains "OK")     |           | UNKNOWN                                  |
+    | a negation that heartbeat misreads           | running   | exit 3: STOPPED, any other: UNKNOWN      |
+    | ("NOT OK", "isn't running")                  |           |                                          |
+    | "not running", "stopped", "usage" or nothing | stopped   | STOPPED, because a script of this class  |
+    |                                              |           | must report a running service explicitly |
     """
     rest = _NOT_RUNNING.sub(" ", stdout)
     negated = rest != stdout

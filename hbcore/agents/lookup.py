@@ -1,10 +1,11 @@
-"""What runs a resource on this machine: a script of `resource.d` or `/etc/init.d`, an OCF agent, a systemd unit.
+"""Find the agent of a resource on this host: a script, an OCF agent, a systemd unit or a load balancer file.
 
-Owns the search, for a plain word as heartbeat does it (`resource.d/KIND` under the configuration directory, then
-`/etc/init.d/KIND`; a regular, executable file), then the OCF agent that heartbeat's own script of that name stood for;
-and what to offer where there is nothing: the service under its other usual names, else the nearest word, and a unit.
-Invariant: only looks, never runs; every listing is bounded; a kind with a slash finds nothing.
-Must not know configuration files, nor sentences.
+A plain name is looked up as in heartbeat: an executable regular file in `resource.d` under the configuration directory,
+then in /etc/init.d. If there is none, and heartbeat shipped a wrapper of that name for an OCF agent, that agent is
+used. A plain name with a slash never matches.
+
+For a missing agent, the result suggests another common name of the service or else the most similar name, and a systemd
+unit. Nothing is ever executed here.
 """
 
 from __future__ import annotations
@@ -22,20 +23,21 @@ from hbcore.model.config import Resource
 
 INIT_DIR = Path("/etc/init.d")
 LDIRECTORD, IPVSADM = "ldirectord", "ipvsadm"
-LVS_SYNC_DAEMON_SWAP, NO_DIRECTOR_FILE = (
-    "LVSSyncDaemonSwap",
-    Path("/dev/null"),
-)  # heartbeat's script for what our load balancer does by itself
-IPVSADM_RULE_FILES = (
-    "/etc/sysconfig/ipvsadm",
-    "/etc/ipvsadm.rules",
-)  # where the packages of Red Hat and Debian keep its table
+# A heartbeat script that needs no action, because the built-in load balancer synchronizes connections itself.
+LVS_SYNC_DAEMON_SWAP, NO_DIRECTOR_FILE = "LVSSyncDaemonSwap", Path("/dev/null")
+IPVSADM_RULE_FILES = ("/etc/sysconfig/ipvsadm", "/etc/ipvsadm.rules")  # the defaults of Red Hat and Debian
 UNIT_DIRS = tuple(  # systemd.unit(5), "Unit File Load Path"
     Path(path)
-    for path in ("/etc/systemd/system", "/run/systemd/system", "/lib/systemd/system", "/usr/lib/systemd/system",
-                 "/usr/local/lib/systemd/system", "/run/systemd/generator.late")
-)  # fmt: skip
-# One service, many names: Red Hat's, Debian's, upstream's.
+    for path in (
+        "/etc/systemd/system",
+        "/run/systemd/system",
+        "/lib/systemd/system",
+        "/usr/lib/systemd/system",
+        "/usr/local/lib/systemd/system",
+        "/run/systemd/generator.late",
+    )
+)
+# The names of the same service on Red Hat, on Debian and upstream.
 SERVICE_ALIASES: tuple[tuple[str, ...], ...] = (
     ("httpd", "apache2", "apache"),
     ("mysql", "mysqld", "mariadb"),
@@ -62,10 +64,16 @@ SERVICE_ALIASES: tuple[tuple[str, ...], ...] = (
 
 
 class MissingAgent(Struct, frozen=True):
-    """Why there is nothing to run. `code`: script-missing | agent-missing | unit-missing, or what is wrong with the
-    file at `path`: script-not-executable | script-is-directory | script-broken-link | script-not-regular |
-    script-line-ends | script-no-interpreter. `near`: what is here and may be meant, or the program that the script's
-    first line names, or ""; `unit`: a systemd unit that may be meant, or "".
+    """The reason why a resource has no usable agent.
+
+    Attributes:
+        code: The message code: `script-missing`, `agent-missing`, `unit-missing`, `director-file-missing`, or a code
+            from `check_executable` or `check_interpreter` for an unusable file.
+        kind: The name that was looked up.
+        path: The unusable or expected file, or "".
+        suggestion: An installed agent that may have been meant, or "". For a code from `check_interpreter`, the
+            script's interpreter.
+        suggested_unit: A systemd unit that may have been meant, or "".
     """
 
     code: str
@@ -76,8 +84,13 @@ class MissingAgent(Struct, frozen=True):
 
 
 class ResolvedAgent(Struct, frozen=True):
-    """What runs a resource. `path`: of the program (the unit's file is systemd's). `name`: "PROVIDER:TYPE" of an OCF
-    agent, whose `args` are "NAME=VALUE"; or of the unit.
+    """The agent that runs a resource.
+
+    Attributes:
+        kind: The agent's class.
+        path: The executable, the unit file, or the load balancer's configuration file.
+        args: A script's arguments, or an OCF agent's parameters as "NAME=VALUE".
+        name: "PROVIDER:TYPE" for an OCF agent, the unit's name for systemd, and otherwise "".
     """
 
     kind: AgentClass
@@ -87,7 +100,14 @@ class ResolvedAgent(Struct, frozen=True):
 
 
 class AgentPaths(Struct, frozen=True):
-    """Where agents are looked for. `config_dir`: has resource.d. `init_dir`: None for none."""
+    """The directories that are searched for agents.
+
+    Attributes:
+        config_dir: The configuration directory, which contains `resource.d`.
+        init_dir: The directory of LSB init scripts, or None to ignore them.
+        unit_dirs: The directories of systemd units, highest precedence first.
+        ocf_root: The OCF_ROOT directory.
+    """
 
     config_dir: Path
     init_dir: Path | None = INIT_DIR
@@ -96,7 +116,7 @@ class AgentPaths(Struct, frozen=True):
 
 
 def find_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
-    """What runs this resource (which is no address) here."""
+    """Return the agent for a resource, or the reason why there is none. The resource must not be an address."""
     agent = FINDERS[resource.agent](resource, paths)
     if isinstance(agent, ResolvedAgent) and agent.kind not in (AgentClass.SYSTEMD, AgentClass.DIRECTOR):
         code, interpreter = check_interpreter(agent.path)
@@ -125,13 +145,13 @@ def _find_script_agent(resource: Resource, paths: AgentPaths) -> ResolvedAgent |
 
 
 def _find_ldirectord_file(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
-    """ldirectord(8): in the configuration directory, in its folder conf, or as it is written."""
+    """Find the file as ldirectord(8) does: in the configuration directory, in its `conf`, or by absolute path."""
     name = resource.args[0] if resource.args else f"{LDIRECTORD}.cf"
     return _find_first_file(LDIRECTORD, [paths.config_dir / name, paths.config_dir / "conf" / name])
 
 
 def _find_ipvsadm_file(resource: Resource, paths: AgentPaths) -> ResolvedAgent | MissingAgent:
-    """What `ipvsadm-save` wrote, where no script of that name loads it."""
+    """Find the `ipvsadm-save` output to load: the file in the resource's argument, or a distribution's default."""
     return _find_first_file(IPVSADM, [paths.config_dir / name for name in resource.args[:1] or IPVSADM_RULE_FILES])
 
 
@@ -185,7 +205,10 @@ FINDERS: dict[str, Callable[[Resource, AgentPaths], ResolvedAgent | MissingAgent
 def find_script(
     kind: str, config_dir: Path, init_dir: Path | None = INIT_DIR, unit_dirs: tuple[Path, ...] = UNIT_DIRS
 ) -> Path | MissingAgent:
-    """The first usable script of that name, as heartbeat would run it; else what stands in its place."""
+    """Return the first executable named `kind` in `resource.d` or `init_dir`, or the reason why there is none.
+
+    `unit_dirs` is used only to suggest a systemd unit in place of a missing script.
+    """
     if not kind or "/" in kind or kind in (".", ".."):
         return MissingAgent("script-missing", kind)
     directories = [directory for directory in (config_dir / "resource.d", init_dir) if directory is not None]
@@ -208,7 +231,7 @@ def find_script(
 
 
 def list_service_names(kind: str) -> tuple[str, ...]:
-    """The usual names of that service, the given one first."""
+    """Return the common names of a service, starting with `kind`."""
     aliases = next((names for names in SERVICE_ALIASES if kind.lower() in names), ())
     return (kind, *(name for name in aliases if name != kind))
 

@@ -1,8 +1,9 @@
-"""What an agent says about itself: an OCF agent's meta-data, an init script's header, a unit's description.
+"""Parse the descriptions, parameters and timeouts that OCF agents, init scripts and systemd units declare.
 
-Owns reading these texts. Invariant: a text of any content gives a description or none, never an exception; no
-entity is ever expanded. Must not know where the agents are.
-Format: OCF resource agent API 1.1, "Metadata"; LSB 5.0, "Comment Conventions for Init Scripts"; systemd.unit(5).
+Malformed input yields an empty result or None, never an exception. XML entities are never expanded.
+
+The formats are defined in the OCF resource agent API 1.1, "Metadata"; LSB 5.0, "Comment Conventions for Init Scripts";
+and systemd.unit(5).
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from xml.etree import ElementTree
 
 from msgspec import Struct
 
-MAX_SOURCE_BYTES = 256 << 10  # bytes of an agent's source that are read
+MAX_SOURCE_BYTES = 256 << 10  # the rest of a file is ignored
 _PARAMETER = re.compile(r"<parameter\s([^<>]*)>")
 _ACTION = re.compile(r"<action\s([^<>]*)>")
 _ACTION_ATTRIBUTE = re.compile(r"""\b(name|timeout|role)\s*=\s*["']([^"'$]*)["']""")
@@ -24,12 +25,17 @@ _DESCRIPTION_LINE = re.compile(r"^[#;]?[ \t]*(Short-Description|Description)[ \t
 _UNIT_TIMEOUT = re.compile(r"^Timeout(Start|Stop|)Sec[ \t]*=[ \t]*(\S.*?)[ \t]*$", re.M)
 _TIME_SPAN_PART = re.compile(r"(\d{1,6}) *(ms|min|m|hr|h|sec|s|)")
 _TIME_UNITS_S = {"": 1, "s": 1, "sec": 1, "m": 60, "min": 60, "h": 3600, "hr": 3600, "ms": 0}
-INFINITE_TIMEOUT_S = 3600  # seconds for "as long as it takes"
+INFINITE_TIMEOUT_S = 3600  # used in place of an unlimited timeout
 
 
 class OcfParameter(Struct, frozen=True):
-    """`default`: None where there is none. `kind`: string | integer | boolean | ..., as the agent wrote it.
-    `deprecated`: there is a better one.
+    """One parameter in an OCF agent's metadata.
+
+    Attributes:
+        content_type: The declared type, such as "string", "integer" or "boolean". It is not validated.
+        default: The default value, or None if none is declared.
+        summary: The `shortdesc`, on one line.
+        description: The `longdesc`, on one line.
     """
 
     name: str
@@ -42,7 +48,13 @@ class OcfParameter(Struct, frozen=True):
 
 
 class AgentMetadata(Struct, frozen=True):
-    """`about`: lines. `parameters`: the required ones first, else as the agent has them."""
+    """An agent's description of itself. Scripts and units have only a summary.
+
+    Attributes:
+        summary: A one-line description.
+        description_lines: The lines of the long description.
+        parameters: The required parameters, then the optional ones, each in the agent's order.
+    """
 
     summary: str = ""
     description_lines: tuple[str, ...] = ()
@@ -50,11 +62,11 @@ class AgentMetadata(Struct, frozen=True):
 
 
 def parse_ocf_xml(text: str) -> AgentMetadata | None:
-    """None where it is no OCF meta-data."""
+    """Parse the output of an OCF agent's `meta-data` action. Return None if it is invalid or declares entities."""
     if "<!ENTITY" in text:
         return None
     try:
-        start = text.find("<")  # some print a warning before it
+        start = text.find("<")  # some agents print a warning before the XML
         root = ElementTree.fromstring(text[start:])  # noqa: S314 -- no entities, and bounded
     except (ElementTree.ParseError, ValueError):
         return None
@@ -71,20 +83,22 @@ def parse_ocf_xml(text: str) -> AgentMetadata | None:
 
 
 def read_declared_parameters(path: Path) -> dict[str, bool]:
-    """An OCF agent's parameters and whether each is required, as its source says, which is not run. Empty where it does
-    not: three of Debian's 141 agents make up their meta-data while they run.
+    """Return an OCF agent's parameter names and whether each is required, without running the agent.
+
+    The metadata is extracted from the agent's source. The result is empty for an agent that generates its metadata at
+    run time, as three of Debian's 141 agents do.
     """
     parameters = {}
     for attributes in _PARAMETER.findall(_read_source(path)):
         values = dict(_PARAMETER_ATTRIBUTE.findall(attributes))
         if not values.get("name"):
-            return {}  # made up while it runs, too
+            return {}  # the name is generated at run time
         parameters[values["name"]] = _is_true(values.get("required", ""))
     return parameters
 
 
 def read_advised_timeouts(path: Path) -> dict[str, int]:
-    """Seconds that an OCF agent's source advises to give each of its actions."""
+    """Return the timeouts in seconds that an OCF agent's source advises, by action. Role-specific ones are skipped."""
     timeouts: dict[str, int] = {}
     for attributes in _ACTION.findall(_read_source(path)):
         values = dict(_ACTION_ATTRIBUTE.findall(attributes))
@@ -94,8 +108,14 @@ def read_advised_timeouts(path: Path) -> dict[str, int]:
 
 
 def read_unit_timeouts(unit: Path, unit_dirs: Sequence[Path]) -> dict[str, int]:
-    """Seconds that systemd gives a unit to start and to stop, where its file or a drop-in says so. `folders`: where
-    units are, the strongest first.
+    """Return the timeouts that a unit file and its drop-ins set.
+
+    Args:
+        unit: The unit file.
+        unit_dirs: The directories to search for drop-ins, highest precedence first.
+
+    Returns:
+        Seconds under the keys "start" and "stop". A key is absent if the unit does not set that timeout.
     """
     drop_ins = {
         file.name: file for directory in reversed(unit_dirs) for file in (directory / f"{unit.name}.d").glob("*.conf")
@@ -109,7 +129,10 @@ def read_unit_timeouts(unit: Path, unit_dirs: Sequence[Path]) -> dict[str, int]:
 
 
 def _parse_time_span(text: str) -> int | None:
-    """As systemd.time(7) writes it; None for what is no time, or less than a second."""
+    """Convert a systemd.time(7) span to seconds. Return None if it is unsupported or only milliseconds.
+
+    "0" and "infinity" disable a timeout, and yield INFINITE_TIMEOUT_S.
+    """
     if text in ("0", "infinity"):
         return INFINITE_TIMEOUT_S
     parts = _TIME_SPAN_PART.findall(text)
@@ -136,13 +159,18 @@ def _parse_parameter(element: ElementTree.Element) -> OcfParameter:
         content = ElementTree.Element("content")
     required = _is_true(element.get("required", ""))
     return OcfParameter(
-        element.get("name", "?"), required, content.get("type", "string"), content.get("default"),
-        _collapse_whitespace(element.findtext("shortdesc")), _collapse_whitespace(element.findtext("longdesc")), _is_true(element.get("deprecated", "")),
-    )  # fmt: skip
+        element.get("name", "?"),
+        required,
+        content.get("type", "string"),
+        content.get("default"),
+        _collapse_whitespace(element.findtext("shortdesc")),
+        _collapse_whitespace(element.findtext("longdesc")),
+        _is_true(element.get("deprecated", "")),
+    )
 
 
 def parse_header(text: str) -> AgentMetadata:
-    """The description in the comments of a script, or in a unit's file."""
+    """Extract the summary from an init script's header comments or from a unit file."""
     fields = {name.lower(): value for name, value in reversed(_DESCRIPTION_LINE.findall(text))}
     return AgentMetadata(_collapse_whitespace(fields.get("short-description") or fields.get("description")))
 

@@ -1,8 +1,7 @@
-"""OCF resource agents: where they are, what they are told, and which of them heartbeat's own scripts stood for.
+"""Locate OCF resource agents, build their environment, and map heartbeat's wrapper scripts to them.
 
-Owns the environment of a call (OCF resource agent API 1.0, section "Parameters") and the table of heartbeat's wrappers
-in resource.d, which took arguments by their place. Invariant: only looks, never runs. Must not know what an exit code
-means (exit_status.py).
+The environment follows the OCF resource agent API 1.0, section "Parameters". Agents are run by `script`, and their exit
+codes are interpreted by `exit_status`.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from pathlib import Path
 from hbcore.agents.search_path import check_executable, iter_executables
 
 DEFAULT_ROOT = Path("/usr/lib/ocf")
-DEFAULT_PROVIDER = "heartbeat"  # whose agents heartbeat's wrappers called
+DEFAULT_PROVIDER = "heartbeat"  # the provider that heartbeat's wrapper scripts used
 ACTIONS = {
     "start": "start",
     "stop": "stop",
@@ -23,7 +22,8 @@ ACTIONS = {
     "meta-data": "meta-data",
     "validate-all": "validate-all",
 }
-# heartbeat 3.0.6's resource.d: its scripts without one of their own, and the parameters their arguments were, in order.
+# The scripts in heartbeat 3.0.6's resource.d that only wrap an OCF agent, with the OCF parameter for each of their
+# positional arguments.
 WRAPPER_PARAMETERS: dict[str, tuple[str, ...]] = {
     "AudibleAlarm": ("nodelist",),
     "Delay": ("startdelay",),
@@ -45,19 +45,29 @@ WRAPPER_PARAMETERS: dict[str, tuple[str, ...]] = {
     "portblock": ("protocol", "portno", "action"),
 }
 
-# Parameters that an agent of resource-agents 4.12 calls required and does without: it has a value for them, and mount
-# finds out the file system.
+# Parameters that agents of resource-agents 4.12 declare as required but do not need: the agent has a default or, for
+# `fstype`, mount detects the value.
 EFFECTIVELY_OPTIONAL_PARAMETERS = {
     (f"{DEFAULT_PROVIDER}:{kind}", name)
     for kind, name in (
-        ("AoEtarget", "nic"), ("Filesystem", "fstype"), ("WinPopup", "hostfile"), ("Xen", "xmfile"),
-        ("aliyun-vpc-move-ip", "interface"), ("aws-vpc-move-ip", "interface"), ("gcp-vpc-move-ip", "vpc_network"),
+        ("AoEtarget", "nic"),
+        ("Filesystem", "fstype"),
+        ("WinPopup", "hostfile"),
+        ("Xen", "xmfile"),
+        ("aliyun-vpc-move-ip", "interface"),
+        ("aws-vpc-move-ip", "interface"),
+        ("gcp-vpc-move-ip", "vpc_network"),
     )
-}  # fmt: skip
+}
 
 
 def resolve_wrapper(kind: str, args: Sequence[str]) -> tuple[str, tuple[str, ...]] | None:
-    """The agent ("heartbeat:TYPE") and its parameters ("NAME=VALUE") that a line of haresources meant, or None."""
+    """Translate a heartbeat wrapper script and its positional arguments into a call of an OCF agent.
+
+    Returns:
+        The agent as "heartbeat:TYPE" and its parameters as "NAME=VALUE". None if `kind` is not a known wrapper, or if
+        there are too many arguments.
+    """
     names = WRAPPER_PARAMETERS.get(kind)
     if names is None or len(args) > len(names):
         return None
@@ -65,7 +75,11 @@ def resolve_wrapper(kind: str, args: Sequence[str]) -> tuple[str, tuple[str, ...
 
 
 def find(agent: str, root: Path = DEFAULT_ROOT) -> tuple[Path, str]:
-    """Where "PROVIDER:TYPE" is, and the code of what is wrong there: "" | agent-missing | script-... as `fault_of`."""
+    """Locate the agent "PROVIDER:TYPE".
+
+    Returns:
+        Its expected path, and a message code: "" if it is usable, `agent-missing`, or a code from `check_executable`.
+    """
     provider, _, name = agent.partition(":")
     path = root / "resource.d" / provider / name
     code = check_executable(path)
@@ -73,7 +87,7 @@ def find(agent: str, root: Path = DEFAULT_ROOT) -> tuple[Path, str]:
 
 
 def suggest_agent(agent: str, root: Path = DEFAULT_ROOT) -> str:
-    """An agent that is here and may be meant, or ""."""
+    """Return the installed agent whose "PROVIDER:TYPE" is most similar to `agent`, or "" if none is close."""
     by_lowercase = {name.lower(): name for name in iter_agents(root)}
     provider, _, name = agent.lower().partition(":")
     matches = difflib.get_close_matches(f"{provider}:{name}"[:128], by_lowercase, 1, 0.6)
@@ -81,7 +95,7 @@ def suggest_agent(agent: str, root: Path = DEFAULT_ROOT) -> str:
 
 
 def iter_agents(root: Path = DEFAULT_ROOT) -> Iterator[str]:
-    """All agents here, as "PROVIDER:TYPE", sorted."""
+    """Yield all installed agents as "PROVIDER:TYPE", sorted."""
     for provider in sorted(_list_providers(root)):
         for name in sorted(iter_executables(root / "resource.d" / provider)):
             yield f"{provider}:{name}"
@@ -97,8 +111,15 @@ def _list_providers(root: Path) -> list[str]:
 def build_environment(
     agent: str, instance: str, params: Sequence[str], timeout_ns: int, scratch_dir: Path, root: Path = DEFAULT_ROOT
 ) -> Mapping[str, str]:
-    """What the agent is told. `params`: "NAME=VALUE". `scratch`: existing folder where agents keep notes until the next
-    boot (HA_RSCTMP).
+    """Return the OCF environment variables for one call of an agent.
+
+    Args:
+        agent: The agent as "PROVIDER:TYPE".
+        instance: The resource's name.
+        params: The resource's parameters as "NAME=VALUE".
+        timeout_ns: The operation's timeout, which the agent receives in milliseconds.
+        scratch_dir: An existing directory in which agents keep state until the next boot (HA_RSCTMP).
+        root: The OCF_ROOT directory.
     """
     provider, _, name = agent.partition(":")
     pairs = (param.partition("=") for param in params)
@@ -110,7 +131,7 @@ def build_environment(
         "OCF_RESOURCE_PROVIDER": provider,
         "OCF_RESOURCE_TYPE": name,
         "OCF_RESKEY_CRM_meta_timeout": str(timeout_ns // 1_000_000),
-        "OCF_RESKEY_CRM_meta_interval": "0",  # agents then say "stopped" where what they need is not there yet
+        "OCF_RESKEY_CRM_meta_interval": "0",  # a probe: agents report "not running" if a prerequisite is missing
         "HA_RSCTMP": str(scratch_dir),
         **{f"OCF_RESKEY_{key}": value for key, _, value in pairs},
     }

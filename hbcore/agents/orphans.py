@@ -1,10 +1,10 @@
 """Track script processes that outlive their operation: orphans of a dead daemon, and processes that survive SIGKILL.
 
-Each running script has a small file in the runtime directory, so that the next daemon can kill it. After `end`, only
-the scripts that it returns as hung can still have an effect. A service with its own session is never touched.
+Each running script has a small file in the runtime directory, so that the next daemon can kill it. After `kill_all`,
+only the survivors that it reports can still have an effect. A service with its own session is never touched.
 
-`Hung` follows processes in uninterruptible sleep (proc(5), state D) through pidfds. While one of them lives, the
-outcome of its operation is unknown.
+`HungOperation` follows processes in uninterruptible sleep (proc(5), state D) through pidfds. While one of them lives,
+the outcome of its operation is unknown.
 """
 
 from __future__ import annotations
@@ -20,12 +20,18 @@ from pathlib import Path
 
 from msgspec import Struct
 
-KILL_TIMEOUT_S = 2.0  # for all of them: a killed process that does not end by then hangs in the kernel
+KILL_TIMEOUT_S = 2.0  # for all orphans together; a process that outlasts it is considered hung in the kernel
 _POLL_INTERVAL_S = 0.01
 
 
 class Orphan(Struct, frozen=True):
-    """`about`: as it was noted. `left`: numbers of its processes that SIGKILL did not end."""
+    """A registered script that `kill_all` found still running.
+
+    Attributes:
+        session: Its session ID, which is the script's PID.
+        labels: The labels that were passed to `register`.
+        survivors: The PIDs of its processes that survived SIGKILL.
+    """
 
     session: int
     labels: tuple[str, ...] = ()
@@ -33,27 +39,41 @@ class Orphan(Struct, frozen=True):
 
 
 def register(pid_dir: Path, pid: int, labels: Sequence[str] = ()) -> None:
-    """A script began, as the leader of its own session. The file's first line tells it from a later process; the last
-    one, where it runs, tells its children from those of a later one. `about`: what it belongs to, without NUL.
+    """Record a running script in a file named after its PID. Write errors are ignored.
+
+    The file has three lines: the script's start time, the labels and its cgroups. If the PID is reused, the start time
+    distinguishes the script from the new process, and the cgroups distinguish their children.
+
+    Args:
+        pid_dir: The directory for these files.
+        pid: The script, which must be a session leader.
+        labels: Strings that identify the operation. They must not contain NUL or a newline.
     """
-    with contextlib.suppress(OSError):  # a full disk keeps no script from running
+    with contextlib.suppress(OSError):  # a full disk must not prevent a script from running
         (pid_dir / str(pid)).write_text("\n".join((_read_start_time(pid), "\0".join(labels), _read_cgroups(pid))))
 
 
 def unregister(pid_dir: Path, pid: int) -> None:
-    """It ended, or was ended."""
+    """Remove the record of a script that has exited or was killed."""
     with contextlib.suppress(OSError):
         (pid_dir / str(pid)).unlink()
 
 
 def kill_all(pid_dir: Path, grace_s: float = 0.0) -> list[Orphan]:
-    """Kill what is left of noted scripts, and wait until it is gone. The file of one that hangs stays.
+    """Kill the sessions of all registered scripts, and block until they are gone or KILL_TIMEOUT_S has passed.
 
-    `grace_s`: seconds in which they may end by themselves, after a SIGTERM.
+    The files are removed, except those of scripts with surviving processes.
+
+    Args:
+        pid_dir: The directory that was passed to `register`.
+        grace_s: If positive, send SIGTERM first, and wait up to this long before SIGKILL.
+
+    Returns:
+        The scripts that still had processes.
     """
     orphans = []
     grace_deadline = time.monotonic() + grace_s
-    deadline = grace_deadline + KILL_TIMEOUT_S  # pulse vouches 5 s for a daemon that says nothing
+    deadline = grace_deadline + KILL_TIMEOUT_S  # pulse reports a silent daemon as alive for only 5 s
     with contextlib.suppress(OSError):
         for file in pid_dir.iterdir():
             with contextlib.suppress(OSError, ValueError):
@@ -72,8 +92,11 @@ def kill_all(pid_dir: Path, grace_s: float = 0.0) -> list[Orphan]:
 def _kill_session(
     session: int, start_time: str, cgroups: str, grace_deadline: float, deadline: float
 ) -> tuple[int, ...] | None:
-    """What is left of it, None where there was nothing. Nobody gets the number of a session that still has members; but
-    once it had none, its number may be that of another session, whose leader has ended, too. `where`: "" = not noted.
+    """Kill a script's session. Return the surviving PIDs, or None if the session had no processes.
+
+    A session ID is not reused while the session has members. Once it is empty, the ID may pass to another session,
+    whose leader may have exited too. Without a leader, only processes in the recorded `cgroups` are therefore killed,
+    unless none were recorded. The deadlines are `time.monotonic()` values.
     """
     leader_start_time = _read_start_time(session)
     if leader_start_time and leader_start_time != start_time:
@@ -95,12 +118,12 @@ def _kill_session(
 
 
 def list_pids() -> list[int]:
-    """Numbers of all processes."""
+    """Return the PIDs of all processes."""
     return [int(name) for name in os.listdir("/proc") if name.isdigit()]
 
 
 def _read_stat(pid: int) -> list[str]:
-    """The fields after the command's name (proc(5)), [] where it is gone or a zombie."""
+    """Return the fields of /proc/PID/stat after the command name (proc(5)), or [] for a dead or zombie process."""
     try:
         with open(f"/proc/{pid}/stat", encoding="ascii", errors="replace") as file:
             fields = file.read().rpartition(")")[2].split()
@@ -110,19 +133,20 @@ def _read_stat(pid: int) -> list[str]:
 
 
 def is_uninterruptible(pid: int) -> bool:
-    """In uninterruptible sleep, where no signal reaches it."""
+    """True if a process is in uninterruptible sleep (state D), where signals have no effect."""
     return _read_stat(pid)[:1] == ["D"]
 
 
 def read_session_id(pid: int) -> int:
-    """0 where it has ended."""
+    """Return a process's session ID, or 0 if it has exited."""
     fields = _read_stat(pid)
     return int(fields[3]) if fields else 0
 
 
 def _read_cgroups(pid: int) -> str:
-    """Its control groups (cgroups(7)) in one line, "" where it has ended. Unlike its environment they are told at once,
-    also of a process that hangs.
+    """Return a process's control groups (cgroups(7)) on one line, or "" if it has exited.
+
+    Unlike reading its environment, this does not block if the process hangs.
     """
     with contextlib.suppress(OSError):
         return Path(f"/proc/{pid}/cgroup").read_text(errors="replace").strip().replace("\n", " ")
@@ -130,24 +154,30 @@ def _read_cgroups(pid: int) -> str:
 
 
 def _read_start_time(pid: int) -> str:
-    """Start time in clock ticks since boot."""
+    """Return a process's start time in clock ticks since boot, or "" if it has exited."""
     fields = _read_stat(pid)
     return fields[19] if fields else ""
 
 
 def list_session_pids(session: int) -> list[int]:
-    """Numbers of the processes of that session that have not ended (a zombie has). A script's own process group is not
-    enough: timeout(1), or a shell with job control, gives what it starts another one.
+    """Return the PIDs of a session's processes, excluding zombies.
+
+    A script's process group would miss some: timeout(1) and shells with job control create new process groups.
     """
     return [pid for pid in list_pids() if read_session_id(pid) == session]
 
 
 class HungOperation:
-    """`operation`: start | stop | status, what they were part of. `process`: the script itself, None where a former
-    daemon ran it.
-    """
+    """The processes of an operation that survived SIGKILL."""
 
     def __init__(self, operation: str, pids: Sequence[int], process: subprocess.Popen[bytes] | None = None) -> None:
+        """Start tracking the processes.
+
+        Args:
+            operation: "start", "stop" or "status".
+            pids: The surviving processes.
+            process: The script itself, to be reaped when it exits. None if a previous daemon started it.
+        """
         self.operation = operation
         self._process = process
         self._pidfds: dict[int, int] = {}
@@ -156,12 +186,12 @@ class HungOperation:
                 self._pidfds[pid] = os.pidfd_open(pid)
 
     def poll_survivors(self) -> tuple[int, ...]:
-        """Numbers of those that have not ended yet."""
+        """Return the PIDs of the processes that have not exited yet."""
         for pid, fd in list(self._pidfds.items()):
             poll = select.poll()
             poll.register(fd, select.POLLIN)
             if poll.poll(0):
                 os.close(self._pidfds.pop(pid))
         if self._process is not None:
-            self._process.poll()  # reaped as soon as its pidfd says so, not before: it may end in between
+            self._process.poll()  # reap after polling the pidfds, or an exit in between would leave a zombie
         return tuple(self._pidfds)

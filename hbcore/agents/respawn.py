@@ -1,8 +1,7 @@
-"""The programs of `respawn` lines: kept running beside the resources, as heartbeat kept its clients.
+"""Keep programs running, as heartbeat does for its `respawn` directive. Load balancer processes also use this.
 
-Owns their processes, from the first start to the last SIGTERM. Invariants: never two copies of one, also where the
-daemon that started the first is dead; a program that cannot live is given up; nothing of ours reaches into one (no
-real-time class, no socket, no lock, no environment). Must not know when communication is up, nor words.
+A program never runs twice, even if the daemon that started the first instance has died. By default, a program that
+keeps exiting is abandoned. Programs do not inherit the daemon's real-time priority, sockets, locks or environment.
 """
 
 from __future__ import annotations
@@ -24,25 +23,36 @@ from hbcore.agents.output import OutputCapture, summarize_output
 from hbcore.agents.script import wait_for_exit
 from hbcore.model.config import Respawn
 
-NO_RESPAWN_EXIT_CODE = 100  # heartbeat's exit code for "do not start me again"
-SHORT_RUN_S = 30.0  # a life below that is a short one; more than MOST_SHORT of them in a row are too many
+NO_RESPAWN_EXIT_CODE = 100  # heartbeat's convention for "do not restart this program"
+SHORT_RUN_S = 30.0  # a program is abandoned after more than MAX_SHORT_RUNS consecutive runs shorter than this
 MAX_SHORT_RUNS = 10
-BACKOFF_S = 10.0  # before one that is not given up is started again
-USER_RETRY_S = 5.0  # how often a user is looked for that is not known yet
+BACKOFF_S = 10.0  # with `retry_forever`, the restart delay for a program that would be abandoned
+USER_RETRY_S = 5.0  # the interval between lookups of a user that does not exist yet
 STOP_TIMEOUT_S = 5.0  # from SIGTERM to SIGKILL
-_OUTPUT_POLL_INTERVAL_S = 1.0  # how often their output is looked at
+_OUTPUT_POLL_INTERVAL_S = 1.0  # how often the size of a program's output is checked
 
-LogCallback = Callable[[str, Mapping[str, str], str], None]  # code for `words`, its arguments, severity
+LogCallback = Callable[[str, Mapping[str, str], str], None]  # message code, arguments, severity
 
 
 class RespawnAction(StrEnum):
+    """What to do after a program has exited."""
+
     RESTART = "again"
     NO_RESTART = "never"
     GIVE_UP = "given-up"
 
 
 def decide_respawn(exit_code: int, uptime_s: float, short_runs: int) -> tuple[RespawnAction, int]:
-    """What becomes of a program that ended, and how many short lives in a row it then has had. `short`: before."""
+    """Decide whether to restart a program that has exited.
+
+    Args:
+        exit_code: Its exit code.
+        uptime_s: How long it ran.
+        short_runs: The number of consecutive short runs before this one.
+
+    Returns:
+        The action, and the new number of consecutive short runs.
+    """
     short_runs = short_runs + 1 if uptime_s < SHORT_RUN_S else 0
     if exit_code == NO_RESPAWN_EXIT_CODE:
         return RespawnAction.NO_RESTART, short_runs
@@ -50,14 +60,26 @@ def decide_respawn(exit_code: int, uptime_s: float, short_runs: int) -> tuple[Re
 
 
 class RespawnSupervisor:
-    """One per daemon, in its running loop. `folder`: where running ones are noted; `environment`: what all get.
-    `patient`: a program that ends again and again is not given up, but started less often.
-    """
+    """A supervisor that starts a list of programs and restarts them when they exit."""
 
     def __init__(
-        self, programs: Sequence[Respawn], pid_dir: Path, environment: Mapping[str, str], log: LogCallback, *,
+        self,
+        programs: Sequence[Respawn],
+        pid_dir: Path,
+        environment: Mapping[str, str],
+        log: LogCallback,
+        *,
         retry_forever: bool = False,
-    ) -> None:  # fmt: skip
+    ) -> None:
+        """Create the supervisor without starting anything.
+
+        Args:
+            programs: The programs, and the users that they run as.
+            pid_dir: Where running programs are registered, so that the next daemon can terminate them.
+            environment: The environment of all programs. HOME, USER and LOGNAME are set for each user.
+            log: Called when a program starts, exits or cannot be run.
+            retry_forever: Restart a program that keeps exiting after BACKOFF_S, instead of abandoning it.
+        """
         self._retry_forever = retry_forever
         self._programs = programs
         self._pid_dir = pid_dir
@@ -67,7 +89,10 @@ class RespawnSupervisor:
         self._started = self._stopping = False
 
     async def run(self) -> None:
-        """End what a former daemon left, then keep each running; returns when none is to run any more. Once."""
+        """Terminate the programs left by the previous daemon, then start and supervise all programs.
+
+        This returns when no program is to be restarted. A second call does nothing.
+        """
         if self._started:
             return
         self._started = True
@@ -78,7 +103,7 @@ class RespawnSupervisor:
         await asyncio.gather(*(self._supervise(index) for index in range(len(self._programs))))
 
     async def stop(self) -> None:
-        """SIGTERM to each in reverse order, the next when the one before is gone; SIGKILL after STOP_S."""
+        """Stop the programs one by one in reverse order: SIGTERM, then SIGKILL after STOP_TIMEOUT_S."""
         self._stopping = True
         for child in reversed(self._running):
             if child is None:
@@ -91,7 +116,7 @@ class RespawnSupervisor:
                 await asyncio.wait((wait_task,), timeout=STOP_TIMEOUT_S)
 
     def kill(self, index: int) -> None:
-        """That program hangs: another one takes its place."""
+        """Kill the hung program `programs[index]` with SIGKILL. It is restarted as after any other exit."""
         if (child := self._running[index]) is not None:
             _signal_group(child[0], signal.SIGKILL)
 
@@ -149,7 +174,10 @@ class RespawnSupervisor:
             )
 
     async def _wait_for_user(self, name: str, base_args: Mapping[str, str]) -> tuple[pwd.struct_passwd, list[int]]:
-        """Returns once there is such a user: a directory on the network may come later than we, and be slow."""
+        """Wait until a user exists, and return its passwd entry and group IDs.
+
+        A network directory service may be slow, or become available only after hbcored has started.
+        """
         warned = False
         while True:
             try:
@@ -163,7 +191,7 @@ class RespawnSupervisor:
     def _spawn(
         self, program: Respawn, user: pwd.struct_passwd, groups: list[int], output_fd: int
     ) -> subprocess.Popen[bytes]:
-        """Raises OSError."""
+        """Start a program as `user`, in its own session. Raise OSError if that fails."""
         switch_user = user.pw_uid != os.geteuid()
         user_env = {"HOME": user.pw_dir, "USER": user.pw_name, "LOGNAME": user.pw_name}
         return subprocess.Popen(
@@ -182,7 +210,7 @@ class RespawnSupervisor:
 
 
 def _lookup_user(name: str) -> tuple[pwd.struct_passwd, list[int]]:
-    """The user and its groups. Raises KeyError."""
+    """Return a user's passwd entry and group IDs. Raise KeyError if the user does not exist."""
     user = pwd.getpwnam(name)
     return user, os.getgrouplist(user.pw_name, user.pw_gid)
 
@@ -192,7 +220,7 @@ async def _wait_for_child(process: subprocess.Popen[bytes], output: OutputCaptur
 
 
 def _signal_group(process: subprocess.Popen[bytes], signum: signal.Signals) -> None:
-    """To all of its process group; as long as it was not reaped, its number is its own."""
+    """Signal a child's process group, unless the child has been reaped and its PID may have been reused."""
     if process.returncode is None:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(process.pid, signum)

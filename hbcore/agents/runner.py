@@ -1,9 +1,7 @@
-"""The one door to all agents: runs an operation on a resource and answers in the engine's terms.
+"""Run resource operations with the right agent, and report their results as engine events.
 
-Owns which agent serves a resource, that operations on one resource never overlap, and what of them hangs. Invariant:
-every operation is answered with exactly one `Done`; what was not certain is UNKNOWN, and while a process of an
-operation hangs in the kernel, nothing is certain.
-Must not know how addresses work (they come in through `AddressKeeper`) nor why an operation is wanted.
+Operations on one resource never overlap, and each produces exactly one `OperationFinished`. Any uncertain result is
+UNKNOWN. While a process of an earlier operation hangs in the kernel, the state of its resource is uncertain.
 """
 
 from __future__ import annotations
@@ -31,13 +29,11 @@ from hbcore.redact import redact_secrets
 if TYPE_CHECKING:
     from hbcore.agents.systemd import SystemdDriver
 
-OperationResult = tuple[OperationOutcome, str, Mapping[str, str]]  # outcome, code for `words`, its arguments
+OperationResult = tuple[OperationOutcome, str, Mapping[str, str]]  # outcome, message code, arguments
 MessageFormatter = Callable[..., str]
 
-_UNRELIABLE_STATUS_CLASSES = (
-    AgentClass.HEARTBEAT,
-    AgentClass.LSB,
-)  # answer in words, or by codes that many init scripts get wrong
+# Their status is parsed from text, or taken from exit codes that many init scripts get wrong.
+_UNRELIABLE_STATUS_CLASSES = (AgentClass.HEARTBEAT, AgentClass.LSB)
 _NOT_STARTED_CODES = ("resource-late", "resource-hangs", "address-late")
 _CODE_BY_OUTCOME = {
     OperationOutcome.OK: "script-done",
@@ -47,7 +43,7 @@ _CODE_BY_OUTCOME = {
 }
 
 
-# Sentences that say what the script printed. Where it printed nothing, the code ends with "-silent".
+# Messages that quote the script's output. Each has a variant that ends in "-silent", for a script without output.
 _CODES_WITH_OUTPUT = {
     "script-failed",
     "script-unclear",
@@ -56,18 +52,19 @@ _CODES_WITH_OUTPUT = {
     "script-killed",
     "script-hung",
 }
-_EXTERNAL_SIGNAL_EXITS = {
-    -signal.SIGTERM,
-    -signal.SIGKILL,
-    -signal.SIGINT,
-    -signal.SIGHUP,
-}  # by somebody: killall and pkill send them
+# Signals that usually come from another process, such as killall or pkill, and not from a crash.
+_EXTERNAL_SIGNAL_EXITS = {-signal.SIGTERM, -signal.SIGKILL, -signal.SIGINT, -signal.SIGHUP}
 
 
 class AddressDriver(Protocol):
-    """What the host offers for addresses (hbcore.host.net.vip.Addresses)."""
+    """The operations on virtual IP addresses, implemented by `hbcore.host.net.vip.VipManager`.
 
-    async def add(self, requests: Sequence[tuple[Address, int, int | None]]) -> list[OperationResult]: ...
+    Each method returns one result per address, in the same order.
+    """
+
+    async def add(self, requests: Sequence[tuple[Address, int, int | None]]) -> list[OperationResult]:
+        """Add addresses. A request is (address, `not_after_ns`, lifetime in seconds or None for unlimited)."""
+        ...
 
     async def remove(self, addresses: Sequence[Address]) -> list[OperationResult]: ...
 
@@ -75,11 +72,11 @@ class AddressDriver(Protocol):
 
 
 class ResourceRunner:
-    """One per daemon, in its running loop.
+    """The executor of all resource operations. The daemon has one, and uses it from its event loop.
 
-    `say`: words.say, for `Done.detail`. `logs`: see script.environment. `output_dir`: existing folder for what services
-    print that scripts leave running. `outputs`: what each operation printed last. `scratch`:
-    see ocf.environment.
+    Attributes:
+        outputs: The latest output of each operation on each resource.
+        scratch_dir: The directory for the state files of OCF agents (HA_RSCTMP).
     """
 
     def __init__(
@@ -96,8 +93,19 @@ class ResourceRunner:
         run_director: Callable[[Path, str, float], Awaitable[OperationResult]] | None = None,
         find_full_disks: Callable[[], Awaitable[list[str]]] | None = None,
     ) -> None:
-        """`printed`: as Systemd's. `directors`: does an operation on a load balancer, by its file, within seconds.
-        `full`: where this machine's disks are full (hbcore.host.storage.free_space).
+        """Create the runner and its working directories, which are siblings of `output_dir`.
+
+        Args:
+            node: This node's name.
+            paths: Where to search for agents.
+            output_dir: An existing directory for the output of start scripts and the services that they leave running.
+            addresses: The driver for virtual IP addresses.
+            now_ns: The clock for `not_after_ns` and durations.
+            format_message: Formats `OperationFinished.detail`, like `hbcore.messages.format_message`.
+            logs: The logging settings for scripts; see `script.build_environment`.
+            run_query: Runs journalctl for failed units; see `SystemdDriver`.
+            run_director: Runs an operation on a load balancer, given its file, the operation and a timeout in seconds.
+            find_full_disks: Lists this host's full file systems, which are mentioned when a start fails.
         """
         self._run_director, self._find_full_disks = run_director, find_full_disks
         self._run_query = run_query
@@ -113,7 +121,7 @@ class ResourceRunner:
         self._environment = build_environment(node, paths.config_dir, logs or {})
         self.outputs = OutputStore()
         self._hung: dict[tuple[str, ...], list[HungOperation]] = {}
-        self._status_runs: dict[tuple[str, ...], ScriptRun] = {}  # statuses under way
+        self._status_runs: dict[tuple[str, ...], ScriptRun] = {}  # status operations in progress, by service key
         self._locks: dict[str, asyncio.Lock] = {}
         self._systemd: SystemdDriver | None = None
 
@@ -126,15 +134,29 @@ class ResourceRunner:
         not_after_ns: int = 0,
         group: str = "",
     ) -> OperationFinished:
-        """`operation`: start | stop | status. Different resources run side by side, one resource's operations in order;
-        a status that is under way when its resource is to start or stop is out of date, and ended.
+        """Run one operation on a resource that is not an address.
 
-        start and stop give OK, FAILED, UNKNOWN (timeout, killed) or LATE (`not_after_ns`, 0 = none, had passed: nothing
-        was done); status gives RUNNING, UNPROVED, STOPPED, UNKNOWN or UNREADY (its script is gone, so nobody can be
-        asked). `timeout_ns` counts from when it is its turn. `group`: whose it is, for its output.
+        Operations on one resource run in order, and those on different resources concurrently. A start or stop kills a
+        running status script of the same service, because its result would be out of date.
 
-        While a process of an earlier operation on the same service hangs, nothing is begun: start gives FAILED, the
-        others UNKNOWN.
+        Args:
+            op_id: The ID to report in the result.
+            resource: The resource to operate on.
+            operation: "start", "stop" or "status".
+            timeout_ns: The time limit, which does not include waiting for earlier operations.
+            not_after_ns: The latest time at which the operation may begin, or 0 for no limit.
+            group: The name of the resource's group, for messages and `outputs`.
+
+        Returns:
+            The event for the engine. The outcome of a start or stop is OK, FAILED or UNKNOWN (such as after a timeout
+            or kill). That of a status is RUNNING, RUNNING_UNVERIFIED, STOPPED, FAILED, UNKNOWN or NOT_READY (the agent
+            is missing). LATE means that `not_after_ns` had passed and nothing was run.
+
+            Nothing is run either while a process of an earlier operation on the same service hangs. A start then gives
+            FAILED, and the other operations UNKNOWN.
+
+        Raises:
+            ValueError: The operation is not one of the three.
         """
         if operation not in ("start", "stop", "status"):
             raise ValueError(operation)
@@ -159,14 +181,20 @@ class ResourceRunner:
     async def run_addresses(
         self, runs: Sequence[effects.RunOperation], valid_s: Mapping[str, int | None]
     ) -> list[OperationFinished]:
-        """One operation on many addresses at once, each with an answer of its own, as from `run`; a start may also give
-        UNREADY (an address has no place on this host now: nothing was done).
+        """Run the same operation on several addresses as one batch.
 
-        `valid_s`, by group: an address started is taken off by the kernel then, unless it is refreshed; None: never.
+        Args:
+            runs: The operations, one per address.
+            valid_s: For each group, the seconds after which the kernel removes a started address unless it is
+                refreshed. None means never.
+
+        Returns:
+            One event per operation, in order, as for `run`. A start can also give NOT_READY: this host currently has no
+            interface for the address, and nothing was changed.
         """
         requested_ns = self._now_ns()
         async with contextlib.AsyncExitStack() as locks:
-            for name in sorted({run.resource.name for run in runs}):  # in one order, or two could wait for each other
+            for name in sorted({run.resource.name for run in runs}):  # a fixed order prevents deadlock
                 await locks.enter_async_context(self._locks.setdefault(name, asyncio.Lock()))
             results = await self._run_address_batch(runs, valid_s)
         return [self._finish_operation(run, requested_ns, result) for run, result in zip(runs, results, strict=True)]
@@ -190,7 +218,7 @@ class ResourceRunner:
             return await asyncio.wait_for(batch, min(run.timeout_ns for run in runs) / 1e9)
         except TimeoutError:
             return [(OperationOutcome.UNKNOWN, "address-timeout", {"ip": address.ip}) for address in addresses]
-        except OSError as error:  # no netlink socket to ask with
+        except OSError as error:  # the netlink socket could not be opened
             reason = os.strerror(error.errno or 0)
             return [
                 (OperationOutcome.UNKNOWN, "address-unknown", {"ip": address.ip, "why": reason})
@@ -206,6 +234,7 @@ class ResourceRunner:
         *,
         reliable: bool = True,
     ) -> OperationFinished:
+        """Build the event for the engine and, if the operation was actually run, store its output."""
         outcome, code, args = result
         base_args = {"group": run.group, "resource": run.resource.name}
         detail = self._format_message(code, **{**base_args, **{name: _mask(text) for name, text in args.items()}})
@@ -214,14 +243,24 @@ class ResourceRunner:
             exit_code, output_text = (script_result.exit_code, script_result.output) if script_result else (None, "")
             self.outputs.put(
                 OutputRecord(
-                    run.group, run.resource.name, run.operation, outcome, exit_code, detail, time.time(), duration_ns,
+                    run.group,
+                    run.resource.name,
+                    run.operation,
+                    outcome,
+                    exit_code,
+                    detail,
+                    time.time(),
+                    duration_ns,
                     encode_tail(output_text),
                 )
-            )  # fmt: skip
+            )
         return OperationFinished(run.op, outcome, detail, duration_ns, reliable)
 
     def kill_orphans(self) -> int:
-        """End what a former daemon left running. To be called before anything is asked; how many there were."""
+        """Kill the scripts left by the previous daemon and return their number. Call this before any operation.
+
+        Scripts that survive SIGKILL block further operations on their service until they exit.
+        """
         killed = orphans.kill_all(self._pid_dir)
         for orphan in killed:
             if orphan.survivors and orphan.labels:
@@ -230,7 +269,10 @@ class ResourceRunner:
         return len(killed)
 
     def trim_output_files(self) -> None:
-        """Cut what services print that were left with our file as their stdout. Call it now and then."""
+        """Empty the output files that exceed `output.MAX_FILE_BYTES`.
+
+        Call this periodically: a service inherits its start script's output file, and may keep writing to it.
+        """
         with contextlib.suppress(OSError), os.scandir(self._output_dir) as entries:
             for entry in entries:
                 if (
@@ -247,9 +289,8 @@ class ResourceRunner:
             args = {"resource": resource.name, "operation": operation, "former": hung[0], "pids": hung[1]}
             return (error_outcome, "resource-hangs", args), None
         if isinstance(agent, MissingAgent):
-            outcome = (
-                OperationOutcome.NOT_READY if operation == "status" else error_outcome
-            )  # it says nothing of what runs
+            # A missing agent does not prove that the service is stopped.
+            outcome = OperationOutcome.NOT_READY if operation == "status" else error_outcome
             return (outcome, "resource-without-script", {"kind": resource.kind, "path": agent.path or "-"}), None
         if agent.kind is AgentClass.DIRECTOR and self._run_director is not None:
             return await self._run_director(agent.path, operation, timeout_ns / 1e9), None
@@ -260,9 +301,11 @@ class ResourceRunner:
             self._status_runs[_get_service_key(resource)] = run
         try:
             result = await run.execute(
-                timeout_ns, output.build_path(self._output_dir, resource.name), self._pid_dir,
+                timeout_ns,
+                output.build_path(self._output_dir, resource.name),
+                self._pid_dir,
                 (operation, *_get_service_key(resource)),
-            )  # fmt: skip
+            )
         finally:
             self._status_runs.pop(_get_service_key(resource), None)
         if result.hung is not None:
@@ -280,7 +323,7 @@ class ResourceRunner:
         return (result.outcome, *message), result
 
     def _poll_hung(self, service: tuple[str, ...]) -> tuple[str, str] | None:
-        """The operation of that service that hangs, and the numbers of its processes."""
+        """Return the name and comma-separated PIDs of a service's oldest operation that still hangs, or None."""
         alive = [(hung, pids) for hung in self._hung.pop(service, []) if (pids := hung.poll_survivors())]
         if not alive:
             return None
@@ -290,7 +333,7 @@ class ResourceRunner:
 
     def _get_systemd(self) -> SystemdDriver:
         if self._systemd is None:
-            from hbcore.agents.systemd import SystemdDriver  # nobody else is to pay for its import
+            from hbcore.agents.systemd import SystemdDriver  # imported on demand, because it loads D-Bus
 
             self._systemd = SystemdDriver(run_query=self._run_query)
         return self._systemd
@@ -300,18 +343,19 @@ class ResourceRunner:
             return ScriptRun(agent.path, agent.kind, agent.args, operation, self._environment)
         ocf_env = ocf.build_environment(
             agent.name, resource.name, agent.args, timeout_ns, self.scratch_dir, self._paths.ocf_root
-        )  # fmt: skip
+        )
         return ScriptRun(agent.path, agent.kind, (), operation, {**self._environment, **ocf_env})
 
 
 def _get_service_key(resource: Resource) -> tuple[str, ...]:
-    """What it is about: names are a group's own."""
+    """Return the key of the service behind a resource. Resource names are unique only within a group."""
     return resource.kind, *resource.args
 
 
 def _describe_result(
     result: ScriptResult, path: Path, operation: str, timeout_ns: int, summary: str
 ) -> tuple[str, dict[str, str]]:
+    """Return the message code and arguments for a script's result. `summary` is "-" if it printed nothing."""
     args = {
         "path": str(path),
         "operation": operation,
@@ -334,7 +378,7 @@ def _describe_result(
 
 
 def _format_exit_code(code: int | None) -> str:
-    """As a shell tells it, whose exit code for a signal is 128 and its number."""
+    """Format an exit code like a shell: a signal is shown as 128 plus its number, followed by its name."""
     if code is None or code >= 0:
         return "-" if code is None else str(code)
     with contextlib.suppress(ValueError):  # real-time signals have no name

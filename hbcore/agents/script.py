@@ -1,8 +1,8 @@
-"""Runs one script or OCF agent and says what came of it.
+"""Run one operation of a script or OCF agent as a child process.
 
-Owns the child process. Invariants: it has its own process group; after the timeout that whole group is killed and the
-answer is UNKNOWN; nothing that a script leaves running can hold us up, and nothing of ours leaks into it.
-Must not know groups, nodes or policies beyond `exit_status`.
+The script runs in its own session and process group, with a clean environment and none of the daemon's file
+descriptors. On timeout, the whole session is killed and the outcome is UNKNOWN. Processes that a script leaves running
+never delay its result.
 """
 
 from __future__ import annotations
@@ -24,26 +24,32 @@ from hbcore.agents.orphans import HungOperation, list_session_pids
 from hbcore.agents.output import OutputCapture
 from hbcore.model.events import OperationOutcome
 
-POLL_INTERVAL_S = 0.02  # how often a growing output is looked at
-REAP_TIMEOUT_S = 2.0  # a killed process that does not end by then hangs in the kernel
-STDOUT_OPERATIONS = ("status", "meta-data")  # operations that answer on stdout
+POLL_INTERVAL_S = 0.02  # how often the size of the output is checked
+REAP_TIMEOUT_S = 2.0  # a process that survives SIGKILL for this long is considered hung in the kernel
+STDOUT_OPERATIONS = ("status", "meta-data")  # operations whose stdout is parsed
 _SHELL = "/bin/sh"
 _BASE_ENV = {
     "PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
     "HOME": "/",
     "SHELL": _SHELL,
-    # "C" is English: verdicts are read from a script's words. UTF-8 is for the service that the script starts: without
-    # it Java and others do not find files whose names have accents.
+    # The C locale keeps messages in English, which matters because status output is parsed. UTF-8 is for the service
+    # that the script starts: without it, Java and others cannot find files with non-ASCII names.
     "LC_ALL": "C.UTF-8",
-    "LANG": "C.UTF-8",  # OCF agents remove the other one
+    "LANG": "C.UTF-8",  # OCF agents unset LC_ALL
 }
 
 
 class ScriptResult(Struct, frozen=True):
-    """`code`: exit code, negative for the signal that ended it, None where it was killed by us or never ran.
+    """The result of one run of a script.
 
-    `why`: "" | "timeout" | "killed" | "hung" | name of the errno that kept it from running. `output`: its last 64 KiB,
-    clean; `printed`: of stdout alone, where the operation is one of ANSWERED. `hung`: what SIGKILL did not end.
+    Attributes:
+        exit_code: The exit code, or the negated number of the signal that ended the script. None if `ScriptRun` killed
+            it or could not start it.
+        output: The sanitized last 64 KiB of each captured stream.
+        reason: Why there is no exit code: "timeout", "killed", "hung", or the name of the errno that prevented the
+            start. Otherwise "".
+        stdout: Only the standard output, if the operation is in STDOUT_OPERATIONS.
+        hung: The processes that survived SIGKILL, if any.
     """
 
     outcome: OperationOutcome
@@ -56,9 +62,14 @@ class ScriptResult(Struct, frozen=True):
 
 
 def build_environment(node: str, config_dir: Path, logs: Mapping[str, str | None]) -> dict[str, str]:
-    """What heartbeat hands to its scripts. `logs`: logfile, debugfile, logfacility; absent ones are left out.
+    """Return the environment that heartbeat gives to its resource scripts.
 
-    HA_FUNCS names a file of Debian's heartbeat package; scripts that source it find it only where it is installed.
+    HA_FUNCS names a file of Debian's heartbeat package, so scripts can source it only if that package is installed.
+
+    Args:
+        node: This node's name.
+        config_dir: The configuration directory, normally /etc/ha.d.
+        logs: The settings "logfile", "debugfile" and "logfacility". Missing or empty ones are not exported.
     """
     env = {
         **_BASE_ENV,
@@ -77,13 +88,20 @@ def build_environment(node: str, config_dir: Path, logs: Mapping[str, str | None
 
 
 class ScriptRun:
-    """One run of one script. `kill` may be called at any time from the same loop."""
+    """One run of a script. `kill` may be called at any time from the same event loop."""
 
     def __init__(
         self, path: Path, kind: AgentClass, args: Sequence[str], operation: str, env: Mapping[str, str]
     ) -> None:
-        """`operation` is the last argument, as heartbeat calls its scripts: start | stop | status; an OCF agent has its
-        own word for that one, and meta-data.
+        """Prepare the run.
+
+        Args:
+            path: The script.
+            kind: Its class, which determines how a status is interpreted.
+            args: The arguments that precede the operation, as in heartbeat.
+            operation: "start", "stop" or "status". An OCF agent takes any key of `ocf.ACTIONS`, and is called with
+                `monitor` for "status".
+            env: The script's complete environment.
         """
         self._argv = [str(path), *args, ocf.ACTIONS[operation] if kind is AgentClass.OCF else operation]
         self._kind = kind
@@ -93,23 +111,28 @@ class ScriptRun:
         self._killed = False
 
     def kill(self) -> None:
-        """End the whole process group; the result is UNKNOWN."""
+        """Kill the script's process group. `execute` then reports UNKNOWN."""
         self._killed = True
         self._kill_group()
 
     async def execute(
         self, timeout_ns: int, output_path: Path | None = None, pid_dir: Path | None = None, labels: Sequence[str] = ()
     ) -> ScriptResult:
-        """Run it. `keep`: the file that a start's output goes to (see capture). `noted`, `about`: where to note it, and
-        what it belongs to (orphans).
+        """Run the script and wait for it to exit. If the caller is canceled, its process group is killed.
+
+        Args:
+            timeout_ns: The time after which the script is killed.
+            output_path: The file for the output of a start; see `OutputCapture`. Other operations ignore it.
+            pid_dir: Where to register the script while it runs, so that the next daemon can kill it; see `orphans`.
+            labels: Stored with that registration to identify the operation.
         """
         loop = asyncio.get_running_loop()
         started_s = loop.time()
         try:
             out = OutputCapture(output_path if self._operation == "start" else None)
-        except OSError as error:  # no file descriptor is left
+        except OSError as error:  # out of file descriptors
             return self._build_spawn_failure(error, started_s)
-        err = OutputCapture() if self._operation in STDOUT_OPERATIONS else out  # an answer is read from stdout alone
+        err = OutputCapture() if self._operation in STDOUT_OPERATIONS else out  # stderr must not be parsed
         hung: HungOperation | None = None
         try:
             try:
@@ -163,10 +186,10 @@ class ScriptRun:
         except OSError as error:
             if error.errno != errno.ENOEXEC:
                 raise
-            return start([_SHELL, *self._argv])  # no #! line: a shell script, as execvp has it
+            return start([_SHELL, *self._argv])  # no #! line: run it with the shell, as execvp(3) does
 
     def _kill_group(self) -> None:
-        if self._process is not None and self._process.returncode is None:  # not reaped, so the number is still its own
+        if self._process is not None and self._process.returncode is None:  # not reaped, so the PID cannot be reused
             try:
                 os.killpg(self._process.pid, signal.SIGKILL)
             except ProcessLookupError:
@@ -175,8 +198,9 @@ class ScriptRun:
     async def _kill_session(
         self, process: subprocess.Popen[bytes], streams: Iterable[OutputCapture]
     ) -> HungOperation | None:
-        """Kill all that the script started, and say what of it is there after REAP_S. A service that has a session of
-        its own lives on.
+        """Kill all processes in the script's session. Return those that remain after REAP_TIMEOUT_S, or None.
+
+        A service that has started its own session is not affected.
         """
         loop = asyncio.get_running_loop()
         deadline = loop.time() + REAP_TIMEOUT_S
@@ -201,7 +225,10 @@ class ScriptRun:
         )
 
     def _build_spawn_failure(self, error: OSError, started_s: float) -> ScriptResult:
-        """A script that cannot be run started nothing; whether its service runs, or was stopped, is not known."""
+        """Return the result for a script that could not be executed: FAILED for a start, otherwise UNKNOWN.
+
+        Nothing was started, but it is not known whether the service is running.
+        """
         outcome = OperationOutcome.FAILED if self._operation == "start" else OperationOutcome.UNKNOWN
         return ScriptResult(
             outcome, None, _measure_elapsed_ns(started_s), "", errno.errorcode.get(error.errno or 0, "EIO")
@@ -214,9 +241,19 @@ async def wait_for_exit(
     streams: Iterable[OutputCapture],
     poll_interval_s: float = POLL_INTERVAL_S,
 ) -> bool:
-    """Wait until it ended, by its pidfd: no thread, no SIGCHLD, whatever still holds its output. False: not in time.
+    """Wait for a child process to exit, and reap it.
 
-    `look_s`: how often `streams` are looked at, lest they grow too large.
+    This uses a pidfd, so it needs neither a thread nor SIGCHLD, and does not wait for descendants that hold the output
+    open.
+
+    Args:
+        process: The child process.
+        timeout_s: How long to wait; may be infinite.
+        streams: Captured output whose size limit is enforced meanwhile.
+        poll_interval_s: How often that limit is enforced.
+
+    Returns:
+        False if the process is still running after the timeout.
     """
     if process.poll() is not None:
         return True

@@ -1,7 +1,4 @@
-"""Folders of programs: what is wrong with one, and which there are.
-
-Owns that look at the disk. Invariant: every listing is bounded. Must not know what the programs are for.
-"""
+"""List the executables in a directory, and diagnose why a file cannot be executed."""
 
 from __future__ import annotations
 
@@ -10,12 +7,15 @@ from collections.abc import Iterator
 from pathlib import Path
 
 MAX_DIR_ENTRIES = 2000
-_MAX_SHEBANG_BYTES = 256  # bytes that the kernel looks at (BINPRM_BUF_SIZE)
+_MAX_SHEBANG_BYTES = 256  # the kernel reads no more of a #! line (BINPRM_BUF_SIZE)
 
 
 def check_executable(path: Path) -> str | None:
-    """None: a program that can be run; "": not there; else script-not-executable | script-is-directory |
-    script-broken-link | script-not-regular.
+    """Check that `path` is an executable regular file.
+
+    Returns:
+        None if it is, and "" if it does not exist or is inaccessible. Otherwise a message code:
+        `script-not-executable`, `script-is-directory`, `script-broken-link` or `script-not-regular`.
     """
     try:
         if not path.exists():
@@ -30,8 +30,11 @@ def check_executable(path: Path) -> str | None:
 
 
 def check_interpreter(path: Path) -> tuple[str, str]:
-    """What keeps a script from running although it is there: script-line-ends or script-no-interpreter, and the program
-    that its first line names (execve(2)); ("", "") where nothing does.
+    """Check a script's #! line (execve(2)).
+
+    Returns:
+        A message code and the interpreter's path, or ("", "") if no problem was found. The code is `script-line-ends`
+        for a CRLF line ending, or `script-no-interpreter` if the interpreter does not exist.
     """
     try:
         with path.open("rb") as file:
@@ -48,7 +51,7 @@ def check_interpreter(path: Path) -> tuple[str, str]:
 
 
 def iter_executables(directory: Path) -> Iterator[str]:
-    """Names of the programs there; nothing where it cannot be read."""
+    """Yield the names of the executables among a directory's first MAX_DIR_ENTRIES entries, ignoring errors."""
     try:
         with os.scandir(directory) as entries:
             for entry, _ in zip(entries, range(MAX_DIR_ENTRIES), strict=False):

@@ -1,10 +1,12 @@
-"""Systemd units as resources: started, stopped and asked over the system bus.
+"""Start, stop and query systemd units over the system bus (org.freedesktop.systemd1(5)).
 
-Owns the connection, the wait for a job's end, and the drop-in that makes a unit ours: systemd does not restart it, and
-at shutdown it ends after hbcored, which stops it in its order (systemd.unit(5), Before=). Invariants: what systemd did
-not say in time is UNKNOWN, and so is a unit that it gave up while a process of it hangs in the kernel; a signal counts
-only if systemd sent it, since every local user may send signals on the system bus. Must not know groups.
-Interface: org.freedesktop.systemd1(5).
+Before a unit is started, a drop-in puts it under the cluster's control. The drop-in disables automatic restarts, and
+makes systemd stop the unit only after hbcored at shutdown, so that hbcored can stop resources in group order
+(systemd.unit(5), Before=).
+
+The outcome is UNKNOWN if systemd does not reply in time, or if it has given up on a unit that still has a process
+hanging in the kernel. A D-Bus signal is accepted only from systemd, because any local user can send signals on the
+system bus.
 """
 
 from __future__ import annotations
@@ -26,8 +28,8 @@ from hbcore.model.events import OperationOutcome
 SYSTEMD_NAME = "org.freedesktop.systemd1"
 MANAGER_INTERFACE = f"{SYSTEMD_NAME}.Manager"
 MANAGER_PATH = "/org/freedesktop/systemd1"
-DBUS_NAME = "org.freedesktop.DBus"  # the bus itself, which lets nobody else send in this name
-DROP_IN_DIR = Path("/run/systemd/system")  # gone at the next boot, as what runs is
+DBUS_NAME = "org.freedesktop.DBus"  # the bus daemon; no client can send under this name
+DROP_IN_DIR = Path("/run/systemd/system")  # cleared by a reboot, which also stops the units
 DROP_IN_NAME = "50-hbcored.conf"
 DROP_IN_UNIT_SECTION = """# Written by hbcored, which starts, watches and stops this unit.
 [Unit]
@@ -37,35 +39,46 @@ DROP_IN_SERVICE_SECTION = """[Service]
 Restart=no
 """
 HBCORED_UNIT = "hbcored.service"
-HANG_CONFIRM_S = 0.5  # a process that sleeps uninterruptibly before and after waits for more than a disk
-MAX_JOB_RESULTS = 64  # ends of jobs kept for whoever has not learned its job's name yet
+HANG_CONFIRM_S = 0.5  # a process in state D before and after this delay is hung, not just doing disk I/O
+MAX_JOB_RESULTS = 64  # results are buffered, because JobRemoved can be processed before the job's path is known
 
-# A unit that is not loaded has none; a systemd before 233 is not asked.
+# Errors of GetUnitProcesses that count as "no processes": the unit is not loaded, or systemd is older than 233.
 NO_PROCESS_ERRORS = (f"{SYSTEMD_NAME}.NoSuchUnit", "org.freedesktop.DBus.Error.UnknownMethod")
 
-QueryRunner = Callable[..., Awaitable[bytes | None]]  # hbcore.host.process.run.asked
-UnitResult = tuple[OperationOutcome, str, dict[str, str]]  # outcome, code for `words`, its arguments
+QueryRunner = Callable[..., Awaitable[bytes | None]]  # like `hbcore.host.process.run.capture_output`
+UnitResult = tuple[OperationOutcome, str, dict[str, str]]  # outcome, message code, arguments
 
 
 class SystemdDriver:
-    """`bus`: address of the bus, None: the system's. `drop_ins`: where units get what makes them ours. `printed` runs a
-    program that only tells something, None: none is run.
-    """
+    """A client of systemd that connects on first use, and again after losing the bus."""
 
     def __init__(
         self, bus_address: str | None = None, drop_in_dir: Path = DROP_IN_DIR, run_query: QueryRunner | None = None
     ) -> None:
+        """Create a driver that is not connected yet.
+
+        Args:
+            bus_address: The D-Bus address, or None for the system bus.
+            drop_in_dir: The unit directory in which drop-ins are installed.
+            run_query: Runs a read-only command and returns its output. It is used to quote a failed unit's journal;
+                None disables that.
+        """
         self._address, self._drop_in_dir, self._run_query = bus_address, drop_in_dir, run_query
         self._bus: MessageBus | None = None
-        self._systemd_sender = ""  # unique name of the connection that is systemd now, "" = none
+        self._systemd_sender = ""  # systemd's current unique bus name, or "" if it has none
         self._connect_lock = asyncio.Lock()
         self._job_results: dict[str, asyncio.Future[str]] = {}
 
     async def run(self, unit: str, operation: str, timeout_s: float) -> UnitResult:
-        """`operation`: start | stop | status, as runner.Runner.run's."""
+        """Run "start", "stop" or "status" on a unit, with the outcomes of `ResourceRunner.run`.
+
+        Timeouts and bus errors are reported in the result, not raised.
+        """
         handlers: dict[str, Callable[[str], Awaitable[UnitResult]]] = {
-            "start": self._start, "stop": self._stop, "status": self._status,
-        }  # fmt: skip
+            "start": self._start,
+            "stop": self._stop,
+            "status": self._status,
+        }
         error_outcome = OperationOutcome.FAILED if operation == "start" else OperationOutcome.UNKNOWN
         try:
             async with asyncio.timeout(timeout_s):
@@ -83,7 +96,7 @@ class SystemdDriver:
             self._bus.disconnect()
             self._bus = None
 
-    # -- operations ----------------------------------------------------------------------------------------------------
+    # -- Operations ----------------------------------------------------------------------------------------------------
 
     async def _start(self, unit: str) -> UnitResult:
         _, code, args = await self._status(unit)
@@ -93,7 +106,7 @@ class SystemdDriver:
         return await self._run_job("StartUnit", unit, "start")
 
     async def _stop(self, unit: str) -> UnitResult:
-        """What counts is the unit's state: after its job it may have been started again, or hang in the kernel."""
+        """Stop a unit and verify its state, because it may have been restarted or may hang after the job."""
         job_result = await self._run_job("StopUnit", unit, "stop")
         if job_result[0] is not OperationOutcome.OK:
             return job_result
@@ -116,7 +129,11 @@ class SystemdDriver:
         return await self._check_for_hang(unit, result) if result[0] is OperationOutcome.STOPPED else result
 
     async def _check_for_hang(self, unit: str, result: UnitResult) -> UnitResult:
-        """Systemd calls a unit failed, thus stopped, although what it killed last did not end (TimeoutStopSec=)."""
+        """Return UNKNOWN if a process of a stopped unit hangs in the kernel, and otherwise `result`.
+
+        After TimeoutStopSec=, systemd marks a unit as failed, which counts as stopped, even if a process survived
+        SIGKILL.
+        """
         if blocked := await self._find_blocked_pids(unit):
             await asyncio.sleep(HANG_CONFIRM_S)
             if hung := blocked & await self._find_blocked_pids(unit):
@@ -124,7 +141,7 @@ class SystemdDriver:
         return result
 
     async def _find_blocked_pids(self, unit: str) -> set[int]:
-        """Its processes in uninterruptible sleep."""
+        """Return the PIDs of the unit's processes that are in uninterruptible sleep."""
         try:
             (processes,) = await self._call(MANAGER_PATH, MANAGER_INTERFACE, "GetUnitProcesses", "s", [unit])
         except DBusError as error:
@@ -134,7 +151,7 @@ class SystemdDriver:
         return {pid for _, pid, _ in processes if orphans.is_uninterruptible(pid)}
 
     async def _run_job(self, method: str, unit: str, operation: str) -> UnitResult:
-        """Ask for it, and wait until the job is gone. It replaces one that is under way."""
+        """Queue a job, replacing any conflicting one, and wait for it to finish."""
         mode = "ignore-dependencies" if operation == "stop" and await self._is_hbcored_stopping() else "replace"
         (job,) = await self._call(MANAGER_PATH, MANAGER_INTERFACE, method, "ss", [unit, mode])
         try:
@@ -148,7 +165,7 @@ class SystemdDriver:
         return OperationOutcome.FAILED, "unit-failed" if summary else "unit-job", {**args, "said": summary}
 
     async def _summarize_journal(self, unit: str) -> str:
-        """What it wrote to the journal, "" where that cannot be read."""
+        """Return a summary of the unit's last journal lines, or "" if they cannot be read."""
         if self._run_query is None:
             return ""
         options = ("--quiet", "--output=cat", "--no-pager", "--lines=10")
@@ -156,16 +173,23 @@ class SystemdDriver:
         return summarize_output((text or b"").decode("utf-8", "replace"))
 
     async def _is_hbcored_stopping(self) -> bool:
-        """Whether systemd stops us just now: a unit ordered to end after us would wait for us then, and we for it."""
+        """True if systemd has a job for hbcored's own unit, which is taken to be a stop.
+
+        A stop job must then ignore dependencies. Otherwise it would wait for hbcored to exit while hbcored waits for
+        it.
+        """
         try:
             (path,) = await self._call(MANAGER_PATH, MANAGER_INTERFACE, "GetUnit", "s", [HBCORED_UNIT])
         except DBusError:
-            return False  # started by hand
+            return False  # hbcored was not started by systemd
         (job,) = await self._call(path, "org.freedesktop.DBus.Properties", "Get", "ss", [f"{SYSTEMD_NAME}.Unit", "Job"])
         return bool(job.value[0])
 
     async def _install_drop_in(self, unit: str) -> None:
-        """Systemd learns of a new drop-in by a reload alone, so it is written once and stays."""
+        """Write the unit's drop-in and reload systemd, unless the drop-in is up to date.
+
+        It is never removed, because every change requires a reload.
+        """
         path = self._drop_in_dir / f"{unit}.d" / DROP_IN_NAME
         text = DROP_IN_UNIT_SECTION + (DROP_IN_SERVICE_SECTION if unit.endswith(".service") else "")
         with contextlib.suppress(OSError):
@@ -175,17 +199,23 @@ class SystemdDriver:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_text(text)
         except OSError:
-            return  # the unit runs without: systemd may restart it beside us, and end it before us
+            return  # start it anyway, although systemd may then restart it, or stop it before hbcored
         await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Reload", "", [])
 
-    # -- the bus -------------------------------------------------------------------------------------------------------
+    # -- D-Bus ---------------------------------------------------------------------------------------------------------
 
     async def _call(self, path: str, interface: str, member: str, signature: str, body: list[object]) -> list[Any]:
-        """The reply's values. Raises DBusError where it is refused, OSError, EOFError where the bus is gone."""
+        """Call a method of systemd, and return the values in the reply.
+
+        Raises:
+            DBusError: The reply is an error.
+            OSError: The bus is unreachable.
+            EOFError: The connection was closed.
+        """
         bus = await self._ensure_connected()
         request = Message(
             destination=SYSTEMD_NAME, path=path, interface=interface, member=member, signature=signature, body=body
-        )  # fmt: skip
+        )
         reply = await bus.call(request)
         if reply is None:
             raise EOFError
@@ -206,19 +236,22 @@ class SystemdDriver:
             ):
                 await _call_bus(bus, "AddMatch", rule)
             reply = await _call_bus(bus, "GetNameOwner", SYSTEMD_NAME)
-            if reply.message_type is MessageType.METHOD_RETURN:  # what was heard since it was asked is newer
+            if reply.message_type is MessageType.METHOD_RETURN:  # a NameOwnerChanged received meanwhile is newer
                 self._systemd_sender = self._systemd_sender or str(reply.body[0])
             self._bus = bus
         await self._call(MANAGER_PATH, MANAGER_INTERFACE, "Subscribe", "", [])
         return bus
 
     def _on_message(self, message: Message) -> None:
-        """The rules above choose among broadcasts only; what is sent to this connection comes from anybody."""
+        """Handle JobRemoved and NameOwnerChanged signals.
+
+        The sender must be checked here: match rules filter only broadcasts, and any client can address this connection.
+        """
         if message.message_type is not MessageType.SIGNAL:
             return
         if (message.sender, message.member, message.signature) == (DBUS_NAME, "NameOwnerChanged", "sss"):
             name, _, owner = message.body
-            if name == SYSTEMD_NAME:  # it has another one after `systemctl daemon-reexec`
+            if name == SYSTEMD_NAME:  # its unique name changes with `systemctl daemon-reexec`
                 self._systemd_sender = str(owner)
         elif (message.sender, message.member, message.signature) == (self._systemd_sender, "JobRemoved", "uoss"):
             _, job, _, result = message.body
@@ -227,7 +260,10 @@ class SystemdDriver:
                 future.set_result(str(result))
 
     def _get_job_future(self, job: str) -> asyncio.Future[str]:
-        """How a job ends, whichever is learned first, its name or its end. Those of others are forgotten in time."""
+        """Return the future for a job's result, creating it for the waiter or the signal, whichever is first.
+
+        The results of other clients' jobs are never collected, so the oldest are discarded at MAX_JOB_RESULTS.
+        """
         if job not in self._job_results:
             while len(self._job_results) >= MAX_JOB_RESULTS and (
                 oldest_done := next((j for j, e in self._job_results.items() if e.done()), "")
@@ -238,7 +274,7 @@ class SystemdDriver:
 
 
 async def _call_bus(bus: MessageBus, member: str, argument: str) -> Message:
-    """Raises EOFError where the bus is gone."""
+    """Call a method of the bus daemon with one string argument. Raise EOFError if the connection was closed."""
     request = Message(
         destination=DBUS_NAME,
         path="/org/freedesktop/DBus",
