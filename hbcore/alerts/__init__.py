@@ -1,1 +1,7 @@
-"""Alerts: detect incidents, compose notifications and deliver them from a helper process."""
+"""Notify administrators when an incident begins and ends.
+
+`dispatcher` runs in the daemon and passes the status to `incidents`, which groups alarms into incidents and decides
+when this node must send a notification. `compose` writes the message. The dispatcher queues it and starts `delivery` as
+a helper process, which sends it with apprise. Each successful notification is logged as an event, from which the other
+nodes learn not to repeat it. See docs/decisions/0027.
+"""

@@ -1,7 +1,7 @@
-"""What a message to a person says: first the cause, then since when, what it means for the service, and where to look.
+"""Compose alert messages, and define the requests and results of the delivery process.
 
-Owns the order of its lines, and the shapes in which messages go to the process that sends them
-(hbcore.alerts.delivery). Pure. Must not know how they are sent.
+A message states the cause, then when the incident began, its effect on the services, and where to investigate. The
+functions are pure.
 """
 
 from __future__ import annotations
@@ -22,8 +22,17 @@ MAX_RELATED_ALARMS = 5
 
 
 class AlertMessage(Struct, frozen=True):
-    """`about`: of the incident; `over`: its end. `at`: unix seconds. `reached`: places of the addresses that have it.
-    `late`: it could not be sent at once. `refs`: the references of the title and of each line, for translation.
+    """A notification that an incident has begun, escalated or ended.
+
+    Attributes:
+        subject: The `Incident.subject`.
+        title: The headline, in English.
+        lines: The body, in English.
+        at: Unix time in seconds at which it was composed.
+        resolved: It reports the end of the incident.
+        delivered_to: The locations (FILE:LINE) of the targets that have received it.
+        delayed: An earlier delivery attempt failed.
+        refs: The references of the title and of each line, for translation.
     """
 
     subject: str
@@ -42,7 +51,7 @@ class AlertMessage(Struct, frozen=True):
 
 
 class DeliveryRequest(Struct, frozen=True):
-    """For the process that sends. `dropped`: so many older messages were never sent."""
+    """The input of the delivery process. `dropped` is the number of older messages that were discarded."""
 
     targets: tuple[AlertTarget, ...]
     messages: tuple[AlertMessage, ...]
@@ -50,8 +59,13 @@ class DeliveryRequest(Struct, frozen=True):
 
 
 class DeliveryResult(Struct, frozen=True):
-    """What came of it at one address. `place`: where it is written; `shown`: without its secrets. `error`: "" where it
-    worked.
+    """The result of delivery to one target.
+
+    Attributes:
+        place: Where the target is configured, as FILE:LINE.
+        shown: A label for the target that contains no secrets.
+        error: Why delivery failed, or "" on success.
+        error_ref: The reference of `error`, for translation.
     """
 
     place: str
@@ -61,11 +75,12 @@ class DeliveryResult(Struct, frozen=True):
 
 
 def format_cause(incident: Incident) -> str:
-    """The first sentence of the first alarm."""
+    """Return the first sentence of the alarm that caused the incident."""
     return split_first_sentence(incident.alarms[0].coded)[0]
 
 
 def compose_alert(incident: Incident, status: ClusterStatus) -> AlertMessage:
+    """Compose the notification for an incident, including the state of the affected groups in `status`."""
     cause, advice = split_first_sentence(incident.alarms[0].coded)
     if incident.resolved:
         title = coded("alert-over", span=format_duration(incident.until - incident.since), cause=cause)
@@ -89,7 +104,7 @@ def _is_mentioned(text: str, lines: list[str]) -> bool:
 
 
 def _format_group_lines(incident: Incident, status: ClusterStatus) -> Iterator[str]:
-    """Those that do not run come first."""
+    """Yield a line for each affected group, up to a limit, starting with those that are not running."""
     affected = [group for group in status.groups if group.name == incident.subject] or status.groups
     ranked = sorted(affected, key=lambda group: group.state in ("started", "starting"))
     yield from map(_format_group_line, ranked[:MAX_LISTED_GROUPS])

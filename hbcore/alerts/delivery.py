@@ -1,8 +1,9 @@
-"""Messages on their way: `python -m hbcore.alerts.delivery`, which hbcored starts for them, and `hbctl alert test`.
+"""Deliver notifications with apprise, in a helper process of hbcored and for `hbctl alert test`.
 
-Standard input has an Errand, standard output gets one line, a Reached for each address. Owns apprise, which takes
-0.6 s and 45 MB to import, and the files of secrets. Invariant: what is shown of an address, or of an error, has no
-secret; all ends within LIMIT_S. Must not know why there is a message.
+`python -m hbcore.alerts.delivery` reads a `DeliveryRequest` from standard input and prints one line with a
+`DeliveryResult` for each target. It is a separate process because importing apprise takes 0.6 s and 45 MB.
+
+Target labels and error messages never contain secrets. Sending ends within DELIVERY_TIMEOUT_S.
 """
 
 from __future__ import annotations
@@ -32,19 +33,26 @@ from hbcore.messages.coded_text import coded, localize, ref_of
 from hbcore.messages.time_format import format_duration, format_time
 from hbcore.model.config import AlertTarget, Problem, SourceLocation
 
-DELIVERY_TIMEOUT_S = 25.0  # below hbcore.alerts.dispatcher.LIMIT_S
-MIN_SECRET_CHARS = 4  # letters of a word in an address that may be a secret
-WEBHOOK_SCHEMES = {"http": "json", "https": "jsons"}  # a webhook of no service that apprise knows
-# What apprise says of an exception: an error of the system, or the answer of a mail server.
+DELIVERY_TIMEOUT_S = 25.0  # must be below hbcore.alerts.dispatcher.HELPER_TIMEOUT_S
+MIN_SECRET_CHARS = 4  # shorter parts of a URL are not treated as secrets
+WEBHOOK_SCHEMES = {"http": "json", "https": "jsons"}  # for URLs that apprise does not recognize as a service
+# Extracts the cause from an exception that apprise logs: a system error, a timeout or an SMTP reply.
 ERROR_PATTERN = re.compile(r"\[Errno -?\d+\] ([^'\")]+)|(timed out|\(\d{3}, .*\))")
 
 
 class InvalidAlertTargetError(Exception):
-    """What a person has to correct, as a sentence."""
+    """An alert target is misconfigured. The argument is the message for the administrator."""
 
 
 class AlertDestination(Struct, frozen=True):
-    """`send` is apprise's object for it."""
+    """An alert target that is ready for use.
+
+    Attributes:
+        location: Where it is configured, as FILE:LINE.
+        label: Its scheme, host and location, for display.
+        secrets: The parts of its URL to redact from error messages.
+        notifier: The apprise plugin instance that sends to it.
+    """
 
     location: str
     label: str
@@ -57,11 +65,14 @@ def main() -> int:
     reply = msgspec.json.encode(deliver(request)) + b"\n"
     with open(1, "wb", buffering=0, closefd=False) as out:
         out.write(reply)
-    os._exit(0)  # threads that still wait for somebody hold nothing
+    os._exit(0)  # do not wait for sender threads that have timed out
 
 
 def deliver(request: DeliveryRequest) -> list[DeliveryResult]:
-    """To all addresses side by side. What does not answer in time counts as not reached."""
+    """Send the messages to all targets in parallel, and return a result for each target.
+
+    A target that does not respond within DELIVERY_TIMEOUT_S counts as failed.
+    """
     results: list[DeliveryResult] = []
     pending: list[tuple[AlertDestination, list[AlertMessage]]] = []
     errors: dict[str, str] = {}
@@ -73,7 +84,7 @@ def deliver(request: DeliveryRequest) -> list[DeliveryResult]:
             results.append(_outcome(location, location, error.args[0]))
             continue
         pending.append((destination, [message for message in request.messages if location not in message.delivered_to]))
-    with i18n.use_language(os.environ):  # people read the messages; what comes of them goes to the daemon, in English
+    with i18n.use_language(os.environ):  # translate only the messages; the daemon expects results in English
         texts = [merge_messages(messages, request.dropped, time.time()) for _, messages in pending]
     threads = []
     for (destination, _), (title, body) in zip(pending, texts, strict=True):
@@ -95,7 +106,10 @@ def _outcome(place: str, shown: str, error: str) -> DeliveryResult:
 
 
 def expand_targets(targets: Sequence[AlertTarget]) -> Iterator[AlertTarget]:
-    """Each with an address, those in files too. What is wrong with a file is found when it is `understood`."""
+    """Yield the targets, replacing each file path with the URLs in that file.
+
+    An unreadable or empty file is yielded unchanged, so that `parse_destination` reports the problem.
+    """
     for target in targets:
         if not target.to.startswith("/"):
             yield target
@@ -107,7 +121,11 @@ def expand_targets(targets: Sequence[AlertTarget]) -> Iterator[AlertTarget]:
 
 
 def read_secret_file(path: str) -> str:
-    """Raises Unusable, also where others may read the file."""
+    """Return the text of a file that contains secret URLs.
+
+    Raises:
+        InvalidAlertTargetError: The file is unreadable, or its mode grants access to the group or to others.
+    """
     try:
         with open(path, "rb") as file:
             if os.fstat(file.fileno()).st_mode & 0o077:
@@ -118,7 +136,11 @@ def read_secret_file(path: str) -> str:
 
 
 def parse_destination(target: AlertTarget) -> AlertDestination:
-    """Raises Unusable."""
+    """Create the apprise notifier for a target from `expand_targets`.
+
+    Raises:
+        InvalidAlertTargetError: apprise does not accept the URL, or the target is an unreadable or empty file.
+    """
     if target.to.startswith("/"):
         read_secret_file(target.to)
         raise InvalidAlertTargetError(coded("alert-file-empty", path=target.to))
@@ -126,7 +148,7 @@ def parse_destination(target: AlertTarget) -> AlertDestination:
 
     logger = logging.getLogger("apprise")
     logger.propagate = False
-    logger.addHandler(logging.NullHandler())  # else it prints parts of addresses
+    logger.addHandler(logging.NullHandler())  # otherwise it would print parts of URLs
     scheme, _, rest = target.to.partition("://")
     notifier = apprise.Apprise.instantiate(target.to)
     if notifier is None and scheme in WEBHOOK_SCHEMES:
@@ -153,7 +175,7 @@ def _format_url(notifier: Any, *, privacy: bool) -> str:
 
 
 def _has_secret(destination: AlertDestination) -> bool:
-    """apprise knows a secret in it."""
+    """True if apprise considers part of the destination's URL a secret."""
     return _format_url(destination.notifier, privacy=True) != _format_url(destination.notifier, privacy=False)
 
 
@@ -162,7 +184,7 @@ def format_location(location: SourceLocation) -> str:
 
 
 def _send(destination: AlertDestination, title: str, body: str, errors: dict[str, str]) -> None:
-    """In a thread of its own. The answer is "" where it worked."""
+    """Send one notification, in its own thread, and store the error in `errors`; "" means success."""
     handler = _AppriseErrorHandler(threading.get_ident())
     logger = logging.getLogger("apprise")
     logger.setLevel(logging.DEBUG)
@@ -170,12 +192,12 @@ def _send(destination: AlertDestination, title: str, body: str, errors: dict[str
     try:
         succeeded = not title or destination.notifier.notify(title=title, body=body, body_format="text")
         errors[destination.location] = "" if succeeded else _redact(destination.secrets, handler.reason)
-    except Exception as error:  # of a library that speaks to a hundred services
+    except Exception as error:  # apprise has about a hundred plugins, which may raise anything
         errors[destination.location] = _redact(destination.secrets, type(error).__name__)
 
 
 class _AppriseErrorHandler(logging.Handler):
-    """What apprise says in one thread of why it failed."""
+    """A log handler that captures why apprise failed in one thread."""
 
     def __init__(self, thread_id: int) -> None:
         super().__init__()
@@ -194,7 +216,7 @@ class _AppriseErrorHandler(logging.Handler):
 
 
 def _redact(secrets: Sequence[str], text: str) -> str:
-    if ref_of(text):  # our own message, which quotes nothing
+    if ref_of(text):  # a catalog message, which quotes no part of the URL
         return text
     for secret in sorted(secrets, key=len, reverse=True):
         text = text.replace(secret, "***")
@@ -202,7 +224,16 @@ def _redact(secrets: Sequence[str], text: str) -> str:
 
 
 def merge_messages(messages: Sequence[AlertMessage], dropped: int, now: float) -> tuple[str, str]:
-    """One title and one text: what gathered while nothing could be sent comes as one message."""
+    """Combine the queued messages into one notification in the current language.
+
+    Args:
+        messages: The messages, oldest first.
+        dropped: The number of older messages that were discarded.
+        now: The current Unix time, to show how late a delayed message is.
+
+    Returns:
+        The title and the body, which are both "" if there are no messages.
+    """
     if not messages:
         return "", ""
     title, more = localize(messages[0].texts[0]), len(messages) - 1
@@ -225,7 +256,11 @@ def merge_messages(messages: Sequence[AlertMessage], dropped: int, now: float) -
 
 
 def run_alert_test(args: argparse.Namespace) -> int:
-    """`hbctl alert test`. Exit 1 where an address was not reached."""
+    """Run `hbctl alert test`, and return exit status 1 if delivery to any target failed.
+
+    Raises:
+        ControlError: No alert target is configured.
+    """
     from hbcore.cli.operate.status import print_json, print_lines
 
     directory = Path(args.config)
@@ -251,7 +286,7 @@ def run_alert_test(args: argparse.Namespace) -> int:
 
 
 def check_alert_targets(targets: Sequence[AlertTarget]) -> tuple[Problem, ...]:
-    """For `hbctl check`. Nothing is sent."""
+    """Return warnings about unusable targets and about secrets in hbcore.yaml, without sending anything."""
     problems: list[Problem] = []
     for target in expand_targets(targets):
         findings = ProblemReport(target.location.file)

@@ -1,8 +1,7 @@
-"""Messages to people when something is wrong: looked for once a second, and sent by a process of their own.
+"""Check for incidents once a second, queue notifications and have a helper process deliver them.
 
-Owns what was told, and what could not be sent yet, both over a restart of hbcored. Invariant: nothing that decides
-waits for it or depends on it, and a fault of ours here ends no daemon. Must not know what an incident is
-(incidents.py), nor what a message says (compose.py).
+The incidents and the queue survive a restart of hbcored. No cluster decision waits for or depends on alerting, and a
+bug here does not stop the daemon.
 """
 
 from __future__ import annotations
@@ -29,24 +28,29 @@ from hbcore.messages.coded_text import coded, get_argument, with_ref
 from hbcore.model.config import AlertTarget
 from hbcore.model.effects import LogEvent
 
-ALERT_SENT, RESOLUTION_SENT = "alert-sent", "alert-end-sent"  # events: the other nodes learn by them what was told
+ALERT_SENT, RESOLUTION_SENT = "alert-sent", "alert-end-sent"  # event codes that inform the other nodes
 MANUAL_FENCE_CODES = ("asked-fence", "asked-power-off")
 RELEVANT_EVENT_CODES = (TAKEN_OVER, ALERT_SENT, RESOLUTION_SENT, *MANUAL_FENCE_CODES)
 
 POLL_INTERVAL_S = 1.0
-IDLE_POLL_FACTOR = 5  # so many looks later, where nothing has changed
-HELPER_TIMEOUT_S = 40.0  # for the process that sends; it has shorter limits of its own
-RETRY_DELAYS_S = (5.0, 15.0, 60.0, 300.0)  # after a failure
-MAX_DELIVERIES_PER_PERIOD, RATE_LIMIT_PERIOD_S = (
-    10,
-    600.0,
-)  # so many processes within that time; what comes meanwhile goes into the next message
+IDLE_POLL_FACTOR = 5  # while nothing changes, the status is checked only on every fifth poll
+HELPER_TIMEOUT_S = 40.0  # a last resort; the helper has shorter timeouts of its own
+RETRY_DELAYS_S = (5.0, 15.0, 60.0, 300.0)  # after consecutive failed deliveries
+# Rate limit for delivery attempts. Messages that accumulate in the meantime are merged into the next one.
+MAX_DELIVERIES_PER_PERIOD, RATE_LIMIT_PERIOD_S = 10, 600.0
 MAX_QUEUED_MESSAGES, MAX_MESSAGE_AGE_S = 50, 3 * 86400.0
 RESTART_DELAY_S = 60.0
 
 
 class AlertState(Struct):
-    """What the next daemon has to know. `ordered`: by node that was switched off by order, which life of it."""
+    """The alerting state that is saved for the next daemon.
+
+    Attributes:
+        incidents: The current and recently resolved incidents, by subject.
+        queue: The messages that have not reached every target yet.
+        dropped: The number of messages discarded from the queue since the last successful delivery.
+        manually_fenced: The incarnation of each node that an operator has fenced. Its loss is not an incident.
+    """
 
     incidents: dict[str, Incident] = field(default_factory=dict)
     queue: list[AlertMessage] = field(default_factory=list)
@@ -55,14 +59,28 @@ class AlertState(Struct):
 
 
 class AlertDispatcher:
-    """One per daemon. `path`: in the runtime folder, which is in memory and never waits for a disk. `generation`: grows
-    with each change of what the engine knows. `standby`: whether somebody took that node out of service.
-    """
+    """The daemon's alerting service. Each daemon has one instance."""
 
     def __init__(
-        self, targets: tuple[AlertTarget, ...], path: Path, *, get_status: Callable[[], ClusterStatus],
-        get_generation: Callable[[], int], is_standby: Callable[[str], bool], log_event: Callable[[LogEvent], None],
-    ) -> None:  # fmt: skip
+        self,
+        targets: tuple[AlertTarget, ...],
+        path: Path,
+        *,
+        get_status: Callable[[], ClusterStatus],
+        get_generation: Callable[[], int],
+        is_standby: Callable[[str], bool],
+        log_event: Callable[[LogEvent], None],
+    ) -> None:
+        """Create a dispatcher, which does nothing until `run` is called.
+
+        Args:
+            targets: Where to send notifications.
+            path: The state file. It must be in the runtime directory, which is in memory, so that writes never block.
+            get_status: Builds the current status.
+            get_generation: Returns `Engine.generation`, which increases when the engine's state changes.
+            is_standby: Returns True if an operator has put the named node in standby.
+            log_event: Adds an event to the cluster's event log.
+        """
         self._targets, self._path = targets, path
         self._get_status, self._get_generation, self._is_standby, self._log_event = (
             get_status,
@@ -71,23 +89,24 @@ class AlertDispatcher:
             log_event,
         )
         self._events: deque[ClusterEvent] = deque(maxlen=1000)
-        self._errors: dict[str, str] = {}  # by place of an address: why it was not reached the last time
+        self._errors: dict[str, str] = {}  # the latest delivery error, by target location; "" is the helper itself
         self._delivery_needed = asyncio.Event()
         self._state = AlertState()
         self._saved_state = b""
 
     def record_event(self, event: ClusterEvent) -> None:
-        """Of this node, or of another one."""
+        """Queue an event from any node for the next poll, if it is relevant to alerting."""
         if event.code in RELEVANT_EVENT_CODES:
             self._events.append(event)
 
     async def run(self) -> None:
-        """Until it is cancelled."""
+        """Detect incidents and deliver notifications until canceled. Return at once if there are no targets."""
         if not self._targets:
             return
         with contextlib.suppress(OSError, msgspec.MsgspecError):
             self._state = msgspec.json.decode(self._path.read_bytes(), type=AlertState)
-            now = time.monotonic()  # a folder that outlives the machine's restart has times of another clock
+            # A state file that survived a reboot has times from the previous monotonic clock.
+            now = time.monotonic()
             self._state.incidents = {
                 subject: incident
                 for subject, incident in self._state.incidents.items()
@@ -102,7 +121,7 @@ class AlertDispatcher:
                 traceback.print_exc()
                 await asyncio.sleep(RESTART_DELAY_S)
 
-    # -- what is to be told --------------------------------------------------------------------------------------------
+    # -- Detection -----------------------------------------------------------------------------------------------------
 
     async def _poll_loop(self) -> None:
         polls, last_generation = 0, -1
@@ -127,9 +146,9 @@ class AlertDispatcher:
         planned = {node for node in incarnations if self._is_standby(node)} | state.manually_fenced.keys()
         incidents, to_notify = update_incidents(state.incidents, status, planned, takeovers, now)
         state.incidents = dict(incidents)
-        for item in to_notify:
-            self._drop_superseded(item.subject, resolved=item.resolved)
-            state.queue.append(compose_alert(item, status))
+        for incident in to_notify:
+            self._drop_superseded(incident.subject, resolved=incident.resolved)
+            state.queue.append(compose_alert(incident, status))
         recent = [item for item in state.queue if status.at - item.at < MAX_MESSAGE_AGE_S][-MAX_QUEUED_MESSAGES:]
         state.dropped += len(state.queue) - len(recent)
         state.queue = recent
@@ -143,7 +162,7 @@ class AlertDispatcher:
         return events
 
     def _apply_event(self, event: ClusterEvent, status: ClusterStatus, now: float) -> Alarm | None:
-        """An event that says what was told, or ordered. That of a takeover here is returned as an alarm."""
+        """Record a manual fence or a peer's notification. Return an alarm for a takeover by this node."""
         if event.code in MANUAL_FENCE_CODES:
             self._state.manually_fenced |= {
                 node.name: node.incarnation for node in status.nodes if node.name == event.about
@@ -162,7 +181,10 @@ class AlertDispatcher:
         return None
 
     def _drop_superseded(self, subject: str, *, resolved: bool) -> None:
-        """Nobody has to get the beginning any more that was told meanwhile, or is over."""
+        """Remove the queued messages about `subject` that a newer notification makes obsolete.
+
+        A queued resolution is superseded only by another resolution.
+        """
         self._state.queue = [
             message
             for message in self._state.queue
@@ -177,7 +199,7 @@ class AlertDispatcher:
             atomic_file.replace_unsynced(self._path, data)
             self._saved_state = data
 
-    # -- sending -------------------------------------------------------------------------------------------------------
+    # -- Delivery ------------------------------------------------------------------------------------------------------
 
     async def _delivery_loop(self) -> None:
         start_times: deque[float] = deque(maxlen=MAX_DELIVERIES_PER_PERIOD)
@@ -199,7 +221,7 @@ class AlertDispatcher:
             failures += 1
 
     async def _send_queued(self) -> bool:
-        """Whether each address has all messages."""
+        """Make one delivery attempt, and return True if every target received all its messages."""
         request = DeliveryRequest(self._targets, tuple(self._state.queue), self._state.dropped)
         try:
             reply = await call_helper(
@@ -213,19 +235,19 @@ class AlertDispatcher:
             )
         else:
             self._errors.pop("", None)
-        for item in results:
-            if item.error:
+        for result in results:
+            if result.error:
                 self._log_failure(
-                    item.place, "alert-failed", target=item.shown, why=with_ref(item.error, item.error_ref)
+                    result.place, "alert-failed", target=result.shown, why=with_ref(result.error, result.error_ref)
                 )
             else:
-                self._errors.pop(item.place, None)
-        delivered_to = [item.place for item in results if not item.error]
+                self._errors.pop(result.place, None)
+        delivered_to = [result.place for result in results if not result.error]
         complete = bool(results) and len(delivered_to) == len(results)
         self._state.queue = [
             remaining
-            for item in self._state.queue
-            if (remaining := self._record_delivery(item, request, delivered_to, complete)) is not None
+            for message in self._state.queue
+            if (remaining := self._record_delivery(message, request, delivered_to, complete)) is not None
         ]
         self._state.dropped -= request.dropped if delivered_to else 0
         self._save_state()
@@ -234,7 +256,10 @@ class AlertDispatcher:
     def _record_delivery(
         self, message: AlertMessage, request: DeliveryRequest, delivered_to: list[str], complete: bool
     ) -> AlertMessage | None:
-        """What is left to do of a message; None where all have it. The other nodes learn that somebody has it."""
+        """Return the message updated with an attempt's result, or None if all targets have it.
+
+        Its first successful delivery is logged as an event, which informs the other nodes.
+        """
         if message not in request.messages:
             return message
         if delivered_to and not message.delivered_to:
@@ -254,7 +279,7 @@ class AlertDispatcher:
         )
 
     def _log_failure(self, location: str, code: str, **args: str) -> None:
-        """Once, until it works again."""
+        """Log a delivery failure, once per target until that target works again."""
         if location not in self._errors:
             self._log_event(LogEvent(code, tuple(args.items()), "warning", "failure"))
         self._errors[location] = args["why"]

@@ -1,9 +1,11 @@
-"""What a person has to be told of: from what this node shows now to incidents that begin and end.
+"""Group alarms into incidents, and decide when this node must send a notification.
 
-Owns which alarms belong to one incident, which of them is its cause, which node tells it, and when it is over.
-Invariant: of one incident one node tells the beginning, and one its end; it is told anew only where it became worse, as
-when a service stops by it; planned work is no incident, and what somebody has acknowledged is told only where a service
-stops by it. Pure. Must not know how a message is sent, nor what it says.
+One node reports the start of an incident, and one reports its end. The reachable nodes take turns, NODE_STAGGER_S
+apart, so the next one steps in if the first does not report. An incident is reported again only if it escalates, for
+example when a service stops.
+
+Planned maintenance is not an incident. An acknowledged incident is reported only if a service is down. The functions
+are pure.
 """
 
 from __future__ import annotations
@@ -24,8 +26,8 @@ from hbcore.api.analysis.health import (
 from hbcore.api.analysis.split_brain_advice import find_acknowledgment
 from hbcore.api.schema import Alarm, ClusterStatus
 
-TAKEN_OVER = "taken-over"  # the event of that name, as an alarm
-# Contact with another node is lost; the code that says why comes first.
+TAKEN_OVER = "taken-over"  # the event with this code is treated as an alarm
+# Alarms about lost contact with another node, the most specific cause first.
 CONTACT_LOST_CODES = (
     "alarm-unheard",
     "alarm-no-majority",
@@ -34,46 +36,66 @@ CONTACT_LOST_CODES = (
     "alarm-not-met",
     "alarm-one-way",
 )
-# What is said of a group for that reason alone.
+# Group alarms that are only a consequence of lost contact.
 CONSEQUENCE_CODES = (
-    TAKEN_OVER, "why-vip-answers", "why-machine-answers", "why-control-lost", "why-one-way", "why-takeover-waits",
+    TAKEN_OVER,
+    "why-vip-answers",
+    "why-machine-answers",
+    "why-control-lost",
+    "why-one-way",
+    "why-takeover-waits",
     "why-takeover-later",
-)  # fmt: skip
+)
 # Alarms about a node that form a separate incident from the loss of that node, with the incident's topic.
 SEPARATE_INCIDENT_TOPICS = {"alarm-fence-failed": "power", "alarm-fence-on": "power", "alarm-disk": "disk"}
-PEER_ALIVE_CODES = ("why-vip-answers", "why-machine-answers")  # the other node is not heard, and lives
-SUPPRESSED_CODES = ("alarm-config", "alarm-both", "why-config-differs")  # somebody is at work on the files
+PEER_ALIVE_CODES = ("why-vip-answers", "why-machine-answers")  # the peer sends no heartbeats, but is alive
+SUPPRESSED_CODES = ("alarm-config", "alarm-both", "why-config-differs")  # expected during a configuration change
 UNAVAILABLE_CODES = (GROUP_DOWN, GROUP_OWNER_LOST, GROUP_PENDING)  # a wanted group is not running, whatever the cause
 # Reasons for a stopped group that normally end by themselves, after a time that depends on deadtime.
 STARTS_SOON_CODES = (
-    "why-votes-soon", "why-claiming-now", "why-rival-claim", "why-less-preferred-waits", "why-control-unsteady",
-    "why-probing", "why-grace-period", "why-waits-for-stop",
-)  # fmt: skip
+    "why-votes-soon",
+    "why-claiming-now",
+    "why-rival-claim",
+    "why-less-preferred-waits",
+    "why-control-unsteady",
+    "why-probing",
+    "why-grace-period",
+    "why-waits-for-stop",
+)
 
-# Seconds. An alarm has to last so long before it is told:
+# How long an alarm must persist before it is reported.
 DELAY_BY_CODE_S = {TAKEN_OVER: 1.0, "alarm-lost": 1.0, "alarm-lost-of-many": 1.0, "alarm-not-met": 60.0}
 # These delays are longer than an ordinary move, a failover with fencing, and a slow service's start, respectively.
 UNAVAILABLE_DELAY_S = {GROUP_DOWN: 20.0, GROUP_OWNER_LOST: 60.0, GROUP_PENDING: 300.0}
 DELAY_BY_SEVERITY_S = {"critical": 5.0, "warning": 60.0}
-NODE_STAGGER_S = 20.0  # so long the next node waits for the one before it to tell
-RESOLVE_DELAY_S = (
-    5.0  # an incident is over when nothing of it was seen for so long; four times as long each time it came back
-)
+NODE_STAGGER_S = 20.0  # how long each node waits for the previous one to report
+RESOLVE_DELAY_S = 5.0  # how long the alarms must stay clear to end an incident; quadrupled by each recurrence
 MAX_RESOLVE_DELAY_S = 600.0
-RESOLVED_RETENTION_S = 1800.0  # after its end
+RESOLVED_RETENTION_S = 1800.0  # a recurrence is recognized for this long after an incident has cleared
 
 
 class Incident(Struct, frozen=True):
-    """`about`: what names it on every node. `since`, `until`: unix seconds. `seen`, `calm`: monotonic seconds, when
-    this node first saw it (0: it never did), and since when it does not (0: it does). `told`: the node that told its
-    beginning, the first one by name where several did. `returns`: how often it came back since it was first over.
-    `grade`: how bad it is, `risen`: monotonic seconds, since when; `told_grade`: how bad it was when it was told.
+    """A set of related alarms that is reported as one problem.
+
+    Attributes:
+        subject: The key that identifies the incident on every node, usually the name of a node or group.
+        since: Unix time in seconds at which it began.
+        first_seen_at: Monotonic time in seconds at which this node first saw it; 0 if only a peer has reported it.
+        alarms: Its alarms, the cause first.
+        cleared_at: Monotonic time in seconds at which its alarms cleared; 0 while it is active.
+        until: The same moment as Unix time; 0 while it is active.
+        notified_by: The node that reported its start, or "". If several did, the first by name.
+        resolved: Its end has been reported.
+        recurrences: How often it has returned after being resolved.
+        level: WARNING, CRITICAL or DOWN.
+        escalated_at: Monotonic time in seconds at which it began or `level` last rose.
+        notified_level: The level at which it was last reported; -1 if it has not been.
     """
 
     subject: str
     since: float
     first_seen_at: float
-    alarms: tuple[Alarm, ...]  # the cause first
+    alarms: tuple[Alarm, ...]
     cleared_at: float = 0.0
     until: float = 0.0
     notified_by: str = ""
@@ -84,17 +106,26 @@ class Incident(Struct, frozen=True):
     notified_level: int = -1
 
 
-IncidentTable = Mapping[str, Incident]  # by `about`
-WARNING, CRITICAL, DOWN = range(3)  # grades; DOWN: the group runs nowhere
+IncidentTable = Mapping[str, Incident]  # by subject
+WARNING, CRITICAL, DOWN = range(3)  # incident levels; DOWN means that the group runs nowhere
 
 
 def update_incidents(
     incidents: IncidentTable, status: ClusterStatus, planned: Collection[str], takeovers: Collection[Alarm], now: float
 ) -> tuple[IncidentTable, list[Incident]]:
-    """The incidents as they are now, and those whose beginning or end this node has to tell. `planned`: nodes that
-    somebody took out of service; `taken`: takeovers since the last call; `now`: monotonic seconds.
+    """Update the incidents from the current status, and select those that this node must report now.
+
+    Args:
+        incidents: The table from the previous call.
+        status: This node's current status.
+        planned: The nodes that an operator has taken out of service.
+        takeovers: An alarm for each takeover by this node since the previous call.
+        now: The monotonic time in seconds.
+
+    Returns:
+        The new table, and the incidents whose start, escalation or end must be reported.
     """
-    if any(node.heard == "never" for node in status.nodes):  # this node has just started, and knows too little
+    if any(node.heard == "never" for node in status.nodes):  # this node has just started, so its view is incomplete
         return incidents, []
     active = {subject: alarms for subject, alarms in _group_by_subject(status, planned, takeovers).items() if alarms}
     updated: dict[str, Incident] = {}
@@ -122,17 +153,25 @@ def update_incidents(
 def record_peer_notification(
     incidents: IncidentTable, subject: str, alarm: Alarm, node: str, now: float, *, resolved: bool
 ) -> IncidentTable:
-    """Another node told the beginning or the end of an incident."""
+    """Return the table updated with another node's notification, so that this node does not repeat it.
+
+    Args:
+        incidents: The current table.
+        subject: The subject of the incident.
+        alarm: Used as the cause if this node does not know the incident.
+        node: The node that sent the notification.
+        now: The monotonic time in seconds.
+        resolved: The notification reported the end of the incident, not its start.
+    """
     incident = incidents.get(subject)
     if incident is None or (incident.resolved and not resolved):
         if resolved:
             return incidents
         incident = Incident(subject, alarm.since, 0.0, (alarm,), cleared_at=now, until=alarm.since)
-    if resolved and not incident.notified_by:  # another one that began since
+    if resolved and not incident.notified_by:  # this is a newer incident with the same subject
         return incidents
-    notified_by = min(
-        node, incident.notified_by or node
-    )  # two that told it, while they could not agree, know which one tells the end
+    # If two nodes reported the start while they were out of contact, they must agree on which one reports the end.
+    notified_by = min(node, incident.notified_by or node)
     return {
         **incidents,
         subject: replace(incident, notified_by=notified_by, resolved=resolved, notified_level=incident.level),
@@ -150,7 +189,7 @@ def _compute_level(subject: str, alarms: Collection[Alarm], status: ClusterStatu
 def _update_incident(
     incident: Incident | None, subject: str, alarms: tuple[Alarm, ...], level: int, at: float, now: float
 ) -> Incident | None:
-    """The same incident, or a new one, or None where there is nothing to remember."""
+    """Return the updated incident, a new one, or None if there is nothing left to track."""
     if alarms:
         if incident is None or incident.resolved:
             since, recurrences = (
@@ -175,7 +214,7 @@ def _update_incident(
 
 
 def _merge_alarms(incident: Incident, alarms: tuple[Alarm, ...]) -> tuple[Alarm, ...]:
-    """What was told keeps its cause, and what followed is added."""
+    """Return an incident's updated alarms. A reported incident keeps its cause, and new alarms are appended."""
     retained = (
         incident.alarms
         if incident.notified_by
@@ -186,7 +225,7 @@ def _merge_alarms(incident: Incident, alarms: tuple[Alarm, ...]) -> tuple[Alarm,
 
 
 def _has_takeover(incident: Incident) -> bool:
-    """It did something, however short it was; and this node did it."""
+    """True if this node took a group over in the incident, which is then reported however brief it was."""
     return any(alarm.code == TAKEN_OVER for alarm in incident.alarms)
 
 
@@ -195,7 +234,7 @@ def _list_reachable_nodes(status: ClusterStatus) -> list[str]:
 
 
 def _should_notify_resolution(incident: Incident, status: ClusterStatus, now: float) -> bool:
-    """This node has to tell its end: it told the beginning, or who did is dead."""
+    """True if this node must report the end now: it reported the start, or the node that did is gone."""
     reachable = _list_reachable_nodes(status)
     if incident.resolved or not incident.notified_by or not incident.cleared_at:
         return False
@@ -209,12 +248,12 @@ def _should_notify_resolution(incident: Incident, status: ClusterStatus, now: fl
 
 
 def _should_notify(incident: Incident, status: ClusterStatus, now: float) -> bool:
-    """This node has to tell it: it is the first one that is heard, or those before it have not done so in time."""
+    """True if this node must report the incident now: the delay has passed, and it is this node's turn."""
     if incident.resolved or incident.level <= incident.notified_level or (incident.notified_by and incident.cleared_at):
         return False
     causes = [alarm for alarm in incident.alarms if alarm.code != GROUP_PENDING]
     if incident.level < DOWN and causes and all(find_acknowledgment(alarm, [status]) for alarm in causes):
-        return False  # somebody is at work on it
+        return False  # an operator is already handling it
     if _has_takeover(incident) and not incident.notified_by:
         return now - incident.escalated_at >= DELAY_BY_CODE_S[TAKEN_OVER]
     delay_s = min(
@@ -228,7 +267,7 @@ def _should_notify(incident: Incident, status: ClusterStatus, now: float) -> boo
         not incident.notified_by
         and now - incident.first_seen_at >= UNAVAILABLE_DELAY_S[GROUP_PENDING] + NODE_STAGGER_S * position
     ):
-        return True  # a group that keeps restarting resets `risen` each time
+        return True  # a group that keeps restarting resets `escalated_at` each time
     return now - incident.escalated_at >= delay_s + NODE_STAGGER_S * position
 
 
@@ -244,7 +283,7 @@ def _group_by_subject(
 def _assign_subjects(
     status: ClusterStatus, planned: Collection[str], takeovers: Collection[Alarm]
 ) -> Iterator[tuple[str, Alarm]]:
-    """Each alarm that counts, with the incident to which it belongs."""
+    """Yield each reportable alarm with the subject of its incident, as (subject, alarm)."""
     lost = [node.name for node in status.nodes if node.heard == "lost"]
     contact_lost = any(alarm.code in CONTACT_LOST_CODES for alarm in status.alarms)
     loss_planned = bool(lost) and set(lost) <= set(planned)
@@ -288,8 +327,9 @@ def _build_unavailable_alarms(status: ClusterStatus) -> Iterator[Alarm]:
 
 
 def _choose_contact_subject(status: ClusterStatus, alarm: Alarm, lost: list[str]) -> str:
-    """Two nodes that lost each other have one incident, whichever of them it is that tells it. Of more nodes the
-    minority is the one that is lost.
+    """Return the subject of a lost-contact incident, which must be the same on every node.
+
+    In a cluster of two, it is the pair of names. In a larger cluster, it is the node on the minority side.
     """
     names = [node.name for node in status.nodes]
     if len(names) == 2:
@@ -300,6 +340,6 @@ def _choose_contact_subject(status: ClusterStatus, alarm: Alarm, lost: list[str]
 
 
 def _alarm_sort_key(alarm: Alarm) -> tuple[bool, bool, int]:
-    """The cause first."""
+    """Return a key that sorts the most likely cause first."""
     position = CONTACT_LOST_CODES.index(alarm.code) if alarm.code in CONTACT_LOST_CODES else len(CONTACT_LOST_CODES)
     return alarm.code in UNAVAILABLE_CODES, alarm.severity != "critical", position + (alarm.code in CONSEQUENCE_CODES)
