@@ -1,8 +1,8 @@
-"""What may come next on a line of hbctl, for bash, zsh and fish: `files/hbctl.bash` and its like ask it.
+"""Complete a partial hbctl command line for bash, zsh and fish.
 
-Owns reading a line that is not finished yet. Invariant: commands and options are the grammar's own, names are those of
-the running cluster; nobody waits longer than WAIT_S for them, and none of them means anything to a shell.
-Must not know what the commands do.
+The shell scripts, such as `files/hbctl.bash`, run hbctl with the line in `HBCTL_COMPLETE`. Commands and options come
+from the argument parser. Node, group and resource names come from the local daemon, with a timeout of `TIMEOUT_S`.
+Candidates that contain shell metacharacters are never offered.
 """
 
 from __future__ import annotations
@@ -20,15 +20,16 @@ from typing import Any
 
 from hbcore.cli.parser import SCOPES, build_parser
 
-LINE_ENV_VAR = "HBCTL_COMPLETE"  # the line as it was typed, up to the cursor
+LINE_ENV_VAR = "HBCTL_COMPLETE"  # holds the command line up to the cursor
 TIMEOUT_S = 0.3
-EXIT_CANDIDATES, EXIT_COMPLETE_PATH = 0, 1  # exit codes; where the name of a file is due, the shell knows best
+EXIT_CANDIDATES, EXIT_COMPLETE_PATH = 0, 1  # the latter makes the shell complete a file name itself
 SHELL_SAFE = re.compile(r"[\w.:/@%+,-]+")
-NEW_NAME_DESTS = {"resources", "add", "new"}  # words for what is not there yet
+NEW_NAME_DESTS = {"resources", "add", "new"}  # arguments that name something that does not exist yet
 SubparsersAction = argparse._SubParsersAction
 
 
 def main() -> int:
+    """Print one candidate per line, followed by a tab and its description, and return the exit code."""
     *preceding, word = split_line(os.environ[LINE_ENV_VAR])
     option, equals, value = word.partition("=")
     if equals and option.startswith("--"):
@@ -44,10 +45,10 @@ def main() -> int:
 
 
 def split_line(line: str) -> list[str]:
-    """As a shell does; the last word is being typed, and may be empty."""
+    """Split a line into words as a shell does. The last word is the one being typed, and may be empty."""
     try:
         words = shlex.split(line)
-    except ValueError:  # a quotation that is still open
+    except ValueError:  # unclosed quote
         words = line.split()
     return words if line[-1:].strip() else [*words, ""]
 
@@ -55,7 +56,10 @@ def split_line(line: str) -> list[str]:
 def find_expected_argument(
     parser: argparse.ArgumentParser, words: Sequence[str]
 ) -> tuple[argparse.ArgumentParser, argparse.Action | None]:
-    """The command whose words come now, and what is due; None: only options."""
+    """Return the parser of the subcommand that `words` select, and the argument that it expects next.
+
+    The argument is None if only options can follow.
+    """
     positionals = [action for action in parser._actions if not action.option_strings]
     option, pending_values = None, 0
     for index, word in enumerate(words):
@@ -75,7 +79,7 @@ def find_expected_argument(
 def iter_candidates(
     parser: argparse.ArgumentParser, expected: argparse.Action | None, want_options: bool, preceding: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
-    """Words, and what each is."""
+    """Yield (candidate, description) for the expected argument, or for the options that are not yet used."""
     if want_options or expected is None:
         for action in parser._actions:
             if action.option_strings and not {*action.option_strings} & {*preceding}:
@@ -89,8 +93,9 @@ def iter_candidates(
 
 
 def iter_cluster_names(metavar: str, preceding: Sequence[str]) -> Iterator[tuple[str, str]]:
+    """Yield (name, description) for the nodes, scopes, groups or resources that fit `metavar`."""
     if not {"--host", "--socket"}.isdisjoint(preceding):
-        return  # another cluster's
+        return  # the command may target another cluster
     if metavar in ("NODE", "[NODE] [SCOPE]"):
         yield from ((node["name"], node["state"]) for node in query_status().get("nodes", ()))
     if metavar == "[NODE] [SCOPE]":
@@ -104,7 +109,10 @@ def iter_cluster_names(metavar: str, preceding: Sequence[str]) -> Iterator[tuple
 
 
 def query_status() -> dict[str, Any]:
-    """As hbcored has it now; nothing where it does not answer. Without the client, whose import takes longer."""
+    """Return the local daemon's status as decoded JSON, or {} if it does not answer in time.
+
+    This uses the socket directly because the API client is slow to import.
+    """
     path = os.path.join(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"), "hbcore.sock")
     deadline = time.monotonic() + TIMEOUT_S
     with contextlib.suppress(OSError, ValueError), socket.socket(socket.AF_UNIX) as sock:

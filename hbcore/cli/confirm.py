@@ -1,8 +1,7 @@
-"""A change of the configuration's files at the command line: shown, agreed to, made.
+"""Preview a configuration change, ask for confirmation and apply it.
 
-Owns what is said, and the question. Invariant: on a terminal nothing is written before a yes (or --yes); off a terminal
-the words of the line are the consent. Must not know what the change is, nor how it is made
-(hbcore.admin.change.changeset).
+On a terminal, nothing is written until the user confirms, unless --yes or --json is given. Without a terminal, the
+command itself counts as confirmation. `hbcore.admin.change.changeset` validates and applies the change.
 """
 
 from __future__ import annotations
@@ -25,7 +24,14 @@ def review_and_apply(
 ) -> int:
     """Show a configuration change, ask for confirmation, apply it and return the exit code.
 
-    Raises ControlError if a file has changed meanwhile, a node refuses the change, or it does not take effect.
+    Args:
+        args: The parsed command line, with the common options of editing commands.
+        versions: The version history of the configuration directory.
+        before: The file contents on which the change is based.
+        after: The new file contents.
+
+    Raises:
+        ControlError: A file has changed in the meantime, a node refuses the change, or it does not take effect.
     """
     config_dir = Path(args.config).absolute()
     draft = changeset.prepare(config_dir, versions, before, after, local_only=args.only_here)
@@ -51,16 +57,17 @@ def review_and_apply(
             print_lines(
                 [format_message("review-loaded", nodes=", ".join((*draft.rollout.peers, draft.rollout.local_node)))]
             )
+            # The preview listed the nodes that were already down; these went down after validating the change.
             print_lines(
                 [format_message("review-down", node=node) for node in draft.down_nodes if node in draft.validations]
-            )  # since then
+            )
     elif not args.dry_run:
         sys.stderr.write(format_message("act-nothing-done") + "\n")
     return 0 if (args.dry_run or version or not draft.changed_files) and not draft.has_errors else 1
 
 
 def print_preview(draft: Changeset, config_dir: Path) -> None:
-    """What would change, and what follows from it."""
+    """Print a change's diff, the validation problems, and its consequences for nodes and groups."""
     for name, lines in draft.diff_files().items():
         print_lines([f"{config_dir / name}", *lines])
     print_lines(_format_problems(draft.validations))
@@ -71,7 +78,7 @@ def print_preview(draft: Changeset, config_dir: Path) -> None:
 
 
 def _format_problems(results: Mapping[str, ValidateConfigResult]) -> list[str]:
-    """The problems; what all nodes report stands there once, without the name of a node."""
+    """Return a line for each distinct problem, prefixed with node names unless all nodes report it."""
     nodes_by_line: dict[str, list[str]] = {}
     for node, result in results.items():
         for problem in result.found:
@@ -84,11 +91,15 @@ def _format_problems(results: Mapping[str, ValidateConfigResult]) -> list[str]:
 
 
 def confirm_write(args: argparse.Namespace) -> bool:
+    """Ask whether to write to the configuration directory, and return the answer."""
     return prompt_yes_no(args, format_message("review-ask", path=Path(args.config).absolute()))
 
 
 def prompt_yes_no(args: argparse.Namespace, question: str) -> bool:
-    """A yes on a terminal; elsewhere, and with --yes, the words of the line."""
+    """Ask a yes/no question and return True for yes.
+
+    With --yes or --json, or without a terminal, return True without asking.
+    """
     if args.yes or args.json or not (sys.stdin.isatty() and sys.stderr.isatty()):
         return True
     sys.stderr.write(question + " ")

@@ -1,7 +1,9 @@
-"""hbcored: examines the configuration, then is pulse until it is told to leave.
+"""The hbcored command: validate the configuration, then run pulse until shutdown.
 
-Owns the command line, and what is read before anything is opened. Invariant: no link is opened before the configuration
-was found right; SIGTERM releases and hands over, exit 0; SIGHUP reads authkeys again. Must not know beats.
+There are three ways to start: a cold start, a hot restart as the successor of a running hbcored, and a resume, in which
+the daemon replaces a pulse that has died. No link is opened before the configuration has been validated.
+
+SIGTERM stops and hands over this node's groups, and exits with status 0. SIGHUP reloads authkeys.
 """
 
 from __future__ import annotations
@@ -37,23 +39,22 @@ from hbcore.pulse.loop import HOT_RESTART_SIGNALS, PulseLoop, PulseSettings, bui
 from hbcore.pulse.supervisor import DaemonSupervisor
 
 MAX_SOCKET_PATH_BYTES = 107
-CLUSTER_MANAGER_NAMES = ("heartbeat", "hbcored")  # names of processes, as ps shows them
+CLUSTER_MANAGER_NAMES = ("heartbeat", "hbcored")  # process names, as shown by ps
 MANAGER_EXIT_TIMEOUT_S = 3.0
-RESUME_ENV_VAR = (
-    "HBCORE_RESUME"  # a descriptor: hbcore.ipc.protocol.leave_behind, by a daemon that turns into the next pulse
-)
+# Set by a daemon that replaces its dead pulse. Holds the descriptor from `hbcore.ipc.protocol.write_hello_memfd`.
+RESUME_ENV_VAR = "HBCORE_RESUME"
 
 
 class AlreadyRunningError(Exception):
-    """Another process is hbcored here: its number."""
+    """Another hbcored holds the instance lock. The argument is its PID."""
 
 
 def main(argv: list[str] | None = None) -> NoReturn:
+    """Run hbcored and exit the process."""
     set_process_name("hbcored")
     options = build_parser().parse_args(argv)
-    signal.pthread_sigmask(
-        signal.SIG_BLOCK, HOT_RESTART_SIGNALS
-    )  # Pulse.run takes them; until then they would end this process
+    # These signals would terminate the process until `PulseLoop.run` has installed its handlers.
+    signal.pthread_sigmask(signal.SIG_BLOCK, HOT_RESTART_SIGNALS)
     async_writer.install_async_stderr(lambda count: format_message("lines-lost", count=count))
     async_writer.exit_now(_run(options))
 
@@ -82,12 +83,14 @@ def _run(options: argparse.Namespace) -> int:
 
 
 def _chdir_to_root(options: argparse.Namespace) -> None:
-    """To /, as daemon(7) has it: whatever looks in the current folder, or has a "." in its path, finds root's files
-    there. Relative places were meant from where we were.
+    """Change to the root directory, as daemon(7) recommends, after making relative paths absolute.
+
+    Anything that searches the current directory, or has "." in its search path, then finds only files that root
+    controls.
     """
     for name in ("config", "state", "runtime"):
         setattr(options, name, getattr(options, name).absolute())
-    if python_path := os.environ.get("PYTHONPATH"):  # our children need it, too
+    if python_path := os.environ.get("PYTHONPATH"):  # child processes inherit it
         os.environ["PYTHONPATH"] = os.pathsep.join(
             os.path.abspath(part) for part in python_path.split(os.pathsep) if part
         )
@@ -95,9 +98,12 @@ def _chdir_to_root(options: argparse.Namespace) -> None:
 
 
 def _load_settings(options: argparse.Namespace) -> PulseSettings | None:
-    """From the files, without a life yet; None (and sentences on stderr) where they are wrong."""
+    """Load and validate the configuration. The incarnation in the result is still 0.
+
+    Problems are printed to stderr. Return None if the configuration is invalid.
+    """
     node = (options.node or os.uname().nodename).lower()
-    with contextlib.suppress(atomic_file.StateFileError, OSError):  # else the files count as they are
+    with contextlib.suppress(atomic_file.StateFileError, OSError):  # on failure, use the files as they are
         VersionStore(options.config).complete_pending()
     checked = run_preflight(options.config, node)
     for line in format_problems(checked.problems, f"{options.config}/"):
@@ -105,21 +111,28 @@ def _load_settings(options: argparse.Namespace) -> PulseSettings | None:
     if checked.config is None or checked.keys is None:
         message = format_message("hbcored-refuses", path=str(options.config))
         print(message, file=sys.stderr)
-        if checked.draft is not None and checked.draft.logfile:  # where heartbeat's users look
+        if checked.draft is not None and checked.draft.logfile:  # heartbeat users expect errors in this log
             stamp = time.strftime("%Y-%m-%d %H:%M:%S")
             with contextlib.suppress(OSError), open(checked.draft.logfile, "a") as log:
                 log.write(f"{stamp} {node} hbcored[{os.getpid()}]: error: hbcored-refuses: {message}\n")
         return None
     return PulseSettings(
-        node, checked.config, checked.keys, options.config, options.state, options.runtime, 0, 0, node_is_explicit=bool(options.node),
-    )  # fmt: skip
+        node,
+        checked.config,
+        checked.keys,
+        options.config,
+        options.state,
+        options.runtime,
+        0,
+        0,
+        node_is_explicit=bool(options.node),
+    )
 
 
 def _run_successor(options: argparse.Namespace) -> int:
-    """In the place of a pulse that runs, and waits for us only."""
-    fd = int(
-        os.environ.pop(SUCCESSOR_FD_ENV)
-    )  # else our daemon would call itself a successor when it has to become pulse
+    """Take over from the running pulse in a hot restart, run until shutdown and return the exit code."""
+    # If the daemon inherited the variable, it would act as a successor when it has to replace a dead pulse.
+    fd = int(os.environ.pop(SUCCESSOR_FD_ENV))
     os.set_inheritable(fd, False)
     settings = _load_settings(options)
     if settings is None:
@@ -138,7 +151,15 @@ def _run_successor(options: argparse.Namespace) -> int:
 
 
 def _prepare_cold_start(options: argparse.Namespace) -> PulseSettings | None:
-    """From the files; None (and sentences on stderr) where they are wrong."""
+    """Load the configuration, acquire the instance lock and start a new incarnation.
+
+    Returns:
+        The settings, or None after printing the reason if the configuration is invalid or the socket path too long.
+
+    Raises:
+        AlreadyRunningError: Another hbcored holds the lock.
+        LinkError: Another cluster manager is using a heartbeat port.
+    """
     settings = _load_settings(options)
     if settings is None:
         return None
@@ -156,8 +177,10 @@ def _prepare_cold_start(options: argparse.Namespace) -> PulseSettings | None:
 
 
 def _check_no_other_manager(config: ClusterConfig) -> None:
-    """A port that any program has is waited for while all else runs (links.udp). Another cluster manager is no such
-    program: it may serve what we would. One that is about to end gets RIVAL_S. Raises LinkError.
+    """Raise LinkError if another cluster manager is using a heartbeat port.
+
+    It may be running the same resources. It gets `MANAGER_EXIT_TIMEOUT_S` to exit, in case it is shutting down. A port
+    that any other program holds does not prevent startup: `hbcore.links.udp` retries it in the background.
     """
     deadline = time.monotonic() + MANAGER_EXIT_TIMEOUT_S
     while True:
@@ -174,13 +197,21 @@ def _check_no_other_manager(config: ClusterConfig) -> None:
 
 
 def _report_running_instance(pid: int, runtime: Path) -> int:
-    """A service manager that lost sight of us (pulse died, and its daemon took its place) is shown whom to watch."""
+    """Report that hbcored is already running, and return 0 if systemd was notified of its PID, otherwise 1.
+
+    When pulse dies and the daemon replaces it, systemd loses track of the main process and starts hbcored again. The
+    notification makes it supervise the existing process.
+    """
     print(format_message("hbcored-runs", pid=pid, path=runtime), file=sys.stderr, flush=True)
     return 0 if pid > 0 and SystemdNotifier().notify_main_pid(pid) else 1
 
 
 def _advance_incarnation(state_dir: Path) -> int:
-    """The incarnation of this life. What is damaged is told here at once, and by the daemons as long as they live."""
+    """Advance the persistent incarnation number and return it.
+
+    Damaged state files are reported on stderr at once, and exported so that this incarnation's daemons keep reporting
+    them.
+    """
     now = int(time.time())
     _, bad_state = node_state.load(state_dir, now)
     incarnation, bad_incarnation = node_state.advance_incarnation(state_dir, now)
@@ -188,23 +219,29 @@ def _advance_incarnation(state_dir: Path) -> int:
     for file in damaged:
         print(format_message(file.code, **dict(file.args)), file=sys.stderr, flush=True)
     if damaged:
-        async_writer.flush_all()  # whatever comes next, it is said
+        async_writer.flush_all()  # the warning must appear even if startup fails later
     node_state.export_quarantined(damaged)
     return incarnation
 
 
 def _prepare_resume(options: argparse.Namespace) -> PulseSettings:
-    """From what the former pulse ran with: what lies on disk now is taken at a real start only."""
+    """Return the settings of the pulse that died. Configuration changes on disk are not picked up."""
     hello = read_hello_memfd(int(os.environ.pop(RESUME_ENV_VAR)))
     instance_lock.update_pid(options.runtime)
     return PulseSettings(
-        hello.node, hello.config, hello.keys, options.config, options.state, options.runtime,
-        hello.incarnation, hello.generation + 1,
-    )  # fmt: skip
+        hello.node,
+        hello.config,
+        hello.keys,
+        options.config,
+        options.state,
+        options.runtime,
+        hello.incarnation,
+        hello.generation + 1,
+    )
 
 
 def build_parser() -> argparse.ArgumentParser:
-    """The command line; also for the manual."""
+    """Build the argument parser of hbcored, which is also the source of its manual page."""
     parser = argparse.ArgumentParser(prog="hbcored", description=format_message("hbcored-about"))
     directories = (
         ("config", "HBCORE_CONFIG", "/etc/ha.d"),
@@ -225,7 +262,10 @@ def build_parser() -> argparse.ArgumentParser:
 
 def _make_key_loader(settings: PulseSettings) -> Callable[[], tuple[Keyring | None, list[PulseLogEvent]]]:
     def reload_keys() -> tuple[Keyring | None, list[PulseLogEvent]]:
-        """SIGHUP: new keys where authkeys is right; other files are compared, not taken."""
+        """Reload authkeys on SIGHUP, and return the keys (None if invalid) and the events to log.
+
+        Changes to the other files are reported but not applied.
+        """
         loaded = load_config(settings.config_dir, settings.node)
         errors = [p for p in loaded.problems if p.location.file == "authkeys" and p.severity is Severity.ERROR]
         events = []

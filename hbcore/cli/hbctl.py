@@ -1,8 +1,8 @@
-"""hbctl: the cluster from a command line and from scripts.
+"""The hbctl command: parse the command line, dispatch to a handler and map errors to exit codes.
 
-Owns the way from a line to an exit code. Invariant: 0 done, 1 refused or failed, 2 usage, 3 no daemon, 4 not permitted;
-an error is one sentence on standard error (with --json an object on standard output), never a traceback.
-Must not know the daemon; slow imports happen only where a command needs them.
+The exit code is 0 on success, 1 if the command was refused or failed, 2 for a usage error, 3 if no daemon answers, and
+4 if permission is denied. An error is reported as one message on stderr (with --json, as an object on stdout), never as
+a traceback. Slow imports are deferred until a command needs them.
 """
 
 from __future__ import annotations
@@ -26,11 +26,28 @@ if TYPE_CHECKING:
 
 EXIT_OK, EXIT_FAILURE, EXIT_USAGE, EXIT_NO_DAEMON, EXIT_NOT_PERMITTED = range(5)
 LOCAL_ONLY_COMMANDS = (
-    "restart", "stop", "check", "init", "explain", "doctor", "facts", "drill", "receive", "install-compat",
-    "install-service", "firewall", "config", "key", "node", "alert", "replay", "install-monitoring",
-)  # fmt: skip
-UNTRANSLATED_COMMANDS = ("stdio", "receive", "facts")  # the other end is one of ours, and knows English sentences
-_EXIT_INTERRUPTED = 130  # as shells say of SIGINT
+    "restart",
+    "stop",
+    "check",
+    "init",
+    "explain",
+    "doctor",
+    "facts",
+    "drill",
+    "receive",
+    "install-compat",
+    "install-service",
+    "firewall",
+    "config",
+    "key",
+    "node",
+    "alert",
+    "replay",
+    "install-monitoring",
+)
+# their output is read by another hbtui process, which expects English
+UNTRANSLATED_COMMANDS = ("stdio", "receive", "facts")
+_EXIT_INTERRUPTED = 130  # 128 + SIGINT, as in shells
 
 EXIT_CODES = {
     "bad-target": EXIT_USAGE,
@@ -61,7 +78,12 @@ EXIT_CODES = {
 
 
 def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
-    """`tool`: the name it was called by, for messages and the event's actor."""
+    """Run hbctl and return its exit code.
+
+    Args:
+        argv: The arguments without the program name; None uses `sys.argv`.
+        tool: The name under which the command was invoked, for messages and for the actor recorded in events.
+    """
     reopen_closed_streams()
     if "HBCTL_COMPLETE" in os.environ:
         from hbcore.cli import completion
@@ -80,13 +102,13 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
     args.line = shlex.join([tool, *arguments])
     args.words = arguments[arguments.index("group") + 1 :] if args.command == "group" else []
     if isinstance(sys.stdout, io.TextIOWrapper):
-        sys.stdout.reconfigure(errors="replace")  # bars and foreign names in a locale that has no such letters
+        sys.stdout.reconfigure(errors="replace")  # the locale may be unable to encode bar charts and non-ASCII names
     try:
         return _dispatch(args)
     except KeyboardInterrupt:
         return _EXIT_INTERRUPTED
     except BrokenPipeError:
-        _discard_stdout()  # `hbctl watch | head`: nobody reads on
+        _discard_stdout()  # the reader has exited, as in `hbctl watch | head`
         return EXIT_OK
     except OSError as error:
         if error.errno not in (errno.ENOSPC, errno.EIO, errno.EDQUOT, errno.EBADF):
@@ -97,6 +119,7 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
 
 
 def _discard_stdout() -> None:
+    """Redirect stdout to /dev/null, so that flushing it at exit does not fail again."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
 
 
@@ -214,7 +237,7 @@ def _dispatch(args: argparse.Namespace) -> int:
 
 
 def _edits_via_api(args: argparse.Namespace) -> bool:
-    """Groups are in the cluster's own configuration, or another machine's, and not in files here."""
+    """True if a group edit must go through the API, because it targets Pacemaker, --host or --socket."""
     from hbcore.api.client.pacemaker_launcher import is_pacemaker_host
 
     return bool(args.host or args.socket) or (args.config == parser.get_default_config_dir() and is_pacemaker_host())
@@ -238,12 +261,13 @@ def _run_stdio(args: argparse.Namespace) -> int:
     path = parse_target(args.socket).socket
     if path is None or args.host:
         raise ControlError("bad-target", target=args.socket or args.host)
-    args.json = False  # the bridge itself put the error on standard output
+    args.json = False  # the relay writes its own error to stdout
     stdio.run(path, args.role)
     return EXIT_OK
 
 
 def _run_api_command(args: argparse.Namespace) -> int:
+    """Run a command whose handler is a coroutine that connects to the API."""
     import asyncio
 
     from hbcore.api.client.target import ConnectionTarget, parse_host, parse_target
@@ -254,9 +278,16 @@ def _run_api_command(args: argparse.Namespace) -> int:
 
     target: ConnectionTarget = parse_host(args.host) if args.host else parse_target(args.socket)
     handlers = {
-        "status": status.run_status, "events": status.run_events, "watch": status.run_watch, "output": agents.run_output,
-        "agents": agents.run_agents, "whatif": actions.run_whatif, "lvs": lvs.run_lvs_status, "report": report.run_report, "ack": ack.run_ack,
-    }  # fmt: skip
+        "status": status.run_status,
+        "events": status.run_events,
+        "watch": status.run_watch,
+        "output": agents.run_output,
+        "agents": agents.run_agents,
+        "whatif": actions.run_whatif,
+        "lvs": lvs.run_lvs_status,
+        "report": report.run_report,
+        "ack": ack.run_ack,
+    }
     is_group_edit = args.command == "group" and args.act in parser.GROUP_EDITS
     handler = group_pacemaker.run_group_edit if is_group_edit else handlers.get(args.command, actions.run_action)
     try:
@@ -266,8 +297,10 @@ def _run_api_command(args: argparse.Namespace) -> int:
 
 
 async def _run_interruptible(job: Coroutine[None, None, int]) -> int:
-    """SIGINT cancels the job at once. The handler of asyncio.run can miss a signal that arrives just before the loop
-    waits: it runs after the loop's next event then, and `hbctl watch` may wait long for one.
+    """Await `job`, and cancel it as soon as SIGINT arrives.
+
+    The handler of `asyncio.run` can miss a signal that arrives just before the loop blocks. It then runs only after the
+    loop's next event, which can take a long time in `hbctl watch`.
     """
     import asyncio
 

@@ -1,7 +1,7 @@
-"""The manual pages hbcored(8), hbctl(8) and hbcore-ha.cf(5), made from the grammar and from the tables of directives.
+"""Generate the manual pages hbcored(8), hbctl(8) and hbcore-ha.cf(5) as roff with man macros.
 
-Owns their layout in roff's man macros. Invariant: every command, option and directive is there, because nothing is
-listed by hand; what stands around the lists is in `words`. Pure.
+Commands, options and directives are read from the argument parsers and the directive tables, so the lists are always
+complete. The surrounding text comes from `hbcore.messages`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from hbcore.messages.i18n import _
 
 
 def render_pages(locale: str = "C") -> dict[str, str]:
-    """Name of the file -> its text, whatever the locale is here."""
+    """Return the roff source of each page by file name, in `locale` regardless of the current language."""
     from hbcore.cli import hbcored, parser
 
     with i18n.use_language({"LANG": locale}):
@@ -44,13 +44,15 @@ def _render_hbctl(parser: argparse.ArgumentParser) -> Iterator[str]:
 
 
 def _render_commands(parser: argparse.ArgumentParser, prefix: str, global_options: set[str]) -> Iterator[str]:
-    """Each command, and each act of one that has several."""
+    """Yield a subsection for each command, or for each of its subcommands if it has any."""
     for name, command in _get_subparsers(parser).items():
         if _get_subparsers(command):
             yield from _render_commands(command, f"{prefix}{name} ", global_options)
             continue
         positionals = " ".join(_format_metavar(action) for action in command._actions if not action.option_strings)
-        yield f".SS {_escape_roff(f'{prefix}{name} {positionals}'.strip())}\n{_escape_roff(command.description or '')}\n"
+        yield (
+            f".SS {_escape_roff(f'{prefix}{name} {positionals}'.strip())}\n{_escape_roff(command.description or '')}\n"
+        )
         yield from _render_options(command, global_options)
 
 
@@ -93,12 +95,15 @@ def _render_ha_cf() -> Iterator[str]:
     yield _render_see_also("hbcored(8)", "hbctl(8)")
 
 
-# -- the parts of a page -----------------------------------------------------------------------------------------------
+# -- Page elements -----------------------------------------------------------------------------------------------------
 
 
 def _render_title(name: str, section: int, summary: str) -> str:
     header = f'.TH "{name.upper()}" {section} "" "hbtui {__version__}" "hbtui: heartbeat clusters"\n'
-    return f'.\\" made by hbctl install-service\n{header}.SH NAME\n{_escape_roff(name)} \\- {_escape_roff(summary.rstrip(".。"))}\n'
+    return (
+        f'.\\" made by hbctl install-service\n{header}.SH NAME\n'
+        f"{_escape_roff(name)} \\- {_escape_roff(summary.rstrip('.。'))}\n"
+    )
 
 
 def _render_section(name: str, body: Iterable[str]) -> str:
@@ -120,7 +125,7 @@ def _render_usage(parser: argparse.ArgumentParser) -> str:
 
 
 def _render_options(parser: argparse.ArgumentParser, exclude: Iterable[str] = ()) -> Iterator[str]:
-    """Options, and the words of a command that have a text of their own."""
+    """Yield an item for each option not in `exclude`, and for each positional argument that has help text."""
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction) or action.help == argparse.SUPPRESS:
             continue
@@ -149,6 +154,6 @@ def _render_see_also(*references: str) -> str:
 
 
 def _escape_roff(text: str) -> str:
-    """As roff takes it: no line is a request, no character an escape."""
+    """Escape text so that roff interprets no line as a request and no character as an escape."""
     escaped = text.replace("\\", "\\e").replace("-", "\\-")
     return "\n".join("\\&" + line if line[:1] in (".", "'") else line for line in escaped.split("\n"))

@@ -1,8 +1,7 @@
-"""The command line of hbctl: its commands, flags and help.
+"""The argument parser of hbctl: its commands, options and help.
 
-Owns what can be typed. Invariant: global flags mean the same before and after the command, and a line that parses is
-complete; nothing here needs the daemon or a slow import, so that --help answers at once.
-Must not know what the commands do.
+Global options mean the same before and after the command, and arguments that parse successfully form a complete
+command. This module needs neither the daemon nor slow imports, so --help responds immediately.
 """
 
 from __future__ import annotations
@@ -23,22 +22,27 @@ SCOPES = ("all", "local", "foreign", "failback")
 OPERATIONS = ("start", "stop", "status")
 AGENT_CLASSES = ("script", "lsb", "ocf", "systemd", "stonith")
 ROLES = ("viewer", "operator", "admin")
-PACEMAKER_ACTIONS = ("restart", "ban", "promote", "unmanage", "manage")  # what only Pacemaker can do with a group
-CONSTRAINT_OPTIONS = ("starts-after", "runs-with", "never-with")  # rules between groups, which only Pacemaker has
-GROUP_EDITS = ("add", "edit", "delete", "undo")  # of groups, in the files
-LVS_EDITS = ("drain", "restore", "add", "remove")  # of real servers, in ldirectord.cf
+PACEMAKER_ACTIONS = ("restart", "ban", "promote", "unmanage", "manage")  # group actions that require Pacemaker
+CONSTRAINT_OPTIONS = ("starts-after", "runs-with", "never-with")  # constraints between groups; Pacemaker only
+GROUP_EDITS = ("add", "edit", "delete", "undo")  # `hbctl group` subcommands that edit the configuration
+LVS_EDITS = ("drain", "restore", "add", "remove")  # `hbctl lvs` subcommands that edit ldirectord.cf
 _INVALID_CHOICE = re.compile(r"invalid choice: '([^']*)' \(choose from (.*)\)")
 _GLOBAL_DEFAULTS = {"json": False, "socket": None, "host": None}
 
 
 class HbctlParser(argparse.ArgumentParser):
-    usage_exit_code = 2  # exit code
+    """An argument parser that suggests corrections and has a configurable exit code for usage errors."""
+
+    usage_exit_code = 2
 
     def exit(self, status: int = 0, message: str | None = None) -> NoReturn:
         super().exit(self.usage_exit_code if status == 2 else status, message)
 
     def error(self, message: str) -> NoReturn:
-        """As argparse, with the nearest word named."""
+        """Report a usage error and exit.
+
+        For an invalid choice, suggest the closest match, or the hbctl equivalent of another cluster manager's command.
+        """
         if match := _INVALID_CHOICE.search(message):
             if replacement := COMMAND_EQUIVALENTS.get(match[1]):
                 remark = f" ({_(replacement.remark)})" if replacement.remark else ""
@@ -60,7 +64,11 @@ class HbctlParser(argparse.ArgumentParser):
 
 
 def parse_args(argv: Sequence[str] | None) -> argparse.Namespace:
-    """`command` is always set. Exits with 2 on a wrong line, 0 after --help and --version."""
+    """Parse and validate hbctl's arguments. The result always has `command`, `json`, `socket` and `host`.
+
+    Raises:
+        SystemExit: With status 2 on a usage error (3 for `hbctl health`), and 0 after --help or --version.
+    """
     parser = build_parser()
     args, unknown = parser.parse_known_args(argv)
     if unknown:
@@ -78,13 +86,13 @@ def parse_args(argv: Sequence[str] | None) -> argparse.Namespace:
 
 
 def _get_subparser(parser: HbctlParser, name: str) -> HbctlParser:
-    """Its own parser, whose usage an error shows."""
+    """Return the parser of a command, so that an error shows that command's usage."""
     (commands,) = (action.choices for action in parser._actions if isinstance(action, argparse._SubParsersAction))
     return cast(HbctlParser, commands[name])
 
 
 def build_parser() -> HbctlParser:
-    """All of it; also for the manual."""
+    """Build the argument parser, which is also the source of the manual page and of shell completion."""
     global_options = HbctlParser(add_help=False, argument_default=argparse.SUPPRESS)
     global_options.add_argument("--socket", metavar="PATH", help=format_message("help-socket"))
     global_options.add_argument("--host", metavar="[USER@]HOST", help=format_message("help-host"))
@@ -202,11 +210,12 @@ def build_parser() -> HbctlParser:
 
 
 def get_default_config_dir() -> str:
+    """Return the configuration directory to use if the command line names none."""
     return os.environ.get("HBCORE_CONFIG", "/etc/ha.d")
 
 
 def _add_init_options(parser: HbctlParser) -> HbctlParser:
-    """What only a person knows; init finds out the rest."""
+    """Add the options of `hbctl init`, which detects the remaining settings from the host."""
     parser.add_argument("--peer", metavar="NAME", action="append", help=format_message("help-init-peer"))
     parser.add_argument("--witness", metavar="NAME", action="append", help=format_message("help-init-witness"))
     parser.add_argument("--peer-address", metavar="IP", action="append", help=format_message("help-init-peer-address"))
@@ -219,6 +228,7 @@ def _add_init_options(parser: HbctlParser) -> HbctlParser:
 
 
 def _add_action_options(parser: HbctlParser) -> HbctlParser:
+    """Add the options shared by commands that act on the running cluster."""
     parser.add_argument("--dry-run", action="store_true", help=format_message("help-dry-run"))
     parser.add_argument("--wait", action="store_true", default=True, help=format_message("help-wait"))
     parser.add_argument("--no-wait", action="store_false", dest="wait", help=format_message("help-no-wait"))
@@ -240,7 +250,7 @@ def _add_cluster_commands(parser: HbctlParser, global_options: HbctlParser) -> N
 
 
 def _add_group_commands(parser: HbctlParser, global_options: HbctlParser, config_dir: str) -> None:
-    """Acts on a running group, and on groups in the files."""
+    """Add the subcommands that operate a group and those that edit its configuration."""
     subparsers = parser.add_subparsers(dest="act", metavar="ACT", required=True, parser_class=HbctlParser)
 
     def add_command(name: str) -> HbctlParser:
@@ -289,7 +299,7 @@ def _add_group_commands(parser: HbctlParser, global_options: HbctlParser, config
 
 
 class _AddResourceAction(argparse.Action):
-    """`--add WORD [--after WORD]`, as a list of pairs."""
+    """An action that collects `--add RESOURCE [--after RESOURCE]` as pairs of (resource, after or None)."""
 
     def __call__(
         self, parser: argparse.ArgumentParser, namespace: argparse.Namespace, value: object, *__: object
@@ -305,17 +315,17 @@ class _AddResourceAction(argparse.Action):
 
 
 def _add_monitoring_commands(add_command: Callable[[str], HbctlParser]) -> None:
-    """What other monitoring asks."""
+    """Add `metrics` and `health`, the commands for external monitoring systems."""
     destination = add_command("metrics").add_mutually_exclusive_group()
     destination.add_argument("--output", metavar="FILE", help=format_message("help-metrics-output"))
     destination.add_argument(
         "--listen", metavar="ADDRESS:PORT", type=_parse_listen_address, help=format_message("help-metrics-listen")
     )
-    add_command("health").usage_exit_code = 3  # "unknown" for Nagios, to which 2 is "critical"
+    add_command("health").usage_exit_code = 3  # UNKNOWN in Nagios, where 2 means CRITICAL
 
 
 def _add_node_commands(parser: HbctlParser, global_options: HbctlParser, config_dir: str) -> None:
-    """The list of nodes."""
+    """Add the subcommands that change the node list."""
     subparsers = parser.add_subparsers(dest="act", metavar="ACT", required=True, parser_class=HbctlParser)
     for name in ("add", "remove", "replace", "cancel"):
         text = format_message(f"help-node-{name}")
@@ -388,7 +398,7 @@ def _add_config_commands(parser: HbctlParser, global_options: HbctlParser, confi
 
 
 def _add_edit_options(parser: HbctlParser, config_dir: str) -> HbctlParser:
-    """What changes the files of a configuration."""
+    """Add the options shared by commands that change the configuration."""
     parser.add_argument("--config", metavar="DIR", default=config_dir, help=format_message("help-drill-config"))
     parser.add_argument("--dry-run", action="store_true", help=format_message("help-dry-write"))
     parser.add_argument("--only-here", action="store_true", help=format_message("help-only-here"))
@@ -404,8 +414,10 @@ def _add_install_options(parser: HbctlParser) -> HbctlParser:
 
 
 def _split_scope(parser: HbctlParser, args: argparse.Namespace) -> None:
-    """`standby`, `standby NODE`, `standby foreign`, `standby NODE foreign`: as hb_standby was typed; takeover
-    likewise.
+    """Split the positional arguments of `standby` and `takeover` into `args.node` and `args.scope`.
+
+    Both are optional. A single argument is the scope if it is a valid one, as in `hb_standby foreign`, and otherwise
+    the node.
     """
     positionals = list(args.words)
     args.node = positionals.pop(0) if positionals and (len(positionals) > 1 or positionals[0] not in SCOPES) else None
@@ -435,7 +447,7 @@ def _parse_seed_count(text: str) -> int:
 
 
 def _parse_vip(text: str) -> str:
-    """As the kernel writes it."""
+    """Validate a virtual IP address and return it in the canonical form that the kernel reports."""
     from ipaddress import ip_address
 
     try:
@@ -448,7 +460,7 @@ def _parse_vip(text: str) -> str:
 
 
 def _parse_listen_address(text: str) -> tuple[str, int]:
-    """Port 0: any that is free."""
+    """Parse ADDRESS:PORT into (address, port). Port 0 selects any free port."""
     from ipaddress import ip_address
 
     host, __, port = text.rpartition(":")

@@ -1,7 +1,7 @@
-"""Passwords that nobody should type into a command line, where every user of the machine can read them.
+"""Prompt for passwords so that they stay off the command line, where every local user can read them.
 
-Owns asking for them: `password=-` in a resource stands for what is typed at the prompt, or for a line of standard
-input. Must not know what they are for.
+`password=-` in a resource specification is a placeholder. It is replaced with the answer to a prompt or, without a
+terminal, with a line from standard input.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _PLACEHOLDER = re.compile(r"(?<![\w-])([\w-]+)=-(?=::|$)")
 
 
 def fill_passwords(argv: Sequence[str]) -> list[str]:
-    """The words with their passwords."""
+    """Return `argv` with each `NAME=-` placeholder filled in, if NAME is a secret parameter."""
     return [_PLACEHOLDER.sub(_replace_placeholder, arg) for arg in argv]
 
 

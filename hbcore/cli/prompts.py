@@ -1,7 +1,4 @@
-"""Asks the person at the terminal whether the SSH key of an unknown machine is right.
-
-Owns the question, and whether there is anybody to ask. Must not know connections.
-"""
+"""Prompt the user to verify an unknown SSH host key."""
 
 from __future__ import annotations
 
@@ -14,12 +11,12 @@ ANSWERS = {"o": "once", "s": "save"}
 
 
 def get_host_key_prompt() -> HostKeyPrompt | None:
-    """None where nobody sits at a terminal: then an unknown key is refused."""
+    """Return the host key prompt, or None without a terminal, in which case unknown keys are rejected."""
     return prompt_host_key if sys.stdin.isatty() and sys.stderr.isatty() else None
 
 
 async def prompt_host_key(question: UnknownHostKey) -> str:
-    """ "once", "save" or "abort"."""
+    """Show the key's fingerprint and return the user's choice: "once", "save" or "abort"."""
     prompt = format_message(
         "ask-host-key", host=question.host, port=question.port, kind=question.key_type, fingerprint=question.fingerprint
     )

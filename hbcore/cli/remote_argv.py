@@ -1,7 +1,4 @@
-"""Words of a command line that a window sent, instead of somebody who typed them.
-
-Owns the way from a wrong line to an error that can be sent back. Must not know what the commands do.
-"""
+"""Parse hbctl arguments that an API client such as the TUI has sent, without printing or exiting."""
 
 from __future__ import annotations
 
@@ -15,7 +12,11 @@ from hbcore.cli import parser
 
 
 def parse_args(argv: Sequence[str]) -> argparse.Namespace:
-    """`words`: those behind `hbctl`. Raises ControlError where the command line would end with a complaint."""
+    """Parse the arguments that follow `hbctl`.
+
+    Raises:
+        ControlError: The parser would have exited, usually with a usage error. Carries the last line of its output.
+    """
     output = io.StringIO()
     try:
         with contextlib.redirect_stderr(output), contextlib.redirect_stdout(output):

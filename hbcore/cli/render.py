@@ -1,7 +1,7 @@
-"""How hbctl shows a status, a plan and an event: compact lines for a person at 3 a.m.
+"""Format statuses, plans, events and diffs as compact text for hbctl.
 
-Owns layout and colour. Invariant: a state's word is always there, colour only repeats it; times are ages by the node's
-own clock, so a wrong clock here does not lie. Must not know the daemon or what the codes mean.
+A state is always spelled out; color only reinforces it. Ages are computed from the reporting node's clock, so they are
+correct even if the local clock is wrong.
 """
 
 from __future__ import annotations
@@ -32,10 +32,10 @@ from hbcore.messages import format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import display_width, pad, wrap_text
 from hbcore.messages.time_format import format_datetime, format_iso_datetime, format_time
-from hbcore.messages.time_format import format_duration as format_duration  # others take it from here
+from hbcore.messages.time_format import format_duration as format_duration  # re-exported
 
-MIN_COLLAPSED_ADDRESSES = 6  # addresses side by side that have one line together
-MAX_DIFF_LINES = 400  # of a difference; the files have 64 KiB
+MIN_COLLAPSED_ADDRESSES = 6  # this many consecutive addresses are collapsed into one line
+MAX_DIFF_LINES = 400  # a configuration file can be up to 64 KiB
 _COLOR_CLASSES = {
     "good": ("32", {"online", "started", "up", "full", "ok", "self", "two-way", "address"}),
     "warn": ("33", {"standby", "maintenance", "joining", "late", "starting", "stopping", "classic", "warning"}),
@@ -62,24 +62,26 @@ Row = Sequence[str]
 
 
 class StateLabel(str):
-    """A state or the like: a word of ours and not a name, so it is shown in the reader's language."""
+    """A table cell that holds a state or similar keyword. Unlike a name, it is translated for display."""
 
     __slots__ = ()
 
 
 class Colorizer:
-    """Colours words that are states, on a terminal that wants it (no NO_COLOR, no TERM=dumb)."""
+    """A callable that colors state names on a terminal, unless NO_COLOR is set or TERM is dumb."""
 
     def __init__(self, stream: TextIO) -> None:
         self.enabled = stream.isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM", "dumb") != "dumb"
 
     def __call__(self, state: str, padded: str | None = None) -> str:
+        """Return `padded`, or `state` itself if that is None, in the color of `state`."""
         text = state if padded is None else padded
         color = _STATE_COLORS.get(state)
         return f"\x1b[{color}m{text}\x1b[0m" if self.enabled and color else text
 
 
 def format_ms(value: float | None) -> str:
+    """Format a duration in milliseconds, switching to larger units from one second. None becomes "-"."""
     if value is None:
         return "-"
     if 0 < value < 0.1:
@@ -88,7 +90,7 @@ def format_ms(value: float | None) -> str:
 
 
 def format_table(rows: Iterable[Row], colorize: Colorizer, indent: str = "  ") -> list[str]:
-    """`rows` in columns; columns that are empty everywhere and trailing blanks are left out."""
+    """Align `rows` in columns and return the lines, without empty columns or trailing padding."""
     grid = [list(row) for row in rows]
     widths: list[int] = []
     for row in grid:
@@ -110,12 +112,19 @@ def _translate_cell(cell: str) -> str:
 
 
 def translate_state(state: str) -> str:
-    """A state as people read it."""
+    """Translate a state name into the user's language."""
     return _(state)
 
 
 def format_status(status: ClusterStatus, colorize: Colorizer, age_s: float | None) -> list[str]:
-    """`age_s`: how old the status is where both clocks are one, else None."""
+    """Return the lines of `hbctl status`.
+
+    Args:
+        status: The status to show.
+        colorize: Colors the state names.
+        age_s: The age of the status, or None if it comes from a host with another clock. The header then shows its
+            timestamp instead.
+    """
     age = format_message("show-age", age=format_duration(age_s)) if age_s is not None else format_time(status.at)
     lines = [
         format_message("show-cluster", cluster=status.cluster, node=status.node, age=age, software=status.software)
@@ -211,11 +220,12 @@ def _format_ack(alarm: Alarm, status: ClusterStatus) -> str:
 
 
 def _format_section(code: str, lines: list[str]) -> list[str]:
+    """Return `lines` under the heading with the message code `code`, or nothing if there are no lines."""
     return [format_message(code), *lines] if lines else []
 
 
 def _format_groups(status: ClusterStatus, colorize: Colorizer) -> list[str]:
-    """Each group with its resources below it; the columns of all groups stand under each other."""
+    """Format each group followed by its resources, with the columns aligned across all groups."""
     headers = format_table([_build_group_row(group, status) for group in status.groups], colorize)
     alarms = [alarm.text for alarm in status.alarms]
     rows = [_build_resource_rows(group.resources, status) for group in status.groups]
@@ -228,11 +238,12 @@ def _format_groups(status: ClusterStatus, colorize: Colorizer) -> list[str]:
         notes += [format_message("show-why", text=reason.text) for reason in group.why if reason.text not in alarms]
         if group.weight_why is not None:
             notes.append(format_message("show-weight", weight=group.weight, text=group.weight_why.text))
-        # what endangers the whole cluster was said above
+        # Cluster-wide protection gaps have their own section.
         notes += [
             format_message("show-hole", code=gap.code, text=gap.text)
-            for gap in group.protection.holes if gap not in status.protection.holes
-        ]  # fmt: skip
+            for gap in group.protection.holes
+            if gap not in status.protection.holes
+        ]
         lines += [f"    {note}" for note in notes]
     return lines
 
@@ -254,7 +265,7 @@ def _build_group_row(group: GroupStatus, status: ClusterStatus) -> Row:
 
 
 def _build_resource_rows(items: Sequence[ResourceStatus], status: ClusterStatus) -> list[Row]:
-    """A row each; but many addresses side by side of which there is nothing else to say have one row together."""
+    """Return one row per resource, but collapse long runs of addresses with the same state and no problems."""
     rows: list[Row] = []
     for state, members in itertools.groupby(items, lambda r: r.state if r.agent == "address" and not r.why else None):
         batch = list(members)
@@ -321,6 +332,7 @@ def _format_heartbeat_age(age_ms: float | None) -> str:
 
 
 def format_plan(plan: ActionPlan, colorize: Colorizer) -> list[str]:
+    """Format an action's plan with its effects, warnings and undo command, or the reason why it is refused."""
     if plan.refused is not None:
         return [format_message("show-refused", text=plan.refused.text)]
     lines = [format_message("show-plan", command=plan.command or plan.action), *format_effects(plan.effects, colorize)]
@@ -333,7 +345,10 @@ def format_plan(plan: ActionPlan, colorize: Colorizer) -> list[str]:
 
 
 def format_effects(effects: Sequence[PlannedEffect], colorize: Colorizer) -> list[str]:
-    """What happens to whom and where; the reason stands below. Many addresses side by side have one line together."""
+    """Format planned effects as a table, with each explanation below its row.
+
+    Long runs of address stops are collapsed into one line.
+    """
     entries: list[tuple[Row, Message | None]] = []
     for key, members in itertools.groupby(
         effects, lambda e: (e.kind, e.node, e.to) if _is_plain_address_stop(e) else None
@@ -352,7 +367,10 @@ def format_effects(effects: Sequence[PlannedEffect], colorize: Colorizer) -> lis
 
 
 def _is_plain_address_stop(effect: PlannedEffect) -> bool:
-    """An address is stopped, and there is nothing else to say of it. (A group may have an address for its name.)"""
+    """True if the effect stops an address and has no explanation.
+
+    The kind matters because a group can also be named after an address.
+    """
     with contextlib.suppress(ValueError):
         return effect.kind == "stop" and effect.said is None and bool(ip_address(effect.subject))
     return False
@@ -372,7 +390,7 @@ def _build_effect_row(effect: PlannedEffect) -> Row:
 
 
 def wrap_lines(lines: Iterable[str], max_width: int) -> list[str]:
-    """Lines wider than `room` cells (0: as wide as they are) go on below, further in."""
+    """Wrap lines wider than `max_width` terminal cells with a hanging indent. A width of 0 disables wrapping."""
     wrapped: list[str] = []
     for line in lines:
         indent = " " * (len(line) - len(line.lstrip()) + 4)
@@ -381,21 +399,28 @@ def wrap_lines(lines: Iterable[str], max_width: int) -> list[str]:
 
 
 def format_event(event: ClusterEvent, node_width: int = 0) -> str:
+    """Format an event as one line, with the node name padded to `node_width`."""
     mark = {"info": " ", "warning": "!", "error": "x"}[event.severity]
     return f"{format_datetime(event.at)} {mark} {event.node:<{node_width}}  {event.text}{format_actor(event.actor)}"
 
 
 def format_actor(actor: ActorInfo | None) -> str:
-    """Who asked, with the tool's own words marked as such by the brackets."""
+    """Return a suffix that names the user who caused an event and their reason, or "" if there is no actor.
+
+    The tool and the SSH client address are in parentheses, because the client reports them itself.
+    """
     if actor is None:
         return ""
     user = actor.name or (f"uid {actor.uid}" if actor.uid is not None else "?")
     origin = ", ".join(part for part in (actor.tool, actor.ssh.partition(" ")[0]) if part)
-    return f"  {format_message('show-by', who=user)}{f' ({origin})' if origin else ''}{f': {actor.reason}' if actor.reason else ''}"
+    return (
+        f"  {format_message('show-by', who=user)}{f' ({origin})' if origin else ''}"
+        f"{f': {actor.reason}' if actor.reason else ''}"
+    )
 
 
 def format_diff(before: bytes, after: bytes, old_label: str, new_label: str) -> list[str]:
-    """As diff -u shows it, in letters that any terminal can take. `old`, `new`: what the texts are called."""
+    """Return a unified diff, sanitized for terminals and truncated to `MAX_DIFF_LINES`."""
     old_lines, new_lines = (data.decode("utf-8", "replace").splitlines() for data in (before, after))
     lines = list(difflib.unified_diff(old_lines, new_lines, old_label, new_label, lineterm=""))
     truncation = [f"... {len(lines) - MAX_DIFF_LINES}"] if len(lines) > MAX_DIFF_LINES else []

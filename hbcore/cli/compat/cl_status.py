@@ -1,8 +1,7 @@
-"""cl_status: what heartbeat's program of that name said, for the scripts and monitors that still ask it.
+"""A replacement for heartbeat's cl_status, for existing scripts and monitoring checks.
 
-Owns the way from our Status to heartbeat's words and exit codes (heartbeat 3.0.6, cl_status(1)). Invariant: standard
-output holds only what a script would compare; where we have no such thing, standard error says so. Must not know the
-daemon beyond its Status.
+It maps the daemon's `ClusterStatus` to the output and exit codes of heartbeat 3.0.6 (cl_status(1)). Standard output has
+only what a script would compare. If hbcored has no exact equivalent, a note goes to standard error.
 """
 
 from __future__ import annotations
@@ -21,14 +20,24 @@ from hbcore.api.schema import ClusterStatus, GroupStatus
 from hbcore.messages import format_message
 
 EXIT_OK, EXIT_FAILURE, EXIT_BAD_PARAMETER, EXIT_TIMEOUT, EXIT_UNKNOWN = 0, 1, 11, 12, 13
-TIMEOUT_S = 5.0  # heartbeat's own patience
-DEFAULT_WEIGHT = "100"  # heartbeat's, where nobody set one
+TIMEOUT_S = 5.0  # same as heartbeat
+DEFAULT_WEIGHT = "100"  # heartbeat's default node weight
 REFUSED_CODES = ("socket-not-permitted", "not-permitted", "too-many-clients")
 NO_DAEMON_CODES = ("no-daemon", "lost")
 
 
 class ClStatusQuery(Struct, frozen=True):
-    """A parsed line. `words`: what follows the sub-command; `name`: of hbparameter."""
+    """A parsed cl_status command line.
+
+    Attributes:
+        command: The subcommand, with aliases resolved.
+        args: The subcommand's positional arguments.
+        human: Print human-readable output (-m).
+        verbose: Print details (-v).
+        normal: List only cluster nodes (-n).
+        ping: List only ping nodes (-p).
+        parameter: The name of the parameter for `hbparameter -p`.
+    """
 
     command: str
     args: tuple[str, ...] = ()
@@ -40,7 +49,7 @@ class ClStatusQuery(Struct, frozen=True):
 
 
 class ClStatusResult(Struct, frozen=True):
-    """`lines` go to standard output, `note` to standard error."""
+    """The outcome of a query: the exit code, the lines for stdout, and an optional note for stderr."""
 
     exit_code: int
     lines: tuple[str, ...] = ()
@@ -48,10 +57,11 @@ class ClStatusResult(Struct, frozen=True):
 
 
 class BadParameterError(Exception):
-    """The line means nothing in this cluster; the sentence says why."""
+    """An argument is invalid, or names something that this cluster does not have."""
 
 
 def main(argv: Sequence[str] | None = None) -> int:
+    """Run cl_status and return its exit code. `argv` excludes the program name."""
     try:
         query = _parse_args(sys.argv[1:] if argv is None else argv)
         result = _query_daemon(query)
@@ -74,7 +84,7 @@ def _query_daemon(query: ClStatusQuery) -> ClStatusResult:
 
 
 def handle_daemon_error(query: ClStatusQuery, error: ControlError) -> ClStatusResult:
-    """The answer where no daemon answers, or refuses us."""
+    """Return the result for a query that failed because the daemon is unavailable or refused it."""
     if error.code in ("no-answer", "timeout"):
         return ClStatusResult(EXIT_TIMEOUT, stderr=error.text)
     if error.code not in (*NO_DAEMON_CODES, *REFUSED_CODES):
@@ -87,11 +97,15 @@ def handle_daemon_error(query: ClStatusQuery, error: ControlError) -> ClStatusRe
 
 
 def evaluate_query(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
-    """Pure: what the line is answered by this status. Raises Wrong."""
+    """Answer a query from `status`, without I/O.
+
+    Raises:
+        BadParameterError: The query names an unknown node or link, or lacks the parameter name.
+    """
     return COMMANDS[query.command].handler(query, status)
 
 
-# -- the sub-commands --------------------------------------------------------------------------------------------------
+# -- Subcommands -------------------------------------------------------------------------------------------------------
 
 
 def _run_hbstatus(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
@@ -187,8 +201,10 @@ def _run_rscstatus(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResul
 
 
 def classify_held_resources(status: ClusterStatus) -> tuple[str, bool]:
-    """heartbeat's word for what this node holds, and whether it says more or less than is so: heartbeat moved only the
-    local and the foreign groups as a whole, hbcored moves single ones.
+    """Return heartbeat's `rscstatus` value for this node, and whether it is only an approximation.
+
+    The value is "none", "local", "foreign", "all" or "transition". It can be inexact because heartbeat moved all local
+    or all foreign groups together, whereas hbcored moves groups individually.
     """
     local_node = next((node for node in status.nodes if node.name == status.node), None)
     moving = any(g.state in ("starting", "stopping") and g.node == status.node for g in status.groups)
@@ -221,12 +237,12 @@ def _run_hbparameter(query: ClStatusQuery, status: ClusterStatus) -> ClStatusRes
 
 
 def _collect_parameters(status: ClusterStatus) -> dict[str, str]:
-    """As they would be written in ha.cf: seconds bare, or ms."""
+    """Return the parameters by name, with times in ha.cf syntax: bare seconds, or the suffix "ms"."""
     parameters = {value.option: value.value.removesuffix(" s").replace(" ms", "ms") for value in status.values}
     return {**parameters, "cluster": status.cluster, "hbversion": status.version, "node": " ".join(_list_nodes(status))}
 
 
-# -- what is what ------------------------------------------------------------------------------------------------------
+# -- Status lookups ----------------------------------------------------------------------------------------------------
 
 
 def _list_nodes(status: ClusterStatus) -> list[str]:
@@ -252,7 +268,7 @@ def _get_node_type(name: str, status: ClusterStatus) -> str:
 
 
 def _get_node_state(name: str, status: ClusterStatus) -> str:
-    """heartbeat's words. A node that was never heard is `init` until initdead has passed."""
+    """Return a node's state in heartbeat's terms. A node that was never heard is `init` until initdead."""
     for ping in status.pings:
         if ping.name == name:
             return "ping" if ping.state == "up" else "dead"
@@ -265,7 +281,10 @@ def _get_node_state(name: str, status: ClusterStatus) -> str:
 
 
 def _list_links(name: str, status: ClusterStatus) -> list[str]:
-    """A ping node is its own link, as it was; the links of this node are those that lead to the other."""
+    """Return the names of a node's links.
+
+    As in heartbeat, a ping node has one link, named after itself. The local node's links are those to its peers.
+    """
     if name in _list_ping_nodes(status):
         return [name]
     return list(dict.fromkeys(link.name for link in status.links if name in (link.peer, status.node)))
@@ -285,11 +304,12 @@ def _runs_locally(group: GroupStatus, status: ClusterStatus) -> bool:
 def _build_result(
     query: ClStatusQuery, exit_code: int, value: str, message_code: str, /, **args: str
 ) -> ClStatusResult:
+    """Return a result with the bare `value`, or with the human-readable message if -m was given."""
     return ClStatusResult(exit_code, (format_message(message_code, **args) if query.human else value,))
 
 
 class ClStatusCommand(Struct, frozen=True):
-    """`least`, `most`: how many words it takes."""
+    """A subcommand's handler and the number of positional arguments that it accepts."""
 
     handler: Callable[[ClStatusQuery, ClusterStatus], ClStatusResult]
     min_args: int = 0
@@ -309,18 +329,18 @@ COMMANDS: dict[str, ClStatusCommand] = {
     "rscstatus": ClStatusCommand(_run_rscstatus),
     "hbparameter": ClStatusCommand(_run_hbparameter),
 }
-ALIASES = {"parameter": "hbparameter"}  # as the old manual called it
+ALIASES = {"parameter": "hbparameter"}  # the name in heartbeat's manual page
 
 
 class _ClStatusParser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
-        """As argparse, with heartbeat's exit code."""
+        """Report a usage error and exit with heartbeat's exit code."""
         self.print_usage(sys.stderr)
         self.exit(EXIT_BAD_PARAMETER, f"{Path(self.prog).name}: {message}\n")
 
 
 def _parse_args(argv: Sequence[str]) -> ClStatusQuery:
-    """Options stand before, between and after the words, as getopt had them. Exits with 11 on a wrong line."""
+    """Parse the command line, or exit with status 11. As with getopt, options may appear in any position."""
     parser = _ClStatusParser(
         prog="cl_status",
         description=format_message("cl-about"),

@@ -1,9 +1,7 @@
-"""The old commands: hb_standby, hb_takeover, cl_status, ha_propagate, send_arp and hb_gui, as `hbctl install-compat`
-links them.
+"""The entry point for hb_standby, hb_takeover, cl_status, ha_propagate, send_arp and hb_gui.
 
-Owns the way from the name we are called by to what does it today. Invariant: nothing is done here; each old command is
-a line of hbctl or a module of its own, and heartbeat's exit codes are kept. `python -m hbcore.cli.compat.main NAME ...`
-too.
+`hbctl install-compat` links these names to a script that calls `main`; `python -m hbcore.cli.compat.main NAME ...` also
+works. Each command is delegated to hbctl or to its own module, and keeps heartbeat's exit codes.
 """
 
 from __future__ import annotations
@@ -22,11 +20,14 @@ if TYPE_CHECKING:
 
 EXIT_OK, EXIT_FAILURE = 0, 1
 SCOPES = ("all", "local", "foreign", "failback")
-UNTRANSLATED_COMMANDS = ("cl_status", "send_arp")  # which know their English sentences
+UNTRANSLATED_COMMANDS = ("cl_status", "send_arp")  # their callers expect English output
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """`argv` with the name first, as in sys.argv; None takes that."""
+    """Run the command named by `argv[0]`, or else by `argv[1]`, and return its exit code.
+
+    `argv` defaults to `sys.argv`.
+    """
     reopen_closed_streams()
     args = list(sys.argv if argv is None else argv)
     name = Path(args.pop(0)).name
@@ -45,7 +46,10 @@ def _run_hb_standby(argv: Sequence[str]) -> int:
 
 
 def _run_hb_takeover(argv: Sequence[str]) -> int:
-    """Also on a node in standby: heartbeat remembered none, and who calls this here wants it to serve."""
+    """Take over groups, first bringing this node out of standby if necessary.
+
+    In heartbeat, standby was not persistent, so callers expect the takeover to work after hb_standby.
+    """
     return _move_groups("hb_takeover", "takeover", argv, leave_standby=True)
 
 
@@ -72,7 +76,7 @@ def _move_groups(tool: str, command: str, argv: Sequence[str], *, leave_standby:
 
 
 def _query_status(tool: str) -> ClusterStatus | None:
-    """None where no daemon answers, which is told with the order itself."""
+    """Return the local status, or None if no daemon answers; the hbctl command that follows reports that."""
     from hbcore.admin import local_daemon
     from hbcore.api.client.public import ControlError
 
@@ -101,7 +105,7 @@ def _run_send_arp(argv: Sequence[str]) -> int:
 
 
 def _exec_tui(argv: Sequence[str]) -> int:
-    """hbtui, which lies beside this Python."""
+    """Replace this process with the hbtui that is installed next to the Python interpreter."""
     sys.stderr.write(format_message("old-window") + "\n")
     program = str(Path(sys.executable).with_name("hbtui"))
     os.execv(program, [program, *argv])

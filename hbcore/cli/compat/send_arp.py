@@ -1,8 +1,7 @@
-"""send_arp: tells the neighbours where an address is, by heartbeat's command line; scripts of resource.d call it so.
+"""A replacement for heartbeat's send_arp, which resource.d scripts call to send gratuitous ARP.
 
-Owns that line and its pidfile. Invariant: the frames are those of hbcore.host.neighbor.arp_frames; only another
-send_arp is ever ended for the sake of a pidfile. Must not know groups or the daemon: whoever calls it knows that the
-address is here.
+The frames come from `hbcore.host.neighbor.arp_frames`. The daemon is not consulted: the caller is responsible for the
+address being on this host. A process named in the PID file is terminated only if it is another send_arp.
 """
 
 from __future__ import annotations
@@ -27,11 +26,11 @@ MAX_REPEATS, MAX_INTERVAL_MS = 10_000, 3_600_000
 
 
 class SendArpError(Exception):
-    """A sentence for standard error; nothing (more) is sent."""
+    """An error that stops send_arp. Its message is printed to stderr."""
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """0: all was sent. 1: not, and standard error says why."""
+    """Run send_arp. Return 0 if all frames were sent, or 1 after printing an error."""
     arguments = list(sys.argv[1:] if argv is None else argv)
     if arguments in (["--help"], ["-h"]):
         sys.stdout.write(format_message("send-arp-usage") + "\n")
@@ -48,17 +47,18 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def _exit_on_signal(signum: int, frame: object) -> NoReturn:
-    """The signal to end is no failure."""
+    """Exit with status 0: SIGTERM is a normal way to stop send_arp."""
     raise SystemExit(0)
 
 
 def _send_frames(args: argparse.Namespace) -> None:
-    device = args.device.partition(":")[0]  # eth0:0 was the name of an address on eth0
+    device = args.device.partition(":")[0]  # an alias such as eth0:0 refers to eth0
     try:
         with socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_CLOEXEC, 0) as sock:
             sock.bind((device, arp_frames.ETHERTYPE))
             local_mac = bytes(sock.getsockname()[4])
-            # the frame itself comes from this card, whatever it says: switches learn from that where the card is
+            # Switches learn ports from the Ethernet source, so it is always the interface's own MAC address, even if
+            # another one is announced.
             frames = [
                 frame[:6] + local_mac + frame[12:]
                 for frame in arp_frames.build_announcements(args.mac or local_mac, args.ip)
@@ -74,7 +74,7 @@ def _send_frames(args: argparse.Namespace) -> None:
 
 @contextmanager
 def _hold_pidfile(path: Path | None) -> Iterator[None]:
-    """`path` holds our number inside, and whoever of our name it named before is ended."""
+    """Terminate the previous send_arp recorded in `path`, and keep this process's PID there until exit."""
     if path is None:
         yield
         return
@@ -97,7 +97,10 @@ def _hold_pidfile(path: Path | None) -> Iterator[None]:
 
 
 def _terminate_previous(path: Path) -> None:
-    """A pidfile outlives its process, whose number then is another's: only one that is called send_arp is ended."""
+    """Terminate the process in the PID file if it is a send_arp, and remove the file.
+
+    The check is needed because the PID in a stale file may have been reused.
+    """
     with contextlib.suppress(OSError, ValueError):
         pid = int(path.read_text()[:20])
         if pid > 1 and any(Path(arg).name == "send_arp" for arg in _read_cmdline(pid)):
@@ -135,7 +138,7 @@ def _parse_args(argv: Sequence[str]) -> argparse.Namespace:
 
 
 def _parse_mac(text: str) -> bytes:
-    """b"" for auto."""
+    """Parse a MAC address with or without colons. Return empty bytes for "auto"."""
     if text.lower() == "auto":
         return b""
     if not re.fullmatch(r"([0-9A-Fa-f]{2}:?){5}[0-9A-Fa-f]{2}", text):

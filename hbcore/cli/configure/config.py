@@ -1,6 +1,6 @@
-"""`hbctl config history | show | diff | rollback`: the versions of the configuration's files.
+"""`hbctl config history | show | diff | rollback`: inspect and restore versions of the configuration.
 
-Owns how they are shown. Must not know how they are kept (hbcore.host.storage.config_versions).
+`hbcore.host.storage.config_versions` stores the versions. `hbctl config copy` is delegated to `config_copy`.
 """
 
 from __future__ import annotations
@@ -27,7 +27,11 @@ from hbcore.messages.time_format import format_datetime
 
 
 def run_config(args: argparse.Namespace) -> int:
-    """Exit code. Raises ControlError no-version."""
+    """Run a subcommand of `hbctl config` and return the exit code.
+
+    Raises:
+        ControlError: The version does not exist, or a rollback fails.
+    """
     config_dir = Path(args.config).absolute()
     versions = VersionStore(config_dir)
     versions.complete_pending()
@@ -60,7 +64,7 @@ def run_config(args: argparse.Namespace) -> int:
 
 
 def get_version(config_dir: Path, versions: VersionStore, number: int) -> StoredVersion:
-    """Raises ControlError where there is none."""
+    """Return the stored version with this number. Raise ControlError if there is none."""
     match = next((version for version in versions.list_versions() if version.number == number), None)
     if match is None:
         raise ControlError("no-version", number=number, path=config_dir)
@@ -68,8 +72,10 @@ def get_version(config_dir: Path, versions: VersionStore, number: int) -> Stored
 
 
 def prepare_undo(config_dir: Path, versions: VersionStore) -> tuple[FileContents, FileContents]:
-    """The files as they are, and as they were before the last change by hbctl. Raises ControlError where there was
-    none, or an edit by hand since.
+    """Return the current file contents, and the contents that undo the last change made with hbctl.
+
+    Raises:
+        ControlError: There is no such change, or the files have since been edited by hand.
     """
     newest = next(iter(versions.list_versions()), None)
     if newest is None or not newest.command:
@@ -80,7 +86,7 @@ def prepare_undo(config_dir: Path, versions: VersionStore) -> tuple[FileContents
 
 
 def _prepare_rollback(versions: VersionStore, target: StoredVersion) -> tuple[FileContents, FileContents]:
-    """ha.cf stays: it is each node's own."""
+    """Return the file contents before and after a rollback. ha.cf is node-specific, so it is kept."""
     current = versions.read_files()
     return current, {**current, **{name: target.files[name] for name in SHARED_FILES}}
 

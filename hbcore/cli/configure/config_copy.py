@@ -1,8 +1,7 @@
-"""ha_propagate: this node's configuration on the other nodes, over SSH, after showing what would change there.
+"""`hbctl config copy` and ha_propagate: copy this node's configuration to other nodes over SSH.
 
-Owns the way from the files here to an answer from each node. Invariant: files that are wrong here go nowhere; nothing
-is replaced anywhere before its difference was shown and agreed to (a yes, or --yes); of keys nothing is ever printed.
-Must not know SSH, nor how a node replaces files (hbcore/admin/change/receive.py).
+An invalid configuration is never copied. No file is replaced until the differences have been shown and confirmed, at
+the prompt or with --yes. Keys are never printed. The receiving side is `hbcore.admin.change.receive`.
 """
 
 from __future__ import annotations
@@ -32,17 +31,18 @@ from hbcore.cli.render import format_diff
 from hbcore.config.load import CONFIG_FILES, REQUIRED_FILES
 from hbcore.messages import format_message
 
-DEFAULT_FILES = ("ha.cf", AUTHKEYS_FILE)  # as heartbeat's did; haresources stayed out
+DEFAULT_FILES = ("ha.cf", AUTHKEYS_FILE)  # heartbeat's ha_propagate did not copy haresources either
 EXIT_OK, EXIT_FAILURE = 0, 1
 
 
 def main(argv: Sequence[str] | None = None) -> int:
+    """Run ha_propagate and return its exit code."""
     args = _parse_args(sys.argv[1:] if argv is None else argv)
     return copy_config(args, args.config, CONFIG_FILES if args.all else DEFAULT_FILES)
 
 
 def copy_config(args: argparse.Namespace, config_dir: Path, names: Sequence[str]) -> int:
-    """`names`: of the files. Exit code."""
+    """Copy the files in `names` to `args.nodes`, by default to all peers, and return the exit code."""
     node = get_local_node_name()
     checked = run_preflight(config_dir, node if os.environ.get("HBCORE_NODE") else None)
     if has_errors(checked.problems) or checked.config is None:
@@ -81,9 +81,20 @@ def copy_config(args: argparse.Namespace, config_dir: Path, names: Sequence[str]
 
 async def propagate(
     target: ConnectionTarget, files: Sequence[OfferedFile], args: argparse.Namespace, *, start: bool = False
-) -> InstallFilesReply:  # fmt: skip
-    """One node: offer, show, ask, replace, and where it is wished start hbcored. `error` of the result: a sentence,
-    where it has not got them all.
+) -> InstallFilesReply:
+    """Offer files to one node, show the differences, and install the files there after confirmation.
+
+    Args:
+        target: The node's SSH target.
+        files: The files to offer.
+        args: The parsed command line; `args.yes` skips the confirmation.
+        start: Also start hbcored on the node.
+
+    Returns:
+        The node's reply. Its `error` is a message if the node did not get all the files, and otherwise "".
+
+    Raises:
+        ControlError: The connection failed, or the node's reply was invalid.
     """
     from hbcore.api.client.ssh import build_remote_command, create_ssh_transport
     from hbcore.cli.prompts import get_host_key_prompt
@@ -103,7 +114,7 @@ async def propagate(
             return InstallFilesReply(error=format_message("propagate-kept", node=target))
         if not changed:
             print(format_message("propagate-nothing", node=target))
-            # authkeys may still be open to others there: the node closes it
+            # Send the request anyway: the node also corrects the permissions of authkeys.
         elif not args.yes and host_key_prompt is None:
             return InstallFilesReply(error=format_message("propagate-no-terminal", node=target))
         elif not args.yes and not _confirm_replace(target, changed, comparison):
@@ -121,7 +132,10 @@ async def propagate(
 
 
 def print_differences(node: str, files: Sequence[OfferedFile], comparison: OfferReply) -> list[str]:
-    """Print how what is there differs; the names that do."""
+    """Print how the node's files differ from `files`, and return the names of those that differ.
+
+    The content of authkeys is not shown.
+    """
     remote_files = {entry.name: entry for entry in comparison.files}
     changed = []
     for file in files:

@@ -1,8 +1,8 @@
-"""`hbctl group add | edit | delete`: groups in the files of a configuration directory.
+"""`hbctl group add | edit | delete | undo`: edit the groups in a configuration directory.
 
-Owns the way from typed words to the texts that result: names, places, and the times that agents advise. Invariant:
-files with errors are not edited. Must not know how a text is changed (hbcore.config.edit.group_edit), nor how files are
-replaced (hbcore.admin.change.changeset).
+This module turns the arguments into new file contents: it resolves names, positions new resources and adopts the
+timeouts that agents recommend. It refuses to edit files that have errors. `hbcore.config.edit.group_edit` changes the
+text, and `hbcore.admin.change.changeset` applies the result.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from hbcore.model.config import DEFAULT_RESOURCE_POLICY, SECOND, Problem, Resour
 from hbcore.redact import MASK
 
 _POLICY_OPTION = re.compile(r"(.+):([a-z_]+)=(.+)")
-# hbcore.yaml's word, the agent's action, and what we give it without a word
+# (key in hbcore.yaml, agent action, default timeout in ns)
 _TIMEOUT_DEFAULTS = (
     ("start", "start", DEFAULT_RESOURCE_POLICY.start_ns),
     ("stop", "stop", DEFAULT_RESOURCE_POLICY.stop_ns),
@@ -44,7 +44,11 @@ _TIMEOUT_DEFAULTS = (
 
 
 def run_group_edit(args: argparse.Namespace) -> int:
-    """Exit code. Raises ControlError for names that mean nothing here, and for files that cannot be edited."""
+    """Preview and apply a group edit, and return the exit code.
+
+    Raises:
+        ControlError: A name is unknown, the files cannot be edited, or the change cannot be applied.
+    """
     config_dir = Path(args.config).absolute()
     versions = VersionStore(config_dir)
     versions.complete_pending()
@@ -55,12 +59,16 @@ def run_group_edit(args: argparse.Namespace) -> int:
 
 
 def format_command(argv: Sequence[str]) -> str:
-    """The command line with these words behind `hbctl group`, for people and histories."""
+    """Return `hbctl group` followed by `argv`, quoted and with secrets masked, for display and history."""
     return shlex.join(["hbctl", "group", *map(haresources.mask_secrets, argv)])
 
 
 def parse_command(argv: Sequence[str]) -> argparse.Namespace:
-    """`words`: those behind `hbctl group`. Raises ControlError where they mean no change."""
+    """Parse the arguments that follow `hbctl group`.
+
+    Raises:
+        ControlError: They are invalid, are not an edit, or contain a masked secret.
+    """
     args = remote_argv.parse_args(["group", *argv])
     if args.act not in parser.GROUP_EDITS:
         raise ControlError("draft-words", why=args.act)
@@ -69,7 +77,7 @@ def parse_command(argv: Sequence[str]) -> argparse.Namespace:
 
 
 def _reject_masked_secrets(argv: Sequence[str]) -> None:
-    """A line that was copied from where passwords are hidden."""
+    """Raise ControlError if an argument was copied from output in which passwords are masked."""
     if any(f"={MASK}" in arg for arg in argv):
         raise ControlError("group-masked", mask=MASK)
 
@@ -77,7 +85,11 @@ def _reject_masked_secrets(argv: Sequence[str]) -> None:
 def prepare_change(
     args: argparse.Namespace, config_dir: Path, versions: VersionStore
 ) -> tuple[FileContents, FileContents]:
-    """The files before and after. Raises ControlError as `group`."""
+    """Return the file contents before and after the group edit in `args`, without writing anything.
+
+    Raises:
+        ControlError: An argument is invalid, a name is unknown, or the files cannot be edited.
+    """
     if args.act == "undo":
         return config.prepare_undo(config_dir, versions)
     for option in parser.CONSTRAINT_OPTIONS:
@@ -100,7 +112,11 @@ def prepare_change(
 
 
 def _add_virtual_service(args: argparse.Namespace, before: bytes | None, servers: Sequence[str]) -> bytes:
-    """ldirectord.cf with a service on the group's first address. Raises ControlError."""
+    """Return ldirectord.cf with a new virtual service on the group's first address, preferring IPv4.
+
+    Raises:
+        ControlError: The group lacks an address or an ldirectord resource, or the service cannot be added.
+    """
     addresses = [spec.partition("/")[0] for spec in args.resources if address.looks_like_ipv4(spec)]
     addresses += [spec.partition("/")[0] for spec in args.resources if address.looks_like_ipv6(spec)]
     if not addresses or not any(spec.partition("::")[0] == LDIRECTORD for spec in args.resources):
@@ -113,7 +129,7 @@ def _add_virtual_service(args: argparse.Namespace, before: bytes | None, servers
 
 
 def read_group_definition(config_dir: Path, versions: VersionStore, name: str) -> GroupConfigInfo:
-    """A group as the files have it. Raises ControlError."""
+    """Return a group's definition from the files. Raise ControlError if `name` identifies no group."""
     files = _decode_files(versions.read_files())
     index, group = _find_group(name, files)
     nodes = {line.node for line in haresources.parse(files.haresources)[0]}
@@ -121,12 +137,14 @@ def read_group_definition(config_dir: Path, versions: VersionStore, name: str) -
     weight = "auto" if options is None or options.weight is None else str(options.weight)
     return msgspec.convert(
         {
-            "home": group.node, "resources": haresources_edit.list_words(files.haresources)[index][1:],
-            "note": _replace_invalid_utf8(haresources_edit.get_comment(files.haresources, index, nodes)), "weight": weight,
+            "home": group.node,
+            "resources": haresources_edit.list_words(files.haresources)[index][1:],
+            "note": _replace_invalid_utf8(haresources_edit.get_comment(files.haresources, index, nodes)),
+            "weight": weight,
             "title": options.title if options else "",
         },
         GroupConfigInfo,
-    )  # fmt: skip
+    )
 
 
 def _decode_files(texts: FileContents) -> GroupFiles:
@@ -181,7 +199,7 @@ def _edit_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str],
     new = group_edit.edit(old, index, edit)
     moved = {specs[index] for index in dropped}
     new_specs = {spec for _, spec in added if spec not in moved} | {spec for _, spec in args.changed}
-    edited = haresources.parse(new.haresources)[0][index : index + 1]  # none where a new word is wrong
+    edited = haresources.parse(new.haresources)[0][index : index + 1]  # may be empty if a new resource is invalid
     new_indexes = [
         n
         for group in edited
@@ -196,7 +214,7 @@ def _delete_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str
 
 
 def _validate_title(title: str | None) -> str | None:
-    """Raises ControlError for what is no name of a group."""
+    """Return `title`, or raise ControlError if it is not a valid display name for a group."""
     if title and hbcore_yaml.TITLE_PATTERN.fullmatch(title) is None:
         raise ControlError("yaml-title", title=title)
     return title
@@ -205,10 +223,13 @@ def _validate_title(title: str | None) -> str | None:
 def _apply_options(
     args: argparse.Namespace, files: GroupFiles, index: int, new_indexes: Sequence[int], config_dir: Path
 ) -> GroupFiles:
-    """With --care and --weight, and the times that the agents of new resources advise, where those are longer."""
+    """Apply --name, --weight and --care to the group at `index`.
+
+    The resources at `new_indexes` also get the timeouts that their agents recommend, if those exceed the defaults.
+    """
     groups, problems = haresources.parse(files.haresources)
     if any(problem.severity is Severity.ERROR for problem in problems):
-        return files  # the review says what is wrong
+        return files  # the preview reports the errors
     group = groups[index]
     policies: dict[int, dict[str, str]] = {
         n: _get_advised_timeouts(group.resources[n], config_dir) for n in new_indexes
@@ -226,6 +247,10 @@ def _apply_options(
 
 
 def _get_advised_timeouts(resource: Resource, config_dir: Path) -> dict[str, str]:
+    """Return the timeouts of an OCF agent or systemd unit that exceed the defaults.
+
+    The keys are those of hbcore.yaml, and the values are seconds.
+    """
     agent = find_agent(resource, AgentPaths(config_dir)) if resource.address is None else None
     if not isinstance(agent, ResolvedAgent) or agent.kind not in (AgentClass.OCF, AgentClass.SYSTEMD):
         return {}
@@ -252,7 +277,7 @@ def _find_group(query: str, files: GroupFiles) -> tuple[int, GroupLine]:
 
 
 def _replace_invalid_utf8(note: str) -> str:
-    """Where the file is not in UTF-8."""
+    """Replace the undecodable bytes of a comment from a file that is not UTF-8."""
     return note.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
 
 
@@ -261,7 +286,10 @@ def _parse_group_options(files: GroupFiles) -> tuple[GroupOptions, ...]:
 
 
 def _find_resource_index(query: str, group: GroupLine, specs: Sequence[str]) -> int:
-    """Its place in the group, by its name in `hbctl status` or as it is written. `words`: those of the file."""
+    """Return the index of a resource in its group.
+
+    `query` is either its name in `hbctl status` or one of `specs`, the resources as written in haresources.
+    """
     if query in specs:
         return specs.index(query)
     names = [resource.name for resource in group.resources]
@@ -269,17 +297,20 @@ def _find_resource_index(query: str, group: GroupLine, specs: Sequence[str]) -> 
 
 
 def _validate_spec(spec: str) -> str:
-    """Raises ControlError where haresources would read something else there: it has no quotes."""
+    """Return `spec`, or raise ControlError if haresources, which has no quoting, would misread it."""
     if haresources_edit.list_words(f"node {spec}\n") != [["node", spec]]:
         raise ControlError("group-word", given=spec)
     return spec
 
 
 def _find_insert_index(spec: str, group: GroupLine) -> int:
-    """An address goes behind the last one, anything else to the end."""
+    """Return the index of the resource after which to insert `spec`, or -1 for the front.
+
+    An address goes after the last address, and any other resource at the end.
+    """
     if address.looks_like_ipv4(spec) or address.looks_like_ipv6(spec):
         indexes = [index for index, resource in enumerate(group.resources) if resource.address is not None]
-        return max(indexes, default=-1)  # before all that needs one
+        return max(indexes, default=-1)  # the first address must precede the resources that need it
     return len(group.resources) - 1
 
 

@@ -1,7 +1,7 @@
-"""`hbctl group add | edit | delete` on a Pacemaker cluster, here or on another machine: shown, agreed to, made.
+"""`hbctl group add | edit | delete` for a local or remote Pacemaker cluster.
 
-Owns what is said, and the question. Invariant: on a terminal nothing is changed before a yes (or --yes).
-Must not know how the change is made: the node does that.
+The API server drafts and applies the change; this module shows the preview and the result. On a terminal, nothing is
+changed until the user confirms, unless --yes or --json is given.
 """
 
 from __future__ import annotations
@@ -26,7 +26,13 @@ SETTLE_TIMEOUT_S = 120.0
 async def run_group_edit(
     args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None
 ) -> int:
-    """Exit code: 0 also where the group is there and still starts. Raises ControlError."""
+    """Preview, confirm and apply a group edit, and return the exit code.
+
+    The exit code is also 0 if the change was applied but the group is still starting.
+
+    Raises:
+        ControlError: The target is not a Pacemaker cluster, or a request failed.
+    """
     applied, settled = ApplyResult(), None
     async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
         capabilities = client.hello.abilities
@@ -56,7 +62,7 @@ async def run_group_edit(
 
 
 def format_preview(preview: DraftResult) -> Iterator[str]:
-    """What would change, what follows from it, and what is to say about it."""
+    """Yield the lines that show a change's diff, its effects and any problems."""
     for name, diff in preview.files.items():
         yield from (name, *(f"  {line}" for line in diff))
     yield from render.format_effects(preview.effects, render.Colorizer(sys.stdout))

@@ -1,8 +1,8 @@
-"""hbctl init: a first configuration that passes `hbctl check`, with comments that teach.
+"""`hbctl init`: write a first configuration that passes `hbctl check`, with explanatory comments.
 
-Owns what is asked, what is found out on this machine, and the writing. Invariant: all files are written or none,
-none over another, and what stays was examined as hbcored does; the key is fresh, and never printed. Must not know how
-files are read.
+Settings that the options omit are detected from this host. Either all files are written or none, and no existing file
+is overwritten. The files are kept only if they pass the same validation as at hbcored's startup. The key is newly
+generated and never printed.
 """
 
 from __future__ import annotations
@@ -33,14 +33,22 @@ from hbcore.messages.text_width import wrap_text
 from hbcore.model.config import Address, Problem, Severity
 from hbcore.model.timing import STANDARD
 
-KEY_BYTES = 32  # 256 bits, as many as sha256 has
+KEY_BYTES = 32  # 256 bits, the size of a SHA-256 digest
 COMMENT_WIDTH = 100
 FILE_MODES = {"ha.cf": 0o644, "authkeys": 0o600, "haresources": 0o644, HBCORE_YAML: 0o644}
 
 
 class InitOptions(Struct, frozen=True):
-    """What goes into the files. `wires`: device and the addresses on it, own first (none: multicast). `witness`: those
-    of the peers that only vote.
+    """The settings for a new configuration.
+
+    Attributes:
+        node: This node's name.
+        peers: The names of all other nodes, including witnesses.
+        witnesses: The peers that only vote.
+        links: Pairs of an interface and its unicast addresses, the local one first. No addresses means multicast.
+        ping: The address of the ping node, if any.
+        address: The virtual IP address in haresources syntax, if any.
+        services: The group's other resources in haresources syntax.
     """
 
     node: str
@@ -53,7 +61,11 @@ class InitOptions(Struct, frozen=True):
 
 
 def run_init(args: argparse.Namespace) -> int:
-    """Exit 1 where something stands against it; then nothing was written."""
+    """Write the configuration, print the next steps and return 0.
+
+    Raises:
+        ControlError: A file already exists, an option is invalid, or writing or validation failed. No new file remains.
+    """
     directory = Path(args.dir).absolute()
     existing = [name for name in (*REQUIRED_FILES, HBCORE_YAML) if os.path.lexists(directory / name)]
     if existing:
@@ -79,10 +91,15 @@ def run_init(args: argparse.Namespace) -> int:
     ]
     if args.json:
         summary = {
-            "node": options.node, "peer": options.peers[0], "peers": list(options.peers), "witness": list(options.witnesses),
-            "devices": [device for device, _ in options.links], "ping": options.ping, "address": options.address,
+            "node": options.node,
+            "peer": options.peers[0],
+            "peers": list(options.peers),
+            "witness": list(options.witnesses),
+            "devices": [device for device, _ in options.links],
+            "ping": options.ping,
+            "address": options.address,
             "services": list(options.services),
-        }  # fmt: skip
+        }
         print_json(
             {
                 "files": [str(p) for p in paths],
@@ -104,11 +121,19 @@ def run_init(args: argparse.Namespace) -> int:
     return 0
 
 
-# -- what is asked and found out ---------------------------------------------------------------------------------------
+# -- Options and detection ---------------------------------------------------------------------------------------------
 
 
 def resolve_options(args: argparse.Namespace, proc: Path = procfs_net.PROC) -> InitOptions:
-    """From the options, and from this machine what they leave out. Raises ControlError naming the option."""
+    """Validate the command-line options and detect the missing settings from this host.
+
+    Args:
+        args: The parsed command line.
+        proc: The procfs path from which to read the network configuration.
+
+    Raises:
+        ControlError: An option is invalid, or is required because the setting cannot be detected.
+    """
     if not args.peer:
         raise ControlError("init-no-peer")
     node = _parse_option("--node", args.node or os.uname().nodename, values.parse_node_name)
@@ -142,7 +167,7 @@ def _parse_option(option: str, text: str, parse: Callable[[str], str | ParseFail
 
 
 def _resolve_vip(spec: str, subnets: procfs_net.Subnets) -> Address:
-    """The address with its mask and device, which the subnet tells where they are left out."""
+    """Parse --address, taking a missing prefix length or interface from the subnet that contains it."""
     parsed = address.parse(spec)
     if isinstance(parsed, ParseFailure):
         raise ControlError(
@@ -159,6 +184,7 @@ def _resolve_vip(spec: str, subnets: procfs_net.Subnets) -> Address:
 def _select_links(
     args: argparse.Namespace, vip: Address | None, route: tuple[str, str] | None, proc: Path
 ) -> Iterator[tuple[str, tuple[str, ...]]]:
+    """Yield the entries of `InitOptions.links`: unicast for each --peer-address, otherwise multicast."""
     devices = [d for d in procfs_net.list_interfaces(proc) if d != "lo"]
     for device in args.device or ():
         if device not in devices:
@@ -176,7 +202,7 @@ def _select_links(
 
 
 def _resolve_ucast_link(ip: str, vip: Address | None, proc: Path) -> tuple[str, tuple[str, ...]]:
-    """Device, own address and the peer's."""
+    """Return (interface, (local address, peer address)) for a peer on a directly connected subnet."""
     for net, device in procfs_net.list_connected_subnets(proc):
         local_ips = sorted(
             a for a in procfs_net.list_local_addresses(proc) if ip_address(a) in net and (vip is None or a != vip.ip)
@@ -186,11 +212,11 @@ def _resolve_ucast_link(ip: str, vip: Address | None, proc: Path) -> tuple[str, 
     raise ControlError("init-peer-far", ip=ip)
 
 
-# -- the texts ---------------------------------------------------------------------------------------------------------
+# -- File contents -----------------------------------------------------------------------------------------------------
 
 
 def render_files(options: InitOptions, key: str) -> dict[str, str]:
-    """The files by name. `key`: hexadecimal."""
+    """Return the text of each configuration file by name. `key` is the shared secret in hexadecimal."""
     nodes = (options.node, *options.peers)
     timers = {
         "keepalive": values.format_time(STANDARD.keepalive_ns),
@@ -240,11 +266,15 @@ def _format_comment(code: str, **args: object) -> list[str]:
     return [f"# {line}" for line in wrap_text(format_message(code, **args), COMMENT_WIDTH - 2)]
 
 
-# -- writing -----------------------------------------------------------------------------------------------------------
+# -- Writing -----------------------------------------------------------------------------------------------------------
 
 
 def _write_and_validate(directory: Path, texts: dict[str, str], node: str) -> Sequence[Problem]:
-    """Writes all, and leaves them only where no error is found in them, which is then raised."""
+    """Write and validate the files, and return the problems that are not errors.
+
+    Raises:
+        ControlError: Writing failed or validation found an error. The new files and directories have been removed.
+    """
     new_dirs = [d for d in (directory, *directory.parents) if not os.path.lexists(d)]
     written: list[Path] = []
     valid = False
@@ -272,10 +302,10 @@ def _write_and_validate(directory: Path, texts: dict[str, str], node: str) -> Se
 
 
 def _create_file(path: Path, text: str, mode: int) -> None:
-    """A new file with this mode from its first moment. Raises OSError where there is any of that name."""
+    """Create a file that never has wider permissions than `mode`. Raise OSError if the path exists."""
     fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC, mode)
     with os.fdopen(fd, "w", encoding="utf-8") as stream:
-        os.fchmod(fd, mode)  # whatever the umask
+        os.fchmod(fd, mode)  # override the umask
         stream.write(text)
         stream.flush()
         os.fsync(fd)

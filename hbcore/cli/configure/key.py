@@ -1,8 +1,8 @@
-"""`hbctl key renew`: another key signs the heartbeats of all nodes, and none of them misses a beat.
+"""`hbctl key renew`: rotate the key that signs heartbeats on all nodes, without losing a heartbeat.
 
-Owns the three steps: every node learns the new key beside the old ones; every node signs with it; the old ones go.
-Between two steps all nodes understand each other, so a renewal that was interrupted is begun again. Invariant: no key
-is on a command line or printed. Must not know SSH, nor how a node replaces its file (hbcore/admin/change/receive.py).
+There are three steps, each completed on all nodes before the next: add the new key, sign with it, and remove the old
+keys. The nodes accept each other's heartbeats throughout, so an interrupted rotation can simply be run again. Keys are
+never printed or passed on a command line. The receiving side is `hbcore.admin.change.receive`.
 """
 
 from __future__ import annotations
@@ -35,14 +35,17 @@ from hbcore.host.storage import atomic_file
 from hbcore.messages import format_message
 from hbcore.model.keys import Keyring
 
-KEY_BYTES = 32  # of the new key, as `hbctl init` makes it
+KEY_BYTES = 32  # same as `hbctl init`
 
 
 def run_key_renew(args: argparse.Namespace) -> int:
-    """Exit code. Raises ControlError: the files here are wrong, or a node cannot be reached or refuses.
+    """Rotate the key on all nodes and return 0.
 
-    Each node replaces the very file that it had before, in the order of the nodes' names: of two renewals at the same
-    time at most one goes on to the second step, and until then all nodes sign with the old key.
+    Nodes are updated in name order, and each replaces authkeys only if it is unchanged since the previous step. Of two
+    concurrent rotations, at most one therefore reaches the second step, and until then all nodes sign with the old key.
+
+    Raises:
+        ControlError: The local configuration is invalid, or a node is unreachable or refuses the file.
     """
     config_dir = Path(args.config).absolute()
     local_node = get_local_node_name()
@@ -79,7 +82,16 @@ def _replace_local_keys(path: Path, text: str, expected_digest: str, local_node:
 
 
 def build_rotation_steps(text: str, keys: Keyring, secret: str) -> list[str]:
-    """authkeys after each step: with the new key; signing with it; without the others. Comments stay."""
+    """Return the text of authkeys after each of the three steps, with its comments preserved.
+
+    Args:
+        text: The current text of authkeys.
+        keys: The keys in `text`.
+        secret: The secret of the new key.
+
+    Raises:
+        ControlError: All key IDs are in use.
+    """
     key_id = min(set(range(1, authkeys.MAX_KEY_ID + 1)) - {key.id for key in keys.keys}, default=0)
     if not key_id:
         raise ControlError("key-no-number", most=authkeys.MAX_KEY_ID)
@@ -94,9 +106,12 @@ def build_rotation_steps(text: str, keys: Keyring, secret: str) -> list[str]:
 
 
 async def _sync_remote_keys(node: str, text: str, expected_digest: str = "") -> str:
-    """The digest of what is there. It is replaced where `before` is given, and is that digest.
+    """Offer `text` to a node as its authkeys, and return the digest of the file that it had before.
 
-    Raises ControlError where the node does not take it.
+    If `expected_digest` is given, the node also installs and reloads the file. Otherwise nothing changes.
+
+    Raises:
+        ControlError: The node is unreachable or refuses the file, or its digest is not `expected_digest`.
     """
     from hbcore.api.client.ssh import build_remote_command, create_ssh_transport
     from hbcore.cli.prompts import get_host_key_prompt

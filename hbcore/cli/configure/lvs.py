@@ -1,7 +1,6 @@
-"""`hbctl lvs drain | restore | add | remove`: the real servers in ldirectord.cf, on all nodes.
+"""`hbctl lvs drain | restore | add | remove`: edit the real servers in ldirectord.cf on all nodes.
 
-Owns the way from typed words to the text that results. Must not know how a text is changed
-(hbcore.config.edit.ldirectord_edit), nor how files are replaced (hbcore.admin.change.changeset).
+`hbcore.config.edit.ldirectord_edit` changes the text, and `hbcore.admin.change.changeset` applies the result.
 """
 
 from __future__ import annotations
@@ -18,7 +17,11 @@ from hbcore.host.storage.config_versions import LDIRECTORD_CF, FileContents, Ver
 
 
 def run_lvs_edit(args: argparse.Namespace) -> int:
-    """Exit code. Raises ControlError for servers that are not there, and for a file that cannot be edited."""
+    """Preview and apply an edit of ldirectord.cf, and return the exit code.
+
+    Raises:
+        ControlError: The server is unknown, the file cannot be edited, or the change cannot be applied.
+    """
     config_dir = Path(args.config).absolute()
     versions = VersionStore(config_dir)
     versions.complete_pending()
@@ -26,12 +29,16 @@ def run_lvs_edit(args: argparse.Namespace) -> int:
 
 
 def format_command(argv: Sequence[str]) -> str:
-    """The command line with these words behind `hbctl`, for people and histories."""
+    """Return `hbctl` followed by `argv`, quoted for display and history."""
     return shlex.join(["hbctl", *argv])
 
 
 def parse_command(argv: Sequence[str]) -> argparse.Namespace:
-    """`words`: those behind `hbctl`. Raises ControlError where they mean no change."""
+    """Parse the arguments that follow `hbctl`.
+
+    Raises:
+        ControlError: They are invalid, or are not an `lvs` edit.
+    """
     args = remote_argv.parse_args(argv)
     if args.command != "lvs" or args.act not in parser.LVS_EDITS:
         raise ControlError("draft-words", why=" ".join(argv[:2]))
@@ -41,7 +48,11 @@ def parse_command(argv: Sequence[str]) -> argparse.Namespace:
 def prepare_change(
     args: argparse.Namespace, config_dir: Path, versions: VersionStore
 ) -> tuple[FileContents, FileContents]:
-    """The files before and after. Raises ControlError."""
+    """Return the file contents before and after the edit in `args`, without writing anything.
+
+    Raises:
+        ControlError: ldirectord.cf is missing, or the edit is not possible.
+    """
     before = versions.read_files()
     data = before[LDIRECTORD_CF]
     if data is None:

@@ -1,8 +1,8 @@
-"""`hbctl node add | remove | replace`: the list of nodes, in the files and in the running cluster.
+"""`hbctl node add | remove | replace | cancel`: change the node list of a running cluster.
 
-Owns the steps of such a change, and what is asked of the nodes before. Invariant: nothing is written before every node
-that stays is up and accepts the files of all steps. Must not know when a daemon may go on with another list
-(hbcore/engine/policy/reconfiguration.py), nor how files are replaced (hbcore.admin.change.changeset).
+A change takes one or two steps, each applied by `hbcore.admin.change.changeset`. Nothing is written until every
+remaining node is up (see `_check_preconditions` for forced quorum) and has validated the files of all steps. Each
+daemon decides in `hbcore.engine.policy.reconfiguration` whether it may switch to the new list.
 """
 
 from __future__ import annotations
@@ -34,13 +34,17 @@ from hbcore.host.storage.config_versions import FileContents, VersionStore
 from hbcore.messages import format_message
 from hbcore.model.config import SECOND
 
-SETTLE_TIMEOUT_S = 30.0  # until all hear each other again
-JOIN_TIMEOUT_S = 10.0  # until a new node is heard that was started
+SETTLE_TIMEOUT_S = 30.0  # for the remaining nodes to reconnect after a step
+JOIN_TIMEOUT_S = 10.0  # for a new node to join after it was started
 POLL_INTERVAL_S = 0.1
 
 
 def run_node_edit(args: argparse.Namespace) -> int:
-    """Exit code. Raises ControlError where the list cannot change now."""
+    """Preview and apply a change to the node list, and return the exit code.
+
+    Raises:
+        ControlError: The change is invalid, is not possible now, was declined, or failed.
+    """
     config_dir = Path(args.config).absolute()
     versions = VersionStore(config_dir)
     versions.complete_pending()
@@ -80,7 +84,10 @@ def run_node_edit(args: argparse.Namespace) -> int:
 
 
 def _plan_revert(current: FileContents, cluster: Rollout | None) -> NodeEdit:
-    """What leads from the files back to the list that is in use: another change was written, and never loaded."""
+    """Return the edit that reverts a node change that was written to the files but never loaded.
+
+    The edit is empty if the files match the running cluster, or if `cluster` is None.
+    """
     if cluster is None:
         return NodeEdit()
     configured = _list_nodes(current)
@@ -98,7 +105,7 @@ def _list_nodes(texts: FileContents) -> list[str]:
 
 
 def _build_edit(args: argparse.Namespace, before: FileContents) -> NodeEdit:
-    """Raises ControlError for what the files cannot have."""
+    """Return the edit that `args` request. Raise ControlError if it is incomplete or conflicts with the files."""
     if args.act == "cancel":
         return NodeEdit()
     nodes = _list_nodes(before)
@@ -123,7 +130,7 @@ def _build_edit(args: argparse.Namespace, before: FileContents) -> NodeEdit:
 
 
 def _parse_node_name(target: str) -> str:
-    """The node that an SSH target means. Raises ControlError for what cannot be a node's name."""
+    """Return the node name in an SSH target. Raise ControlError if it is not a valid node name."""
     name = values.parse_node_name(parse_host(target).host)
     if isinstance(name, values.ParseFailure):
         raise ControlError("node-name", text=format_message(name.code, option="NODE", **dict(name.args)))
@@ -148,8 +155,11 @@ def _apply_edit(before: FileContents, edit: NodeEdit, *, witness: bool) -> FileC
 def _plan_steps(
     before: FileContents, after: FileContents, edit: NodeEdit, revert: NodeEdit
 ) -> Iterator[tuple[FileContents, NodeEdit]]:
-    """Two nodes alone go by what the network tells them, and three by their votes. Between the two both nodes have to
-    agree, so that no node ever goes by the one while another goes by the other. `back`: see _interrupted.
+    """Yield the file contents and the node edit of each step.
+
+    Two nodes use the two-node decision table, and three or more use majority voting. A change between these sizes has
+    an intermediate step, two nodes with majority voting, in which both must agree. This ensures that no node acts on
+    the decision table while another acts on a majority. `revert` is the result of `_plan_revert`.
     """
     majority_before, majority_after = len(_list_nodes(before)) > 2, len(_list_nodes(after)) > 2
     if majority_after and not majority_before:
@@ -191,14 +201,15 @@ def _execute_steps(
     steps: list[tuple[FileContents, NodeEdit]],
     edit: NodeEdit,
 ) -> bool:
-    """Whether a new node is heard."""
+    """Apply the steps in order, and return True if a new node was started and has joined."""
     copy_to_new_node = bool(edit.add) and not args.only_here and not args.no_copy
     if copy_to_new_node:
         _copy_to_new_node(args, config_dir, steps[-1][0])
     if edit.remove and not args.only_here:
-        _sleep_deadtime(config_dir)  # it may have left just now
+        _sleep_deadtime(config_dir)  # the node may have left only a moment ago
     for index, (texts, step_edit) in enumerate(steps):
-        # The last step from three nodes to two must go through, or a pair that has just lost a node serves nothing.
+        # The last step from three nodes to two must not require quorum: if it were refused, a pair that has just lost a
+        # node would run no groups.
         needs_quorum = index == 0 or bool(step_edit.add)
         current = versions.read_files()
         try:
@@ -212,7 +223,7 @@ def _execute_steps(
                 needs_quorum=needs_quorum,
             )
             if step.rollout is not None and step_edit.add:
-                _check_preconditions(step.rollout, edit)  # one may have gone down since the step before
+                _check_preconditions(step.rollout, edit)  # a node may have gone down since the previous step
             step.write(args.line, args.reason)
             step.reload(simultaneous=True)
             if step.rollout is not None:
@@ -230,8 +241,8 @@ def _execute_steps(
 def _roll_back(
     args: argparse.Namespace, config_dir: Path, versions: VersionStore, majority_texts: FileContents, edit: NodeEdit
 ) -> None:
-    """Two nodes that both had to agree for a third one go on as before."""
-    _sleep_deadtime(config_dir)  # until a node that was lost counts as down
+    """Return to two-node mode after a failed attempt to add a third node."""
+    _sleep_deadtime(config_dir)  # so that a lost node is declared down
     yaml = node_edit.set_majority(_decode_file(majority_texts, "hbcore.yaml"), enabled=False)
     before = {**majority_texts, "hbcore.yaml": yaml.encode("utf-8", "surrogateescape")}
     targets = tuple(link.split()[-1] for link in edit.ucast)
@@ -244,8 +255,12 @@ def _roll_back(
 
 
 def _copy_to_new_node(args: argparse.Namespace, config_dir: Path, texts: FileContents, *, start: bool = False) -> bool:
-    """The new node gets its files, by SSH. `start`: it has them, and hbcored is started there; whether it was. Raises
-    ControlError.
+    """Copy the configuration to the new node over SSH, and return whether hbcored was started there.
+
+    hbcored is started only if `start` is set.
+
+    Raises:
+        ControlError: The files could not be copied.
     """
     target = parse_host(args.new)
     other_files = {name: (config_dir / name).read_bytes() for name in CONFIG_FILES if name not in texts}
@@ -258,7 +273,11 @@ def _copy_to_new_node(args: argparse.Namespace, config_dir: Path, texts: FileCon
 
 
 def _wait_until_settled(cluster: Rollout, config_dir: Path) -> None:
-    """Returns when the nodes that stay hear each other again, and have the list for a deadtime. Raises ControlError."""
+    """Wait until the remaining peers have reconnected, and then have used the list for one deadtime.
+
+    Raises:
+        ControlError: A peer did not reconnect within `SETTLE_TIMEOUT_S`.
+    """
     deadline = time.monotonic() + SETTLE_TIMEOUT_S
     while missing := set(cluster.peers) - _query_connected_nodes():
         if time.monotonic() > deadline:
@@ -268,7 +287,7 @@ def _wait_until_settled(cluster: Rollout, config_dir: Path) -> None:
 
 
 def _sleep_deadtime(config_dir: Path) -> None:
-    """For a deadtime, and some more."""
+    """Sleep for one deadtime plus a margin."""
     config = load_config(config_dir, None).config
     time.sleep(0.5 + (config.timing.deadtime_ns / SECOND if config else 0))
 
@@ -283,10 +302,10 @@ def _wait_for_join(node: str) -> bool:
 
 
 def _query_connected_nodes() -> set[str]:
-    """The nodes that this one hears, and that hear it."""
+    """Return the nodes with which this node exchanges heartbeats in both directions."""
     try:
         return {node.name for node in local_daemon.get_status().nodes if node.heard == "two-way"}
-    except ControlError:  # the daemon loads its files just now
+    except ControlError:  # the daemon is reloading its configuration
         return set()
 
 

@@ -1,7 +1,7 @@
-"""hbctl doctor: what would keep this node, or the nodes together, from working, with a line that mends each.
+"""`hbctl doctor`: find problems on this node and between nodes, and suggest a fix for each.
 
-Owns the asking of the other nodes and the telling. Invariant: exit 0 only where nothing but notes was found; with
---peer, what could not be looked at is a finding. Must not know how a fact is found out, nor what it means.
+`hbcore.admin.doctor` collects and evaluates the facts. With --peer, this module also fetches the peers' facts by
+running `hbctl facts` over SSH; a peer that cannot be inspected is itself a finding.
 """
 
 from __future__ import annotations
@@ -26,11 +26,15 @@ from hbcore.messages import format_message
 from hbcore.model.config import Severity
 
 MAX_LINE_BYTES = 4096
-MAX_REQUESTS = 8  # of one conversation
+MAX_REQUESTS = 8  # per `hbctl facts` session
 
 
 def run_doctor(args: argparse.Namespace) -> int:
-    """Raises ControlError where there is no such directory, or nobody to be the peer."""
+    """Print the findings. Return 0 if there are none or only notes, otherwise 1.
+
+    Raises:
+        ControlError: The configuration directory does not exist, or --peer cannot determine a peer.
+    """
     from hbcore.admin.doctor import collect
 
     config_dir = Path(args.config)
@@ -60,7 +64,10 @@ def run_doctor(args: argparse.Namespace) -> int:
 
 
 def serve_facts() -> int:
-    """`hbctl facts`: answers on standard output what is asked on standard input. At a terminal the facts at once."""
+    """Run `hbctl facts`: answer JSON requests from stdin on stdout, and return the exit code.
+
+    On a terminal, print the facts without waiting for a request.
+    """
     from hbcore.admin.doctor import collect
 
     config_dir = Path(os.environ.get("HBCORE_CONFIG") or "/etc/ha.d").absolute()
@@ -81,7 +88,7 @@ def serve_facts() -> int:
 
 
 def _select_peers(host: str, local: NodeFacts) -> list[ConnectionTarget]:
-    """The one that is named, else every other node of ha.cf. Raises ControlError."""
+    """Return `host` if given, otherwise all peers in ha.cf. Raise ControlError if there are none."""
     peers = [name for name in local.nodes if name != local.node]
     if not host and (not peers or local.node not in local.nodes):
         raise ControlError("doctor-no-peer")
@@ -89,7 +96,14 @@ def _select_peers(host: str, local: NodeFacts) -> list[ConnectionTarget]:
 
 
 def _query_peer(target: ConnectionTarget) -> tuple[NodeFacts, int, int]:
-    """Its facts, its clock minus ours, and how wrong that may be, nanoseconds. Raises ControlError."""
+    """Fetch a peer's facts over SSH and measure its clock offset.
+
+    Returns:
+        The facts, the peer's clock minus the local clock in ns, and the uncertainty of that offset in ns.
+
+    Raises:
+        ControlError: The connection failed, or the peer's reply was invalid.
+    """
     import asyncio
 
     return asyncio.run(_fetch_facts(target))
@@ -115,7 +129,7 @@ async def _fetch_facts(target: ConnectionTarget) -> tuple[NodeFacts, int, int]:
 
 
 def _format_all_clear(local: NodeFacts, peers: list[NodeFacts]) -> list[str]:
-    """What was looked at, and what was not."""
+    """Return the summary for a run without problems, which names the nodes that were and were not checked."""
     if peers:
         return [format_message("doctor-all-good", nodes=", ".join(facts.node for facts in (local, *peers)))]
     peer_names = ", ".join(name for name in local.nodes if name != local.node)

@@ -1,7 +1,7 @@
-"""hbctl drill: this cluster's own configuration, simulated under faults, and what came of it for a person.
+"""`hbctl drill`: simulate this cluster's configuration under random faults and summarize the results.
 
-Owns the runs on all processors, their sum and its telling. Invariant: the same configuration and number of seeds give
-the same figures, but for the speed; real work on this machine goes first. Must not know how a run is made.
+The simulations run on all available CPUs at the lowest priority, so that they do not delay production work. The same
+configuration and number of seeds always give the same results, apart from the reported speed.
 """
 
 from __future__ import annotations
@@ -39,13 +39,22 @@ from hbcore.sim.shrink import MAX_SHRINK_RUNS, shrink_plan
 NICE = 19
 MAX_FAILURES_SHOWN = 3
 MAX_TRANSCRIPT_LINES = 40
-_EXIT_INTERRUPTED = 130  # as shells say of SIGINT
+_EXIT_INTERRUPTED = 130  # 128 + SIGINT, as in shells
 
 
 class DrillTotals(Struct):
-    """The results of all runs. `outages_ms`: unplanned, by group; `open`: how many of these only the healing ended.
-    `holes`: code -> lengths (ms) of two owners. `bound_ns`: the longest that a run was given to come to rest.
-    `simulated_ns`: in all; `heal_ns`: when in a run all is mended.
+    """The accumulated results of all runs.
+
+    Attributes:
+        runs: The number of completed runs.
+        simulated_ns: The total simulated time.
+        heal_ns: The time within a run at which all faults are repaired.
+        counts: The sum of the runs' counters, such as faults by kind and takeovers.
+        outages_ms: The durations of unplanned outages, by group.
+        open_outages: How many of these outages lasted until the faults were repaired, by group.
+        overlaps_ms: The durations for which a group had two owners, by the code of the protection gap.
+        failed_runs: The runs that violated an invariant, ordered by seed.
+        settle_limit_ns: The longest time that any run was allowed for reaching a steady state.
     """
 
     runs: int = 0
@@ -78,12 +87,18 @@ class DrillTotals(Struct):
 
 
 def run_drill(args: argparse.Namespace) -> int:
-    """Exit 0 where nothing broke, 1 where a promise was broken or the configuration is no good.
+    """Run the simulations, print the report and return the exit code.
 
-    Ctrl-C ends the runs (130, where nothing broke so far), or the search for shorter ones, and what was found is told.
+    Ctrl-C stops the simulations or the shrinking of failed runs, and the results so far are still printed.
+
+    Returns:
+        1 if a run violated an invariant, otherwise 130 if interrupted, otherwise 0.
+
+    Raises:
+        ControlError: The configuration is invalid, or a worker process died.
     """
     setup = load_drill_setup(Path(args.config))
-    os.nice(NICE)  # this may be a node that serves; workers inherit it
+    os.nice(NICE)  # this may be a production node; the workers inherit the priority
     started = time.monotonic()
     elapsed_s = 0.0
     totals = DrillTotals()
@@ -110,7 +125,7 @@ def run_drill(args: argparse.Namespace) -> int:
 
 
 def _run_seeds(setup: DrillSetup, seeds: int) -> Iterator[TwoNodeRunResult | MajorityRunResult]:
-    """Of all seeds, as they come. Raises ControlError where a process that plays them is gone."""
+    """Yield the result of each seed in order of completion. Raise ControlError if a worker process dies."""
     context = multiprocessing.get_context("fork")
     with ProcessPoolExecutor(len(os.sched_getaffinity(0)), context, _init_worker) as pool:
         try:
@@ -118,13 +133,13 @@ def _run_seeds(setup: DrillSetup, seeds: int) -> Iterator[TwoNodeRunResult | Maj
                 yield future.result()
         except BrokenProcessPool:
             raise ControlError("drill-worker") from None
-        finally:  # of what is not awaited any more; the pool then ends by itself, and is waited for
+        finally:  # abort the remaining runs; the pool then shuts down, and `with` waits for it
             for child in multiprocessing.active_children():
                 child.terminate()
 
 
 def _init_worker() -> None:
-    """Ctrl-C is the parent's to hear; without it nobody wants the runs."""
+    """Make a worker leave Ctrl-C to its parent, and exit when the parent dies."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     die_with_parent()
 
@@ -136,7 +151,10 @@ def _run_seed(seed: int, setup: DrillSetup) -> TwoNodeRunResult | MajorityRunRes
 
 
 def _shrink_run(result: TwoNodeRunResult | MajorityRunResult) -> TwoNodeRunResult | MajorityRunResult:
-    """The run with as few faults as still break the promise; the run itself where no shorter one is found."""
+    """Return a run with as few faults as still violate an invariant, or `result` if none is shorter.
+
+    Only two-node runs can be shrunk.
+    """
     if isinstance(result, MajorityRunResult):
         return result
     seed = result.seed
@@ -161,17 +179,17 @@ def _format_progress(totals: DrillTotals, seeds: int, elapsed_s: float) -> str:
 
 
 def _compute_speed(totals: DrillTotals, elapsed_s: float) -> float:
-    """Simulated seconds a second."""
+    """Return the simulated seconds per second of real time."""
     return totals.simulated_ns / SECOND / max(0.001, elapsed_s)
 
 
 def _print_status_line(text: str) -> None:
-    """One line on a terminal that takes the place of the last one; "" takes it away."""
+    """Overwrite the progress line on stderr if that is a terminal. An empty text clears it."""
     if sys.stderr.isatty():
         print(f"\r{text}\x1b[K", end="", file=sys.stderr, flush=True)
 
 
-# -- telling -----------------------------------------------------------------------------------------------------------
+# -- Output ------------------------------------------------------------------------------------------------------------
 
 
 def _format_report(
@@ -181,16 +199,23 @@ def _format_report(
     timing = config.timing
     groups = ", ".join(f"{g.name} ({g.weight.value})" for g in config.groups)
     yield format_message(
-        "drill-cluster", cluster=config.cluster, nodes=", ".join(config.nodes), groups=groups,
-        keepalive=_format_ms(timing.keepalive_ns / MS), deadtime=_format_ms(timing.deadtime_ns / MS),
-    )  # fmt: skip
+        "drill-cluster",
+        cluster=config.cluster,
+        nodes=", ".join(config.nodes),
+        groups=groups,
+        keepalive=_format_ms(timing.keepalive_ns / MS),
+        deadtime=_format_ms(timing.deadtime_ns / MS),
+    )
     for code, args in setup.assumptions:
         yield format_message(code, **dict(args))
     faults = {name.removeprefix("fault "): n for name, n in totals.counts.items() if name.startswith("fault ")}
     yield format_message(
-        "drill-tried", runs=totals.runs, simulated=_format_long_duration(totals.simulated_ns // SECOND), speed=f"{speed:.0f}",
+        "drill-tried",
+        runs=totals.runs,
+        simulated=_format_long_duration(totals.simulated_ns // SECOND),
+        speed=f"{speed:.0f}",
         faults=sum(faults.values()),
-    )  # fmt: skip
+    )
     for name, n in sorted(faults.items(), key=lambda item: (-item[1], item[0])):
         yield f"  {n:6} x  {format_message(f'kind-{name}')}"
     yield ""
@@ -222,9 +247,13 @@ def _format_recoveries(setup: DrillSetup, totals: DrillTotals) -> Iterator[str]:
             yield format_message("drill-no-recovery", group=group.name)
             continue
         yield format_message(
-            "drill-recovery", group=group.name, count=len(durations_ms), median=_format_ms(_percentile(durations_ms, 0.5)),
-            p99=_format_ms(_percentile(durations_ms, 0.99)), longest=_format_ms(durations_ms[-1]),
-        )  # fmt: skip
+            "drill-recovery",
+            group=group.name,
+            count=len(durations_ms),
+            median=_format_ms(_percentile(durations_ms, 0.5)),
+            p99=_format_ms(_percentile(durations_ms, 0.99)),
+            longest=_format_ms(durations_ms[-1]),
+        )
         if totals.open_outages[group.name]:
             yield format_message(
                 "drill-open",
@@ -239,19 +268,22 @@ BUCKET_EDGES_MS = (250, 500, 750, 1000, 2000, 5000, 15_000, 60_000)
 
 
 def _format_histogram(durations_ms: Sequence[float]) -> Iterator[str]:
-    """A distribution as a line of bars."""
+    """Yield a line with a bar for each bucket that is not empty."""
     low = 0
     for high in (*BUCKET_EDGES_MS, math.inf):
         n = sum(1 for ms in durations_ms if low <= ms < high)
         if n:
             code = "drill-from-to" if high != math.inf else "drill-over"
             label = format_message(code, low=_format_ms(low), high=_format_ms(high) if high != math.inf else "")
-            yield f"  {' ' * (20 - display_width(label))}{label}  {n:5} x  {'█' * max(1, round(40 * n / len(durations_ms)))}"
+            yield (
+                f"  {' ' * (20 - display_width(label))}{label}  {n:5} x  "
+                f"{'█' * max(1, round(40 * n / len(durations_ms)))}"
+            )
         low = int(high) if high != math.inf else low
 
 
 def _format_failed_run(result: TwoNodeRunResult | MajorityRunResult) -> Iterator[str]:
-    """The faults of a run, and the last events before a promise was broken."""
+    """Yield a failed run's transcript up to its first violation: all faults, and the latest events."""
     yield ""
     yield format_message(
         "drill-seed", seed=result.seed, count=sum(n for name, n in result.counts.items() if name.startswith("fault "))
@@ -266,6 +298,7 @@ def _format_failed_run(result: TwoNodeRunResult | MajorityRunResult) -> Iterator
 
 
 def _percentile(values: Sequence[float], fraction: float) -> float:
+    """Return the nearest-rank percentile of `values`, which must be sorted."""
     return values[max(0, math.ceil(fraction * len(values)) - 1)]
 
 
@@ -290,7 +323,10 @@ def _to_json(
         "bound_ms": totals.settle_limit_ns / MS,
         "recoveries_ms": {
             name: {
-                "count": len(ms), "median": _percentile(ms, 0.5), "p99": _percentile(ms, 0.99), "max": ms[-1],
+                "count": len(ms),
+                "median": _percentile(ms, 0.5),
+                "p99": _percentile(ms, 0.99),
+                "max": ms[-1],
                 "open": totals.open_outages[name],
             }
             for name, ms in ((name, sorted(outages)) for name, outages in sorted(totals.outages_ms.items()))
@@ -302,7 +338,12 @@ def _to_json(
             for violation in result.violations[:1]
         ],
         "shortest": [
-            {"seed": example.seed, "faults": list(drill_transcript.format_faults(example.plan)) if isinstance(example, TwoNodeRunResult) else []}
+            {
+                "seed": example.seed,
+                "faults": list(drill_transcript.format_faults(example.plan))
+                if isinstance(example, TwoNodeRunResult)
+                else [],
+            }
             for example in examples
         ],
-    }  # fmt: skip
+    }

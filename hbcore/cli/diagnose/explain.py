@@ -1,7 +1,7 @@
-"""hbctl explain: what this very cluster does on each fault, beside what heartbeat 3 does with the same files.
+"""`hbctl explain`: describe how this cluster responds to each fault, compared with heartbeat 3.
 
-Owns how it is told. Must not know which sentences apply (hbcore/admin/explain/two_node.py,
-hbcore/admin/explain/majority.py), nor the sentences.
+`hbcore.admin.explain.two_node` and `hbcore.admin.explain.majority` select the messages that apply to the configuration;
+this module formats them.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from hbcore.model.timing import compute_lease_timing
 
 
 def run_explain(args: argparse.Namespace) -> int:
+    """Print the explanation and return 0. Raise ControlError if the configuration is invalid."""
     path = Path(args.dir)
     config, keys, problems = load_valid_config(path, "explain")
     view = ClusterDescription(
@@ -46,7 +47,10 @@ def run_explain(args: argparse.Namespace) -> int:
 
 
 def _explain_faults(view: ClusterDescription) -> list[FaultExplanation]:
-    """heartbeat 3 has no answer where a majority decides: its groups knew two nodes only."""
+    """Return an explanation of each fault that applies to this cluster.
+
+    With majority voting there is no comparison, because heartbeat 3's resource groups supported only two nodes.
+    """
     if view.config.uses_majority:
         explanations = [explain(view) for explain in majority.EXPLAINERS]
         return [replace(fault, hb_behavior=()) for fault in explanations if fault is not None]
@@ -54,11 +58,11 @@ def _explain_faults(view: ClusterDescription) -> list[FaultExplanation]:
 
 
 def uses_ipfail(problems: tuple[Problem, ...]) -> bool:
-    """Does ha.cf start ipfail, without which heartbeat looked at no ping node?"""
+    """True if ha.cf starts ipfail, without which heartbeat ignored ping nodes."""
     return any(p.code == "respawn-built-in" and ("program", "ipfail") in p.args for p in problems)
 
 
-# -- telling -----------------------------------------------------------------------------------------------------------
+# -- Output ------------------------------------------------------------------------------------------------------------
 
 
 def _describe_cluster(view: ClusterDescription) -> list[MessageSpec]:
@@ -83,7 +87,7 @@ def _describe_cluster(view: ClusterDescription) -> list[MessageSpec]:
 
 
 def _describe_link(view: ClusterDescription, link: LinkConfig) -> str:
-    if not link.is_network:  # slower than the others, where it must be
+    if not link.is_network:  # a serial link may have to send less often than the others
         interval_ns = send_interval_ns(frame_bytes(len(view.config.groups)), link.baud, view.lease.keepalive_ns)
         return format_message("explain-line", device=link.device, baud=link.baud, pace=format_time(interval_ns))
     if link.media is Media.BCAST:
@@ -153,16 +157,28 @@ def _to_json(view: ClusterDescription, faults: list[FaultExplanation]) -> dict[s
         "nodes": list(view.config.nodes),
         "said": [_message_to_json(message) for message in _describe_cluster(view)],
         "groups": [
-            {"name": g.name, "home": g.prefer[0], "weight": str(g.weight), "kind": view.classify_group(g), "why": _describe_group(g)[0],
-             "resources": [_describe_resource(r) for r in g.resources], "care": _describe_policies(g)}
+            {
+                "name": g.name,
+                "home": g.prefer[0],
+                "weight": str(g.weight),
+                "kind": view.classify_group(g),
+                "why": _describe_group(g)[0],
+                "resources": [_describe_resource(r) for r in g.resources],
+                "care": _describe_policies(g),
+            }
             for g in view.config.groups
         ],
         "faults": [
-            {"code": fault.code, "text": format_message(fault.code), "here": [_message_to_json(message) for message in fault.behavior],
-             "heartbeat": [_message_to_json(message) for message in fault.hb_behavior], "holes": [_message_to_json(message) for message in fault.gaps]}
+            {
+                "code": fault.code,
+                "text": format_message(fault.code),
+                "here": [_message_to_json(message) for message in fault.behavior],
+                "heartbeat": [_message_to_json(message) for message in fault.hb_behavior],
+                "holes": [_message_to_json(message) for message in fault.gaps],
+            }
             for fault in faults
         ],
-    }  # fmt: skip
+    }
 
 
 def _message_to_json(message: MessageSpec) -> dict[str, Any]:

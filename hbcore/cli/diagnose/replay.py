@@ -1,7 +1,7 @@
-"""hbctl replay: recorded steps played again through this release's engine, and whether it decides the same.
+"""`hbctl replay`: run a recording through this release's engine and compare the decisions.
 
-Owns the comparison and its telling. Invariant: a recording may be a stranger's: it changes nothing here, and whatever
-is in it, it ends in a sentence. Must not know how a recording is written.
+A recording is untrusted input. Replaying it changes nothing on this host, and a malformed one results in an error
+message, not a traceback.
 """
 
 from __future__ import annotations
@@ -35,11 +35,11 @@ from hbcore.model.config import SECOND
 from hbcore.model.effects import Effect, FenceNode, LogEvent, RunOperation, Shutdown
 
 DEFAULT_SINCE_S = 3600.0
-MAX_TEXT_CHARS = 2000  # letters of what nobody has a sentence for
+MAX_TEXT_CHARS = 2000  # limits output lines and raw text, such as exceptions and effects without a message
 
 
 class ReplayDecision(Struct, frozen=True):
-    """`at`: unix seconds."""
+    """A decision of the engine, as a message code and text. `at` is in Unix seconds."""
 
     at: float
     code: str
@@ -47,7 +47,13 @@ class ReplayDecision(Struct, frozen=True):
 
 
 class ReplayDifference(Struct, frozen=True):
-    """One step that is decided otherwise now: what only was decided then, and what only is now."""
+    """A step whose replayed effects differ from the recorded ones.
+
+    Attributes:
+        at: The time of the step in Unix seconds.
+        then: Descriptions of the effects that only the recording has.
+        now: Descriptions of the effects that only the replay has.
+    """
 
     at: float
     then: list[str]
@@ -55,7 +61,18 @@ class ReplayDifference(Struct, frozen=True):
 
 
 class ReplayResult(Struct):
-    """One recording. `broke`: why it could not be played to its end, "" where it could."""
+    """The result of replaying one recording.
+
+    Attributes:
+        path: The recording's file.
+        node: The node that made the recording.
+        release: The software version that made the recording.
+        steps: The number of steps replayed.
+        decisions: The replayed decisions within the requested period.
+        differing: The number of steps that differ from the recording.
+        first: The first such step, if any.
+        broke: The error that ended the replay early, or "".
+    """
 
     path: str
     node: str
@@ -72,7 +89,7 @@ class ReplayResult(Struct):
 
 
 def run_replay(args: argparse.Namespace) -> int:
-    """Exit 0 where all was decided the same, 1 where not."""
+    """Replay the given file or this node's recent recordings. Return 0 if all steps match, otherwise 1."""
     since = parse_time_option(args.since, time.time()) if args.since else time.time() - DEFAULT_SINCE_S
     files = [Path(args.file)] if args.file else _require_local_recordings(since)
     identical = True
@@ -89,7 +106,7 @@ def run_replay(args: argparse.Namespace) -> int:
 
 
 def _require_local_recordings(since: float) -> list[Path]:
-    """Raises ControlError where there is none."""
+    """Return this node's recordings since `since`. Raise ControlError if there are none."""
     directory = Path(os.environ.get("HBCORE_STATE", "/var/lib/hbcore")) / RECORDINGS_DIR
     paths = list_recordings(directory, since)
     if not paths:
@@ -98,7 +115,11 @@ def _require_local_recordings(since: float) -> list[Path]:
 
 
 def list_recordings(directory: Path, since: float) -> list[Path]:
-    """Those of this node's recordings that ended since then, and have something in them. Raises OSError."""
+    """Return the recordings in `directory` that have a header and ended at or after `since` (Unix seconds).
+
+    Raises:
+        OSError: The directory cannot be read.
+    """
     return [
         recording.path
         for recording in recording_retention.list_recordings(directory)
@@ -107,7 +128,12 @@ def list_recordings(directory: Path, since: float) -> list[Path]:
 
 
 def replay_recording(path: Path, since: float = 0.0) -> ReplayResult:
-    """All of it; decisions are told from `since` on. Raises ControlError where it cannot even begin, OSError."""
+    """Replay a whole recording, and collect the decisions made at or after `since` (Unix seconds).
+
+    Raises:
+        ControlError: The file is not a recording that this release can read.
+        OSError: The file cannot be read.
+    """
     try:
         header, steps = read_recording(path)
     except InvalidRecordingError as error:
@@ -117,7 +143,7 @@ def replay_recording(path: Path, since: float = 0.0) -> ReplayResult:
         engine = Engine.resume(checkpoint.decode(bytes(header.checkpoint)))
         for step in steps:
             _replay_step(engine, header, step, result, since)
-    except Exception as error:  # a stranger's may make any part of the engine fail
+    except Exception as error:  # an untrusted recording can make any part of the engine fail
         result.broke = f"{type(error).__name__}: {error}"[:MAX_TEXT_CHARS]
     return result
 
@@ -156,12 +182,14 @@ def _replay_step(
         )
 
 
-# -- telling -----------------------------------------------------------------------------------------------------------
+# -- Output ------------------------------------------------------------------------------------------------------------
 
 
 def _iter_decisions(node: str, effects: Sequence[Effect]) -> Iterator[tuple[str, str]]:
-    """What a person calls a decision, as code and sentence: not what is only said, asked or written down. Of one
-    moment the events come first: they say why.
+    """Yield (code, text) for each log event, resource start or stop, fencing action and shutdown.
+
+    Routine effects, such as reports, probes and state writes, are skipped. Log events come first because they explain
+    the actions.
     """
     for effect in sorted(effects, key=lambda item: not isinstance(item, LogEvent)):
         match effect:
@@ -184,7 +212,7 @@ def _format_event(node: str, code: str, args: dict[str, str]) -> str:
 
 
 def _format_effects(node: str, effects: Sequence[Effect]) -> list[str]:
-    """Each in a sentence; where there is none for it, as the engine has it."""
+    """Return a message for each effect, or its repr if it has none."""
     return [
         next((text for _, text in _iter_decisions(node, [effect])), repr(effect)[:MAX_TEXT_CHARS]) for effect in effects
     ]
@@ -211,5 +239,5 @@ def _format_result(result: ReplayResult) -> Iterator[str]:
 
 
 def _format_time(at: float) -> str:
-    """To the millisecond: decisions follow each other fast."""
+    """Format Unix seconds with milliseconds, because decisions follow each other quickly."""
     return f"{format_datetime(at)}.{int(at * 1000) % 1000:03}"

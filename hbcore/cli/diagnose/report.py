@@ -1,7 +1,8 @@
-"""`hbctl report`: what happened in the cluster, on one page that somebody understands who knows nothing of it yet.
+"""`hbctl report`: summarize what happened in the cluster on one page, for a reader with no prior context.
 
-Owns the order of the page. Invariant: no password is on it, not even one that is in the stored history; first
-whether one has to get up, then what went wrong, the first fault first, then what to do. Must not know what a fault is.
+The page first states whether action is needed now, then lists the faults in chronological order, and then what to do.
+Passwords are redacted, including any in the stored history. `hbcore.admin.report` collects the history and identifies
+the faults.
 """
 
 from __future__ import annotations
@@ -30,11 +31,16 @@ from hbcore.redact import redact_secrets
 
 PAGE_WIDTH = 100
 MAX_FAULTS = 12
-MAX_EVENTS = 60  # on the page; --json has all
+MAX_EVENTS = 60  # in the text report; --json has no limit
 OMITTED_EVENT_CODES = ("alert-sent", "alert-end-sent", "clients-told", "heartbeat-late", "claiming", "said-again")
 
 
 async def run_report(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
+    """Print the report, or write it to `args.output`, and return 0.
+
+    Raises:
+        ControlError: A time is invalid, the connection failed, or no node's history is available.
+    """
     now = time.time()
     since, until = parse_time_option(args.since, now), parse_time_option(args.until, now) if args.until else now
     async with connect(target, tool="hbctl", host_key_prompt=host_key_prompt) as client:
@@ -46,8 +52,15 @@ async def run_report(args: argparse.Namespace, target: ConnectionTarget, host_ke
     names = build_short_names([node.name for node in status.nodes])
     if args.json:
         events = [event for event in history.events if since <= event.at <= until]
-        document = {"since": since, "until": until, "faults": timeline.faults, "ordered": timeline.planned_outages,
-                 "twice": timeline.split_brain_events, "missing": history.errors, "events": events}  # fmt: skip
+        document = {
+            "since": since,
+            "until": until,
+            "faults": timeline.faults,
+            "ordered": timeline.planned_outages,
+            "twice": timeline.split_brain_events,
+            "missing": history.errors,
+            "events": events,
+        }
         print_json(_mask_secrets(msgspec.to_builtins(document)))
         return 0
     lines = [
@@ -79,12 +92,13 @@ def _mask_secrets(value: Any) -> Any:
     return value
 
 
-# -- the page ----------------------------------------------------------------------------------------------------------
+# -- Text report -------------------------------------------------------------------------------------------------------
 
 
 def format_report(
     timeline: FaultTimeline, history: ClusterHistory, status: ClusterStatus, since: float, until: float
 ) -> Iterator[str]:
+    """Yield the lines of the report, not yet redacted or wrapped. `since` and `until` are Unix seconds."""
     labels = {group.name: group.display_name for group in status.groups}
     yield format_message(
         "report-head",
@@ -124,7 +138,7 @@ def _format_section(code: str, lines: Sequence[str]) -> Iterator[str]:
 
 
 def _format_verdict(timeline: FaultTimeline, status: ClusterStatus) -> str:
-    """Whether one has to get up."""
+    """Return the headline that states whether the cluster needs attention now."""
     not_running = [group for group in status.groups if group.wanted == "started" and group.state != "started"]
     kinds = {"unknown": "unsure", "starting": "moving", "stopping": "moving"}
     for kind in ("down", "unsure", "moving"):
@@ -158,7 +172,7 @@ def _format_current_state(status: ClusterStatus) -> list[str]:
 
 
 def _format_action_items(timeline: FaultTimeline, status: ClusterStatus, labels: Mapping[str, str]) -> Iterator[str]:
-    """What is worst comes first."""
+    """Yield the recommended actions, the most urgent first."""
     for group in status.groups:
         if group.state != "started" and group.wanted == "started":
             code = "report-do-unsure" if group.state == "unknown" else "report-do-down"
@@ -196,7 +210,7 @@ def _format_follow_up(fault: TimelineFault, labels: Mapping[str, str]) -> str:
 def _format_impact(
     timeline: FaultTimeline, status: ClusterStatus, labels: Mapping[str, str], until: float
 ) -> list[str]:
-    """How long services were gone by faults, and whether data may be damaged."""
+    """Return each group's downtime due to faults, and whether a split brain may have damaged data."""
     outages = [item for fault in timeline.faults for item in fault.outages]
     lines = []
     for group in dict.fromkeys(item.group for item in outages):
@@ -209,7 +223,8 @@ def _format_impact(
             )
         )
     lines = lines or ([format_message("report-gone-none")] if timeline.faults else [])
-    split_brains = {event.about: event for event in timeline.split_brain_events}  # each node says it
+    # every node reports it, so keep one per group
+    split_brains = {event.about: event for event in timeline.split_brain_events}
     for group, event in split_brains.items():
         non_exclusive = any(item.name == group and item.weight == "light" for item in status.groups)
         code = "report-twice-light" if non_exclusive else "report-twice"

@@ -1,7 +1,7 @@
-# hbtui: what bash completes after hbctl, @MARK@. hbctl itself says what may come next.
+# hbtui: bash completion for hbctl, @MARK@. hbctl itself computes the candidates.
 _hbctl() {
     local line=${COMP_LINE:0:COMP_POINT} found before word
-    # Bash takes a word with ":" or "=" for several, and wants only the end of it.
+    # Bash splits words at ":" and "=", and expects only the last part as the completion.
     before=${line##*[[:space:]]}
     before=${before%"${before##*[:=]}"}
     COMPREPLY=()
@@ -10,7 +10,7 @@ _hbctl() {
             [ -z "$word" ] || COMPREPLY+=("${word#"$before"}")
         done <<<"$found"
     else
-        compopt -o default # the name of a file
+        compopt -o default # complete a file name
     fi
 }
 complete -F _hbctl hbctl

@@ -1,4 +1,4 @@
-# hbtui: what fish completes after hbctl, @MARK@. hbctl itself says what may come next.
+# hbtui: fish completion for hbctl, @MARK@. hbctl itself computes the candidates.
 function __hbctl_next
     HBCTL_COMPLETE=(commandline -cp) hbctl 2>/dev/null
     or __fish_complete_path (commandline -ct)

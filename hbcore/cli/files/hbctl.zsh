@@ -1,5 +1,5 @@
 #compdef hbctl
-# hbtui: what zsh completes after hbctl, @MARK@. hbctl itself says what may come next.
+# hbtui: zsh completion for hbctl, @MARK@. hbctl itself computes the candidates.
 local found line word about
 local -a words_ shown
 if found=$(HBCTL_COMPLETE="${(j: :)words[1,CURRENT-1]} $PREFIX" hbctl 2>/dev/null); then

@@ -1,9 +1,9 @@
-# hbtui: what to be woken for, @MARK@.
-# On your Prometheus: cp prometheus-rules.yml /etc/prometheus/rules-hbtui.yml, and in prometheus.yml
+# hbtui: Prometheus alerting rules, @MARK@.
+# On the Prometheus server, copy this file to /etc/prometheus/rules-hbtui.yml and add to prometheus.yml:
 #     rule_files: [rules-hbtui.yml]
 #
-# Each node tells how it sees the whole cluster, so most rules take the nodes together. The daemon's own messages
-# (`alerts` in hbcore.yaml) come within seconds; these rules also notice when it cannot send any.
+# Each node reports its view of the whole cluster, so most rules aggregate over the nodes. The daemon's own
+# notifications (`alerts` in hbcore.yaml) arrive within seconds; these rules also fire when it cannot send any.
 groups:
   - name: hbtui
     rules:

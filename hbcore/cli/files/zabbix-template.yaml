@@ -1,6 +1,6 @@
 # hbtui: template for Zabbix 6.0 and newer, @MARK@.
 # In Zabbix: Data collection > Templates > Import (6.0: Configuration > Templates), then link it to each node.
-# It reads the file that hbtui-metrics.timer writes, by the Zabbix agent.
+# The template uses the Zabbix agent to read the file that hbtui-metrics.timer writes.
 zabbix_export:
   version: '6.0'
   date: '2026-12-24T00:00:00Z'

@@ -1,7 +1,7 @@
-"""`hbctl install-compat` and `install-service`: files outside of our own tree.
+"""Install and remove system files for the `hbctl install-*` commands, and implement `install-compat`.
 
-Owns putting them there and taking them away again. Invariant: nothing is overwritten or removed that we did not make,
-and all is looked at before anything is written. Must not know what the files say.
+Only files that hbctl created are overwritten or removed. Regular files are recognized by `MARKER`, and symbolic links
+by their target. All paths are checked before anything is written.
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ from hbcore.cli.operate.status import print_json, print_lines
 from hbcore.host.storage import atomic_file
 from hbcore.messages import format_message
 
-MARKER = "made by hbctl install"  # stands in every file we put somewhere
+MARKER = "made by hbctl install"  # appears in every installed regular file
 MARKER_SEARCH_BYTES = 4096
 COMPAT_ENTRY_POINT = "/usr/local/lib/hbtui/compat"
-# Where Debian 12's heartbeat 1:3.0.6-13 has them, and where older releases and their tutorials have them.
+# The locations used by Debian 12's heartbeat 1:3.0.6-13, and by older releases and their tutorials.
 LEGACY_DIRS = ("/usr/share/heartbeat", "/usr/lib/heartbeat", "/usr/lib64/heartbeat")
 LEGACY_COMMANDS = (
     *(f"{directory}/{name}" for directory in LEGACY_DIRS for name in ("hb_standby", "hb_takeover", "ha_propagate")),
@@ -33,15 +33,22 @@ LEGACY_COMMANDS = (
     "/usr/bin/hb_gui",
 )
 SHARE_DIR = "/usr/local/share/hbtui"
-REMOVABLE_DIRS = ("/usr/local/lib/hbtui", SHARE_DIR, *LEGACY_DIRS)  # removed where empty
-UNIT_PATH = "/etc/systemd/system/hbcored.service"  # install-service makes it
+REMOVABLE_DIRS = ("/usr/local/lib/hbtui", SHARE_DIR, *LEGACY_DIRS)  # if empty
+UNIT_PATH = "/etc/systemd/system/hbcored.service"  # created by install-service
 LEGACY_UNIT_PATH = "/etc/systemd/system/heartbeat.service"
-PACKAGE_PREFIX = "/usr/lib/hbtui"  # where a package has us, with its own unit
+PACKAGE_PREFIX = "/usr/lib/hbtui"  # `sys.prefix` of the distribution package, which ships its own unit
 PACKAGED_UNIT_PATH = "/usr/lib/systemd/system/hbcored.service"
 
 
 class InstallFile(Struct, frozen=True):
-    """`path`: as an absolute one below any prefix. Either `text` with its `mode`, or a link `to` another piece."""
+    """A regular file or symbolic link to install.
+
+    Attributes:
+        path: The absolute path, to which the installation prefix is prepended.
+        text: The content of a regular file.
+        mode: The permissions of a regular file.
+        link_target: If set, the entry is a symbolic link to this absolute path under the same prefix.
+    """
 
     path: str
     text: str = ""
@@ -53,11 +60,15 @@ class InstallFile(Struct, frozen=True):
 
 
 def is_packaged() -> bool:
+    """True if this program was installed from the distribution package."""
     return sys.prefix == PACKAGE_PREFIX
 
 
 def run_install_compat(args: argparse.Namespace) -> int:
-    """The old commands, all links to one small program that knows which Python has us; and the service's old name."""
+    """Install or remove heartbeat's command names and the heartbeat.service alias.
+
+    All commands are links to one small script that runs with the current Python interpreter.
+    """
     script = f"#!{sys.executable} -P\n# hbtui: the old names of heartbeat, {MARKER}-compat\n{_COMPAT_SCRIPT}"
     unit = InstallFile(LEGACY_UNIT_PATH, link_target=PACKAGED_UNIT_PATH if is_packaged() else UNIT_PATH)
     entries = [
@@ -72,7 +83,11 @@ _COMPAT_SCRIPT = "import sys\n\nfrom hbcore.cli.compat.main import main\n\nsys.e
 
 
 def install_or_remove(args: argparse.Namespace, entries: Sequence[InstallFile]) -> int:
-    """Install or (`args.remove`) remove them below `args.prefix`, and say which. Raises ControlError."""
+    """Install `entries` under `args.prefix`, or remove them if `args.remove`. Print the paths and return 0.
+
+    Raises:
+        ControlError: A file that hbctl did not create is in the way, or a file operation failed.
+    """
     prefix = Path(args.prefix)
     try:
         paths = _remove(entries, prefix) if args.remove else _install(entries, prefix)
@@ -105,7 +120,10 @@ def _install(entries: Sequence[InstallFile], prefix: Path) -> list[Path]:
 
 
 def _remove(entries: Sequence[InstallFile], prefix: Path) -> list[Path]:
-    """What is not ours any more stays, without a word: a package may have put its own there since."""
+    """Remove the entries that hbctl created, and return their paths.
+
+    Other files are skipped silently: a package may have installed its own since.
+    """
     removed = []
     for entry in reversed(entries):
         path = entry.resolve_path(prefix)
@@ -113,12 +131,13 @@ def _remove(entries: Sequence[InstallFile], prefix: Path) -> list[Path]:
             path.unlink()
             removed.append(path)
     for directory in REMOVABLE_DIRS:
-        with contextlib.suppress(OSError):  # not empty, or not there
+        with contextlib.suppress(OSError):  # not empty, or missing
             (prefix / directory.lstrip("/")).rmdir()
     return removed
 
 
 def _is_managed(entry: InstallFile, prefix: Path) -> bool:
+    """True if the file or link at the entry's path was created by hbctl."""
     path = entry.resolve_path(prefix)
     if path.is_symlink():
         return bool(entry.link_target) and os.readlink(path) == _get_relative_target(entry, prefix)
@@ -129,5 +148,5 @@ def _is_managed(entry: InstallFile, prefix: Path) -> bool:
 
 
 def _get_relative_target(entry: InstallFile, prefix: Path) -> str:
-    """Relative, so that a tree that is packed elsewhere (`--prefix`) holds together."""
+    """Return a link's target as a relative path, so that a tree built with --prefix can be moved."""
     return os.path.relpath(InstallFile(entry.link_target).resolve_path(prefix), entry.resolve_path(prefix).parent)

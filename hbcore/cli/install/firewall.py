@@ -1,11 +1,13 @@
-"""`hbctl firewall`: the rules that let the other nodes of a configuration in, in the language of each firewall.
+"""`hbctl firewall`: print nftables, iptables, firewalld and ufw rules that allow cluster traffic.
 
-Owns which packets those are: heartbeats, and the connections between daemons (hbcore.tunnel) to the same ports by TCP.
-And what must come in beside them: with multicast the switch's question who is in a group
-(it forgets who never hears it), with IPv6 neighbour discovery, which no connection is known for. The answers of ping
-nodes need nothing: each of these firewalls lets answers in, or the machine could not even ask for a name. Invariant:
-exactly the ports, groups and peers that ha.cf names on their interfaces, and nothing is changed here. Must not know
-which firewall runs.
+The rules cover exactly the interfaces, ports, multicast groups and peers in ha.cf. They allow:
+
+- Heartbeats over UDP, and connections between daemons (`hbcore.tunnel`) to the same ports over TCP.
+- IGMP and MLD queries for multicast links. A switch drops the membership of a host that does not answer them.
+- Neighbor discovery for IPv6 links, which connection tracking does not cover.
+
+Replies from ping nodes need no rule: each of these firewalls accepts replies, or even DNS would fail. The command does
+not change the firewall.
 """
 
 from __future__ import annotations
@@ -29,7 +31,7 @@ MLD_QUERY = "130"  # RFC 3810; iptables has no name for it
 
 
 def run_firewall(args: argparse.Namespace) -> int:
-    """Raises ControlError where the files are wrong."""
+    """Print the rules for each supported firewall. Raise ControlError if the configuration is invalid."""
     config, _, _ = load_valid_config(Path(args.config), "firewall")
     packets = list_required_packets(config, list_local_addresses())
     if args.json:
@@ -43,8 +45,13 @@ def run_firewall(args: argparse.Namespace) -> int:
 
 
 def list_required_packets(config: ClusterConfig, local_ips: set[str]) -> list[SimulatedPacket]:
-    """The heartbeats that come in from others by a network, then their connections. `own`: addresses of this machine; a
-    ucast line that names one leads to us. A broadcast's `target` is "" where its device has no address now.
+    """Return the inbound packets that the firewall must accept: heartbeats first, then TCP connections.
+
+    The `destination` of a broadcast is "" if its interface currently has no address.
+
+    Args:
+        config: The cluster configuration.
+        local_ips: This host's addresses. A ucast line that names one of them is for the peers, and is skipped.
     """
     heartbeats, connections = [], []
     for link in (candidate for candidate in config.links if candidate.is_network and candidate.target not in local_ips):
@@ -63,7 +70,7 @@ def list_required_packets(config: ClusterConfig, local_ips: set[str]) -> list[Si
 
 
 def format_nftables(packets: Sequence[SimulatedPacket]) -> list[str]:
-    """Inserted, so that they stand before what drops."""
+    """Return nft commands. They insert the rules, so that these precede any rule that drops."""
     rules = []
     for packet in packets:
         match = (
@@ -81,6 +88,7 @@ def format_nftables(packets: Sequence[SimulatedPacket]) -> list[str]:
 
 
 def format_iptables(packets: Sequence[SimulatedPacket]) -> list[str]:
+    """Return iptables and ip6tables commands."""
     rules = []
     for packet in packets:
         match = f" -s {packet.source}" if packet.source else f" -d {packet.destination}" if packet.destination else ""
@@ -93,8 +101,11 @@ def format_iptables(packets: Sequence[SimulatedPacket]) -> list[str]:
 
 
 def format_firewalld(packets: Sequence[SimulatedPacket]) -> list[str]:
-    """firewalld has zones where others have interfaces; the default zone's, unless --zone is added. Most of its zones
-    let all of ICMPv6 in, and it has no name for a part of it that we need.
+    """Return firewall-cmd commands.
+
+    firewalld filters by zone rather than by interface; the commands apply to the default zone unless the user adds
+    --zone. They allow all of ICMPv6, as most zones already do, because firewalld has no name for some of the required
+    types.
     """
     rules = []
     for packet in packets:
@@ -111,7 +122,7 @@ def format_firewalld(packets: Sequence[SimulatedPacket]) -> list[str]:
 
 
 def format_ufw(packets: Sequence[SimulatedPacket]) -> list[str]:
-    """Its own rules (before6.rules) let neighbour discovery and MLD in."""
+    """Return ufw commands. Its built-in before6.rules already allow neighbor discovery and MLD."""
     rules = []
     for packet in packets:
         match = f"from {packet.source} to any" if packet.source else f"to {packet.destination or 'any'}"
@@ -121,7 +132,7 @@ def format_ufw(packets: Sequence[SimulatedPacket]) -> list[str]:
 
 
 def _list_multicast_devices(packets: Sequence[SimulatedPacket], *, ipv6: bool) -> list[str]:
-    """Devices on which groups of this family are joined."""
+    """Return the interfaces that join multicast groups of the given address family."""
     multicast = (packet for packet in packets if packet.destination and ip_address(packet.destination).is_multicast)
     return list(dict.fromkeys(packet.device for packet in multicast if packet.ipv6 is ipv6))
 
@@ -131,5 +142,8 @@ def _list_ipv6_devices(packets: Sequence[SimulatedPacket]) -> list[str]:
 
 
 RULE_FORMATTERS: dict[str, Callable[[Sequence[SimulatedPacket]], list[str]]] = {
-    "nftables": format_nftables, "iptables": format_iptables, "firewalld": format_firewalld, "ufw": format_ufw,
-}  # fmt: skip
+    "nftables": format_nftables,
+    "iptables": format_iptables,
+    "firewalld": format_firewalld,
+    "ufw": format_ufw,
+}

@@ -1,6 +1,6 @@
-"""`hbctl install-monitoring`: what keeps the metrics fresh, and ready files for Prometheus, Grafana and Zabbix.
+"""`hbctl install-monitoring`: install the metrics units, and templates for Prometheus, Grafana and Zabbix.
 
-Owns where they go. Invariant: nothing is started or enabled here. Must not know what the metrics are.
+The units are neither enabled nor started.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ TEMPLATES = ("prometheus-rules.yml", "grafana-dashboard.json", "zabbix-template.
 
 
 def run_install_monitoring(args: argparse.Namespace) -> int:
+    """Install or remove the monitoring files and return the exit code."""
     entries = [InstallFile(f"/etc/systemd/system/{name}", _render_file(name)) for name in UNITS]
     entries += [InstallFile(f"{SHARE_DIR}/{name}", _render_file(name)) for name in TEMPLATES]
     exit_code = files.install_or_remove(args, entries)

@@ -1,7 +1,7 @@
-"""`hbctl lvs real-server`: this machine behind a load balancer of the kernel (IPVS).
+"""`hbctl lvs real-server`: configure this host as a real server behind an IPVS load balancer.
 
-Owns what is said and asked. Invariant: nothing is changed before it was shown, and on a terminal agreed to. Must not
-know how a machine is set up (hbcore.host.net.real_server).
+Changes are shown before they are made, and must be confirmed on a terminal. `hbcore.host.net.real_server` plans and
+applies them.
 """
 
 from __future__ import annotations
@@ -24,7 +24,11 @@ from hbcore.messages import format_message
 
 
 def run_real_server(args: argparse.Namespace) -> int:
-    """Exit code. Raises ControlError."""
+    """Set up a virtual IP address on this host, or undo the setup. Return 1 if the user declines, else 0.
+
+    Raises:
+        ControlError: The address is the host's own, the user is not root, or the changes did not all take effect.
+    """
     ip, host, old = args.address, asyncio.run(_read_interfaces()), host_setup.load_setup()
     if args.undo:
         new = host_setup.without_address(old, ip)
@@ -55,7 +59,10 @@ def run_real_server(args: argparse.Namespace) -> int:
 
 
 def _check_host(host: InterfaceTable, ip: str, *, first: bool) -> Iterator[str]:
-    """Raises ControlError where the address is not a load balancer's."""
+    """Yield warnings about setting up `ip`. Raise ControlError if it is one of the host's own addresses.
+
+    `first` is True if no other virtual IP address has been set up yet.
+    """
     if (existing := host_setup.find_non_loopback(host, ip)) is not None:
         device = host.get_device_name(existing.ifindex)
         if host_setup.is_base_address(host, existing):
@@ -74,7 +81,7 @@ async def _read_interfaces() -> InterfaceTable:
 
 
 def _format_plan(plan: RealServerPlan) -> Iterator[str]:
-    """Every value and file, in the order in which they change."""
+    """Yield the changes to addresses, sysctls and files, in the order in which they are applied."""
     yield from (format_message("lvs-off", address=host_setup.format_cidr(ip)) for ip in plan.remove_ips)
     yield from (format_message("lvs-set", key=key, value=value) for key, value in plan.restore_sysctls.items())
     for path, text in plan.files.items():

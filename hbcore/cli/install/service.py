@@ -1,8 +1,8 @@
-"""`hbctl install-service`: hbcored as a service of systemd, its log's rotation, its manual, and what shells complete;
-or what stands in front of Pacemaker.
+"""`hbctl install-service`: install the systemd unit, log rotation, manual pages and shell completion.
 
-Owns which files that takes, and where they go: on a machine, and in a package. Invariant: what --print shows is what
-would be installed. Must not know systemd: nothing is started or enabled here.
+With --pacemaker, the unit of the Pacemaker API backend replaces hbcored's unit and log rotation. --print shows the unit
+and the logrotate file exactly as they would be installed. Nothing is enabled or started. The distribution packages are
+built from the same templates.
 """
 
 from __future__ import annotations
@@ -33,7 +33,9 @@ LOGROTATE_PATH = "/etc/logrotate.d/hbcored"
 
 
 def run_install_service(args: argparse.Namespace) -> int:
-    if files.is_packaged() and not (args.remove or args.print):  # what an earlier installation made can still go
+    """Install, print or remove the service files and return the exit code."""
+    # files from an earlier manual installation can still be removed
+    if files.is_packaged() and not (args.remove or args.print):
         return _report_packaged(args)
     if args.pacemaker:
         entries = [InstallFile(PACEMAKER_UNIT_PATH, _render_file("hbtui-pacemaker.service"))]
@@ -48,8 +50,8 @@ def run_install_service(args: argparse.Namespace) -> int:
         else:
             print_lines([line for entry in entries for line in (f"# {entry.path}", *entry.text.splitlines(), "")])
         return 0
-    chinese = manpages.render_pages("zh_CN")  # man looks there where the locale is zh_CN
-    entries += [InstallFile(f"{MAN_DIR}/zh_CN/man{name[-1]}/{name}", text) for name, text in chinese.items()]
+    chinese_pages = manpages.render_pages("zh_CN")  # man searches this subdirectory in the zh_CN locale
+    entries += [InstallFile(f"{MAN_DIR}/zh_CN/man{name[-1]}/{name}", text) for name, text in chinese_pages.items()]
     entries += [InstallFile(f"{MAN_DIR}/man{name[-1]}/{name}", text) for name, text in manpages.render_pages().items()]
     entries += [InstallFile(f"/usr/local/{path}", _render_file(name)) for name, path in _COMPLETIONS.items()]
     exit_code = files.install_or_remove(args, entries)
@@ -74,7 +76,10 @@ def _report_packaged(args: argparse.Namespace) -> int:
 
 
 def render_package_files(bin_dir: str) -> dict[str, str]:
-    """All of it by its place in a package, whose programs are in the folder `programs`."""
+    """Return the contents of the service files for a distribution package, by absolute path.
+
+    `bin_dir` is the directory of the package's Python interpreter.
+    """
     python = f"{bin_dir}/python"
     substitutions = {
         "@MARK@": "from the package hbtui",
@@ -85,7 +90,7 @@ def render_package_files(bin_dir: str) -> dict[str, str]:
     paths = {
         "hbcored.service": files.PACKAGED_UNIT_PATH,
         "hbtui-pacemaker.service": f"{_PACKAGED_UNIT_DIR}/hbtui-pacemaker.service",
-        "hbcored.logrotate": "/etc/logrotate.d/hbtui",  # beside one that install-service made before
+        "hbcored.logrotate": "/etc/logrotate.d/hbtui",  # does not collide with the file from install-service
         **{name: f"/usr/{path}" for name, path in _COMPLETIONS.items()},
     }
     pages = {f"/usr/share/man/man{name[-1]}/{name}": text for name, text in manpages.render_pages().items()}

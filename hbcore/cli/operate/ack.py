@@ -1,7 +1,4 @@
-"""`hbctl ack`: say that you have seen the alarms, so that nobody is told of them again.
-
-Owns which alarms are meant. Must not know what follows from it.
-"""
+"""`hbctl ack`: acknowledge alarms, so that no further notifications are sent for them."""
 
 from __future__ import annotations
 
@@ -15,7 +12,11 @@ from hbcore.messages import format_message
 
 
 async def run_ack(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
-    """Exit code 0 also where there is nothing to say it of. Raises ControlError, also for a refusal."""
+    """Acknowledge the alarms whose code or subject is `args.about`, or all alarms. Return 0 even if none match.
+
+    Raises:
+        ControlError: The connection failed, or the daemon refused a request.
+    """
     async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
         status = await add_split_brain_alarms(client, await client.get_status(), str(target), args.tool)
         unacknowledged = [alarm for alarm in status.all_alarms if find_acknowledgment(alarm, [status]) is None]

@@ -1,9 +1,11 @@
-"""The commands that act: standby, online, takeover, group, cleanup, maintenance, fence, cluster.
+"""The commands that act on the cluster: standby, online, takeover, group, cleanup, maintenance, fence, cluster.
 
-Owns the way from a typed line to a done deed: names, plan, question, request, wait. Invariant: on a terminal nothing of
-confirmation level 2 or more happens without its plan shown and a yes (or --yes); off a terminal nothing is ever asked,
-the words of the line are the consent, and fence takes --confirm-off as its own. force-quorum needs --yes there.
-Must not know how the daemon decides.
+Each resolves names, confirms the plan if necessary, sends the request and waits for the result. `whatif` only shows a
+plan.
+
+On a terminal, an action of confirmation level 2 or higher runs only after the user has confirmed its plan, unless --yes
+or --json is given. Without a terminal there are no prompts: the command itself counts as confirmation, including `fence
+--confirm-off`. The exception is force-quorum, which then requires --yes.
 """
 
 from __future__ import annotations
@@ -23,7 +25,11 @@ from hbcore.messages import format_message
 
 
 def build_action(args: argparse.Namespace, status: ClusterStatus) -> Action:
-    """The request that the line means, with full names. Raises ControlError for names that mean nothing here."""
+    """Build the API request for a command line, expanding abbreviated names from `status`.
+
+    Raises:
+        ControlError: A node, group or resource name is unknown or ambiguous.
+    """
     nodes = [node.name for node in status.nodes]
     node = getattr(args, "node", None)
     group: str | None = None
@@ -37,7 +43,7 @@ def build_action(args: argparse.Namespace, status: ClusterStatus) -> Action:
     if args.command == "cleanup":
         group, resource = name_matching.resolve_resource(args.resource, args.group, status)
     if node is not None:
-        # for a deed of level 4 a beginning of a name is not enough
+        # Fencing is too dangerous (confirmation level 4) to accept an abbreviated name.
         node = name_matching.resolve_name("node", node, nodes, allow_prefix=args.command != "fence")
     elif args.command not in ("group", "cleanup", "maintenance"):
         node = status.node
@@ -54,7 +60,7 @@ def build_action(args: argparse.Namespace, status: ClusterStatus) -> Action:
 
 
 async def run_whatif(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
-    """What would follow if machines died, or could not be reached."""
+    """Print what would happen if the given nodes failed or became unreachable, and return the exit code."""
     async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
         node_names = [item.name for item in (await client.get_status()).nodes]
         node, *more_nodes = dict.fromkeys(
@@ -69,6 +75,11 @@ async def run_whatif(args: argparse.Namespace, target: ConnectionTarget, host_ke
 
 
 async def run_action(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
+    """Confirm and execute an action, and wait for the result unless --no-wait is given.
+
+    Returns:
+        0 on success, or 1 if the action was declined, was refused, failed or did not finish in time.
+    """
     async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
         action = build_action(args, await client.get_status())
         if args.dry_run:
@@ -95,7 +106,7 @@ async def _wait_until_settled(
 
 
 def is_interactive(args: argparse.Namespace) -> bool:
-    """Return whether the user should be asked for confirmation."""
+    """True if the user should be asked for confirmation."""
     return not args.yes and not args.json and sys.stdin.isatty() and sys.stderr.isatty()
 
 
@@ -123,7 +134,7 @@ def print_dry_run(args: argparse.Namespace, plan: ActionPlan) -> int:
 
 
 def _prompt_confirmation(plan: ActionPlan, action: Action) -> bool:
-    """Level 2: y. Level 3 and 4: the name of what is meant, typed."""
+    """Prompt for yes or no at level 2, or for the group or node name at levels 3 and 4."""
     name = action.group or action.node or ""
     question = (
         format_message("act-ask", action=plan.action) if plan.level == 2 else format_message("act-type-name", name=name)
@@ -153,7 +164,7 @@ def _report_outcome(args: argparse.Namespace, outcome: ActionResponse, settled: 
 
 
 def format_settled(settled: SettleResult) -> list[str]:
-    """What came of an order, and after how long."""
+    """Format the result of an action and the time that it took."""
     code = "act-settled" if settled.done and settled.ok else "act-failed" if settled.done else "act-waiting"
     return [
         format_message(code, time=render.format_ms(settled.elapsed_ms)),

@@ -1,8 +1,7 @@
-"""The commands about what runs resources: output, agents.
+"""`hbctl output` and `hbctl agents`: show the output of resource agents, and list or describe the agents.
 
-Owns what they print, and that agents answers without hbcored too: haresources is written before it runs. Invariant:
-with --json one JSON value and nothing else on standard output; a script's own words stand as it printed them. Must not
-know where scripts are.
+`agents` also works without hbcored, because haresources is written before the first start. With --json, stdout has
+exactly one JSON value. An agent's own output is not translated or reworded.
 """
 
 from __future__ import annotations
@@ -23,7 +22,10 @@ from hbcore.messages.time_format import format_datetime
 
 
 async def run_output(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
-    """Exit 1 where nothing is kept."""
+    """Print the stored output of a resource's operations and return 0.
+
+    If there is none, return 1 with --json, and otherwise raise ControlError.
+    """
     async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
         status = await client.get_status()
         group, resource = name_matching.resolve_resource(args.resource, args.group, status)
@@ -38,15 +40,23 @@ async def run_output(args: argparse.Namespace, target: ConnectionTarget, host_ke
 
 
 def format_output(output: OperationOutput, node: str) -> Iterator[str]:
+    """Yield a header for one operation, followed by the agent's output."""
     code = "output-head" if output.exit is None else "output-head-exit"
     yield format_message(
-        code, at=format_datetime(output.at), operation=output.operation, resource=output.resource, node=node,
-        outcome=_(output.outcome), exit=output.exit, took=render.format_ms(output.took_ms),
-    )  # fmt: skip
+        code,
+        at=format_datetime(output.at),
+        operation=output.operation,
+        resource=output.resource,
+        node=node,
+        outcome=_(output.outcome),
+        exit=output.exit,
+        took=render.format_ms(output.took_ms),
+    )
     yield from (f"  {line}" for line in output.lines or [output.said])
 
 
 async def run_agents(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
+    """List the agents or describe one, and return the exit code. Without a local daemon, inspect them directly."""
     try:
         async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
             if args.act is None:
@@ -58,7 +68,7 @@ async def run_agents(args: argparse.Namespace, target: ConnectionTarget, host_ke
     except ControlError as error:
         if error.code != "no-daemon" or args.socket:
             raise
-    from hbcore.admin import offline_agents  # slow, and seldom needed
+    from hbcore.admin import offline_agents  # slow to import and rarely needed
 
     sys.stderr.write(f"{args.tool}: {format_message('agents-here')}\n")
     if args.act is None:
@@ -82,6 +92,7 @@ def _print_agent(args: argparse.Namespace, agent: AgentDetails) -> int:
 
 
 def format_agent(agent: AgentDetails) -> Iterator[str]:
+    """Yield an agent's path, description and parameters, the required ones first."""
     if agent.path:
         yield format_message("agent-at", name=agent.name, kind=agent.kind or "-", path=agent.path)
     if agent.short:

@@ -1,8 +1,7 @@
-"""`hbctl health`: one line about the whole cluster, and an exit code, as Nagios and Icinga want both.
+"""`hbctl health`: a Nagios and Icinga plugin that reports the cluster's health as one line and an exit code.
 
-Owns the line, its figures and the exit code; hbcore/api/analysis/health.py says how the cluster is. Invariant: the
-answer is on standard output whatever happens, with figures behind the only "|" of the line: the Monitoring Plugins'
-guidelines. Must not know how a status is got.
+`hbcore.api.analysis.health` evaluates the status. As the Monitoring Plugins guidelines require, the result always goes
+to stdout, even on errors, and the line's only "|" introduces the performance data.
 """
 
 from __future__ import annotations
@@ -29,7 +28,15 @@ STATE_NAMES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
 
 
 class PerfDatum(Struct, frozen=True):
-    """`critical`: from there on; `most`: what it can be."""
+    """One value of the plugin's performance data.
+
+    Attributes:
+        name: The label.
+        value: The measured value.
+        unit: The unit of measurement, or "" for a count.
+        critical: The critical threshold, if any.
+        most: The maximum possible value, if any.
+    """
 
     name: str
     value: float
@@ -39,7 +46,15 @@ class PerfDatum(Struct, frozen=True):
 
 
 class NagiosResult(Struct, frozen=True):
-    """`problems`: the worst first."""
+    """The result of the health check.
+
+    Attributes:
+        state: The plugin's exit code, which is also an index into `STATE_NAMES`.
+        text: The one-line summary.
+        problems: The text of each problem, the most severe first.
+        figures: The performance data.
+        manual_failover: The groups that would not fail over automatically.
+    """
 
     state: int
     text: str
@@ -49,9 +64,14 @@ class NagiosResult(Struct, frozen=True):
 
 
 def run_health(args: argparse.Namespace) -> int:
+    """Print the result of the check and return its state as the exit code.
+
+    An unreachable daemon is CRITICAL; a usage or permission error is UNKNOWN.
+    """
+
     async def check_health(client: ApiClient) -> NagiosResult:
         status = await client.get_status()
-        age_s = None if args.host else time.time() - status.at  # another machine has another clock
+        age_s = None if args.host else time.time() - status.at  # a remote host's clock may differ
         return build_result(
             await add_split_brain_alarms(client, status, args.host or args.socket or "", "hbctl"), age_s
         )
@@ -70,7 +90,7 @@ def run_health(args: argparse.Namespace) -> int:
 
 
 def build_result(status: ClusterStatus, age_s: float | None) -> NagiosResult:
-    """`age_s`: None where it is not known."""
+    """Evaluate a status as a plugin result. `age_s` is the age of the status, or None if unknown."""
     health = evaluate_cluster_health(status, stale=age_s is not None and age_s > MAX_STATUS_AGE_S)
     online = sum(1 for node in status.nodes if node.state == "online")
     started = sum(1 for group in status.groups if group.state == "started")
@@ -93,11 +113,12 @@ def build_result(status: ClusterStatus, age_s: float | None) -> NagiosResult:
 
 
 def format_plugin_output(result: NagiosResult) -> str:
+    """Return the plugin's output line, with any "|" in the text replaced."""
     text = f"HBTUI {STATE_NAMES[result.state]} - {result.text}".replace("|", "/")
     return f"{text} | {' '.join(map(_format_perfdata, result.figures))}" if result.figures else text
 
 
 def _format_perfdata(datum: PerfDatum) -> str:
-    """'label'=value[UOM];[warn];[crit];[min];[max]"""
+    """Format a value as `label=value[UOM];[warn];[crit];[min];[max]`."""
     critical, maximum = ("" if limit is None else f"{limit:g}" for limit in (datum.critical, datum.most))
     return f"{datum.name}={datum.value:.3f}".rstrip("0").rstrip(".") + f"{datum.unit};;{critical};0;{maximum}"

@@ -1,4 +1,4 @@
-"""`hbctl lvs status`: the load balancers of the cluster, as each node has them."""
+"""`hbctl lvs status`: show the load balancers, as reported by each node."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from hbcore.messages import format_message
 async def run_lvs_status(
     args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None
 ) -> int:
-    """Exit 1 where there is no load balancer."""
+    """Print each director's services and real servers. Return 1 if there is no director, otherwise 0."""
     async with connect(target, tool="hbctl", host_key_prompt=host_key_prompt) as client:
         directors = await client.get_directors()
     if args.json:
@@ -32,7 +32,7 @@ async def run_lvs_status(
 
 
 def format_director(director: LvsDirector, colorize: Colorizer, now: float) -> Iterator[str]:
-    """`now`: unix seconds."""
+    """Yield a director's state, problems, services and real servers. `now` is in Unix seconds."""
     yield format_message("lvs-serves" if director.serving else "lvs-waits", node=director.node, file=director.file)
     yield from (f"  {problem.text}" for problem in director.troubles)
     for service in director.services:

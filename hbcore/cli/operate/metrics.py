@@ -1,7 +1,7 @@
-"""`hbctl metrics`: what the cluster's status says, for Prometheus: printed, kept in a file, or served.
+"""`hbctl metrics`: print Prometheus metrics, write them to a file, or serve them over HTTP.
 
-Owns the question to the daemon and the way of the answer. Invariant: a daemon that does not answer is told as
-`hbcore_up 0`, and a reader of the file sees the old text or the new one, whole. Must not know what the metrics are.
+A daemon that does not answer is reported as `hbcore_up 0`. The file is replaced atomically.
+`hbcore.admin.metrics.prometheus` defines the metrics.
 """
 
 from __future__ import annotations
@@ -24,12 +24,17 @@ from hbcore.host.storage import atomic_file
 from hbcore.model.config import DIRECTOR_AGENTS
 
 T = TypeVar("T")
-TIMEOUT_S = 8.0  # who scrapes gives up after 10 s, as Prometheus and Nagios are set
-DIRECTORS_TIMEOUT_S = 4.0  # of it; hbcored waits 3 s for other nodes
+TIMEOUT_S = 8.0  # Prometheus and Nagios time out after 10 s by default
+DIRECTORS_TIMEOUT_S = 4.0  # part of TIMEOUT_S; hbcored waits 3 s for other nodes
 
 
 def run_metrics(args: argparse.Namespace) -> int:
-    """Raises ControlError where not the daemon is at fault, but who asks."""
+    """Print, write or serve the metrics, and return the exit code.
+
+    Raises:
+        ControlError: The caller is at fault, as with a bad target or missing permission. A daemon that is down is not
+            an error.
+    """
     if args.listen:
         from hbcore.admin.metrics import http_server
 
@@ -48,6 +53,7 @@ def run_metrics(args: argparse.Namespace) -> int:
 
 
 async def collect_metrics(args: argparse.Namespace) -> list[Metric]:
+    """Query the daemon and return its metrics, or `hbcore_up 0` if it does not answer."""
     try:
         return await query_as_viewer(args, _fetch_metrics)
     except ControlError as error:
@@ -63,14 +69,18 @@ async def _fetch_metrics(client: ApiClient) -> list[Metric]:
     if supported and any(
         resource.name.startswith(DIRECTOR_AGENTS) for group in status.groups for resource in group.resources
     ):
-        with contextlib.suppress(ControlError, TimeoutError):  # the other nodes are asked, too, and may be down
+        with contextlib.suppress(ControlError, TimeoutError):  # this also queries the peers, which may be down
             async with asyncio.timeout(DIRECTORS_TIMEOUT_S):
                 directors = await client.get_directors()
     return prometheus.build_metrics(status, [director for director in directors if director.node == status.node])
 
 
 async def query_as_viewer(args: argparse.Namespace, request: Callable[[ApiClient], Awaitable[T]]) -> T:
-    """To the daemon that `args` name, as somebody who may only look. Raises ControlError, within LIMIT_S."""
+    """Connect with the viewer role to the daemon that `args` select, and return the result of `request`.
+
+    Raises:
+        ControlError: The connection or the request failed, or they took longer than `TIMEOUT_S` together.
+    """
     from hbcore.cli.prompts import get_host_key_prompt
 
     target: ConnectionTarget = parse_host(args.host) if args.host else parse_target(args.socket)
@@ -85,5 +95,8 @@ async def query_as_viewer(args: argparse.Namespace, request: Callable[[ApiClient
 
 
 def write_textfile(path: Path, text: str) -> None:
-    """Readable by all, whatever the umask. Not forced to the disk: the next one comes soon."""
+    """Replace the metrics file atomically, and make it world-readable regardless of the umask.
+
+    The file is not synced to disk, because it will soon be rewritten.
+    """
     atomic_file.replace_unsynced(path, text.encode(), 0o644)

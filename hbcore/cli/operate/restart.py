@@ -1,7 +1,8 @@
-"""`hbctl restart`: a new hbcored, by the code and the files on the disk, goes on in the place of the one that runs.
+"""`hbctl restart`: replace the running hbcored with one that uses the code and configuration on disk.
 
-Owns asking for it, and waiting until it is done; also for systemd, whose `restart` is a stop and a start: the stop asks
-for a successor instead, and the start finds it (docs/decisions/0010-succession.md). Must not know how it is done.
+This module requests the hot restart and waits for it. It also serves `systemctl restart`, which is a stop followed by a
+start: the unit's stop command requests a successor, and the start then finds it running
+(docs/decisions/0010-succession.md).
 """
 
 from __future__ import annotations
@@ -21,17 +22,23 @@ from hbcore.cli.operate.status import print_json, print_lines
 from hbcore.host.process import instance_lock
 from hbcore.messages import format_message
 
-RESTART_TIMEOUT_S = 120.0  # a start or stop that is under way comes to its end first
-SUCCESSOR_GRACE_S = 2.0  # without a successor, before it is given up
-EVENT_PREFIX = "successor-"  # of the codes that hbcored logs about a hot restart
+RESTART_TIMEOUT_S = 120.0  # a resource start or stop in progress has to finish first
+SUCCESSOR_GRACE_S = 2.0  # give up once there has been no successor process for this long
+EVENT_PREFIX = "successor-"  # identifies the events that hbcored logs about a hot restart
 POLL_INTERVAL_S = 0.02
 UNIT_NAME = "hbcored.service"
 
 
 def run_restart(args: argparse.Namespace) -> int:
-    """Exit code. Raises ControlError no-daemon, not-permitted, restart-refused."""
+    """Perform a hot restart, print the result and return 0.
+
+    With --by-systemd, do nothing unless systemd is restarting the unit.
+
+    Raises:
+        ControlError: See `hot_restart`.
+    """
     if args.by_systemd and not _is_systemd_restart():
-        return 0  # a stop: SIGTERM comes next
+        return 0  # a plain stop: systemd sends SIGTERM next
     started = time.monotonic()
     requested_at = time.time()
     old_pid, new_pid = hot_restart(Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore")), by_systemd=args.by_systemd)
@@ -49,7 +56,7 @@ def run_restart(args: argparse.Namespace) -> int:
 
 
 def _query_restart_events(since_s: float) -> list[ClusterEvent]:
-    """What hbcored says of the restart; nothing where it does not answer."""
+    """Return the hot restart events since `since_s` (Unix seconds), or [] if hbcored does not answer."""
     try:
         events = local_daemon.call(lambda client: client.get_events(since_s))
     except ControlError:
@@ -58,7 +65,19 @@ def _query_restart_events(since_s: float) -> list[ClusterEvent]:
 
 
 def hot_restart(runtime: Path, *, by_systemd: bool = False) -> tuple[int, int]:
-    """Process numbers of the former hbcored and of the new one. `managed`: systemd asked. Raises as `restart`."""
+    """Signal hbcored to start a successor, and wait until that has taken over.
+
+    Args:
+        runtime: The runtime directory, which contains the instance lock.
+        by_systemd: The request comes from the unit's stop command. Do not wait for the new daemon's API.
+
+    Returns:
+        The PIDs of the old and the new hbcored.
+
+    Raises:
+        ControlError: hbcored is not running (no-daemon), may not be signaled (not-permitted), or was not replaced
+            (restart-refused), or the new daemon does not answer.
+    """
     requested_at, deadline = time.time(), time.monotonic() + RESTART_TIMEOUT_S
     try:
         old_pid = instance_lock.signal_holder(runtime, signal.SIGUSR1 if by_systemd else signal.SIGUSR2)
@@ -74,7 +93,7 @@ def hot_restart(runtime: Path, *, by_systemd: bool = False) -> tuple[int, int]:
 
 
 def _wait_for_daemon(runtime: Path, deadline: float) -> None:
-    """Wait until the new daemon answers. Raise ControlError if hbcored exits, or the monotonic time `until` passes."""
+    """Wait until the new daemon answers. Raise ControlError if hbcored exits or the monotonic `deadline` passes."""
     while True:
         try:
             local_daemon.get_status()
@@ -86,7 +105,7 @@ def _wait_for_daemon(runtime: Path, deadline: float) -> None:
 
 
 def _explain_failure(since_s: float) -> str:
-    """What the old hbcored says of it, or what is wrong in the files: by them the new one did not start."""
+    """Return why the restart failed: the old hbcored's reason, or else the errors in the configuration."""
     events = _query_restart_events(since_s)
     if events and not events[-1].code.endswith("-failed"):
         return events[-1].text
@@ -96,7 +115,7 @@ def _explain_failure(since_s: float) -> str:
 
 
 def _wait_for_successor(runtime: Path, old_pid: int, deadline: float) -> int:
-    """Process number of the new hbcored, 0 where none came up."""
+    """Wait until a new hbcored holds the instance lock and return its PID, or 0 if none does."""
     last_seen = time.monotonic()
     while (now := time.monotonic()) < deadline:
         holder_pid = instance_lock.find_holder(runtime)
@@ -105,13 +124,13 @@ def _wait_for_successor(runtime: Path, old_pid: int, deadline: float) -> int:
         if _has_successor_child(old_pid):
             last_seen = now
         elif now - last_seen > SUCCESSOR_GRACE_S and holder_pid == old_pid:
-            return 0  # it came, and went again
+            return 0  # the successor has exited or never started
         time.sleep(POLL_INTERVAL_S)
     return 0
 
 
 def _has_successor_child(pid: int) -> bool:
-    """Whether that process has started the new hbcored."""
+    """True if the process has a child that is a new hbcored."""
     for child in _read_proc_file(f"/proc/{pid}/task/{pid}/children").split():
         argv = _read_proc_file(f"/proc/{child}/cmdline").split("\0")
         if any("hbcored" in arg for arg in argv) and "hbcore.daemon" not in argv:
@@ -127,7 +146,7 @@ def _read_proc_file(path: str) -> str:
 
 
 def start_service() -> bool:
-    """Whether systemd runs hbcored now. It is only started, not enabled: that is the administrator's affair."""
+    """Start hbcored through systemd and return True on success. Enabling the unit is left to the administrator."""
     if not Path("/run/systemd/system").is_dir():
         return False
     result = subprocess.run(["systemctl", "start", UNIT_NAME], check=False, capture_output=True, timeout=20)
@@ -135,7 +154,7 @@ def start_service() -> bool:
 
 
 def _is_systemd_restart() -> bool:
-    """Whether systemd stops us for a restart: its job says so (systemctl(1), list-jobs)."""
+    """True if systemd has a restart job for the unit (systemctl(1), list-jobs)."""
     argv = ["systemctl", "list-jobs", "--no-legend", "--full", UNIT_NAME]
     result = subprocess.run(argv, check=False, capture_output=True, text=True, timeout=20)
     return any(line.split()[1:3] == [UNIT_NAME, "restart"] for line in result.stdout.splitlines())

@@ -1,7 +1,6 @@
-"""The commands that only look: status, events, watch, check.
+"""The read-only commands status, events, watch and check, and the output helpers of all commands.
 
-Owns their output. Invariant: with --json one JSON value a line and nothing else on standard output.
-Must not know how to act.
+With --json, stdout has only JSON values, one per line unless it is a terminal.
 """
 
 from __future__ import annotations
@@ -35,40 +34,43 @@ from hbcore.messages.time_format import format_datetime, parse_timestamp
 
 
 def print_json(value: Any) -> None:
-    """On a terminal indented, else one line; always whole, and at once."""
+    """Print a value as JSON and flush. It is indented on a terminal, and otherwise on one line."""
     raw = msgspec.json.encode(value)
     sys.stdout.write((msgspec.json.format(raw, indent=2) if sys.stdout.isatty() else raw).decode() + "\n")
     sys.stdout.flush()
 
 
 def print_lines(lines: list[str]) -> None:
-    """On a terminal no wider than it is; anywhere else a line stays a line."""
+    """Print lines and flush. They are wrapped to the width of the terminal only if stdout is one."""
     width = shutil.get_terminal_size().columns if sys.stdout.isatty() else 0
     sys.stdout.write("".join(f"{line}\n" for line in render.wrap_lines(lines, width)))
     sys.stdout.flush()
 
 
 async def run_status(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
+    """Print the cluster's status and return 0."""
     async with connect(target, tool="hbctl", host_key_prompt=host_key_prompt) as client:
         status = await client.get_status()
     if args.json:
         print_json(status)
     else:
         age_s = time.time() - status.at if target.is_local and status.at else None
-        if age_s is not None and age_s < -1:  # the clock was set back since
+        if age_s is not None and age_s < -1:  # the clock has been set back
             age_s = None
         print_lines(render.format_status(status, render.Colorizer(sys.stdout), age_s))
     return 0
 
 
 async def run_events(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
+    """Print the latest events, warn about live nodes whose events are unavailable, and return 0."""
     since = parse_time_option(args.since, time.time()) if args.since else None
     async with connect(target, tool="hbctl", host_key_prompt=host_key_prompt) as client:
         events = await client.get_events(since, args.limit)
         status = await client.get_status()
         capabilities = client.hello.abilities
         if since is not None and capabilities is not None and "past" in capabilities.answers:
-            from hbcore.admin.report.collect import collect_history  # also of before the daemons began
+            # The stored history also has the events from before the daemons last started.
+            from hbcore.admin.report.collect import collect_history
 
             history = await collect_history(client, status, since, time.time())
             unique = {
@@ -90,7 +92,15 @@ async def run_events(args: argparse.Namespace, target: ConnectionTarget, host_ke
 
 
 def parse_time_option(text: str, now: float) -> float:
-    """T of --since as unix seconds (moments.unix_of). Raises ControlError bad-time."""
+    """Convert the value of --since or --until to Unix seconds.
+
+    Args:
+        text: A time in any format that `hbcore.messages.time_format.parse_timestamp` accepts.
+        now: The reference for relative times, in Unix seconds.
+
+    Raises:
+        ControlError: The text is not a valid time (bad-time).
+    """
     timestamp = parse_timestamp(text, now)
     if timestamp is None:
         raise ControlError("bad-time", given=text.strip()[:40])
@@ -98,7 +108,11 @@ def parse_time_option(text: str, now: float) -> float:
 
 
 async def run_watch(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
-    """Until interrupted. Ends at once where there was never a connection."""
+    """Print events and state changes until interrupted, reconnecting if the connection is lost.
+
+    Raises:
+        ControlError: The connection failed before the first status arrived, or cannot be retried.
+    """
     session = ClientSession(target, tool="hbctl", host_key_prompt=host_key_prompt, backlog_events=10)
     previous: ClusterStatus | None = None
     async for item in session.stream_updates():
@@ -137,7 +151,7 @@ async def run_watch(args: argparse.Namespace, target: ConnectionTarget, host_key
 
 
 def _format_state(state: str) -> str:
-    """A state, behind which the node may stand."""
+    """Translate a state, which may be followed by node names. An empty state becomes "-"."""
     name, _, nodes = state.partition(" ")
     return f"{render.translate_state(name)} {nodes}".strip() or "-"
 
@@ -147,7 +161,7 @@ def _print_connection_event(args: argparse.Namespace, kind: str, at: float, text
 
 
 def diff_statuses(before: ClusterStatus, after: ClusterStatus) -> Iterator[tuple[str, str, str, str]]:
-    """(what, name, old state, new state) of all that changed; "" where it was or is not there."""
+    """Yield (kind, name, old state, new state) for each change. A state is "" if the object is absent."""
     old, new = _collect_states(before), _collect_states(after)
     for key in [*old, *(key for key in new if key not in old)]:
         if old.get(key) != new.get(key):
@@ -155,6 +169,7 @@ def diff_statuses(before: ClusterStatus, after: ClusterStatus) -> Iterator[tuple
 
 
 def _collect_states(status: ClusterStatus) -> dict[tuple[str, str], str]:
+    """Return the state of each object that `hbctl watch` tracks, by (kind, name)."""
     states = {("protection", status.cluster): str(status.protection.level)}
     states |= {("node", n.name): str(n.state) for n in status.nodes}
     states |= {("link", f"{link.name} to {link.peer}"): str(link.state) for link in status.links}
@@ -166,7 +181,11 @@ def _collect_states(status: ClusterStatus) -> dict[tuple[str, str], str]:
 
 
 def run_check(args: argparse.Namespace) -> int:
-    """Exit 1 where there is an error; warnings and notes are only shown. PATH may be one file of the directory."""
+    """Validate a configuration directory or one of its files, and print the problems.
+
+    Returns:
+        1 if there is an error, otherwise 0. Warnings and notes do not affect the exit code.
+    """
     from hbcore.admin.check.ocf_validate import validate_ocf_resources
     from hbcore.admin.check.preflight import (
         format_problems,
@@ -187,14 +206,14 @@ def run_check(args: argparse.Namespace) -> int:
         raise ControlError("not-a-part", path=path, names=", ".join(CONFIG_FILES))
     config_dir = path.parent if path.is_file() else path
     in_use = config_dir.resolve() == Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d")).resolve()
-    is_local = args.node in (None, os.uname().nodename.lower())  # another node's devices are not to be looked for here
-    node = args.node or (get_local_node_name() if in_use else None)  # by these files hbcored starts here
+    # another node's interfaces cannot be checked on this host
+    is_local = args.node in (None, os.uname().nodename.lower())
+    node = args.node or (get_local_node_name() if in_use else None)  # hbcored on this host starts with these files
     checked = run_preflight(config_dir, node, check_host=is_local)
     problems = checked.problems
     if is_local and checked.draft is not None:
-        haresources_ok = not has_errors(
-            candidate for candidate in problems if candidate.location.file == "haresources"
-        )  # else a group may only be misspelt
+        # If haresources has errors, a group that seems to have been removed may only be misspelled.
+        haresources_ok = not has_errors(candidate for candidate in problems if candidate.location.file == "haresources")
         extra = (
             *validate_ocf_resources(checked.draft, config_dir),
             *check_alert_targets(checked.draft.alerts),

@@ -1,7 +1,7 @@
-"""`hbctl stdio`: the daemon's socket on standard input and output, for SSH.
+"""`hbctl stdio`: relay the control socket to stdin and stdout, for clients that connect over SSH.
 
-Owns the passing on of bytes. Invariant: binary-clean, no terminal, bounded buffers; the first line out is the daemon's
-hello with the role that remains, or one error message. Must not know the messages beyond those two.
+The relay is binary-safe, needs no terminal and uses bounded buffers. The first line of output is either the daemon's
+hello, with the role that was granted, or an error message. Later messages are not interpreted.
 """
 
 from __future__ import annotations
@@ -22,7 +22,15 @@ _CHUNK_BYTES = 65536
 
 
 def run(path: Path, role: Role | None) -> None:
-    """Until one side ends. Raises ControlError after saying it on standard output too."""
+    """Relay data until either side closes the connection.
+
+    Args:
+        path: The control socket.
+        role: The highest role that the client may have, or None for no additional limit.
+
+    Raises:
+        ControlError: The connection failed or was refused. The error has also been written to stdout.
+    """
     try:
         sock, hello = open_control_socket(
             path, HelloParams(role=role, tool="hbctl stdio", ssh=os.environ.get("SSH_CONNECTION", ""))
@@ -37,11 +45,11 @@ def run(path: Path, role: Role | None) -> None:
             while data := sock.recv(_CHUNK_BYTES):
                 _write_stdout(data)
         except OSError:
-            pass  # one of the two sides is gone, which is how a bridge ends
+            pass  # one side has disconnected, which is how a relay normally ends
 
 
 def _forward_stdin(sock: socket.socket) -> None:
-    """The caller's words to the daemon; at their end the daemon may still answer."""
+    """Copy stdin to the socket, then close only the sending direction so that the daemon can still reply."""
     try:
         while data := os.read(sys.stdin.fileno(), _CHUNK_BYTES):
             sock.sendall(data)

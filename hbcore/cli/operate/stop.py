@@ -31,14 +31,18 @@ PEER_POLL_S = 0.2  # interval of requests to another node
 PROGRESS_INTERVAL_S = 5.0  # interval of progress messages while resources are stopping
 CONNECT_TIMEOUT_S = 30.0  # the node channel comes up a few seconds after hbcored
 IDLE_TIMEOUT_S = 15.0  # stop waiting for the other nodes once no group has been starting or stopping for this long
-OUTAGE_TIMEOUT_S = 2.0  # replaces IDLE_S once a predicted outage has occurred
+OUTAGE_TIMEOUT_S = 2.0  # replaces IDLE_TIMEOUT_S once a predicted outage has occurred
 SHUTDOWN = Action(verb="shutdown", tool="hbctl")
 
 
 def run_stop(args: argparse.Namespace) -> int:
-    """Return 1 if the stop is refused or, without --force, if a group is down or its takeover is unconfirmed.
+    """Stop hbcored on this node and report where its groups run afterwards.
 
-    Raises ControlError no-daemon, not-permitted, stop-late.
+    Returns:
+        1 if the user declines or, without --force, if a group is down or its takeover is unconfirmed; otherwise 0.
+
+    Raises:
+        ControlError: With the code no-daemon, not-permitted, stop-refused or stop-late.
     """
     runtime = Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"))
     if args.dry_run:
@@ -87,7 +91,8 @@ def _groups_survived(before: ClusterStatus, after: dict[str, GroupStatus]) -> bo
 def _preview_stop(args: argparse.Namespace) -> tuple[ClusterStatus | None, ActionPlan | None]:
     """Return the status and the plan. The plan is None if --force overrides a refusal.
 
-    Raises ControlError stop-refused if a group would go down or hbcored cannot tell.
+    Raises:
+        ControlError: Without --force, a group would go down or hbcored cannot predict the impact (stop-refused).
     """
     status = None
     try:
@@ -135,7 +140,7 @@ async def _connect_peer(stack: contextlib.AsyncExitStack, runtime: Path, status:
 
 
 def _is_service(pid: int) -> bool:
-    """systemd watches this process (systemctl(1), MainPID)."""
+    """True if the process is the main process of the systemd unit (systemctl(1), MainPID)."""
     if not pid or not Path("/run/systemd/system").is_dir():
         return False
     argv = ["systemctl", "show", "--property=MainPID", "--value", UNIT_NAME]
@@ -164,14 +169,17 @@ def _request_stop(runtime: Path) -> int:
         if not _is_service(pid):
             return instance_lock.signal_holder(runtime, signal.SIGTERM)
         if subprocess.run(["systemctl", "stop", "--no-block", UNIT_NAME], check=False, capture_output=True).returncode:
-            raise PermissionError  # signalling it directly would only make systemd restart it
+            raise PermissionError  # signaling it directly would only make systemd restart it
     except PermissionError:
         raise ControlError("not-permitted", format_message("root-only")) from None
     return pid
 
 
 async def _wait_until_settled(peer: ApiClient, before: ClusterStatus, *, safe: bool, deadline: float) -> ClusterStatus:
-    """Poll `peer` until the groups have settled, and return its last status. `safe`: no outage was predicted."""
+    """Poll `peer` until the groups have settled, and return its last status.
+
+    `safe` is True if no outage was predicted. `deadline` is in monotonic seconds.
+    """
     last_active = time.monotonic()
     while True:
         status = await peer.get_status()
