@@ -1,8 +1,7 @@
-"""What the files mean together: nodes, links, times and groups become one ClusterConfig.
+"""Combine the parsed files into a `ClusterConfig`.
 
-Owns every check that needs more than one line's own words: how many nodes, which node a group names, which addresses
-collide. Invariant: a ClusterConfig is returned only where no check failed. Pure; must not know files on disk, nor
-sentences.
+This module runs the checks that span lines or files, such as the node count, the nodes that groups refer to, and
+address conflicts. A configuration with errors is only available as a draft, which must never be run.
 """
 
 from __future__ import annotations
@@ -42,7 +41,11 @@ FILE_NAMES = ("ha.cf", "haresources", "hbcore.yaml")
 
 
 class ParsedFiles(Struct, frozen=True):
-    """What the parsers made of each file, and whether a file had errors (then an absence in it proves nothing)."""
+    """The results of the parsers.
+
+    The `*_failed` flags mark a file with errors. An entry that is missing from such a file may be on an invalid line,
+    so its absence is not reported.
+    """
 
     ha_cf: HaCf
     groups: tuple[GroupLine, ...]
@@ -54,13 +57,16 @@ class ParsedFiles(Struct, frozen=True):
 def assemble(
     parsed: ParsedFiles, node: str | None = None, file_names: tuple[str, str, str] = FILE_NAMES
 ) -> tuple[ClusterConfig | None, tuple[Problem, ...]]:
-    """The configuration, or None where any check failed, and their problems. `node`: my own name, if known."""
+    """Like `build_draft`, but return None instead of the configuration if it is not valid."""
     draft, problems = build_draft(parsed, node, file_names)
     return (draft if is_valid(draft, problems) else None), problems
 
 
 def is_valid(draft: ClusterConfig, problems: Iterable[Problem]) -> bool:
-    """Whether a draft may be run by. Too few nodes may have no problem of their own: the line at fault has it."""
+    """True if the draft may be used as the configuration.
+
+    The node count is checked separately because a missing node is not reported when an invalid line may be the cause.
+    """
     has_errors = any(problem.severity is Severity.ERROR for problem in problems)
     return not has_errors and len(draft.nodes) >= members.MIN_NODES
 
@@ -68,7 +74,17 @@ def is_valid(draft: ClusterConfig, problems: Iterable[Problem]) -> bool:
 def build_draft(
     parsed: ParsedFiles, node: str | None = None, file_names: tuple[str, str, str] = FILE_NAMES
 ) -> tuple[ClusterConfig, tuple[Problem, ...]]:
-    """The same where checks failed: nothing may run by it, but what it has can be looked at."""
+    """Build a configuration even if checks fail, so that it can be inspected for further problems.
+
+    Args:
+        parsed: The results of the parsers.
+        node: The local node's name, if known. It must be listed in ha.cf.
+        file_names: The names under which ha.cf, haresources and hbcore.yaml are reported.
+
+    Returns:
+        The draft, which must not be run unless `is_valid` accepts it, and the problems found. These do not include the
+        parsers' problems.
+    """
     ha_report, resources_report, yaml_report = (ProblemReport(file) for file in file_names)
     nodes = tuple(n.word for n in parsed.ha_cf.nodes)
     _check_local_node(parsed, node, ha_report)
@@ -83,14 +99,16 @@ def build_draft(
         yaml_report.warning(parsed.yaml.majority_line, "majority-of-two", nodes=" and ".join(nodes))
     _check_ping_nodes(parsed.ha_cf, ha_report)
     timers, defaults = timing.resolve(
-        timing.TimingSource(parsed.ha_cf.times, ha_report), timing.TimingSource(parsed.yaml.times, yaml_report), parsed.yaml.profile,
-        parsed.yaml.profile_line, *_choose_default_timing(parsed.ha_cf.links, len(parsed.groups)),
-    )  # fmt: skip
+        timing.TimingSource(parsed.ha_cf.times, ha_report),
+        timing.TimingSource(parsed.yaml.times, yaml_report),
+        parsed.yaml.profile,
+        parsed.yaml.profile_line,
+        *_choose_default_timing(parsed.ha_cf.links, len(parsed.groups)),
+    )
     if parsed.ha_cf.auto_failback is None:
         defaults = (*defaults, AppliedDefault("auto_failback", "on", "legacy", parsed.yaml.profile or "standard"))
-    if (
-        len(nodes) >= members.MIN_NODES and not parsed.ha_cf.has_invalid_node_line
-    ):  # else every group would follow from it
+    # An incomplete node list would cause a follow-up error for every group.
+    if len(nodes) >= members.MIN_NODES and not parsed.ha_cf.has_invalid_node_line:
         _check_group_nodes(parsed.groups, nodes, witnesses, resources_report)
     _check_addresses(parsed, resources_report)
     _check_block_devices(parsed.groups, resources_report)
@@ -114,7 +132,7 @@ def build_draft(
         groups, {name: group_options.constraint_entries for name, group_options in options.items()}, yaml_report
     )
     has_errors = ha_report.has_errors or yaml_report.has_errors or parsed.ha_cf_failed or parsed.haresources_failed
-    if not has_errors:  # else times or groups are not those meant
+    if not has_errors:  # otherwise the timers or the group count may be wrong
         _check_serial_speed(parsed.ha_cf.links, len(groups), timers, ha_report)
     problems = (*ha_report.finish(), *resources_report.finish(), *yaml_report.finish())
     config = ClusterConfig(
@@ -166,7 +184,7 @@ def _build_group(
 
 
 def _apply_policies(group: GroupLine, options: GroupOptions, report: ProblemReport) -> tuple[Resource, ...]:
-    """Its resources, each with the care it was given."""
+    """Return the group's resources with their policies from hbcore.yaml."""
     resources = {r.name: r for r in group.resources}
     name_by_spec = {format_resource(r): r.name for r in group.resources}
     for entry in options.policies:
@@ -188,7 +206,7 @@ def _check_local_node(parsed: ParsedFiles, local_node: str | None, report: Probl
         is_localhost = local_node.lower().partition(".")[0] == "localhost"
         report.error(
             nodes[0].line, "node-unnamed" if is_localhost else "node-not-here", node=local_node, nodes=", ".join(names)
-        )  # fmt: skip
+        )
 
 
 def _check_ping_nodes(ha: HaCf, report: ProblemReport) -> None:
@@ -199,7 +217,7 @@ def _check_ping_nodes(ha: HaCf, report: ProblemReport) -> None:
 
 
 def _choose_default_timing(links: Sequence[LinkConfig], group_count: int) -> tuple[Timing, str]:
-    """The times of profile standard, or longer ones that every serial line carries; and what to call them."""
+    """Return the standard timers, lengthened if a serial link is too slow for them, and their display name."""
     times, name = STANDARD, "standard"
     for link in links:
         if link.media is Media.SERIAL and not serial_timing.can_sustain_lease(times, group_count, link.baud):
@@ -210,7 +228,10 @@ def _choose_default_timing(links: Sequence[LinkConfig], group_count: int) -> tup
 
 
 def _check_serial_speed(links: Sequence[LinkConfig], group_count: int, times: Timing, report: ProblemReport) -> None:
-    """A serial line alone can keep the cluster whole, or it is refused: a peer heard one-way now and then is worse."""
+    """Reject a serial link that is too slow to sustain the lease on its own.
+
+    Such a link is worse than none, because the peer would be heard intermittently and in one direction only.
+    """
     for link in links:
         if link.media is not Media.SERIAL or serial_timing.can_sustain_lease(times, group_count, link.baud):
             continue
@@ -219,16 +240,23 @@ def _check_serial_speed(links: Sequence[LinkConfig], group_count: int, times: Ti
             serial_timing.min_baud(times, group_count),
         )
         report.error(
-            link.location.line, "serial-slow" if min_baud else "serial-slow-only", device=link.device, baud=link.baud,
-            groups=group_count, keepalive=format_config_time(times.keepalive_ns), deadtime=format_config_time(times.deadtime_ns),
-            longer=format_config_time(minimum.keepalive_ns), later=format_config_time(minimum.deadtime_ns), faster=min_baud,
-        )  # fmt: skip
+            link.location.line,
+            "serial-slow" if min_baud else "serial-slow-only",
+            device=link.device,
+            baud=link.baud,
+            groups=group_count,
+            keepalive=format_config_time(times.keepalive_ns),
+            deadtime=format_config_time(times.deadtime_ns),
+            longer=format_config_time(minimum.keepalive_ns),
+            later=format_config_time(minimum.deadtime_ns),
+            faster=min_baud,
+        )
 
 
 def _check_group_nodes(
     groups: Sequence[GroupLine], nodes: Sequence[str], witnesses: Sequence[str], report: ProblemReport
 ) -> None:
-    """The first word of a group is a node that may run it, the others are none."""
+    """Check that each group starts with a node that may run it, and has no node name among its resources."""
     for group in groups:
         if group.node not in nodes:
             if group.continued_line and members.suggest_node(group.node, nodes) is None:
@@ -239,16 +267,15 @@ def _check_group_nodes(
         if group.node in witnesses:
             resource_nodes = ", ".join(node for node in nodes if node not in witnesses)
             report.error(group.line, "group-witness", node=group.node, nodes=resource_nodes)
-        for resource, line in zip(
-            group.resources[:-1], group.resource_lines, strict=False
-        ):  # the last begins no new group
+        # A node name among the resources suggests two joined lines. The last word cannot be the start of a group.
+        for resource, line in zip(group.resources[:-1], group.resource_lines, strict=False):
             if resource.kind.lower() in nodes:
                 report.error(line, "resource-is-node", word=resource.kind)
                 break
 
 
 def _check_addresses(parsed: ParsedFiles, report: ProblemReport) -> None:
-    """A virtual address belongs to one resource, and to nothing that must answer from one fixed machine."""
+    """Reject a virtual IP address that is used twice, or that is also a ping target or a unicast peer."""
     pings = {p.word: p.line for p in parsed.ha_cf.ping_targets}
     peers = {link.target: link.location.line for link in parsed.ha_cf.links if link.is_unicast}
     line_by_ip: dict[str, int] = {}
@@ -281,7 +308,7 @@ def _check_block_devices(groups: Sequence[GroupLine], report: ProblemReport) -> 
 
 
 def _check_shared_services(groups: Sequence[GroupLine], report: ProblemReport) -> None:
-    """One service in two groups: on one node, stopping it for the one stops it for the other."""
+    """Warn about a service in two groups: if they share a node, stopping one group stops it for both."""
     group_by_spec: dict[str, str] = {}
     for group in groups:
         for resource, line in zip(group.resources, group.resource_lines, strict=True):
@@ -294,7 +321,7 @@ def _check_shared_services(groups: Sequence[GroupLine], report: ProblemReport) -
 
 
 def _check_name_collisions(groups: Sequence[GroupLine], report: ProblemReport) -> None:
-    """Beats carry crc32 of a group's name (hbcore/model/heartbeat.py): two that agree in it would be taken for one."""
+    """Reject group names with the same CRC-32, which identifies a group in heartbeats (`hbcore.model.heartbeat`)."""
     name_by_digest: dict[int, str] = {}
     for group in groups:
         digest = zlib.crc32(group.name.encode())
@@ -304,6 +331,7 @@ def _check_name_collisions(groups: Sequence[GroupLine], report: ProblemReport) -
 
 
 def _index_group_options(parsed: ParsedFiles, report: ProblemReport) -> dict[str, GroupOptions]:
+    """Return the hbcore.yaml options by group name, and report unknown groups and duplicate titles."""
     names = [g.name for g in parsed.groups]
     for options in parsed.yaml.groups:
         if options.group not in names and not parsed.haresources_failed:
@@ -325,9 +353,13 @@ def _index_group_options(parsed: ParsedFiles, report: ProblemReport) -> dict[str
 def _apply_guard_modes(
     groups: tuple[GroupDef, ...], parsed: ParsedFiles, options_by_group: dict[str, GroupOptions], report: ProblemReport
 ) -> tuple[GroupDef, ...]:
-    """The groups with their guard: the tag's, else the file's where it can hold. One that cannot work is refused."""
+    """Return the groups with their guard mode: the group's own setting, or else the global one.
+
+    `required` becomes `auto` for a group that cannot be gated. That is an error if the group itself sets `required`, or
+    if it is set globally and no group can be gated.
+    """
     default_mode = parsed.yaml.guard or GuardMode.AUTO
-    already_reported = parsed.haresources_failed or not groups  # then that was told
+    already_reported = parsed.haresources_failed or not groups
     if default_mode is GuardMode.REQUIRED and not already_reported and not any(g.can_be_gated for g in groups):
         report.error(parsed.yaml.guard_line, "guard-nothing")
     result = []

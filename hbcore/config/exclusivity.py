@@ -1,8 +1,8 @@
-"""Which groups are light: safe to run twice for a moment (safety.md 1). A share that another machine serves is made for
-several at once; what writes to it decides.
+"""Classify a group as exclusive or non-exclusive, that is, safe to run on two nodes briefly (safety.md 1).
 
-Owns the table of agents and scripts known to be light; all others are heavy, since a wrong "heavy" costs minutes and
-a wrong "light" costs data. Invariant: pure; the reason goes with the verdict. Must not know files or sentences.
+Only addresses, network shares and the services listed here are non-exclusive. A network share is designed for
+concurrent mounts, so the services that write to it determine the result. Everything else is exclusive: a group that is
+wrongly exclusive costs minutes of downtime, but one that is wrongly non-exclusive can lose data.
 """
 
 from __future__ import annotations
@@ -21,7 +21,12 @@ NON_EXCLUSIVE_SCRIPTS = frozenset(
 
 
 def classify_group(resources: Sequence[Resource]) -> tuple[Weight, str, str]:
-    """Weight, the code that says why, and the resource that decided (the first heavy one, else the first)."""
+    """Determine from its resources whether a group is exclusive.
+
+    Returns:
+        The classification, the message code of the reason, and the name of the deciding resource. That is the first
+        exclusive resource, or the first resource if none is exclusive.
+    """
     exclusive = next((r for r in resources if not _is_non_exclusive(r)), None)
     if exclusive is not None:
         return Weight.HEAVY, "weight-unknown-agent", exclusive.name
@@ -36,5 +41,5 @@ def _is_non_exclusive(resource: Resource) -> bool:
 
 
 def _get_service_name(resource: Resource) -> str:
-    """The service's own word, without its class."""
+    """Return the resource type without its OCF provider or ".service" suffix."""
     return resource.kind.rpartition(":")[2].removesuffix(".service")

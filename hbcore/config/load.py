@@ -1,8 +1,7 @@
-"""The door of formats: a configuration directory becomes a ClusterConfig, a Keyring, and all problems.
+"""Load a configuration directory into a `ClusterConfig`, a `Keyring` and a list of problems.
 
-Owns the reading of files (the only I/O of formats), their bounds, and who may read authkeys.
-Invariant: never raises for what stands in a directory; config is None where there is any error, keys where authkeys
-has one, so that a bad new file never replaces a good old configuration. Must not know sentences, scripts or devices.
+This module reads the files, limits their size and checks their permissions. It never raises because of the directory's
+content. No configuration is returned if there is any error, so a bad file never replaces a working configuration.
 """
 
 from __future__ import annotations
@@ -20,20 +19,25 @@ from hbcore.model.config import ClusterConfig, Problem, Severity
 from hbcore.model.keys import Keyring
 
 MAX_FILE_BYTES = 64 * 1024
-MAX_LVS_FILE_BYTES = 256 * 1024  # a file of a load balancer: one of 86 KB is in use somewhere
+MAX_LVS_FILE_BYTES = 256 * 1024  # load balancer files are larger; one of 86 KB is known to be in use
 MAX_DIR_ENTRIES = 1000
 REQUIRED_FILES = ("ha.cf", "authkeys", "haresources")
 HBCORE_YAML = "hbcore.yaml"
-LDIRECTORD_CF = "ldirectord.cf"  # only read where haresources names it, by the load balancer
+LDIRECTORD_CF = "ldirectord.cf"  # read by the load balancer, and only if haresources names it
 CONFIG_FILES = (*REQUIRED_FILES, HBCORE_YAML, LDIRECTORD_CF)
 CLUSTER_YAML = "cluster.yaml"
-NODEINFO = "nodeinfo"  # its first line overrode `uname -n` in heartbeat
+NODEINFO = "nodeinfo"  # in heartbeat, its first line overrides `uname -n`
 UTF16_BOMS = (b"\xff\xfe", b"\xfe\xff")
 
 
 class LoadResult(Struct, frozen=True):
-    """`problems` are sorted by file and line; their files are names within the directory. `draft`: what the files
-    say as far as they can be read, to look for more problems; never to run by.
+    """The result of loading a configuration directory.
+
+    Attributes:
+        config: The configuration, or None if any file has an error.
+        keys: The authentication keys, or None if authkeys has an error.
+        problems: Sorted by file and line. File names are relative to the directory.
+        draft: As much of the configuration as could be parsed. Use it to look for further problems; never run it.
     """
 
     config: ClusterConfig | None
@@ -43,7 +47,10 @@ class LoadResult(Struct, frozen=True):
 
 
 def load_config(config_dir: Path, node: str | None = None) -> LoadResult:
-    """Reads the three files, and hbcore.yaml where it is. `node`: my own name; it must then be one of the nodes."""
+    """Load ha.cf, haresources, authkeys and, if it exists, hbcore.yaml.
+
+    If `node`, the local node's name, is given, it must be listed in ha.cf.
+    """
     if not config_dir.is_dir():
         report = ProblemReport(str(config_dir))
         report.error(0, "directory-missing")
@@ -86,7 +93,7 @@ def _load_keys(config_dir: Path, problems: list[Problem]) -> Keyring | None:
 
 
 def _check_unsupported_files(config_dir: Path, problems: list[Problem]) -> None:
-    """Files that would mean something elsewhere and mean nothing here."""
+    """Report nodeinfo and cluster.yaml, which a user might expect to take effect but which are not read."""
     if (config_dir / NODEINFO).exists():
         nodeinfo_report = ProblemReport(NODEINFO)
         nodeinfo_report.warning(0, "nodeinfo")
@@ -100,7 +107,16 @@ def _check_unsupported_files(config_dir: Path, problems: list[Problem]) -> None:
 
 
 def read_config_file(config_dir: Path, name: str, problems: list[Problem], *, secret: bool = False) -> str | None:
-    """A file's text, or None. Bytes that are not UTF-8 stay as lone surrogates: the parsers name their line."""
+    """Return the text of a configuration file, or None if it is missing or unusable.
+
+    Bytes that are not UTF-8 become lone surrogates, so that the parsers can report their line.
+
+    Args:
+        config_dir: The configuration directory.
+        name: The file name. A missing file is an error, except for hbcore.yaml.
+        problems: Any problems are appended to this list.
+        secret: Also report an error if another user owns the file or has access to it.
+    """
     report = ProblemReport(name)
     data = _read_bytes(config_dir, name, report, secret=secret)
     if data is not None and data.startswith(UTF16_BOMS):
@@ -111,14 +127,14 @@ def read_config_file(config_dir: Path, name: str, problems: list[Problem], *, se
 
 
 def get_size_limit(name: str) -> int:
-    """Bytes that a file of this name may have."""
+    """Return the maximum size in bytes of the file with this name."""
     return MAX_FILE_BYTES if name in (*REQUIRED_FILES, HBCORE_YAML) else MAX_LVS_FILE_BYTES
 
 
 def _read_bytes(config_dir: Path, name: str, report: ProblemReport, *, secret: bool) -> bytes | None:
     path = config_dir / name
     try:
-        # O_NONBLOCK: a FIFO of that name must not hold us up
+        # Without O_NONBLOCK, opening a FIFO would block.
         fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
     except FileNotFoundError:
         if path.is_symlink():
@@ -152,7 +168,10 @@ def _read_bytes(config_dir: Path, name: str, report: ProblemReport, *, secret: b
 
 
 def _check_secret_permissions(file_stat: os.stat_result, path: Path, report: ProblemReport) -> None:
-    """Who reads authkeys can forge heartbeats: root or the running user owns it, and nobody else may touch it."""
+    """Require that root or the current user owns the file, and that nobody else has access.
+
+    Anyone who can read authkeys can forge heartbeats.
+    """
     if file_stat.st_uid not in (0, os.geteuid()):
         report.error(0, "authkeys-owner", uid=file_stat.st_uid, path=path)
     elif file_stat.st_mode & (stat.S_IRWXG | stat.S_IRWXO):

@@ -1,8 +1,7 @@
-"""The nodes of a cluster: how many there may be, which of them only vote, and in what order the others take a group.
+"""Validate the node list, and derive the witnesses and each group's order of preferred nodes.
 
-Owns what `witness` and `prefer` of hbcore.yaml mean for the nodes of ha.cf, and what a majority asks of their number
-and of the ways between them. Invariant: each check tells its problem once, and none follows from another one's. Pure;
-must not know files on disk, nor sentences.
+This module applies `witness` and `prefer` from hbcore.yaml to the nodes of ha.cf, and checks that the number of nodes
+and their links are suitable for majority voting. Each problem is reported once, without follow-up errors.
 """
 
 from __future__ import annotations
@@ -19,8 +18,15 @@ MIN_RESOURCE_NODES = 2  # a takeover needs another node
 
 
 def check_node_count(nodes: Sequence[LocatedWord], report: ProblemReport, *, has_errors: bool) -> bool:
-    """Whether these are the nodes that are meant, as many as there may be. No other place refuses too many of them.
-    `failed`: ha.cf has faulty lines, and one that is missing may stand there.
+    """Report too few or too many nodes. This is the only place that enforces the maximum.
+
+    Args:
+        nodes: The nodes listed in ha.cf.
+        report: The report for ha.cf.
+        has_errors: ha.cf has invalid lines, which may contain a missing node.
+
+    Returns:
+        True if the list is known to be complete and its length is allowed.
     """
     if len(nodes) > MAX_CLUSTER_NODES:
         first_excess = nodes[MAX_CLUSTER_NODES]
@@ -31,13 +37,13 @@ def check_node_count(nodes: Sequence[LocatedWord], report: ProblemReport, *, has
 
 
 def suggest_node(word: str, nodes: Sequence[str]) -> str | None:
-    """The node that a name which none has most likely means: with or without its domain, or misspelt."""
+    """Return the node that an unknown name probably means, allowing for typos or a different domain, or None."""
     same_hostname = [node for node in nodes if node.partition(".")[0] == word.partition(".")[0]]
     return same_hostname[0] if same_hostname else find_closest(word, nodes, 0.5)
 
 
 def report_unknown_node(word: str, nodes: Sequence[str], line: int, report: ProblemReport) -> None:
-    """Tells that there is no such node, and which is meant."""
+    """Report an unknown node name, with a suggestion if a similar name exists."""
     suggestion = suggest_node(word, nodes)
     if suggestion is None:
         report.error(line, "group-node", node=word, nodes=", ".join(nodes))
@@ -46,7 +52,7 @@ def report_unknown_node(word: str, nodes: Sequence[str], line: int, report: Prob
 
 
 def resolve_witnesses(entries: Sequence[LocatedWord], nodes: Sequence[str], report: ProblemReport) -> tuple[str, ...]:
-    """The nodes that only vote, in the order of ha.cf; none where too few would be left to run groups."""
+    """Return the witnesses in ha.cf order. If too few nodes would be left to run groups, report it and return ()."""
     for entry in entries:
         if entry.word not in nodes:
             report_unknown_node(entry.word, nodes, entry.line, report)
@@ -65,7 +71,10 @@ def build_preference_order(
     witnesses: Sequence[str],
     report: ProblemReport,
 ) -> tuple[str, ...]:
-    """Who takes a group, the first first: its home, then the nodes that `prefer` names, then the others as in ha.cf."""
+    """Return the nodes that may run a group, most preferred first.
+
+    The node from haresources comes first, then the nodes in `prefer`, then the other non-witness nodes in ha.cf order.
+    """
     for index, entry in enumerate(prefer):
         if entry.word not in nodes:
             report_unknown_node(entry.word, nodes, entry.line, report)
@@ -85,8 +94,10 @@ def check_voting(
     group_count: int,
     report: ProblemReport,
 ) -> None:
-    """What more than two nodes need: ways that reach all of them, room for all groups in their heartbeats, and better
-    an odd number of votes.
+    """Check the requirements of a cluster with more than two nodes.
+
+    All groups must fit into a heartbeat, and serial links are rejected because they cannot reach every node. An even
+    number of votes only causes a note.
     """
     count = len(nodes)
     if count <= 2:
@@ -98,6 +109,10 @@ def check_voting(
             report.error(link.location.line, "serial-many", device=link.device, count=count)
     if count % 2 == 0 and count < MAX_NODES:
         report.note(
-            nodes[-1].line, "votes-even-witness" if witnesses else "votes-even", count=count, majority=count // 2 + 1,
-            less=count - 1, node="".join(witnesses[-1:]),
-        )  # fmt: skip
+            nodes[-1].line,
+            "votes-even-witness" if witnesses else "votes-even",
+            count=count,
+            majority=count // 2 + 1,
+            less=count - 1,
+            node="".join(witnesses[-1:]),
+        )

@@ -1,4 +1,4 @@
-"""The file systems that groups mount, by what the lines of the agent Filesystem say.
+"""List the file systems that groups mount, based on their Filesystem resources.
 
 This module only interprets the configuration; it does not access the mounts.
 """
@@ -16,7 +16,12 @@ DISK_DIR_BY_TAG = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partu
 
 
 class Mount(Struct, frozen=True):
-    """`device`: a path, UUID=..., or SERVER:/PATH. `kind`: ext4, nfs, ... "" for what is not said."""
+    """A file system that a group mounts. Parameters that the resource omits are "".
+
+    Attributes:
+        device: A path, a tag such as UUID=..., or a share such as SERVER:/PATH.
+        fstype: The file system type, e.g. "ext4" or "nfs".
+    """
 
     group: GroupDef
     device: str
@@ -25,6 +30,7 @@ class Mount(Struct, frozen=True):
 
     @property
     def path(self) -> str:
+        """The local path of the device, or "" if it has none."""
         return to_device_path(self.device)
 
     @property
@@ -40,12 +46,12 @@ def iter_mounts(groups: Iterable[GroupDef]) -> Iterator[Mount]:
 
 
 def is_network_share(device: str) -> bool:
-    """Another machine has the files: SERVER:/PATH of nfs(5), //SERVER/PATH of mount.cifs(8)."""
+    """True if `device` is SERVER:/PATH (nfs(5)) or //SERVER/PATH (mount.cifs(8))."""
     return device.startswith("//") or (not device.startswith("/") and ":/" in device)
 
 
 def to_device_path(device: str) -> str:
-    """Of a device as mount(8) takes it, "" where it is of another machine, or none."""
+    """Return the local path for a mount(8) device argument, or "" if it has none, as for a network share."""
     tag, _, value = device.partition("=")
     if tag in DISK_DIR_BY_TAG:
         return f"/dev/disk/{DISK_DIR_BY_TAG[tag]}/{value.strip(chr(34))}"

@@ -1,9 +1,10 @@
-"""The times that apply: what the files say is kept, what they leave out is chosen and said.
+"""Resolve and validate the timers from ha.cf and hbcore.yaml.
 
-Owns the choice (profile standard, 100/500 ms, initdead 12 s, or the profile named in hbcore.yaml), what the
-two files may say beside each other, and the relations between times. The lease arithmetic itself is the engine's.
-Invariant: a Timing returned without an error has a safe lease (safety.md 1), deadtime > 2 x keepalive, initdead >=
-deadtime, and lies within what beats can say. Must not know lines' text, nor sentences.
+Configured values are never adjusted. Omitted ones come from the profile named in hbcore.yaml, or from the standard
+profile (keepalive 100 ms, deadtime 500 ms, initdead 12 s), and are listed as applied defaults.
+
+If no error is reported, the resulting `Timing` has a safe lease (safety.md 1), deadtime > 2 * keepalive, initdead >=
+deadtime, and values that heartbeats can carry. The lease itself is computed in `hbcore.model.timing`.
 """
 
 from __future__ import annotations
@@ -19,24 +20,24 @@ from hbcore.engine.membership.peer import MAX_DEADTIME_MS
 from hbcore.model.config import MS, SECOND, AppliedDefault, Timing
 from hbcore.model.timing import PROFILES, STANDARD, compute_lease_timing
 
-MIN_KEEPALIVE_NS = 10 * MS  # half of profile fast; below it the machine does nothing else
-MAX_KEEPALIVE_NS = 600 * SECOND  # five of them fit into the longest deadtime
-MAX_DEADTIME_NS = MAX_DEADTIME_MS * MS  # the peer believes no longer one
-HEARTBEATS_PER_DEADTIME = 5  # profile standard hears five beats in a deadtime
-# heartbeat's own defaults, for `Chosen`
+MIN_KEEPALIVE_NS = 10 * MS  # half that of the fast profile; any shorter and heartbeats would saturate the host
+MAX_KEEPALIVE_NS = 600 * SECOND  # five intervals fit into the maximum deadtime
+MAX_DEADTIME_NS = MAX_DEADTIME_MS * MS  # peers do not accept a longer deadtime
+HEARTBEATS_PER_DEADTIME = 5  # as in the standard profile
+# The defaults of Linux-HA heartbeat, for `AppliedDefault`.
 LEGACY_KEEPALIVE_NS = 1 * SECOND
 LEGACY_DEADTIME_NS = 30 * SECOND
 
 
 class TimingSource(Struct, frozen=True):
-    """What one file says of times (option -> nanoseconds, line), and where its problems go."""
+    """The timers set in one file, as option -> (nanoseconds, line), and the report for that file."""
 
     times: Mapping[str, tuple[int, int]]
     report: ProblemReport
 
 
 class TimerSetting(Struct, frozen=True):
-    """A time as written, and the place."""
+    """The configured value of one timer, and where it is set."""
 
     ns: int
     line: int
@@ -55,13 +56,26 @@ def resolve(
     default: Timing = STANDARD,
     default_name: str = "standard",
 ) -> tuple[Timing, tuple[AppliedDefault, ...]]:
-    """All times from those given; problems go to the notebook of the file that is to be changed.
+    """Compute all timers from the configured ones. Each problem is reported against the file that must change.
 
-    Each time is said in one file. A named profile gives keepalive and deadtime, which no file may say otherwise; the
-    other times refine it. Without one, a keepalive alone: deadtime = max(500 ms, 5 x keepalive); a deadtime
-    alone: a fifth of it, so that five beats fit as in profile standard, but never more than heartbeat's 1 s and never
-    more than the lease allows. With neither: those of `standard`, which is
-    called `name`.
+    A timer may be set in only one file. A named profile fixes keepalive and deadtime, and the files must not contradict
+    it; they may override its other timers. Without a profile:
+
+    - If only keepalive is set, deadtime is max(500 ms, 5 * keepalive).
+    - If only deadtime is set, keepalive is a fifth of it, as in the standard profile. It never exceeds heartbeat's
+      default of 1 s, nor what the lease allows.
+    - If neither is set, both come from `default`.
+
+    Args:
+        ha: The timers in ha.cf.
+        yaml: The timers in hbcore.yaml.
+        profile: The profile named in hbcore.yaml, or "".
+        profile_line: The line that names the profile.
+        default: The timers to use if profile, keepalive and deadtime are all omitted.
+        default_name: The profile name to show for `default`.
+
+    Returns:
+        The timers, and the defaults that were applied for omitted options.
     """
     settings = {option: TimerSetting(ns, line, ha.report) for option, (ns, line) in ha.times.items()}
     for option, (ns, line) in yaml.times.items():
@@ -114,7 +128,7 @@ def _apply_defaults(base: Timing, settings: Mapping[str, TimerSetting], *, has_p
 
 
 def _derive_keepalive(deadtime: int) -> int:
-    """The keepalive that a deadtime alone takes: a fifth of it, or less where the lease asks for that."""
+    """Return the default keepalive in ns: a fifth of the deadtime, at most 1 s, or less if the lease requires it."""
     keepalive = max(MIN_KEEPALIVE_NS, min(LEGACY_KEEPALIVE_NS, deadtime // HEARTBEATS_PER_DEADTIME))
     return keepalive if _has_safe_lease(keepalive, deadtime) else _find_max_keepalive(keepalive, deadtime) or keepalive
 
@@ -123,7 +137,7 @@ def _check_timers(timing: Timing, settings: Mapping[str, TimerSetting], *, has_p
     keepalive_ns, deadtime_ns = timing.keepalive_ns, timing.deadtime_ns
     keepalive, deadtime = settings.get("keepalive"), settings.get("deadtime")
     if keepalive and keepalive_ns < MIN_KEEPALIVE_NS:
-        keepalive_ns = MIN_KEEPALIVE_NS  # the rest is judged by what is offered instead
+        keepalive_ns = MIN_KEEPALIVE_NS  # check the other timers against the suggested value
         keepalive.report.error(
             keepalive.line,
             "keepalive-short",
@@ -179,10 +193,10 @@ def _check_timers(timing: Timing, settings: Mapping[str, TimerSetting], *, has_p
 
 
 def _report_unsafe_lease(keepalive_ns: int, deadtime_ns: int, setting: TimerSetting, *, deadtime_only: bool) -> None:
-    """No safe lease: name the nearest deadtime and the nearest keepalive that have one."""
+    """Report timers that allow no safe lease, and suggest the nearest deadtime and keepalive that do."""
     code = "deadtime-twice-keepalive" if deadtime_ns <= 2 * keepalive_ns else "deadtime-lease"
     min_deadtime = _find_min_deadtime(keepalive_ns, deadtime_ns)
-    if deadtime_only:  # then the keepalive grows and shrinks with it
+    if deadtime_only:  # the derived keepalive changes with the deadtime
         min_deadtime = MS * _bisect(
             lambda ms: _has_safe_lease(_derive_keepalive(ms * MS), ms * MS), deadtime_ns // MS, min_deadtime // MS
         )
@@ -205,7 +219,7 @@ def _report_unsafe_lease(keepalive_ns: int, deadtime_ns: int, setting: TimerSett
 def _list_applied_defaults(
     timing: Timing, settings: Mapping[str, TimerSetting], profile: str
 ) -> tuple[AppliedDefault, ...]:
-    """What the files left out: ours, and what heartbeat would have taken beside what the files do say."""
+    """List each omitted timer with its applied value and the value that heartbeat would have used."""
     deadtime = settings["deadtime"].ns if "deadtime" in settings else LEGACY_DEADTIME_NS
     values = {
         "keepalive": (timing.keepalive_ns, LEGACY_KEEPALIVE_NS),
@@ -236,12 +250,12 @@ def _has_safe_lease(keepalive: int, deadtime: int) -> bool:
 
 
 def _find_min_deadtime(keepalive: int, too_short: int) -> int:
-    """The shortest deadtime above `too_short`, in whole milliseconds, that this keepalive can have."""
+    """Return the shortest safe deadtime above `too_short` for this keepalive, in ns rounded to whole ms."""
     return MS * _bisect(lambda ms: _has_safe_lease(keepalive, ms * MS), too_short // MS, (4 * keepalive + SECOND) // MS)
 
 
 def _find_max_keepalive(too_long: int, deadtime: int) -> int | None:
-    """The longest keepalive, in whole milliseconds, that this deadtime can have; None where there is none."""
+    """Return the longest safe keepalive for this deadtime, in ns rounded to whole ms, or None if there is none."""
     if not _has_safe_lease(MIN_KEEPALIVE_NS, deadtime):
         return None
     first_unsafe_ms = _bisect(
@@ -251,7 +265,10 @@ def _find_max_keepalive(too_long: int, deadtime: int) -> int | None:
 
 
 def _bisect(predicate: Callable[[int], bool], low: int, high: int) -> int:
-    """The smallest n in low+1..high with true(n), which is false at low and true at high and flips once."""
+    """Return the smallest n in (low, high] that satisfies `predicate`.
+
+    The predicate must be false at `low` and true at `high`, and change only once in between.
+    """
     while high - low > 1:
         middle = (low + high) // 2
         low, high = (low, middle) if predicate(middle) else (middle, high)

@@ -1,8 +1,8 @@
-"""One change of a group, made in the texts of haresources and hbcore.yaml alike.
+"""Add, change or delete a group in both haresources and hbcore.yaml.
 
-Owns what a change means in both: what hbcore.yaml says of a resource follows its name, and goes with the resource.
-Invariant: pure; what comes out means the old groups with the wanted change and nothing else, or `Unsafe` is raised.
-Whether the new words themselves are right is for hbctl check. Must not know files on disk, nor sentences.
+Entries in hbcore.yaml are renamed and removed along with their group or resource. The new haresources is parsed again,
+and `UnsafeEditError` is raised if it differs from the old one by anything but the requested change. Validating the new
+values is left to `hbctl check`.
 """
 
 from __future__ import annotations
@@ -18,25 +18,34 @@ from hbcore.config.parsers import haresources
 from hbcore.config.parsers.haresources import GroupLine
 from hbcore.model.config import Resource, Severity, Weight
 
-PolicyOptions = Mapping[int, Mapping[str, str]]  # a resource's place in its group -> word of hbcore.yaml -> value
+PolicyOptions = Mapping[int, Mapping[str, str]]  # resource index -> hbcore.yaml option -> value
 
 
 class UnsafeEditError(Exception):
-    """The text would have come out other than wanted. It is a fault of ours."""
+    """The edited text does not match the requested change. This indicates a bug in the editor."""
 
 
 class GroupFiles(Struct, frozen=True):
-    """The texts; `yaml` is "" where there is no such file."""
+    """The texts of haresources and hbcore.yaml. `yaml` is "" if that file does not exist."""
 
     haresources: str
     yaml: str = ""
 
 
 class GroupEdit(Struct, frozen=True):
-    """Changes of a group that is there. Resources are known by their place in it, from 0; None and "": as it is.
+    """Changes to an existing group. Fields with their default value change nothing.
 
-    `changed`: place -> its new word; `added`: (place of the resource before it, word); `weight` "auto": by
-    what it runs; `title` "": none. `cares`: by the places after the change. `failback`: "auto" or "manual".
+    Resources are identified by their 0-based index in the group, and are written in haresources syntax.
+
+    Attributes:
+        comment: The comment line above the group; "" removes it.
+        weight: "heavy" for an exclusive group, "light" for a non-exclusive one, or "auto" to let its resources decide.
+        title: The display name; "" removes it.
+        failback: "auto" or "manual"; "" removes the setting.
+        replaced: The new text of resources, by index.
+        removed: The indexes of the resources to remove.
+        added: (index of the preceding resource, new resource) pairs.
+        policies: The options to set, by the index that each resource has after the change.
     """
 
     preferred_node: str = ""
@@ -51,8 +60,12 @@ class GroupEdit(Struct, frozen=True):
 
 
 class _GroupDraft(Struct):
-    """A group in the making: its node and resources as written, and the names that hbcore.yaml knows them by, "" for
-    what is new there.
+    """A group that is being edited.
+
+    Attributes:
+        name: The group's key in hbcore.yaml before the edit, or "" for a new group.
+        words: The node and the resources, as written in haresources.
+        names: For each word, its key in hbcore.yaml before the edit, or "" for the node and for new resources.
     """
 
     name: str
@@ -61,7 +74,7 @@ class _GroupDraft(Struct):
 
 
 def add(files: GroupFiles, words: Sequence[str], comment: str = "") -> GroupFiles:
-    """A new group at the end. `words`: its node, and its resources as haresources has them."""
+    """Append a group. `words` is its node followed by its resources, in haresources syntax."""
     drafts = [*_parse_drafts(files.haresources), _GroupDraft("", list(words), [""] * len(words))]
     return _finish_edit(files, haresources_edit.add_group(files.haresources, words, comment), drafts)
 
@@ -81,7 +94,7 @@ def apply_default_failback(files: GroupFiles, group: int, weight: str = "") -> G
 
 
 def delete(files: GroupFiles, group: int, *, keep_comments: bool = False) -> GroupFiles:
-    """`group`: its place in the file."""
+    """Delete the group at index `group` in haresources, and its entry in hbcore.yaml."""
     drafts = _parse_drafts(files.haresources)
     deleted = drafts.pop(group)
     text = haresources_edit.delete_group(
@@ -92,7 +105,7 @@ def delete(files: GroupFiles, group: int, *, keep_comments: bool = False) -> Gro
 
 
 def edit(files: GroupFiles, group: int, change: GroupEdit) -> GroupFiles:
-    """`group`: its place in the file."""
+    """Apply `change` to the group at index `group` in haresources."""
     drafts = _parse_drafts(files.haresources)
     draft, text, yaml = drafts[group], files.haresources, files.yaml
     if change.comment is not None:
@@ -104,10 +117,12 @@ def edit(files: GroupFiles, group: int, change: GroupEdit) -> GroupFiles:
         )
     for index, word in change.replaced.items():
         text = haresources_edit.replace_word(text, group, index + 1, word)
-        if word.partition("::")[0] != draft.words[index + 1].partition("::")[0]:  # another agent has other times
+        # the policy may not suit another agent
+        if word.partition("::")[0] != draft.words[index + 1].partition("::")[0]:
             yaml, draft.names[index + 1] = _remove_policy(yaml, draft, index + 1), ""
         draft.words[index + 1] = word
-    moved = {draft.words[index + 1]: draft.names[index + 1] for index in change.removed}  # where the same word is added
+    # A resource that is removed and added again is being moved, and keeps its policy.
+    moved = {draft.words[index + 1]: draft.names[index + 1] for index in change.removed}
     added = sorted(change.added, key=lambda item: item[0])
     for index, word in reversed(added):
         text = haresources_edit.insert_word(text, group, index + 1, word)
@@ -136,7 +151,7 @@ def _collect_nodes(drafts: Sequence[_GroupDraft], *extra: _GroupDraft) -> set[st
 
 
 def _remove_policy(yaml: str, draft: _GroupDraft, index: int) -> str:
-    """Without what hbcore.yaml says of a resource."""
+    """Return `yaml` without the policy of the resource at `draft.words[index]`."""
     return yaml_edit.remove_key(yaml, ("groups", draft.name, "resources", draft.names[index])) if yaml else ""
 
 
@@ -147,10 +162,13 @@ def _finish_edit(
     edited: _GroupDraft | None = None,
     change: GroupEdit | None = None,
 ) -> GroupFiles:
-    """With all names in hbcore.yaml as they are now, and for the group of `row` what hbcore.yaml is to say of it."""
+    """Verify the new haresources `text` against `drafts`, and update hbcore.yaml to match.
+
+    Keys of renamed groups and resources are updated, and the options in `change` are applied to the group `edited`.
+    """
     groups, problems = haresources.parse(text)
     if any(problem.severity is Severity.ERROR for problem in problems):
-        return GroupFiles(text, files.yaml)  # a word is wrong, and hbctl check tells which
+        return GroupFiles(text, files.yaml)  # a value is invalid; `hbctl check` reports it
     expected = haresources.parse("".join(" ".join(draft.words) + "\n" for draft in drafts))[0]
     if _to_comparable(groups) != _to_comparable(expected):
         raise UnsafeEditError(text)

@@ -1,8 +1,10 @@
-r"""Changes the text of haresources word by word: what is not concerned keeps every byte.
+"""Edit the text of haresources word by word.
 
-Owns where a new word goes and what leaves with an old one. Invariant: pure; blanks, tabs, comments, line ends and order
-of all other words stay. A group is known by its place in the file, a word by its place in the group: 0 is the node.
-Only for a text that haresources.parse finds no error in. Must not know what a word means.
+All other words keep their order, and whitespace, comments and line endings are preserved. A group is identified by its
+0-based index in the file, and a word by its index in the group, where 0 is the node. The input must be a text in which
+`haresources.parse` finds no errors.
+
+Functions that handle comments take the node names as `nodes`, to tell a group's comments from a commented-out group.
 """
 
 from __future__ import annotations
@@ -14,12 +16,12 @@ from msgspec import Struct
 
 from hbcore.config.syntax.paste_artifacts import BLANKS
 
-MAX_LINE_CHARS = 100  # letters of a line that we write
+MAX_LINE_CHARS = 100  # new text is wrapped at this width
 _WORD = re.compile(f"[^{BLANKS}]+")
 
 
 class _WordSpan(Struct, frozen=True):
-    """`line`: its number from 0; `start`, `end`: columns in it."""
+    """A word with its 0-based line number and its start and end columns."""
 
     text: str
     line: int
@@ -28,7 +30,7 @@ class _WordSpan(Struct, frozen=True):
 
 
 def list_words(text: str) -> list[list[str]]:
-    """The words of each group."""
+    """Return the words of each group: its node, followed by its resources."""
     return [[word.text for word in group] for group in _tokenize(text)[1]]
 
 
@@ -40,7 +42,10 @@ def replace_word(text: str, group: int, word: int, new: str) -> str:
 
 
 def insert_word(text: str, group: int, after: int, new: str) -> str:
-    """Behind a word; in a line of its own where the group has one resource a line, or the line would get too long."""
+    """Insert `new` after the word at index `after`.
+
+    It gets a continuation line of its own if the group has one resource per line, or if the line would become too long.
+    """
     lines, groups = _tokenize(text)
     words = groups[group]
     anchor = words[after]
@@ -62,7 +67,7 @@ def insert_word(text: str, group: int, after: int, new: str) -> str:
 
 
 def remove_word(text: str, group: int, word: int) -> str:
-    """A word, and its line where it stood there alone; never the node, nor the only resource."""
+    """Remove a word, and its line if no other word is on it. It must not be the node or the only resource."""
     lines, groups = _tokenize(text)
     words = groups[group]
     removed = words[word]
@@ -74,7 +79,7 @@ def remove_word(text: str, group: int, word: int) -> str:
         lines[removed.line] = line[: cut[0]] + line[cut[1] :]
         return "".join(lines)
     previous_line = words[word - 1].line
-    if word == len(words) - 1:  # the group ends with the line above now
+    if word == len(words) - 1:  # the previous line now ends the group
         body, newline = _split_newline(line)
         comment = body[body.index("#") :] if "#" in body else ""
         previous_body = _split_newline(lines[previous_line])[0].removesuffix("\\").rstrip(BLANKS)
@@ -84,7 +89,7 @@ def remove_word(text: str, group: int, word: int) -> str:
 
 
 def add_group(text: str, group: Sequence[str], comment: str = "") -> str:
-    """A group at the end, after an empty line, with a comment above it. `group`: its words, the node first."""
+    """Append a group after a blank line, with an optional comment above it. `group` is its words, node first."""
     lines, _ = _tokenize(text)
     newline = _detect_newline(lines)
     if lines and not lines[-1].endswith("\n"):
@@ -102,7 +107,7 @@ def add_group(text: str, group: Sequence[str], comment: str = "") -> str:
 
 
 def delete_group(text: str, group: int, nodes: Collection[str] = (), *, keep_comments: bool = False) -> str:
-    """A group with its own comments."""
+    """Delete a group and, unless `keep_comments` is set, the comments that belong to it."""
     lines, groups = _tokenize(text)
     first, last = groups[group][0].line, groups[group][-1].line
     while _split_newline(lines[last])[0].endswith("\\"):
@@ -110,18 +115,18 @@ def delete_group(text: str, group: int, nodes: Collection[str] = (), *, keep_com
     if not keep_comments:
         first -= len(_find_comment_lines(lines, groups, group, nodes))
     if first and not lines[first - 1].strip() and not "".join(lines[last + 1 : last + 2]).strip():
-        first -= 1  # one of the two empty lines that would meet
+        first -= 1  # avoid two consecutive blank lines
     return "".join(lines[:first] + lines[last + 1 :])
 
 
 def get_comment(text: str, group: int, nodes: Collection[str] = ()) -> str:
-    """The last line of a group's own comments, "" where it has none."""
+    """Return the last line of a group's comments, or "" if it has none."""
     comments = _find_comment_lines(*_tokenize(text), group, nodes)
     return comments[-1].strip(BLANKS + "#\n") if comments else ""
 
 
 def set_comment(text: str, group: int, comment: str, nodes: Collection[str] = ()) -> str:
-    """Another last line of a group's own comments, or none with ""."""
+    """Set the last line of a group's comments. An empty `comment` removes that line."""
     lines, groups = _tokenize(text)
     first = groups[group][0].line
     start = first - bool(_find_comment_lines(lines, groups, group, nodes))
@@ -132,9 +137,10 @@ def set_comment(text: str, group: int, comment: str, nodes: Collection[str] = ()
 def _find_comment_lines(
     lines: Sequence[str], groups: Sequence[Sequence[_WordSpan]], group: int, nodes: Collection[str]
 ) -> Sequence[str]:
-    """The group's own comments: the lines that touch it from above, down from one that reads as a group which was
-    switched off (it begins with one of `nodes`). Those that begin in the file's first line are the file's own, but for
-    a single one above its only group.
+    """Return the comment lines directly above a group that belong to it.
+
+    A comment that starts with one of `nodes` is a commented-out group, so only the lines below it count. A block that
+    starts on the first line is the file's header, unless it is a single line above the only group.
     """
     first = top = groups[group][0].line
     while top and lines[top - 1].lstrip(BLANKS).startswith("#"):
@@ -146,7 +152,7 @@ def _find_comment_lines(
 
 
 def _tokenize(text: str) -> tuple[list[str], list[list[_WordSpan]]]:
-    """The lines with their ends, and the words of each group."""
+    """Return the lines, including their line endings, and the words of each group."""
     lines = [line for line in re.split("(?<=\n)", text) if line]
     groups: list[list[_WordSpan]] = []
     continued = False
@@ -162,11 +168,11 @@ def _tokenize(text: str) -> tuple[list[str], list[list[_WordSpan]]]:
 
 
 def _split_newline(line: str) -> tuple[str, str]:
-    r"""What the line says, and its end: "\n", "\r\n" or none."""
+    """Split a line into its content and its line ending: LF, CRLF or ""."""
     body = line.rstrip("\n").removesuffix("\r") if line.endswith("\r\n") else line.rstrip("\n")
     return body, line[len(body) :]
 
 
 def _detect_newline(lines: Sequence[str]) -> str:
-    """How most lines of the file end."""
+    """Return the line ending that most lines use."""
     return "\r\n" if 2 * sum(line.endswith("\r\n") for line in lines) > len(lines) else "\n"

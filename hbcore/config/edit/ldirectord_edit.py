@@ -1,7 +1,10 @@
-"""One real server more, less or drained in an ldirectord.cf.
+"""Add, remove, drain and restore real servers in ldirectord.cf, and add virtual services.
 
-Invariant: every other line stays as it is. A drained server keeps its weight in a comment behind its line, so that who
-reads the file sees it, and ldirectord(8) understands it, too.
+All other lines are preserved. A drained server's previous weight is saved in a trailing comment, which is visible to
+administrators and keeps the file valid for ldirectord(8).
+
+`server` is HOST or HOST:PORT, and `service` is a name from `format_service`. Unless stated otherwise, an empty
+`service` selects all services. The functions return the new text, or raise `LvsEditError`.
 """
 
 from __future__ import annotations
@@ -13,13 +16,13 @@ from hbcore.config.lvs.ldirectord import parse, parse_endpoint
 from hbcore.config.lvs.model import LvsEndpoint, RealServerConfig, VirtualServiceConfig, format_endpoint, format_service
 from hbcore.config.syntax.values import ParseFailure
 
-NEW_FILE_HEADER = "checkinterval=2\nchecktimeout=3\n"  # for the whole file; ldirectord's own are 10 and 5 s
+NEW_FILE_HEADER = "checkinterval=2\nchecktimeout=3\n"  # global options; ldirectord's defaults are 10 s and 5 s
 _REAL_LINE = re.compile(r"(\s*real6?\s*=\s*\S+\s+(?:gate|masq|ipip))(?:\s+(\d+)(?!\S))?(.*)", re.DOTALL)
 _DRAINED_COMMENT = re.compile(r"[ \t]*# drained, weight (\d+) before")
 
 
 class LvsEditError(Exception):
-    """The change means nothing in this file: a code for `words`, and its arguments."""
+    """The change cannot be applied to this file. `code` and `message_args` identify the message."""
 
     def __init__(self, code: str, **args: object) -> None:
         super().__init__(code)
@@ -27,7 +30,7 @@ class LvsEditError(Exception):
 
 
 def drain_server(text: str, server: str, service: str = "") -> str:
-    """`server`: HOST or HOST:PORT, in each service, or in this one. Raises Unfit, as all here."""
+    """Set a server's weight to 0, and save its previous weight in a comment."""
 
     def drain(line: str) -> str:
         head, weight, rest = _split_at_weight(line)
@@ -40,7 +43,7 @@ def drain_server(text: str, server: str, service: str = "") -> str:
 
 
 def restore_server(text: str, server: str, service: str = "") -> str:
-    """With the weight that it had."""
+    """Restore a drained server to its saved weight, or to 1 if none was saved."""
 
     def restore(line: str) -> str:
         head, weight, rest = _split_at_weight(line)
@@ -57,7 +60,10 @@ def remove_server(text: str, server: str, service: str = "") -> str:
 
 
 def add_server(text: str, server: str, service: str = "", forward: str = "", weight: int = 0) -> str:
-    """Behind the service's last server, in its manner. `service` may be left out where there is one alone."""
+    """Add a server after the last one of a service.
+
+    `forward` and `weight` default to those of the preceding servers. `service` may be omitted if there is only one.
+    """
     services = _parse_services(text)
     matches = [item for item in services if service in ("", format_service(item))]
     if len(matches) != 1:
@@ -80,7 +86,13 @@ def add_server(text: str, server: str, service: str = "", forward: str = "", wei
 
 
 def add_service(text: str, ip: str, servers: Sequence[str]) -> str:
-    """One more service, on this address, at the port of the first server, else 80. Raises Unfit."""
+    """Add a virtual service on `ip`, using the port of the first server or else 80.
+
+    The text is unchanged if the service already exists with all of these servers.
+
+    Raises:
+        LvsEditError: The service exists without one of the servers, or the file or a server is invalid.
+    """
     endpoints = [_parse_server(server) for server in servers]
     service = format_endpoint(ip, endpoints[0].port or 80)
     existing = next(
@@ -89,7 +101,7 @@ def add_service(text: str, ip: str, servers: Sequence[str]) -> str:
     if existing is not None and all(
         any(_matches_server(real, existing, server) for real in existing.real_servers) for server in endpoints
     ):
-        return text  # of a group that was deleted
+        return text  # left over from a deleted group
     if existing is not None:
         raise LvsEditError("lvs-service-there", service=service)
     section = f"virtual{'6' * (':' in ip)}={service}\n"
@@ -99,7 +111,7 @@ def add_service(text: str, ip: str, servers: Sequence[str]) -> str:
 
 
 def _edit_server_lines(text: str, server: str, service: str, edit_line: Callable[[str], str | None]) -> str:
-    """Every line that names the server. `change` gives None for a line that goes."""
+    """Apply `edit_line` to every line that defines the server. A result of None deletes the line."""
     virtuals, endpoint = _parse_services(text), _parse_server(server)
     candidates = [
         (entry, real) for entry in virtuals if service in ("", format_service(entry)) for real in entry.real_servers
@@ -119,7 +131,7 @@ def _edit_server_lines(text: str, server: str, service: str, edit_line: Callable
 
 
 def _parse_services(text: str) -> tuple[VirtualServiceConfig, ...]:
-    """A file with errors is not edited: a server may be named in lines that cannot be read."""
+    """Return the file's services. Raise `LvsEditError` if it has errors, as an invalid line may name the server."""
     director, problems = parse(text)
     if error := next((problem for problem in problems if problem.severity == "error"), None):
         raise LvsEditError("lvs-file-wrong", line=error.location.line)
@@ -135,7 +147,7 @@ def _parse_server(server: str) -> LvsEndpoint:
 
 
 def _split_at_weight(line: str) -> tuple[str, str, str]:
-    """What comes before the weight, the weight, "" where there is none, and the rest."""
+    """Split a `real=` line into the text before the weight, the weight ("" if omitted) and the rest."""
     match = _REAL_LINE.fullmatch(line)
     assert match is not None, "the parser found a server there"
     return match[1], match[2] or "", match[3]

@@ -1,7 +1,7 @@
-"""One change of the list of nodes, made in the texts of ha.cf, haresources and hbcore.yaml.
+"""Add, remove or replace a node in the texts of ha.cf, haresources and hbcore.yaml.
 
-Owns where a node's name stands in them. Invariant: pure; a change that was made already changes nothing, and every
-other byte stays. Must not know files on disk, nor when the list may change (hbcore/engine/policy/reconfiguration.py).
+The edits are idempotent and preserve all other text. `hbcore.engine.policy.reconfiguration` decides when a running
+cluster may switch to the new node list.
 """
 
 from __future__ import annotations
@@ -17,8 +17,13 @@ from hbcore.config.syntax.lines import LocatedWord
 
 
 class NodeEdit(Struct, frozen=True):
-    """`add` and `drop`: names, "" for none; with both, the new node has the place of the old one. `ucast`: device and
-    address of the new one, as ha.cf has them; `gone`: addresses of the old one.
+    """A change to the node list. If both `add` and `remove` are set, the new node replaces the old one.
+
+    Attributes:
+        add: The name of the new node, or "".
+        remove: The name of the node to remove, or "".
+        ucast: The new node's unicast links, each as "DEVICE ADDRESS".
+        old_addresses: The addresses of the removed node, whose unicast links are deleted.
     """
 
     add: str = ""
@@ -28,7 +33,7 @@ class NodeEdit(Struct, frozen=True):
 
 
 def edit_ha_cf(text: str, change: NodeEdit) -> str:
-    """The new node has a line of its own, behind those of the others."""
+    """Update the nodes and unicast links in ha.cf. A new node gets its own line after the existing ones."""
     parsed = ha_cf.parse(text)[0]
     lines: list[str | None] = [*text.split("\n")]
     after_nodes = max((node.line for node in parsed.nodes), default=len(lines))
@@ -49,13 +54,13 @@ def edit_ha_cf(text: str, change: NodeEdit) -> str:
 
 
 def _remove_node_name(line: str, name: str) -> str | None:
-    """A `node` line without this name; None where no other one stands there. Names stand between blanks or commas."""
+    """Remove a name from a whitespace- or comma-separated `node` line. Return None if no name remains."""
     remaining = re.sub(rf"[\s,]+{re.escape(name)}(?![^\s,#])", "", line, count=1, flags=re.IGNORECASE)
     return remaining if len(remaining.partition("#")[0].replace(",", " ").split()) > 1 else None
 
 
 def edit_haresources(text: str, change: NodeEdit) -> str:
-    """The groups of a node that is replaced are at home on the new one."""
+    """If a node is replaced, make the new node the preferred node of its groups."""
     if change.add and change.remove:
         for index, group in enumerate(haresources.parse(text)[0]):
             if group.node == change.remove:
@@ -64,7 +69,7 @@ def edit_haresources(text: str, change: NodeEdit) -> str:
 
 
 def edit_yaml(text: str, change: NodeEdit, *, witness: bool = False) -> str:
-    """`witness`: the new node only votes."""
+    """Update `witness`, `prefer` and `fencing` in hbcore.yaml. With `witness`, the new node is added as a witness."""
     parsed = hbcore_yaml.parse(text)[0] if text else hbcore_yaml.HbcoreYaml()
     old_witnesses = [entry.word for entry in parsed.witnesses]
     text = _set_node_list(text, ("witness",), old_witnesses, _apply_to_names(parsed.witnesses, change, append=witness))
@@ -75,7 +80,7 @@ def edit_yaml(text: str, change: NodeEdit, *, witness: bool = False) -> str:
             [entry.word for entry in options.prefer],
             _apply_to_names(options.prefer, change),
         )
-    if change.remove and not change.add:  # a replacement has its own device, which only the operator knows
+    if change.remove and not change.add:  # only the operator knows a replacement's fence device
         text = yaml_edit.remove_key(text, ("fencing", change.remove))
     return text
 
@@ -92,7 +97,7 @@ def _set_node_list(text: str, path: tuple[str, ...], old: list[str], new: list[s
 
 
 def set_majority(text: str, *, enabled: bool) -> str:
-    """hbcore.yaml with or without `quorum: majority` (ClusterConfig.majority)."""
+    """Add or remove `quorum: majority` in hbcore.yaml (see `ClusterConfig.majority`)."""
     if enabled:
         return yaml_edit.set_value(text, ("quorum",), "majority")
     return yaml_edit.remove_key(text, ("quorum",))

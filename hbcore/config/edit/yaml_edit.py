@@ -1,8 +1,7 @@
-"""Changes single values in the text of hbcore.yaml: what is not concerned keeps every byte, comments too.
+"""Set, remove and rename single keys in the text of hbcore.yaml.
 
-Owns where a new entry goes and what leaves with an old one. Invariant: pure; the rest of the text stays as it was
-written, in blocks or in braces. Only for a text that hbcore_yaml.parse finds no error in. Must not know what a key
-means.
+The rest of the text is preserved byte for byte, including comments and block or flow style. The input must be a text in
+which `hbcore_yaml.parse` finds no errors.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ import yaml
 
 EMPTY_DOCUMENT = "schema: 1\n"
 _PLAIN_KEY = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.:/@+~=-]*(?<!:)")
-KeyPath = Sequence[str]  # the keys from the top
+KeyPath = Sequence[str]  # the keys that lead from the root to an entry
 
 
 def has_key(text: str, path: KeyPath) -> bool:
@@ -24,7 +23,7 @@ def has_key(text: str, path: KeyPath) -> bool:
 
 
 def set_value(text: str, path: KeyPath, value: str) -> str:
-    """`value`, as YAML has it in one line, at `path`; the mappings on the way are made."""
+    """Set the entry at `path` to `value`, a single line of YAML, and create any missing parent mappings."""
     root = _parse_root(text)
     if root is None:
         return set_value(EMPTY_DOCUMENT + text, path, value)
@@ -32,9 +31,9 @@ def set_value(text: str, path: KeyPath, value: str) -> str:
     parent, remaining = nodes[-1], path[len(nodes) - 1 :]
     if not remaining:
         return _replace_span(text, parent.start_mark.index, parent.end_mark.index, value)
-    if not isinstance(parent, yaml.MappingNode):  # `groups:` with nothing below
+    if not isinstance(parent, yaml.MappingNode):  # a key without a value, such as a bare `groups:`
         indent = _find_key_column(root, path[: len(nodes) - 1]) + 2
-        start, end = parent.start_mark.index, parent.end_mark.index  # of a written null, else of nothing
+        start, end = parent.start_mark.index, parent.end_mark.index  # empty unless the null is explicit
         return _insert_block(text[:start] + text[end:], start, indent, remaining, value)
     if parent.flow_style:
         closing_brace = text.rindex("}", parent.start_mark.index, parent.end_mark.index)
@@ -47,8 +46,9 @@ def set_value(text: str, path: KeyPath, value: str) -> str:
 
 
 def remove_key(text: str, path: KeyPath) -> str:
-    """The entry at `path`, with the comment lines of its own column right above it; and a mapping that would be empty.
-    The text as it is where there is no such entry.
+    """Remove the entry at `path`, if it exists.
+
+    Comment lines directly above it with the same indentation are removed too, as are parent mappings that become empty.
     """
     root = _parse_root(text)
     nodes = [] if root is None else [root, *_walk_path(root, path)]
@@ -78,7 +78,7 @@ def remove_key(text: str, path: KeyPath) -> str:
 
 
 def rename_key(text: str, path: KeyPath, new_key: str) -> str:
-    """Another key for the entry at `path`, if there is one."""
+    """Rename the key of the entry at `path`, if it exists."""
     root = _parse_root(text)
     nodes = [] if root is None else [root, *_walk_path(root, path)]
     if len(nodes) != len(path) + 1:
@@ -92,7 +92,7 @@ def _parse_root(text: str) -> yaml.Node | None:
 
 
 def _walk_path(root: yaml.Node, path: KeyPath) -> list[yaml.Node]:
-    """The values at each step of the path, as far as there are any."""
+    """Return the value at each step of `path`, stopping at the first missing key."""
     nodes: list[yaml.Node] = []
     node = root
     for step in path:
@@ -106,13 +106,13 @@ def _walk_path(root: yaml.Node, path: KeyPath) -> list[yaml.Node]:
 
 
 def _find_key_column(root: yaml.Node, path: KeyPath) -> int:
-    """Where the key of that entry begins in its line."""
+    """Return the 0-based column of the last key in `path`."""
     parent = [root, *_walk_path(root, path)][-2]
     return next(int(key.start_mark.column) for key, _ in parent.value if key.value == path[-1])
 
 
 def _find_end(node: yaml.Node) -> int:
-    """Behind its last character: a block's own mark is that of whatever comes next."""
+    """Return the index after the node's last character. A block's own end mark points to the next token instead."""
     while isinstance(node, yaml.CollectionNode) and not node.flow_style and node.value:
         last = node.value[-1]
         node = last[1] if isinstance(last, tuple) else last
@@ -120,7 +120,7 @@ def _find_end(node: yaml.Node) -> int:
 
 
 def _find_next_line(text: str, index: int) -> int:
-    if index and text[index - 1] == "\n":  # a text of several lines ends with one
+    if index and text[index - 1] == "\n":  # a block scalar includes its final newline
         return index
     return text.find("\n", index) + 1 or len(text)
 
@@ -130,7 +130,7 @@ def _replace_span(text: str, start: int, end: int, value: str) -> str:
 
 
 def _insert_block(text: str, index: int, indent: int, keys: KeyPath, value: str) -> str:
-    """Entries in lines of their own, each below the one before, under the line of `at`."""
+    """Insert `keys` as nested block mappings with `value` innermost, after the line that contains `index`."""
     newline = "\r\n" if "\r\n" in text else "\n"
     insert_at = _find_next_line(text, index)
     lines = [f"{' ' * (indent + 2 * n)}{_format_key(key)}:" for n, key in enumerate(keys)]

@@ -1,7 +1,7 @@
-"""What `ipvsadm-save` wrote (ipvsadm(8), --restore): a line for each virtual service and each real server.
+"""Parse the output of `ipvsadm-save`: one rule per virtual service and real server (ipvsadm(8), --restore).
 
-Owns that language. Its servers are not checked. Invariant: one useful problem a faulty line; no text makes anything
-here raise.
+Real servers that are defined in this format have no health checks. An invalid line causes one useful problem instead of
+an exception.
 """
 
 from __future__ import annotations
@@ -24,11 +24,27 @@ from hbcore.config.syntax.values import ParseFailure, make_failure
 from hbcore.model.config import Problem
 
 SHORT_OPTIONS = {
-    "--add-service": "-A", "--edit-service": "-E", "--add-server": "-a", "--edit-server": "-e", "--tcp-service": "-t",
-    "--udp-service": "-u", "--fwmark-service": "-f", "--scheduler": "-s", "--persistent": "-p", "--netmask": "-M",
-    "--sched-flags": "-b", "--ops": "-o", "--real-server": "-r", "--gatewaying": "-g", "--ipip": "-i",
-    "--masquerading": "-m", "--weight": "-w", "--u-threshold": "-x", "--l-threshold": "-y", "--ipv6": "-6",
-}  # fmt: skip
+    "--add-service": "-A",
+    "--edit-service": "-E",
+    "--add-server": "-a",
+    "--edit-server": "-e",
+    "--tcp-service": "-t",
+    "--udp-service": "-u",
+    "--fwmark-service": "-f",
+    "--scheduler": "-s",
+    "--persistent": "-p",
+    "--netmask": "-M",
+    "--sched-flags": "-b",
+    "--ops": "-o",
+    "--real-server": "-r",
+    "--gatewaying": "-g",
+    "--ipip": "-i",
+    "--masquerading": "-m",
+    "--weight": "-w",
+    "--u-threshold": "-x",
+    "--l-threshold": "-y",
+    "--ipv6": "-6",
+}
 SERVICE_COMMANDS, SERVER_COMMANDS = ("-A", "-E"), ("-a", "-e")
 PROTOCOLS = {"-t": "tcp", "-u": "udp", "-f": "fwm"}
 FORWARDING_METHODS = {"-g": ForwardingMethod.GATE, "-i": ForwardingMethod.IPIP, "-m": ForwardingMethod.MASQ}
@@ -39,7 +55,7 @@ ServiceKey = tuple[str, LvsEndpoint | int]
 
 
 def parse(text: str, file: str = "ipvsadm") -> tuple[DirectorConfig, tuple[Problem, ...]]:
-    """As ldirectord.parse."""
+    """Parse ipvsadm rules, and return the valid services and the problems, sorted by line."""
     report = ProblemReport(file)
     services: dict[ServiceKey, VirtualServiceConfig] = {}
     for line in iter_lines(text, report, quoted=True):
@@ -76,7 +92,7 @@ def _apply_rule(line: ConfigLine, services: dict[ServiceKey, VirtualServiceConfi
 
 
 def _parse_options(body: str) -> dict[str, str] | ParseFailure:
-    """By their short names."""
+    """Return the options of a rule by their short names. Flags have the value ""."""
     try:
         words = shlex.split(body)
     except ValueError:
@@ -126,10 +142,17 @@ def _parse_service(line: int, key: ServiceKey, options: dict[str, str]) -> Virtu
     if isinstance(target, LvsEndpoint) and not target.port and not persistent:
         return make_failure("lvs-no-port", word=target.host)
     return VirtualServiceConfig(
-        line, endpoint=target if isinstance(target, LvsEndpoint) else None, mark=target if isinstance(target, int) else 0,
-        protocol=protocol, scheduler=options.get("-s", "wlc"), schedflags=options.get("-b", ""), persistent=persistent,
-        netmask=mask, ops="-o" in options, checktype="on",
-    )  # fmt: skip
+        line,
+        endpoint=target if isinstance(target, LvsEndpoint) else None,
+        mark=target if isinstance(target, int) else 0,
+        protocol=protocol,
+        scheduler=options.get("-s", "wlc"),
+        schedflags=options.get("-b", ""),
+        persistent=persistent,
+        netmask=mask,
+        ops="-o" in options,
+        checktype="on",
+    )
 
 
 def _parse_server(line: int, options: dict[str, str]) -> RealServerConfig | ParseFailure:
@@ -149,7 +172,7 @@ def _parse_server(line: int, options: dict[str, str]) -> RealServerConfig | Pars
 
 
 def is_save_format(text: str) -> bool:
-    """Whether this is no ldirectord.cf, but what ipvsadm-save writes."""
+    """True if `text` is the output of ipvsadm-save rather than an ldirectord.cf, judging by its first rule."""
     first = next((line.split() for line in text.splitlines() if line.strip() and not line.lstrip().startswith("#")), [])
     return first[:1] == ["ipvsadm"] or (
         bool(first) and SHORT_OPTIONS.get(first[0], first[0]) in (*SERVICE_COMMANDS, *SERVER_COMMANDS)

@@ -1,10 +1,10 @@
-"""ldirectord.cf: the language of ldirectord(8) 4.12, from lines to a Director.
+"""Parse ldirectord.cf, as defined by ldirectord(8) 4.12, into a `DirectorConfig`.
 
-Owns which words there are, where each may stand, and what it takes. Two levels: words for the whole file, and below
-each `virtual=` those of that service. Which level a word belongs to is told by the word, and where both know it, by the
-indent. ldirectord itself insists on four blanks, and an empty line ends its service.
-Invariant: one useful problem a faulty line; no text makes anything here raise. Names of machines are not looked up.
-Must not know how a server is checked, nor sentences.
+An option is either global or belongs to the preceding `virtual=` line. Its name determines which, and indentation
+decides only for options that are valid in both places. ldirectord itself is stricter: it requires an indent of four
+spaces, and ends a service at an empty line.
+
+An invalid line causes one useful problem instead of an exception. Host names are not resolved.
 """
 
 from __future__ import annotations
@@ -31,21 +31,22 @@ from hbcore.config.syntax.lines import ConfigLine, ProblemReport, find_closest, 
 from hbcore.config.syntax.values import ParseFailure, make_failure
 from hbcore.model.config import Problem
 
-MAX_RANGE_SERVERS = 1024  # real servers that one line may name
+MAX_RANGE_SERVERS = 1024  # the most real servers in one FIRST->LAST range
 MAX_FWMARK = 2**32 - 1
 CHECK_TYPES = ("negotiate", "connect", "ping", "external", "external-perl", "on", "off")
+# Services that only an external command can check, with their message codes.
 UNSUPPORTED_SERVICES = {
     "oracle": "lvs-strange-oracle",
     "radius": "lvs-strange-radius",
-}  # only another program can ask these
+}
 REQUIRED_OPTIONS = {
     "dns": ("request",),
     "http_proxy": ("request",),
     "mysql": ("login", "request"),
     "pgsql": ("login", "request"),
 }
-REQUEST_EXAMPLES = {"dns": "www.example.com", "http_proxy": "http://www.example.com/"}  # of a request
-CHECKTIMEOUT_TYPES = ("connect", "ping", "external", "external-perl")  # `checktimeout` is meant for these
+REQUEST_EXAMPLES = {"dns": "www.example.com", "http_proxy": "http://www.example.com/"}
+CHECKTIMEOUT_TYPES = ("connect", "ping", "external", "external-perl")  # check types that use `checktimeout`
 
 
 def _make_int_parser(low: int, high: int = 999_999_999) -> Callable[[str], object]:
@@ -69,7 +70,7 @@ def _parse_host(word: str) -> str | ParseFailure:
 
 
 def parse_endpoint(word: str) -> LvsEndpoint | ParseFailure:
-    """HOST, HOST:PORT, [IPV6] or [IPV6]:PORT."""
+    """Parse HOST, HOST:PORT, [IPV6] or [IPV6]:PORT. PORT may be a service name, and is 0 if omitted."""
     if word.startswith("["):
         text, _, rest = word[1:].partition("]")
         host: str | ParseFailure = (
@@ -92,12 +93,12 @@ def parse_endpoint(word: str) -> LvsEndpoint | ParseFailure:
 
 
 def _parse_checktype(word: str) -> object:
-    """A number N stands for N checks that only connect, and then one that speaks the protocol."""
+    """Parse a check type. A number N means N connect-only checks followed by one protocol-level check."""
     return values.parse_int(word, 1, 1000) if word.isdigit() else _make_choice_parser(*CHECK_TYPES, "a number")(word)
 
 
 def _parse_pattern(word: str) -> str | ParseFailure:
-    """ldirectord's are Perl's."""
+    """Validate a regular expression. ldirectord uses Perl syntax."""
     try:
         regex.compile(word.encode("utf-8", "surrogateescape"))
     except (regex.error, OverflowError, RecursionError) as error:
@@ -106,7 +107,7 @@ def _parse_pattern(word: str) -> str | ParseFailure:
 
 
 def parse_netmask(word: str) -> int | ParseFailure:
-    """The number of bits: of IPv4 it is written as an address, of IPv6 as a number."""
+    """Return the prefix length of a netmask, which is a dotted quad for IPv4 and a number for IPv6."""
     if word.isdigit():
         return values.parse_int(word, 1, 128)
     try:
@@ -126,31 +127,60 @@ def _parse_command(word: str) -> str | ParseFailure:
 _POSITIVE_INT, _BOOL = _make_int_parser(1), values.parse_bool
 GLOBAL_OPTIONS: dict[str, Callable[[str], object]] = {
     "maintenancedir": values.parse_directory,
-}  # fmt: skip
+}
 SERVICE_OPTIONS: dict[str, Callable[[str], object]] = {
-    "checktype": _parse_checktype, "service": _make_choice_parser(*values.PORT_BY_SERVICE, "simpletcp", "none"), "checkcommand": _parse_command,
-    "checkport": _make_int_parser(1, 65535), "request": _parse_text, "receive": _parse_pattern,
+    "checktype": _parse_checktype,
+    "service": _make_choice_parser(*values.PORT_BY_SERVICE, "simpletcp", "none"),
+    "checkcommand": _parse_command,
+    "checkport": _make_int_parser(1, 65535),
+    "request": _parse_text,
+    "receive": _parse_pattern,
     "httpmethod": lambda word: _make_choice_parser("GET", "HEAD")(word.upper()),
-    "virtualhost": _parse_text, "login": _parse_text, "passwd": _parse_text, "database": _parse_text, "scheduler": _parse_text,
-    "persistent": _make_int_parser(0), "netmask": parse_netmask, "schedflags": _parse_text, "protocol": _make_choice_parser("tcp", "udp", "fwm"),
-    "ops": _BOOL, "servicename": _parse_text,
-}  # fmt: skip
+    "virtualhost": _parse_text,
+    "login": _parse_text,
+    "passwd": _parse_text,
+    "database": _parse_text,
+    "scheduler": _parse_text,
+    "persistent": _make_int_parser(0),
+    "netmask": parse_netmask,
+    "schedflags": _parse_text,
+    "protocol": _make_choice_parser("tcp", "udp", "fwm"),
+    "ops": _BOOL,
+    "servicename": _parse_text,
+}
 COMMON_OPTIONS: dict[str, Callable[[str], object]] = {
-    "checktimeout": _POSITIVE_INT, "negotiatetimeout": _POSITIVE_INT, "checkinterval": _POSITIVE_INT, "checkcount": _POSITIVE_INT,
-    "failurecount": _POSITIVE_INT, "successcount": _POSITIVE_INT, "fallbackcommand": _parse_command, "quiescent": _BOOL,
-}  # fmt: skip
+    "checktimeout": _POSITIVE_INT,
+    "negotiatetimeout": _POSITIVE_INT,
+    "checkinterval": _POSITIVE_INT,
+    "checkcount": _POSITIVE_INT,
+    "failurecount": _POSITIVE_INT,
+    "successcount": _POSITIVE_INT,
+    "fallbackcommand": _parse_command,
+    "quiescent": _BOOL,
+}
 REAL_KEYS = ("real", "real6")
 FALLBACK_KEYS = ("fallback", "fallback6")
 VIRTUAL_KEYS = ("virtual", "virtual6")
-# Without effect here, with the code that says why.
+# Options that have no effect, with the message code that explains why.
 IGNORED = {
-    "fork": "lvs-idle-fork", "supervised": "lvs-idle-supervised", "load": "lvs-idle-load",
-    "logfile": "lvs-idle-logfile", "execute": "lvs-idle-execute", "autoreload": "lvs-idle-autoreload",
-    "callback": "lvs-idle-callback", "readdquiescent": "lvs-idle-readd", "cleanstop": "lvs-idle-cleanstop",
-    "secret": "lvs-idle-secret", "monitorfile": "lvs-idle-monitorfile",
-    "emailalert": "lvs-idle-mail", "emailalertfrom": "lvs-idle-mail", "emailalertfreq": "lvs-idle-mail",
-    "emailalertstatus": "lvs-idle-mail", "smtp": "lvs-idle-mail", "comment": "lvs-idle-mail",
-}  # fmt: skip
+    "fork": "lvs-idle-fork",
+    "supervised": "lvs-idle-supervised",
+    "load": "lvs-idle-load",
+    "logfile": "lvs-idle-logfile",
+    "execute": "lvs-idle-execute",
+    "autoreload": "lvs-idle-autoreload",
+    "callback": "lvs-idle-callback",
+    "readdquiescent": "lvs-idle-readd",
+    "cleanstop": "lvs-idle-cleanstop",
+    "secret": "lvs-idle-secret",
+    "monitorfile": "lvs-idle-monitorfile",
+    "emailalert": "lvs-idle-mail",
+    "emailalertfrom": "lvs-idle-mail",
+    "emailalertfreq": "lvs-idle-mail",
+    "emailalertstatus": "lvs-idle-mail",
+    "smtp": "lvs-idle-mail",
+    "comment": "lvs-idle-mail",
+}
 SUGGESTIONS = {
     "timeout": "checktimeout",
     "connecttimeout": "checktimeout",
@@ -166,18 +196,18 @@ _SERVER_FIELD = re.compile(r'"[^"]*"|[^\s,"]+')
 
 
 class LdirectordSection(Struct):
-    """What was said for the whole file, or for one service. `first`: word -> the line that has it."""
+    """The options of the global section or of one virtual service."""
 
     line: int = 0
     indent: int = -1
     options: dict[str, Any] = field(default_factory=dict)
     line_by_option: dict[str, int] = field(default_factory=dict)
     real_servers: list[RealServerConfig] = field(default_factory=list)
-    invalid: bool = False  # its `virtual=` was faulty: what follows is read, and leads to nothing
+    invalid: bool = False  # its `virtual=` line is invalid; the options are validated and then discarded
 
 
 def parse(text: str, file: str = "ldirectord.cf") -> tuple[DirectorConfig, tuple[Problem, ...]]:
-    """The typed file and all problems in it, sorted by line; what is faulty is left out of the result."""
+    """Parse ldirectord.cf, and return its valid settings and its problems, sorted by line."""
     parser = _LdirectordParser(ProblemReport(file))
     for line in iter_lines(text, parser.report, quoted=True):
         if line.body:
@@ -188,7 +218,7 @@ def parse(text: str, file: str = "ldirectord.cf") -> tuple[DirectorConfig, tuple
 
 
 class _LdirectordParser:
-    """Applies one line after the other."""
+    """A line-by-line parser that accumulates the sections."""
 
     def __init__(self, report: ProblemReport) -> None:
         self.report = report
@@ -221,11 +251,11 @@ class _LdirectordParser:
             self._apply_option(line, option, value, section)
 
     def begin_invalid_service(self, line: ConfigLine) -> None:
-        """The words below a faulty `virtual=` are still read, and lead to nothing."""
+        """Start a section for an invalid `virtual=` line. Its options are validated and then discarded."""
         self.services.append(LdirectordSection(line.number, _measure_indent(line), invalid=True))
 
     def _select_section(self, line: ConfigLine, option: str) -> LdirectordSection | None:
-        """Where the word counts; None after it was told that it stands in the wrong place."""
+        """Return the section that the option belongs to, or report it as misplaced and return None."""
         service = self.services[-1] if self.services else None
         inside = service is not None and _measure_indent(line) > service.indent
         if option in SERVICE_ONLY:
@@ -279,7 +309,7 @@ class _LdirectordParser:
 
     def _report_failure(self, line: ConfigLine, option: str, failure: ParseFailure) -> None:
         args = dict(failure.args)
-        if "at" in args:  # a foreign character behind a good number
+        if "at" in args:  # a stray character follows a valid number
             number = args.pop("write")
             args |= {"column": str(line.raw.find("=") + 2 + int(args.pop("at"))), "line": f"{option}={number}"}
         self.report.error(line.number, failure.code, option=option, **args)
@@ -301,7 +331,7 @@ class _LdirectordParser:
         return replace(DirectorConfig(tuple(virtuals.values())), **options)
 
     def _build_service(self, section: LdirectordSection) -> VirtualServiceConfig:
-        """What the service says, then what the whole file says, then what follows from its port."""
+        """Build a service from its own options, falling back to the global ones and then to its port's defaults."""
         endpoint: LvsEndpoint | None = section.options.get("endpoint")
         port = endpoint.port if endpoint else 0
         ipv6 = endpoint is not None and ":" in endpoint.host
@@ -321,7 +351,7 @@ class _LdirectordParser:
         has_port = bool(port or "checkport" in section.options or service in values.PORT_BY_SERVICE)
         has_port = has_port or (bool(section.real_servers) and all(real.endpoint.port for real in section.real_servers))
         if service == "none" and "service" not in section.options and checktype in (None, "negotiate"):
-            # ldirectord takes such a server for healthy without a look
+            # ldirectord would consider these servers healthy without checking them.
             options["checktype"] = "connect" if has_port else "ping"
             self.report.warning(section.line, "lvs-only-connect" if has_port else "lvs-only-ping")
         elif checktype == "connect" and not has_port:
@@ -346,7 +376,7 @@ class _LdirectordParser:
         )
 
     def _check_required_options(self, section: LdirectordSection, options: dict[str, Any]) -> None:
-        """Tells what is missing for the service to be asked, since all its servers would count as dead."""
+        """Report what prevents a protocol-level check, since all of the service's servers would be marked down."""
         service, line = options["service"], section.line_by_option.get("service", section.line)
         if service in UNSUPPORTED_SERVICES:
             self.report.error(line, UNSUPPORTED_SERVICES[service])
@@ -362,7 +392,11 @@ class _LdirectordParser:
             )
 
     def _resolve_timeout(self, section: LdirectordSection, prefer_checktimeout: bool) -> int:
-        """ldirectord(8): each of the two stands in for the other, and the service's come before the file's."""
+        """Return the check timeout in seconds.
+
+        As in ldirectord(8), `checktimeout` and `negotiatetimeout` each default to the other, and the service's options
+        take precedence over the global ones.
+        """
         names = ("checktimeout", "negotiatetimeout")[:: 1 if prefer_checktimeout else -1]
         timeouts = [
             scope.options[name] for scope in (section, self.global_section) for name in names if name in scope.options
@@ -371,7 +405,7 @@ class _LdirectordParser:
 
 
 def _measure_indent(line: ConfigLine) -> int:
-    """ldirectord counts a tab as four blanks."""
+    """Return the width of the line's indentation. As in ldirectord, a tab counts as four spaces."""
     return len(line.raw.expandtabs(4)) - len(line.raw.expandtabs(4).lstrip(" "))
 
 
@@ -384,7 +418,7 @@ def _parse_fwmark(word: str) -> int | ParseFailure:
 
 
 def _apply_family(endpoint: LvsEndpoint | ParseFailure, ipv6: bool) -> LvsEndpoint | ParseFailure:
-    """`six`: it stands behind virtual6, real6 or fallback6, which matters for a name."""
+    """Mark a host name for IPv6 resolution if `ipv6` is set, as it is for `virtual6`."""
     return (
         replace(endpoint, ipv6=True)
         if isinstance(endpoint, LvsEndpoint) and ipv6 and ":" not in endpoint.host
@@ -395,7 +429,10 @@ def _apply_family(endpoint: LvsEndpoint | ParseFailure, ipv6: bool) -> LvsEndpoi
 def _parse_servers(
     value: str, line: int, *, fallback: bool = False, ipv6: bool = False
 ) -> list[RealServerConfig] | ParseFailure:
-    """HOST[->LAST][:PORT] gate|masq|ipip [WEIGHT] ["REQUEST", "RECEIVE"] [l:LOWER] [u:UPPER]."""
+    """Parse the value of a `real` or `fallback` option.
+
+    The syntax is `HOST[->LAST][:PORT] gate|masq|ipip [WEIGHT] ["REQUEST", "RECEIVE"] [l:LOWER] [u:UPPER]`.
+    """
     first, *parts = _SERVER_FIELD.findall(value) or [""]
     endpoints = _parse_range(first)
     if isinstance(endpoints, ParseFailure):
@@ -427,7 +464,7 @@ def _parse_servers(
 
 
 def _parse_range(word: str) -> list[LvsEndpoint] | ParseFailure:
-    """One server, or all from the first address to the last."""
+    """Parse one endpoint, or expand a FIRST->LAST range of IPv4 addresses or numbered host names."""
     start, arrow, end = word.partition("->")
     first = parse_endpoint(start)
     if isinstance(first, ParseFailure) or not arrow:

@@ -1,4 +1,4 @@
-"""The file of a load balancer, whichever of the two languages it is in."""
+"""Load a load balancer file in ldirectord.cf or ipvsadm-save format."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hbcore.model.config import Problem
 
 
 def load(directory: Path, name: str) -> tuple[DirectorConfig, tuple[Problem, ...]]:
-    """The typed file and all problems in it, that it cannot be read among them."""
+    """Read and parse the file `name` in `directory`. A file that cannot be read is reported as a problem."""
     problems: list[Problem] = []
     text = read_config_file(directory, name, problems)
     director, parse_problems = parse(text, name) if text is not None else (DirectorConfig(), ())
@@ -19,4 +19,5 @@ def load(directory: Path, name: str) -> tuple[DirectorConfig, tuple[Problem, ...
 
 
 def parse(text: str, name: str) -> tuple[DirectorConfig, tuple[Problem, ...]]:
+    """Parse `text` in whichever format it has. `name` is the file name to use in problems."""
     return ipvsadm.parse(text, name) if ipvsadm.is_save_format(text) else ldirectord.parse(text, name)

@@ -1,7 +1,7 @@
-"""What a load balancer is told: virtual services, their real servers, and how these are checked.
+"""The configuration of a load balancer: virtual services, their real servers and their health checks.
 
-Owns the shapes that ldirectord.py reads and that a director works by. The fields bear the names that ldirectord(8)
-gives them, so that who knows its file finds them. Invariant: a Director that exists is valid.
+Fields are named after the options of ldirectord(8), so that its users recognize them. The parsers validate all values,
+so consumers can assume that a `DirectorConfig` is valid.
 """
 
 from __future__ import annotations
@@ -20,8 +20,13 @@ class ForwardingMethod(StrEnum):
 
 
 class LvsEndpoint(Struct, frozen=True):
-    """An address or a name, which is looked up later, and a port; 0 = that of the virtual service. `six`: of the
-    addresses of a name, one of IPv6. `name`: the host's, where its address stands in its place.
+    """The host and port of a virtual service or real server.
+
+    Attributes:
+        host: An IP address, or a host name that is resolved later.
+        port: For a real server, 0 means the port of the virtual service.
+        ipv6: Resolve the host name to an IPv6 address.
+        hostname: The original name, once `host` has been replaced with its address.
     """
 
     host: str
@@ -31,13 +36,18 @@ class LvsEndpoint(Struct, frozen=True):
 
 
 def format_endpoint(host: str, port: int) -> str:
-    """As people write it."""
+    """Format an endpoint as HOST:PORT or [IPV6]:PORT."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
 class RealServerConfig(Struct, frozen=True):
-    """A real server. `request`, `receive`: instead of those of its virtual service. `lower`, `upper`: connections at
-    which it is taken back and left out (ipvsadm(8): -y, -x); 0 = no limit.
+    """A real server of a virtual service.
+
+    Attributes:
+        request: Overrides the virtual service's `request` unless None.
+        receive: Overrides the virtual service's `receive` unless None.
+        lower: The connection count below which it gets new connections again (ipvsadm(8): -y); 0 if not set.
+        upper: The connection count above which it gets no new connections (ipvsadm(8): -x); 0 means no limit.
     """
 
     endpoint: LvsEndpoint
@@ -51,10 +61,13 @@ class RealServerConfig(Struct, frozen=True):
 
 
 class VirtualServiceConfig(Struct, frozen=True):
-    """A virtual service, known by its `place` or by a firewall mark. All times are whole seconds.
+    """A virtual service, identified by its `endpoint` or by a firewall `mark`. Times are in whole seconds.
 
-    `connects`: how many checks only connect between two that speak the protocol. `checkport` 0: the port of the real
-    server. `successcount` is our own word: a server comes back after so many good answers in a row.
+    Attributes:
+        connect_checks: The number of connect-only checks between two protocol-level checks.
+        checkport: The port to check; 0 means the port of the real server.
+        successcount: The number of consecutive successful checks after which a failed server is restored. ldirectord
+            does not have this option.
     """
 
     line: int
@@ -91,7 +104,10 @@ class VirtualServiceConfig(Struct, frozen=True):
 
 
 def format_service(virtual: VirtualServiceConfig, *, use_hostname: bool = False) -> str:
-    """As people read it. `named`: by the name of its host, where the file has one."""
+    """Return the display name of a virtual service: "HOST:PORT", "HOST:PORT/udp" or "mark N".
+
+    With `use_hostname`, a configured host name is shown instead of its resolved address.
+    """
     if virtual.endpoint is None:
         return f"mark {virtual.mark}"
     host = (virtual.endpoint.hostname if use_hostname else "") or virtual.endpoint.host
@@ -99,7 +115,7 @@ def format_service(virtual: VirtualServiceConfig, *, use_hostname: bool = False)
 
 
 class DirectorConfig(Struct, frozen=True):
-    """A whole file."""
+    """The content of one load balancer file."""
 
     services: tuple[VirtualServiceConfig, ...] = ()
     maintenancedir: str = ""

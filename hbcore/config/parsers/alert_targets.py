@@ -1,12 +1,12 @@
-"""`alerts` in hbcore.yaml: where a message goes when something is wrong.
+"""Parse the `alerts` section of hbcore.yaml, which lists the destinations for notifications.
 
     alerts:
       to:
         - mailto://relay.example.com/ops@example.com?from=cluster@example.com
-        - /etc/ha.d/alerts.secret        # mode 600: such addresses with passwords and tokens, one a line
+        - /etc/ha.d/alerts.secret        # mode 600: URLs with passwords or tokens, one per line
 
-Owns that shape, for the file of secrets too. Invariant: no password stands in hbcore.yaml, which is shown, kept in
-versions, and readable for everybody. Must not know which services there are: apprise does.
+A URL with a password is rejected, because hbcore.yaml is displayed, versioned and world-readable. Only the general form
+of a URL is checked here; Apprise determines which services exist.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ MAX_TARGETS = 20
 
 
 def parse(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[AlertTarget, ...]:
-    """What is at fault is told and left out."""
+    """Return the alert targets, given the top-level entries of hbcore.yaml. Invalid ones are reported and omitted."""
     to = parse_section(entries, "alerts", ("to",), report).get("to")
     if to is None:
         if "alerts" in entries and not report.has_errors:
@@ -46,7 +46,7 @@ def parse(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[AlertTa
 
 
 def parse_target_file(path: str, text: str) -> tuple[AlertTarget, ...]:
-    """The addresses in a file of secrets."""
+    """Return the targets in a secrets file, one per line, skipping blank lines and comments."""
     lines = ((number, line.strip()) for number, line in enumerate(text.splitlines(), 1))
     return tuple(AlertTarget(line, SourceLocation(path, number)) for number, line in lines if line and line[0] != "#")[
         :MAX_TARGETS

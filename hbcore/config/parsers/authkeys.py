@@ -1,8 +1,8 @@
-"""authkeys: the keys that sign beats, and which of them signs ours.
+"""Parse authkeys, which lists the keys that authenticate heartbeats and selects the signing key.
 
-Owns the reading of the file's text: one `auth N`, then `N METHOD [KEY]` lines; `#` is a comment only as the first
-character of a line. Invariant: no part of a key ever stands in a problem (a word is shown only where it cannot be one).
-Must not know permissions (hbcore/config/load.py's) nor how beats are signed (links').
+The file has one `auth N` line, followed by `N METHOD [KEY]` lines. A `#` within a word does not start a comment.
+Problems never contain any part of a key: a word is quoted only if it cannot be one. `hbcore.config.load` checks the
+file's permissions.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ from hbcore.config.syntax.lines import ConfigLine, ProblemReport, find_closest, 
 from hbcore.model.config import Problem
 from hbcore.model.keys import MIN_STRONG_KEY_BITS, AuthKey, AuthMethod, Keyring
 
-MAX_KEY_ID = 15  # heartbeat's code takes 0..15
+MAX_KEY_ID = 15  # heartbeat accepts IDs from 0 to 15
 MAX_KEY_CHARS = 256
 METHODS = tuple(m.value for m in AuthMethod)
 
 
 def parse(text: str, file: str = "authkeys") -> tuple[Keyring | None, tuple[Problem, ...]]:
-    """The keyring, or None where the file has any error; and all problems, sorted by line."""
+    """Parse authkeys, and return the keyring (None if there is any error) and the problems, sorted by line."""
     report = ProblemReport(file)
     parser = _AuthkeysParser(report)
     for line in iter_lines(text, report, inline_comments=False, secret=True):
@@ -37,7 +37,7 @@ class _AuthkeysParser:
         self.auth_line = 0
 
     def finish(self) -> Keyring | None:
-        """What an absence means is told only where no faulty line may be its reason."""
+        """Return the keyring or None. A missing entry is reported only if no invalid line could be the cause."""
         if not self.report.has_errors:
             if self.signing_id is None:
                 first_id = min(self.keys, default=1)
@@ -82,7 +82,7 @@ class _AuthkeysParser:
             self.report.error(line, "auth-twice", other=self.auth_line)
             return
         self.signing_id, self.auth_line = int(words[0]), line
-        if self.signing_id in self.keys:  # heartbeat then says that it cannot find the key
+        if self.signing_id in self.keys:  # heartbeat cannot find a key that precedes `auth`
             self.report.error(line, "auth-late", id=self.signing_id, key=self.line_by_key[self.signing_id])
 
     def parse_key(self, line: int, key_id: int, words: list[str]) -> None:
@@ -108,7 +108,7 @@ class _AuthkeysParser:
             self.report.error(line, "key-missing", id=key_id, method=method)
         elif words[0].startswith("#"):
             self.report.error(line, "key-comment", id=key_id, method=method)
-        elif len(words) > 1 and not words[1].startswith("#"):  # heartbeat drops the rest silently
+        elif len(words) > 1 and not words[1].startswith("#"):  # heartbeat silently drops the extra words
             self.report.error(line, "key-two-words", id=key_id)
         elif words[0][0] in "\"'`" or words[0][-1] in "\"'`":
             self.report.error(line, "key-quotes", id=key_id)
@@ -119,7 +119,7 @@ class _AuthkeysParser:
         return None
 
     def _report_unknown_method(self, line: int, key_id: int, words: list[str]) -> None:
-        """The word itself is never shown: where the method was forgotten it is the key."""
+        """Report an unknown method without quoting it: if the method was omitted, the word is the key."""
         word = words[0].lower().replace("-", "").replace("_", "").removeprefix("hmac")
         suggestion: str | None = None
         if word in METHODS:

@@ -1,7 +1,7 @@
-"""Relations between groups in hbcore.yaml: `together`, `apart` and `after`.
+"""Parse and validate the constraints between groups in hbcore.yaml: `together`, `apart` and `after`.
 
-Owns what may be said of two groups, and how it is spelled. Invariant: what comes out contradicts itself nowhere, and of
-two groups that keep apart only the later one in haresources gives way. Must not know where groups run.
+The resulting constraints never contradict each other. An `apart` constraint is stored only on the group that comes
+later in haresources, so only that group moves away.
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ from hbcore.config.syntax.lines import LocatedWord, ProblemReport, find_closest
 from hbcore.config.syntax.yaml_tree import get_line
 from hbcore.model.config import RELATIONS, GroupDef
 
-ConstraintEntries = tuple[tuple[str, LocatedWord], ...]  # kind, and the group that is named
-ConstraintGraph = Mapping[str, Mapping[str, list[str]]]  # by group and kind
+ConstraintEntries = tuple[tuple[str, LocatedWord], ...]  # (constraint kind, target group) pairs
+ConstraintGraph = Mapping[str, Mapping[str, list[str]]]  # group -> constraint kind -> target groups
 
 
 def parse(entries: Mapping[str, yaml.Node], report: ProblemReport) -> ConstraintEntries:
-    """What one group says: for each kind a group, or a list of them."""
+    """Return the constraints among one group's entries. Each kind takes a group name or a list of names."""
     return tuple(
         (kind, word) for kind in RELATIONS if kind in entries for word in _iter_group_names(kind, entries[kind], report)
     )
@@ -37,7 +37,10 @@ def _iter_group_names(kind: str, node: yaml.Node, report: ProblemReport) -> Iter
 def apply_constraints(
     groups: Sequence[GroupDef], entries: Mapping[str, ConstraintEntries], report: ProblemReport
 ) -> tuple[GroupDef, ...]:
-    """`said`: by group. The groups with their relations; what is at fault is told and left out."""
+    """Return the groups with their constraints, given the `entries` of each group by name.
+
+    Constraints that name an unknown group, form a cycle or contradict each other are reported and omitted.
+    """
     names = {group.title: group.name for group in groups if group.title} | {group.name: group.name for group in groups}
     position = {group.name: number for number, group in enumerate(groups)}
     graph = {group.name: {kind: list[str]() for kind in RELATIONS} for group in groups}
@@ -69,7 +72,7 @@ def apply_constraints(
 
 
 def _find_reachable(name: str, graph: ConstraintGraph, kinds: Sequence[str]) -> set[str]:
-    """All groups that this one names by these kinds of relations, they again, and so on; itself included."""
+    """Return the groups that are reachable from `name` through constraints of these kinds, including itself."""
     reached, pending = set[str](), [name]
     while pending:
         current = pending.pop()

@@ -1,16 +1,16 @@
-"""`fencing` in hbcore.yaml: what switches each node off.
+"""Parse the `fencing` section of hbcore.yaml, which lists the fence devices of each node.
 
     fencing:
       node1: {agent: fence_ipmilan, ip: 10.0.0.11, username: admin, password_file: /etc/ha.d/ipmi.secret}
-      node2:                                   # the next device is tried where the one before failed
+      node2:                                   # devices are tried in order until one succeeds
         - {agent: fence_ipmilan, ip: 10.0.0.12, username: admin, password_file: /etc/ha.d/ipmi.secret}
-        - together:                            # two power supplies: both have to be off
+        - together:                            # redundant power supplies: both must be off
           - {agent: fence_apc, ip: 10.0.0.20, plug: 4, username: apc, password_file: /etc/ha.d/apc.secret}
           - {agent: fence_apc, ip: 10.0.0.21, plug: 4, username: apc, password_file: /etc/ha.d/apc.secret}
-      node3: {agent: fence_scsi, devices: /dev/disk/by-id/wwn-0x5000c500a1b2c3d4}   # no power: its disks are locked
+      node3: {agent: fence_scsi, devices: /dev/disk/by-id/wwn-0x5000c500a1b2c3d4}   # revokes disk access only
 
-Owns that shape. Invariant: a secret stands in a file of its own, never here: this file is shown, kept in versions, and
-readable for everybody. Must not run an agent, nor know its options, but for those that name shared disks.
+Secrets must be in separate files, because hbcore.yaml is displayed, versioned and world-readable. Agent-specific
+options are not interpreted, except those for shared disks.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ from hbcore.model.config import RESET_ONLY_FENCE_AGENTS, SECOND, STORAGE_FENCE_A
 AGENT_NAME = re.compile(r"fence_[a-z0-9_]+")
 SECRET_OPTION = re.compile(r"pass(w|phrase)|secret|token|community", re.IGNORECASE)
 FILE_SUFFIX = "_file"
-RESERVATION_KEY = re.compile(r"[1-9a-f][0-9a-f]{0,15}")  # agents compare it as text, without zeros in front
+RESERVATION_KEY = re.compile(r"[1-9a-f][0-9a-f]{0,15}")  # no leading zeros: agents compare keys as text
 ACTIONS = ("reboot", "off")
 TOGETHER = "together"
 MAX_DEVICES = 64
 
 
 def parse(nodes: dict[str, yaml.Node], report: ProblemReport) -> tuple[FenceDevice, ...]:
-    """`nodes`: what stands below `fencing`, by node. What is at fault is told and left out."""
+    """Return the fence devices, given the entries of the `fencing` section by node, and report invalid ones."""
     devices = []
     for node, value in nodes.items():
         for entry in value.value if isinstance(value, yaml.SequenceNode) else [value]:
@@ -53,7 +53,7 @@ def parse(nodes: dict[str, yaml.Node], report: ProblemReport) -> tuple[FenceDevi
 
 
 def _get_batch_members(entry: yaml.Node) -> list[yaml.Node]:
-    """Those below `together`, none where it is one device."""
+    """Return the devices listed under `together`, or [] if the entry is a single device."""
     for key, value in entry.value if isinstance(entry, yaml.MappingNode) else ():
         if key.value == TOGETHER and isinstance(value, yaml.SequenceNode):
             return list(value.value)
@@ -74,9 +74,8 @@ def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemRepo
         report.error(line, timeout_ns.code, option="timeout", **dict(timeout_ns.args))
         return None
     entries.pop("action", None)
-    secret_options = {
-        name for name in entries if name.endswith(FILE_SUFFIX) and SECRET_OPTION.search(name)
-    }  # not a key's, as identity_file
+    # A path option that does not name a secret, such as identity_file, is passed to the agent unchanged.
+    secret_options = {name for name in entries if name.endswith(FILE_SUFFIX) and SECRET_OPTION.search(name)}
     options = {name: _get_scalar(value) for name, value in entries.items() if name not in secret_options}
     for name, value in options.items():
         if SECRET_OPTION.search(name):
@@ -94,14 +93,21 @@ def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemRepo
                 get_line(entries[name + FILE_SUFFIX]), "fencing-path", option=name + FILE_SUFFIX, path=path or "none"
             )
     return FenceDevice(
-        node, agent, tuple(options.items()), tuple(secrets.items()), timeout_ns, action != "off", batch,
+        node,
+        agent,
+        tuple(options.items()),
+        tuple(secrets.items()),
+        timeout_ns,
+        action != "off",
+        batch,
         SourceLocation(report.file, line),
-    )  # fmt: skip
+    )
 
 
 def _complete_disk_options(node: str, agent: str, options: dict[str, str], line: int, report: ProblemReport) -> None:
-    """Checks `devices` and `key`, and fills in `port` and `key` where they were left out. A key is only a number that
-    no other node has.
+    """Validate `devices` and `key` for a disk-based agent, and add defaults for `port` and `key` to `options`.
+
+    A reservation key only has to be unique among the nodes, so its default is derived from the node name.
     """
     if not options.get("devices"):
         report.error(line, "fencing-disks", agent=agent)
@@ -115,7 +121,10 @@ def _complete_disk_options(node: str, agent: str, options: dict[str, str], line:
 
 
 def _check_reservation_keys(devices: list[FenceDevice], report: ProblemReport) -> None:
-    """Of two nodes with one key, locking out the one would lock out the other. A node has one such device."""
+    """Reject a second storage fence device for a node, and a reservation key that two nodes share.
+
+    With a shared key, fencing one node would also lock out the other.
+    """
     node_by_key: dict[str, str] = {}
     for device in devices:
         key = dict(device.options).get("key", "")

@@ -1,10 +1,11 @@
-"""ha.cf: nodes, links, ping nodes and times of the cluster.
+"""Parse ha.cf, which defines the cluster's nodes, links, ping nodes and timers.
 
-Owns the reading of ha.cf's text, as heartbeat reads it (top to bottom, `#` ends a line anywhere, options separated by
-blanks or commas), except where heartbeat's reading is a trap: then a problem says what to write.
-Invariant: one useful problem a faulty line; what the result holds was read without fault. Relations between times are
-hbcore/config/timing.py's, relations between files hbcore/config/cluster.py's. Must not know files on disk, nor
-sentences.
+The syntax is heartbeat's: the file is read from top to bottom, `#` starts a comment anywhere, and values are separated
+by whitespace or commas. Input that heartbeat would misinterpret is reported with a suggested correction. An invalid
+line causes one useful problem, and the result contains only valid values.
+
+`hbcore.config.timing` checks the timers against each other, and `hbcore.config.cluster` checks ha.cf against the other
+files.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from hbcore.config.syntax.values import ParseFailure
 from hbcore.model.config import LinkConfig, PingGroup, Problem, Respawn, Severity, SourceLocation
 
 MAX_RESPAWN_PROGRAMS = 16
-DEFAULT_CLUSTER = "linux-ha"  # heartbeat's own
+DEFAULT_CLUSTER = "linux-ha"  # heartbeat's default
 EXAMPLES = {
     **ha_cf_links.EXAMPLES,
     **ha_cf_ping.EXAMPLES,
@@ -43,7 +44,13 @@ EXAMPLES = {
 
 
 class HaCf(Struct, frozen=True):
-    """What one ha.cf says; None and absent keys: it says nothing. `times`: option -> (nanoseconds, line)."""
+    """The settings in ha.cf. None means that a directive is omitted.
+
+    Attributes:
+        pings: The addresses of ping nodes and the names of ping groups.
+        times: The timers that are set, as option -> (nanoseconds, line).
+        has_invalid_node_line: An invalid line seems to list nodes, so `nodes` may be incomplete.
+    """
 
     nodes: tuple[LocatedWord, ...] = ()
     links: tuple[LinkConfig, ...] = ()
@@ -57,17 +64,17 @@ class HaCf(Struct, frozen=True):
     debugfile: str | None = None
     logfacility: str | None = None
     respawn: tuple[Respawn, ...] = ()
-    has_invalid_node_line: bool = False  # a faulty line seems to name nodes: who is missing may stand there
+    has_invalid_node_line: bool = False
 
     @property
     def ping_targets(self) -> list[LocatedWord]:
-        """Every machine that is pinged, alone or in a group."""
+        """All addresses that are pinged, including the members of ping groups."""
         members = {group.name: group.members for group in self.ping_groups}
         return [LocatedWord(word, ping.line) for ping in self.pings for word in members.get(ping.word, (ping.word,))]
 
 
 def parse(text: str, file: str = "ha.cf") -> tuple[HaCf, tuple[Problem, ...]]:
-    """The typed ha.cf and all problems in it, sorted by line; what is faulty is left out of the result."""
+    """Parse ha.cf, and return its valid settings and its problems, sorted by line."""
     report = ProblemReport(file)
     parser = _HaCfParser(report)
     for line in iter_lines(text, report):
@@ -84,7 +91,7 @@ def parse(text: str, file: str = "ha.cf") -> tuple[HaCf, tuple[Problem, ...]]:
 
 
 class _HaCfParser:
-    """Applies one line after the other."""
+    """A line-by-line parser that accumulates the settings."""
 
     def __init__(self, report: ProblemReport) -> None:
         self.report = report
@@ -95,7 +102,7 @@ class _HaCfParser:
         self.programs: list[Respawn] = []
         self.times: dict[str, tuple[int, int]] = {}
         self.scalars: dict[str, object] = {}
-        self.line_by_option: dict[str, int] = {}  # line in which a directive that counts once was first given
+        self.line_by_option: dict[str, int] = {}  # the latest line of each single-valued directive
         self.handlers: dict[str, Callable[[int, str, list[str]], None]] = {
             **dict.fromkeys(ha_cf_directives.TIMERS, self.parse_time),
             **dict.fromkeys(
@@ -110,7 +117,7 @@ class _HaCfParser:
         }
 
     def finish(self) -> HaCf:
-        if not self.report.has_errors:  # else an absence may be the shadow of a faulty line
+        if not self.report.has_errors:  # otherwise the missing directive may be on an invalid line
             if not self.nodes:
                 self.report.error(0, "no-node")
             if not self.link_parser.links:
@@ -160,7 +167,7 @@ class _HaCfParser:
         else:
             self.handlers[directive](line.number, directive, line.words[1:])
 
-    # -- directives ----------------------------------------------------------------------------------------------
+    # -- Directives ----------------------------------------------------------------------------------------------------
 
     def parse_time(self, line: int, option: str, words: list[str]) -> None:
         parts = split_values(words)
@@ -236,7 +243,7 @@ class _HaCfParser:
         else:
             self.programs.append(Respawn(words[0], tuple(words[1:]), SourceLocation(self.report.file, line)))
 
-    # -- shared --------------------------------------------------------------------------------------------------
+    # -- Helpers -------------------------------------------------------------------------------------------------------
 
     def _report_unknown(self, line: int, word: str) -> None:
         suggestion = ha_cf_directives.SUGGESTIONS.get(word.lower()) or find_closest(word, ha_cf_directives.KNOWN)
@@ -263,7 +270,10 @@ class _HaCfParser:
         add_problem(line.number, directive.code, option=option)
 
     def _record_occurrence(self, line: int, option: str) -> bool:
-        """Notes a directive that counts once; the last one wins, as with heartbeat, but it is said."""
+        """Record a single-valued directive and warn if it is repeated. Always return True.
+
+        As in heartbeat, the last occurrence wins.
+        """
         if option in self.line_by_option:
             self.report.warning(line, "repeated", option=option, other=self.line_by_option[option])
         self.line_by_option[option] = line
@@ -279,11 +289,11 @@ class _HaCfParser:
         return self._parse_value(line, option, parts[0], parser)
 
     def _parse_value(self, line: int, option: str, word: str, parser: Callable[[str], object]) -> object:
-        """The value, or None after its fault was told."""
+        """Return the parsed value, or report the failure and return None."""
         value = parser(word)
         if isinstance(value, ParseFailure):
             args = dict(value.args)
-            if "at" in args:  # a foreign character behind a good value
+            if "at" in args:  # a stray character follows a valid value
                 column = self.current_line.column(word) + int(args.pop("at"))
                 args |= {"column": str(column), "line": self.current_line.body.replace(word, args.pop("write"), 1)}
             self.report.error(line, value.code, option=option, **args)

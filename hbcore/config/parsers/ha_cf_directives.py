@@ -1,8 +1,9 @@
 """The directives of ha.cf, and how each is treated.
 
-HONOURED directives are parsed by `ha_cf`. IDLE ones are accepted with a note that they have no effect. REFUSED ones
-would be dangerous to ignore and are errors. Together they cover heartbeat 3.0.6 and a few common misconceptions. The
-STONITH tables name a replacement for each device of the `stonith` and `stonith_host` directives (`stonith -L`).
+`SUPPORTED` directives are parsed by `ha_cf`. `IGNORED` ones are accepted with a note that they have no effect.
+`REJECTED` ones would be dangerous to ignore and are errors. Together they cover heartbeat 3.0.6 and a few common
+misconceptions. The STONITH tables name a replacement for each device of the `stonith` and `stonith_host` directives
+(`stonith -L`).
 """
 
 from __future__ import annotations
@@ -28,29 +29,47 @@ FACILITIES = (
     "auth", "authpriv", "cron", "daemon", "ftp", "kern", "lpr", "mail", "news", "security", "syslog", "user", "uucp",
     *(f"local{n}" for n in range(8)), "none",
 )  # fmt: skip
-# What heartbeat's own children did that hbcored does itself; and its other helpers, which are known by name, whether
-# they are installed or not, and not started. Any other command in `respawn` is run.
+# heartbeat's helper programs, which `respawn` does not start: hbcored either has their function built in or does not
+# need it. They are recognized by name, whether or not they are installed. Any other command is run.
 BUILT_IN_PROGRAMS = ("ipfail", "pingd")
 UNNEEDED_PROGRAMS = (
     "ccm", "cib", "crmd", "attrd", "lrmd", "stonithd", "stonith-ng", "pengine", "cibmon", "mgmtd", "hbagent",
     "lha-snmpagent", "apphbd", "recoverymgrd", "quorumd", "ha_logd",
 )  # fmt: skip
-# What `crm` and `pacemaker` take besides a switch: ways to start Pacemaker.
+# The non-boolean values of `crm` and `pacemaker`, all of which enable Pacemaker.
 CRM_MODES = ("respawn", "auto", "minimal", "manual", "ccm-only", "valgrind")
 
 STONITH_AGENTS = {
-    "apcmaster": "fence_apc", "apcmastersnmp": "fence_apc_snmp", "rackpdu": "fence_apc_snmp",
-    "bladehpi": "fence_bladecenter", "drac3": "fence_drac", "drac5": "fence_drac5", "ibmrsa": "fence_rsa",
-    "ibmrsa-telnet": "fence_rsa", "ipmi": "fence_ipmilan", "ipmilan": "fence_ipmilan", "libvirt": "fence_virsh",
-    "riloe": "fence_ilo", "sbd": "fence_sbd", "vcenter": "fence_vmware_soap", "vmware": "fence_vmware_soap",
-    "wti_mpc": "fence_wti", "wti_nps": "fence_wti", "xen0": "fence_xenapi",
-}  # fmt: skip
+    "apcmaster": "fence_apc",
+    "apcmastersnmp": "fence_apc_snmp",
+    "rackpdu": "fence_apc_snmp",
+    "bladehpi": "fence_bladecenter",
+    "drac3": "fence_drac",
+    "drac5": "fence_drac5",
+    "ibmrsa": "fence_rsa",
+    "ibmrsa-telnet": "fence_rsa",
+    "ipmi": "fence_ipmilan",
+    "ipmilan": "fence_ipmilan",
+    "libvirt": "fence_virsh",
+    "riloe": "fence_ilo",
+    "sbd": "fence_sbd",
+    "vcenter": "fence_vmware_soap",
+    "vmware": "fence_vmware_soap",
+    "wti_mpc": "fence_wti",
+    "wti_nps": "fence_wti",
+    "xen0": "fence_xenapi",
+}
 STONITH_MANUAL = "meatware"
-STONITH_UNSAFE = frozenset({"ssh", "null", "suicide"})  # they work only while the machine lives
+STONITH_UNSAFE = frozenset({"ssh", "null", "suicide"})  # these work only while the target is responsive
 
 
 class IgnoredDirective(Struct, frozen=True):
-    """A directive without effect here. `read` judges each word (None: any words, the whole line), `why` is its code."""
+    """A directive that is accepted but has no effect.
+
+    Attributes:
+        code: The message code that explains why.
+        parser: Validates each value. None accepts any text.
+    """
 
     code: str
     parser: Callable[[str], object] | None
@@ -119,7 +138,7 @@ REJECTED: dict[str, str] = {
     "weight": "refused-site",
 }
 KNOWN = SUPPORTED | IGNORED.keys() | REJECTED.keys()
-# Words that are good heartbeat, or a good neighbour's, under another name than one would guess by spelling.
+# Terms from heartbeat or similar software that a spelling comparison would not match with their directive.
 SUGGESTIONS = {
     "heartbeat": "keepalive",
     "interval": "keepalive",
@@ -136,7 +155,7 @@ SUGGESTIONS = {
 
 
 def suggest_stonith_replacement(words: Sequence[str]) -> tuple[str, dict[str, str]]:
-    """Code and arguments of the sentence for a line with these words."""
+    """Return the message code and arguments that suggest a replacement for a `stonith` or `stonith_host` line."""
     device_words = words[2:3] if words[0] == "stonith_host" else words[1:2]
     device_type = device_words[0].rpartition("/")[2].lower() if device_words else ""
     if agent := STONITH_AGENTS.get(device_type):

@@ -1,7 +1,7 @@
-"""The ways for heartbeats in ha.cf: multicast, unicast, broadcast, serial; `udpport` and `baud` for those below.
+"""Parse the heartbeat links in ha.cf: multicast, unicast, broadcast and serial.
 
-Owns the reading of those lines. Invariant: as ha_cf.py's; two links are never the same path. Must not know other words
-of ha.cf, files on disk, nor sentences.
+`udpport` and `baud` apply to the links that follow them. Duplicate links are rejected. As in `ha_cf`, an invalid line
+causes one problem, and the result contains only valid links.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ DEFAULT_PORT = 694  # ha-cluster/udp
 MCAST_FIELDS = ("device", "group", "port", "ttl", "loop")
 MCAST_EXAMPLE = ("eth0", "225.0.0.1", "694", "1", "0")
 MCAST6_EXAMPLE = ("eth0", "ff05::694", "694", "1", "0")
-MCAST6_SCOPES = (2, 4, 5, 8)  # heartbeat's: link, administration, site, organisation
-MAX_TTL = 4  # heartbeat refuses more, whatever its manual says
+MCAST6_SCOPES = (2, 4, 5, 8)  # as in heartbeat: link-, admin-, site- and organization-local
+MAX_TTL = 4  # heartbeat rejects larger values, despite its manual
 EXAMPLES = {
     "mcast": "mcast " + " ".join(MCAST_EXAMPLE),
     "mcast6": "mcast6 " + " ".join(MCAST6_EXAMPLE),
@@ -33,16 +33,16 @@ EXAMPLES = {
     "udpport": "udpport 694",
     "baud": f"baud {DEFAULT_BAUD}",
 }
-# What counts for the lines below it only, and which those are.
+# Settings that apply only to later lines, and the media that they affect.
 MEDIA_BY_SETTING = {"udpport": (Media.UCAST, Media.BCAST, Media.UCAST6), "baud": (Media.SERIAL,)}
 
 
-# Reads a word of a line (its number, what it is of) or tells the fault; None then.
+# (line number, option, word, parser) -> the parsed value, or None after reporting the failure.
 ParseValue = Callable[[int, str, str, Callable[[str], object]], object]
 
 
 class LinkParser:
-    """What the lines about media said so far; the order counts for `udpport` and `baud`."""
+    """A parser for the link directives. `handlers` maps each directive to a method that updates `links`."""
 
     def __init__(self, report: ProblemReport, parse_value: ParseValue) -> None:
         self.links: list[LinkConfig] = []
@@ -62,7 +62,7 @@ class LinkParser:
         }
 
     def finish(self) -> None:
-        """What can be told only when all lines were read."""
+        """Report `udpport` and `baud` settings that have no effect. Call this after the last line."""
         if "udpport" in self._settings and not self._find_affected_links("udpport"):
             port, line = self._settings["udpport"]
             if mismatched := [link for link in self.links if link.is_multicast and link.port != port]:
@@ -70,7 +70,7 @@ class LinkParser:
         if "baud" in self._settings and not self._find_affected_links("baud"):
             self._report.note(self._settings["baud"][1], "idle-baud")
 
-    # -- lines ---------------------------------------------------------------------------------------------------
+    # -- Directives ----------------------------------------------------------------------------------------------------
 
     def _parse_mcast(self, line: int, option: str, words: list[str]) -> None:
         ipv6 = option == "mcast6"
@@ -123,7 +123,7 @@ class LinkParser:
             self._add_link(line, Media.SERIAL, str(path), "", 0, baud=self._get_setting("baud", DEFAULT_BAUD))
 
     def _parse_setting(self, line: int, option: str, words: list[str]) -> None:
-        """A value for all lines below; another one that comes too late would silently not count."""
+        """Parse `udpport` or `baud`. Reject it if an earlier link has another value, which it would not change."""
         parts = split_values(words)
         if len(parts) > 1:
             self._report.error(line, "too-many-values", option=option, first=parts[0], second=parts[1])
@@ -140,7 +140,7 @@ class LinkParser:
             self._report.warning(line, "repeated", option=option, other=self._settings[option][1])
         self._settings[option] = (value, line)
 
-    # -- shared --------------------------------------------------------------------------------------------------
+    # -- Helpers -------------------------------------------------------------------------------------------------------
 
     def _get_setting(self, option: str, default: int) -> int:
         return self._settings.get(option, (default, 0))[0]
@@ -151,7 +151,10 @@ class LinkParser:
     def _check_fields(
         self, line: int, option: str, words: list[str], names: Sequence[str], example: Sequence[str]
     ) -> bool:
-        """Are all the words of a medium there? heartbeat separates them by blanks only."""
+        """Return whether `words` has exactly the fields in `names`, and report an error if not.
+
+        heartbeat separates these fields by whitespace only, not by commas.
+        """
         if "," in "".join(words):
             self._report.error(line, "media-comma", option=option, write=" ".join([option, *split_values(words)]))
         elif values.is_ipv6(words[0]) or not isinstance(values.parse_ipv4(words[0]), ParseFailure):
@@ -177,9 +180,16 @@ class LinkParser:
         return False
 
     def _add_link(
-        self, line: int, media: Media, device: str, target: str, port: int, ttl: int = 1, loop: bool = False,
+        self,
+        line: int,
+        media: Media,
+        device: str,
+        target: str,
+        port: int,
+        ttl: int = 1,
+        loop: bool = False,
         baud: int = 0,
-    ) -> None:  # fmt: skip
+    ) -> None:
         key = (media, device, target, port)
         if duplicate := next(
             (link for link in self.links if (link.media, link.device, link.target, link.port) == key), None
@@ -199,7 +209,7 @@ class LinkParser:
 
 
 def split_values(words: list[str]) -> list[str]:
-    """heartbeat separates the values of an option by blanks or commas."""
+    """Split the values of a directive at whitespace and commas, as heartbeat does."""
     return split_words(" ".join(words).replace(",", " "))
 
 
@@ -225,7 +235,7 @@ def _parse_peer_ipv4(word: str) -> str | ParseFailure:
 
 
 def _parse_peer_ipv6(word: str, device: str) -> str | ParseFailure:
-    """The address without its scope, which can only be the device."""
+    """Parse a peer's IPv6 address and remove its zone, which must equal `device` if present."""
     bare, percent, scope = word.partition("%")
     if percent and scope != device:
         return values.make_failure("ucast6-scope", word=word, write=f"{bare}%{device}", device=device)
@@ -249,8 +259,10 @@ def _parse_mcast_ipv4(word: str) -> str | ParseFailure:
 
 
 def _parse_mcast_ipv6(word: str) -> str | ParseFailure:
-    """heartbeat's rule: a permanent or transient group, of a scope that is more than this machine and less than the
-    world.
+    """Parse an IPv6 multicast group.
+
+    As in heartbeat, it must be permanent or transient, with a scope wider than interface-local and narrower than
+    global.
     """
     try:
         group = IPv6Address(word)

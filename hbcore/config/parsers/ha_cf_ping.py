@@ -1,7 +1,7 @@
-"""Who is asked whether this node's own network works: `ping`, `ping6` and `ping_group` in ha.cf.
+"""Parse `ping`, `ping6` and `ping_group` in ha.cf, the hosts that serve as connectivity checks.
 
-Owns the reading of those lines. Invariant: as ha_cf.py's; every machine asked is named by its address and is none of
-the nodes. Must not know other words of ha.cf, files on disk, nor sentences.
+A ping target must be an IP address, and must not be a cluster node. As in `ha_cf`, the result contains only valid
+entries.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from hbcore.config.syntax.lines import LocatedWord, ProblemReport
 from hbcore.config.syntax.values import ParseFailure
 from hbcore.model.config import PingGroup
 
-MAX_PING_TARGETS = 16  # machines, those of groups included
+MAX_PING_TARGETS = 16  # including the members of ping groups
 MAX_GROUP_NAME_CHARS = 64
 EXAMPLES = {
     "ping": "ping 192.168.1.254",
@@ -25,7 +25,11 @@ EXAMPLES = {
 
 
 class PingParser:
-    """`pings`: addresses and names of groups, in the order of the file. `nodes`: those named so far."""
+    """A parser for the ping directives. `handlers` maps each directive to the method that parses it.
+
+    `pings` collects addresses and ping group names in file order. The `nodes` argument is the caller's list of nodes,
+    which grows as the file is parsed.
+    """
 
     def __init__(self, report: ProblemReport, nodes: Sequence[LocatedWord], parse_value: ParseValue) -> None:
         self.pings: list[LocatedWord] = []
@@ -106,7 +110,7 @@ def _parse_ipv4_target(word: str) -> str | ParseFailure:
 
 
 def _parse_ipv6_target(word: str) -> str | ParseFailure:
-    """A link-local address has its device behind `%`, where it stays; no other has."""
+    """Parse an IPv6 ping target. A link-local address needs a `%device` zone, which is kept; others allow none."""
     bare, percent, scope = word.partition("%")
     address = values.parse_host_ipv6(bare)
     if isinstance(address, ParseFailure):

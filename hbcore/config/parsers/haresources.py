@@ -1,10 +1,11 @@
-r"""haresources: one line a group, `NODE resource resource ...`, continued with `\` as the last character.
+r"""Parse haresources, which defines one resource group per line: `NODE resource resource ...`.
 
-Owns the joining of lines, the shape of resources (`type::arg::arg`, bare addresses; what follows `IPv6addr::` is one
-argument whole, which heartbeat's own reading would cut at the address's `::`) and the names by which groups and
-resources are shown. Invariant: one useful problem a faulty group; groups returned were read without fault, their names
-are unique, and so are the resources' within a group. Which nodes exist and what else collides is
-hbcore/config/cluster.py's. Must not know scripts on disk, nor sentences.
+A trailing `\` continues a line. A resource is a bare address or `type::arg::arg`. Everything after `IPv6addr::` is one
+argument, although heartbeat would split it at a `::` in the address.
+
+This module also derives the names of groups and resources. Group names are unique, and so are resource names within a
+group. An invalid group causes one useful problem and is omitted. `hbcore.config.cluster` checks that the nodes exist
+and that groups do not conflict.
 """
 
 from __future__ import annotations
@@ -24,12 +25,12 @@ from hbcore.model.config import Problem, Resource
 from hbcore.model.heartbeat import MAX_GROUPS, MAX_NAME
 from hbcore.redact import MASK, SECRET_NAME_PATTERN
 
-# in all groups together: the configuration has to fit into one message to the daemon (hbcore.ipc.protocol)
+# The total for all groups. The configuration must fit into one message to the daemon (`hbcore.ipc.protocol`).
 MAX_RESOURCES = 2000
 MAX_RESOURCE_CHARS = 255
 ADDRESS_KINDS = ("IPaddr", "IPaddr2", "IPv6addr")
 AGENT_CLASSES = ("ocf", "systemd", "lsb")
-UNSUPPORTED_CLASSES = ("service", "upstart", "stonith", "nagios", "heartbeat")  # Pacemaker's other ones
+UNSUPPORTED_CLASSES = ("service", "upstart", "stonith", "nagios", "heartbeat")  # Pacemaker's other classes
 UNIT_SUFFIXES = (".service", ".socket", ".target", ".mount", ".timer", ".path", ".slice")
 OCF_ADDRESS_AGENTS = ("IPaddr", "IPaddr2", "IPv6addr")
 _UNIT_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.\\:@-]*")  # systemd.unit(5)
@@ -44,8 +45,12 @@ _NEXT_PARAM = re.compile(r"::[A-Za-z_][\w-]*=")
 
 
 class GroupLine(Struct, frozen=True):
-    """One group as written. `places`: the line of each resource. `continues`: the line above, where this one looks like
-    its forgotten continuation, else 0.
+    """A group as defined in haresources.
+
+    Attributes:
+        resource_lines: The line number of each resource.
+        continued_line: The last line of the previous group if this one looks like its continuation with the backslash
+            missing, otherwise 0.
     """
 
     node: str
@@ -62,10 +67,10 @@ class ResourceToken(Struct, frozen=True):
 
 
 def parse(text: str, file: str = "haresources") -> tuple[tuple[GroupLine, ...], tuple[Problem, ...]]:
-    """The groups in file order, named, and all problems sorted by line."""
+    """Parse haresources, and return the valid groups in file order and the problems, sorted by line."""
     report = ProblemReport(file)
     groups: list[GroupLine] = []
-    line_by_key: dict[str, int] = {}  # first resource as written -> its line; heartbeat's name of the group
+    line_by_key: dict[str, int] = {}  # the line of each group's first resource, by which heartbeat names the group
     previous_line = 0
     for words, indented in _join_lines(text, report):
         continued_line = previous_line if indented or len(words) == 1 or _looks_like_resource(words[0].text) else 0
@@ -86,14 +91,14 @@ def parse(text: str, file: str = "haresources") -> tuple[tuple[GroupLine, ...], 
     return _name_groups(groups), report.finish()
 
 
-# -- lines -------------------------------------------------------------------------------------------------------
+# -- Lines -------------------------------------------------------------------------------------------------------------
 
 
 def _join_lines(text: str, report: ProblemReport) -> Iterator[tuple[list[ResourceToken], bool]]:
-    """Words of each logical line, and whether its first line was indented; lines at fault are reported and left out."""
+    """Yield the words of each logical line, and whether it is indented. Invalid lines are reported and skipped."""
     words: list[ResourceToken] = []
     indented = invalid = no_trailing_blank = False
-    pending_line = 0  # the line whose `\\` waits for a continuation
+    pending_line = 0  # the line whose trailing backslash awaits a continuation
     for line in iter_lines(text, report):
         if line.truncated_word:
             report.error(line.number, "comment-cuts", word=line.truncated_word)
@@ -115,7 +120,7 @@ def _join_lines(text: str, report: ProblemReport) -> Iterator[tuple[list[Resourc
             if code:
                 report.error(line.number, code)
                 invalid = True
-            elif pending_line and no_trailing_blank and line.raw[0] not in BLANKS:  # one word or two?
+            elif pending_line and no_trailing_blank and line.raw[0] not in BLANKS:  # ambiguous: one word or two
                 report.error(pending_line, "continuation-glued")
                 invalid = True
             elif pending_line and line.comment is not None:
@@ -132,7 +137,7 @@ def _join_lines(text: str, report: ProblemReport) -> Iterator[tuple[list[Resourc
 
 
 def _strip_continuation(line: ConfigLine) -> tuple[str, bool, str]:
-    """Body without its `\\`, whether the group goes on, and the code of what is wrong with it."""
+    """Return the body without its trailing backslash, whether the line is continued, and an error code or ""."""
     if not line.body.endswith("\\"):
         return line.body, False, ""
     body = line.body[:-1]
@@ -143,7 +148,7 @@ def _strip_continuation(line: ConfigLine) -> tuple[str, bool, str]:
     return body, True, ""
 
 
-# -- resources ---------------------------------------------------------------------------------------------------
+# -- Resources ---------------------------------------------------------------------------------------------------------
 
 
 def _looks_like_resource(word: str) -> bool:
@@ -214,7 +219,7 @@ def _parse_resource(word: str) -> Resource | ParseFailure:
 
 
 def _parse_built_in(kind: str, word: str) -> Resource | ParseFailure:
-    """`kind::SPEC`: all behind the first `::` is one address, whichever spelling of IPv6 it has."""
+    """Parse an address resource, `kind::SPEC`. SPEC is a single argument, even if its IPv6 address contains `::`."""
     written_kind, _, rest = word.partition(":")
     spec = rest.removeprefix(":")
     if not spec:
@@ -236,7 +241,7 @@ def _parse_built_in(kind: str, word: str) -> Resource | ParseFailure:
 
 
 def _parse_class_resource(agent_class: str, word: str, kind: str, args: list[str]) -> Resource | ParseFailure:
-    """`ocf:PROVIDER:TYPE::NAME=VALUE`, `systemd:UNIT`, `lsb:SCRIPT::ARG`."""
+    """Parse `ocf:PROVIDER:TYPE::NAME=VALUE`, `systemd:UNIT` or `lsb:SCRIPT::ARG`."""
     name = kind.partition(":")[2]
     if agent_class == "OCF" and len(args) == 2 and not name:
         return make_failure("ocf-wrapper", word=word, agent=args[0], instance=args[1])
@@ -274,7 +279,7 @@ def _parse_unit(name: str) -> Resource | ParseFailure:
 
 
 def _find_syntax_error(word: str, kind: str, args: list[str]) -> ParseFailure | None:
-    """Shapes that can only be mistakes, or that a later version runs."""
+    """Return a failure for a malformed resource or an unsupported agent class, or None."""
     if word == "\\":
         return make_failure("lone-backslash")
     if ":::" in word or "" in args or not kind:
@@ -304,16 +309,16 @@ def _parse_address(kind: str, args: tuple[str, ...], spec: str) -> Resource | Pa
     parsed = address.parse_ipv6(spec) if kind == "IPv6addr" else address.parse(spec)
     if isinstance(parsed, ParseFailure):
         return parsed
-    if args and ":" in parsed.ip:  # one text, whichever spelling the file has
+    if args and ":" in parsed.ip:  # normalize the spelling of the IPv6 address
         args = ("/".join([parsed.ip, *spec.split("/")[1:]]),)
     return Resource(parsed.ip, "address", kind, args, parsed)
 
 
-# -- names -------------------------------------------------------------------------------------------------------
+# -- Names -------------------------------------------------------------------------------------------------------------
 
 
 def format_resource(resource: Resource) -> str:
-    """The resource with its arguments, as the file has it."""
+    """Format a resource and its arguments in haresources syntax."""
     return "::".join((_format_agent(resource), *resource.args))
 
 
@@ -322,13 +327,13 @@ def _format_agent(resource: Resource) -> str:
 
 
 def is_secret(argument: str) -> bool:
-    """A parameter of an OCF agent whose name says that its value is a password."""
+    """True if `argument` is a NAME=VALUE parameter whose name suggests a password or other secret."""
     name, equals, _ = argument.partition("=")
     return bool(equals) and _SECRET.search(name) is not None
 
 
 def mask_secrets(text: str) -> str:
-    """A resource as a command line may show it, or a log keep it."""
+    """Mask the values of secret parameters in a resource's text, for use in a command line or a log."""
     pieces, index = [], 0
     for name in _PARAM_NAME.finditer(text):
         if name.start() >= index and is_secret(name[0]):
@@ -339,21 +344,23 @@ def mask_secrets(text: str) -> str:
 
 
 def _name_resources(resources: list[Resource]) -> tuple[Resource, ...]:
-    """Shown names: the bare IP, else the word, with as many of its arguments as tell it from others."""
+    """Name each resource after its IP address or type, with as many arguments as it takes to be unique."""
     names = _disambiguate_names([(r.name, r) for r in resources])
     return tuple(replace(r, name=name) for r, name in zip(resources, names, strict=True))
 
 
 def _name_groups(groups: list[GroupLine]) -> tuple[GroupLine, ...]:
-    """A group goes by its first resource."""
+    """Name each group after its first resource."""
     first_resources = [g.resources[0] for g in groups]
     names = _disambiguate_names([(r.name if r.agent == "address" else r.kind, r) for r in first_resources])
     return tuple(replace(group, name=name) for group, name in zip(groups, names, strict=True))
 
 
 def _disambiguate_names(candidates: list[tuple[str, Resource]]) -> list[str]:
-    """A name for each, given its plain one. Every viewer and the network see names, so a password is never in one that
-    goes by NAME=VALUE, and another argument only where it has to be.
+    """Return a unique name for each (base name, resource) pair.
+
+    Names are visible to all users and on the network. They therefore never include a secret NAME=VALUE parameter, and
+    include other arguments only where necessary.
     """
     names = [base for base, _ in candidates]
     for duplicate in {base for base in names if names.count(base) > 1}:
@@ -372,7 +379,7 @@ def _disambiguate_names(candidates: list[tuple[str, Resource]]) -> list[str]:
 
 
 def _truncate_name(name: str) -> str:
-    """Names travel in beats, which bound them: a longer one keeps its beginning and gets a digest."""
+    """Shorten a name that exceeds the limit for heartbeats to a prefix and a digest."""
     if len(name.encode()) <= MAX_NAME:
         return name
     return name.encode()[: MAX_NAME - 9].decode("utf-8", "ignore") + "~" + hashlib.sha256(name.encode()).hexdigest()[:8]

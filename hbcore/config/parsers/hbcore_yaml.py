@@ -1,30 +1,28 @@
-"""hbcore.yaml: what the three files have no word for.
+"""Parse hbcore.yaml, which holds the settings that heartbeat's three files cannot express.
 
     schema: 1
-    profile: fast                          # standard, fast, vm or wan; or single times:
+    profile: fast                          # standard, fast, vm or wan; or set individual timers:
     timing: {keepalive: 200ms, deadtime: 2, grace: 5, stop_allowance: 10}
-    guard: auto                            # required or off
-    witness: [node3]                       # nodes that vote, and never run a group
-    quorum: majority                       # with two nodes, too: both have to agree; or auto
-    fencing: {node1: {agent: fence_ipmilan, ip: 10.0.0.11}}   # what switches each node off: fence_devices.py
-    alerts: {to: [/etc/ha.d/alerts.secret]}  # where messages go: alert_targets.py
+    guard: auto                            # or required, off
+    witness: [node3]                       # nodes that vote but never run a group
+    quorum: majority                       # vote even with two nodes, so both must agree; or auto
+    fencing: {node1: {agent: fence_ipmilan, ip: 10.0.0.11}}   # see fence_devices.py
+    alerts: {to: [/etc/ha.d/alerts.secret]}  # see alert_targets.py
     groups:
-      192.168.100.100: {name: web, weight: light}   # what people call it; or heavy
+      192.168.100.100: {name: web, weight: light}   # display name; non-exclusive (light) or exclusive (heavy)
       192.168.100.101:
         guard: off
-        prefer: [node4, node2]               # who takes it after its home, the first first
-        failback: manual                     # it stays where it is when its home is back; auto: it goes home
-        takeover: after 5m                   # its owner was lost for so long; auto, or manual: only by order
-        together: web                        # it runs where that group runs; or a list
-        apart: mail                          # on another node than that group, as long as there is one
-        after: ldap                          # it starts once that group runs
-        resources:                           # how each is looked after
+        prefer: [node4, node2]               # takeover order after the node named in haresources
+        failback: manual                     # stay when the preferred node returns; auto moves the group back
+        takeover: after 5m                   # delay after the owner is lost; or auto, or manual (on command only)
+        together: web                        # run on the same node as this group, or list of groups
+        apart: mail                          # run on a different node than this group, if there is one
+        after: ldap                          # start once this group is running
+        resources:                           # the policy of each resource
           httpd: {monitor: 30, stop: 120, restarts: 1, on_fail: move}
 
-Owns that shape; the other words of the configuration to come have their places kept, and are refused by name until a
-version reads them.
-Must not know which groups there are (hbcore/config/cluster.py's), what the times mean together
-(hbcore/config/timing.py's), nor sentences.
+`RESERVED_KEYS` are set aside for later versions and are rejected with a specific message. `hbcore.config.cluster`
+checks that the groups exist, and `hbcore.config.timing` checks the timers against each other.
 """
 
 from __future__ import annotations
@@ -69,15 +67,15 @@ GUARD_CHOICES = tuple(g.value for g in GuardMode)
 FAILBACK_CHOICES = ("auto", "manual")
 QUORUM_CHOICES = ("auto", "majority")
 ON_FAIL_CHOICES = tuple(o.value for o in OnFail)
-MONITOR_NEVER = "never"  # monitor
-TAKEOVER_CHOICES = ("auto", "manual", "after 5m")  # any time
-MIN_MONITOR_INTERVAL_NS = SECOND  # between two monitors
+MONITOR_NEVER = "never"
+TAKEOVER_CHOICES = ("auto", "manual", "after 5m")  # "after" accepts any duration
+MIN_MONITOR_INTERVAL_NS = SECOND
 MAX_RESTARTS = 1000
 TITLE_PATTERN = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,31}")
 
 
 class PolicyEntry(Struct, frozen=True):
-    """How the resource of that name is to be looked after; what is not said is as it ever is."""
+    """The policy of a named resource, with defaults for omitted options."""
 
     resource: str
     line: int
@@ -85,7 +83,10 @@ class PolicyEntry(Struct, frozen=True):
 
 
 class GroupOptions(Struct, frozen=True):
-    """What a group is tagged with, and in which lines; None and "": not said. `title`: its name for people."""
+    """A group's settings in hbcore.yaml, with their line numbers. None and "" mean that a setting is omitted.
+
+    `title` is the display name, from the `name` key.
+    """
 
     group: str
     line: int
@@ -97,13 +98,16 @@ class GroupOptions(Struct, frozen=True):
     title: str = ""
     title_line: int = 0
     prefer: tuple[LocatedWord, ...] = ()
-    takeover_delay_ns: int = 0  # GroupDef.takeover_ns
+    takeover_delay_ns: int = 0  # see `GroupDef.takeover_delay_ns`
     failback: bool | None = None
     constraint_entries: constraints.ConstraintEntries = ()
 
 
 class HbcoreYaml(Struct, frozen=True):
-    """What one hbcore.yaml says; "", None and absent keys: nothing. `times`: option -> (nanoseconds, line)."""
+    """The settings in hbcore.yaml. None and "" mean that a setting is omitted.
+
+    `times` holds the timers that are set, as option -> (nanoseconds, line).
+    """
 
     profile: str = ""
     profile_line: int = 0
@@ -113,18 +117,18 @@ class HbcoreYaml(Struct, frozen=True):
     groups: tuple[GroupOptions, ...] = ()
     witnesses: tuple[LocatedWord, ...] = ()
     fencing: tuple[FenceDevice, ...] = ()
-    majority_line: int = 0  # of `quorum: majority`, 0 = that is not said
+    majority_line: int = 0  # the line of `quorum: majority`, or 0 if it is not set
     alerts: tuple[AlertTarget, ...] = ()
 
 
 def parse(text: str, file: str = "hbcore.yaml") -> tuple[HbcoreYaml, tuple[Problem, ...]]:
-    """What the text says, and all problems; a faulty entry is left out."""
+    """Parse hbcore.yaml, and return its valid settings and its problems, sorted by line."""
     report = ProblemReport(file)
     root = compose_yaml(text, report)
     parsed = HbcoreYaml()
     if root is not None:
         parsed = _parse_root(root, report)
-    elif not report.has_errors:  # nothing but blanks and comments
+    elif not report.has_errors:  # the file has only whitespace and comments
         report.error(0, "yaml-no-schema", schema=SCHEMA_VERSION)
     return parsed, report.finish()
 
@@ -199,14 +203,24 @@ def _parse_group(name: str, node: yaml.Node, report: ProblemReport) -> GroupOpti
     if not any(lines):
         return None
     return GroupOptions(
-        name, next(filter(None, lines)), Weight(weight) if weight else None, weight_line,
-        GuardMode(guard) if guard else None, guard_line, policies, title, title_line, prefer, takeover_delay_ns,
-        None if failback is None else failback == "auto", constraint_entries,
-    )  # fmt: skip
+        name,
+        next(filter(None, lines)),
+        Weight(weight) if weight else None,
+        weight_line,
+        GuardMode(guard) if guard else None,
+        guard_line,
+        policies,
+        title,
+        title_line,
+        prefer,
+        takeover_delay_ns,
+        None if failback is None else failback == "auto",
+        constraint_entries,
+    )
 
 
 def _parse_title(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[str, int]:
-    """What people call the group, and its line."""
+    """Return the group's display name and its line, or ("", 0)."""
     node = entries.get("name")
     if node is None:
         return "", 0
@@ -217,7 +231,7 @@ def _parse_title(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[
 
 
 def _parse_takeover(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[int, int]:
-    """How long the group waits for a lost owner, as GroupDef.takeover_ns, and its line."""
+    """Return the value for `GroupDef.takeover_delay_ns` and its line, or (0, 0) if it is omitted or invalid."""
     node = entries.get("takeover")
     keyword, _, delay = node.value.partition(" ") if isinstance(node, yaml.ScalarNode) else ("", "", "")
     if node is None or keyword != "after":
@@ -231,7 +245,7 @@ def _parse_takeover(entries: dict[str, yaml.Node], report: ProblemReport) -> tup
 
 
 def _parse_node_list(entries: dict[str, yaml.Node], key: str, report: ProblemReport) -> tuple[LocatedWord, ...]:
-    """A list of nodes; what is at fault in it is told and left out."""
+    """Return the node names listed under `key`. Invalid and duplicate names are reported and omitted."""
     node = entries.get(key)
     if node is None or is_null(node):
         return ()

@@ -1,7 +1,8 @@
-"""Address resources: `ip[/mask[/device][/broadcast]]` as heartbeat's IPaddr reads it, `ip[/length[/device]]` for IPv6.
+"""Parse the argument of an address resource.
 
-Owns those grammars and what an address may be within its subnet. Invariant: pure; an Address returned is one a machine
-can have beside others in its subnet, an IPv6 one in its canonical form. Must not know files or sentences.
+The IPv4 syntax is `ip[/mask[/device][/broadcast]]`, as in heartbeat's IPaddr. The IPv6 syntax is
+`ip[/length[/device]]`. A returned `Address` is a valid host address in its subnet, and IPv6 addresses are in canonical
+form.
 """
 
 from __future__ import annotations
@@ -13,39 +14,39 @@ from hbcore.config.syntax import values
 from hbcore.config.syntax.values import ParseFailure, make_failure
 from hbcore.model.config import Address
 
-# heartbeat's shell pattern [0-9]*.[0-9]*.[0-9]*.[0-9]* decides that a bare word is an address
+# heartbeat treats a bare word as an address if it matches the shell pattern [0-9]*.[0-9]*.[0-9]*.[0-9]*
 _IPV4_LIKE = re.compile(r"[0-9][^.]*\.[0-9][^.]*\.[0-9][^.]*\.[0-9].*")
 
 
 def looks_like_ipv4(word: str) -> bool:
-    """Would heartbeat take this bare word for an address? Also what a person meant as one: `1.2.3/24`."""
+    """True if heartbeat would treat `word` as an address, or if it is a mistyped one such as `1.2.3/24`."""
     return bool(_IPV4_LIKE.fullmatch(word) or re.fullmatch(r"[0-9]+(\.[0-9]+){2,}(/.*)?", word))
 
 
-# Hexadecimal groups with at least two colons. Names of scripts have other letters, or more of them: `fade::1` would be
-# an address, `faded::1` and `fade::x` are not.
+# Hexadecimal groups with at least two colons. Script names are longer or contain other letters: `fade::1` is an
+# address, but `faded::1` and `fade::x` are not.
 _IPV6_LIKE = re.compile(
     r"\[?([0-9][0-9A-Fa-f]{0,4}|[A-Fa-f][0-9A-Fa-f]{0,3}|):[0-9A-Fa-f.]*:[0-9A-Fa-f:.]*\]?([%/].*)?"
 )
 
 
 def looks_like_ipv6(word: str) -> bool:
-    """Would a person have meant this as an IPv6 address, with or without what may stand behind one?"""
+    """True if `word` was probably meant as an IPv6 address, optionally followed by a zone or further fields."""
     return bool(_IPV6_LIKE.fullmatch(word))
 
 
 def is_ipv6(spec: str) -> bool:
-    """A colon stands before any dot or slash, as in no IPv4 address."""
+    """True if `spec` has a colon before any dot or slash, which rules out IPv4."""
     return bool(re.match(r"[^./]*:", spec))
 
 
 def parse(spec: str) -> Address | ParseFailure:
-    """Either family."""
+    """Parse an IPv4 or IPv6 address specification."""
     return parse_ipv6(spec) if is_ipv6(spec) else _parse_ipv4(spec)
 
 
 def _parse_ipv4(spec: str) -> Address | ParseFailure:
-    """Field 2 is always the mask; field 3 is the broadcast if it begins with a digit, else the device."""
+    """Parse `ip[/mask[/device][/broadcast]]`. The third field is the broadcast address if it starts with a digit."""
     fields = spec.split("/")
     ip = values.parse_host_ipv4(fields[0])
     if isinstance(ip, ParseFailure):
@@ -88,7 +89,7 @@ def _parse_prefix(ip: str, rest: list[str]) -> int | ParseFailure:
 
 
 def parse_ipv6(spec: str) -> Address | ParseFailure:
-    """There is no broadcast, so the third field is the device and the last."""
+    """Parse `ip[/length[/device]]`. A link-local address requires the device."""
     fields = spec.split("/")
     ip = values.parse_host_ipv6(fields[0])
     if isinstance(ip, ParseFailure):
@@ -115,7 +116,7 @@ def parse_ipv6(spec: str) -> Address | ParseFailure:
         return make_failure("ipv6-link-local", word=spec, write=f"{ip}/{prefix or 64}/eth0")
     if prefix is not None and prefix < 127:
         net = ipaddress.IPv6Network((ip, prefix), strict=False)
-        if str(net.network_address) == ip:  # the anycast address of the subnet's routers (RFC 4291)
+        if str(net.network_address) == ip:  # the Subnet-Router anycast address (RFC 4291)
             return make_failure("ip-is-network", ip=ip, net=net)
     return Address(ip, prefix, device)
 

@@ -1,8 +1,8 @@
-"""Lines of a file a person edits, and the notebook of what is wrong with them.
+"""Split a configuration file into lines and words, and collect its problems.
 
-Owns bounds on lines and problems, comments and blanks. Invariant: no text makes anything here raise; a line that is at
-fault (what paste_artifacts.py finds in it included) is reported once and not passed on.
-Must not know any format's words, nor sentences (problems carry codes).
+This module handles comments, whitespace, and the limits on line length and problem count for all line-based formats. No
+input makes it raise. An invalid line, including one with a paste artifact, is reported once, and its body is withheld
+from the parser.
 """
 
 from __future__ import annotations
@@ -17,20 +17,24 @@ from hbcore.config.syntax import paste_artifacts
 from hbcore.config.syntax.paste_artifacts import BLANKS
 from hbcore.model.config import Problem, Severity, SourceLocation
 
-MAX_LINE_BYTES = 5120  # heartbeat's MAXLINE; it silently splits longer lines, we refuse them
-MAX_PROBLEMS = 200  # of one file; the rest is counted, not listed
+MAX_LINE_BYTES = 5120  # heartbeat's MAXLINE; it silently splits longer lines, which are errors here
+MAX_PROBLEMS = 200  # per file; further problems are only counted
 _QUOTED_BODY = re.compile(r'(?:"[^"]*"|[^#])*')
 
 
 class LocatedWord(Struct, frozen=True):
-    """A word and the line it stands in."""
+    """A word and its line number."""
 
     word: str
     line: int
 
 
 class ProblemReport(Struct):
-    """Problems of one file, in the order found; bounded."""
+    """A collector for the problems of one file.
+
+    `error`, `warning` and `note` take a line number (0 for the whole file), a message code and the message's arguments.
+    Problems beyond `MAX_PROBLEMS` are only counted, in `dropped`.
+    """
 
     file: str
     problems: list[Problem] = field(default_factory=list)
@@ -50,7 +54,7 @@ class ProblemReport(Struct):
         return any(p.severity is Severity.ERROR for p in self.problems)
 
     def finish(self) -> tuple[Problem, ...]:
-        """All problems sorted by line; a last one tells how many more there were."""
+        """Return the problems sorted by line, followed by an error with the number of dropped ones, if any."""
         if self.dropped:
             overflow = Problem(
                 SourceLocation(self.file, 0), Severity.ERROR, "more-problems", (("count", str(self.dropped)),)
@@ -67,9 +71,14 @@ class ProblemReport(Struct):
 
 
 class ConfigLine(Struct, frozen=True):
-    """A line without its comment. `raw`: as written (no line end), where blanks at its edges mean something.
+    """One line of a configuration file.
 
-    `comment` is None where the line has none. `faulty`: already reported; the body is empty then.
+    Attributes:
+        number: The 1-based line number.
+        body: The text without its comment and surrounding whitespace.
+        raw: The line as written, without its line ending, for formats in which surrounding whitespace matters.
+        comment: The text after `#`, or None if there is no comment.
+        invalid: An error has already been reported for the line, and `body` is empty.
     """
 
     number: int
@@ -84,25 +93,29 @@ class ConfigLine(Struct, frozen=True):
 
     @property
     def truncated_word(self) -> str:
-        """A word that the comment seems to begin in, or "": `user=me#you`."""
+        """The word that a `#` seems to cut short, such as `user=me#you`, or ""."""
         body, _, comment = self.raw.partition("#")
         if self.comment is None or not self.body or body[-1] in BLANKS or comment[:1] in ("", *BLANKS):
             return ""
         return f"{self.words[-1]}#{split_words(comment)[0]}"
 
     def column(self, word: str) -> int:
-        """Where the word begins, 1-based, in characters."""
+        """Return the 1-based column, in characters, of the first occurrence of `word`."""
         return self.raw.find(word) + 1
 
 
 def iter_lines(
     text: str, report: ProblemReport, *, inline_comments: bool = True, secret: bool = False, quoted: bool = False
 ) -> Iterator[ConfigLine]:
-    """Every line, cleaned; blank ones and those at fault (which are reported here) have an empty body.
+    """Yield every line of `text`. Blank lines, comment lines and invalid lines have an empty body.
 
-    `anywhere`: `#` begins a comment wherever it stands (ha.cf, haresources); else only as the first character of a line
-    (authkeys, where it may be part of a key). `secret`: the line may hold a key, so no character of it is shown.
-    `quoted`: what stands between double quotes is a value as it is (ldirectord.cf).
+    Args:
+        text: The content of the file.
+        report: Receives the problems of invalid lines.
+        inline_comments: `#` starts a comment anywhere (ha.cf, haresources). If False, it does so only as the first
+            non-blank character (authkeys, where it may be part of a key).
+        secret: Lines may contain keys, so problems must not quote them.
+        quoted: Text between double quotes is taken literally (ldirectord.cf).
     """
     if text.startswith("\ufeff"):
         report.error(1, "byte-order-mark")
@@ -125,14 +138,14 @@ def iter_lines(
 
 
 def split_words(text: str) -> list[str]:
-    """Words between blanks as heartbeat knows them; a no-break space is not one."""
+    """Split `text` at the characters that heartbeat treats as whitespace. A no-break space is not one of them."""
     for blank in BLANKS[1:]:
         text = text.replace(blank, " ")
     return [word for word in text.split(" ") if word]
 
 
 def find_closest(word: str, candidates: Iterable[str], cutoff: float = 0.6) -> str | None:
-    """The known word a person most likely meant, or None."""
+    """Return the candidate most similar to `word`, or None if no similarity (0 to 1) reaches `cutoff`."""
     names = list(candidates)
     if exact := [name for name in names if name.lower() == word.lower()]:
         return exact[0]
@@ -141,7 +154,7 @@ def find_closest(word: str, candidates: Iterable[str], cutoff: float = 0.6) -> s
 
 
 def shorten(text: str, limit: int = 160) -> str:
-    """Bounded and printable: what goes into a message, whatever was in the file."""
+    """Make arbitrary text safe for a message: escape unprintable characters, and truncate it if it is too long."""
     escaped = "".join(c if c.isprintable() else f"\\x{ord(c):02x}" for c in text[: limit + 1])
     return escaped if len(text) <= limit and len(escaped) <= 4 * limit else escaped[:limit] + "..."
 

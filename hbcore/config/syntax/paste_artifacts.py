@@ -1,8 +1,7 @@
-"""What web pages, word processors and chats do to text that is pasted from them, and the line as it was meant.
+"""Detect and correct damage in text that was pasted from a web page, word processor or chat.
 
-Owns the tables of such characters, of a comment's wrong beginnings and of Markdown's and HTML's escapes. Invariant:
-pure; a trace names the first foreign character of a line by its column, and the line it offers has none any more.
-Must not know any format's words, nor sentences.
+Artifacts include typographic, invisible and look-alike characters, comment markers from other languages, and Markdown
+and HTML escapes. Only the first artifact of a line is reported, but the suggested correction removes all of them.
 """
 
 from __future__ import annotations
@@ -12,13 +11,12 @@ import unicodedata
 
 from msgspec import Struct
 
-BLANKS = " \t\f\r"  # what heartbeat takes as white space within a line; never str.split(), which knows more
-# How other files, and people who explain a line, begin a comment; the second ones also behind a value.
+BLANKS = " \t\f\r"  # heartbeat's whitespace within a line; do not use str.split(), which accepts more
+# Comment markers from other languages and from annotated examples. The trailing ones are also detected after a value.
 FOREIGN_COMMENT_MARKS = ("\\\\", "//", "/*", "<!--", "<==", "<--", "--", ";", "%", "REM ", "rem ")
 TRAILING_COMMENT_MARKS = ("\\\\", "//", "/*", "<!--", "<==", "<--")
-TYPOGRAPHIC_QUOTES = (
-    "\u2018\u2019\u201a\u201b\u2032\u201c\u201d\u201e\u201f\u2033\u00ab\u00bb"  # no file of ours reads any
-)
+# These have no meaning in any of the file formats.
+TYPOGRAPHIC_QUOTES = "\u2018\u2019\u201a\u201b\u2032\u201c\u201d\u201e\u201f\u2033\u00ab\u00bb"
 ASCII_EQUIVALENTS = str.maketrans(
     {
         **dict.fromkeys(TYPOGRAPHIC_QUOTES, ""),
@@ -26,20 +24,25 @@ ASCII_EQUIVALENTS = str.maketrans(
         "\u3002": ".", "\u3001": ",", "\u2044": "/", "\u2215": "/", "\u2236": ":",
     }
 )  # fmt: skip
-# Cyrillic letters that nobody can tell from Latin ones; beside a Latin one they are mistyped.
+# Cyrillic letters that look like Latin ones. Next to an ASCII letter or digit, they are treated as typos.
 HOMOGLYPHS = str.maketrans("асеорхуіјѕАВСЕНКМОРТХ", "aceopxyijsABCEHKMOPTX")
 _HTML_ENTITY = re.compile(r"&(?:amp|lt|gt|nbsp|quot|apos|#[0-9]{1,5});")
-_MARKDOWN_ESCAPED = "_*-.[](){}<>~`!|+#"  # what Markdown puts a backslash before
-_MAX_PASSES = 8  # an escape may hide another
-MAX_COMMENT_CHARS = 40  # of what is offered; the rest of a comment is the person's own
+_MARKDOWN_ESCAPED = "_*-.[](){}<>~`!|+#"  # characters that Markdown escapes with a backslash
+_MAX_PASSES = 8  # escapes can be nested
+MAX_COMMENT_CHARS = 40  # comments in a suggested correction are truncated to this length
 
 
-DOUBLE_QUOTES = "“”„‟«»″"  # where quotes mean something, they meant these
+DOUBLE_QUOTES = "“”„‟«»″"  # corrected to ASCII quotes in formats that support quoting
 
 
 class PasteArtifact(Struct, frozen=True):
-    """The first foreign character: `code` and `args` say what it is, `column` where (1-based, in characters), `line`
-    how the whole line is meant ("" where that is not known).
+    """The first artifact in a line.
+
+    Attributes:
+        code: The message code that describes the artifact.
+        column: Its 1-based position, in characters.
+        args: The arguments of the message.
+        corrected_line: The whole line as it was probably intended, or "" if that is unknown.
     """
 
     code: str
@@ -49,8 +52,13 @@ class PasteArtifact(Struct, frozen=True):
 
 
 def find_artifact(raw: str, *, inline_comments: bool = True, quoted: bool = False) -> PasteArtifact | None:
-    """What a paste did to the part of a line that counts. `comments`: `#` ends that part wherever it stands, else where
-    it begins a word; and words behind the first are plain ASCII. `quoted`: nothing counts between double quotes.
+    """Return the first artifact before the line's comment, or None.
+
+    Args:
+        raw: The line, without its line ending.
+        inline_comments: `#` starts a comment anywhere. If False, it does so only at the start of a word, and the text
+            after the first non-blank character only has to be printable ASCII.
+        quoted: Ignore text between double quotes.
     """
     first: tuple[str, int, dict[str, str]] | None = None
     line = raw
@@ -66,16 +74,16 @@ def find_artifact(raw: str, *, inline_comments: bool = True, quoted: bool = Fals
 
 
 def is_invalid_utf8(char: str) -> bool:
-    """Bytes that are not UTF-8 arrive as lone surrogates (errors="surrogateescape")."""
+    """True if `char` is a lone surrogate, which errors="surrogateescape" produces for a non-UTF-8 byte."""
     return "\ud800" <= char <= "\udfff"
 
 
 def _fix_line(raw: str, inline_comments: bool, quoted: bool) -> tuple[str, tuple[str, int, dict[str, str]] | None]:
-    """The line without its traces, and the first of them: code, column, arguments."""
+    """Run one correction pass. Return the new line, and the first artifact as (code, column, args) or None."""
     first: tuple[str, int, dict[str, str]] | None = None
     pieces: list[str] = []
     index = 0
-    seen_word = False  # a word came already
+    seen_word = False
     while index < len(raw):
         if quoted and raw[index] == '"' and (end := raw.find('"', index + 1) + 1):
             pieces.append(raw[index:end])
@@ -106,11 +114,11 @@ def _fix_line(raw: str, inline_comments: bool, quoted: bool) -> tuple[str, tuple
 def _match_artifact(
     raw: str, index: int, seen_word: bool, inline_comments: bool
 ) -> tuple[str, int, str, dict[str, str]] | None:
-    """The trace that begins here: code, how long it is, what is meant, arguments."""
+    """Return the artifact that starts at `index` as (code, length, replacement, args), or None."""
     char = raw[index]
     if is_invalid_utf8(char):
         return "not-utf8-here", 1, "", {}
-    if not inline_comments and seen_word:  # maybe a key: any printable character may be part of it
+    if not inline_comments and seen_word:  # this may be a key, which can contain any printable character
         return None if " " <= char <= "~" or char in BLANKS else ("odd-character", 1, "", {})
     if raw.startswith("\\#", index):
         return "escaped-comment", 2, "#", {}
@@ -127,11 +135,11 @@ def _match_artifact(
         return "comment-mark", len(mark), "#", {"mark": mark.strip()}
     if char == "\\" and not raw[index + 2 :].strip(BLANKS) and raw.startswith("\\\\", index):
         return "doubled-backslash", 2, "\\", {}
-    unescaped = raw[index:].lstrip("\\")  # an escape may have been escaped
+    unescaped = raw[index:].lstrip("\\")  # the backslash may itself have been escaped
     if char == "\\" and unescaped and unescaped[0] in _MARKDOWN_ESCAPED:
         return "escaped-character", len(raw) - index - len(unescaped) + 1, unescaped[0], {"char": unescaped[0]}
     if entity := _HTML_ENTITY.match(raw, index):
-        import html  # half a megabyte, for which hardly any file has a use
+        import html  # imported lazily: it takes half a megabyte and is rarely needed
 
         unescaped = html.unescape(entity[0]).replace("\u00a0", " ")
         return "html-entity", len(entity[0]), unescaped.translate(dict.fromkeys(map(ord, "\"'"))), {"char": entity[0]}

@@ -1,8 +1,7 @@
 """Parsers for single values: times, booleans, integers, addresses, device and node names, paths and port names.
 
-Invalid input is returned as a `Fault` (a message code with arguments), or as None for a port name; nothing raises. The
-syntax is heartbeat's, but strict: where heartbeat guesses ("12abc" is 12, "5msx" is 5 ms), the fault says what to
-write.
+Invalid input is returned as a `ParseFailure`, or as None for a port name; nothing raises. The syntax is heartbeat's,
+but strict: where heartbeat guesses ("12abc" is 12, "5msx" is 5 ms), the failure suggests a correction.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ FALSE_WORDS = frozenset({"false", "off", "no", "n", "0"})
 
 _TIME = re.compile(r"([0-9]{1,9}\.?[0-9]{0,9}|\.[0-9]{1,9})([a-z]*)")
 _UNITS_US = {"": 1_000_000, "ms": 1000, "msec": 1000, "us": 1, "usec": 1}
-# Units that heartbeat's other parser (the CRM's) knows, and so people write them; in seconds.
+# Units that users may know from heartbeat's CRM, in seconds.
 _CRM_UNITS_S = {
     **dict.fromkeys(("s", "sec", "secs", "second", "seconds"), 1),
     **dict.fromkeys(("m", "min", "mins", "minute", "minutes"), 60),
@@ -34,18 +33,21 @@ _CRM_UNITS_S = {
 _NODE_NAME = re.compile(r"[a-z0-9]([a-z0-9._-]*[a-z0-9])?")
 _DEVICE_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]*")
 
-# What is spoken at a port if ldirectord.cf does not say it; and the ports of these services.
+# The service that is assumed for a port if ldirectord.cf does not specify one.
 SERVICE_BY_PORT = {
     21: "ftp", 25: "smtp", 53: "dns", 80: "http", 110: "pop", 119: "nntp", 143: "imap", 389: "ldap", 443: "https",
     587: "submission", 636: "ldaps", 993: "imaps", 995: "pops", 1521: "oracle", 1812: "radius", 3128: "http_proxy",
     3306: "mysql", 5060: "sip", 5432: "pgsql", 6379: "redis",
 }  # fmt: skip
-PORT_BY_SERVICE = {name: port for port, name in SERVICE_BY_PORT.items()}  # of each service
+PORT_BY_SERVICE = {name: port for port, name in SERVICE_BY_PORT.items()}
 _PORT_ALIASES = {"domain": 53, "www": 80, "pop3": 110, "imap2": 143, "pop3s": 995, "postgresql": 5432}
 
 
 class ParseFailure(Struct, frozen=True):
-    """Why a word cannot be read: a code for `words` and its arguments."""
+    """The reason why a value is invalid, as a message code with its arguments.
+
+    By convention, the argument `write` holds a suggested correction.
+    """
 
     code: str
     args: tuple[tuple[str, str], ...] = ()
@@ -56,14 +58,14 @@ def make_failure(code: str, /, **args: object) -> ParseFailure:
 
 
 def format_config_time(ns: int) -> str:
-    """A time as ha.cf writes it: "2" for whole seconds, else "350ms" (or "1500us")."""
+    """Format a duration in ha.cf syntax: "2" for whole seconds, otherwise "350ms" or "1500us"."""
     if ns % SECOND == 0:
         return str(ns // SECOND)
     return f"{ns // MS}ms" if ns % MS == 0 else f"{ns // 1000}us"
 
 
 def format_time(ns: int) -> str:
-    """A time as a person reads it: "2 s", "6.05 s", "350 ms"."""
+    """Format a duration for display: "2 s", "6.05 s", "350 ms"."""
     if ns % SECOND == 0:
         return f"{ns // SECOND} s"
     if ns > SECOND and ns % MS == 0:
@@ -72,7 +74,10 @@ def format_time(ns: int) -> str:
 
 
 def parse_time_ns(word: str) -> int | ParseFailure:
-    """Nanoseconds. Seconds unless `ms`, `msec`, `us` or `usec` follows directly; fractions allowed."""
+    """Parse a duration, which may have a fraction, into nanoseconds.
+
+    The unit is seconds unless `ms`, `msec`, `us` or `usec` follows the number directly.
+    """
     match = _TIME.fullmatch(word.lower())
     if match is None:
         return make_failure("time-bad", word=word)
@@ -80,7 +85,7 @@ def parse_time_ns(word: str) -> int | ParseFailure:
     integer, _, fraction = number.partition(".")
     if unit in _CRM_UNITS_S:
         seconds = int(integer or "0") * _CRM_UNITS_S[unit]
-        if seconds * SECOND > MAX_TIME_NS:  # what we would offer instead would be refused as well
+        if seconds * SECOND > MAX_TIME_NS:  # the suggested correction would be rejected too
             return make_failure("time-too-long", word=word)
         if fraction:
             return make_failure(
@@ -96,7 +101,7 @@ def parse_time_ns(word: str) -> int | ParseFailure:
 
 
 def parse_long_time_ns(word: str) -> int | ParseFailure:
-    """The same, and minutes and hours with their units: "5m"."""
+    """Like `parse_time_ns`, but also accept units from seconds to days, as in "5m"."""
     match = _TIME.fullmatch(word.lower())
     if match is None or match.group(2) not in _CRM_UNITS_S:
         return parse_time_ns(word)
@@ -109,7 +114,7 @@ def is_time_unit(word: str) -> bool:
 
 
 def parse_bool(word: str) -> bool | ParseFailure:
-    """heartbeat's booleans, in any case."""
+    """Parse one of heartbeat's boolean words, ignoring case."""
     if word.lower() in TRUE_WORDS:
         return True
     if word.lower() in FALSE_WORDS:
@@ -118,7 +123,7 @@ def parse_bool(word: str) -> bool | ParseFailure:
 
 
 def parse_int(word: str, low: int, high: int) -> int | ParseFailure:
-    """A whole number in low..high."""
+    """Parse a decimal integer between `low` and `high`, inclusive."""
     if re.fullmatch(r"[0-9]{1,9}", word) is None:
         digits = re.match(r"[0-9]{1,9}", word)
         if digits is not None and low <= int(digits.group()) <= high:
@@ -130,7 +135,7 @@ def parse_int(word: str, low: int, high: int) -> int | ParseFailure:
 
 
 def parse_ipv4(word: str) -> str | ParseFailure:
-    """A dotted quad, each part 0..255 without leading zeros (010 is 8 to some tools and 10 to others)."""
+    """Parse a dotted quad. Leading zeros are rejected, because some tools read 010 as 8 and others as 10."""
     parts = word.split(".")
     if len(parts) != 4 or not all(re.fullmatch(r"[0-9]{1,9}", p) for p in parts):
         if is_ipv6(word):
@@ -155,7 +160,7 @@ def is_ipv6(word: str) -> bool:
 
 
 def parse_host_ipv4(word: str) -> str | ParseFailure:
-    """An address one machine can have: not multicast, loopback, "this host" or broadcast."""
+    """Parse an IPv4 host address: not multicast, loopback, "this host", reserved or broadcast."""
     parsed = parse_ipv4(word)
     if isinstance(parsed, ParseFailure):
         return parsed
@@ -168,7 +173,7 @@ def parse_host_ipv4(word: str) -> str | ParseFailure:
 
 
 def parse_host_ipv6(word: str) -> str | ParseFailure:
-    """An address one machine can have on a network, in its canonical form (RFC 5952)."""
+    """Parse an IPv6 host address, and return its canonical form (RFC 5952)."""
     if word[:1] == "[" or word[-1:] == "]":
         return make_failure("ipv6-brackets", word=word, write=word.strip("[]") or "the bare address")
     text, percent, zone = word.partition("%")
@@ -186,13 +191,13 @@ def parse_host_ipv6(word: str) -> str | ParseFailure:
         return make_failure("ipv4-nobody", word=word)
     if address.ipv4_mapped is not None:
         return make_failure("ipv6-mapped", word=word, write=address.ipv4_mapped)
-    if address.is_reserved:  # of no network yet, the old ::1.2.3.4 among them
+    if address.is_reserved:  # unassigned ranges, including the deprecated ::1.2.3.4 form
         return make_failure("ipv6-reserved", word=word)
     return str(address)
 
 
 def parse_device(word: str) -> str | ParseFailure:
-    """A network device's name; heartbeat's alias form eth0:0 names a label, not a device."""
+    """Parse a network interface name. heartbeat's alias form eth0:0 is rejected, because it is only a label."""
     base, colon, _ = word.partition(":")
     if colon and _DEVICE_NAME.fullmatch(base):
         return make_failure("device-alias", word=word, device=base)
@@ -204,7 +209,7 @@ def parse_device(word: str) -> str | ParseFailure:
 
 
 def parse_node_name(word: str) -> str | ParseFailure:
-    """A node's name as `uname -n` prints it, folded to lower case as heartbeat does."""
+    """Parse a node name as printed by `uname -n`, and convert it to lowercase as heartbeat does."""
     name = word.lower()
     if re.fullmatch(r"[0-9]+(\.[0-9]+){3}", name):
         return make_failure("node-is-address", word=word)
@@ -214,25 +219,25 @@ def parse_node_name(word: str) -> str | ParseFailure:
 
 
 def parse_path(word: str) -> str | ParseFailure:
-    """An absolute path of a file."""
+    """Parse an absolute file path."""
     if not word.startswith("/") or word.endswith("/") or len(word) > 1024:
         return make_failure("path-bad", word=word)
     return word
 
 
 def parse_directory(word: str) -> str | ParseFailure:
-    """An absolute path of a directory."""
+    """Parse an absolute directory path, and remove trailing slashes."""
     return parse_path(word.rstrip("/")) if word.strip("/") else make_failure("path-bad", word=word)
 
 
 def lookup_port(name: str) -> int | None:
-    """None for a name that neither we nor this machine know."""
+    """Return the port for a service name from the built-in tables or /etc/services, or None if it is unknown."""
     return PORT_BY_SERVICE.get(name) or _PORT_ALIASES.get(name) or _read_services().get(name)
 
 
 @cache
 def _read_services(path: Path = Path("/etc/services")) -> dict[str, int]:
-    """services(5): a name, its port with a protocol, and other names."""
+    """Return the port for each service name and alias in a services(5) file."""
     try:
         text = path.read_text("utf-8", "replace")
     except OSError:

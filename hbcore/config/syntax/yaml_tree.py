@@ -1,7 +1,7 @@
-"""A YAML text as a tree of nodes with line numbers, never as Python objects.
+"""Parse YAML into a node tree with line numbers, without constructing Python objects.
 
-Owns what is at fault in any such text: its syntax, unknown and repeated keys, words that are none of a choice.
-Invariant: aliases are not followed twice; what is at fault is told once and left out. Must not know what a key means.
+This module reports the errors that do not depend on the meaning of a key: invalid syntax, unknown or duplicate keys,
+and invalid choices. Each invalid entry is reported once and omitted. Aliases are rejected, so no node is visited twice.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ from hbcore.config.syntax.paste_artifacts import is_invalid_utf8
 from hbcore.config.syntax.values import FALSE_WORDS, TRUE_WORDS
 
 MAX_DEPTH = 20
-YAML_ONLY_LINE_BREAKS = "\r\x85\u2028\u2029"  # line ends to YAML and to nobody else: they would shift every line number
-BOOLEAN_SUGGESTIONS = {
-    **dict.fromkeys(TRUE_WORDS, "auto"),
-    **dict.fromkeys(FALSE_WORDS, "off"),
-}  # a guard written as a switch
+# Only YAML treats these as line breaks, so they would shift the reported line numbers.
+YAML_ONLY_LINE_BREAKS = "\r\x85\u2028\u2029"
+# What to suggest when a choice, such as `guard`, is written as a boolean.
+BOOLEAN_SUGGESTIONS = {**dict.fromkeys(TRUE_WORDS, "auto"), **dict.fromkeys(FALSE_WORDS, "off")}
 
 
 def compose_yaml(text: str, report: ProblemReport) -> yaml.Node | None:
+    """Return the root node of `text`, or None if the document is empty or an error was reported."""
     for number, line in enumerate(text.split("\n"), 1):
         if any(is_invalid_utf8(c) for c in line):
             report.error(number, "not-utf8")
@@ -65,7 +65,7 @@ def _to_code_point(character: object) -> int:
 def parse_section(
     entries: dict[str, yaml.Node], key: str, known_keys: tuple[str, ...] | None, report: ProblemReport
 ) -> dict[str, yaml.Node]:
-    """The mapping under a key; an empty or missing one says nothing."""
+    """Return the entries of the mapping under `key`, or {} if it is missing or null. See `parse_mapping`."""
     node = entries.get(key)
     return {} if node is None or is_null(node) else parse_mapping(node, report, key, known_keys, ())
 
@@ -73,7 +73,7 @@ def parse_section(
 def parse_choice(
     entries: dict[str, yaml.Node], key: str, allowed: Iterable[str], report: ProblemReport
 ) -> tuple[str | None, int]:
-    """One of a few words, and its line; (None, 0) where it is not said, or wrong, which is told."""
+    """Return the value of `key` and its line, or (None, 0) if it is missing or reported as not in `allowed`."""
     node = entries.get(key)
     if node is None:
         return None, 0
@@ -96,7 +96,15 @@ def parse_mapping(
     known_keys: tuple[str, ...] | None,
     reserved_keys: tuple[str, ...],
 ) -> dict[str, yaml.Node]:
-    """A mapping's entries by key; unknown, later and repeated keys are reported and left out."""
+    """Return the entries of a mapping by key. Unknown, reserved and duplicate keys are reported and omitted.
+
+    Args:
+        node: The node that should be a mapping.
+        report: Receives the problems.
+        context: The name of the mapping in messages.
+        known_keys: The allowed keys, or None to allow any key.
+        reserved_keys: Keys that are reserved for a later version.
+    """
     if not isinstance(node, yaml.MappingNode):
         report.error(get_line(node), "yaml-not-mapping", what=context)
         return {}
@@ -127,6 +135,6 @@ def get_line(node: yaml.Node) -> int:
 
 
 def _get_mark_line(mark: object) -> int:
-    """A mark's line as people count, from 1; 0 where there is no mark."""
+    """Return the 1-based line number of a mark, or 0 if there is no mark."""
     line = getattr(mark, "line", None)
     return line + 1 if isinstance(line, int) else 0
