@@ -1,1 +1,13 @@
-"""The daemon, a child of pulse: feeds events to the engine, executes its effects and serves the API."""
+"""The daemon, a child of pulse: feeds events to the engine, executes its effects and serves the API.
+
+`__main__` and `startup` bring the process up and receive the configuration from pulse. `loop` then connects the parts:
+
+- Events come from pulse, from the `monitors` that watch the host, from API commands and from the engine's timer.
+- `executor` executes the effects that the engine returns, using `drivers` for the network, fencing and load balancers,
+  `state_writer` for persistent state and `event_log` for logging. Results return to the engine as events.
+- `api` builds the status and serves client requests.
+- `hot_restart` decides when the daemon may exit in favor of a new hbcored.
+
+An unhandled exception in a background task (`tasks`) ends the daemon. Pulse then starts a new one, which probes and
+adopts the running resources. If pulse dies instead, the daemon replaces itself with a new pulse.
+"""

@@ -12,7 +12,7 @@ import sys
 import time
 from typing import NoReturn
 
-IGNORED_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)  # pulse's: they often reach a whole process group
+IGNORED_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)  # meant for pulse, but often sent to the whole group
 LIFE_SIGN_INTERVAL_S = 0.5
 
 
@@ -28,13 +28,13 @@ class ImportProgress:
             self._send_life_sign()
 
     def _send_life_sign(self) -> None:
-        self._sock.send(b"\x00alive")  # hbcore.ipc.protocol.LIFE_SIGN
+        self._sock.send(b"\x00alive")  # hbcore.ipc.protocol.ALIVE_PACKET, which is not imported yet
         self._next_s = time.monotonic() + LIFE_SIGN_INTERVAL_S
 
 
 def main() -> NoReturn:
     for signum in IGNORED_SIGNALS:
-        signal.signal(signum, lambda *_: None)  # not SIG_IGN: the services we start would inherit that
+        signal.signal(signum, lambda *_: None)  # not SIG_IGN, which services would inherit
     fd = int(sys.argv[sys.argv.index("--fd") + 1])
     sock = socket.socket(fileno=fd)
     sock.set_inheritable(False)
@@ -46,7 +46,7 @@ def main() -> NoReturn:
 
     set_process_name("hbcored-daemon")
 
-    realtime.restore_defaults()  # pulse's place is not for us, still less for the services we start
+    realtime.restore_defaults()  # neither the daemon nor its services may inherit pulse's priority and OOM score
     from hbcore.daemon.startup import run
 
     sys.meta_path.remove(progress)
@@ -54,10 +54,11 @@ def main() -> NoReturn:
 
 
 def _import_asyncio() -> None:
-    """Without `ssl`, which saves a megabyte: only the channel to other nodes needs TLS, and that is another process.
-    asyncio also works in a Python that was built without `ssl`.
+    """Import asyncio without `ssl`, which saves a megabyte.
+
+    Only the tunnel needs TLS, and it is a separate process. asyncio supports Python builds that lack `ssl`.
     """
-    sys.modules["ssl"] = None  # type: ignore[assignment]  # what `import` takes for a module that is not there
+    sys.modules["ssl"] = None  # type: ignore[assignment]  # makes `import ssl` raise ImportError
     import asyncio  # noqa: F401
 
     del sys.modules["ssl"]

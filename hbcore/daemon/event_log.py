@@ -26,14 +26,14 @@ from hbcore.messages.coded_text import coded, remove_subject
 from hbcore.model import events as engine_events
 from hbcore.model.effects import LogEvent
 
-MAX_REPEATS = 10  # of one code about one thing, in PERIOD_S
-MAX_OPERATOR_REPEATS = 100  # of those that an operator caused
+MAX_REPEATS = 10  # events with the same code and subject per RATE_LIMIT_PERIOD_S
+MAX_OPERATOR_REPEATS = 100  # events caused by the same operator per RATE_LIMIT_PERIOD_S
 RATE_LIMIT_PERIOD_S = 60.0
-MAX_RATE_LIMIT_KEYS = 1000  # of which they are counted apart; what is about more things than that counts as one
+MAX_RATE_LIMIT_KEYS = 1000  # beyond this, events with new subjects share one limit per code
 
 MAX_EVENTS = 2000
 FAILURE_CODES = ("start-failed", "resource-failed", "stop-failed")
-ALARM_ACK_CODE = "alarm-seen"  # somebody acknowledged an alarm
+ALARM_ACK_CODE = "alarm-seen"  # an operator acknowledged an alarm
 MAX_ACKS = 100
 
 
@@ -44,13 +44,13 @@ class _Burst(Struct):
 
 
 class EventRateLimiter:
-    """Times are monotonic seconds."""
+    """A rate limiter for repeated log events. Times are monotonic seconds."""
 
     def __init__(self) -> None:
         self._bursts: dict[tuple[str, str], _Burst] = {}
 
     def admit(self, entry: LogEvent, now_s: float) -> bool:
-        """Whether this one is to be told."""
+        """Count the event and return whether it may be logged."""
         key = (entry.code, entry.about) if entry.actor is None else ("ordered", str(entry.actor.uid))
         if key not in self._bursts and len(self._bursts) >= MAX_RATE_LIMIT_KEYS:
             key = (entry.code, "")
@@ -59,7 +59,7 @@ class EventRateLimiter:
         return burst.count <= _repeat_limit(entry)
 
     def pop_suppressed(self, now_s: float) -> list[tuple[LogEvent, int]]:
-        """Runs that ended: the last note of each, and how many were not told."""
+        """Remove expired bursts. Return the last event and suppressed count of those over the limit."""
         expired = [key for key, burst in self._bursts.items() if now_s - burst.started_s >= RATE_LIMIT_PERIOD_S]
         bursts = [self._bursts.pop(key) for key in expired]
         return [
@@ -74,11 +74,16 @@ def _repeat_limit(entry: LogEvent) -> int:
 
 
 class EventLog:
-    """`told` is called with each new event. `failures`: (node, group) -> what failed there last, as a sentence. `seen`:
-    by alarm (its code, a space, and what it is about) the event by which somebody acknowledged it last, on any node.
+    """The recent events of this node and its peers.
+
+    Attributes:
+        events: This node's events, oldest first.
+        failures: The text of the latest resource failure, by (node, group).
+        acks: The latest acknowledgment of each alarm on any node, keyed by "CODE SUBJECT".
     """
 
     def __init__(self, node: str, logfile: str | None, on_event: Callable[[ClusterEvent], None]) -> None:
+        """Create an empty log. `on_event` is called with every new event, including those of peers."""
         self.events: deque[ClusterEvent] = deque(maxlen=MAX_EVENTS)
         self.failures: dict[tuple[str, str], str] = {}
         self.acks: dict[str, ClusterEvent] = {}
@@ -93,13 +98,13 @@ class EventLog:
         self._limiter = EventRateLimiter()
 
     def write(self, entry: LogEvent) -> None:
-        """Make an event of a note, keep it, log it, tell it; what repeats is counted."""
+        """Store, log and publish a local event, unless the rate limit suppresses it."""
         self.flush_suppressed()
         if self._limiter.admit(entry, time.monotonic()):
             self._emit(entry)
 
     def flush_suppressed(self) -> None:
-        """Tell how often something was said again. To be called now and then."""
+        """Log a summary of each expired burst that had suppressed events. Call this periodically."""
         for last, count in self._limiter.pop_suppressed(time.monotonic()):
             args = (("count", str(count)), ("seconds", f"{RATE_LIMIT_PERIOD_S:g}"), ("last", self._format_text(last)))
             self._emit(replace(last, code="said-again", args=args))
@@ -127,9 +132,16 @@ class EventLog:
         text = self._format_text(entry)
         actor = to_api_actor(entry.actor) if entry.actor else None
         fields = {
-            "id": self._next_id, "at": now, "node": self._node, "code": entry.code, "text": text,
-            "severity": entry.severity, "kind": entry.kind, "about": entry.about, "actor": actor,
-        }  # fmt: skip
+            "id": self._next_id,
+            "at": now,
+            "node": self._node,
+            "code": entry.code,
+            "text": text,
+            "severity": entry.severity,
+            "kind": entry.kind,
+            "about": entry.about,
+            "actor": actor,
+        }
         event = msgspec.convert(fields, ClusterEvent)
         self._next_id += 1
         self._store(event, self.events)
@@ -137,13 +149,13 @@ class EventLog:
         self._on_event(event)
 
     def save(self, path: Path) -> None:
-        """For the daemon that comes next. What cannot be kept is still in the log."""
+        """Save all events for the next daemon. Errors are ignored, because the events have already been logged."""
         with contextlib.suppress(OSError):
             path.touch(0o600)
             path.write_bytes(msgspec.json.encode(self._all_events()))
 
     def restore(self, path: Path) -> None:
-        """What the former daemon left; once."""
+        """Load the events that the previous daemon saved, if any, and delete the file."""
         try:
             data = path.read_bytes()
             path.unlink()
@@ -153,7 +165,7 @@ class EventLog:
         self.merge(events)
 
     def merge(self, earlier: Iterable[ClusterEvent]) -> None:
-        """Put events from before this daemon among those that are here already, in the order of time."""
+        """Merge events from before this daemon started into the log, in time order and without duplicates."""
         unique = {(event.node, event.id, event.at): event for event in (*earlier, *self._all_events())}
         self.events.clear()
         self._peer_events.clear()
@@ -168,14 +180,20 @@ class EventLog:
         return [event for events in (self.events, *self._peer_events.values()) for event in events]
 
     def add_peer_event(self, event: ClusterEvent) -> None:
-        """One of another node: that node logs it. After a load it tells again what the former daemon here heard."""
+        """Store and publish a peer's event. Only the peer writes it to a log file.
+
+        Duplicates are ignored: after a hot restart, the peer resends events that the previous daemon has received.
+        """
         events = self._peer_events.setdefault(event.node, deque(maxlen=MAX_EVENTS))
         if not any((known.id, known.at) == (event.id, event.at) for known in events):
             self._store(event, events)
             self._on_event(event)
 
     def query(self, since: float | None, limit: int, *, local_only: bool = False) -> list[ClusterEvent]:
-        """The newest `limit` events after unix time `since`, oldest first. `own`: without those of other nodes."""
+        """Return the newest `limit` events after the Unix time `since`, oldest first.
+
+        Events of peers are included unless `local_only` is set.
+        """
         buffers = [self.events, *(() if local_only else self._peer_events.values())]
         matches = [e for events in buffers for e in events if since is None or e.at > since]
         return sorted(matches, key=lambda e: e.at)[-limit:]
@@ -195,7 +213,7 @@ class EventLog:
         return self._format_line(time.time(), f"warning: lines-lost: {format_message('lines-lost', count=count)}")
 
     def _append_to_file(self, data: bytes) -> None:
-        """In the outlet's thread: all of it may wait for a disk."""
+        """Append to the log file. This runs in the `AsyncWriter` thread, because it may block on the disk."""
         try:
             self._open()
             async_writer.write_all(self._fd, data)
@@ -204,7 +222,7 @@ class EventLog:
             print(f"<4>hbcored: {self._path}: {error.strerror}", file=sys.stderr, flush=True)
 
     def _open(self) -> None:
-        """Open the log, again where it was moved away (logrotate)."""
+        """Open the log file, or reopen it if it has been rotated."""
         assert self._path is not None
         try:
             is_current = self._fd >= 0 and os.stat(self._path).st_ino == self._inode
@@ -225,8 +243,12 @@ _PRIORITY_PREFIXES = {"info": "<6>", "warning": "<4>", "error": "<3>"}  # sd-dae
 
 
 def to_api_actor(actor: engine_events.Actor) -> ActorInfo:
-    """The engine's actor as the control API's."""
+    """Convert the engine's `Actor` to the API's type, in which an unknown ID is None instead of -1."""
     return ActorInfo(
-        uid=actor.uid if actor.uid >= 0 else None, login=actor.login if actor.login >= 0 else None, name=actor.name,
-        ssh=actor.ssh, tool=actor.tool, reason=actor.reason,
-    )  # fmt: skip
+        uid=actor.uid if actor.uid >= 0 else None,
+        login=actor.login if actor.login >= 0 else None,
+        name=actor.name,
+        ssh=actor.ssh,
+        tool=actor.tool,
+        reason=actor.reason,
+    )

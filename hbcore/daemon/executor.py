@@ -1,7 +1,8 @@
-"""What the engine wants done, done on this host: operations, probes, the disk, announcements, the log.
+"""Execute the engine's effects on this host.
 
-Owns what is under way. Invariant: each piece of work ends with one step of the engine, also where many addresses are
-one piece; only late starts are reported separately. Must not know what is decided, nor when.
+Resource operations, ARP probes and state writes run as asyncio tasks. Each task reports its result in one call of
+`Engine.step()`, even if it handled many addresses. Only address starts that missed their deadline are reported
+separately.
 """
 
 from __future__ import annotations
@@ -33,17 +34,21 @@ from hbcore.model.effects import (
 from hbcore.model.events import Event, OperationFinished, OperationOutcome, ProbeFinished, ProbeReply, StatePersisted
 
 RUNNING_OUTCOMES = (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED)
-MAX_PROBED_NEIGHBORS = 3  # asked beside the rest where any of them is proof enough
+MAX_PROBED_NEIGHBORS = 3  # extra probe targets; a reply from any one of them is sufficient
 LATE_START_PRIORITY = 1  # the lowest real-time priority, so pulse still comes first
 
 
 class EngineStep(Protocol):
+    """A callback that passes events to the engine in one step and executes the resulting effects."""
+
     def __call__(self, *events: Event) -> None: ...
 
 
 class EffectExecutor:
-    """As hbcore.engine.effect_dispatch asks for them. `step`: to the engine; `spawn` begins a job; `own`: our own
-    addresses by device; `tell`: to pulse; `note`: into the log; `leave`: the end of this daemon.
+    """The daemon's implementation of `hbcore.engine.effect_dispatch.EffectHandler`.
+
+    Attributes:
+        active_operations: The number of starts and stops in progress. A batch of addresses counts as one.
     """
 
     def __init__(
@@ -63,7 +68,24 @@ class EffectExecutor:
         log: Callable[[LogEvent], object],
         shut_down: Callable[[bool], None],
     ) -> None:
-        self.active_operations = 0  # starts and stops under way
+        """Connect the executor to the components that do the work.
+
+        Args:
+            runner: Runs resource operations.
+            addresses: Lists the neighbors to probe.
+            gates: Provides the lifetime of each group's addresses.
+            mounts: Detects hung network mounts.
+            arp: Sends probes and announcements.
+            disk: Writes the persistent state.
+            fencer: Fences nodes.
+            step: Reports results to the engine.
+            spawn: Starts a background task.
+            local_ips: Returns this host's own addresses by interface.
+            send_to_pulse: Sends a message to pulse.
+            log: Writes to the event log.
+            shut_down: Ends the daemon. Its argument is True if every group was stopped and released.
+        """
+        self.active_operations = 0
         self.send_to_pulse = send_to_pulse
         self.shut_down = shut_down
         self.announce = arp.announce
@@ -96,7 +118,7 @@ class EffectExecutor:
         self.active_operations += run.operation != "status"
         result = await self._runner.run(
             run.op, run.resource, run.operation, run.timeout_ns, run.not_after_ns, run.group
-        )  # fmt: skip
+        )
         self.active_operations -= run.operation != "status"
         self._step(*await self._mark_hung_mounts([run], [result]))
 
@@ -136,11 +158,15 @@ class EffectExecutor:
     async def _mark_hung_mounts(
         self, runs: Sequence[RunOperation], results: Sequence[OperationFinished]
     ) -> list[OperationFinished]:
-        """What does not run by its status may only wait for a share."""
+        """Return the results, with REMOTE_UNRESPONSIVE for failed status checks of groups with a hung mount.
+
+        Such a resource may be healthy and only blocked on the network share.
+        """
         suspects = {
-            result.op: run.group for run, result in zip(runs, results, strict=True)
+            result.op: run.group
+            for run, result in zip(runs, results, strict=True)
             if run.operation == "status" and result.outcome not in RUNNING_OUTCOMES
-        }  # fmt: skip
+        }
         hung = await self._mounts.poll_hung_groups(set(suspects.values()))
         return [
             replace(r, outcome=OperationOutcome.REMOTE_UNRESPONSIVE) if suspects.get(r.op) in hung else r

@@ -18,23 +18,31 @@ from hbcore.ipc.protocol import HandoverRequest
 from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
 
-PEER_READY_TIMEOUT_NS = 60 * SECOND  # so long one that has another list of nodes waits for the other nodes
+PEER_READY_TIMEOUT_NS = 60 * SECOND  # how long a change of the node list waits for the peers to be ready
 
 
 class HandoverCoordinator:
-    """`wanted`: what a new one that waits for an answer has in its files. None: nobody waits. `ready_digest`: of files
-    with another list of nodes, by which this node is ready to go on, 0 = there are none.
+    """The checks that accept, postpone or refuse a successor's handover request.
+
+    Attributes:
+        request: The request that is waiting for an answer, or None.
+        ready_digest: The digest of a configuration with a new node list that this node is ready to switch to, or 0.
     """
 
     def __init__(self, engine: Engine, disk: StateWriter, log: Callable[[LogEvent], object]) -> None:
         self.request: HandoverRequest | None = None
         self.ready_digest = 0
-        self._deadline_ns = 0  # so long the other nodes are waited for
+        self._deadline_ns = 0  # when to stop waiting for the peers
         self._engine, self._disk, self._log = engine, disk, log
 
     def take_due(self, now_ns: int) -> tuple[HandoverRequest, LogEvent | None] | None:
-        """What the one that waits has, where it is to be answered now, and why it is refused, if it is. It is answered
-        once. Nodes with different lists do not hear each other, so one with another list waits until all are ready.
+        """Remove and return the pending request if it must be answered now.
+
+        Nodes with different node lists ignore each other's heartbeats, so a request with a new list is held back until
+        all peers are ready, for at most PEER_READY_TIMEOUT_NS.
+
+        Returns:
+            The request and the reason to refuse it (None if there is none), or None if no answer is due.
         """
         request, refusal = self.request, None
         if request is None:
@@ -52,30 +60,32 @@ class HandoverCoordinator:
         return request, refusal
 
     def _check_membership(self, request: HandoverRequest, now_ns: int) -> LogEvent | None:
-        """Why this node may not go on with that list. It is judged once: afterwards others may have the new one
-        already, and are not heard.
+        """Return why this node may not switch to the new node list, or None.
+
+        A passed check is not repeated, because peers that have switched in the meantime are no longer heard.
         """
         if self.ready_digest == request.digest:
             return None
         code, subject = check_membership_change(self._engine.state, request.voters, request.digest, now_ns)
         if code:
             return _make_refusal(code, subject)
-        if not self._find_removed_groups(request):  # else it is refused as any other
+        if not self._find_removed_groups(request):  # otherwise `decide` refuses the request
             self.ready_digest, self._deadline_ns = request.digest, now_ns + PEER_READY_TIMEOUT_NS
         return None
 
     def _find_unready_peers(self, request: HandoverRequest, now_ns: int) -> list[str]:
-        """The nodes that are heard, and not ready yet."""
+        """Return the peers in the new list that are heard but do not report the new digest yet."""
         if self.ready_digest != request.digest:
             return []
         peers = self._engine.state.peers
         return [
-            name for name, peer in peers.items()
+            name
+            for name, peer in peers.items()
             if name in request.voters.nodes and peer.report.config_digest != request.digest and not peer.is_late(now_ns)
-        ]  # fmt: skip
+        ]
 
     def _find_removed_groups(self, request: HandoverRequest) -> set[str]:
-        """Groups that run here, and are not in the new files."""
+        """Return the groups that may be running here but are missing from the new configuration."""
         return set(dict(find_orphaned_resources(self._engine.state.groups.values(), request.groups))) - {
             g.name for g in request.groups
         }
@@ -83,7 +93,17 @@ class HandoverCoordinator:
     async def decide(
         self, request: HandoverRequest, active_operations: Callable[[], int], refusal: LogEvent | None = None
     ) -> bool | None:
-        """Whether this daemon ends now. None: something was begun meanwhile, so ask again when that is done."""
+        """Decide whether to accept a request from `take_due`, and log the reason for a refusal.
+
+        Args:
+            request: The successor's request.
+            active_operations: Returns the number of starts and stops in progress.
+            refusal: The reason to refuse that `take_due` returned, if any.
+
+        Returns:
+            True if the daemon must exit now, False if the request is refused. None if an operation began in the
+            meantime; the request is then pending again.
+        """
         if refusal is not None:
             self._log(refusal)
         accepted = False if refusal is not None else await self._resolve_orphans(request, active_operations)
@@ -92,8 +112,10 @@ class HandoverCoordinator:
         return accepted
 
     async def _resolve_orphans(self, request: HandoverRequest, active_operations: Callable[[], int]) -> bool | None:
-        """Where only some of a group is not in the new files, the new one goes on by the former ones until the group's
-        next start; a group that is gone from them has to be stopped first.
+        """Handle running resources that the new configuration lacks. The result is that of `decide`.
+
+        If their group still exists, the successor keeps its old definition until the group next starts. A group that
+        was removed entirely must be stopped first.
         """
         new_names = {group.name for group in request.groups}
         orphans = dict(find_orphaned_resources(self._engine.state.groups.values(), request.groups))
@@ -102,7 +124,7 @@ class HandoverCoordinator:
                 self._log(LogEvent("successor-later", (("group", name),), "info", "config", name))
             orphans = {}
         if active_operations():
-            self.request = request if self.request is None else self.request  # else another one came meanwhile
+            self.request = request if self.request is None else self.request  # a newer request takes precedence
             return None
         for name, resources in orphans.items():
             args = (("group", name), ("resources", abbreviate_names(resources)))
@@ -110,9 +132,7 @@ class HandoverCoordinator:
         return not orphans
 
     async def _persist_definitions(self, names: Collection[str]) -> bool:
-        """The next daemon is to run these groups by the definition in use, whatever its files have. False: the disk
-        refuses it.
-        """
+        """Save these groups' definitions so that the next daemon keeps using them. Return False on a write error."""
         groups = self._engine.state.groups
         while True:
             stored = self._engine.state.to_stored()
@@ -122,7 +142,7 @@ class HandoverCoordinator:
             stored = replace(stored, groups=updated)
             if await self._disk.save(stored):
                 return False
-            if self._disk.latest is stored:  # else the engine had something to remember meanwhile
+            if self._disk.latest is stored:  # otherwise the engine has saved a newer state over it
                 return True
 
 

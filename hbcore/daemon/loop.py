@@ -1,7 +1,7 @@
-"""The daemon's loop: events in, effects out.
+"""The daemon's event loop: pass events to the engine and execute its effects in order.
 
-Owns the engine's instance and everything that carries its effects out. Invariant: pulse's messages are all read before
-a timer may judge; effects are carried out in order. Must not know the table.
+All pending messages from pulse are read before the engine evaluates a timeout, so an unread heartbeat does not count as
+silence.
 """
 
 from __future__ import annotations
@@ -61,22 +61,30 @@ from hbcore.model.effects import Effect, LogEvent
 from hbcore.model.events import GroupsAbandoned, Tick
 from hbcore.model.heartbeat import AlarmFlag
 
-EVENTS_FILE, ALERTS_FILE = "events.json", "alerts.json"  # from a daemon to the next one, in the runtime folder
+EVENTS_FILE, ALERTS_FILE = "events.json", "alerts.json"  # in the runtime directory, for the next daemon
 HOST_POLL_INTERVAL_S = 5.0
 PUBLISH_INTERVAL_S = 1.0
 ALARM_INTERVAL_S = 5.0  # how often the alarms are evaluated for the heartbeats while there are none and nothing changes
-TUNNEL_START_DELAY_S = 0.5  # after the cluster began to communicate: first things first
-FLUSH_TIMEOUT_S = 0.1  # for a thread that writes, where this process is to become pulse
-WORKER_THREADS = 2  # for what may wait for a disk, or takes a while
+TUNNEL_START_DELAY_S = 0.5  # after cluster communication begins, so that more urgent work comes first
+FLUSH_TIMEOUT_S = 0.1  # how long to wait for each writer thread before this process replaces a dead pulse
+WORKER_THREADS = 2  # for work that is slow or may block on a disk
 MIN_PUBLISH_INTERVAL_S = 0.1  # changes closer together than this are published once
 
 
 class DaemonLoop:
-    """One daemon. `status`: exit status once it ended."""
+    """The engine together with the monitors, drivers and API server of one daemon process."""
 
     def __init__(
         self, sock: socket.socket, hello: protocol.PulseHello, arguments: dict[str, str], restart_argv: list[str]
     ) -> None:
+        """Load the persistent state and create all components. Requires a running asyncio loop.
+
+        Args:
+            sock: The socket to pulse.
+            hello: Pulse's first message, with the configuration.
+            arguments: The paths of the "state" and "runtime" directories.
+            restart_argv: The hbcored command line to execute if pulse dies.
+        """
         self._pipe = protocol.IpcChannel(sock)
         self._hello = hello
         state_dir = Path(arguments["state"])
@@ -119,9 +127,16 @@ class DaemonLoop:
         self._realtime_error = ""
         self._hostname = os.uname().nodename
         self._interfaces = InterfaceMonitor(
-            config, Path(hello.config_dir), self._engine, addresses, arp, step=self._step,
-            send=self._pipe.send, log=self._event_log.write, is_disk_locked=lambda: bool(self._scsi_key.error),
-        )  # fmt: skip
+            config,
+            Path(hello.config_dir),
+            self._engine,
+            addresses,
+            arp,
+            step=self._step,
+            send=self._pipe.send,
+            log=self._event_log.write,
+            is_disk_locked=lambda: bool(self._scsi_key.error),
+        )
         log_options = {"logfile": config.logfile, "debugfile": config.debugfile, "logfacility": config.logfacility}
         search_paths = AgentPaths(Path(hello.config_dir))
         env = build_environment(hello.node, Path(hello.config_dir), log_options)
@@ -129,21 +144,41 @@ class DaemonLoop:
             config, Path(hello.config_dir), self._runtime / "directors", env, self._log
         )
         self._runner = ResourceRunner(
-            node=hello.node, paths=search_paths, output_dir=self._make_output_dir(),
-            addresses=addresses, now_ns=clock.now_ns, format_message=coded, logs=log_options, run_query=capture_output,
-            run_director=self._directors.run_operation, find_full_disks=free_space.find_full_filesystems,
-        )  # fmt: skip
+            node=hello.node,
+            paths=search_paths,
+            output_dir=self._make_output_dir(),
+            addresses=addresses,
+            now_ns=clock.now_ns,
+            format_message=coded,
+            logs=log_options,
+            run_query=capture_output,
+            run_director=self._directors.run_operation,
+            find_full_disks=free_space.find_full_filesystems,
+        )
         self._fencer = Fencer(config.fencing, self._step, self._tasks.spawn)
         self._inputs.fence_results = self._fencer.results
         self._scsi_key = ScsiKeyMonitor(
-            config.fencing, hello.node, self._runtime / "disk-keys", self._on_scsi_key_changed,
+            config.fencing,
+            hello.node,
+            self._runtime / "disk-keys",
+            self._on_scsi_key_changed,
             lambda disk: self._log("locked-out", {"disk": disk, "node": hello.node}, "error"),
-        )  # fmt: skip
+        )
         self._executor = EffectExecutor(
-            runner=self._runner, addresses=addresses, gates=self._network.gates, mounts=self._mounts, arp=arp,
-            fencer=self._fencer, disk=self._disk, step=self._step, spawn=self._tasks.spawn, local_ips=lambda: self._interfaces.local_ips,
-            send_to_pulse=self._pipe.send, log=self._event_log.write, shut_down=self._begin_shutdown,
-        )  # fmt: skip
+            runner=self._runner,
+            addresses=addresses,
+            gates=self._network.gates,
+            mounts=self._mounts,
+            arp=arp,
+            fencer=self._fencer,
+            disk=self._disk,
+            step=self._step,
+            spawn=self._tasks.spawn,
+            local_ips=lambda: self._interfaces.local_ips,
+            send_to_pulse=self._pipe.send,
+            log=self._event_log.write,
+            shut_down=self._begin_shutdown,
+        )
         self._respawner = RespawnSupervisor(config.respawn, self._runtime / "children", env, self._log)
         catalog = AgentCatalog(search_paths, UNIT_SUFFIXES, env, self._runner.scratch_dir)
         self._peers = PeerClients(
@@ -159,23 +194,36 @@ class DaemonLoop:
             Path(hello.config_dir), self._runtime, hello.node, f"{config.digest():08x}"
         )
         backend = DaemonBackend(
-            self._engine, self._event_log, self._build_status, self._step_engine, self._runner.outputs, catalog, self._peers,
-            self._config_worker, self._directors, self._history,
-        )  # fmt: skip
+            self._engine,
+            self._event_log,
+            self._build_status,
+            self._step_engine,
+            self._runner.outputs,
+            catalog,
+            self._peers,
+            self._config_worker,
+            self._directors,
+            self._history,
+        )
         self._alerts = AlertDispatcher(
-            config.alerts, self._runtime / ALERTS_FILE, get_status=self._build_status, get_generation=lambda: self._engine.generation,
-            is_standby=self._engine.state.is_standby, log_event=self._event_log.write,
-        )  # fmt: skip
+            config.alerts,
+            self._runtime / ALERTS_FILE,
+            get_status=self._build_status,
+            get_generation=lambda: self._engine.generation,
+            is_standby=self._engine.state.is_standby,
+            log_event=self._event_log.write,
+        )
         self._server = ApiServer(backend, self._runtime / "hbcore.sock")
         self._handover = HandoverCoordinator(self._engine, self._disk, self._event_log.write)
         self._timer: asyncio.TimerHandle | None = None
         self._last_published = (-1, 0)
         self._alarms_evaluated = (-1, 0.0)  # the engine's generation, and the loop's time
-        self._exit_status: int | None = None  # the exit status, once all is stopped and pulse was told to quit
+        self._exit_status: int | None = None  # set when the engine has requested the shutdown
 
-    # -- life ----------------------------------------------------------------------------------------------------------
+    # -- Main loop -----------------------------------------------------------------------------------------------------
 
     async def run(self) -> int:
+        """Run until shutdown or handover, and return the exit status. Exceptions of background tasks propagate."""
         if orphans := self._runner.kill_orphans():
             self._event_log.write(
                 LogEvent("scripts-ended", (("count", str(orphans)),), "warning", "failure", self._hello.node)
@@ -187,8 +235,14 @@ class DaemonLoop:
         await self._server.start()
         self._loop.add_reader(self._pipe.fileno(), self._on_pulse_readable)
         self._pipe.send(protocol.DaemonReady(protocol.VERSION))
-        self._event_log.write(LogEvent("daemon-resumed" if self._hello.resumed else "daemon-started",
-                                 (("version", __version__),), kind="node", about=self._hello.node))  # fmt: skip
+        self._event_log.write(
+            LogEvent(
+                "daemon-resumed" if self._hello.resumed else "daemon-started",
+                (("version", __version__),),
+                kind="node",
+                about=self._hello.node,
+            )
+        )
         for damaged in self._inputs.damaged_files:
             self._event_log.write(LogEvent(damaged.code, damaged.args, "warning", "failure", self._hello.node))
         self._on_pulse_readable()
@@ -222,11 +276,14 @@ class DaemonLoop:
             self._recorder.close()
 
     async def _load_past_events(self) -> None:
-        """What happened before the machine was started, as far as it was written down."""
+        """Add recent events from the on-disk history, which survives a reboot, to the event log."""
         self._event_log.merge(await self._history.load_recent_events())
 
     async def _run_housekeeping(self) -> None:
-        """Once a second a status with its age; every few seconds another look at the host."""
+        """Publish the status every second and poll the host every few seconds.
+
+        Also start the `respawn` programs and the tunnel once cluster communication has begun.
+        """
         polled_at = self._loop.time()
         helpers_started = False
         while True:
@@ -261,45 +318,45 @@ class DaemonLoop:
                 self._step(events.AlarmsChanged(flags))
 
     def _on_scsi_key_changed(self) -> None:
-        """A database may start here now, or no more."""
+        """Refresh the host facts, because exclusive groups may start only while the SCSI key is registered."""
         self._tasks.spawn(self._interfaces.refresh())
 
     async def _diagnose_links(self) -> None:
-        """In a job of its own, since the packet filter may take seconds to answer."""
+        """Diagnose silent links periodically. This is a separate task because reading the firewall can take seconds."""
         while True:
             self._engine.state.extend_steady_state(clock.now_ns())
             self._inputs.link_causes = await self._link_diagnoser.diagnose(self._engine.state, self._inputs)
             await sleep_until_tick(PUBLISH_INTERVAL_S)
 
     async def _watch_installation(self) -> None:
-        """Whether there could be a next daemon, should this one die."""
+        """Check periodically that a new daemon could start if this one died."""
         await asyncio.sleep(installation.FIRST_CHECK_DELAY_S)
         while True:
             self._inputs.install_error = await installation.check_imports()
             await asyncio.sleep(installation.CHECK_INTERVAL_S)
 
     def _is_communicating(self) -> bool:
-        """As heartbeat had it: the other was heard, or initdead has passed."""
+        """True if a peer has been heard or initdead has passed, which is Heartbeat's definition."""
         return any(peer.state(clock.now_ns()) is not PeerState.NEVER_SEEN for peer in self._engine.state.peers.values())
 
     def _log(self, code: str, args: Mapping[str, str], severity: str) -> None:
         self._event_log.write(LogEvent(code, tuple(args.items()), severity, "other", self._hello.node))
 
-    # -- the engine ----------------------------------------------------------------------------------------------------
+    # -- Engine input and effects --------------------------------------------------------------------------------------
 
     def _on_pulse_readable(self) -> None:
-        """Pulse said something, or is gone."""
+        """Process pulse's messages, and handle its exit."""
         if received := self._drain_pulse():
             self._step_engine(*received)
         self._hand_over_if_idle()
         if self._pipe.closed and not self._tasks.exit_status.done():
             if self._exit_status is None:
                 self._become_pulse()
-            else:  # it left because this daemon said so
+            else:  # pulse exited as part of the shutdown
                 self._tasks.finish(self._exit_status)
 
     def _drain_pulse(self) -> list[events.Event]:
-        """All that pulse said and nobody read yet, in order: what the engine has to know."""
+        """Process all pending messages from pulse, and return the resulting engine events in order."""
         received: list[events.Event] = []
         for message in self._pipe.drain():
             match message:
@@ -358,24 +415,27 @@ class DaemonLoop:
         return received
 
     def _on_peer_reachable(self, node: str) -> None:
-        """Another node can be asked: about its files, where it runs by others than this one."""
+        """Catch up with a peer's configuration if there is a mismatch, or if hbctl has ever changed the local one."""
         if self._engine.state.config_sync.mismatch or self._config_worker.versioned:
             self._tasks.spawn(self._config_worker.catch_up(node, self._log))
 
     def _on_remote_event(self, event: ClusterEvent) -> None:
-        """An event of another node. Where its files were changed, hbctl may have died before it came to this one."""
+        """Record a peer's event. After a configuration change there, schedule a catch-up.
+
+        hbctl may have died before it brought the change to this node.
+        """
         self._event_log.add_peer_event(event)
         if event.code == CONFIG_WRITTEN_CODE:
             self._loop.call_later(ROLLOUT_GRACE_S, self._on_peer_reachable, event.node)
 
     def _log_realtime_error(self, code: str) -> None:
-        """Write down once what the system refused to pulse, whose heartbeats may be late for it."""
+        """Log once that pulse was denied real-time scheduling or memory locking, which may delay heartbeats."""
         if code and code != self._realtime_error:
             self._log(code, {}, "info")
         self._realtime_error = code
 
     def _log_duplicate_names(self, duplicate_macs: tuple[bytes, ...], peer_duplicate_macs: tuple[bytes, ...]) -> None:
-        """Write it down once when another machine begins to send heartbeats in a node's name."""
+        """Log once when another host begins to send heartbeats under a node's name."""
         logged = {node for _, node, _ in find_duplicate_names(self._engine.state, self._inputs)}
         self._inputs.duplicate_macs, self._inputs.peer_duplicate_macs = duplicate_macs, peer_duplicate_macs
         for code, node, macs in find_duplicate_names(self._engine.state, self._inputs):
@@ -383,14 +443,17 @@ class DaemonLoop:
                 self._event_log.write(LogEvent(code, (("node", node), ("macs", macs)), "error", "failure", node))
 
     def _become_pulse(self) -> None:
-        """Pulse is dead: this process turns into the next one, which starts a daemon that adopts what runs. One that
-        refused to take part only ends: the next one has to listen for its name again."""
+        """Replace this process with a new pulse, because the old one has died.
+
+        The new pulse starts a daemon that adopts the running resources. A node that refused to join because of a
+        duplicate node name exits instead: the next hbcored must check for the duplicate again.
+        """
         self._event_log.write(LogEvent("pulse-died", (), "error", "failure", self._hello.node))
         if self._engine.state.membership.refused:
             self._tasks.finish(1)
             return
         os.environ["HBCORE_RESUME"] = str(protocol.write_hello_memfd(self._hello))
-        realtime.enable_scheduling()  # nobody beats until the next one does
+        realtime.enable_scheduling()  # no heartbeats are sent until the new pulse runs
         closed = (
             self._disk.close(FLUSH_TIMEOUT_S)
             and self._history.close(FLUSH_TIMEOUT_S)
@@ -398,16 +461,16 @@ class DaemonLoop:
         )
         if closed and self._recorder.is_idle():
             os.execv(self._restart_argv[0], self._restart_argv)
-        spawn(self._restart_argv, os.environ)  # exec waits for a thread that a disk holds
+        spawn(self._restart_argv, os.environ)  # exec would wait for the thread that is blocked on a disk
         async_writer.exit_now(0)
 
     def _step(self, *new_events: events.Event) -> None:
-        """Facts for the engine, after all that pulse said before: a heartbeat that nobody read is no silence."""
+        """Pass events to the engine after pulse's pending ones, so that unread heartbeats do not count as silence."""
         self._step_engine(*self._drain_pulse(), *new_events)
         self._hand_over_if_idle()
 
     def _step_engine(self, *new_events: events.Event) -> None:
-        """A broken invariant of ours ends this daemon: the next one asks everything anew."""
+        """Run one engine step and execute its effects. An exception ends the daemon, and pulse starts a new one."""
         try:
             self._execute(self._recorder.step(clock.now_ns(), *new_events))
         except Exception as error:
@@ -437,7 +500,7 @@ class DaemonLoop:
         self._tasks.spawn(self._shut_down(clean))
 
     async def _shut_down(self, clean: bool) -> None:
-        """All is released: the programs beside it go last, as they came last."""
+        """Stop the `respawn` programs and load balancers, then exit. This runs last, after the groups have stopped."""
         await self._respawner.stop()
         await self._directors.stop()
         if clean:
@@ -448,7 +511,7 @@ class DaemonLoop:
         self._tasks.finish(0 if clean else 1)
 
     def _hand_over_if_idle(self) -> None:
-        """A new pulse with a daemon of its own waits: whatever starts or stops here is brought to its end first."""
+        """Answer a pending handover request, but not while a start or stop is in progress."""
         if self._executor.active_operations:
             return
         due = self._handover.take_due(clock.now_ns())
@@ -467,7 +530,7 @@ class DaemonLoop:
         if accepted:
             self._tasks.finish(0)
 
-    # -- around it -----------------------------------------------------------------------------------------------------
+    # -- Status and events ---------------------------------------------------------------------------------------------
 
     def _on_event(self, event: ClusterEvent) -> None:
         self._history.record_event(event)
@@ -482,7 +545,7 @@ class DaemonLoop:
         self._inputs.directors = self._directors.get_cached_statuses()
         self._inputs.unreachable = self._peers.unreachable
         self._inputs.scsi_key_error = self._scsi_key.error
-        self._inputs.new_hostname = now if (now := os.uname().nodename) != self._hostname else ""
+        self._inputs.new_hostname = hostname if (hostname := os.uname().nodename) != self._hostname else ""
         self._engine.state.extend_steady_state(clock.now_ns())
 
     def _build_status(self) -> ClusterStatus:

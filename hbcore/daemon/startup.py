@@ -1,7 +1,4 @@
-"""From the socket that pulse gave to a daemon that runs.
-
-Owns the daemon's first words with pulse, and its exit status. Must not know what a daemon does.
-"""
+"""Perform the handshake with pulse, run the daemon's loop, and exit with its status."""
 
 from __future__ import annotations
 
@@ -18,8 +15,9 @@ from hbcore.host.storage import atomic_file
 from hbcore.ipc import protocol
 from hbcore.messages import format_message
 
-CANCEL_TIMEOUT_S = 1.0  # for what is under way when the daemon ends
-SWITCH_INTERVAL_S = 0.0002  # for threads that ask the kernel or the disk, at each answer; Python's own 5 ms add up
+CANCEL_TIMEOUT_S = 1.0  # how long to wait for canceled tasks at exit
+# Worker threads need the GIL back after every system call, so Python's default of 5 ms would add up.
+SWITCH_INTERVAL_S = 0.0002
 
 
 async def _main(sock: socket.socket, argv: list[str]) -> int:
@@ -28,17 +26,24 @@ async def _main(sock: socket.socket, argv: list[str]) -> int:
     await loop.sock_sendall(sock, protocol.ALIVE_PACKET)
     packet = await loop.sock_recv(sock, protocol.MAX_PACKET_BYTES)
     if not packet:
-        return 0  # of a successor that is not needed
+        return 0  # this daemon was preloaded for a hot restart that was canceled
     hello = protocol.decode(packet)
     assert isinstance(hello, protocol.PulseHello) and hello.version == protocol.VERSION, "pulse speaks another version"
     arguments = {name: argv[argv.index(f"--{name}") + 1] for name in ("state", "runtime")}
     restart_argv = python_argv(
-        "hbcore.cli.hbcored", "--config", hello.config_dir, "--state", arguments["state"], "--runtime",
-        arguments["runtime"], "--node", hello.node,
-    )  # fmt: skip
+        "hbcore.cli.hbcored",
+        "--config",
+        hello.config_dir,
+        "--state",
+        arguments["state"],
+        "--runtime",
+        arguments["runtime"],
+        "--node",
+        hello.node,
+    )
     try:
         return await DaemonLoop(sock, hello, arguments, restart_argv).run()
-    finally:  # a script that nobody waits for any more is ended by that
+    finally:  # canceling a task also terminates the script that it waits for
         pending = asyncio.all_tasks() - {asyncio.current_task()}
         for task in pending:
             task.cancel()
@@ -47,7 +52,10 @@ async def _main(sock: socket.socket, argv: list[str]) -> int:
 
 
 def run(sock: socket.socket, argv: list[str]) -> NoReturn:
-    """The daemon until it ends, and this process with it. asyncio.run would wait for threads that a disk holds."""
+    """Run the daemon on the socket from pulse, then exit the process.
+
+    This avoids `asyncio.run`, which would wait for threads that are blocked on a disk.
+    """
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     async_writer.install_async_stderr(lambda count: format_message("lines-lost", count=count))
     status = 1

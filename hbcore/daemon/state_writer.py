@@ -25,7 +25,7 @@ from hbcore.model.heartbeat import AlarmFlag
 RETRY_INTERVAL_S = 5.0  # interval of retries, and of the check for a read-only file system
 PROBE_INTERVAL_S = 30.0  # interval of the test write
 HANG_TIMEOUT_S = 10.0  # a write that takes longer counts as failed until it returns
-CLOSE_TIMEOUT_S = 2.0  # pulse vouches 5 s for a daemon that is silent
+CLOSE_TIMEOUT_S = 2.0  # well below the 5 s for which pulse reports a silent daemon as alive
 
 _FLAG_BY_ERRNO = {
     errno.ENOSPC: AlarmFlag.DISK_FULL,
@@ -33,15 +33,15 @@ _FLAG_BY_ERRNO = {
     errno.EROFS: AlarmFlag.DISK_READ_ONLY,
 }
 
-LogCallback = Callable[[str, Mapping[str, str], str], None]  # code for `words`, its arguments, severity
+LogCallback = Callable[[str, Mapping[str, str], str], None]  # message code, its arguments, severity
 
 
 class StateWriter:
-    """The state disk of this node.
+    """The writer and monitor of this node's state disk.
 
     Attributes:
         error: Why the last write failed; "" if it succeeded.
-        newest: The state that was requested last.
+        latest: The state that was requested last.
         probed: At least one write has finished, successfully or not.
     """
 
@@ -52,7 +52,7 @@ class StateWriter:
         self._directory = directory
         self._incarnation = incarnation
         self._log = log
-        self._incarnation_saved = False  # the disk has the incarnation: pulse wrote it, unless the disk refused
+        self._incarnation_saved = False  # pulse has written it too, but that write may have failed
         self._unsaved = True  # the last write failed, or there has been none
         self._errno = 0
         self._pending: deque[float] = deque()  # when each unfinished job was submitted, in monotonic seconds
@@ -71,7 +71,7 @@ class StateWriter:
         return await self._run_in_thread(partial(self._write, stored))
 
     async def watch(self, interval_s: float = RETRY_INTERVAL_S) -> None:
-        """Probe the disk and retry a failed write, until cancelled. Log when the disk fails and when it recovers."""
+        """Probe the disk and retry a failed write, until canceled. Log when the disk fails and when it recovers."""
         while True:
             previous_error = self.error
             await self._run_in_thread(partial(self._probe, self.latest))
@@ -82,7 +82,7 @@ class StateWriter:
             await sleep_until_tick(interval_s)
 
     def close(self, timeout_s: float = CLOSE_TIMEOUT_S) -> bool:
-        """Wait at most `limit_s` for pending writes. Return whether they have finished."""
+        """Wait at most `timeout_s` for pending writes. Return whether they have finished."""
         return threads.wait_until_idle(self._thread, timeout_s)
 
     async def _run_in_thread(self, job: Callable[[], None]) -> str:

@@ -1,7 +1,6 @@
-"""What this daemon does beside its event loop's callbacks, and how it ends.
+"""Track the daemon's background tasks and its exit status.
 
-Owns the tasks and the exit status. Invariant: a job that breaks is a bug of ours, and ends the daemon; pulse then
-starts one that asks everything anew. Must not know what the jobs do.
+An unhandled exception in a task is a bug and ends the daemon. Pulse then starts a new one, which probes all resources.
 """
 
 from __future__ import annotations
@@ -12,7 +11,11 @@ from typing import Any
 
 
 class DaemonTasks:
-    """`ended`: the exit status, or the error that ended it."""
+    """The daemon's running asyncio tasks.
+
+    Attributes:
+        exit_status: Resolves to the exit status, or to the exception that ends the daemon. The first outcome wins.
+    """
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
@@ -20,6 +23,7 @@ class DaemonTasks:
         self.exit_status: asyncio.Future[int] = self._loop.create_future()
 
     def spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
+        """Run a coroutine in the background. If it raises an exception, the daemon ends."""
         task = self._loop.create_task(coroutine)
         self._tasks.add(task)
         task.add_done_callback(self._on_task_done)
@@ -30,16 +34,17 @@ class DaemonTasks:
             self.fail(error)
 
     def fail(self, error: BaseException) -> None:
+        """End the daemon with an exception."""
         if not self.exit_status.done():
             self.exit_status.set_exception(error)
 
     def finish(self, status: int) -> None:
-        """The daemon is to end with this exit status."""
+        """End the daemon with the given exit status."""
         if not self.exit_status.done():
             self.exit_status.set_result(status)
 
     async def cancel(self) -> None:
-        """Those under way end before anything that they use is closed."""
+        """Cancel all tasks and wait for them. Call this before closing anything that they use."""
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)

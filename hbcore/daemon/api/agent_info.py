@@ -1,7 +1,4 @@
-"""An agent of the catalogue as the API tells of it.
-
-Owns that shape. Pure. Must not know how an agent is found or asked.
-"""
+"""Convert resource agent metadata from the catalog to its API representation."""
 
 from __future__ import annotations
 
@@ -11,7 +8,7 @@ from hbcore.api.errors import make_message
 
 
 def to_api_agent(name: str, entry: AgentCatalogEntry) -> schema.AgentDetails:
-    """`name`: as it was asked for."""
+    """Return the API description of an agent. `name` is the name as the client specified it."""
     parameters = [
         schema.AgentParameter(
             name=p.name,
@@ -24,7 +21,11 @@ def to_api_agent(name: str, entry: AgentCatalogEntry) -> schema.AgentDetails:
         for p in entry.metadata.parameters
     ]
     return schema.AgentDetails(
-        name=name, kind=entry.agent_class, path=entry.path, short=entry.metadata.summary,
-        about=list(entry.metadata.description_lines), parameters=parameters,
+        name=name,
+        kind=entry.agent_class,
+        path=entry.path,
+        short=entry.metadata.summary,
+        about=list(entry.metadata.description_lines),
+        parameters=parameters,
         problem=make_message(entry.code, **entry.args) if entry.code else None,
-    )  # fmt: skip
+    )

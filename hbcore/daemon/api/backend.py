@@ -1,7 +1,7 @@
-"""The control server's backend: questions and orders of the windows, put to the engine.
+"""The API backend of the daemon: answer client queries and pass commands to the engine.
 
-Owns the way from an Action to an Order and from the engine's plan to the API's. Invariant: what is shown as a plan is
-what runs; a plan made from an older generation is refused. Must not know sockets or roles.
+An API `Action` becomes an engine `Command`, and the engine's plan becomes an `ActionPlan`. The plan that is shown is
+the plan that runs: an action that was planned for an older generation of the engine's state is refused.
 """
 
 from __future__ import annotations
@@ -36,9 +36,9 @@ from hbcore.model.commands import PREVIEW_ONLY, Command, CommandPlan, CommandVer
 from hbcore.model.effects import LogEvent
 
 POLL_INTERVAL_S = 0.05
-FULL_RATE_WAITERS = 20  # so many waiting clients look at their ticket each POLL_S; more of them look less often
-MAX_LINE_CHARS = 1000  # characters of one line of output: fewer bytes than sanitise.MAX_TEXT
-ACKNOWLEDGE = "acknowledge"  # a verb of Action that the engine does not know: it changes nothing in the cluster
+FULL_RATE_WAITERS = 20  # up to this many waiting clients poll every POLL_INTERVAL_S; more poll less often
+MAX_LINE_CHARS = 1000  # longer output lines are split, to stay below hbcore.api.sanitize.MAX_TEXT_BYTES
+ACKNOWLEDGE = "acknowledge"  # an Action verb that bypasses the engine, because it changes nothing in the cluster
 
 
 ABILITIES = schema.BackendCapabilities(
@@ -50,7 +50,10 @@ ABILITIES = schema.BackendCapabilities(
 
 
 class DaemonBackend:
-    """`judge` has the engine take an order that was accepted; `current` makes a Status."""
+    """The daemon's implementation of the interface in `hbcore.api.backend`.
+
+    Accepted commands reach the engine through the `step` callback.
+    """
 
     def __init__(
         self,
@@ -96,12 +99,19 @@ class DaemonBackend:
         outputs = self._outputs.find(params.group, params.resource, params.operation or "")
         fields = [
             {
-                "group": output.group, "resource": output.resource, "operation": output.operation, "outcome": output.outcome.value,
-                "exit": output.exit_code, "said": output.detail, "at": output.finished_s, "took_ms": output.duration_ns / 1e6,
-                "lines": list(_split_lines(output.text)), "node": self._engine.state.node_name,
+                "group": output.group,
+                "resource": output.resource,
+                "operation": output.operation,
+                "outcome": output.outcome.value,
+                "exit": output.exit_code,
+                "said": output.detail,
+                "at": output.finished_s,
+                "took_ms": output.duration_ns / 1e6,
+                "lines": list(_split_lines(output.text)),
+                "node": self._engine.state.node_name,
             }
             for output in outputs
-        ]  # fmt: skip
+        ]
         return msgspec.convert(fields, list[schema.OperationOutput])
 
     async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
@@ -125,7 +135,7 @@ class DaemonBackend:
         return self._make_plan(action)[1]
 
     def _make_plan(self, action: Action) -> tuple[CommandPlan | None, schema.ActionPlan]:
-        """As the engine has it, None where it is refused; and as it is shown."""
+        """Return the engine's plan and its API form. The former is None if there is nothing for the engine to run."""
         if action.verb == ACKNOWLEDGE:
             return None, self._make_empty_plan(action)
         command = self._to_command(action)
@@ -136,7 +146,10 @@ class DaemonBackend:
         return None if preview_only else plan, self._to_api_plan(action, plan)
 
     async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
-        """Nothing can happen between the plan and its beginning: there is no wait in between."""
+        """Plan an action and submit it to the engine, unless it is refused, stale or only a preview.
+
+        This method must not await, so that the state cannot change between planning and submission.
+        """
         if action.verb == ACKNOWLEDGE and action.alarm:
             alarm_texts = {f"{alarm.code} {alarm.about}": alarm.coded for alarm in self._build_status().all_alarms}
             text = alarm_texts.get(action.alarm) or coded("alarm-of-all", about=action.alarm.partition(" ")[2])
@@ -182,24 +195,28 @@ class DaemonBackend:
     async def handle_config_request(self, method: str, params: schema.ApiStruct) -> Any:
         return await self._config_worker.call(method, params)
 
-    # -- translation ---------------------------------------------------------------------------------------------------
+    # -- Conversion between API and engine types -----------------------------------------------------------------------
 
     def _to_command(self, action: Action) -> Command | Message:
-        """As the engine has it, or what is wrong with it."""
+        """Return the engine command for an action, or a message that explains why the action is invalid."""
         config = self._engine.state.config
         if action.verb not in planner.PLANNERS:
             return make_message("unknown-verb", verb=action.verb, known=", ".join(planner.PLANNERS))
         command = Command(
-            CommandVerb(action.verb), action.node or "", action.group or "", action.scope,
-            device=action.verb == "fence" and not action.confirm_off, also=tuple(action.also),
-        )  # fmt: skip
+            CommandVerb(action.verb),
+            action.node or "",
+            action.group or "",
+            action.scope,
+            device=action.verb == "fence" and not action.confirm_off,
+            also=tuple(action.also),
+        )
         if command.verb is CommandVerb.INHERIT:
             return replace(command, other=action.resource or "")
         for node in (action.node, *action.also):
             if node and node not in config.nodes:
                 return make_message("no-such-node", node=node, known=", ".join(config.nodes))
         if action.resource and (group := self._engine.state.groups.get(command.group)):
-            known = [member.resource.name for member in group.lifecycle.resources]
+            known = [entry.resource.name for entry in group.lifecycle.resources]
             if action.resource not in known:
                 return make_message(
                     "no-such-resource", group=group.name, resource=action.resource, known=", ".join(known)
@@ -208,15 +225,25 @@ class DaemonBackend:
 
     def _make_refused_plan(self, action: Action, reason: Message) -> schema.ActionPlan:
         return schema.ActionPlan(
-            action=action.verb, command=_format_command(action), generation=self._engine.generation, effects=[], warnings=[],
-            refused=reason, level=0,
-        )  # fmt: skip
+            action=action.verb,
+            command=_format_command(action),
+            generation=self._engine.generation,
+            effects=[],
+            warnings=[],
+            refused=reason,
+            level=0,
+        )
 
     def _make_empty_plan(self, action: Action) -> schema.ActionPlan:
         return schema.ActionPlan(
-            action=action.verb, command=_format_command(action), generation=self._engine.generation, effects=[], warnings=[],
-            refused=None, level=1,
-        )  # fmt: skip
+            action=action.verb,
+            command=_format_command(action),
+            generation=self._engine.generation,
+            effects=[],
+            warnings=[],
+            refused=None,
+            level=1,
+        )
 
     def _message_args(self, name: str, peer: str) -> dict[str, str]:
         """Return the arguments of the message about a plan's step for the named group and its target `peer`."""
@@ -234,33 +261,46 @@ class DaemonBackend:
                 args["why"] = coded(f"why-{args['why']}", **self._message_args(args.get("group", ""), peer) | args)
             return self._make_refused_plan(action, make_message(plan.refused, **args))
         effects = []
-        for line in plan.steps:
-            args = dict(line.args)
+        for step in plan.steps:
+            args = dict(step.args)
             message = None
-            if line.code:
-                message_code = f"why-{line.code}" if line.kind == "blocked" else line.code
-                message = make_message(message_code, **self._message_args(line.subject, args.get("node", "")) | args)
+            if step.code:
+                message_code = f"why-{step.code}" if step.kind == "blocked" else step.code
+                message = make_message(message_code, **self._message_args(step.subject, args.get("node", "")) | args)
             fields = {
-                "kind": line.kind, "subject": line.subject, "node": line.node or None, "to": line.to or None,
-                "outage_ms": line.outage_ns / 1e6 if line.outage_ns >= 0 else None, "said": message,
-            }  # fmt: skip
+                "kind": step.kind,
+                "subject": step.subject,
+                "node": step.node or None,
+                "to": step.to or None,
+                "outage_ms": step.outage_ns / 1e6 if step.outage_ns >= 0 else None,
+                "said": message,
+            }
             effects.append(msgspec.convert(fields, schema.PlannedEffect))
         return schema.ActionPlan(
-            action=action.verb, command=_format_command(action), generation=self._engine.generation, effects=effects,
-            warnings=[make_message(code, **dict(args)) for code, args in plan.warnings], refused=None, level=plan.level,
+            action=action.verb,
+            command=_format_command(action),
+            generation=self._engine.generation,
+            effects=effects,
+            warnings=[make_message(code, **dict(args)) for code, args in plan.warnings],
+            refused=None,
+            level=plan.level,
             undo=plan.undo,
-        )  # fmt: skip
+        )
 
 
 def _to_engine_actor(action: Action, actor: ActorInfo) -> events.Actor:
     return events.Actor(
-        actor.uid if actor.uid is not None else -1, actor.login if actor.login is not None else -1, actor.name,
-        actor.ssh, actor.tool, action.reason or actor.reason,
-    )  # fmt: skip
+        actor.uid if actor.uid is not None else -1,
+        actor.login if actor.login is not None else -1,
+        actor.name,
+        actor.ssh,
+        actor.tool,
+        action.reason or actor.reason,
+    )
 
 
 def _format_command(action: Action) -> str:
-    """The same by hand."""
+    """Return the hbctl command line that is equivalent to the action."""
     if action.verb == ACKNOWLEDGE:
         code, _, about = (action.alarm or "").partition(" ")
         return shlex.join(["hbctl", "ack", *filter(None, [about or code])])

@@ -1,7 +1,7 @@
-"""The configuration's files, for the control API.
+"""Serve the API's configuration methods through helper processes.
 
-Owns the short-lived processes (hbcore.admin.change.worker) that read, judge and write them. Invariant: the daemon
-itself never waits for their disk. Must not know what the files mean.
+Short-lived processes (`hbcore.admin.change.worker`) read, validate and write the configuration, so the daemon never
+blocks on its disk.
 """
 
 from __future__ import annotations
@@ -22,19 +22,25 @@ from hbcore.host.process.run import call_helper
 from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.messages.coded_text import MessageRef, with_ref
 
-CONFIG_WRITTEN_CODE = "files-written"  # the event
-MAX_WORKERS = 4  # processes at a time
+CONFIG_WRITTEN_CODE = "files-written"  # the event that is logged when hbctl has changed the configuration
+MAX_WORKERS = 4  # concurrent helper processes
 POLL_INTERVAL_S = 5.0
-ROLLOUT_GRACE_S = 15.0  # so long hbctl may take to bring a change to all nodes, and to load it
+ROLLOUT_GRACE_S = 15.0  # how long hbctl may take to distribute a change to all nodes and load it
 WRITE_METHODS = ("apply", "take", "catch-up")
 STOPS_GROUPS = ("apply", "catch-up")  # these may wait for a slow stop
-APPLY_TIMEOUT_S = 350.0  # below hbcore.api.client.connection.APPLY_S
-TIMEOUT_S = 25.0  # below hbcore.api.client.connection.FILES_S
+APPLY_TIMEOUT_S = 350.0  # below hbcore.api.client.connection.APPLY_TIMEOUT_S
+TIMEOUT_S = 25.0  # below hbcore.api.client.connection.CONFIG_TIMEOUT_S
 
 
 class CatchUpResult(msgspec.Struct, frozen=True):
-    """What came of catching up with another node: `code` and `args` for `words`, "" where there was nothing to do.
-    `definition`: of a version that both have, as Node.definition. `said_ref`: the reference of the argument "said".
+    """The result of catching up with a peer's configuration.
+
+    Attributes:
+        taken: The peer's configuration was copied to this node.
+        code: The code of a message to log, or "" if there was nothing to do.
+        args: The arguments of that message.
+        definition: The digest, in hexadecimal, of a version that both nodes have on disk; otherwise "".
+        said_ref: The message reference for the argument "said".
     """
 
     taken: bool = False
@@ -45,23 +51,36 @@ class CatchUpResult(msgspec.Struct, frozen=True):
 
 
 class ConfigWorkerClient:
-    """`node`: this one, as it was told. `running`: definition of what this daemon runs by. `versioned`: hbctl changed
-    the files before, here.
+    """The daemon's interface to the configuration helper processes.
+
+    Attributes:
+        versioned: hbctl has changed the configuration on this node at least once.
     """
 
     def __init__(self, config_dir: Path, runtime: Path, node: str, active_digest: str) -> None:
+        """Set up the client. `active_digest` is the hexadecimal digest of the configuration in use."""
         self.versioned = False
         self._active_digest = active_digest
         self._versions_dir = config_dir / ".versions"  # hbcore.host.storage.config_versions
         self._slots = asyncio.Semaphore(MAX_WORKERS)
         self._runtime = runtime
         self._environment = {
-            **os.environ, "HBCORE_CONFIG": str(config_dir), "HBCORE_RUNTIME": str(runtime), "HBCORE_NODE": node,
+            **os.environ,
+            "HBCORE_CONFIG": str(config_dir),
+            "HBCORE_RUNTIME": str(runtime),
+            "HBCORE_NODE": node,
             "HBCORE_RUNNING": active_digest,
-        }  # fmt: skip
+        }
 
     async def call(self, method: str, params: ApiStruct) -> msgspec.Raw | EmptyPayload:
-        """One of methods.FILES. Raises ControlError, OSError, TimeoutError."""
+        """Execute one of `hbcore.api.methods.CONFIG_METHODS` and return its result.
+
+        "load" only requests a hot restart and needs no helper.
+
+        Raises:
+            ControlError: The helper returned an error or timed out.
+            OSError: The helper could not start, or exited without a reply.
+        """
         if method == "load":
             instance_lock.signal_holder(self._runtime, signal.SIGUSR2)
             return EmptyPayload()
@@ -73,7 +92,10 @@ class ConfigWorkerClient:
         return check_helper_reply(reply)
 
     async def watch(self, log: LogCallback) -> None:
-        """Tell when hbctl changed the files, also one that died in the middle of it: the other nodes look then."""
+        """Log an event whenever hbctl changes the configuration, even if it dies midway. Runs until canceled.
+
+        The event prompts the peers to catch up.
+        """
         last_mtime_ns = await asyncio.to_thread(self._read_mtime_ns)
         while True:
             self.versioned = last_mtime_ns > 0
@@ -84,34 +106,37 @@ class ConfigWorkerClient:
             last_mtime_ns = mtime_ns
 
     def _read_mtime_ns(self) -> int:
-        """0: never."""
+        """Return the modification time of the versions directory, or 0 if it is missing or inaccessible."""
         try:
             return self._versions_dir.stat().st_mtime_ns
         except OSError:
             return 0
 
     async def catch_up(self, node: str, log: LogCallback) -> None:
-        """Take the files of `node` where they are newer, and load them. Load a version that both have where nobody did:
-        the hbctl that wrote it was cut off.
+        """Copy and load the configuration of `node` if it is newer.
+
+        Also load a version that both nodes have on disk but that is not in use, which happens if hbctl was interrupted.
         """
         try:
             reply = await self._run_worker("catch-up", msgspec.json.encode(node))
             result = msgspec.json.decode(reply, type=CatchUpResult)
         except (OSError, TimeoutError, msgspec.MsgspecError):
-            return  # the files stay as they are, and the status says that they differ
+            return  # the configuration is unchanged, and the status reports the mismatch
         if result.code:
-            said = {"said": with_ref(result.args["said"], result.said_ref)} if result.said_ref else {}
-            log(result.code, result.args | said, "info" if result.taken else "warning")
+            ref_args = {"said": with_ref(result.args["said"], result.said_ref)} if result.said_ref else {}
+            log(result.code, result.args | ref_args, "info" if result.taken else "warning")
         if result.definition not in ("", self._active_digest):
-            await asyncio.sleep(ROLLOUT_GRACE_S)  # this daemon ends meanwhile where somebody loads it
+            await asyncio.sleep(ROLLOUT_GRACE_S)  # if hbctl loads it meanwhile, this daemon exits here
             log("files-unloaded", {}, "info")
             await self.call("load", EmptyPayload())
         elif result.taken:
             await self.call("load", EmptyPayload())
 
     async def _run_worker(self, method: str, request: bytes) -> bytes:
-        """Half a change is worse than one that nobody waits for. After "apply" the process goes on: it loads the files,
-        and ends this daemon.
+        """Run a helper process and return its reply.
+
+        A helper that writes is not killed on timeout or cancellation, because that would leave a partial change. An
+        "apply" helper continues after its reply: it loads the configuration, which replaces this daemon.
         """
         timeout_s = APPLY_TIMEOUT_S if method in STOPS_GROUPS else TIMEOUT_S
         argv = low_priority_argv("hbcore.admin.change.worker", method)

@@ -1,7 +1,7 @@
-"""What the other nodes know: their events as they happen, and on demand what their scripts printed.
+"""Follow the peers' events, and fetch their script output, history and load balancer status on demand.
 
-Owns the process of the channel (hbcore.tunnel), which is started a little after the cluster, and a session with each
-other node through it. Invariant: nothing that decides waits for it or depends on it. Must not know what an event means.
+This module runs the tunnel process (`hbcore.tunnel`) and keeps an API session with each peer through it. The tunnel
+starts shortly after cluster communication begins. No cluster decision waits for it or depends on it.
 """
 
 from __future__ import annotations
@@ -42,11 +42,12 @@ from hbcore.tunnel.protocol import (
     node_socket_path,
 )
 
-RESTART_DELAY_S = 5.0  # after the process ended by itself
-STABLE_UPTIME_S = 60.0  # a life that counts as a good one
-UNREACHABLE_AFTER_S = 10.0  # for a node whose daemon starts anew
+RESTART_DELAY_S = 5.0  # before the tunnel process is restarted
+STABLE_UPTIME_S = 60.0  # after this much uptime, the tunnel's next exit is logged even if the reason is the same
+UNREACHABLE_AFTER_S = 10.0  # long enough for a peer's daemon to restart
 QUERY_TIMEOUT_S = 3.0
-# Between attempts to reach a node. Who loads new files waits for an answer; but thirty nodes may be off for long.
+# Delays between connection attempts. They start short because a configuration reload waits for the peer, and grow
+# because dozens of nodes may be down for a long time.
 BACKOFF_S = (0.2, 0.4, 0.6, 0.8, *[1.0] * 20, 2.0, 5.0, 10.0)
 IPV6_MEDIA = (Media.MCAST6, Media.UCAST6)
 
@@ -54,13 +55,30 @@ T = TypeVar("T")
 
 
 class PeerClients:
-    """One per daemon. `unreachable`: by node, why nothing of it is known here."""
+    """The tunnel process and the API sessions with all peers."""
 
     def __init__(
-        self, node: str, config: ClusterConfig, keys: Keyring, runtime: Path, *, on_event: Callable[[ClusterEvent], None],
-        on_connected: Callable[[str], None], log: LogCallback,
-    ) -> None:  # fmt: skip
-        """`node`: this one. `heard` gets each event of another node, `met` the name of one that can be asked again."""
+        self,
+        node: str,
+        config: ClusterConfig,
+        keys: Keyring,
+        runtime: Path,
+        *,
+        on_event: Callable[[ClusterEvent], None],
+        on_connected: Callable[[str], None],
+        log: LogCallback,
+    ) -> None:
+        """Set up the clients. Nothing connects until `run`.
+
+        Args:
+            node: This node's name.
+            config: The cluster configuration.
+            keys: The authentication keys for the tunnel.
+            runtime: The runtime directory, in which the tunnel creates a socket for each peer.
+            on_event: Called with each event of a peer.
+            on_connected: Called with a peer's name whenever a session with it is established.
+            log: Writes to the event log.
+        """
         self._node = node
         self._config = config
         self._keys = keys
@@ -70,12 +88,15 @@ class PeerClients:
         self._log = log
         self._peers = [name for name in config.nodes if name != node]
         self._addresses: dict[str, list[tuple[str, int]]] = {}
-        self._writer: asyncio.StreamWriter | None = None  # to the process
+        self._writer: asyncio.StreamWriter | None = None  # to the tunnel process
         self._sessions: dict[str, ClientSession] = {}
         self._disconnected: dict[str, tuple[float, Message]] = {}  # by node: since when (monotonic seconds), and why
 
     def update_addresses(self, sources: Mapping[str, Mapping[str, str]]) -> None:
-        """By node and link, from which address its heartbeats come."""
+        """Update the addresses that the tunnel connects to.
+
+        `sources` has the source address of the latest heartbeat, by node and link.
+        """
         ports = {link.name: link.port for link in self._config.links if link.is_network}
         addresses = {
             node: list(dict.fromkeys((ip, ports[name]) for name, ip in sources.get(node, {}).items() if name in ports))
@@ -87,24 +108,28 @@ class PeerClients:
 
     @property
     def unreachable(self) -> dict[str, Message]:
-        """By node, why it cannot be asked. One that only starts anew is back before anybody has to know."""
+        """The reason why each unreachable peer cannot be queried. Brief outages such as restarts are omitted."""
         now = time.monotonic()
         return {
             node: reason for node, (since, reason) in self._disconnected.items() if now - since > UNREACHABLE_AFTER_S
         }
 
     def set_keys(self, keys: Keyring) -> None:
-        """Another authkeys is in force: the process begins anew with it."""
+        """Restart the tunnel if the authentication keys have changed."""
         if keys != self._keys:
             self._keys = keys
             self._stop_tunnel()
 
     async def fetch_output(self, params: OutputParams) -> list[OperationOutput]:
-        """What the other nodes have of it."""
+        """Return the matching script output from all peers that respond."""
         return await self._query_all(lambda client: client.get_output(params.group, params.resource, params.operation))
 
     async def fetch_history(self, params: HistoryParams) -> msgspec.Raw:
-        """What one of them wrote down. Raises ControlError."""
+        """Return a history segment of the peer `params.node`, without decoding it.
+
+        Raises:
+            ControlError: The peer is unreachable, did not respond in time, or returned an error.
+        """
         session = self._sessions.get(params.node)
         if session is None or session.client is None:
             raise ControlError("past-unheard", node=params.node)
@@ -117,11 +142,11 @@ class PeerClients:
             raise ControlError("past-unheard", node=params.node) if error.code == "lost" else error from None
 
     async def fetch_directors(self) -> list[LvsDirector]:
-        """Their load balancers."""
+        """Return the load balancer statuses of all peers that respond."""
         return await self._query_all(ApiClient.get_directors)
 
     async def _query_all(self, request: Callable[[ApiClient], Awaitable[list[T]]]) -> list[T]:
-        """Who does not answer is left out."""
+        """Send a request to all connected peers and concatenate the results, ignoring errors and timeouts."""
         clients = [session.client for session in self._sessions.values() if session.client is not None]
 
         async def query(client: ApiClient) -> list[T]:
@@ -133,7 +158,7 @@ class PeerClients:
         return [item for items in await asyncio.gather(*map(query, clients)) for item in items]
 
     async def run(self, delay_s: float) -> None:
-        """Until it is cancelled."""
+        """After `delay_s`, run the tunnel and the peer sessions until canceled."""
         await asyncio.sleep(delay_s)
         while True:
             try:
@@ -141,14 +166,14 @@ class PeerClients:
                     tasks.create_task(self._supervise_tunnel())
                     for node in self._peers:
                         tasks.create_task(self._follow_peer(node))
-            except Exception:  # a fault of ours here is no reason to end the daemon
+            except Exception:  # a bug in this optional feature must not end the daemon
                 traceback.print_exc()
                 await asyncio.sleep(STABLE_UPTIME_S)
             finally:
                 self._stop_tunnel()
 
     async def _supervise_tunnel(self) -> None:
-        """Keep the process running, while there is a key for it. What ends it again and again is told once."""
+        """Keep the tunnel running while the signing key has a secret. A recurring exit reason is logged once."""
         last_reason = ""
         while True:
             keys = self._keys
@@ -168,7 +193,13 @@ class PeerClients:
             await asyncio.sleep(RESTART_DELAY_S)
 
     async def _run_tunnel(self) -> int:
-        """One life of the process; its exit status. Raises OSError, ValueError and msgspec's for what it says."""
+        """Run the tunnel process until it exits, and return its exit status.
+
+        Raises:
+            OSError: The process could not start, or the connection to it failed.
+            ValueError: It sent a line that is too long.
+            msgspec.MsgspecError: It sent an invalid message.
+        """
         parent_sock, child_sock = socket.socketpair()
         with child_sock:
             reader, writer = await asyncio.open_unix_connection(sock=parent_sock)
@@ -180,7 +211,7 @@ class PeerClients:
                 writer.transport.abort()
                 raise
         try:
-            writer.write(msgspec.json.encode(self._build_setup()) + b"\n")  # with the keys that are in force now
+            writer.write(msgspec.json.encode(self._build_setup()) + b"\n")  # built only now, in case the keys changed
             self._writer = writer
             self._send_addresses()
             while line := await reader.readline():
@@ -217,7 +248,7 @@ class PeerClients:
             self._writer.write(msgspec.json.encode(PeerAddresses(self._addresses)) + b"\n")
 
     def _stop_tunnel(self) -> None:
-        """The process ends with its connection."""
+        """Close the connection to the tunnel process, which makes it exit."""
         if self._writer is not None:
             self._writer.transport.abort()
             self._writer = None

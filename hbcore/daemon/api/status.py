@@ -1,7 +1,7 @@
-"""The control API's Status, made from what the engine knows.
+"""Build the API's `ClusterStatus`, including the alarms, from the engine's state.
 
-Owns which fact is shown where and in which words. Invariant: reads only; every code has its sentence beside it.
-Must not decide anything.
+This module never changes the engine's state and makes no cluster decisions. Each message code in the status is
+accompanied by its text.
 """
 
 from __future__ import annotations
@@ -55,42 +55,45 @@ PROTECTION_LEVELS = ("none", "classic", "address", "full")
 
 
 class StatusInputs(Struct):
-    """What pulse counts and the daemon adds."""
+    """The facts in the status that come from pulse and the daemon's components rather than from the engine.
+
+    It also remembers when alarms and remote group states began, which `build_status` updates.
+    """
 
     key_bits: int = 0
     counters: Mapping[str, int] = field(default_factory=dict)
     link_errors: Mapping[str, tuple[str, Mapping[str, str]]] = field(default_factory=dict)
     own_links: tuple[str, ...] = ()
-    rejected: Mapping[str, tuple[str, Mapping[str, str]]] = field(default_factory=dict)  # by link: what came instead
-    # by link: hbcore/daemon/monitors/link_diagnosis.py
+    # by link: the code and arguments that describe recently rejected traffic
+    rejected: Mapping[str, tuple[str, Mapping[str, str]]] = field(default_factory=dict)
+    # by link: why it is silent, from LinkDiagnoser.diagnose
     link_causes: Mapping[str, tuple[str, Mapping[str, str]]] = field(default_factory=dict)
     incarnation: int = 0
-    alarm_since: dict[tuple[str, str], float] = field(default_factory=dict)  # (code, about) -> unix seconds it began
+    alarm_since: dict[tuple[str, str], float] = field(default_factory=dict)  # Unix start time by (code, about)
     peer_alarm_since: dict[tuple[str, str], float] = field(default_factory=dict)  # the same, for the peers' summaries
     disk_error: str = ""
     disk_flag: AlarmFlag = AlarmFlag(0)  # the kind of `disk_error`
     disk_probed: bool = True  # False until the first write to the state disk has finished
     fencing_probed: bool = True  # False while a fence device has no current monitor result
-    directors: Mapping[str, LvsDirector | None] = field(default_factory=dict)  # Directors.latest
-    new_hostname: str = ""  # what the machine is called now, where that is not the node's name any more
-    hung_mounts: tuple[Mount, ...] = ()  # of other machines, mounted here, that do not answer
-    scsi_key_error: str = ""  # disk_lock.DiskLock.trouble
-    fence_results: Mapping[FenceDevice, FenceResult] = field(default_factory=dict)  # power.Power.answers
-    install_error: str = ""  # why no daemon could follow this one: next_life.fault
-    missing_devices: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # missing network devices: facts.Look
-    duplicate_macs: tuple[bytes, ...] = ()  # MACs of a machine that beats in this node's name
-    peer_duplicate_macs: tuple[bytes, ...] = ()  # and of one in the peer's
+    directors: Mapping[str, LvsDirector | None] = field(default_factory=dict)  # by file; None if not current
+    new_hostname: str = ""  # the current hostname, if it has changed since the daemon started
+    hung_mounts: tuple[Mount, ...] = ()  # network mounts whose server does not respond
+    scsi_key_error: str = ""  # ScsiKeyMonitor.error
+    fence_results: Mapping[FenceDevice, FenceResult] = field(default_factory=dict)  # Fencer.results
+    install_error: str = ""  # why a new daemon could not start, from installation.check_imports
+    missing_devices: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # InterfaceMonitor.missing_devices
+    duplicate_macs: tuple[bytes, ...] = ()  # MAC addresses of another host that uses this node's name
+    peer_duplicate_macs: tuple[bytes, ...] = ()  # the same for a peer's name
     damaged_files: list[QuarantinedFile] = field(default_factory=list)
-    failures: Mapping[tuple[str, str], str] = field(default_factory=dict)  # journal.Journal.failures
-    remote_groups: dict[str, tuple[str, str, float | None]] = field(
-        default_factory=dict
-    )  # state, node, since: _there_since
-    unreachable: Mapping[str, Message] = field(default_factory=dict)  # by node: other_nodes.OtherNodes.unreachable
-    acks: Mapping[str, ClusterEvent] = field(default_factory=dict)  # journal.Journal.seen
+    failures: Mapping[tuple[str, str], str] = field(default_factory=dict)  # EventLog.failures
+    # by group: (state, node, Unix start time); see _track_remote_since
+    remote_groups: dict[str, tuple[str, str, float | None]] = field(default_factory=dict)
+    unreachable: Mapping[str, Message] = field(default_factory=dict)  # PeerClients.unreachable
+    acks: Mapping[str, ClusterEvent] = field(default_factory=dict)  # EventLog.acks
 
 
 def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.ClusterStatus:
-    """One immutable Status of this moment."""
+    """Return an immutable snapshot of the cluster as this node sees it."""
     state = engine.state
     protections = {g.name: _build_protection(state, g, inputs, now_ns) for g in state.groups.values()}
     worst = min((protection.level for protection in protections.values()), key=PROTECTION_LEVELS.index, default="none")
@@ -149,7 +152,7 @@ def _to_unix_time(at_ns: int, now_ns: int) -> float | None:
     return time.time() - (now_ns - at_ns) / SECOND if at_ns else None
 
 
-# -- nodes and links ---------------------------------------------------------------------------------------------------
+# -- Nodes and links ---------------------------------------------------------------------------------------------------
 
 
 def _build_node(state: EngineState, name: str, inputs: StatusInputs, now_ns: int) -> dict[str, object]:
@@ -246,7 +249,7 @@ def _ping_targets(state: EngineState) -> Iterable[str]:
 
 
 def _is_ping_up(state: EngineState, name: str, now_ns: int) -> bool:
-    """A ping node is called down after deadping, as written; its say in decisions ends after one lease already."""
+    """True if the target replied within deadping. For decisions, a reply is only valid for one lease period."""
     check = state.connectivity[name]
     return check.last_success_ns > 0 and now_ns - check.last_success_ns < state.config.timing.deadping_ns
 
@@ -262,7 +265,7 @@ def _build_ping(state: EngineState, name: str, now_ns: int) -> dict[str, object]
     }
 
 
-# -- groups ------------------------------------------------------------------------------------------------------------
+# -- Groups ------------------------------------------------------------------------------------------------------------
 
 
 def _build_protection(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int) -> Protection:
@@ -339,7 +342,10 @@ def _find_failover_blocker(state: EngineState, group: Group, owner: str, now_ns:
 def _track_remote_since(
     inputs: StatusInputs, name: str, state: str, holder: str, local_since: float | None
 ) -> float | None:
-    """Since when another node says that of its group; what it said when this daemon began counts from then on."""
+    """Return the Unix time since which the group has had this state on the peer `holder`.
+
+    Changes are timed when they are observed. The first state that this daemon sees is dated `local_since`.
+    """
     entry = inputs.remote_groups.get(name)
     if entry is None or entry[:2] != (state, holder):
         entry = inputs.remote_groups[name] = state, holder, time.time() if entry else local_since
@@ -357,14 +363,14 @@ def _group_run_state(state: EngineState, group: Group, holder: str, now_ns: int)
         return "unknown"
     report = reports.get(holder)
     if report is None or state.peers[holder].state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN):
-        return "unknown"  # it may run there: nobody can see it
+        return "unknown"  # it may still be running on the silent node
     return report.state.name.lower()
 
 
 def _build_resource(
     state: EngineState, group: Group, member: ResourceState, holder: str, since: float | None, now_ns: int
 ) -> dict[str, object]:
-    """`since`: the group's."""
+    """Return the status of a resource. A resource on another node takes its group's state and `since`."""
     is_local = holder == state.node_name or member.state not in (ResourcePhase.STOPPED,)
     resource_state, node = member.state.value, state.node_name
     if not is_local:
@@ -421,7 +427,7 @@ def group_message_args(
 
 
 def _explain_group(state: EngineState, group: Group, location: str, inputs: StatusInputs, now_ns: int) -> list[Message]:
-    """Why it is where it is, or why it is not here."""
+    """Return the messages that explain why the group runs on this node, or why it does not."""
     args = _message_args(state, group, inputs, now_ns)
     if group.phase is GroupPhase.BLOCKED:
         return [make_message("group-blocked", **args)]
@@ -467,12 +473,13 @@ def _explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
 
 
 def _refuses_start(peer: PeerView, group: Group) -> bool:
-    """It says that a start failed there, and would not try again."""
+    """True if the peer reports that the group failed to start there and that it will not retry."""
     report = peer.group_report(group.wire_id)
     return report is not None and report.refuses_start
 
 
 def _is_down(peer: PeerView, group: Group) -> bool:
+    """True if the peer reports the group as stopped or failed."""
     report = peer.group_report(group.wire_id)
     return report is not None and report.state in (GroupRunState.STOPPED, GroupRunState.FAILED)
 
@@ -483,42 +490,66 @@ def _build_pin(state: EngineState, group: Group, now_ns: int) -> dict[str, objec
     if not node or override is None:
         return None
     return {
-        "group": group.name, "node": node, "kind": "pin", "by": override.by, "at": _format_iso_time(override.at_s),
-        "expires": _format_iso_time(override.expires_s) if override.expires_s else None, "reason": override.reason or None,
-    }  # fmt: skip
+        "group": group.name,
+        "node": node,
+        "kind": "pin",
+        "by": override.by,
+        "at": _format_iso_time(override.at_s),
+        "expires": _format_iso_time(override.expires_s) if override.expires_s else None,
+        "reason": override.reason or None,
+    }
 
 
 def _build_overrides(state: EngineState) -> Iterator[dict[str, object]]:
-    """Only of what the configuration still has."""
+    """Yield the standby and stop overrides whose node or group is still in the configuration."""
     subjects = {"standby": tuple(state.config.nodes), "stopped": tuple(state.groups)}
     for override in state.overrides.all():
         if override.subject in subjects.get(override.value, ()):
             yield {
-                "kind": override.value, "subject": override.subject, "by": override.by, "at": _format_iso_time(override.at_s),
+                "kind": override.value,
+                "subject": override.subject,
+                "by": override.by,
+                "at": _format_iso_time(override.at_s),
                 "reason": override.reason,
-            }  # fmt: skip
+            }
 
 
 def _format_iso_time(unix_s: int) -> str:
     return dt.datetime.fromtimestamp(unix_s, dt.UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-# -- what must be seen now ---------------------------------------------------------------------------------------------
+# -- Alarms ------------------------------------------------------------------------------------------------------------
 
-INCONCLUSIVE_CAUSES = ("link-none-comes", "link-none-comes-unfiltered", "link-line-silent")  # these explain no silence
+# These only state that a link is silent, not why.
+INCONCLUSIVE_CAUSES = ("link-none-comes", "link-none-comes-unfiltered", "link-line-silent")
 SEVERITY_BY_BLOCKER = {
-    "vip-answers": "critical", "machine-answers": "critical", "vip-foreign": "critical", "control-lost": "critical",
-    "start-failed-here": "critical", "config-differs": "warning", "script-missing-here": "warning",
-    "one-way": "warning", "failback-damped": "warning", "address-no-subnet": "warning", "address-no-prefix": "warning",
-    "address-device-down": "warning", "address-on-port": "critical", "takeover-waits": "critical",
-    "unlisted": "critical", "unprobed": "warning", "unfenced": "critical", "still-answers": "critical",
+    "vip-answers": "critical",
+    "machine-answers": "critical",
+    "vip-foreign": "critical",
+    "control-lost": "critical",
+    "start-failed-here": "critical",
+    "config-differs": "warning",
+    "script-missing-here": "warning",
+    "one-way": "warning",
+    "failback-damped": "warning",
+    "address-no-subnet": "warning",
+    "address-no-prefix": "warning",
+    "address-device-down": "warning",
+    "address-on-port": "critical",
+    "takeover-waits": "critical",
+    "unlisted": "critical",
+    "unprobed": "warning",
+    "unfenced": "critical",
+    "still-answers": "critical",
     "takeover-later": "critical",
-}  # fmt: skip
+}
 
 
 def find_duplicate_names(state: EngineState, inputs: StatusInputs) -> Iterator[tuple[str, str, str]]:
-    """(code, node, MACs) of another live machine of a node's name. What names the peer's own cards alone is an earlier
-    life of it, or a recording.
+    """Yield (alarm code, node name, MAC addresses) for each other live host that uses a node's name.
+
+    Heartbeats that list only the peer's own MAC addresses are ignored: they come from an earlier incarnation of the
+    peer, or are replayed.
     """
     if inputs.duplicate_macs:
         yield (
@@ -552,6 +583,7 @@ def _expand_peer_alarms(
 
 
 def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> list[Alarm]:
+    """Return this node's alarms, critical and newest first, and update `inputs.alarm_since`."""
     alarms: list[Alarm] = []
 
     def alarm(code: str, about: str, severity: str, since_ns: int = 0, **args: str) -> None:
@@ -594,11 +626,24 @@ def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> li
         alarm("alarm-disk-lock", state.node_name, "critical", node=state.node_name, error=inputs.scsi_key_error)
     for device, result in inputs.fence_results.items():
         if result.error:
-            alarm("alarm-power", f"{device.agent} {device.node}", "warning", node=device.node, agent=device.agent,
-                  error=result.error)  # fmt: skip
+            alarm(
+                "alarm-power",
+                f"{device.agent} {device.node}",
+                "warning",
+                node=device.node,
+                agent=device.agent,
+                error=result.error,
+            )
     for mount in inputs.hung_mounts:
-        alarm("alarm-share", mount.group.name, "critical", group=mount.group.name, share=mount.device,
-              folder=mount.directory, node=state.node_name)  # fmt: skip
+        alarm(
+            "alarm-share",
+            mount.group.name,
+            "critical",
+            group=mount.group.name,
+            share=mount.device,
+            folder=mount.directory,
+            node=state.node_name,
+        )
     for name, uses in inputs.missing_devices.items():
         alarm("alarm-device", name, "warning", node=state.node_name, device=name, uses=abbreviate_names(uses))
     for damaged in inputs.damaged_files:
@@ -637,8 +682,8 @@ def _add_peer_alarms(
         for name, cause in inputs.link_causes.items()
         if cause[0] not in INCONCLUSIVE_CAUSES and name not in unrelated
     }
-    # Why one link is silent explains a lost node only where that is known of each link. Else the node may have lost its
-    # power, and the link may have been silent before.
+    # Link faults explain a lost node only if every link has one. Otherwise the node may have lost power, and the faulty
+    # link may have been silent before.
     severity = "critical" if causes.keys() >= peer.links.keys() - unrelated else "warning"
     for name, (code, args) in causes.items() if contact is PeerState.LOST else ():
         since, reason = peer.links[name].heard_ns, coded(code, **args)
@@ -665,9 +710,8 @@ def _add_group_alarms(
 ) -> None:
     name = group.name
     code = "" if group.is_owner else _explain_not_running(state, group, now_ns)
-    if (
-        group.environment.problem in SEVERITY_BY_BLOCKER
-    ):  # also while the other node runs it: this one could not take it over
+    # This applies even while a peer runs the group, because this node could not take it over.
+    if group.environment.problem in SEVERITY_BY_BLOCKER:
         code = group.environment.problem
     if group.lifecycle.failed:
         code = "start-failed-here"
@@ -702,7 +746,7 @@ def _add_group_alarms(
             group.lifecycle.since_ns,
             **_message_args(state, group, inputs, now_ns),
         )
-    if group.phase is GroupPhase.STOPPING and any(member.stop_failures for member in group.lifecycle.resources):
+    if group.phase is GroupPhase.STOPPING and any(entry.stop_failures for entry in group.lifecycle.resources):
         alarm(
             "why-stop-fails", name, "warning", group.lifecycle.since_ns, **_message_args(state, group, inputs, now_ns)
         )
@@ -729,7 +773,7 @@ def _add_group_alarms(
 
 
 def _running_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
-    """Return the nodes that currently say that they run the group. An exclusive group counts until it has stopped."""
+    """Return the nodes that currently report the group as running. An exclusive group counts until it has stopped."""
     running = (GroupRunState.STARTED,) if group.light else ACTIVE_STATES
     states = {node: r.state for node, r in state.peer_reports(group).items() if not state.peers[node].is_late(now_ns)}
     states[state.node_name] = group.lifecycle.run_state
@@ -753,7 +797,7 @@ def _add_director_alarms(node: str, director: LvsDirector, alarm: Callable[..., 
 
 
 def _locate_config_mismatch(state: EngineState) -> str:
-    """Which of my own lines another node does not have like this; else the file that has more there."""
+    """Return the FILE:LINE of each group that a peer defines differently, or else the file that must differ."""
     lines = [
         f"{g.definition.location.file}:{g.definition.location.line}"
         for g in state.groups.values()
@@ -772,17 +816,20 @@ def _build_fence_devices(inputs: StatusInputs) -> list[dict[str, object]]:
     return [
         {"node": device.node, "agent": device.agent, "asked": result.at or None, "error": result.error}
         for device, result in inputs.fence_results.items()
-    ]  # fmt: skip
+    ]
 
 
 def _build_settings(state: EngineState) -> list[dict[str, object]]:
     defaults = {d.option: d for d in state.config.applied_defaults}
     timing = state.config.timing
     effective = {
-        "keepalive": _format_duration(timing.keepalive_ns), "warntime": _format_duration(timing.warntime_ns),
-        "deadtime": _format_duration(timing.deadtime_ns), "initdead": _format_duration(timing.initdead_ns),
-        "deadping": _format_duration(timing.deadping_ns), "auto_failback": "on" if state.config.auto_failback else "off",
-    }  # fmt: skip
+        "keepalive": _format_duration(timing.keepalive_ns),
+        "warntime": _format_duration(timing.warntime_ns),
+        "deadtime": _format_duration(timing.deadtime_ns),
+        "initdead": _format_duration(timing.initdead_ns),
+        "deadping": _format_duration(timing.deadping_ns),
+        "auto_failback": "on" if state.config.auto_failback else "off",
+    }
     settings: list[dict[str, object]] = []
     for option, value in effective.items():
         default = defaults.get(option)

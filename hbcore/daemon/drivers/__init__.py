@@ -1,1 +1,11 @@
-"""Drivers that carry out effects: addresses, the guard, TCP tickles, fencing and load balancers."""
+"""Drivers that execute effects: addresses, the guard, TCP tickles, fencing and load balancers.
+
+`hbcore.daemon.loop` creates the drivers, and `hbcore.daemon.executor` calls them, directly or through the resource
+runner. They act on the host, and leave it to the engine to decide where groups run.
+
+- `network` connects address management and ARP with `guard`, which installs and removes gates, and with
+  `connection_reset`, which resets stale client connections after a takeover.
+- `fencing` runs fence agents against other nodes. `scsi_fencing` registers this node's key on shared disks, and reboots
+  the node if it has been fenced from them.
+- `lvs` supervises the load balancer processes and runs their resource operations.
+"""

@@ -1,8 +1,10 @@
-"""Clients' old connections: those of the addresses held here are told to the other node; the other's are reset here.
+"""Reset stale client connections after a takeover (docs/decisions/0013-old-connections.md).
 
-Owns the looks at this host's connections, what the other node last told, and when its clients are made to ask.
-Invariant: a packet leaves only from an address that is put on here and open at that moment; what fails costs no more
-than a client that waits. Must not know why an address comes or goes (docs/decisions/0013-old-connections.md).
+The node that holds an address sends the list of its TCP connections to the peer. After a takeover, the new owner sends
+each listed client a tickle ACK. The client's reply provokes a reset, so it reconnects without waiting for a timeout.
+
+Tickles are sent only from an address that is present on this host and whose gate is open. A failure here is harmless,
+except that a client waits longer.
 """
 
 from __future__ import annotations
@@ -25,26 +27,27 @@ from hbcore.model.tcp_flows import Flow, FlowsByAddress, FlowTracker
 
 MIN_POLL_INTERVAL_S, MAX_POLL_INTERVAL_S = 1.0, 5.0
 POLL_COST_FACTOR = (
-    300  # a look that takes long comes so much less often: the kernel goes through all sockets of the machine
+    300  # The poll interval is this multiple of a poll's duration, because the kernel scans every socket of the host.
 )
-UNSUPPORTED_RETRY_S = 60.0  # a kernel that lists nothing is asked again; its module may be loaded
-# A client answers one such packet in 500 ms (tcp_invalid_ratelimit), or is away.
+UNSUPPORTED_RETRY_S = 60.0  # retry if the kernel cannot list connections; its module may be loaded later
+# Tickles are repeated because a client answers at most one per 500 ms (tcp_invalid_ratelimit) or may be unreachable.
 TICKLE_SCHEDULE_S: tuple[float, ...] = (0.0, 0.6, 2.0, 5.0)
-GATE_TIMEOUT_S = 10.0  # for so long an address that was put on is waited for to open
-MIN_GATE_POLL_S, GATE_POLL_DIVISOR = 0.01, 4  # then ever less often: hundreds may wait
-BATCH_SIZE, BATCH_GAP_S = 50, 0.01  # clients, then a pause: 1,000 within 0.3 s
+GATE_TIMEOUT_S = 10.0  # how long to wait for the gate of a newly added address to open
+MIN_GATE_POLL_S, GATE_POLL_DIVISOR = 0.01, 4  # polling backs off, because hundreds of addresses may be waiting
+BATCH_SIZE, BATCH_GAP_S = 50, 0.01  # clients per batch and the pause after it: 1,000 clients in 0.3 s
 UNSUPPORTED_ERRNOS = (errno.ENOENT, errno.EPROTONOSUPPORT, errno.EAFNOSUPPORT)  # no sock_diag, inet_diag or tcp_diag
 
 
 def find_started_ips(state: EngineState) -> set[str]:
-    """The addresses that are up here."""
-    members = (member for group in state.groups.values() for member in group.lifecycle.resources)
-    return {m.resource.address.ip for m in members if m.resource.address and m.state is ResourcePhase.STARTED}
+    """Return the addresses whose resources are started on this node."""
+    resources = (entry for group in state.groups.values() for entry in group.lifecycle.resources)
+    return {r.resource.address.ip for r in resources if r.resource.address and r.state is ResourcePhase.STARTED}
 
 
 class ConnectionResetter:
-    """One of Addresses' announcers. `held`: the addresses that are up here now. `send`: to the other node. `has`,
-    `silenced`: as for hbcore.host.neighbor.service.ArpBook.
+    """The reporter of local client connections and the sender of tickles for the peer's.
+
+    It is one of `VipManager.announcers`, and so is notified when addresses are added and removed.
     """
 
     def __init__(
@@ -56,6 +59,16 @@ class ConnectionResetter:
         find_present: Callable[[Mapping[str, str]], Awaitable[set[str]]],
         is_silenced: Callable[[str], bool],
     ) -> None:
+        """Set up the resetter. Connections are not polled until `watch` runs.
+
+        Args:
+            vips: All virtual IP addresses of the cluster.
+            started_ips: Returns the addresses that are started on this node.
+            send: Sends a connection list to the peer, through pulse.
+            log: Writes to the event log.
+            find_present: Takes interface names by address, and returns the addresses that are present on this host.
+            is_silenced: Returns whether an address's gate is closed.
+        """
         self._vips = frozenset(vips)
         self._started_ips, self._send, self._log, self._find_present, self._is_silenced = (
             started_ips,
@@ -65,16 +78,15 @@ class ConnectionResetter:
             is_silenced,
         )
         self._tracker = FlowTracker()
-        self._local_ips: set[str] = set()  # were put on, or seen, and not taken off since
+        self._local_ips: set[str] = set()  # added or seen started here, and not removed since
         self._leaving: set[str] = set()
         self._wake = asyncio.Event()
         self._unsupported = False
         self._cached_flows: dict[str, list[Flow]] = {}
-        self._cache_key: tuple[set[str], tuple[int, int]] | None = None  # for which addresses and counts that is true
+        self._cache_key: tuple[set[str], tuple[int, int]] | None = None  # the addresses and TCP counters of that list
         self._peer_flows: dict[str, tuple[Flow, ...]] = {}
-        self._added: dict[
-            str, tuple[str, float]
-        ] = {}  # what was put on here: its device, and how long it counts as new
+        # by added address: its interface, and the deadline for starting a reset
+        self._added: dict[str, tuple[str, float]] = {}
         self._resets: dict[str, asyncio.Task[None]] = {}
         self._thread = threads.start_pool(1, "clients")
 
@@ -83,10 +95,10 @@ class ConnectionResetter:
             task.cancel()
         self._thread.shutdown(wait=False, cancel_futures=True)
 
-    # -- ours, told ----------------------------------------------------------------------------------------------------
+    # -- Reporting local connections -----------------------------------------------------------------------------------
 
     async def watch(self) -> None:
-        """Looks at them, as long as the daemon lives."""
+        """Poll the local connections and report them to the peer, until canceled."""
         while True:
             delay_s = await self._poll()
             try:
@@ -96,7 +108,7 @@ class ConnectionResetter:
             self._wake.clear()
 
     async def _poll(self) -> float:
-        """Tell what is to be told; the pause until the next look."""
+        """Send the connection list to the peer if that is due. Return the seconds until the next poll."""
         leaving, self._leaving = self._leaving, set()
         active = self._started_ips() & self._vips
         self._local_ips |= active
@@ -120,7 +132,10 @@ class ConnectionResetter:
         return min(MAX_POLL_INTERVAL_S, max(MIN_POLL_INTERVAL_S, POLL_COST_FACTOR * (now - started_ns) / SECOND))
 
     async def _list_connections(self, ips: set[str]) -> dict[str, list[Flow]]:
-        """Looked at anew only where this machine accepted or ended one since: it takes the kernel milliseconds."""
+        """Return the established connections by address.
+
+        Listing takes the kernel milliseconds, so the result is cached until the addresses or the TCP counters change.
+        """
         key = ips, tcp_tickle.read_tcp_counters()
         if key != self._cache_key:
             self._cached_flows = await asyncio.get_running_loop().run_in_executor(
@@ -129,18 +144,20 @@ class ConnectionResetter:
             self._cache_key = key
         return self._cached_flows
 
-    # -- theirs, reset -------------------------------------------------------------------------------------------------
+    # -- Resetting the peer's connections ------------------------------------------------------------------------------
 
     def on_peer_flows(self, flows: FlowsByAddress) -> None:
-        """What the other node tells of the addresses that it names. Of others it tells nothing, so what it said of them
-        stays: it may have given them away just now, or be dead."""
+        """Store the peer's connections, and reset those of addresses that were just added here.
+
+        Addresses that the list omits keep their previous entries: the peer may have just released them, or have died.
+        """
         reported = {ip: clients for ip, clients in flows if ip in self._vips}
         self._peer_flows |= reported
         for ip in reported.keys() & self._added.keys() - self._resets.keys():
             self._start_reset(ip)
 
     def announce(self, device: str, ips: Iterable[str], verified_until_ns: int = 0) -> None:
-        """These addresses are on this host, and the neighbours are told so."""
+        """Start to reset the peer's connections to addresses that are being announced from this host."""
         for ip in ips:
             self._cancel_reset(ip)
             self._local_ips.add(ip)
@@ -148,8 +165,10 @@ class ConnectionResetter:
             self._start_reset(ip)
 
     def stop_announcing(self, ips: Iterable[str]) -> None:
-        """They go: their connections are looked at once more, so that the other node knows the youngest, too. They stay
-        in the kernel after them."""
+        """Cancel the resets for addresses that are being removed, and schedule a last poll of them.
+
+        Connections outlive their address in the kernel, so that poll gives the peer even the newest ones.
+        """
         for ip in ips:
             self._cancel_reset(ip)
             if ip in self._local_ips:
@@ -158,7 +177,7 @@ class ConnectionResetter:
                 self._wake.set()
 
     def _start_reset(self, ip: str) -> None:
-        """Where the other node told of clients, and the address came just now."""
+        """Start a reset task if the address was added recently and the peer has reported connections to it."""
         device, deadline = self._added[ip]
         if self._peer_flows.get(ip) and _now_s() < deadline:
             self._resets[ip] = asyncio.get_running_loop().create_task(self._reset(device, ip), name=f"reset {ip}")
@@ -176,16 +195,15 @@ class ConnectionResetter:
             if not await self._wait_for_gate(device, ip):
                 return
             started = started or _now_s()
-            local_flows = set(
-                dict(self._tracker.flows).get(ip, ())
-            )  # who came back to us with the same port is left alone
+            # Spare clients that have reconnected to this node from the same port.
+            local_flows = set(dict(self._tracker.flows).get(ip, ()))
             stale = [flow for flow in self._peer_flows.get(ip, ()) if flow not in local_flows]
             sent = 0
             for offset in range(0, len(stale), BATCH_SIZE):
                 try:
                     sent += tcp_tickle.send_tickles(ip, stale[offset : offset + BATCH_SIZE], device)
                 except OSError:
-                    return  # it is gone, or its device
+                    return  # the address or its interface is gone
                 await asyncio.sleep(BATCH_GAP_S)
             if sent and not logged:
                 logged = True
@@ -193,7 +211,7 @@ class ConnectionResetter:
         self._peer_flows.pop(ip, None)
 
     async def _wait_for_gate(self, device: str, ip: str) -> bool:
-        """Waits until the guard lets packets of this address out; False where it does not, or the address is gone."""
+        """Wait until the address's gate is open. Return False on timeout, or if the address is gone."""
         started = _now_s()
         while self._is_silenced(ip):
             waited = _now_s() - started

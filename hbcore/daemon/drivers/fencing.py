@@ -1,8 +1,7 @@
-"""The power of the nodes: fence agents, run on this machine (ClusterLabs, "Fence Agent API").
+"""Fence nodes and monitor fence devices by running fence agents (ClusterLabs, "Fence Agent API").
 
-Owns their processes, and when each device last answered. Invariant: options and secrets go to an agent's standard
-input, never to a command line or a log; a node counts as off only where its device says afterwards that it is, or that
-it has restarted. Must not know why a node is switched off.
+Options and secrets are passed on the agent's standard input, and never appear in a command line or a log. A node counts
+as fenced only if its device afterward reports that it is off, or a reset-only device reports a successful reboot.
 """
 
 from __future__ import annotations
@@ -24,36 +23,47 @@ from hbcore.model.effects import FenceNode
 from hbcore.model.events import Event, FenceFinished
 from hbcore.redact import redact_secrets
 
-FIRST_CHECK_DELAY_S, CHECK_INTERVAL_S = (
-    3.0,
-    600.0,
-)  # delay before the first check of the devices, and the interval between checks
-RECHECK_INTERVAL_S = 60.0  # replaces EVERY_S while a device fails
+# delay before the first check of the devices, and the interval between checks
+FIRST_CHECK_DELAY_S, CHECK_INTERVAL_S = 3.0, 600.0
+RECHECK_INTERVAL_S = 60.0  # replaces CHECK_INTERVAL_S while a device fails
 EXIT_OFF = 2  # exit code of `status`
 MAX_ATTEMPTS = 2
 KEY_POLL_INTERVAL_S = (
-    1.0  # a node looks so often whether it was locked out of its disks, and restarts itself then (scsi_fencing.py)
+    # How often a node checks whether it has been fenced from its disks, in which case it reboots (scsi_fencing.py).
+    1.0
 )
-SELF_FENCE_WAIT_S = (
-    3 * KEY_POLL_INTERVAL_S
-)  # so long another one waits for that: the disk refuses its writes, but its address still answers
+# How long the fencing node waits for that reboot. Until then the target cannot write, but its addresses still respond.
+SELF_FENCE_WAIT_S = 3 * KEY_POLL_INTERVAL_S
 MAX_ERROR_CHARS = 300  # characters of an agent's error that are shown
 MAX_STDERR_BYTES = 65536
 
 
 class FenceResult(Struct, frozen=True):
-    """Of a device: when it was last asked (unix seconds, 0 = never), and why it did not answer, "" where it did."""
+    """The result of the latest operation on a fence device.
+
+    Attributes:
+        at: When it finished, in Unix seconds, or 0 if there has been none.
+        error: Why it failed, or "" if it succeeded.
+    """
 
     at: float = 0.0
     error: str = ""
 
 
 class FenceEventSink(Protocol):
+    """A callback that passes events to the engine."""
+
     def __call__(self, *events: Event) -> None: ...
 
 
 class Fencer:
-    """`answers`: the last one of each device. `spawn` begins a job; `step`: to the engine."""
+    """The executor of fence requests and the monitor of all fence devices.
+
+    Requests run as tasks started with `spawn`, and report their outcome to the engine through `step`.
+
+    Attributes:
+        results: The latest result of each device.
+    """
 
     def __init__(
         self, devices: tuple[FenceDevice, ...], step: FenceEventSink, spawn: Callable[[Coroutine[Any, Any, None]], None]
@@ -66,10 +76,11 @@ class Fencer:
 
     @property
     def verified(self) -> bool:
-        """True if `answers` has a current result for every device."""
+        """True if `results` has a current result for every device."""
         return not self.results or time.monotonic() < self._verified_until
 
     def fence(self, request: FenceNode) -> None:
+        """Start to fence a node, or only to query its power state. A `FenceFinished` event always follows."""
         canceled = self._cancellations[request.node] = asyncio.Event()
         self._spawn(self._confirm_off(request) if request.status_only else self._fence(request, canceled))
 
@@ -78,7 +89,7 @@ class Fencer:
         self._cancellations[node].set()
 
     async def watch(self) -> None:
-        """Ask now and then, so that a dead device is known before it is needed."""
+        """Check all devices periodically, so that a broken one is noticed before it is needed."""
         await asyncio.sleep(FIRST_CHECK_DELAY_S)
         while self.results:
             for device in self.results:
@@ -93,7 +104,7 @@ class Fencer:
             )
 
     async def _fence(self, request: FenceNode, canceled: asyncio.Event) -> None:
-        """One device after the other, until one has switched the node off; some do it together."""
+        """Try the node's devices in order until one fences it. In a batch, every device must succeed."""
         errors = []
         for devices in batch_devices([d for d in self.results if d.node == request.node]):
             if request.keep_off and any(device.is_storage_fence or device.is_reset_only for device in devices):
@@ -109,16 +120,16 @@ class Fencer:
                 if any(device.is_storage_fence for device in fenced):
                     await asyncio.sleep(SELF_FENCE_WAIT_S)
                 self._step(FenceFinished(request.node, request.incarnation))
-            for device in fenced:  # one that was locked out restarts, and registers its own key again
+            for device in fenced:  # storage fencing needs no "on": the node reboots and registers its key itself
                 power_on = (device.reboot and not request.keep_off) or fenced != devices
                 if power_on and not (device.is_storage_fence or device.is_reset_only):
-                    await self._power_on(device)  # the machine goes on, and needs both its power supplies
+                    await self._power_on(device)  # also after a partial batch: the node needs all its power supplies
             if fenced == devices:
                 return
         self._step(FenceFinished(request.node, request.incarnation, join_reasons(errors) or "no device"))
 
     async def _confirm_off(self, request: FenceNode) -> None:
-        """Whether the node is off already."""
+        """Query the devices without switching anything, and report success if the node is already off."""
         errors = []
         for devices in batch_devices([d for d in self.results if d.node == request.node]):
             off_errors = [await verify_off(device) for device in devices]
@@ -158,7 +169,7 @@ class Fencer:
 
 
 def batch_devices(devices: list[FenceDevice]) -> list[list[FenceDevice]]:
-    """In their order, those together that have to be off at the same time."""
+    """Split devices, in order, into batches that must be off at the same time, e.g. redundant power supplies."""
     batches: list[list[FenceDevice]] = []
     for device in devices:
         if device.batch and batches and batches[-1][0].batch == device.batch:
@@ -169,7 +180,7 @@ def batch_devices(devices: list[FenceDevice]) -> list[list[FenceDevice]]:
 
 
 async def fence_device(device: FenceDevice) -> str:
-    """Why the node is not off now, "" where its device says that it is."""
+    """Power the node off and verify it, or reboot it with a reset-only device. Return the error, or ""."""
     code, output = await run_fence_agent(device, "reboot" if device.is_reset_only else "off")
     if code or device.is_reset_only:
         return output if code else ""
@@ -177,7 +188,7 @@ async def fence_device(device: FenceDevice) -> str:
 
 
 async def verify_off(device: FenceDevice) -> str:
-    """Why the node does not count as off, "" where its device says that it is."""
+    """Return "" if the device reports that the node is off, or else the reason why that is not confirmed."""
     code, output = await run_fence_agent(device, "status")
     if code == EXIT_OFF:
         return ""
@@ -185,7 +196,12 @@ async def verify_off(device: FenceDevice) -> str:
 
 
 async def run_fence_agent(device: FenceDevice, action: str) -> tuple[int, str]:
-    """Exit code and the end of what the agent complained of; 1 where it could not run, or took too long."""
+    """Run the device's fence agent with an action such as "off", "on", "status" or "monitor".
+
+    Returns:
+        The exit code and the end of the agent's stderr, with secrets redacted. If the agent could not run or timed out,
+        the code is 1 and the text gives the reason.
+    """
     path = shutil.which(device.agent, path=SEARCH_PATH)
     if path is None:
         return 1, f"there is no {device.agent} in {SEARCH_PATH}"
@@ -204,7 +220,7 @@ async def run_fence_agent(device: FenceDevice, action: str) -> tuple[int, str]:
             max_stderr=MAX_STDERR_BYTES,
             kill="group-on-timeout",  # a daemon that stops must not interrupt a power operation
         )
-    except OSError as error:  # its interpreter is missing, or this machine has no process left to give
+    except OSError as error:  # its interpreter is missing, or no process can be created now
         return 1, f"{path}: {error.strerror}"
     code, text = result.returncode, result.stderr.decode("utf-8", "replace")
     if code is None:

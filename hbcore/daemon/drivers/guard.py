@@ -1,7 +1,8 @@
-"""The daemon's share of the guard: a gate is shut before its address is put on, and lifted after it is off again.
+"""The daemon's side of the guard: install a closed gate before adding an address, and remove it afterward.
 
-Owns which addresses are gated here. Invariant: it never opens a gate; pulse hears of a lift before it happens, so that
-it does not take it for somebody else's, and of a gate that came back, so that it opens it. Must not know leases.
+A gate is removed only after its address. The daemon never opens a gate; only pulse does. Pulse is notified before a
+gate is removed, so that it does not mistake that for outside interference, and after a gate is reinstalled, so that it
+reopens it.
 """
 
 from __future__ import annotations
@@ -14,9 +15,7 @@ from hbcore.model.timing import address_lifetime_s, compute_lease_timing
 
 
 class GateManager:
-    """`definitions`: what the groups run by here now; `lifting` is told of addresses whose gates are about to go, and
-    `back` of those that are gated again.
-    """
+    """The gates of this node's virtual IP addresses."""
 
     def __init__(
         self,
@@ -25,6 +24,14 @@ class GateManager:
         on_remove: Callable[[tuple[str, ...]], None],
         on_restore: Callable[[tuple[str, ...]], None] = lambda ips: None,
     ) -> None:
+        """Open the guard. No gates are installed until `on_guard_status` reports that it works.
+
+        Args:
+            timing: The cluster's timing, which determines the lifetime of addresses.
+            definitions: Returns the group definitions in use on this node.
+            on_remove: Called with the addresses whose gates are about to be removed.
+            on_restore: Called with the addresses whose removed gates have been reinstalled.
+        """
         self._guard = Guard()
         self._usable = False
         self._on_remove = on_remove
@@ -34,7 +41,7 @@ class GateManager:
         self._lifetime_s = address_lifetime_s(compute_lease_timing(timing))
 
     def get_gate(self, ip: str) -> Gate | None:
-        """None: this address needs none."""
+        """Return the gate that the address needs, or None if it needs none."""
         return next(self._find_gates((ip,)), None)
 
     def _find_gates(self, ips: Collection[str]) -> Iterator[Gate]:
@@ -43,24 +50,29 @@ class GateManager:
         )
 
     def is_in_use(self, ip: str) -> bool:
-        """Whether a group runs with this address here now."""
+        """True if the address belongs to a group definition that is in use on this node."""
         return any(address.ip == ip for group in self._definitions() for address in group.addresses)
 
     def get_lifetime_s(self, group: str) -> int | None:
-        """How long the kernel keeps an address of this group that nobody refreshes; None: for ever."""
+        """Return how long the kernel keeps the group's addresses without a refresh; None means forever."""
         expires = any(g.name == group and g.can_be_gated for g in self._definitions())
         return self._lifetime_s if expires else None
 
     def on_guard_status(self, error: str) -> None:
-        """Pulse's word of its guard ("" = it stands): who opens the gates decides whether there are any. One that ever
-        stood has to stand again, and is no reason to go on without.
+        """Enable gates once pulse, which has to open them, reports a working guard (an empty `error`).
+
+        Later errors do not disable them: a guard that has worked must be repaired, not bypassed.
         """
         self._usable = self._usable or not error
 
     def install_gates(self, ips: Sequence[str]) -> str:
-        """Before these addresses are put on; "", or the errno for which they must not be. What is open stays so."""
+        """Install the gates for addresses that are about to be added. Gates that are open stay open.
+
+        Returns:
+            "" on success. Otherwise the name of an errno, and the addresses must not be added.
+        """
         needed = list(self._find_gates(frozenset(ips)))
-        # Loading a saved ruleset can restore the gate of an address that is no longer guarded; nobody would open it.
+        # Loading a saved ruleset can restore the gate of an address that is no longer guarded. It would never open.
         if stale := self.list_gated_addresses().intersection(ips).difference(gate.ip for gate in needed):
             self.remove_gates(sorted(stale))
         gates = needed if self._usable else []
@@ -75,11 +87,14 @@ class GateManager:
         return self._guard.list_gated_addresses()
 
     def is_silenced(self, ip: str) -> bool:
-        """Whether the kernel keeps it silent now: then nobody may speak for it past the gate either."""
+        """True if the address's gate is closed. Callers must then send nothing for it that bypasses the gate."""
         return self._usable and self._guard.read_remaining_ns(ip) is None and self.get_gate(ip) is not None
 
     def remove_gates(self, ips: Sequence[str]) -> None:
-        """After they are off. Also where they need none: another definition may have had one."""
+        """Remove the gates of addresses that have been removed from the host.
+
+        Call this for ungated addresses too, because an earlier definition may have gated them.
+        """
         self._on_remove(tuple(ips))
         self._removed.update(ips)
         self._guard.remove_gates(ips)

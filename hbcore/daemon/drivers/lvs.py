@@ -1,7 +1,7 @@
-"""The load balancers of this node: a process for each file that `ldirectord::FILE` names, running all the time.
+"""Supervise one load balancer process for each `ldirectord::FILE` resource.
 
-A standby therefore knows which servers are healthy before it takes over. Owns those processes and the
-orders to them. Must not know how servers are checked.
+The processes run even while the resource is stopped, so a standby node knows which real servers are healthy before it
+takes over.
 """
 
 from __future__ import annotations
@@ -30,12 +30,12 @@ PROC_IP_VS = Path("/proc/net/ip_vs")
 STATUS_TIMEOUT_S = 2.0
 POLL_INTERVAL_S, HANG_TIMEOUT_S = 5.0, 10.0
 FIRST_POLL_INTERVAL_S = 1.0
-MAX_STATUS_AGE_S = 20.0  # of a polled status that is used for health
-HEADER_LINES = 3  # lines of that file that are not a service
+MAX_STATUS_AGE_S = 20.0  # an older polled status is not used for health checks
+HEADER_LINES = 3  # lines of PROC_IP_VS before the first service
 
 
 class DirectorSupervisor:
-    """`folder`: of their sockets, in the runtime folder."""
+    """The load balancer processes of this node. Their control sockets are in `socket_dir`."""
 
     def __init__(
         self,
@@ -55,10 +55,10 @@ class DirectorSupervisor:
                 and agent.kind is AgentClass.DIRECTOR
                 and agent.path != NO_DIRECTOR_FILE
             ):
-                name = hashlib.sha256(os.fsencode(agent.path)).hexdigest()[:16]  # it stays when haresources changes
+                name = hashlib.sha256(os.fsencode(agent.path)).hexdigest()[:16]  # stable when haresources changes
                 self._sockets.setdefault(agent.path, socket_dir / f"{name}.sock")
         device = next((link.device for link in config.links if link.is_network), "")
-        # the kernel has one multicast group for all clusters of a network, and tells them apart by this number
+        # IPVS connection sync uses one multicast group for all clusters on a network, and separates them by sync ID.
         sync_args = ("--copy", device, str(config.cluster_id[0] % 255 + 1)) if device else ()
         user = pwd.getpwuid(os.geteuid()).pw_name
         programs = [
@@ -68,7 +68,7 @@ class DirectorSupervisor:
         self._respawner = RespawnSupervisor(programs, socket_dir / "processes", environment, log, retry_forever=True)
 
     async def run(self) -> None:
-        """Keeps them running, and passes their news on."""
+        """Keep the processes running, poll their status and forward their log messages, until canceled."""
         if self._sockets:
             self._socket_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
             sockets = self._sockets.values()
@@ -79,7 +79,7 @@ class DirectorSupervisor:
             )
 
     def get_cached_statuses(self) -> dict[str, LvsDirector | None]:
-        """Return each director's last polled status by file; None if there is none younger than MAX_AGE_S."""
+        """Return each director's last polled status by file; None if missing or older than MAX_STATUS_AGE_S."""
         now = time.monotonic()
         current = {file: status for file, (at, status) in self._polled.items() if now - at <= MAX_STATUS_AGE_S}
         return {str(file): current.get(file) for file in self._sockets}
@@ -104,11 +104,11 @@ class DirectorSupervisor:
             )
 
     async def stop(self) -> None:
-        """Ends the processes. What the kernel balances, it goes on balancing."""
+        """Terminate the processes. The kernel's IPVS table stays in place and keeps balancing."""
         await self._respawner.stop()
 
     async def fetch_statuses(self) -> list[LvsDirector]:
-        """Each as it is now; one that does not answer, with a sentence that says so."""
+        """Query every director's current status. One that does not respond gets a status with an error message."""
         return list(await asyncio.gather(*map(self._fetch_status, self._sockets)))
 
     async def _fetch_status(self, file: Path) -> LvsDirector:
@@ -120,13 +120,21 @@ class DirectorSupervisor:
             )
 
     async def run_operation(self, file: Path, operation: str, timeout_s: float) -> OperationResult:
-        """As agents.Runner.run: start, stop or status."""
+        """Run an operation of an `ldirectord` resource on behalf of `ResourceRunner`.
+
+        Args:
+            file: The director's configuration file, or NO_DIRECTOR_FILE for a resource that has no process of its own.
+            operation: "start", "stop" or "status".
+            timeout_s: How long to wait for the process to respond.
+
+        Returns:
+            The outcome, a message code and its arguments.
+        """
         if file == NO_DIRECTOR_FILE:
             observed = OperationOutcome.RUNNING if _has_ipvs_services() else OperationOutcome.STOPPED
             return observed if operation == "status" else OperationOutcome.OK, "director-copies", {}
-        if (
-            operation != "start" and not _has_ipvs_services()
-        ):  # so hbcored need not wait for a process that it has just started
+        # An empty IPVS table means stopped, so there is no need to wait for a process that may still be starting.
+        if operation != "start" and not _has_ipvs_services():
             return (
                 OperationOutcome.STOPPED if operation == "status" else OperationOutcome.OK,
                 "director-rests",
@@ -150,7 +158,7 @@ class DirectorSupervisor:
 
 
 def _has_ipvs_services() -> bool:
-    """Whether the kernel balances anything."""
+    """True if the kernel's IPVS table has at least one virtual service."""
     try:
         with PROC_IP_VS.open() as lines:
             return sum(1 for _ in zip(range(HEADER_LINES + 1), lines, strict=False)) > HEADER_LINES

@@ -1,7 +1,4 @@
-"""The daemon's share of the network: addresses and their gates, ARP, and the connections that clients had.
-
-Owns these and the order in which they are closed. Must not know what is decided.
-"""
+"""Create and connect the daemon's network components, and close them in the right order."""
 
 from __future__ import annotations
 
@@ -20,19 +17,39 @@ from hbcore.model.events import AddressObserved
 
 
 class NetworkDriver:
-    """`send`: to pulse; `seen`: what others say of our addresses; `tell`: a person."""
+    """The components that manage virtual IP addresses on this host.
+
+    Attributes:
+        gates: Installs and removes gates.
+        addresses: Adds and removes addresses.
+        arp: Sends and monitors ARP and NDP traffic.
+        resetter: Resets stale client connections after a takeover.
+    """
 
     def __init__(
-        self, engine: Engine, send: Callable[[protocol.GatesRemoved | protocol.ClientFlows], None],
-        on_observed: Callable[[list[AddressObserved]], None], log: LogCallback,
-    ) -> None:  # fmt: skip
+        self,
+        engine: Engine,
+        send: Callable[[protocol.GatesRemoved | protocol.ClientFlows], None],
+        on_observed: Callable[[list[AddressObserved]], None],
+        log: LogCallback,
+    ) -> None:
+        """Create the components for the engine's groups.
+
+        Args:
+            engine: Provides the configuration and the state of the groups.
+            send: Sends a message to pulse.
+            on_observed: Called when other hosts send ARP or NDP packets about the groups' addresses.
+            log: Writes to the event log.
+        """
         config, groups = engine.state.config, engine.state.groups.values()
         self._netlink = NetlinkClient()
         self._vips = [address for group in groups for d in group.definitions for address in d.addresses]
         self.gates = GateManager(
-            config.timing, lambda: engine.definitions, lambda ips: send(protocol.GatesRemoved(ips)),
+            config.timing,
+            lambda: engine.definitions,
+            lambda ips: send(protocol.GatesRemoved(ips)),
             lambda ips: send(protocol.GatesRemoved(ips, restored=True)),
-        )  # fmt: skip
+        )
         self.addresses = VipManager(self._netlink, [address.ip for address in self._vips], gates=self.gates)
         mark = config.cluster_id[: len(UNMARKED)]
         self.arp = NeighborService(self.addresses.filter_present, on_observed, mark, is_silenced=self.gates.is_silenced)
@@ -47,7 +64,7 @@ class NetworkDriver:
         self.addresses.announcers = (self.arp, self.resetter)
 
     async def remove_stale_gates(self) -> None:
-        """Gates that a daemon left which died; before the engine may start anything."""
+        """Remove gates left by a daemon that died. Call this before the engine can start anything."""
         await self.addresses.remove_stale_gates(self._vips)
 
     def close(self) -> None:

@@ -1,8 +1,8 @@
-"""This node's own key on the shared disks: who has none cannot write there (fence_scsi(8), fence_mpath(8)).
+"""Register this node's SCSI reservation key on the shared disks, and reboot if another node removes it.
 
-Owns when the key is registered, and what happens where another node took it away: this machine restarts at once.
-Invariant: a key that was taken away is never registered again before the machine has restarted, since until then a file
-system may be mounted here that another node has mounted, too. Must not know groups.
+A node without a registered key cannot write to the disks (fence_scsi(8), fence_mpath(8)). A key that was removed is
+never registered again before a reboot, because a file system that is still mounted here may now also be mounted on
+another node.
 """
 
 from __future__ import annotations
@@ -20,38 +20,52 @@ from hbcore.host.storage.scsi_reservations import RegisteredKeys
 from hbcore.messages.coded_text import coded
 from hbcore.model.config import FenceDevice
 
-FIRST_POLL_TIMEOUT_S = 3.0  # a daemon that starts waits no longer for a disk
+FIRST_POLL_TIMEOUT_S = 3.0  # how long the daemon's startup waits for the disks
 
 
 class ScsiKeyMonitor:
-    """`devices`: all of `fencing`. `kept`: a file that is gone after a restart of the machine. `changed` is called when
-    `trouble` changes, `locked_out` with the disk before the machine restarts.
+    """The monitor of this node's reservation key. It does nothing if the node has no storage fence device.
+
+    Attributes:
+        error: Why the key is not known to be registered on all disks, or "" if it is or none is needed.
     """
 
     def __init__(
-        self, devices: Sequence[FenceDevice], node: str, state_file: Path, on_change: Callable[[], None],
+        self,
+        devices: Sequence[FenceDevice],
+        node: str,
+        state_file: Path,
+        on_change: Callable[[], None],
         on_fenced: Callable[[str], None],
-    ) -> None:  # fmt: skip
+    ) -> None:
+        """Load the disk generations that a previous daemon recorded.
+
+        Args:
+            devices: The fence devices of all nodes.
+            node: This node's name.
+            state_file: Where the generations are recorded. It must not survive a reboot.
+            on_change: Called after the first poll, and whenever `error` changes.
+            on_fenced: Called with the disk from which the key was removed, just before the reboot.
+        """
         self._device = next((d for d in devices if d.node == node and d.is_storage_fence), None)
         options = dict(self._device.options) if self._device is not None else {}
         self._key, self._disks = int(options.get("key", "0"), 16), options.get("devices", "").split(",")
         self.error = "" if self._device is None else coded("disk-key-not-yet")
         self._state_file, self._on_change, self._on_fenced = state_file, on_change, on_fenced
         self._first_poll: asyncio.Task[None] | None = None
-        self._generations: dict[str, int] = {}  # by disk: its generation when the key was last there
+        self._generations: dict[str, int] = {}  # by disk: its generation when the key was last seen there
         with contextlib.suppress(OSError, ValueError):
-            self._generations = dict(
-                json.loads(state_file.read_text()).get(f"{self._key:x}", {})
-            )  # else the key is a new one
+            # There is no entry if the configured key has changed.
+            self._generations = dict(json.loads(state_file.read_text()).get(f"{self._key:x}", {}))
 
     async def start(self) -> None:
-        """What is known soon enough is known before the daemon looks at its groups."""
+        """Start the first poll and wait briefly, so that its result is normally known before groups are evaluated."""
         if self._device is not None:
             self._first_poll = asyncio.create_task(self._poll())
             await asyncio.wait({self._first_poll}, timeout=FIRST_POLL_TIMEOUT_S)
 
     async def watch(self) -> None:
-        """As long as the daemon lives, after `begin`."""
+        """Poll the disks until canceled. Call `start` first."""
         if self._first_poll is not None:
             await self._first_poll
             self._on_change()
@@ -63,7 +77,7 @@ class ScsiKeyMonitor:
             await asyncio.sleep(KEY_POLL_INTERVAL_S)
 
     def clear_state(self) -> None:
-        """Everything here is stopped, so the next daemon may register the key anew."""
+        """Allow the next daemon to register the key again. Call this only after all groups have stopped."""
         self._state_file.unlink(missing_ok=True)
 
     async def _poll(self) -> None:
@@ -87,18 +101,24 @@ class ScsiKeyMonitor:
             self.error = f"{error.filename}: {error.strerror}"
 
     async def _read_registrations(self) -> dict[str, RegisteredKeys]:
-        """Raises OSError."""
+        """Return the registered keys by disk. Raises OSError if a disk cannot be read."""
         return {disk: await asyncio.to_thread(scsi_reservations.read_keys, disk) for disk in self._disks}
 
     def _save_generations(self, generations: dict[str, int]) -> None:
-        """Before anything can be mounted here. Raises OSError."""
+        """Record the generations, which must happen before anything is mounted. Raises OSError on failure."""
         if generations != self._generations:
             atomic_file.write_bytes(self._state_file, json.dumps({f"{self._key:x}": generations}).encode())
             self._generations = generations
 
 
 def was_preempted(last_generation: int | None, current: RegisteredKeys, key: int) -> bool:
-    """Another node removed the key. `seen`: the disk's generation when it was last there, None: never since this
-    machine started. A disk that lost all keys with its power counts from 0 again, and that is nobody's doing.
+    """True if another node has removed the key from a disk.
+
+    A disk that lost all keys in a power failure restarts its generation at 0, which does not count as a removal.
+
+    Args:
+        last_generation: The disk's generation when the key was last seen, or None if it was not seen since boot.
+        current: The disk's current keys and generation.
+        key: This node's key.
     """
     return last_generation is not None and key not in current.keys and current.generation > last_generation

@@ -1,7 +1,7 @@
-"""What this host says of the groups: where their addresses live, what vouches for that network, what is missing.
+"""Derive each group's environment on this host: its interfaces, its ping target and any missing prerequisites.
 
-Owns the translation of the host's tables into `hbcore.model.events.InterfacesRead` and into the places pulse must know.
-Invariant: only reads. Must not know what the engine makes of it.
+The results are an `InterfacesRead` event for the engine and the address bindings for pulse. Nothing on the host is
+changed.
 """
 
 from __future__ import annotations
@@ -26,9 +26,13 @@ from hbcore.model.timing import address_lifetime_s, compute_lease_timing
 
 
 class HostNetworkFacts(Struct, frozen=True):
-    """One look at the host. `own`: by device, all our own addresses there; what is asked there is asked from them.
-    `awaited`: the network devices that the files name and this host has not, each with the links and addresses that
-    wait for it.
+    """The facts derived from one snapshot of the host's interfaces.
+
+    Attributes:
+        event: The input for the engine.
+        placements: The interface binding of each virtual IP address, for pulse.
+        local_ips: This host's own addresses by interface, used as the sources of probes.
+        missing_devices: The result of `find_missing_devices`.
     """
 
     event: InterfacesRead
@@ -45,12 +49,19 @@ def gather(
     *,
     disk_locked: bool = False,
 ) -> HostNetworkFacts:
-    """`definitions`: what the groups run by here, be it that of the files in `config_dir` or the one last agreed.
-    `locked`: this node may not write to the shared disks (hbcore/daemon/drivers/scsi_fencing.py).
+    """Derive the facts about all groups from a snapshot of the host's interfaces.
+
+    Args:
+        config: The cluster configuration.
+        definitions: The definition in use for each group: the configured one, or the last one shared with a peer.
+        host: The host's interfaces and addresses.
+        config_dir: The configuration directory, which is searched for resource scripts.
+        disk_locked: This node may not write to the shared disks (`hbcore.daemon.drivers.scsi_fencing`), which blocks
+            exclusive groups.
     """
     groups, placements = [], []
     local_ips: dict[str, tuple[str, ...]] = {}
-    gateway = functools.cache(vip.find_default_gateway)  # asked once for a device, however many groups are there
+    gateway = functools.cache(vip.find_default_gateway)  # one lookup per interface, however many groups use it
     for group in definitions:
         environment, group_placements = _inspect_group(config, group, host, config_dir, local_ips, gateway)
         if disk_locked and group.weight is Weight.HEAVY and not environment.problem:
@@ -65,7 +76,7 @@ def gather(
 def find_missing_devices(
     config: ClusterConfig, definitions: Iterable[GroupDef], devices: Collection[str]
 ) -> dict[str, tuple[str, ...]]:
-    """See Look.awaited. `devices`: those of this host."""
+    """Return the configured interfaces that are not in `devices`, each with the links and addresses that need it."""
     required = [(link.device, f"{link.media} {link.device}") for link in config.links if link.is_network]
     for address in (a for group in definitions for a in group.addresses):
         required.append(((address.device or "").partition(":")[0], address.ip))
@@ -91,21 +102,23 @@ def _inspect_group(
     lifetime_s = address_lifetime_s(compute_lease_timing(config.timing)) if group.can_be_gated else 0
     gated, director = group.is_gated, group.is_director
     for address in group.addresses:
-        place = host.resolve(address)
-        if isinstance(place, VipPlacement):
-            first = first or place
-            devices[address.ip] = place.device
+        placement = host.resolve(address)
+        if isinstance(placement, VipPlacement):
+            first = first or placement
+            devices[address.ip] = placement.device
             placements.append(
-                AddressBinding(group.name, place.ifindex, place.ip, place.prefix, gated, director, lifetime_s)
+                AddressBinding(
+                    group.name, placement.ifindex, placement.ip, placement.prefix, gated, director, lifetime_s
+                )
             )
         else:
-            problem = problem or place.code
+            problem = problem or placement.code
     for resource in group.resources:
         if resource.address is None and isinstance(find_agent(resource, AgentPaths(config_dir)), MissingAgent):
             problem = problem or SCRIPT_MISSING
     if group.addresses and first is None:
         return GroupEnvironment(group.name, problem=problem), placements
-    if first is None:  # no address: its machine is asked for where the heartbeats go
+    if first is None:  # without an address, the owner's host is probed on the first heartbeat interface
         first = host.get_base_placement(next(iter(_heartbeat_devices(config)), ""))
     if first is None:
         device = next(iter(_heartbeat_devices(config)), "")
@@ -113,7 +126,7 @@ def _inspect_group(
         return GroupEnvironment(group.name, problem=problem or ("address-on-port" if on_port else "")), placements
     host_addresses = host.get_base_addresses(first.device)
     local_ips[first.device] = tuple(a.ip for a in host_addresses)
-    links = (host.by_index[place.ifindex] for place in placements)
+    links = (host.by_index[placement.ifindex] for placement in placements)
     no_carrier = tuple(sorted({link.name for link in links if not link.carrier}))
     return GroupEnvironment(
         group.name,
@@ -133,7 +146,7 @@ def _heartbeat_devices(config: ClusterConfig) -> list[str]:
 
 def _select_ping_target(
     config: ClusterConfig, resolved: VipPlacement, host_addresses: list[HostAddress], gateway: Callable[[str], str]
-) -> str:  # fmt: skip
+) -> str:
     """Return the ping node or gateway that tests the connectivity of the VIP's interface, or "" (safety.md 1).
 
     A ping node counts if it is in any subnet of that interface, of either address family: its reply proves the same

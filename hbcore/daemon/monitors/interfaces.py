@@ -1,7 +1,7 @@
-"""What the host says: its addresses, cards and time of day, looked at anew whenever the kernel reports.
+"""Monitor the host's interfaces and addresses, and report them to the engine, pulse and the ARP service.
 
-Owns the last look, and who is told of it: the engine, pulse, ARP. Invariant: pulse knows the places of addresses before
-the engine may hold anything there; what was looked at is by the definitions that are in force. Must not know the table.
+Each refresh uses the group definitions that are in use at that moment, and also reports the wall clock. Pulse receives
+the address bindings before the engine can hold a lease on them.
 """
 
 from __future__ import annotations
@@ -27,51 +27,76 @@ DEBOUNCE_S = 0.25
 
 
 class InterfaceMonitor:
-    """`step`: to the engine. `send`: to pulse. `locked`: this node may not write to the shared disks. `own`: our own
-    addresses by device, `awaited`: the network devices that are missing (facts.Look), both as last looked at.
+    """The monitor that rereads the host's network state when netlink reports a change.
+
+    Attributes:
+        local_ips: This host's own addresses by interface, as of the last refresh.
+        missing_devices: The configured interfaces that are missing, as of the last refresh; see `HostNetworkFacts`.
     """
 
     def __init__(
-        self, config: ClusterConfig, config_dir: Path, engine: Engine, addresses: VipManager, arp: NeighborService, *,
-        step: EngineStep, send: Callable[[protocol.SetAddresses | protocol.AddPingTargets], None], log: Callable[[LogEvent], object],
+        self,
+        config: ClusterConfig,
+        config_dir: Path,
+        engine: Engine,
+        addresses: VipManager,
+        arp: NeighborService,
+        *,
+        step: EngineStep,
+        send: Callable[[protocol.SetAddresses | protocol.AddPingTargets], None],
+        log: Callable[[LogEvent], object],
         is_disk_locked: Callable[[], bool],
-    ) -> None:  # fmt: skip
+    ) -> None:
+        """Set up the monitor. Nothing is read until the first `refresh`.
+
+        Args:
+            config: The cluster configuration.
+            config_dir: The configuration directory.
+            engine: Provides the group definitions in use.
+            addresses: Reads the interfaces and delivers netlink events.
+            arp: Receives this host's MAC addresses and the IP addresses to watch.
+            step: Passes events to the engine.
+            send: Sends a message to pulse.
+            log: Writes to the event log.
+            is_disk_locked: Returns True if this node may not write to the shared disks.
+        """
         self.local_ips: dict[str, tuple[str, ...]] = {}
         self.missing_devices: dict[str, tuple[str, ...]] = {}
         self._config, self._config_dir = config, config_dir
         self._engine, self._addresses, self._arp = engine, addresses, arp
         self._step, self._send, self._log, self._is_disk_locked = step, send, log, is_disk_locked
         self._placements: tuple[protocol.AddressBinding, ...] = ()
-        self._polled_definitions: tuple[
-            GroupDef, ...
-        ] = ()  # what the groups ran by then, () = not yet, or a look is on its way
+        # The definitions that the last refresh used. Empty before the first refresh, and while one is pending for a
+        # change.
+        self._polled_definitions: tuple[GroupDef, ...] = ()
         self._arp_errors: dict[str, str] = {}
-        self._devices: frozenset[str] = frozenset()  # those of links and of groups' addresses
+        self._devices: frozenset[str] = frozenset()  # interfaces used by links or by the groups' addresses
         self._refresh_timer: asyncio.TimerHandle | None = None
         self._refresh_due = asyncio.Event()
 
     def take_outdated(self) -> bool:
-        """Whether the definitions that the groups run by changed since the last look. True only once."""
+        """Return True, once, if the group definitions in use have changed since the last refresh."""
         if not self._polled_definitions or self._polled_definitions == self._engine.definitions:
             return False
         self._polled_definitions = ()
         return True
 
     async def refresh(self, *preceding: events.Event) -> None:
-        """Look at the host again. Pulse gets the places of addresses only if they changed. `before`: events that the
-        engine takes in the same step, so that its first heartbeat names this machine's cards
-        (hbcore/engine/pulse/duplicate_name.py).
+        """Reread the interfaces and report them to the engine. Send the bindings to pulse if they have changed.
+
+        The `preceding` events are passed to the engine in the same step, so that its first heartbeat already lists this
+        host's interfaces (see `hbcore.engine.pulse.duplicate_name`).
         """
         while True:
             definitions = self._engine.definitions
             host = await self._addresses.read_interfaces()
-            if definitions == self._engine.definitions:  # else pulse would be told the places of before
+            if definitions == self._engine.definitions:  # otherwise pulse would get outdated bindings
                 break
         self._arp.local_macs = host.macs
         facts = host_facts.gather(self._config, definitions, host, self._config_dir, disk_locked=self._is_disk_locked())
         event, self.local_ips, self._polled_definitions = facts.event, facts.local_ips, definitions
         self._devices = frozenset([link.device for link in self._config.links] + [g.device for g in event.groups])
-        self._devices |= {host.get_device_name(place.ifindex) for place in facts.placements}
+        self._devices |= {host.get_device_name(placement.ifindex) for placement in facts.placements}
         watched: dict[str, list[str]] = {}
         addresses = {g.name: [a.ip for a in g.addresses] for g in definitions}
         for group in event.groups:
@@ -80,14 +105,14 @@ class InterfaceMonitor:
         self._update_arp_errors(self._arp.watch(watched))
         if facts.placements != self._placements:
             self._placements = facts.placements
-            self._send(protocol.SetAddresses(facts.placements))  # before the engine may hold anything there
+            self._send(protocol.SetAddresses(facts.placements))  # before the engine can hold a lease on them
         self._update_missing_devices(facts.missing_devices)
         self._step(events.WallClockRead(clock.unix_ns()), *preceding, event)
         gateways = {g.ping_target for g in event.groups if g.ping_target} - set(self._config.pings)
         self._send(protocol.AddPingTargets(tuple(sorted(gateways))))
 
     def _update_missing_devices(self, missing: dict[str, tuple[str, ...]]) -> None:
-        """Tell once which network device is waited for, and once that it came."""
+        """Log once when a configured interface is missing, and once when it appears."""
         previous, self.missing_devices = self.missing_devices, missing
         for device in sorted(set(missing) - set(previous)):
             args = (("device", device), ("uses", abbreviate_names(missing[device])))
@@ -97,16 +122,17 @@ class InterfaceMonitor:
             self._log(LogEvent("device-came", args, "info", "link", device))
 
     def _update_arp_errors(self, errors: dict[str, str]) -> None:
-        """Tell once where ARP cannot be listened to: conflicts there go unseen."""
+        """Log once for each interface on which ARP cannot be monitored, so that address conflicts go undetected."""
         for device in sorted(set(errors) - set(self._arp_errors)):
             args = (("device", device), ("error", errors[device]))
             self._log(LogEvent("arp-deaf", args, "warning", "link", device))
         self._arp_errors = errors
 
     async def watch(self) -> None:
-        """Addresses somebody else removes, cards that come and go; as long as the daemon lives. However many reports
-        there are by now, one look answers them all. What concerns none of our devices is looked at soon, and once for
-        all that was told meanwhile: containers come and go by the hundred.
+        """Handle netlink events, such as removed addresses and changed interfaces, until canceled.
+
+        One refresh covers all queued events. Changes that affect none of the cluster's interfaces are debounced,
+        because containers can create and delete interfaces by the hundreds.
         """
         async for changes in self._addresses.watch_events():
             vips = {a.ip: a.device or "" for g in self._engine.definitions for a in g.addresses}
@@ -141,7 +167,7 @@ class InterfaceMonitor:
             self._refresh_timer = asyncio.get_running_loop().call_later(DEBOUNCE_S, self._refresh_due.set)
 
     async def run_scheduled_refreshes(self) -> None:
-        """What `watch` put off; as long as the daemon lives."""
+        """Run the refreshes that `watch` has debounced, until canceled."""
         while True:
             await self._refresh_due.wait()
             self._refresh_due.clear()
@@ -149,7 +175,7 @@ class InterfaceMonitor:
             await self.refresh()
 
     async def _report_removed(self, ips: Mapping[str, str]) -> None:
-        """What is not here any more. With each address comes its device, "" where any will do."""
+        """Report to the engine which addresses are gone. `ips` maps each to its interface, or to "" for any."""
         if ips:
             present = await self._addresses.filter_present(ips)
             now_ns = clock.now_ns()

@@ -1,7 +1,7 @@
-"""Why a link is silent: one cause each, from what pulse met on it and what this host says of its device.
+"""Find the most likely cause for each silent link, from pulse's errors and the state of the host.
 
-Owns the order in which causes are believed: what is wrong here comes before what may be wrong elsewhere.
-Invariant: only looks, and at the packet filter only for a link from which nothing comes in. Must not judge the peer.
+Definite local faults take precedence over possible remote ones. The diagnosis is read-only and does not affect the
+state of any peer. The firewall is inspected only for a link that receives nothing.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ from hbcore.host.net.vip import VipManager
 from hbcore.host.net.vip_placement import HostInterface as Interface
 from hbcore.model.config import SECOND, LinkConfig, Media
 
-FIREWALL_CACHE_NS = 10 * SECOND  # how long what the packet filter said is believed
+FIREWALL_CACHE_NS = 10 * SECOND  # how long the result of a firewall inspection is reused
 IPV6_MEDIA = (Media.MCAST6, Media.UCAST6)
 STATES_BEST_FIRST = ("up", "late", "one-way", "down")
-LinkCause = tuple[str, Mapping[str, str]]  # a code for words, and its arguments
+LinkCause = tuple[str, Mapping[str, str]]  # message code and its arguments
 
 
 class LinkDiagnoser(Struct):
-    """Remembers nothing but what the packet filter said."""
+    """The diagnosis of silent links. Its only state is a cache of firewall inspections."""
 
     links: tuple[LinkConfig, ...]
     addresses: VipManager
@@ -37,7 +37,10 @@ class LinkDiagnoser(Struct):
     _cached_ns: int = 0
 
     async def diagnose(self, state: EngineState, inputs: StatusInputs) -> dict[str, LinkCause]:
-        """A cause for every link that is up to no other node, as far as there is one. `met`: what pulse said."""
+        """Return a cause, by link name, for each link that is not up to any peer, if one can be found.
+
+        `inputs` provides the link errors and rejected traffic that pulse has reported.
+        """
         now, timing = clock.now_ns(), state.config.timing
         peer_states = [
             {
@@ -79,7 +82,7 @@ class LinkDiagnoser(Struct):
         return await self._check_firewall(link)
 
     async def _check_firewall(self, link: LinkConfig) -> LinkCause:
-        """Whether the packet filter here is at fault, asked every now and then."""
+        """Return whether and where the local firewall drops the link's packets, as a cause. Results are cached."""
         now = clock.now_ns()
         if now - self._cached_ns >= FIREWALL_CACHE_NS:
             self._firewall_cache.clear()
@@ -88,16 +91,18 @@ class LinkDiagnoser(Struct):
         packet = SimulatedPacket("in", link.device, link.port, link.media in IPV6_MEDIA, source, target)
         if packet not in self._firewall_cache:
             rules = await inspect_nftables.read_ruleset()
-            self._firewall_cache[packet] = await asyncio.to_thread(
-                _find_firewall_cause, packet, rules
-            )  # thousands of rules take a while
+            # In a thread, because evaluating thousands of rules is slow.
+            self._firewall_cache[packet] = await asyncio.to_thread(_find_firewall_cause, packet, rules)
         return self._firewall_cache[packet]
 
 
 def _find_local_cause(
     link: LinkConfig, interface: Interface | None, names: Mapping[int, str], error: LinkCause
 ) -> LinkCause | None:
-    """What is wrong here for all to see. One that the kernel does not let send (EPERM) meets a rule, most likely."""
+    """Return an evident local fault of the link, or None.
+
+    A failed send does not count: it is most likely an EPERM from a firewall rule, which is diagnosed later.
+    """
     if link.is_network and interface is not None:
         if not interface.up:
             return "link-device-off", {"device": link.device}

@@ -1,7 +1,7 @@
-"""The ways of the heartbeats: which of several are silent while another node is heard, told when that changes.
+"""Detect late heartbeats, and links that are silent while the peer is heard on other links.
 
-Owns that comparison, and the word about a heartbeat that is late. Invariant: nothing that decides depends on it. Must
-not know why a way is silent: link_diagnosis.py does.
+The results are only logged and shown; no cluster decision depends on them. `link_diagnosis` finds out why a link is
+silent.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ from hbcore.model.config import SECOND
 from hbcore.model.effects import LogEvent
 
 IN_CONTACT_STATES = (PeerState.TWO_WAY, PeerState.ONE_WAY)
-LINK_GRACE_NS = 5 * SECOND  # the ways open one after the other
+LINK_GRACE_NS = 5 * SECOND  # after first contact, the links may come up one at a time
 
 
 def find_unrelated_links(state: EngineState, peer: PeerView, own_links: Collection[str]) -> set[str]:
-    """Return the links that do not lead to `peer`: the unicast links to this node (`own`) and to other peers.
+    """Return the links that do not lead to `peer`: unicast links to this node (`own_links`) and to other peers.
 
-    ha.cf does not say to which node a unicast address belongs, so that is learned from the heartbeats that arrive. A
-    link on which no node has been heard may lead to any peer that has not been heard by unicast on that interface.
+    ha.cf does not specify to which node a unicast address belongs, so that is learned from the heartbeats that arrive.
+    A link on which no node has been heard may lead to any peer that has not been heard by unicast on that interface.
     """
     unicast = [link for link in state.config.links if link.is_unicast and link.name not in own_links]
     if len(state.peers) == 1 or not unicast:
@@ -39,7 +39,7 @@ def find_unrelated_links(state: EngineState, peer: PeerView, own_links: Collecti
 def find_silent_links(peer: PeerView, unrelated: Collection[str], now_ns: int) -> list[str]:
     """Return the links on which the peer is silent while it is heard on other links.
 
-    The `unrelated` links do not lead to the peer, and are ignored (see `unrelated_links`).
+    The `unrelated` links do not lead to the peer, and are ignored (see `find_unrelated_links`).
     """
     if peer.state(now_ns) not in IN_CONTACT_STATES or now_ns - peer.two_way_since_ns < LINK_GRACE_NS:
         return []
@@ -50,12 +50,12 @@ def find_silent_links(peer: PeerView, unrelated: Collection[str], now_ns: int) -
 
 
 def format_remaining_links(peer: PeerView, unrelated: Collection[str], silent: Collection[str]) -> str:
-    """The links by which it is still heard, for people."""
+    """Return the links on which the peer is still heard, as a comma-separated list for messages."""
     return ", ".join(name for name in peer.links if name not in unrelated and name not in silent)
 
 
 class PeerLinkMonitor:
-    """What was told of those to one other node."""
+    """The last logged state of the links to one peer."""
 
     def __init__(self, peer: PeerView) -> None:
         self._peer = peer
@@ -63,7 +63,7 @@ class PeerLinkMonitor:
         self._late = False
 
     def poll(self, unrelated: Collection[str], now_ns: int) -> Iterator[LogEvent]:
-        """Called about once a second; a note for each change since the last look."""
+        """Yield a log event for each change since the last call. Call this about once a second."""
         peer = self._peer
         silent, in_contact = find_silent_links(peer, unrelated, now_ns), peer.state(now_ns) in IN_CONTACT_STATES
         remaining = format_remaining_links(peer, unrelated, silent)

@@ -1,8 +1,8 @@
-"""Network shares that groups have mounted here, and whose server does not answer.
+"""Detect network shares that groups have mounted on this node and whose server does not respond.
 
-Whatever touches such a share waits for ever, the services included, so a process of its own asks. Invariant: one
-process for a share, however long it hangs; nobody waits for it but this job. Must not move or stop a group: the other
-node would ask the same server.
+Any access to such a share blocks indefinitely, so each one is probed by a separate `stat` process. There is at most one
+process per share, however long it hangs, and it never blocks the daemon. A hung share is no reason to move or stop a
+group, because another node would use the same server.
 """
 
 from __future__ import annotations
@@ -22,7 +22,11 @@ MOUNTED_PHASES = (GroupPhase.RUNNING, GroupPhase.RECOVERING, GroupPhase.STOPPING
 
 
 class NetworkMountMonitor:
-    """`groups`: as they are now. `hang`: shares that do not answer."""
+    """The monitor of the network mounts of the groups that the `groups` callback returns.
+
+    Attributes:
+        hung: The mounts that did not respond in the last poll.
+    """
 
     def __init__(self, groups: Callable[[], Iterable[Group]]) -> None:
         self._groups = groups
@@ -31,19 +35,23 @@ class NetworkMountMonitor:
         self.hung: tuple[Mount, ...] = ()
 
     async def watch(self) -> None:
-        """As long as the daemon lives."""
+        """Poll the mounts periodically until canceled."""
         while True:
             await sleep_until_tick(POLL_INTERVAL_S)
             await self.poll()
 
     async def poll(self) -> None:
+        """Probe the network mounts of all groups in MOUNTED_PHASES, and update `hung`."""
         async with self._lock:
             mounted = self._list_mounts(MOUNTED_PHASES)
             results = await asyncio.gather(*map(self._probe, mounted))
             self.hung = tuple(mount for mount, ok in zip(mounted, results, strict=True) if not ok)
 
     async def poll_hung_groups(self, groups: Collection[str]) -> set[str]:
-        """Those of these groups that run here and have a share that does not answer, which is asked now."""
+        """Probe now and return those of `groups` that have a hung mount.
+
+        Nothing is probed, and the result is empty, unless one of them is running here and has a network mount.
+        """
         if not groups or not any(mount.group.name in groups for mount in self._list_mounts((GroupPhase.RUNNING,))):
             return set()
         await self.poll()
@@ -54,23 +62,31 @@ class NetworkMountMonitor:
         return [mount for mount in iter_mounts(groups) if mount.is_network_share]
 
     async def _probe(self, mount: Mount) -> bool:
-        """Whatever the process says: an error is an answer, too. One that was killed before has to be gone first."""
+        """Return True if the share responds, even with an error. The previous probe must have exited first."""
         previous = self._probes.get(mount)
         if previous is not None and not await _wait_or_kill(previous):
             return False
         try:
             process = await asyncio.create_subprocess_exec(
-                "stat", "-f", "--", mount.directory, stdin=asyncio.subprocess.DEVNULL, stdout=asyncio.subprocess.DEVNULL,
+                "stat",
+                "-f",
+                "--",
+                mount.directory,
+                stdin=asyncio.subprocess.DEVNULL,
+                stdout=asyncio.subprocess.DEVNULL,
                 stderr=asyncio.subprocess.DEVNULL,
-            )  # fmt: skip
-        except OSError:  # this machine has no process left to give: that says nothing about the share
+            )
+        except OSError:  # no process can be created now, so keep the previous result
             return mount not in self.hung
         self._probes[mount] = process
         return await _wait_or_kill(process)
 
 
 async def _wait_or_kill(process: asyncio.subprocess.Process) -> bool:
-    """Within PATIENCE_S; else it is killed, which it may not hear before the server answers."""
+    """Return True if the process exits within STAT_TIMEOUT_S. Otherwise kill it and return False.
+
+    The signal may not take effect until the server responds.
+    """
     try:
         async with asyncio.timeout(STAT_TIMEOUT_S):
             await process.wait()
