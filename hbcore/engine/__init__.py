@@ -10,18 +10,21 @@ One step, in `engine`, does the following:
 
 1. `event_handlers` applies every event to the `EngineState` (`state`).
 2. `idle_groups` selects the groups whose outcome could have changed.
-3. `controller` moves each of them through its phases. A policy tells it who owns the group: a decision table with two
-   nodes, a majority vote with more.
+3. `controller` moves each of them through its phases. A policy decides which node owns the group: the decision
+   table in two-node mode, or a vote in majority mode.
 4. Changed state is persisted, and each group's lifecycle starts or stops its resources.
 5. `node_report` builds the report and the leases for pulse, the process that sends heartbeats and renews leases.
 
-`checkpoint` serialises an engine between two steps. The subpackages are:
+`checkpoint` serializes an engine between two steps. The subpackages are:
 
 - `groups`: per-group state, such as ownership, vote, lifecycle and address probe.
 - `membership`: the state of each peer, and this node's connectivity checks.
 - `operator`: overrides, and the planning and execution of operator commands.
 - `policy`: placement, takeover and fencing decisions.
 - `pulse`: the logic of the pulse process, a separate state machine that is also free of I/O.
+
+In this package, a peer is "heard" while its heartbeats arrive, "two-way" if they also acknowledge this node's, and
+"lost" after a deadtime of silence. A "server" is a node that may run groups, as opposed to a witness, which only votes.
 
 docs/internals/safety.md, cited as "safety.md" with a section number, specifies the rules that the engine implements.
 """

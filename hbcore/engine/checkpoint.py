@@ -1,4 +1,4 @@
-"""Serialise the complete state of an engine as JSON, so that it can be resumed in any process.
+"""Serialize the complete state of an engine as JSON, so that it can be resumed in any process.
 
 A checkpoint is plain data: decoding runs no code other than the constructors of the types it contains.
 """
@@ -48,6 +48,7 @@ class Checkpoint(Struct, frozen=True):
 
 
 def encode(checkpoint: Checkpoint) -> bytes:
+    """Serialize a checkpoint as JSON."""
     return _encoder.encode(checkpoint)
 
 

@@ -7,7 +7,7 @@
     Stop:          any active phase -> STOPPING -> IDLE, or BLOCKED if a resource does not stop
 
 The controller probes and adopts resources, applies changed definitions, and starts, recovers, moves and stops the
-group. An `OwnershipPolicy` tells it whether this node owns the group, `placement` where the group should run, and
+group. An `OwnershipPolicy` decides whether this node owns the group, `placement` decides where it should run, and
 `GroupLifecycle` runs the operations of each phase in order. No resource starts unless `can_start_resources` allows it.
 """
 

@@ -27,7 +27,7 @@ from hbcore.model.effects import (
 
 
 class EffectHandler(Protocol):
-    """Executes effects. No method may block: long-running work reports its result to the engine as an event."""
+    """The executor of effects. No method may block: long-running work reports its result as an event."""
 
     def send_to_pulse(self, message: PublishReport | SetLeases | ReportEvidence) -> None: ...
 
@@ -55,6 +55,7 @@ class EffectHandler(Protocol):
 
 
 def dispatch_effects(effects: Iterable[Effect], handler: EffectHandler) -> None:
+    """Call the handler's method for each batch of effects, in order (see `batch_effects`)."""
     for batch in batch_effects(effects):
         match effect := batch[0]:
             case PublishReport() | SetLeases() | ReportEvidence():

@@ -1,8 +1,8 @@
 """The daemon's state machine: `Engine.step()` takes events and returns effects.
 
 This module sequences a step, orders state writes before the actions that depend on them, schedules address probes and
-keeps pulse up to date. The decisions themselves are made in `controller`, `policy` and `operator`. The
-same configuration, stored state and events always produce the same effects, in any process.
+keeps pulse up to date. The decisions themselves are made in `controller`, `policy` and `operator`. The same
+configuration, stored state and events always produce the same effects, in any process.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ ROUTINE_EVENTS = (
     Tick,
     StatePersisted,
 )
-REPORT_INTERVAL_NS = SECOND  # the repeated report also tells pulse that the daemon is alive
+REPORT_INTERVAL_NS = SECOND  # the repeated report also shows pulse that the daemon is alive
 OWNER_PROBE_INTERVAL_NS = 2 * SECOND  # the owner checks for address conflicts
 NON_OWNER_PROBE_INTERVAL_NS = 10 * SECOND  # the other node checks that the owner's replies reach it
 ROUTINE_PROBES_PER_SECOND = 10  # addresses probed per second, over all groups, while nothing is wrong
@@ -542,7 +542,7 @@ class Engine:
     def _is_network_verified(self, group: Group, now_ns: int) -> bool:
         """True unless a reply from the group's ping target is overdue.
 
-        One late reply is enough to start probing neighbours, so that their evidence arrives before the lease expires.
+        One late reply is enough to start probing neighbors, so that their evidence arrives before the lease expires.
         """
         check = self.state.connectivity.get(group.environment.ping_target)
         return check is None or now_ns < check.overdue_at_ns(peer_heard=not self.state.peer.is_late(now_ns))

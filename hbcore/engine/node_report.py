@@ -1,7 +1,7 @@
-"""Build what the engine sends to pulse: the node report for heartbeats, and the leases to renew.
+"""Build the engine's messages to pulse: the node report for heartbeats, and the leases to renew.
 
 The functions are pure; the engine decides when their results are sent. A release of ownership or a vote appears in a
-report only once it no longer waits for a state write (see `Group.ownership_state` and `Ballot.after_seq`).
+report only once it no longer waits for a state write (see `Group.ownership_state` and `ElectionState.after_seq`).
 """
 
 from __future__ import annotations
@@ -49,6 +49,7 @@ class GroupSnapshot(Struct, frozen=True):
 
 
 def snapshot_group(state: EngineState, group: Group, now_ns: int) -> GroupSnapshot:
+    """Build the group's entry in the node report, together with its lease."""
     has_lease = group.holds_lease and not group.lifecycle.expired_ns  # owned or found running, and not expired
     lease = _build_lease(state, group) if has_lease else None
     if lease is not None and state.quorum_forced:
@@ -156,12 +157,12 @@ def _build_lease(state: EngineState, group: Group) -> HeldLease | None:
             grace_ns=grace_ns,
         )
     check = state.connectivity.get(group.environment.ping_target)
-    neighbour_suffices = group.settled or state.peer.left or (check is not None and check.suspended)
+    neighbor_suffices = group.settled or state.peer.left or (check is not None and check.suspended)
     return HeldLease(
         group.name,
         group.wire_id,
         group.environment.ping_target,
-        neighbour_suffices,
+        neighbor_suffices,
         removable,
         group.gated,
         opened_ns,

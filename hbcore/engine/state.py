@@ -396,7 +396,7 @@ class EngineState:
         """Return the incarnation that a confirmation must name to show that the peer is off now.
 
         If this node started after the peer was lost, it knows the peer's incarnations only from votes. The current Unix
-        time then stands in, because incarnations are numbered by their start time.
+        time is then used, because incarnations are numbered by their start time.
         """
         voted_incarnations = [
             group.election.incarnation for group in self.groups.values() if group.election.vote == peer.name
@@ -432,7 +432,7 @@ class EngineState:
         return peer_report is not None and peer_report.failed_earlier
 
     def peer_history(self, group: Group) -> PeerGroupHistory:
-        """Return what the peer has reported about the group over time. Two-node mode only."""
+        """Return the history of the peer's reports on the group. Two-node mode only."""
         return self.peer.group_history(group.wire_id)
 
     @property
@@ -482,6 +482,7 @@ class EngineState:
     # -- Local node, overrides and connectivity ------------------------------------------------------------------------
 
     def unix_s(self, now_ns: int) -> int:
+        """Convert an engine time to Unix time in whole seconds."""
         return (now_ns + self.wall_offset_ns) // SECOND
 
     @property
@@ -663,7 +664,7 @@ class EngineState:
     def is_ping_failure_actionable(self, group: Group, now_ns: int) -> bool:
         """True if a ping target that answers only other nodes justifies moving the group away from this node.
 
-        Routers treat ICMP as low-priority traffic, so a target that still answers ARP or Neighbour Discovery, or that
+        Routers treat ICMP as low-priority traffic, so a target that still answers ARP or Neighbor Discovery, or that
         answers only intermittently, moves a non-exclusive group only after the grace period. An exclusive group always
         waits that long, and stays for as long as the target answers ARP.
         """
@@ -741,7 +742,7 @@ class EngineState:
     # -- Inputs of the two-node decision table -------------------------------------------------------------------------
 
     def _address_status(self, group: Group, now_ns: int) -> VipStatus:
-        """Return who answers for the group's addresses.
+        """Return which kind of host answers for the group's addresses.
 
         While node lists differ, a foreign holder may be a member according to a newer list. It then remains FOREIGN
         indefinitely, so that the address is not taken from it (docs/decisions/0022).
@@ -803,7 +804,7 @@ class EngineState:
     def network_verified_ns(self, group: Group, now_ns: int) -> int:
         """Return the send time of the last answered request that proves the group's network works here.
 
-        The proof is a reply from the ping target or, while that check is suspended, from a neighbour. The status alone
+        The proof is a reply from the ping target or, while that check is suspended, from a neighbor. The status alone
         is not enough: a check stays OK for a lease after its last reply, so the network may have been down ever since
         the address fell silent.
         """

@@ -1,6 +1,6 @@
 """Track which hosts answer for a group's addresses, and whether the peer's host answers (safety.md 5).
 
-Probes use ARP or Neighbour Discovery and run in rounds. Only completed rounds count as silence. If a lost peer answers
+Probes use ARP or Neighbor Discovery and run in rounds. Only completed rounds count as silence. If a lost peer answers
 for an address, it vetoes a takeover until the address has been silent for a full deadtime.
 """
 
@@ -51,7 +51,7 @@ class AddressProbe(Struct):
     ping_target_seen_ns: int = 0  # start of the last round in which the ping target answered
     peer_probing_since_ns: int = 0  # start of the peer's latest uninterrupted series of probes for the addresses
     peer_probed_ns: int = 0  # when the last of these probes arrived
-    neighbour_seen_ns: int = 0  # start of the last round in which any neighbour answered
+    neighbour_seen_ns: int = 0  # start of the last round in which any neighbor answered
     peer_base_ips: tuple[str, ...] = field(default=())  # the base addresses probed in the latest round
     ping_ips: tuple[str, ...] = field(default=())  # the ping target's addresses probed in the latest round
 
@@ -82,7 +82,7 @@ class AddressProbe(Struct):
             source: This node's own address on that interface.
             peer_base_ips: Probed in addition to the group's addresses, to see whether the peer's host is up.
             macs: MAC addresses whose replies must be confirmed by a unicast request.
-            neighbours: Also check whether any neighbour answers.
+            neighbours: Also check whether any neighbor answers.
             single_attempt: Send one request instead of three. For routine rounds, where no reply is expected and the
                 next round would catch a missed one.
             ping_ips: Also probed, to tell a ping target that drops ICMP from one that is unreachable.
@@ -180,7 +180,7 @@ class AddressProbe(Struct):
         self.peer_host_answered = None
 
     def clear_veto(self) -> None:
-        """Drop the veto and the last results because heartbeats from the peer have resumed."""
+        """Drop the veto and the last results, e.g. because the peer's heartbeats have resumed or it was fenced."""
         self.vetoed, self.peer_silent_since_ns = False, 0
         self.discard_results()
 
@@ -196,11 +196,11 @@ class AddressProbe(Struct):
         return now_ns - self.peer_probing_since_ns if is_probing else 0
 
     def is_fresh(self, now_ns: int) -> bool:
-        """Return True if the last completed round is recent enough to base a decision on."""
+        """True if the last completed round is recent enough to base a decision on."""
         return self.round_end_ns > 0 and now_ns - self.round_end_ns <= FRESH_ROUNDS * ROUND_NS
 
     def address_status(self, now_ns: int) -> VipStatus:
-        """Return who uses the group's addresses, as input for the two-node decision table.
+        """Return which kind of host uses the group's addresses, as input for the two-node decision table.
 
         A confirmed conflict with a foreign host yields FREE: the takeover then proceeds with an alarm (row S9).
         """
@@ -217,7 +217,7 @@ class AddressProbe(Struct):
         return VipStatus.FREE
 
     def is_conflict_confirmed(self, now_ns: int) -> bool:
-        """Return True once a foreign host has answered for at least three rounds and three seconds (row S9)."""
+        """True once a foreign host has answered for at least three rounds and three seconds (row S9)."""
         return self.foreign_rounds >= CONFLICT_ROUNDS and now_ns - self.foreign_since_ns >= CONFLICT_NS
 
 

@@ -20,9 +20,9 @@ class Blocker(StrEnum):
     FAILED_HERE = "start-failed-here"
     CUT_OFF = "cut-off-here"  # this node cannot reach the group's network, but another eligible node can
     NO_CARRIER = "no-carrier"  # one of the group's interfaces has no carrier here, and another node is eligible
-    # The owner is lost, but the takeover is not allowed yet (policy/delayed_takeover.py).
+    # The owner is lost, but the takeover is not allowed yet (hbcore.engine.policy.delayed_takeover).
     TAKEOVER_DELAYED = "takeover-waits"
-    AFTER = "waits-for-group"  # AFTER, TOGETHER and APART are the constraints in policy/constraints.py
+    AFTER = "waits-for-group"  # AFTER, TOGETHER and APART are constraints (hbcore.engine.policy.constraints)
     TOGETHER = "follows-group"
     APART = "keeps-apart"
     UNLISTED = "unlisted"  # a node that was removed from the node list may still run the group

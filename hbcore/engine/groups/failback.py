@@ -17,7 +17,7 @@ HISTORY_LENGTH = 8
 class FailbackLimiter(Struct):
     """The recent automatic moves of one group. Times are Unix seconds."""
 
-    history_s: tuple[int, ...] = ()  # when the group made the moves that count towards the limit
+    history_s: tuple[int, ...] = ()  # when the group made the moves that count toward the limit
     manual: bool = False  # automatic failback is disabled until the operator clears or moves the group
     unplanned: bool = False  # the group runs here because of a fault on its preferred node
 

@@ -52,17 +52,17 @@ class Group:
     )
     last_shared: GroupDef | None = None  # the last definition that both nodes had in common
     cleared_version: int = 0  # version of the last `hbctl group clear` that was applied
-    decision: str = ""  # the row of the two-node decision table that matched last
+    decision: str = ""  # the last matching row of the two-node decision table, or the state of the vote
     # The peer has been lost for so long, with connectivity OK, that it cannot be taking over (row O7).
     settled: bool = False
-    # The owner is lost, but this node may not take over yet (policy/delayed_takeover.py).
+    # The owner is lost, but this node may not take over yet (hbcore.engine.policy.delayed_takeover).
     takeover_delayed: bool = False
     isolated_since_ns: int = 0  # since when this node has reached no other host; 0 if it reaches one
     carrier_lost_ns: int = 0  # since when one of the group's interfaces has had no carrier; 0 if all have one
     stray_address: bool = False  # one of its addresses was seen on this host while the group was stopped here
     slow_stop_ns: int = 0  # duration of the last stop if it exceeded the stop allowance, otherwise 0
     idle_until_ns: int = 0  # until then only new input can change a decision (hbcore/engine/idle_groups.py)
-    # Majority mode: names of the resources whose location is known for every server (policy/majority.py).
+    # Majority mode: names of the resources whose location is known for every server (hbcore.engine.policy.majority).
     located_resources: tuple[str, ...] = ()
 
     @classmethod

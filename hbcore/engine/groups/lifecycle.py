@@ -73,7 +73,7 @@ UNSTARTED_PHASES = (GroupPhase.IDLE, GroupPhase.CLAIMING, GroupPhase.FOUND)
 
 
 class AfterStop(StrEnum):
-    """What happens to the group's ownership when a stop completes."""
+    """The action to take on the group's ownership when a stop completes."""
 
     KEEP = "keep"  # keep it, e.g. because the operator stopped the group
     RELEASE = "release"  # release it to another node
@@ -236,13 +236,13 @@ class GroupLifecycle:
     def expire_failure(self, now_ns: int) -> None:
         """Let a start or monitor failure expire in two stages, each twice as long for every further failure.
 
-        After FAILURE_BACKOFF_NS the node may run the group again if it is needed. After the resources' `forget` time,
+        After FAILURE_BACKOFF_NS the node may run the group again if it is needed. After the resources' `forget_ns`,
         the group may also fail back to it. A failed stop never expires, because the group does not become idle.
         """
         if not (self.phase is GroupPhase.IDLE and (self.failed or self.failed_earlier)):
             if self.failure_streak and self.phase is GroupPhase.RUNNING and now_ns - self.since_ns >= self._forget_ns:
                 self.failure_streak = 0
-            # A claim is no attempt to start, so it must not count as a new failure when it is withdrawn.
+            # A claim is not a start attempt, so it must not count as a new failure when it is withdrawn.
             self.failed_since_ns = self.failed_since_ns if self.phase is GroupPhase.CLAIMING else 0
             return
         if not self.failed_since_ns:

@@ -90,7 +90,7 @@ class Ownership(Struct):
     # -- Waiting for state writes --------------------------------------------------------------------------------------
 
     def is_persisted(self, persisted_seq: int, now_ns: int) -> bool:
-        """Return True once the ownership is on disk, or after DISK_WAIT_NS.
+        """True once the ownership is on disk, or after DISK_WAIT_NS.
 
         `persisted_seq` is the sequence number of the last completed state write.
         """

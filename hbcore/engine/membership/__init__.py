@@ -1,4 +1,4 @@
-"""What this node knows about its peers and about its own connectivity.
+"""This node's view of its peers and of its own connectivity.
 
 - `peer`: one `PeerView` per other node, built from its heartbeats. It determines whether the peer is heard two-way,
   heard one-way, lost or has left, and holds the peer's latest report.

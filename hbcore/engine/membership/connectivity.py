@@ -1,7 +1,7 @@
 """Check this node's network connectivity by continuously pinging a ping node or gateway (safety.md 1).
 
 A check is OK if a request sent within the last lease time was answered. If the target answers neither node for a
-deadtime, the check is suspended: its failure then says nothing about this node's network.
+deadtime, the check is suspended: its failure then proves nothing about this node's network.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import Connectivity
 from hbcore.model.timing import LeaseTiming
 
-# The kernel retries ARP for an unresponsive neighbour only once a second (arp(7), retrans_time), so one node may get
+# The kernel retries ARP for an unresponsive neighbor only once a second (arp(7), retrans_time), so one node may get
 # replies that much later than the other.
 ARP_GRACE_NS = 2 * SECOND
 # A check is flapping after this many consecutive outages, each ending within the interval after the previous one.
@@ -56,7 +56,7 @@ class ConnectivityCheck(Struct):
         return self.last_success_ns or self.started_ns
 
     def is_awaiting_first_reply(self, now_ns: int) -> bool:
-        """Return True if there has been no reply yet, but pinging started at most one lease time ago."""
+        """True if there has been no reply yet, but pinging started at most one lease time ago."""
         return not self.last_success_ns and now_ns - self.started_ns <= self.lease.lease_ns
 
     def reset_steady_period(self, now_ns: int) -> None:
@@ -72,7 +72,7 @@ class ConnectivityCheck(Struct):
         return self.last_success_ns + (5 if peer_heard else 3) * self.lease.keepalive_ns // 2
 
     def is_ok(self, now_ns: int) -> bool:
-        """Return True if a request sent within the last lease time was answered."""
+        """True if a request sent within the last lease time was answered."""
         return self.last_success_ns > 0 and now_ns - self.last_success_ns <= self.lease.lease_ns
 
     def connectivity(self, now_ns: int) -> Connectivity:
@@ -81,18 +81,18 @@ class ConnectivityCheck(Struct):
         return Connectivity.SUSPENDED if self.suspended else Connectivity.FAILED
 
     def is_steady(self, now_ns: int) -> bool:
-        """Return True if the check has been OK without interruption for a deadtime."""
+        """True if the check has been OK without interruption for a deadtime."""
         return self.is_ok(now_ns) and now_ns - self.steady_since_ns >= self.lease.deadtime_ns
 
     def is_flapping(self, now_ns: int) -> bool:
-        """Return True if the target answers only intermittently, as routers that rate-limit ICMP do.
+        """True if the target answers only intermittently, as routers that rate-limit ICMP do.
 
         Such a check may never be steady when a takeover needs it.
         """
         return self.flap_count >= FLAP_THRESHOLD and now_ns - self.steady_since_ns <= FLAP_INTERVAL_NS
 
     def answers_peer_only(self, now_ns: int) -> bool:
-        """Return True if the target has answered the peer, but not this node, for a deadtime.
+        """True if the target has answered the peer, but not this node, for a deadtime.
 
         If it has never answered this node, the period is at least ARP_GRACE_NS. A suspended check returns False.
         """

@@ -1,6 +1,6 @@
 """Measure how long a peer has been unreachable, for the decisions that wait for the grace period (safety.md 12).
 
-Silence says something about a peer only while this node could have heard it. The time therefore counts from the latest
+A peer's silence is meaningful only while this node could have heard it. The time therefore counts from the latest
 of these: the last two-way contact, the return of this node's connectivity (two nodes) or of quorum, and the end of a
 local stall. After a switch has rebooted, every node gets a full grace period to reappear.
 """
@@ -44,7 +44,7 @@ def unreachable_for_ns(state: EngineState, peer: PeerView, group: Group, now_ns:
     if not state.uses_majority and group.environment.device in group.environment.no_carrier:
         return 0
     starts = [peer.unreachable_since_ns, state.membership.observing_since_ns]
-    # Quorum proves connectivity. Asking for ping replies as well would prevent a takeover whenever the gateway fails
+    # Quorum proves connectivity. Requiring ping replies as well would prevent a takeover whenever the gateway fails
     # together with the owner, since a witness cannot confirm that it answers nobody.
     if not state.uses_majority and (check := state.connectivity.get(group.environment.ping_target)):
         starts.append(check.connected_since_ns)
@@ -57,7 +57,7 @@ def has_expired(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
 
 
 def _is_connected(state: EngineState, check: ConnectivityCheck, now_ns: int, *, has_contact: bool) -> bool:
-    """True if the ping target answers or, while it answers no node, a peer or a neighbour does."""
+    """True if the ping target answers or, while it answers no node, a peer or a neighbor does."""
     limit_ns = state.lease.lease_ns + PING_LOSS_TOLERANCE_NS
     answers_ns = [check.last_success_ns]
     if check.suspended:

@@ -31,7 +31,7 @@ INFINITE_AGE_NS = 1 << 62
 
 
 class PeerGroupHistory(Struct):
-    """What a peer has reported about one group over time. A `*_since_ns` field is 0 while its condition is false."""
+    """The history of a peer's reports on one group. A `*_since_ns` field is 0 while its condition is false."""
 
     eligible_since_ns: int = 0  # since when the group could be moved to the peer
     not_holding_since_ns: int = 0  # since when the peer has reported that it neither holds nor is stopping the group
@@ -114,7 +114,7 @@ class FenceAttempt(Struct):
 
 
 class PeerView(Struct):
-    """What this node knows about one other node. Timestamps are 0 when not set."""
+    """This node's view of one other node. Timestamps are 0 when not set."""
 
     name: str
     timing: Timing
@@ -242,11 +242,11 @@ class PeerView(Struct):
         return INFINITE_AGE_NS if echo is None else echo.age_us * 1000
 
     def is_late(self, now_ns: int) -> bool:
-        """Return True after two heartbeat intervals of silence. Such a peer is becoming lost, rather than one-way."""
+        """True after two heartbeat intervals of silence. Such a peer is becoming lost, rather than one-way."""
         return self.silent_ns(now_ns) >= 2 * self.timing.keepalive_ns
 
     def does_not_hear_us(self, now_ns: int) -> bool:
-        """Return True if the peer is heard, but has not heard this node for longer than a restart would explain."""
+        """True if the peer is heard, but has not heard this node for longer than a restart would explain."""
         return not self.is_late(now_ns) and self.not_two_way_ns(now_ns) >= ONE_WAY_ALARM_NS
 
     def lost_at_ns(self) -> int:
@@ -264,7 +264,7 @@ class PeerView(Struct):
         """The deadtime that the peer advertises.
 
         The peer's lease is derived from it, so the peer must not be declared lost any sooner. Linux-HA heartbeat also
-        honoured the peer's deadtime.
+        honored the peer's deadtime.
         """
         return min(self.report.deadtime_ms, MAX_DEADTIME_MS) * MS
 
@@ -289,7 +289,7 @@ class PeerView(Struct):
         return PeerState.ONE_WAY
 
     def is_departure_stale(self, now_ns: int) -> bool:
-        """Return True if the peer left at least a deadtime ago, so it may have returned without being heard."""
+        """True if the peer left at least a deadtime ago, so it may have returned without being heard."""
         return self.left and now_ns - self.left_ns >= max(self.timing.deadtime_ns, self.deadtime_ns)
 
     def not_two_way_ns(self, now_ns: int) -> int:

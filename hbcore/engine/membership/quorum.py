@@ -28,6 +28,7 @@ def two_way_peers(state: EngineState, now_ns: int) -> list[PeerView]:
 
 
 def contact_peers(state: EngineState, now_ns: int) -> list[PeerView]:
+    """Return the peers from which a two-way heartbeat arrived within the deadtime."""
     return [peer for peer in state.peers.values() if peer.is_in_contact(now_ns)]
 
 
@@ -53,6 +54,7 @@ def two_way_nodes(state: EngineState, now_ns: int) -> list[str]:
 
 
 def count_voters(state: EngineState, now_ns: int) -> int:
+    """Return the number of nodes in two-way contact, including this one."""
     return len(two_way_nodes(state, now_ns))
 
 

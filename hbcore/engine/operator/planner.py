@@ -73,7 +73,8 @@ def execute_plan(
 ) -> None:
     """Apply the plan's overrides and fence request, log the command and start tracking it.
 
-    The command is added to `pending_commands` under `event.ticket`. If that table is full, the oldest entry is dropped.
+    The command is added to `pending_commands` under `event.command_id`. If that table is full, the oldest entry is
+    dropped.
     """
     plan, command = event.plan, event.plan.command
     now_s = state.unix_s(now_ns)
@@ -482,7 +483,7 @@ def _plan_manual_takeover(state: EngineState, command: Command, group: Group, no
 
 
 def _has_failed_locally(group: Group) -> bool:
-    """Return whether the group has a failure on this node that has neither expired nor been cleared."""
+    """True if the group has a failure on this node that has neither expired nor been cleared."""
     return group.lifecycle.failed or group.lifecycle.failed_earlier
 
 

@@ -24,7 +24,10 @@ STOPPED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED)
 
 
 class Unmet(Struct, frozen=True):
-    """A condition that does not hold, as a message. `final`: waiting will not help, so the command has failed."""
+    """A condition that does not hold, as a message code with its arguments.
+
+    If `final` is set, waiting will not help, so the command has failed.
+    """
 
     code: str
     args: MessageArgs
@@ -82,14 +85,14 @@ def _unmet(code: str, *, final: bool = False, **args: str) -> Unmet:
 
 
 def _check_saved(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
-    """The command is on this node's disk."""
+    """Check that the command is on this node's disk."""
     if state.durable_seq < pending.persist_seq:
         failed = state.failed_seq >= pending.persist_seq
         yield _unmet("command-save-failed" if failed else "command-not-saved", final=failed, node=state.node_name)
 
 
 def _check_replicated(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
-    """The command's overrides are in force, and every live node has them. Those nodes have quorum."""
+    """Check that the command's overrides are in force on every live node, and that those nodes have quorum."""
     plan = pending.plan
     if not plan.overrides:
         return
@@ -117,7 +120,7 @@ def _has_overrides(state: EngineState, peer: PeerView) -> bool:
 
 
 def _check_planned_locations(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
-    """Each group that the plan starts or moves has started on the planned node."""
+    """Check that each group that the plan starts or moves has started on the planned node."""
     for name, node in pending.plan.expected:
         group = state.groups[name]
         if not is_started_on(state, group, node, now_ns):
@@ -130,7 +133,7 @@ def _check_planned_locations(state: EngineState, pending: PendingCommand, now_ns
 
 
 def _check_group_runs(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
-    """The group has started. Any node will do, because the operator has not named one."""
+    """Check that the group has started. Any node will do, because the operator has not named one."""
     group = state.groups[pending.plan.command.group]
     if any(is_started_on(state, group, node, now_ns) for node in group.definition.prefer):
         return
@@ -148,7 +151,7 @@ def _check_group_runs(state: EngineState, pending: PendingCommand, now_ns: int) 
 
 
 def _check_group_stopped(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
-    """The group is known to be stopped on every node."""
+    """Check that the group is known to be stopped on every node."""
     group = state.groups[pending.plan.command.group]
     states = _current_states(state, group, now_ns)
     yield from _find_failed_stops(state, group, states)
@@ -160,7 +163,7 @@ def _check_group_stopped(state: EngineState, pending: PendingCommand, now_ns: in
 
 
 def _check_group_recovered(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
-    """The probe and the stop that follow the clearing of a failed stop have ended, and have not failed again."""
+    """Check that the probe and the stop that follow the clearing of a failed stop have ended without a new failure."""
     group = state.groups[pending.plan.command.group]
     states = _current_states(state, group, now_ns)
     yield from _find_failed_stops(state, group, states)
@@ -202,7 +205,7 @@ def _current_states(state: EngineState, group: Group, now_ns: int) -> dict[str, 
 
 
 def _find_failed_stops(state: EngineState, group: Group, states: dict[str, GroupRunState]) -> Iterator[Unmet]:
-    """A failed stop is final, unless the node may yet be fenced for it."""
+    """Yield a condition for each node on which the stop failed. It is final unless the node may yet be fenced."""
     for node, run_state in states.items():
         if run_state is GroupRunState.BLOCKED:
             may_be_fenced = node in state.config.fenceable_nodes and not group.light and state.is_enabled(group.name)
@@ -213,7 +216,7 @@ def _find_failed_stops(state: EngineState, group: Group, states: dict[str, Group
 
 
 def _check_node_evacuated(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
-    """A node in standby runs no group, whether or not the plan has foreseen its move."""
+    """Check that the node in standby runs no group, including groups that the plan did not move."""
     command = pending.plan.command
     node = command.node or state.node_name
     for group in state.groups.values() if command.scope == "all" else ():
@@ -223,7 +226,7 @@ def _check_node_evacuated(state: EngineState, pending: PendingCommand, now_ns: i
 
 
 def _check_node_off(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
-    """The node counts as off: it is silent, and its fence device or the operator has confirmed that it is off."""
+    """Check that the node is silent, and that its fence device or the operator has confirmed that it is off."""
     if pending.node_off:
         return
     command = pending.plan.command
@@ -242,7 +245,7 @@ def _check_node_off(state: EngineState, pending: PendingCommand, now_ns: int) ->
 
 
 def _check_quorum(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
-    """This node has quorum, forced or real."""
+    """Check that this node has quorum, forced or real."""
     if not quorum.can_accept_commands(state, now_ns):
         yield _unmet("command-no-majority", final=True, node=state.node_name)
 

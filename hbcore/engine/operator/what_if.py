@@ -66,7 +66,7 @@ def forecast_node_loss(
 
 
 def _build_redundancy_warning(state: EngineState, survivors: list[str], can_decide: bool) -> tuple[str, MessageArgs]:
-    """Return the message that says whether quorum would remain or, in two-node mode, which node would."""
+    """Return the message that reports whether quorum would remain or, in two-node mode, which node would."""
     if state.uses_majority:
         args = (
             ("left", str(len(survivors))),
@@ -122,7 +122,7 @@ def _forecast_group(
 
 
 def _is_watchdog_armed(state: EngineState, node: str, group: Group) -> bool:
-    """Return whether a watchdog would reset `node` if it ran this exclusive group without quorum."""
+    """True if a watchdog would reset `node` if it ran this exclusive group without quorum."""
     if not state.uses_majority or group.light:
         return False
     if node == state.node_name:

@@ -11,7 +11,7 @@ Ownership is decided in one of two modes, which both implement `interface.Owners
 
 The other modules serve both modes:
 
-* `placement` tells an owner where its group should run.
+* `placement` chooses the node on which an owned group should run.
 * `constraints` evaluates `together`, `after` and `apart`.
 * `delayed_takeover` reserves a group for its lost owner.
 * `fencing` decides when to fence a node that is unreachable or has failed to stop a group.

@@ -1,6 +1,6 @@
 """Delayed and manual takeover (`takeover` in hbcore.yaml).
 
-When the owner of such a group is lost, the group is reserved for it until the delay has passed or an operator orders
+When the owner of such a group is lost, the group is reserved for it until the delay has passed or an operator starts
 the takeover. The reservation is an override that names the only node allowed to run the group, so it survives restarts
 and reaches nodes that join later. The code that claims groups sees it as an ordinary blocker.
 """

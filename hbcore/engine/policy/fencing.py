@@ -2,7 +2,7 @@
 
 Unless an operator requests it, a node is fenced only if it keeps an exclusive group from running, and only by a node
 that can run that group. There are two causes: the node has been unreachable for the grace period, or it has failed to
-stop the group. An attempt is cancelled when its cause ends. The proof applies to the incarnation that was known when
+stop the group. An attempt is canceled when its cause ends. The proof applies to the incarnation that was known when
 fencing was requested.
 
 In two-node mode, a peer that has not been heard since this node started is only queried for its power status. Otherwise
@@ -84,7 +84,7 @@ def _is_silent_and_off(state: EngineState, peer: PeerView, now_ns: int) -> bool:
 
 
 def _begin_attempt(state: EngineState, peer: PeerView, cause: FenceCause | None, now_ns: int) -> FenceNode:
-    """Mark an attempt as started and tell the other nodes. `cause` is None if an operator requested it."""
+    """Mark an attempt as started and announce it to the peers. `cause` is None if an operator requested it."""
     attempt = peer.fence_attempt
     status_only = cause is not None and not peer.heard_ns and not state.uses_majority
     attempt.requested, attempt.started_ns, attempt.due_since_ns, attempt.status_only = False, now_ns, 0, status_only
@@ -229,7 +229,7 @@ def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns:
         return False
     report = peer.group_report(group.wire_id)
     if contact is not PeerState.LOST and (report is None or report.state not in ACTIVE_STATES):
-        return False  # it is heard, and says that the group has stopped
+        return False  # it is heard, and reports that the group has stopped
     if state.uses_majority:
         suspects = {group.election.vote, *state.nodes_not_stopped(group, now_ns)} & state.peers.keys()
         return peer.name in suspects and all(

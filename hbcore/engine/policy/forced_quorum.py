@@ -94,7 +94,7 @@ def elect_self(state: EngineState, group: Group, now_ns: int) -> None:
 
 
 def update(state: EngineState, now_ns: int) -> None:
-    """Note whether this node has a real majority, and end forced quorum when it is due. Call this in every step."""
+    """Record whether this node has a real majority, and end forced quorum when it is due. Call this in every step."""
     peers = quorum.two_way_peers(state, now_ns) if state.uses_majority else []
     if not state.membership.quorum_seen_ns or quorum.is_real_majority(state, peers):
         state.membership.quorum_seen_ns = now_ns

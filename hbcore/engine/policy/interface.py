@@ -17,7 +17,7 @@ from hbcore.engine.state import EngineState
 
 
 class Keep(Struct, frozen=True):
-    """This node owns the group.
+    """The verdict that this node owns the group.
 
     Attributes:
         verified: Current evidence shows that no other node has taken over, so resources may be started. For a
@@ -30,33 +30,33 @@ class Keep(Struct, frozen=True):
 
 
 class Lose(Struct, frozen=True):
-    """This node owns the group, but must stop and release it, whether or not another node can take it."""
+    """The verdict that this node must stop and release its group, whether or not another node can take it."""
 
     reason: OwnershipLoss
 
 
 class HandOver(Struct, frozen=True):
-    """This node owns the group, but `node` should run it. `reason` is a message code."""
+    """The verdict that this node owns the group, but `node` should run it. `reason` is a message code."""
 
     node: str
     reason: str
 
 
 class Yield(Struct, frozen=True):
-    """`node` has the better claim, so whatever runs here must stop."""
+    """The verdict that `node` has the better claim, so the group's local resources must stop."""
 
     node: str
 
 
 class Wait(Struct, frozen=True):
-    """Change nothing: this node does not own the group, or the decision about it is still open."""
+    """The verdict to change nothing: this node does not own the group, or the decision about it is still open."""
 
 
 Verdict = Keep | Lose | HandOver | Yield | Wait
 
 
 class OwnershipPolicy(Protocol):
-    """Decides which node owns a group. Implemented by the modules `two_node` and `majority`."""
+    """The rules that decide which node owns a group. Implemented by the modules `two_node` and `majority`."""
 
     @property
     def OWNS_STOPPED_GROUPS(self) -> bool:  # noqa: N802 -- a constant of the implementing module

@@ -100,7 +100,7 @@ def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> 
     """Track whether every server has been accounted for since the exclusive group got its resources.
 
     Until then, a server that is silent and has not reported on the group may be running those resources, possibly as
-    part of a group that has since been renamed, split or deleted. A peer that has accounted for it can vouch for it.
+    part of a group that has since been renamed, split or deleted. A peer that has accounted for it can confirm that.
     Except on the owner, the knowledge ends with the loss of quorum: the others may then elect an owner unnoticed.
     """
     if group.light:
@@ -350,7 +350,7 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
 def _has_claim_timed_out(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if the claim should be withdrawn, so that a split vote can be repeated.
 
-    A vote for an exclusive group appears only once it is on disk. Such a claim therefore stands for as long as the
+    A vote for an exclusive group appears only once it is on disk. Such a claim therefore remains for as long as the
     nodes that have not voted could still complete its majority: a retry would only queue more writes on a slow disk.
     """
     waited_ns = now_ns - group.election.since_ns

@@ -51,7 +51,7 @@ def apply_peer_report(state: EngineState, group: Group, inputs: DecisionInputs, 
     if group.is_owner and ownership.contested and inputs.peer is PeerState.TWO_WAY and not inputs.peer_holds:
         ownership.set_contested(False)
         group.log.add("contest-over", kind="other")
-        state.pending_announcements.add(group.name)  # neighbours may still send to the peer
+        state.pending_announcements.add(group.name)  # neighbors may still send to the peer
 
 
 def _confirm_ownership(state: EngineState, group: Group, peer_report: GroupReport) -> None:

@@ -22,7 +22,7 @@ ProtectionGap = tuple[str, tuple[tuple[str, str], ...]]  # message code and its 
 def find_protection_gaps(state: EngineState, group: Group, key_bits: int, now_ns: int) -> list[ProtectionGap]:
     """Return the gaps that currently apply to the group on this node.
 
-    `key_bits` is the strength of the heartbeat authentication key.
+    `key_bits` is the strength, in bits, of the weakest accepted authentication key.
     """
     if not group.light and set(state.peers) <= set(state.config.fenceable_nodes):
         return list(_key_gaps(key_bits))

@@ -157,8 +157,8 @@ def _is_ownership_verified(state: EngineState, group: Group, inputs: DecisionInp
     """True if current evidence shows that the peer has not taken over.
 
     After a lease has expired, that takes a newer two-way heartbeat in which the peer neither holds nor claims the
-    group. Otherwise, a peer that cannot be asked must not answer for the addresses. To begin a start or a recovery,
-    that must be shown by a recent probe, on a network that works.
+    group. Otherwise, a peer without two-way contact must not answer for the addresses. To begin a start or a
+    recovery, that must be shown by a recent probe, on a network that works.
     """
     if group.phase is GroupPhase.SUSPENDED:
         return (
@@ -189,7 +189,7 @@ def _is_only_peer_connected(state: EngineState, group: Group, inputs: DecisionIn
 
 
 def _is_isolation_final(state: EngineState, group: Group, now_ns: int) -> bool:
-    """Time an isolation in which no neighbour answers (row O7). Return True once the group must stop."""
+    """Track how long no neighbor has answered (row O7), and return True once the group must stop."""
     check = state.connectivity.get(group.environment.ping_target)
     if check is not None and check.is_awaiting_first_reply(now_ns):
         return False
@@ -246,8 +246,8 @@ def _may_still_be_stopping(state: EngineState, group: Group, inputs: DecisionInp
 def _claimable_for_ns(state: EngineState, inputs: DecisionInputs, now_ns: int) -> int:
     """Return how long the preferred node has been able to claim the group.
 
-    This counts from the loss of the peer or, for a one-way peer, from one deadtime after two-way contact ended (row
-    S3).
+    This counts from the loss of the peer or, for a one-way peer (row S3), from one deadtime after two-way contact
+    ended.
     """
     if inputs.peer is PeerState.ONE_WAY:
         return state.peer.not_two_way_ns(now_ns) - state.lease.deadtime_ns

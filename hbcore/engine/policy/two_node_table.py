@@ -26,7 +26,7 @@ class PeerState(StrEnum):
 
 
 class VipStatus(StrEnum):
-    """Who answers ARP or Neighbour Discovery probes for the group's virtual IP addresses."""
+    """The kind of host that answers ARP or Neighbor Discovery probes for the group's virtual IP addresses."""
 
     FREE = "free"
     PEER = "peer"
@@ -36,7 +36,7 @@ class VipStatus(StrEnum):
 
 
 class TableAction(StrEnum):
-    """What a row tells the node to do. The actions up to ISOLATED apply to the owner, the rest to a non-owner."""
+    """The action that a row prescribes. The actions up to ISOLATED apply to the owner, the rest to a non-owner."""
 
     KEEP = "keep"
     KEEP_WITH_ALARM = "keep-alarmed"
@@ -51,17 +51,17 @@ class TableAction(StrEnum):
     VETO = "veto"  # no takeover: the peer still answers for the address
     WITHHOLD = "withhold"  # no takeover: this node lacks stable connectivity
     BLOCK = "block"  # no takeover without an operator: the group may still run on the peer
-    FENCE = "fence"  # the peer must be fenced first (fencing.py)
+    FENCE = "fence"  # the peer must be fenced first (hbcore.engine.policy.fencing)
     WAIT = "wait"
 
 
 class DecisionInputs(Struct, frozen=True):
-    """What this node currently knows about one group and its peer.
+    """The inputs of the table: this node's current view of one group and of its peer.
 
     Attributes:
         peer: The state of heartbeat contact with the peer.
         connectivity: The result of this node's connectivity check on the group's network.
-        vip: Who answers for the group's addresses.
+        vip: The kind of host that answers for the group's addresses.
         peer_host_alive: The peer's own address answered a probe within the deadtime, or cannot be probed. None if
             there is no recent probe.
         light: The group is non-exclusive.
@@ -207,7 +207,7 @@ def is_alone(inputs: DecisionInputs) -> bool:
 
 
 def has_stable_connectivity(inputs: DecisionInputs) -> bool:
-    """True if connectivity has been OK for a deadtime, or is suspended while a neighbour answers (rows S4, S5)."""
+    """True if connectivity has been OK for a deadtime, or is suspended while a neighbor answers (rows S4, S5)."""
     return (inputs.connectivity is Connectivity.SUSPENDED and inputs.neighbour_reachable) or (
         inputs.connectivity_ok and inputs.connectivity_stable
     )

@@ -195,8 +195,7 @@ class PulseCore:
 
         Returns:
             The classification, and the event for the daemon. There is no event if the heartbeat is rejected, or if it
-            is
-            routine and arrives in steady state.
+            is routine and arrives in steady state.
         """
         header = heartbeat.header
         if header.node == self._last_header.node:
@@ -232,7 +231,7 @@ class PulseCore:
         return HeartbeatClass.DUPLICATE_NAME, None if event is None else ForwardEvent(event)
 
     def _is_own_heartbeat(self, heartbeat: Heartbeat) -> bool:
-        """Return True if this machine sent the heartbeat, in this incarnation or an earlier one.
+        """True if this machine sent the heartbeat, in this incarnation or an earlier one.
 
         A replay from an earlier incarnation lists only local MAC addresses. While those are unknown, every heartbeat in
         this node's name counts as its own.
@@ -275,7 +274,7 @@ class PulseCore:
 
     @property
     def peer_silence(self) -> dict[int, tuple[int, bool]]:
-        """For a newly started daemon: node index -> (start of silence as in `silent_since_ns`, whether it left)."""
+        """Each peer's start of silence (see `silent_since_ns`) and whether it left, by node index, for a new daemon."""
         return {
             node: (
                 max(peer.last_heard_ns, self._stall_detector.stall_ended_ns) if peer.last_heard_ns else 0,
@@ -296,7 +295,7 @@ class PulseCore:
         return self._steady_state.announced is not None
 
     def can_defer_ping_replies(self, now_ns: int) -> bool:
-        """Return True if ping replies can stay unread until the next heartbeat arrives.
+        """True if ping replies can stay unread until the next heartbeat arrives.
 
         This holds in steady state if nothing is overdue and, should the heartbeat be lost, pulse still wakes up before
         the expiry of any lease that a reply could extend. It uses the deadline from the last call of `next_deadline()`.
@@ -307,7 +306,7 @@ class PulseCore:
     # -- Input from the daemon, the kernel and ping targets ------------------------------------------------------------
 
     def on_daemon_changed(self, now_ns: int) -> None:
-        """Note that the daemon exited or that a new one started. This restarts its grace period."""
+        """Record that the daemon exited or that a new one started. This restarts its grace period."""
         self._elections.reset_reported()
         self._steady_state.end_steady_state(now_ns, self.peers, self.pings)
         self.daemon.last_alive_ns = now_ns
@@ -426,7 +425,7 @@ class PulseCore:
         if self._follows_peer_schedule:  # slightly after the peer's next heartbeat is expected
             return now_ns + keepalive_ns * 17 // 16
         due_ns = max(due_ns + keepalive_ns, now_ns + keepalive_ns // 2)
-        # Drift towards multiples of the interval, so that a heartbeat coincides with the daemon's periodic jobs at full
+        # Drift toward multiples of the interval, so that a heartbeat coincides with the daemon's periodic jobs at full
         # seconds (hbcore/host/timer_alignment.py) and one wake-up serves both. With three or more nodes, each gets its
         # own offset: containers on one machine share a clock and would otherwise all send at once. Each heartbeat would
         # then echo the peers' second-latest one, and a lease would survive one loss fewer.
@@ -443,7 +442,7 @@ class PulseCore:
         return min(due_ns, now_ns + 3 * keepalive_ns // 2)
 
     def can_feed_watchdog(self, now_ns: int) -> bool:
-        """Return True if every exclusive group that may be running here has a valid lease.
+        """True if every exclusive group that may be running here has a valid lease.
 
         The result is False until a daemon has reported which groups those are. A new lease counts only once evidence
         has confirmed it, so restarting hbcored cannot postpone the reset that the other nodes rely on.

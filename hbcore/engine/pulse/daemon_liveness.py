@@ -19,7 +19,7 @@ RESTART_DELAYS_NS = (0, 0, 200 * MS, 500 * MS, SECOND, 2 * SECOND, 4 * SECOND)
 
 
 class DaemonLiveness(Struct):
-    """What the daemon last reported, and when it last showed a sign of life.
+    """The daemon's latest report, and the time of its latest sign of life.
 
     Attributes:
         report: The report that heartbeats carry, or None before the first one.
@@ -38,7 +38,7 @@ class DaemonLiveness(Struct):
     final_heartbeats_left: int = 0
 
     def is_presumed_alive(self, now_ns: int) -> bool:
-        """Return True if there is a report and the daemon was alive within DAEMON_GRACE_NS.
+        """True if there is a report and the daemon was alive within DAEMON_GRACE_NS.
 
         That is long enough to start a replacement, which adopts the running groups.
         """

@@ -39,7 +39,7 @@ class DuplicateNameDetector(Struct):
     highest_seqs: OrderedDict[IncarnationKey, int] = field(default_factory=OrderedDict)
 
     def can_send(self, now_ns: int) -> bool:
-        """Return True once the listen period is over."""
+        """True once the listen period is over."""
         return 0 < self.send_from_ns <= now_ns
 
     def start_listen_period(self, now_ns: int) -> int:

@@ -12,7 +12,7 @@ from hbcore.model.tcp_flows import MAX_FLOWS, Flow, FlowPage, FlowsByAddress
 class FlowReassembler(Struct):
     """Collect the pages of one peer's latest connection list.
 
-    A list is delivered complete, at most once, and never after a newer one. Pages are judged only by their numbers, so
+    A list is delivered complete, at most once, and never after a newer one. Pages are checked only by their numbers, so
     the caller must check that they come from the peer's current incarnation.
     """
 

@@ -369,7 +369,7 @@ class LeaseTable:
         return effects + self._renew_gates(now_ns)
 
     def mark_for_reopen(self, groups: Iterable[str]) -> None:
-        """Note that these groups' gates were recreated closed. The next renewal opens them if the lease is valid."""
+        """Record that these groups' gates were recreated closed. The next renewal opens them if the lease is valid."""
         self._unchanged_until_ns = 0
         for lease in (self.by_group[name] for name in groups if name in self.by_group):
             lease.needs_reopen = lease.needs_reopen or lease.gate_until_ns > 0

@@ -189,7 +189,7 @@ class PeerSession(Struct):
         )
 
     def is_on_time(self, now_ns: int) -> bool:
-        """Return True if the latest heartbeat is less than 1.5 heartbeat intervals old."""
+        """True if the latest heartbeat is less than 1.5 heartbeat intervals old."""
         return now_ns - self.last_heard_ns < 3 * self.timing.keepalive_ns // 2
 
     def active_links(self, max_lag: int) -> list[str]:
@@ -214,7 +214,7 @@ class PeerSession(Struct):
             self.candidates.popitem(last=False)
 
     def _proves_rollback(self, header: HeartbeatHeader, echo_ns: int) -> bool:
-        """Return True if the heartbeat looks like a replay, but was sent after the peer had been silent for a deadtime.
+        """True if the heartbeat looks like a replay, but was sent after the peer had been silent for a deadtime.
 
         No recording can echo a heartbeat that this node sent so late. The deadtime keeps a clone from displacing a
         machine that is still running.
@@ -229,7 +229,7 @@ class PeerSession(Struct):
         return 2 * self.timing.deadtime_ns // self.timing.keepalive_ns
 
     def _can_accept_incarnation(self, key: IncarnationKey, at_ns: int) -> bool:
-        """Return True if the current incarnation has been silent long enough to be replaced by `key`.
+        """True if the current incarnation has been silent long enough to be replaced by `key`.
 
         A newer incarnation needs silence for the listen period after a boot, so that a clone of a running machine is
         not accepted. An older one, as from a reinstalled node, needs a full deadtime.

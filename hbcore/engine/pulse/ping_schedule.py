@@ -1,6 +1,6 @@
 """Schedule pings and record the replies.
 
-What a reply proves is decided in leases.py and hbcore/engine/membership/connectivity.py.
+The replies are evaluated in `hbcore.engine.pulse.leases` and `hbcore.engine.membership.connectivity`.
 """
 
 from __future__ import annotations

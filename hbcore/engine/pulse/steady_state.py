@@ -105,7 +105,7 @@ class SteadyStateFilter:
         return SteadyStateBegan(now_ns, tuple(links), tuple(pings.due_ns))
 
     def _ping_overdue_ns(self, last_answered_ns: int) -> int:
-        """Return when the next reply is overdue. Must match the deadline in membership/connectivity.py."""
+        """Return when the next reply is overdue. Must match `ConnectivityCheck.overdue_at_ns`."""
         return last_answered_ns + 5 * self._keepalive_ns // 2
 
     def update_deadline(self, peers: Mapping[int, PeerSession], pings: PingSchedule) -> int:
