@@ -1,7 +1,7 @@
-"""How much of the disk a node's past may take: its history for people, and its recordings for `hbctl replay`.
+"""The disk quota that the status history and the engine recordings share.
 
-Owns the bound for both together. Invariant: together they leave free at least as much as they have, since the services
-and what the node has to remember need the disk more; and history comes first. Must not know what is in the files.
+Together they leave at least as much space free as they use, because the services and the node's persistent state need
+the disk more. The history takes priority over the recordings.
 """
 
 from __future__ import annotations
@@ -11,14 +11,18 @@ import errno
 import os
 from pathlib import Path
 
-HISTORY_DIR, RECORDINGS_DIR = "history", "recordings"  # folders in the state folder
-MAX_TOTAL_BYTES = 112 << 20  # bytes of both
+HISTORY_DIR, RECORDINGS_DIR = "history", "recordings"  # subdirectories of the state directory
+MAX_TOTAL_BYTES = 112 << 20  # history and recordings together
 MAX_HISTORY_BYTES = 50 << 20
-MIN_FREE_BYTES = 256 << 10  # with less nothing is written, nor deleted for it: somebody else would take that room
+MIN_FREE_BYTES = 256 << 10  # below this, neither write nor prune: another process would take the freed space
 
 
 def get_quota_bytes(state_dir: Path, subdirectory: str) -> int:
-    """Bytes that the files of `folder` may have now. Raises OSError, also for a disk that is full."""
+    """Return how many bytes `subdirectory`, which is HISTORY_DIR or RECORDINGS_DIR, may use now.
+
+    Raises:
+        OSError: The disk cannot be queried, or has less than MIN_FREE_BYTES free (ENOSPC).
+    """
     disk = os.statvfs(state_dir)
     free = disk.f_bavail * disk.f_frsize
     if free < MIN_FREE_BYTES:
@@ -29,7 +33,13 @@ def get_quota_bytes(state_dir: Path, subdirectory: str) -> int:
 
 
 def split_quota(free: int, history: int, recordings: int) -> dict[str, int]:
-    """By folder, how many bytes it may have. `history`, `recordings`: how many they have now."""
+    """Return the quota in bytes of each subdirectory, by name.
+
+    Args:
+        free: The free space on the disk, in bytes.
+        history: The current size of the history, in bytes.
+        recordings: The current size of the recordings, in bytes.
+    """
     total = min(MAX_TOTAL_BYTES, (free + history + recordings) // 2)
     history_quota = min(MAX_HISTORY_BYTES, total)
     return {HISTORY_DIR: history_quota, RECORDINGS_DIR: total - min(history, history_quota)}
@@ -38,6 +48,6 @@ def split_quota(free: int, history: int, recordings: int) -> dict[str, int]:
 def _directory_size(directory: Path) -> int:
     size = 0
     for entry in os.scandir(directory) if directory.is_dir() else ():
-        with contextlib.suppress(FileNotFoundError):  # each folder has a thread that throws files away
+        with contextlib.suppress(FileNotFoundError):  # another thread may be pruning this directory
             size += entry.stat().st_size
     return size

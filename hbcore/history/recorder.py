@@ -1,8 +1,8 @@
-"""What the engine was told and what it decided, kept so that it can be played again (`hbctl replay`).
+"""Record the engine's events and effects, so that `hbctl replay` can reproduce its decisions.
 
-Owns what waits for the disk, and the thread that writes it. Invariant: the daemon's loop never waits; what waits is
-bounded, and where a step is missing a new file begins, with what the engine knows then. A disk that takes nothing costs
-recordings, and nothing else. Must not know what a decision means.
+Steps are buffered and written by a background thread, so the daemon's loop never waits for the disk. The buffer is
+bounded. Whenever steps are lost, a new file starts with a checkpoint of the engine's state. A failing disk therefore
+affects only the recordings.
 """
 
 from __future__ import annotations
@@ -29,15 +29,15 @@ from hbcore.model.config import SECOND
 from hbcore.model.effects import Effect, LogEvent, RunOperation
 from hbcore.model.events import Event
 
-IDLE_FLUSH_INTERVAL_S = 60.0  # so seldom it is written while nothing is decided
-ACTIVE_FLUSH_INTERVAL_S = 1.0  # ... and so soon after a decision
-FLUSH_THRESHOLD_STEPS, MAX_PENDING_STEPS = 500, 4000  # that wait for their turn, and for a disk
-ROTATE_UNCOMPRESSED_BYTES = 128 << 20  # bytes of one file, before they become small
+IDLE_FLUSH_INTERVAL_S = 60.0  # while the engine does nothing notable
+ACTIVE_FLUSH_INTERVAL_S = 1.0  # after a notable effect
+FLUSH_THRESHOLD_STEPS, MAX_PENDING_STEPS = 500, 4000  # buffered steps that force a write, or are discarded
+ROTATE_UNCOMPRESSED_BYTES = 128 << 20  # per file
 CLOSE_TIMEOUT_S = 0.5
 
 
 class EngineRecorder:
-    """The engine is to be asked through it, from its first step on. `folder`: the node's state."""
+    """A wrapper that records each step of an engine. Every step, from the first, must go through it."""
 
     def __init__(self, engine: Engine, state_dir: Path, now_ns: int, log: LogCallback) -> None:
         self._engine, self._log = engine, log
@@ -50,7 +50,7 @@ class EngineRecorder:
         self._run_guarded(partial(self._start_file, now_ns))
 
     def step(self, now_ns: int, *events: Event) -> list[Effect]:
-        """As Engine.step, and it is kept, also where the engine fails."""
+        """Call `Engine.step` and record the step, even if the engine raises an exception."""
         try:
             effects = self._engine.step(now_ns, *events)
         except Exception as error:
@@ -60,7 +60,7 @@ class EngineRecorder:
         return effects
 
     def _run_guarded(self, operation: Callable[[], None]) -> None:
-        """No service depends on it: a mistake in here ends the recording, and not the daemon."""
+        """Run a recording operation. An exception ends the recording instead of the daemon."""
         if self._failed:
             return
         try:
@@ -89,18 +89,21 @@ class EngineRecorder:
             self._flush(now_ns)
 
     def is_idle(self) -> bool:
-        """No write is under way, which a disk could hold."""
+        """True if no write is in progress."""
         return self._write_future is None or self._write_future.done()
 
     def close(self, timeout_s: float = CLOSE_TIMEOUT_S) -> None:
-        """Write what there is; a disk that takes longer than that gets it later, or never."""
-        with contextlib.suppress(Exception):  # nobody will write another
+        """Flush the buffered steps, which may be written late or never if the disk is slow.
+
+        This waits up to `timeout_s` for a write in progress, and as long again for the final one.
+        """
+        with contextlib.suppress(Exception):  # best effort at shutdown
             self._executor.submit(int).result(timeout_s)
             self._flush(self._flushed_ns)
             self._executor.submit(int).result(timeout_s)
 
     def _start_file(self, now_ns: int) -> None:
-        """What follows can be played from here on."""
+        """Queue the header of a new file, with a checkpoint from which the next steps can be replayed."""
         self._file_started_ns = now_ns
         self._files.needs_rotation = False
         state = msgspec.Raw(checkpoint.encode(self._engine.checkpoint()))
@@ -118,19 +121,22 @@ class EngineRecorder:
 
 
 class RecordingFiles:
-    """The files, in the recorder's thread. `full`: the next steps need a new beginning."""
+    """The writer of the recording files, which runs in the recorder's thread.
+
+    Attributes:
+        needs_rotation: The recorder must start a new file, because the current one is too large or a write failed.
+    """
 
     def __init__(self, directory: Path) -> None:
         self.needs_rotation = False
         self._directory = directory
-        self._encoder: RecordingEncoder | None = (
-            None  # none: the disk refused, and what comes before a beginning is of no use
-        )
+        self._encoder: RecordingEncoder | None = None  # after a failed write, None until the next header
         self._fd = -1
         self._incident_until = 0.0
         self._wall_offset_ns = 0
 
     def write(self, items: Sequence[RecordingHeader | RecordedStep]) -> None:
+        """Write the items, starting a new file at each header. A disk error sets `needs_rotation`."""
         try:
             for batch in split_by_file(items):
                 if isinstance(batch[0], RecordingHeader):
@@ -163,7 +169,7 @@ class RecordingFiles:
             )
 
     def _retain_incident_files(self, first: float, last: float) -> None:
-        """These files outlive the hour."""
+        """Mark the files around incidents between two Unix times for longer retention."""
         self._incident_until = last + recording_retention.INCIDENT_MARGIN_S
         for recording in recording_retention.list_recordings(self._directory):
             if not recording.incident and recording.ended_at >= first - recording_retention.INCIDENT_MARGIN_S:
@@ -178,7 +184,7 @@ class RecordingFiles:
 def split_by_file(
     items: Sequence[RecordingHeader | RecordedStep],
 ) -> Iterator[Sequence[RecordingHeader | RecordedStep]]:
-    """Parts, each of one file: but for the first one they begin with a Beginning."""
+    """Split `items` before each header, so that each batch belongs to one file."""
     starts = [index for index, item in enumerate(items) if isinstance(item, RecordingHeader)]
     for start, end in zip([0, *starts], [*starts, len(items)], strict=True):
         if start < end:
@@ -186,12 +192,12 @@ def split_by_file(
 
 
 def _is_notable(effect: Effect) -> bool:
-    """A person may want to know of it soon."""
+    """True if the effect should be written soon: a log event, or an operation other than a status check."""
     return isinstance(effect, LogEvent) or (isinstance(effect, RunOperation) and effect.operation != "status")
 
 
 def _is_incident(step: RecordedStep) -> bool:
-    """Something went wrong, or a service starts or stops."""
+    """True if the step raised an exception, logged an error, or started or stopped a resource."""
     notable = [effect for effect in step.effects if _is_notable(effect)]
     return bool(step.failure) or any(
         not isinstance(effect, LogEvent) or effect.severity == "error" for effect in notable

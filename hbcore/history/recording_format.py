@@ -1,9 +1,10 @@
-"""A recording as bytes: what an engine knew at one moment, then each step with its time, its events, and its effects.
+"""The file format of engine recordings.
 
-Owns the format: gzip, a JSON value a line; the first is a Beginning, each other one a step. Invariant: arguments of
-resources and options of devices, which may hold passwords, are never in it, only marks by which equal ones stay equal;
-a file of a stranger is read in bounded memory, and runs no code. Events and effects are JSON objects with
-their `tag` under the key "type".
+A recording is a gzip stream with one JSON value per line: a `RecordingHeader` with a checkpoint of the engine, then one
+`RecordedStep` per step. Events and effects are JSON objects with their `tag` under the key "type".
+
+Resource arguments and fence device options may contain passwords, so they are never written. Arguments are replaced
+with salted hashes, which preserve equality. Reading an untrusted file takes bounded memory and executes no code.
 """
 
 from __future__ import annotations
@@ -24,15 +25,23 @@ from hbcore.model.effects import Effect, PersistState, RunOperation
 from hbcore.model.events import Event
 
 FORMAT_VERSION = 1
-GZIP_WBITS = 31  # of zlib's `wbits`
+GZIP_WBITS = 31  # the value of zlib's `wbits` that selects the gzip format
 CHUNK_BYTES = 1 << 16
-MAX_LINE_BYTES = 64 << 20  # the state with 2,000 resources has 6 MB
-MAX_UNCOMPRESSED_BYTES = 1 << 30  # of one file; ours end long before
-REDACTED_KEYS = ("alerts", "respawn", "options", "secrets")  # no engine decides by them
+MAX_LINE_BYTES = 64 << 20  # a checkpoint with 2,000 resources takes 6 MB
+MAX_UNCOMPRESSED_BYTES = 1 << 30  # per file; the recorder rotates its files much earlier
+REDACTED_KEYS = ("alerts", "respawn", "options", "secrets")  # these do not affect the engine's decisions
 
 
 class RecordingHeader(Struct, frozen=True):
-    """`wall_ns`: what to add to the steps' times to get unix time. `checkpoint`: as engine.checkpoint writes it."""
+    """The first line of a recording.
+
+    Attributes:
+        release: The hbcore version that wrote it.
+        node: The node on which it was recorded.
+        wall_ns: The offset to add to a step's `at_ns` to get Unix time in nanoseconds.
+        checkpoint: The engine's state before the first step, from `hbcore.engine.checkpoint.encode`.
+        format: The version of the file format.
+    """
 
     release: str
     node: str
@@ -42,7 +51,7 @@ class RecordingHeader(Struct, frozen=True):
 
 
 class RecordedStep(Struct, frozen=True):
-    """`failure`: the exception by which the engine ended, "" where it did not."""
+    """One call of `Engine.step`. `failure` is the class name of the exception that it raised, or ""."""
 
     at_ns: int
     events: Sequence[Event]
@@ -57,7 +66,7 @@ class UnknownEffect(Struct, frozen=True):
 
 
 class InvalidRecordingError(ValueError):
-    """It is none, or this release cannot read it."""
+    """The file is not a recording, or this release cannot read it."""
 
 
 class _EffectTag(Struct):
@@ -84,7 +93,7 @@ def _encode_text(value: object) -> str:
 _encoder = msgspec.json.Encoder(enc_hook=_encode_text)
 
 
-# -- writing -----------------------------------------------------------------------------------------------------------
+# -- Writing -----------------------------------------------------------------------------------------------------------
 
 
 class RecordingEncoder:
@@ -99,9 +108,9 @@ class RecordingEncoder:
         self._salt = salt or os.urandom(16)
 
     def encode(self, items: Sequence[RecordingHeader | RecordedStep]) -> bytes:
-        """What to append to the file. So far it can be read then, also where nothing follows."""
+        """Return the bytes to append to the file. They are flushed, so the file is readable up to their end."""
         chunks = []
-        for item in items:  # one by one: with many groups a minute of them has a hundred megabytes
+        for item in items:  # one at a time: with many groups, a minute of steps can take 100 MB
             line = self._encode_line(item) + b"\n"
             self.size += len(line)
             chunks.append(self._compressor.compress(line))
@@ -123,18 +132,23 @@ class RecordingEncoder:
 
 
 def _redact_object(salt: bytes, fields: dict[str, Any]) -> dict[str, Any]:
-    """Of one object of JSON, be it a resource, a device or the whole configuration."""
+    """Redact one JSON object, such as a resource, a fence device or the whole configuration."""
     if "agent" in fields and fields.get("args"):
         digest = hashlib.blake2b(repr(fields["args"]).encode("utf-8", "replace"), key=salt, digest_size=6)
         fields["args"] = [f"#{digest.hexdigest()}"]
     return fields | {name: [] for name in REDACTED_KEYS if name in fields}
 
 
-# -- reading -----------------------------------------------------------------------------------------------------------
+# -- Reading -----------------------------------------------------------------------------------------------------------
 
 
 def read_recording(path: Path) -> tuple[RecordingHeader, Iterator[RecordedStep]]:
-    """Raises OSError, NoRecording; the steps raise NoRecording, too."""
+    """Return a recording's header and a lazy iterator over its steps.
+
+    Raises:
+        OSError: The file cannot be read.
+        InvalidRecordingError: The file is invalid. The iterator can raise both exceptions too.
+    """
     lines = _read_lines(path)
     try:
         header = msgspec.json.decode(next(lines, b""), type=RecordingHeader)
@@ -146,13 +160,17 @@ def read_recording(path: Path) -> tuple[RecordingHeader, Iterator[RecordedStep]]
 
 
 def has_header(path: Path) -> bool:
-    """Whether its first line is whole: it is not yet in a file that was made this moment, and never will be where the
-    node lost its power then. Raises OSError.
+    """True unless the file's first line is incomplete.
+
+    It is incomplete in a file that has just been created, and remains so if the node lost power at that moment.
+
+    Raises:
+        OSError: The file cannot be read.
     """
     try:
         return next(_read_lines(path), None) is not None
     except InvalidRecordingError:
-        return True  # something is in it, and who reads it says what is wrong
+        return True  # the file has content, and `read_recording` will report what is wrong
 
 
 def _decode_step(data: bytes) -> RecordedStep:
@@ -164,7 +182,7 @@ def _decode_step(data: bytes) -> RecordedStep:
 
 
 def _decode_effect(raw: msgspec.Raw) -> Any:
-    """Decode an effect. An unknown tag or shape, as another release may write, gives `Unknown`."""
+    """Decode an effect. An unknown tag or shape, as another release may write, gives `UnknownEffect`."""
     try:
         return _effect_decoder.decode(raw)
     except msgspec.ValidationError:
@@ -172,9 +190,9 @@ def _decode_effect(raw: msgspec.Raw) -> Any:
 
 
 def _read_lines(path: Path) -> Iterator[bytes]:
-    """Whole ones; a file that is still written, or whose writer died, ends with what is whole."""
+    """Yield the complete lines, ignoring a partial last one from a writer that is still running or has died."""
     with path.open("rb") as file:
-        fragments: list[bytes] = []  # the parts of a line
+        fragments: list[bytes] = []
         line_bytes = total_bytes = 0
         for data in _decompress(file):
             first, *rest = data.split(b"\n")

@@ -1,7 +1,7 @@
-"""The folder of a node's recordings: their names, and which of them are kept.
+"""Name, list and prune a node's recording files.
 
-Owns both. Each file has five minutes. Kept are those of the last hour, and beyond that, as far as there is room, those
-within five minutes of an incident. Must not know what is in them.
+Each file covers up to five minutes. The files of the last hour are kept, and so are older ones within five minutes of
+an incident, as far as the disk quota allows.
 """
 
 from __future__ import annotations
@@ -18,14 +18,21 @@ from msgspec import Struct
 from hbcore.history.quota import get_quota_bytes
 
 FILE_DURATION_S = 300.0
-INCIDENT_MARGIN_S = 300.0  # before an incident, and after it
+INCIDENT_MARGIN_S = 300.0  # before and after an incident
 RETENTION_S = 3600.0
 _TIMESTAMP_FORMAT = "%Y%m%dT%H%M%SZ"
-_SUFFIX, _INCIDENT_SUFFIX = ".gz", ".incident"  # the latter an empty file beside it
+_SUFFIX, _INCIDENT_SUFFIX = ".gz", ".incident"  # the incident marker is an empty file next to the recording
 
 
 class RecordingFile(Struct, frozen=True):
-    """Times: unix seconds. `incident`: one is in it, or near."""
+    """One recording on disk.
+
+    Attributes:
+        started_at: Unix time in seconds, from the file name.
+        ended_at: Unix time in seconds of the last write.
+        size: The file size in bytes.
+        incident: The file contains an incident or is close to one.
+    """
 
     path: Path
     started_at: float
@@ -35,7 +42,11 @@ class RecordingFile(Struct, frozen=True):
 
 
 def list_recordings(directory: Path) -> list[RecordingFile]:
-    """The oldest first. Raises PermissionError."""
+    """Return the recordings in `directory`, oldest first.
+
+    Raises:
+        PermissionError: The caller may not access the files.
+    """
     recordings = []
     for path in directory.glob(f"*{_SUFFIX}") if directory.is_dir() else ():
         with contextlib.suppress(ValueError, FileNotFoundError):
@@ -47,7 +58,13 @@ def list_recordings(directory: Path) -> list[RecordingFile]:
 
 
 def prune(directory: Path, now: float) -> None:
-    """Make room for a new file. Raises OSError, also where there is none."""
+    """Create `directory` if necessary, and delete the recordings that have expired or exceed the quota.
+
+    `now` is a Unix time in seconds.
+
+    Raises:
+        OSError: The directory is inaccessible, or the disk is full.
+    """
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     for recording in select_for_deletion(
         list_recordings(directory), now, get_quota_bytes(directory.parent, directory.name)
@@ -58,7 +75,10 @@ def prune(directory: Path, now: float) -> None:
 
 
 def select_for_deletion(recordings: Sequence[RecordingFile], now: float, quota_bytes: int) -> list[RecordingFile]:
-    """Those whose time is over; and then the oldest, until the rest has room."""
+    """Return the expired recordings, plus the oldest others until the rest fit in `quota_bytes`.
+
+    `recordings` must be sorted oldest first, and `now` is a Unix time. Incident recordings do not expire.
+    """
     selected = [
         recording for recording in recordings if not recording.incident and now - recording.ended_at > RETENTION_S
     ]
@@ -73,15 +93,23 @@ def select_for_deletion(recordings: Sequence[RecordingFile], now: float, quota_b
 
 
 def create_file(directory: Path, now: float) -> tuple[Path, int]:
-    """A new file, and its descriptor. Raises OSError."""
+    """Create a recording file named after the Unix time `now`, and return its path and descriptor.
+
+    Raises:
+        OSError: The file could not be created.
+    """
     while True:
         path = directory / (time.strftime(_TIMESTAMP_FORMAT, time.gmtime(now)) + _SUFFIX)
         try:
             return path, os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_APPEND | os.O_CLOEXEC, 0o600)
-        except FileExistsError:  # two daemons in one second
+        except FileExistsError:  # another file was started within the same second
             now += 1
 
 
 def mark_incident(path: Path) -> None:
-    """It outlives the hour. Raises OSError."""
+    """Mark a recording so that it is kept beyond RETENTION_S.
+
+    Raises:
+        OSError: The marker file could not be created.
+    """
     path.with_suffix(_INCIDENT_SUFFIX).touch(0o600)

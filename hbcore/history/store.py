@@ -1,9 +1,10 @@
-"""What this node knew and did, on disk for 30 days: its status as changes, and the events of all nodes.
+"""Store this node's status changes and the events of all nodes on disk, for 30 days.
 
-Owns the files in STATE/history, each of which begins with the whole status and is thrown away whole. Invariant: nothing
-waits for the disk but threads of its own; what it refused is missing, and the next file begins without it; what a loss
-of power left behind can be read up to where it was cut off. Must not know what counts as a change
-(hbcore.api.analysis.status_delta).
+The history is a series of segment files in STATE/history, with one `HistoryRecord` per line. Each segment starts with a
+full status and is deleted as a whole. `hbcore.api.analysis.status_delta` defines what counts as a change.
+
+Only background threads wait for the disk. If a write fails, its records are lost and a new segment starts later. A
+segment that was cut off by a power failure is readable up to the damage.
 """
 
 from __future__ import annotations
@@ -26,22 +27,22 @@ from hbcore.api.schema import ClusterEvent, ClusterStatus, HistoryRecord, Histor
 from hbcore.history import quota
 from hbcore.host.process import async_writer, threads
 
-BOOT_MARKER_NAME = "history.boot"  # in the runtime folder, which is empty after a boot
+BOOT_MARKER_NAME = "history.boot"  # in the runtime directory, which is empty after a boot
 RETENTION_S = 30 * 86400.0
-SEGMENT_BYTES, SEGMENT_DURATION_S = 256 << 10, 86400.0  # a file is no longer, unless the status is long
-DISK_BLOCK_BYTES = 4096  # a shorter file takes as much
-IDLE_SAMPLE_INTERVAL_S, ALARM_SAMPLE_INTERVAL_S = 30.0, 10.0  # between two looks where nothing was told
+SEGMENT_BYTES, SEGMENT_DURATION_S = 256 << 10, 86400.0  # limits of a segment; a large status raises the size limit
+DISK_BLOCK_BYTES = 4096  # the minimum space that a file occupies
+IDLE_SAMPLE_INTERVAL_S, ALARM_SAMPLE_INTERVAL_S = 30.0, 10.0  # when nothing has changed
 MAX_PENDING_EVENTS = 1000
-SETTLE_TIME_S = 3.0  # after a change: what follows from it takes a moment
-WRITE_RETRY_DELAY_S = 60.0  # after the disk refused something
-SYNC_DELAY_S = 3.0  # after the last change, so that the disk has time for what others wait for
+SETTLE_TIME_S = 3.0  # keep sampling this long after a change, to catch its consequences
+WRITE_RETRY_DELAY_S = 60.0
+SYNC_DELAY_S = 3.0  # after the last change, so that urgent writes get the disk first
 READ_TIMEOUT_S = 5.0
-MAX_RECENT_EVENTS, MAX_RECENT_SEGMENTS = 500, 8  # events for the next daemon, and from how many files at most
+MAX_RECENT_EVENTS, MAX_RECENT_SEGMENTS = 500, 8  # limits for reloading events at startup
 _SNAPSHOT_MARKER = b'"whole":{'
 
 
 class HistoryStore:
-    """One per daemon."""
+    """The writer and reader of one node's history. Each daemon has one instance."""
 
     def __init__(self, node: str, state_dir: Path, runtime_dir: Path) -> None:
         self._node = node
@@ -53,20 +54,18 @@ class HistoryStore:
         self._writer = async_writer.AsyncWriter(self._write_line, self._on_lines_dropped)
         self._reader = threads.start_pool(1, "history")
         self._fd = -1
-        self._status: ClusterStatus | None = None  # as it was written down last; None: the next one is written whole
-        self._pending_events: deque[HistoryRecord] = deque(
-            maxlen=MAX_PENDING_EVENTS
-        )  # events for which there is no file yet
+        self._status: ClusterStatus | None = None  # last recorded; None forces a new segment
+        self._pending_events: deque[HistoryRecord] = deque(maxlen=MAX_PENDING_EVENTS)  # waiting for a segment
         self._generation = -1
-        self._has_new_event = False  # an event since the last look
+        self._has_new_event = False  # since the last sample
         self._sampled_at = self._failed_at = self._segment_started_at = float("-inf")  # monotonic seconds
         self._changed_at = float("-inf")  # monotonic seconds
-        self._write_failed = False  # set by a thread: something is missing, on which what follows would build
-        self._segment_bytes = self._max_segment_bytes = 0  # bytes of this part, and how many it may have
+        self._write_failed = False  # records were lost, so later deltas would be invalid; set by the writer
+        self._segment_bytes = self._max_segment_bytes = 0  # current size and limit of this segment
         self._unsynced = False
 
     def record_event(self, event: ClusterEvent) -> None:
-        """Of this node, or of another one."""
+        """Record an event from any node. It is held in memory while no segment is open."""
         self._has_new_event = True
         record = HistoryRecord(at=event.at, event=event)
         if self._status is None or self._write_failed:
@@ -75,10 +74,16 @@ class HistoryStore:
             self._append_record(record)
 
     def sample_status(self, generation: int, get_status: Callable[[], ClusterStatus]) -> None:
-        """Once a second. `generation` grows with each change of what the engine knows."""
+        """Record the status if it has changed. Call this once a second; it never raises.
+
+        Args:
+            generation: `Engine.generation`. While it is unchanged and no event occurs, the status is sampled less
+                often.
+            get_status: Builds the current status.
+        """
         try:
             self._sample_status(generation, get_status, time.monotonic())
-        except Exception:  # a fault of ours here is no reason to end the daemon
+        except Exception:  # a bug in the history must not stop the daemon
             traceback.print_exc()
             self._write_failed = True
 
@@ -128,16 +133,23 @@ class HistoryStore:
         self._writer.put(line)
 
     def _on_lines_dropped(self, count: int) -> bytes:
-        """Called where lines were lost, since the disk stood still. Nobody reads beyond a line that is none."""
+        """Note that a stalled disk caused lines to be dropped, and return a line to mark the gap.
+
+        The line is not valid JSON, so readers stop there.
+        """
         self._write_failed = True
         return b"lost\n"
 
     def close(self, timeout_s: float) -> bool:
-        """Whether no reader waits for the disk any more within `limit_s`."""
+        """Wait up to `timeout_s` for reads in progress, and return True if they have finished."""
         return threads.wait_until_idle(self._reader, timeout_s)
 
     async def read(self, at: float) -> msgspec.Raw:
-        """A Past, as it is sent. Raises ControlError where the disk does not answer."""
+        """Return the encoded `HistorySegment` for the Unix time `at`.
+
+        Raises:
+            ControlError: With the code "past-unread", if reading fails or takes longer than READ_TIMEOUT_S.
+        """
         try:
             async with asyncio.timeout(READ_TIMEOUT_S):
                 return await asyncio.get_running_loop().run_in_executor(self._reader, self._flush_and_read, at)
@@ -145,7 +157,7 @@ class HistoryStore:
             raise ControlError("past-unread", path=self._directory, why=str(error) or "timeout") from None
 
     async def load_recent_events(self) -> list[ClusterEvent]:
-        """The last ones that were written down, oldest first; [] where they cannot be read."""
+        """Return the most recently recorded events, oldest first, or [] if they cannot be read."""
         try:
             async with asyncio.timeout(READ_TIMEOUT_S):
                 return await asyncio.get_running_loop().run_in_executor(
@@ -154,9 +166,10 @@ class HistoryStore:
         except (OSError, TimeoutError, msgspec.MsgspecError):
             return []
 
-    # -- in threads ----------------------------------------------------------------------------------------------------
+    # -- Called in background threads ----------------------------------------------------------------------------------
 
     def _write_line(self, line: bytes) -> None:
+        """Append a line. A full status starts a new segment, and b"" syncs the current one to disk."""
         try:
             if not line:
                 if self._fd >= 0:
@@ -166,7 +179,7 @@ class HistoryStore:
                 try:
                     async_writer.write_all(self._fd, line)
                 except OSError:
-                    path.unlink(missing_ok=True)  # without it nobody can read what follows
+                    path.unlink(missing_ok=True)  # a segment is useless without its initial status
                     raise
             elif self._fd >= 0:
                 async_writer.write_all(self._fd, line)
@@ -193,7 +206,11 @@ class HistoryStore:
 
 
 def read_recent_events(directory: Path) -> list[ClusterEvent]:
-    """Raises OSError."""
+    """Read up to MAX_RECENT_EVENTS events from the newest segments, oldest first.
+
+    Raises:
+        OSError: A segment could not be read.
+    """
     events: list[ClusterEvent] = []
     for name in _list_segments(directory)[: -MAX_RECENT_SEGMENTS - 1 : -1]:
         records = [
@@ -206,12 +223,16 @@ def read_recent_events(directory: Path) -> list[ClusterEvent]:
 
 
 def _list_segments(directory: Path) -> list[str]:
-    """The oldest first."""
+    """Return the segments' file names, oldest first. Each is a start time in Unix milliseconds."""
     return sorted(entry.name for entry in os.scandir(directory) if entry.name.isdecimal()) if directory.is_dir() else []
 
 
 def read_segment(directory: Path, node: str, at: float) -> msgspec.Raw:
-    """The part that was written around unix time `at`: of what is there the nearest one. Raises OSError."""
+    """Return the encoded `HistorySegment` that covers the Unix time `at`, or else the nearest one.
+
+    Raises:
+        OSError: The segment could not be read.
+    """
     names = _list_segments(directory)
     if not names:
         return msgspec.Raw(msgspec.json.encode(HistorySegment(node=node, now=time.time())))
@@ -224,7 +245,7 @@ def read_segment(directory: Path, node: str, at: float) -> msgspec.Raw:
 
 
 def _iter_valid_lines(data: bytes) -> Iterator[bytes]:
-    """Those that are whole; what follows a damaged one is not to be trusted."""
+    """Yield the lines before the first damaged one, after which nothing can be trusted."""
     for line in data.splitlines():
         if line:
             try:
@@ -239,20 +260,21 @@ class _RecordTimestamp(msgspec.Struct):
 
 
 class _EventRecord(msgspec.Struct):
-    """Of a Record, without its status."""
+    """A `HistoryRecord` without its status fields, which are expensive to decode."""
 
     event: ClusterEvent | None = None
 
 
 def _prune_segments(directory: Path, now: float, quota_bytes: int) -> None:
-    """The oldest parts, before a new one begins. `room`: bytes for all. Of those that are too old one at a time: the
-    clock may be wrong.
+    """Delete the oldest segments until a new one fits within `quota_bytes`.
+
+    At most one segment per call is deleted because of its age, in case the clock is wrong.
     """
     sizes = {e.name: max(e.stat().st_size, DISK_BLOCK_BYTES) for e in os.scandir(directory) if e.name.isdecimal()}
     names = sorted(sizes)
     total = sum(sizes.values())
     max_bytes = quota_bytes - SEGMENT_BYTES
-    starts = [*names, f"{int(now * 1000)}"]  # a part covers the time until the next one begins
+    starts = [*names, f"{int(now * 1000)}"]  # a segment ends when the next one starts
     for index, (name, next_start) in enumerate(pairwise(starts)):
         if total <= max_bytes and (index or now - int(next_start) / 1000 < RETENTION_S):
             break
