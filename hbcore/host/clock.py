@@ -1,8 +1,7 @@
-"""The one clock: nanoseconds of CLOCK_BOOTTIME.
+"""The clock for all leases, deadlines and ages: CLOCK_BOOTTIME, in nanoseconds.
 
-Owns every reading of time that a lease, a deadline or an age is made of. Invariant: `now_ns` never goes back and counts
-the time the machine slept; nobody else in the house calls a clock for such purposes.
-Must not know what the times are for.
+`now_ns` never goes backward, and it includes the time that the machine was suspended. No other module may read a clock
+for these purposes.
 """
 
 from __future__ import annotations
@@ -11,20 +10,22 @@ import time
 
 
 def now_ns() -> int:
-    """Nanoseconds since boot, sleep included."""
+    """Return the nanoseconds since boot, including time spent suspended."""
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
 
 
 def unix_ns() -> int:
-    """The wall clock, for dates shown to people only."""
+    """Return the wall clock time in nanoseconds. Use it only for dates that are shown to users."""
     return time.clock_gettime_ns(time.CLOCK_REALTIME)
 
 
 def to_boottime_ns(realtime_ns: int, floor_ns: int = 0) -> int:
-    """The kernel's receive stamp (SO_TIMESTAMPNS, wall clock) on our clock, clipped to floor_ns..now.
+    """Convert a packet's kernel timestamp to CLOCK_BOOTTIME, clamped between `floor_ns` and now.
 
-    `floor_ns`: a time at which the packet was certainly not there yet, such as the last time its socket was empty. It
-    bounds what a step of the wall clock can do to the age of a packet.
+    Args:
+        realtime_ns: The wall clock time at which the packet was received (SO_TIMESTAMPNS).
+        floor_ns: A time at which the packet had certainly not arrived, such as when its socket was last empty. It
+            limits the error that a step of the wall clock can cause.
     """
     now = now_ns()
     age_ns = time.clock_gettime_ns(time.CLOCK_REALTIME) - realtime_ns

@@ -1,7 +1,7 @@
-"""What a fence agent needs of this machine: the folders where it may stand, and the files with its secrets.
+"""The search path for fence agents, and access to their secret files.
 
-Owns these two. Stays small: hbcored imports it before it becomes pulse, and asyncio alone would take 3 MB. Must not
-know how an agent is run (hbcore/daemon/drivers/fencing.py).
+This is separate from hbcore/daemon/drivers/fencing.py, which runs the agents, because hbcored imports it before it
+becomes pulse. Importing asyncio alone would cost pulse 3 MB.
 """
 
 from __future__ import annotations
@@ -13,7 +13,11 @@ MAX_SECRET_BYTES = 4096
 
 
 def read_secret(path: str) -> str:
-    """The first line. Raises OSError, also where others may read the file."""
+    """Return the first line of a secret file.
+
+    Raises:
+        OSError: The file cannot be read, or its mode grants access to the group or to others.
+    """
     with open(path, "rb") as file:
         if os.fstat(file.fileno()).st_mode & 0o077:
             raise PermissionError(1, "others may read it: chmod 600", path)

@@ -1,7 +1,7 @@
-"""The programs that run on this machine, and which of them has a port, read from /proc.
+"""List processes and find the owners of UDP ports by reading /proc.
 
-Invariant: only reads, each look is bounded, and what cannot be seen is left out. `root`: where /proc is. Must not know
-whose ports they should be.
+Every read is limited in size, and anything unreadable is skipped. The `root` argument is the directory that contains
+`proc`.
 """
 
 from __future__ import annotations
@@ -15,16 +15,16 @@ MAX_PIDS = 20_000
 
 
 def list_processes(root: Path = ROOT) -> Iterator[tuple[int, str]]:
-    """Number and name (at most 15 bytes: the kernel's comm) of what runs."""
+    """Yield the PID and name of each process. The name is the kernel's `comm`, at most 15 bytes."""
     for path in list_directory(root / "proc", MAX_PIDS):
         if path.name.isdigit() and (name := read_text(path / "comm").strip()):
             yield int(path.name), name
 
 
 def find_udp_port_owners(root: Path, ports: set[int]) -> Iterator[tuple[int, str]]:
-    """UDP ports of these that somebody has, and whose they are ("" where that cannot be seen)."""
+    """Yield each of the UDP `ports` that is in use, with the name of its process, or "" if that is not visible."""
     for line in (line for name in ("udp", "udp6") for line in read_text(root / "proc/net" / name).splitlines()[1:]):
-        fields = line.split()  # slot, local address:port, remote, ..., the tenth: inode
+        fields = line.split()  # slot, local address:port, remote address:port, ...; the tenth field is the inode
         if len(fields) > 9 and (port := int(fields[1].rpartition(":")[2], 16)) in ports:
             ports = ports - {port}
             yield port, _find_socket_owner(root, fields[9])
@@ -42,6 +42,7 @@ def _find_socket_owner(root: Path, inode: str) -> str:
 
 
 def list_directory(directory: Path, max_entries: int = 4096) -> Iterator[Path]:
+    """Yield up to `max_entries` paths in a directory, stopping silently at an error."""
     try:
         with os.scandir(directory) as entries:
             for entry, _ in zip(entries, range(max_entries), strict=False):
@@ -51,7 +52,7 @@ def list_directory(directory: Path, max_entries: int = 4096) -> Iterator[Path]:
 
 
 def read_text(path: Path, max_bytes: int = 1 << 20) -> str:
-    """ "" where it cannot be read. `most`: bytes."""
+    """Return up to `max_bytes` of a file as text, or "" if it cannot be read."""
     try:
         with path.open("rb") as stream:
             return stream.read(max_bytes).decode("utf-8", "replace")

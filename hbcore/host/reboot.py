@@ -12,7 +12,11 @@ REBOOT_CMD_RESTART = 0x01234567  # LINUX_REBOOT_CMD_RESTART
 
 
 def reboot() -> None:
-    """Does not return. Raises OSError where the system refuses."""
+    """Reset the machine. On success, this does not return.
+
+    Raises:
+        OSError: The kernel refused.
+    """
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.reboot(REBOOT_CMD_RESTART) != 0:
         code = ctypes.get_errno()

@@ -1,7 +1,7 @@
-"""What a service manager is told of us: sd_notify(3), one datagram to the socket in NOTIFY_SOCKET.
+"""Report the service's state to systemd (sd_notify(3)).
 
-Owns the words READY, STOPPING, RELOADING, MAINPID and WATCHDOG, and when the last is due. Invariant: it never waits and
-never raises; where nobody asked, nothing is sent. Must stay small (pulse imports it). Must not know when we are well.
+Each notification is one datagram to NOTIFY_SOCKET; without that variable, nothing is sent. Sending never blocks or
+raises. Pulse imports this module, so keep its imports small.
 """
 
 from __future__ import annotations
@@ -17,12 +17,15 @@ from hbcore.model.config import NEVER
 
 
 class SystemdNotifier:
-    """`environ`: NOTIFY_SOCKET, a path or "@" and an abstract name. WATCHDOG_USEC and WATCHDOG_PID: as in
-    sd_watchdog_enabled(3).
+    """A sender of READY, RELOADING, STOPPING, MAINPID and WATCHDOG notifications.
 
-    `successor`: this process took over from one that the manager knew; then the manager is told its number, and
-    WATCHDOG_PID, which names the former, does not count. `silent`: its number is told by another one, once the manager,
-    which stops the unit just now, starts it again.
+    Args:
+        environ: The environment. NOTIFY_SOCKET is a path, or "@" followed by an abstract name. For WATCHDOG_USEC and
+            WATCHDOG_PID, see sd_watchdog_enabled(3).
+        successor: This process replaces the one that systemd knows. It reports its own PID when it is ready, and
+            ignores WATCHDOG_PID, which refers to its predecessor.
+        silent: Do not report the successor's PID. systemd is stopping the unit, and another process will report the PID
+            when the unit starts again.
     """
 
     def __init__(
@@ -39,35 +42,38 @@ class SystemdNotifier:
             weakref.finalize(self, self._sock.close)
 
     def notify_ready(self) -> None:
-        """We serve; also after `reloading`."""
+        """Report that startup or a reload has finished."""
         self._send("READY=1", *([f"MAINPID={os.getpid()}"] if self._send_main_pid else []))
 
     def notify_main_pid(self, pid: int) -> bool:
-        """The one to watch is another process of ours, which serves already. Whether there is a manager at all."""
+        """Report that `pid`, which is already running, is the main process. Return False if there is no manager."""
         self._send("READY=1", f"MAINPID={pid}")
         return self._sock is not None
 
     def notify_reloading(self) -> None:
-        """`ready` follows."""
+        """Report that a reload has begun. Call `notify_ready` when it ends."""
         self._send("RELOADING=1", f"MONOTONIC_USEC={time.monotonic_ns() // 1000}")
 
     def notify_stopping(self) -> None:
         self._send("STOPPING=1")
 
     def notify_watchdog(self, now_ns: int) -> None:
-        """To be called while all is well, oftener than the manager asks; twice in its time it is told."""
+        """Send a watchdog keepalive if half of the watchdog timeout has passed since the last one.
+
+        Call this frequently for as long as the process is healthy.
+        """
         if now_ns >= self._watchdog_due_ns:
             self._watchdog_due_ns = now_ns + self._watchdog_interval_ns
             self._send("WATCHDOG=1")
 
     def _send(self, *lines: str) -> None:
         if self._sock is not None:
-            with contextlib.suppress(OSError):  # a manager that does not read, or is gone
+            with contextlib.suppress(OSError):  # the service manager is not reading, or has exited
                 self._sock.sendto("\n".join(lines).encode(), self._address)
 
 
 def _parse_watchdog_interval_ns(environ: Mapping[str, str], *, successor: bool) -> int:
-    """Half of what the manager waits, as sd_watchdog_enabled(3) has it; 0: it does not watch us."""
+    """Return half of the watchdog timeout (sd_watchdog_enabled(3)), or 0 if this process is not being watched."""
     timeout_us, pid = environ.get("WATCHDOG_USEC", ""), environ.get("WATCHDOG_PID", "")
     if not (timeout_us.isascii() and timeout_us.isdigit()) or (pid and pid != str(os.getpid()) and not successor):
         return 0

@@ -1,7 +1,7 @@
-"""Settings of an interface, read and written where the kernel keeps them.
+"""Read and write per-interface sysctls.
 
-Invariant: reads and writes only net.ipv4.conf and net.ipv6.conf of this network namespace. Stays small: pulse imports
-it.
+Only net.ipv4.conf and net.ipv6.conf of the current network namespace are accessed. Pulse imports this module, so keep
+its imports small.
 """
 
 from __future__ import annotations
@@ -11,17 +11,23 @@ _IPV6_CONF_DIR = "/proc/sys/net/ipv6/conf"
 
 
 def get_effective(device: str, key: str) -> int:
-    """IPv4's value in force: the greater of the device's own and that of `all`, as the kernel has it. 0: unknown."""
+    """Return the effective value of an IPv4 sysctl, or 0 if it cannot be read.
+
+    Like the kernel, this takes the greater of the values for the interface and for `all`.
+    """
     return max(_read(device, key), _read("all", key))
 
 
 def is_router(device: str) -> bool:
-    """Does this host pass on IPv6 there? Then its advertisements say so, or its clients would drop it as a router."""
+    """True if IPv6 forwarding is enabled on the interface.
+
+    Neighbor advertisements must then carry the router flag, or clients would stop using this host as a router.
+    """
     return _read(device, "forwarding", _IPV6_CONF_DIR) > 0
 
 
 def write(device: str, key: str, value: int) -> bool:
-    """Set the device's own value of IPv4; False where the kernel or a read-only /proc refuses."""
+    """Set an IPv4 sysctl of the interface. Return False if the kernel refuses or /proc is read-only."""
     try:
         with open(f"{_IPV4_CONF_DIR}/{device}/{key}", "w", encoding="ascii") as file:
             file.write(str(value))
@@ -31,11 +37,11 @@ def write(device: str, key: str, value: int) -> bool:
 
 
 def ensure_promote_secondaries(device: str) -> bool:
-    """Make sure that the end of one address never takes others of its subnet along. False where it cannot be had.
+    """Enable `promote_secondaries` on the interface if necessary. Return False if that fails.
 
-    Without `promote_secondaries` the kernel deletes every secondary address with its primary one; an address of ours is
-    the primary where the interface has no base address in that subnet. The setting is left on: whoever deletes the next
-    one (pulse, too) finds it so, and systemd's default is the same.
+    Without it, deleting a primary address also deletes all secondary addresses in its subnet. A virtual IP is the
+    primary address if the interface has no base address in that subnet. The setting is left enabled, because later
+    deletions, including those by pulse, need it too. systemd also enables it by default.
     """
     return get_effective(device, "promote_secondaries") > 0 or write(device, "promote_secondaries", 1)
 

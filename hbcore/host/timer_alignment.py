@@ -1,7 +1,7 @@
-"""Waiting in common: jobs that look at something now and then do so together, and wake the processor once for all.
+"""Align periodic tasks so that they share one CPU wakeup.
 
-Owns that rhythm. A wake-up takes longer than what is done then, on a machine at rest. The kernel does the same with
-`round_jiffies`. Must not know the jobs.
+On an idle machine, waking up costs more than the work that follows. The kernel's `round_jiffies` serves the same
+purpose.
 """
 
 from __future__ import annotations
@@ -10,10 +10,10 @@ import asyncio
 
 
 def seconds_until_tick(period_s: float) -> float:
-    """Seconds until the running loop's clock shows the next multiple of the period."""
+    """Return the seconds until the running loop's clock reaches the next multiple of `period_s`."""
     return period_s - asyncio.get_running_loop().time() % period_s
 
 
 async def sleep_until_tick(period_s: float) -> None:
-    """Sleeps for the period at most."""
+    """Sleep until the loop's clock reaches the next multiple of `period_s`, which takes at most one period."""
     await asyncio.sleep(seconds_until_tick(period_s))

@@ -15,15 +15,19 @@ from pathlib import Path
 from hbcore.model.config import SECOND
 from hbcore.model.timing import WATCHDOG_NS
 
-WDIOC_SETTIMEOUT = 0xC0045706  # WDIOC_SETTIMEOUT
-MISC_MAJOR = 10  # major number of /dev/watchdog, which is the first of them
+WDIOC_SETTIMEOUT = 0xC0045706  # linux/watchdog.h
+MISC_MAJOR = 10  # major number of /dev/watchdog, an alias for watchdog0
 FEED_INTERVAL_NS = SECOND
 RETRY_INTERVAL_NS = 10 * SECOND  # after the device could not be opened
 KEEPALIVE, MAGIC_CLOSE = b"\0", b"V"
 
 
 class Watchdog:
-    """`path`: "" where none is configured. `trouble`: why it does not run, "" where it does."""
+    """The watchdog device at `path`. With an empty path, all methods do nothing.
+
+    Attributes:
+        error: Why the watchdog is not running, or "" if it is.
+    """
 
     def __init__(self, path: str) -> None:
         self.error = "not yet" if path else "none"
@@ -32,7 +36,10 @@ class Watchdog:
         self._due_ns = 0
 
     def feed(self, now_ns: int) -> None:
-        """Call as often as you like, as long as this machine may run on."""
+        """Feed the watchdog, opening the device if necessary. Failures are recorded in `error`.
+
+        Call this regularly for as long as the machine may keep running. Calls that come too early are ignored.
+        """
         if not self._path or now_ns < self._due_ns:
             return
         self._due_ns = now_ns + FEED_INTERVAL_NS
@@ -50,7 +57,7 @@ class Watchdog:
             self.close_armed()
 
     def _set_timeout(self) -> None:
-        """Raises OSError where the device cannot have ours: then its own may be too long."""
+        """Set the timeout to WATCHDOG_NS. Raise OSError if that fails, because the device's own may be too long."""
         requested_s = WATCHDOG_NS // SECOND
         (actual_s,) = struct.unpack("i", fcntl.ioctl(self._fd, WDIOC_SETTIMEOUT, struct.pack("i", requested_s)))
         if actual_s > requested_s:
@@ -58,13 +65,14 @@ class Watchdog:
             raise OSError(errno.ERANGE, "it does not take 10 s")
 
     def close_armed(self) -> None:
-        """It runs on: the next process feeds it, or the machine restarts."""
+        """Close the device without disarming it. The machine resets unless another process feeds it."""
         if self._fd >= 0:
             with contextlib.suppress(OSError):
                 os.close(self._fd)
             self._fd = -1
 
     def stop(self) -> None:
+        """Disarm the watchdog and close the device."""
         if self._fd >= 0:
             with contextlib.suppress(OSError):
                 os.write(self._fd, MAGIC_CLOSE)
@@ -72,7 +80,7 @@ class Watchdog:
 
 
 def _is_nowayout(path: str) -> bool:
-    """It could not be stopped again, and would restart the machine after `hbctl stop`."""
+    """True if the watchdog cannot be disarmed, so that it would reset the machine after `hbctl stop`."""
     device = os.stat(path).st_rdev
     sysfs_name = (
         "class/watchdog/watchdog0"

@@ -1,10 +1,12 @@
-"""The guard: virtual addresses that the kernel itself silences when nobody renews them.
+"""Install, renew and close the gates that silence virtual IPs when their leases expire.
 
-Owns what is gated and what is open, in the kernel's tables (guard_ruleset.py). Invariants: an address is gated shut; it
-opens only by a swap that consumes a live ticket, and for a bounded time; once lapsed no renewal opens it again; nothing
-of others is touched. Any number of processes may hold a Guard of one network namespace: the kernel keeps the state.
-Must not know groups or owners: a lease is here the addresses that it opens. Stays small: pulse imports it, and it never
-forks.
+A new gate is closed. It opens only in a transaction that consumes an unexpired token, and only for a limited time. Once
+it has closed, a renewal cannot reopen it; that takes an update with `open_gate`. In this module, a lease is simply the
+tuple of addresses that are opened together.
+
+The state lives in the kernel's tables (see `guard_ruleset`), so any number of processes in a network namespace may each
+have a `Guard`. Other tables are never touched. Pulse imports this module, so it must not fork, and must keep its
+imports small.
 """
 
 from __future__ import annotations
@@ -49,31 +51,35 @@ from hbcore.host.netlink.nftables_socket import NftRejection, NftSocket, suppres
 from hbcore.model.timing import timeout_ms
 
 MS = 1_000_000
-_MAX_ATTEMPTS = 8  # against others who change the same elements meanwhile, and against expiry in between
-_CONFLICT_ERRNOS = (errno.ENOENT, errno.EEXIST, errno.ERESTART)  # something is not as it was when it was looked at
-_parse_keys_cached = functools.lru_cache(maxsize=64)(
-    nftables.parse_keys
-)  # they are looked at after every commit of anybody
+_MAX_ATTEMPTS = 8  # retries cover concurrent changes, and elements that expire between read and commit
+_CONFLICT_ERRNOS = (errno.ENOENT, errno.EEXIST, errno.ERESTART)  # the ruleset changed after it was read
+# Cached because the same sets are read after every commit by any process.
+_parse_keys_cached = functools.lru_cache(maxsize=64)(nftables.parse_keys)
 
 _ALIVE_QUERIES = [nft_set.get_element(key) for nft_set, keys in ALIVE_KEYS.items() for key in keys]
 
 LeasedAddresses = guard_update.LeasedAddresses
-Transaction = tuple[list[NftMessage], int]  # of one transaction; the generation for which it is right, 0: for any
+Transaction = tuple[list[NftMessage], int]  # the messages, and the ruleset generation they require (0 for any)
 
 
 class Gate(Struct, frozen=True):
-    """`neighbours_only`: ARP and NDP are gated, packets pass (LVS)."""
+    """The gate of one address. With `neighbor_only`, it blocks only ARP and NDP and lets other packets pass (LVS)."""
 
     ip: str
     neighbor_only: bool = False
 
 
 class Guard:
-    """`trouble`: "", or the name of the errno that says why there is no guard here, or why the last call failed.
+    """A handle to the guard's tables in the kernel.
 
-    After a call that went well it is "" again. `alone`: nobody else committed a ruleset between the last `changed` and
-    the last `ticket`, by the kernel's word. No call waits but for the commit of another process; how long that can
-    be is on the decisions' page. Addresses are given as text; one that is none raises OSError.
+    Calls block only while another process is committing a ruleset; docs/decisions/0004 describes how long that can
+    take. Addresses are passed as strings, and an invalid one raises OSError.
+
+    Attributes:
+        error: The name of the errno that explains why the guard is unavailable or the last call failed. A successful
+            change resets it to "".
+        ruleset_unchanged: The kernel has confirmed that no other process committed a ruleset between the last
+            `poll_changes` and the last `begin_renewal`.
     """
 
     def __init__(self) -> None:
@@ -81,8 +87,8 @@ class Guard:
         self.ruleset_unchanged = False
         self._generation = 0
         self._gates: dict[bytes, Gate] = {}
-        self._shared: Elements | None = None  # what is in these sets; None: to be read
-        self._shared_generation = 0  # the generation for which that is true
+        self._shared: Elements | None = None  # cached contents of the `kept` sets; None if unknown
+        self._shared_generation = 0  # the ruleset generation for which the cache is valid
         self._socket: NftSocket | None = None
         try:
             self._socket = NftSocket()
@@ -104,20 +110,21 @@ class Guard:
     # -- gates ---------------------------------------------------------------------------------------------------------
 
     def install_gates(self, gates: Iterable[Gate]) -> str:
-        """Gate these addresses too, shut unless they are open now, and make or mend what they need. "" or an errno.
+        """Add gates, and create or repair the tables, in one transaction.
 
-        In one transaction. Where what is there under our names is not ours, it goes, and with it what was open.
+        The gates are closed unless their addresses are already open. If incompatible objects use the guard's names, the
+        tables are deleted and rebuilt, which closes all gates.
+
+        Returns:
+            The name of the errno, or "" on success.
         """
-        self._gates |= {ip_to_key(gate.ip): gate for gate in gates}  # also where it fails: then they do not stand
+        self._gates |= {ip_to_key(gate.ip): gate for gate in gates}  # even on failure, so that `verify` reports them
         if not self._gates:
             return self._clear_error()
         code = errno.EEXIST
         try:
-            for build in (
-                self._plan_repair,
-                self._plan_repair,
-                self._plan_rebuild,
-            ):  # twice: somebody may change things meanwhile
+            # Try the repair twice, because another process may change the ruleset in between.
+            for build in (self._plan_repair, self._plan_repair, self._plan_rebuild):
                 messages = build()
                 if not messages:
                     return self._clear_error()
@@ -133,7 +140,11 @@ class Guard:
         return self._set_error(code)
 
     def remove_gates(self, ips: Iterable[str]) -> str:
-        """These addresses are gated no more; with the last gate of all processes the tables go. "" or an errno."""
+        """Remove the gates of these addresses, and delete the tables if no process has a gate left.
+
+        Returns:
+            The name of the errno, or "" on success.
+        """
         keys = {ip_to_key(ip) for ip in ips}
         code = errno.EAGAIN
         for _ in range(_MAX_ATTEMPTS):
@@ -146,12 +157,12 @@ class Guard:
                 self._gates = {key: gate for key, gate in self._gates.items() if key not in keys}
                 return self._clear_error()
             code = rejections[0].code
-            if code not in (errno.ERESTART, errno.ENOENT):  # somebody else committed in between: look again
+            if code not in (errno.ERESTART, errno.ENOENT):  # only a concurrent change is worth a retry
                 break
         return self._set_error(code)
 
     def list_gated_addresses(self) -> set[str]:
-        """Return every address that has a gate in the kernel, whoever installed it. Unreadable sets are skipped."""
+        """Return every address that has a gate in the kernel, installed by any process, skipping unreadable sets."""
         keys: set[bytes] = set()
         for nft_set in guard_ruleset.GATE_SETS:
             with contextlib.suppress(OSError):
@@ -159,23 +170,25 @@ class Guard:
         return {str(ip_address(key)) for key in keys}
 
     def forget_gates(self, ips: Iterable[str]) -> None:
-        """Another process looks after these gates, or lifts them: they need not stand any more."""
+        """Stop verifying and repairing these gates, because another process maintains or removes them."""
         for ip in ips:
             self._gates.pop(ip_to_key(ip), None)
 
     def verify(self) -> bool:
-        """Whether tables, chains, rules, sets and the gates that were installed here are as they were installed."""
+        """True if the tables, sets, chains, rules and the gates installed through this object are intact."""
         try:
             return not self._gates or self._is_intact()
         except OSError as error:
             self._set_error(error.errno)
             return False
 
-    # -- opening -------------------------------------------------------------------------------------------------------
+    # -- renewals ------------------------------------------------------------------------------------------------------
 
     def begin_renewal(self, leases: Collection[LeasedAddresses], timeout_ns: int) -> RenewalResult:
-        """Begin renewals or claims: the swap that ends them is refused when this time is over. The first try names the
-        ruleset's generation, which saves the question for it.
+        """Add a token for each lease, as the first step of renewing or opening it.
+
+        The tokens expire after `timeout_ns`, and `commit_renewal` fails without them. The first attempt is conditional
+        on the ruleset generation, which sets `ruleset_unchanged` without a separate query.
         """
         self.ruleset_unchanged = False
         ms = timeout_ms(timeout_ns)
@@ -196,16 +209,20 @@ class Guard:
         return result
 
     def commit_renewal(self, leases: Mapping[LeasedAddresses, GateUpdate]) -> dict[LeasedAddresses, RenewalResult]:
-        """Consume the tickets, and leave each of these leases open for its time from now; one transaction for all.
+        """Consume the tokens and keep each lease open for its `remaining_ns`, all in one transaction.
 
-        LAPSED is one without a ticket, or with less than 1 ms (a timeout of 0 would be for ever), or one of which not
-        every address is open now, unless it is `fresh`. It stays as it is, and costs the others nothing.
+        Returns:
+            The result for each lease. It is EXPIRED if the token is gone, if less than 1 ms remains (a timeout of 0
+            would be infinite), or if one of its addresses is closed and `open_gate` is not set. Such a lease is left
+            unchanged and does not affect the others.
         """
         change, may_share = GuardUpdate(), False
 
         def build_transaction(attempt: int) -> Transaction:
             nonlocal change, may_share
-            may_share = attempt < _MAX_ATTEMPTS // 2  # where others commit without pause, each address goes for itself
+            # Sharing needs a stable ruleset generation. If other processes keep committing, renew each address
+            # separately.
+            may_share = attempt < _MAX_ATTEMPTS // 2
             fast_path = (
                 None if attempt or self._shared is None else guard_update.plan_fast_renewal(leases, self._shared)
             )
@@ -220,10 +237,10 @@ class Guard:
         return {lease: RenewalResult.EXPIRED if lease in change.expired else result for lease in leases}
 
     def _read_open_elements(self, leases: Mapping[LeasedAddresses, GateUpdate], is_retry: bool) -> Elements:
-        """What there is of all that opens, and of tickets. Raises OSError.
+        """Read the elements that keep these leases open, and their tokens. Raise OSError on failure.
 
-        At first both sets of IPv4 are believed to have the same, since they are changed together. Where that was wrong,
-        the kernel refuses.
+        The first attempt assumes that the ARP sets match their inet counterparts, since they are changed together. If
+        they do not, the kernel rejects the transaction, and the retry reads both.
         """
         elements: defaultdict[NftSet, AbstractSet[bytes]] = defaultdict(frozenset, self._read_shared_elements())
         sets = {*ALIVE_KEYS}.union(*map(get_lease_elements, leases))
@@ -236,7 +253,7 @@ class Guard:
         return elements
 
     def _read_shared_elements(self) -> Elements:
-        """It only changes by commits, so it is read again only where there was one that is not known here."""
+        """Return the contents of the `kept` sets, reading them again only after an untracked commit."""
         generation = self._read_generation()
         if self._shared is None or generation != self._shared_generation:
             self._shared = {nft_set: self._read_static_keys(nft_set) for nft_set in SHARED_BY_OPEN.values()}
@@ -244,7 +261,7 @@ class Guard:
         return self._shared
 
     def _alive_outlasts_token(self, lease: LeasedAddresses) -> bool:
-        """Whether what is in `kept` stays open for longer than a swap of this lease can still be done."""
+        """True if the `alive` elements, which keep the shared addresses open, expire after this lease's token."""
         token_query = next(
             nft_set.get_element(key)
             for nft_set, keys in get_lease_elements(lease).items()
@@ -252,14 +269,16 @@ class Guard:
             for key in keys
         )
         with suppress_enoent():
-            token_ms = self._read_min_remaining_ms(
-                [token_query]
-            )  # asked first: so what is left of the others is left after it
+            # Read the token first, so that the delay between the two reads errs on the safe side.
+            token_ms = self._read_min_remaining_ms([token_query])
             return token_ms < self._read_min_remaining_ms(_ALIVE_QUERIES)
         return False
 
     def close_gates(self, leases: Iterable[LeasedAddresses]) -> RenewalResult:
-        """Close these leases, and refuse a claim or renewal of them that is under way. DONE also where they were."""
+        """Close the gates of these leases, and delete their tokens so that a renewal or opening in progress fails.
+
+        The result is DONE even if they were already closed.
+        """
         lease_keys = collect_elements(leases, guard_ruleset.ALL_SETS)
         lease_keys |= {
             SHARED_BY_OPEN[nft_set]: keys for nft_set, keys in lease_keys.items() if nft_set in SHARED_BY_OPEN
@@ -280,15 +299,12 @@ class Guard:
         )
 
     def read_remaining_ns(self, ip: str) -> int | None:
-        """Nanoseconds that the kernel still leaves this address open; None where it is shut, or nobody can tell."""
+        """Return how long the address's gate will stay open, or None if it is closed or cannot be read."""
         key = ip_to_key(ip)
         open_queries = [nft_set.get_element(key) for nft_set in get_version_sets(key).open_sets]
         shared_queries = [SHARED_BY_OPEN[nft_set].get_element(key) for nft_set in get_version_sets(key).open_sets]
-        for required, timed in (
-            ((), open_queries),
-            (shared_queries, _ALIVE_QUERIES),
-            ((), open_queries),
-        ):  # again: it may have gone back there meanwhile
+        # Check `open` a second time, because the address may have moved back from `kept` between the queries.
+        for required, timed in (((), open_queries), (shared_queries, _ALIVE_QUERIES), ((), open_queries)):
             with contextlib.suppress(OSError):
                 for query in required:
                     self._query(query)
@@ -296,10 +312,10 @@ class Guard:
         return None
 
     def poll_changes(self) -> bool:
-        """Whether somebody else committed a ruleset, of whatever kind, since the last call: then ask `stands`.
+        """True if another process may have committed any ruleset since the last call. If so, call `verify`.
 
-        To be asked often, 12 us: nobody is told. A listener would make the kernel write a report of 8 KiB for each
-        element that anybody loads, before it commits: see the decisions' page.
+        A poll takes about 12 us, so it can be frequent. Subscribing to notifications instead would make the kernel
+        build an 8 KiB message for every element that any process loads, before it commits (docs/decisions/0004).
         """
         try:
             previous, self._generation = self._generation, self._read_generation()
@@ -308,12 +324,13 @@ class Guard:
             return True
         return self._generation != previous
 
-    # -- the kernel ----------------------------------------------------------------------------------------------------
+    # -- kernel access -------------------------------------------------------------------------------------------------
 
     def _commit_with_retries(self, build_transaction: Callable[[int], Transaction]) -> RenewalResult:
-        """Have done what `look` finds necessary, in one transaction; let it look again where the kernel refused.
+        """Commit the transaction from `build_transaction(attempt)`, building it again after each conflict.
 
-        That takes the kernel 16 ms, and a look some 20 us: where others wait, nothing is tried that must fail.
+        A rejected transaction takes the kernel 16 ms and a read about 20 us. When other leases would be delayed,
+        `build_transaction` should therefore read the sets rather than risk a rejection.
         """
         code = errno.EAGAIN
         for attempt in range(_MAX_ATTEMPTS):
@@ -326,9 +343,9 @@ class Guard:
                 break
             rejections = self._commit(messages, generation) if messages else []
             if not rejections:
-                self._shared_generation += bool(
-                    messages
-                )  # where another one committed, too, it is not the kernel's any more
+                # If another process also committed, this now differs from the kernel's generation, which invalidates
+                # the cache.
+                self._shared_generation += bool(messages)
                 self._clear_error()
                 return RenewalResult.DONE
             code = next((r.code for r in rejections if r.code not in _CONFLICT_ERRNOS), 0)
@@ -345,7 +362,7 @@ class Guard:
         except OSError as error:
             return [NftRejection(-1, error.errno or errno.EIO)]
         if not rejections and not dry_run:
-            self._generation += 1  # our own; where it was another one as well, `changed` still sees a difference
+            self._generation += 1  # count this commit; `poll_changes` still detects any other
         return rejections
 
     def _query(self, request: NftMessage) -> list[bytes]:
@@ -354,31 +371,31 @@ class Guard:
         return self._socket.query(request)
 
     def _read_generation(self) -> int:
-        """The ruleset's generation: each commit of anybody adds one."""
+        """Return the ruleset's generation, which every commit by any process increments."""
         return nftables.parse_generation(self._query(nftables.get_generation())[0])
 
     def _read_min_remaining_ms(self, queries: Iterable[NftMessage]) -> int:
-        """Of that which ends first. Raises OSError, also where one is not there."""
+        """Return the time until the first of the queried elements expires. Raise OSError if one is missing."""
         return min(nftables.parse_remaining_ms(body) for query in queries for body in self._query(query))
 
     def _read_keys(self, nft_set: NftSet) -> set[bytes]:
-        """Of a set that changes all the time."""
+        """Return the keys of a set that changes frequently."""
         return {key for body in self._query(nft_set.get_elements()) for key in nftables.parse_keys(body)}
 
     def _read_static_keys(self, nft_set: NftSet) -> set[bytes]:
-        """Of one that hardly ever does."""
+        """Return the keys of a set that rarely changes, caching the parsed replies."""
         return {key for body in self._query(nft_set.get_elements()) for key in _parse_keys_cached(body)}
 
     def _plan_repair(self) -> list[NftMessage]:
-        """What brings the kernel to where it should be, from wherever it is; what is open stays open. [] where all is.
+        """Return the messages that repair the tables and gates without closing any, or [] if they are intact.
 
-        Chains and rules that stand are left alone: a commit that touches them takes the kernel 15 ms, one of elements
-        alone 0.2 ms, and the renewals of all other addresses wait for it.
+        Intact chains and rules are left alone. A commit that touches them takes 15 ms instead of 0.2 ms for elements
+        only, and it delays the renewals of all other addresses.
         """
         return ([] if self._has_structure() else guard_ruleset.build_ruleset()) + self._plan_gate_fixes()
 
     def _plan_rebuild(self) -> list[NftMessage]:
-        """The same from nothing: something foreign has our names."""
+        """Return the messages that delete and recreate the tables, for when foreign objects use the guard's names."""
         deletions = [nftables.delete_table(family, TABLE) for family in guard_ruleset.FAMILIES]
         gates = [
             message for nft_set, keys in self._compute_gate_keys().items() for message in nft_set.add_elements(keys)
@@ -394,7 +411,7 @@ class Guard:
         return wanted
 
     def _plan_gate_fixes(self) -> list[NftMessage]:
-        """What gates our addresses where they are not gated, and no more where they should not be; [] where all is."""
+        """Return the messages that put this object's addresses into exactly the right gate sets, or [] if they are."""
         messages: list[NftMessage] = []
         for nft_set, wanted in self._compute_gate_keys().items():
             present = set[bytes]()
@@ -406,7 +423,7 @@ class Guard:
         return messages
 
     def _plan_removal(self, keys: set[bytes]) -> tuple[list[NftMessage], int]:
-        """What ends the gates of `keys`, and the ruleset's generation for which that is right. Raises OSError."""
+        """Return the messages that remove these gates and the generation they require. Raise OSError on failure."""
         generation = self._read_generation()
         removals: dict[NftSet, set[bytes]] = {}
         in_use = False
@@ -427,13 +444,13 @@ class Guard:
         return tables, generation
 
     def _is_intact(self) -> bool:
-        """Raises OSError where nobody can tell."""
+        """True if the structure and the gates are as installed. Raise OSError if they cannot be read."""
         with suppress_enoent():
             return self._verify_structure() and not self._plan_gate_fixes()
         return False
 
     def _has_structure(self) -> bool:
-        """False also where nobody can tell."""
+        """True if the tables, sets, chains and rules can be read and are as installed."""
         with contextlib.suppress(OSError):
             return self._verify_structure()
         return False
@@ -453,7 +470,7 @@ class Guard:
                 return False
         return True
 
-    # -- answers -------------------------------------------------------------------------------------------------------
+    # -- error state ---------------------------------------------------------------------------------------------------
 
     def _set_error(self, code: int | None) -> str:
         self.error = errno.errorcode.get(code or errno.EIO, str(code))

@@ -1,10 +1,10 @@
-"""What the guard writes into the kernel: its tables, sets, chains and rules, for nft. Pure.
+"""Define the guard's nftables tables, sets, chains and rules. There is no I/O here.
 
-Owns what "gated and not open" means for a packet: it is dropped, whatever it is. Open is an address with a live element
-of its own in `open`, or one in `kept` while the element in `alive` lives, which all of `kept` share. Invariants: each
-rule asks "gated?" and then "not open?", so an address that has neither is silent; nothing here ever accepts on behalf
-of others, and what is not gated passes untouched. Why these hooks: docs/decisions/0004-guard-in-the-kernel.md.
-Must not know leases, nor who may open.
+Packets of an address that is gated and not open are dropped. An address is open if it has an unexpired element in
+`open`, or if it is in `kept` and the element in `alive`, which all addresses in `kept` share, has not expired. Each
+rule tests "gated" and then "not open", so a gate is closed by default. No rule accepts a packet on behalf of other
+tables, and addresses without a gate are unaffected. docs/decisions/0004-guard-in-the-kernel.md explains the choice of
+hooks.
 
 Administrators save and load these tables with their own (`nft list ruleset`, `nft -f`), so nft must be able to parse
 what it lists. Before 1.0.9 it has no name for the target address of Neighbor Discovery and lists it as a raw payload,
@@ -33,15 +33,15 @@ from hbcore.host.netlink.nftables import (
 )
 
 TABLE = "hbcore_guard"
-DRY_RUN_TABLE = "hbcore_rehearsal"  # checked and undone, never there
+DRY_RUN_TABLE = "hbcore_rehearsal"  # only validated, never committed
 
 PRIORITY_FIRST = -300  # before connection tracking (-200), DNAT (-100), IPVS (input, forward); NF_IP_PRI_RAW
-PRIORITY_LAST = (
-    0x7FFFFFFE  # after SNAT and the return of DNAT (100) and all that rewrite; only conntrack's confirm is later
-)
+# After SNAT, reverse DNAT (100) and all other rewriting. Only conntrack's confirmation runs later.
+PRIORITY_LAST = 0x7FFFFFFE
 _PREROUTING, _POSTROUTING, _ARP_IN, _ARP_OUT = 0, 4, 0, 1
 
-# Only for an element that somebody adds by hand without a time; ours always carry theirs. Whole jiffies at any HZ.
+# These defaults apply only to elements added by hand; the guard always sets a timeout. Both are a whole number of
+# jiffies at any HZ.
 _OPEN_TIMEOUT_MS, _TOKEN_TIMEOUT_MS = 1000, 100
 
 _ARP_FOR_IPV4 = b"\x08\x00"
@@ -51,7 +51,10 @@ _ND_FIRST, _ND_LAST = b"\x85", b"\x89"  # router solicitation ... redirect
 
 
 class NftSet(Struct, frozen=True):
-    """An nftables set. `timeout_ms`: default timeout of its elements, 0 for none. `raw`: see nft.named_set."""
+    """A set in the guard's tables, with methods that build the messages for its elements.
+
+    `timeout_ms` is the default timeout of its elements, 0 for none. For `raw`, see `nftables.add_set`.
+    """
 
     family: int
     name: str
@@ -60,15 +63,13 @@ class NftSet(Struct, frozen=True):
     raw: bool = False
 
     def get_elements(self) -> NftMessage:
-        """Ask for all elements."""
         return nftables.get_elements(self.family, TABLE, self.name)
 
     def get_element(self, key: bytes) -> NftMessage:
-        """Ask for this one."""
         return nftables.get_element(self.family, TABLE, self.name, key)
 
     def add_timed_elements(self, batches: Iterable[tuple[Iterable[bytes], int]]) -> list[NftMessage]:
-        """Keys, and their time in ms."""
+        """Build messages that add each batch of keys with its timeout in milliseconds."""
         return nftables.add_timed_elements(self.family, TABLE, self.name, batches)
 
     def add_elements(self, keys: Iterable[bytes]) -> list[NftMessage]:
@@ -79,8 +80,14 @@ class NftSet(Struct, frozen=True):
 
 
 class IpVersionSets(Struct, frozen=True):
-    """The sets of IPv4 or IPv6: `near` gates ARP or NDP, `full` everything else; open is what is in all of `opens`, or
-    in what KEPT names for them while there is all of ALIVE.
+    """The guard's sets for one IP version.
+
+    Attributes:
+        neighbor_gates: The addresses whose ARP or NDP packets are gated.
+        traffic_gates: The addresses whose other packets are gated.
+        open_sets: An address is open if it is in all of these, or if it is in their counterparts in SHARED_BY_OPEN
+            while all ALIVE_KEYS exist.
+        tokens: The tokens of renewals in progress.
     """
 
     neighbor_gates: NftSet
@@ -100,7 +107,7 @@ SHARED_BY_OPEN = {
     _OPEN6: NftSet(INET, "kept6", 16, raw=True),
 }
 
-# An element can only be looked up by what a packet has, so there is one for each value of a field that is always there.
+# A lookup key must come from the packet, so `alive` has an element for each value of a field that every packet has.
 ARP_ALIVE, INET_ALIVE = NftSet(ARP, "alive", 2, _OPEN_TIMEOUT_MS), NftSet(INET, "alive", 1, _OPEN_TIMEOUT_MS)
 ALIVE_KEYS = {ARP_ALIVE: frozenset([_ARP_FOR_IPV4]), INET_ALIVE: frozenset([IPV4, IPV6])}
 
@@ -116,7 +123,7 @@ NftRule = tuple[bytes, ...]
 
 
 class NftChain(Struct, frozen=True):
-    """`hook`: -1 for one that rules jump to."""
+    """A chain in the guard's tables. `hook` is -1 for a regular chain, which is only a jump target."""
 
     family: int
     name: str
@@ -138,14 +145,15 @@ _ETHER_IPV4 = _match_field(NETWORK, 2, _ARP_FOR_IPV4 + b"\x06\x04")  # ARP for I
 _IS_IPV4 = (nftables.load_meta(nftables.NFPROTO), nftables.compare(EQUAL, IPV4))
 _IS_IPV6 = (nftables.load_meta(nftables.NFPROTO), nftables.compare(EQUAL, IPV6))
 _IS_ICMPV6 = (*_IS_IPV6, nftables.load_meta(nftables.L4PROTO), nftables.compare(EQUAL, _ICMPV6))
-_ND_TARGET = nftables.load_payload(TRANSPORT, 8, 16)  # the destination of a solicitation is a multicast group
+_ND_TARGET = nftables.load_payload(TRANSPORT, 8, 16)  # a solicitation's destination is only a multicast group
 _SADDR6, _DADDR6 = nftables.load_payload(NETWORK, 8, 16), nftables.load_payload(NETWORK, 24, 16)
 
 
 def _build_shared_chain(name: str, open_set: NftSet, *load_address: bytes) -> NftChain:
-    """Drops where the address, which is in the register after `address`, does not share, or what is shared has ended.
+    """Build a chain that drops a packet if its address is not in `kept`, or if `alive` has expired.
 
-    A chain for itself, so that packets of all other addresses are not asked for more than before.
+    The `load_address` expressions load the address into the register. A separate chain spares the packets of all other
+    addresses these lookups.
     """
     drop_expired = (
         nftables.load_meta(nftables.NFPROTO),
@@ -163,9 +171,10 @@ def _build_shared_chain(name: str, open_set: NftSet, *load_address: bytes) -> Nf
 
 
 def _jump_if_closed(gate_set: NftSet, open_set: NftSet, shared_chain: str) -> NftRule:
-    """What ends each rule: the address in the register is gated, and not open by itself.
+    """Return the end of a rule that jumps to `shared_chain` if the loaded address is gated and not in `open`.
 
-    That is asked first: while a transaction takes an address from `open` to `kept`, a packet finds one of them.
+    `open` is checked before `kept`, so that a packet finds the address in one of them while a transaction moves it from
+    `open` to `kept`.
     """
     return nftables.lookup(gate_set.name), nftables.lookup(open_set.name, inverted=True), nftables.jump(shared_chain)
 
@@ -203,23 +212,50 @@ _RAW_LOOKUP_CHAINS = tuple(
 CHAINS = (
     *SHARED_CHAINS,
     *_RAW_LOOKUP_CHAINS,
-    NftChain(ARP, "input", _ARP_IN, PRIORITY_FIRST, ((*_ARP_TARGET, *_jump_if_closed(_ARP_GATED, ARP_OPEN, "shared-to")),)),
-    NftChain(ARP, "output", _ARP_OUT, PRIORITY_LAST, ((*_ARP_SENDER, *_jump_if_closed(_ARP_GATED, ARP_OPEN, "shared-from")),)),
-    NftChain(INET, "prerouting", _PREROUTING, PRIORITY_FIRST, (
-        (*_DADDR4, *_jump_if_closed(_GATED4, OPEN4, "shared-to4")),
-        (*_IS_IPV6, _DADDR6, nftables.lookup(_GATED6.name), nftables.jump("gated-to6")),
-        (*_IS_ICMPV6, *_match_field(TRANSPORT, 0, _SOLICIT), nftables.jump("nd-target")),
-    )),
-    NftChain(INET, "postrouting", _POSTROUTING, PRIORITY_LAST, (
-        (*_SADDR4, *_jump_if_closed(_GATED4, OPEN4, "shared-from4")),
-        (*_IS_IPV6, _SADDR6, nftables.lookup(_GATED6.name), nftables.jump("gated-from6")),
-        (*_IS_ICMPV6, *_match_field(TRANSPORT, 0, _ADVERTISE), nftables.jump("nd-target")),
-        # whatever else carries our MAC for it: a solicitation from it; one that looks for duplicates comes from ::
-        (*_IS_ICMPV6, nftables.load_payload(TRANSPORT, 0, 1), nftables.compare(GREATER_EQUAL, _ND_FIRST), nftables.compare(LESS_EQUAL, _ND_LAST),
-         nftables.jump("nd-source")),
-        (*_IS_ICMPV6, *_match_field(TRANSPORT, 0, _SOLICIT), *_match_field(NETWORK, 8, bytes(16)), nftables.jump("nd-target")),
-    )),
-)  # fmt: skip
+    NftChain(
+        ARP, "input", _ARP_IN, PRIORITY_FIRST, ((*_ARP_TARGET, *_jump_if_closed(_ARP_GATED, ARP_OPEN, "shared-to")),)
+    ),
+    NftChain(
+        ARP, "output", _ARP_OUT, PRIORITY_LAST, ((*_ARP_SENDER, *_jump_if_closed(_ARP_GATED, ARP_OPEN, "shared-from")),)
+    ),
+    NftChain(
+        INET,
+        "prerouting",
+        _PREROUTING,
+        PRIORITY_FIRST,
+        (
+            (*_DADDR4, *_jump_if_closed(_GATED4, OPEN4, "shared-to4")),
+            (*_IS_IPV6, _DADDR6, nftables.lookup(_GATED6.name), nftables.jump("gated-to6")),
+            (*_IS_ICMPV6, *_match_field(TRANSPORT, 0, _SOLICIT), nftables.jump("nd-target")),
+        ),
+    ),
+    NftChain(
+        INET,
+        "postrouting",
+        _POSTROUTING,
+        PRIORITY_LAST,
+        (
+            (*_SADDR4, *_jump_if_closed(_GATED4, OPEN4, "shared-from4")),
+            (*_IS_IPV6, _SADDR6, nftables.lookup(_GATED6.name), nftables.jump("gated-from6")),
+            (*_IS_ICMPV6, *_match_field(TRANSPORT, 0, _ADVERTISE), nftables.jump("nd-target")),
+            # Other NDP packets from the address, such as solicitations, also reveal this node's MAC. The last rule
+            # covers duplicate address detection, which is sent from "::".
+            (
+                *_IS_ICMPV6,
+                nftables.load_payload(TRANSPORT, 0, 1),
+                nftables.compare(GREATER_EQUAL, _ND_FIRST),
+                nftables.compare(LESS_EQUAL, _ND_LAST),
+                nftables.jump("nd-source"),
+            ),
+            (
+                *_IS_ICMPV6,
+                *_match_field(TRANSPORT, 0, _SOLICIT),
+                *_match_field(NETWORK, 8, bytes(16)),
+                nftables.jump("nd-target"),
+            ),
+        ),
+    ),
+)
 
 
 def build_tables(name: str = TABLE) -> list[NftMessage]:
@@ -227,7 +263,6 @@ def build_tables(name: str = TABLE) -> list[NftMessage]:
 
 
 def build_sets_and_chains(name: str = TABLE) -> list[NftMessage]:
-    """Sets and chains."""
     sets = [nftables.add_set(s.family, name, s.name, s.key_bytes, s.timeout_ms, raw=s.raw) for s in ALL_SETS]
     return sets + [c.build_message(name) for c in CHAINS]
 
@@ -237,7 +272,7 @@ def build_rules(chain: NftChain, name: str = TABLE) -> list[NftMessage]:
 
 
 def build_ruleset(name: str = TABLE) -> list[NftMessage]:
-    """All of it; what its chains held before goes in the same transaction, so it never stands there twice."""
+    """Build the messages that create the whole ruleset. Each chain is flushed first, so no rule is duplicated."""
     rule_messages = [
         message for c in CHAINS for message in (nftables.flush_chain(c.family, name, c.name), *build_rules(c, name))
     ]

@@ -1,9 +1,12 @@
-"""What one swap of leases changes in the guard's sets. Pure.
+"""Plan the changes that a lease renewal makes to the guard's sets. There is no I/O here.
 
-An address is open by an element of its own, which lasts for its lease's time, or it is in `kept` and shares the
-elements of ALIVE with all others there (guard_ruleset.py). Owns which lease shares. Invariants: what was not open opens
-only by a `fresh` swap; ALIVE gets a new time only where all that is then in `kept` has a right to it; a lease that went
-on by ALIVE until now goes on only where it is proved that ALIVE still lived. Must not know sockets, nor who may open.
+An address is kept open either by its own element in `open`, which expires with its lease, or by being in `kept`, where
+it shares the `alive` elements with other addresses (see `guard_ruleset`). This module decides which leases share. It
+maintains three invariants:
+
+- A closed address is opened only by an update with `open_gate`.
+- `alive` gets a new timeout only if every address that is then in `kept` is entitled to that timeout.
+- A lease that has depended on `alive` is renewed only with proof that `alive` has not expired.
 """
 
 from __future__ import annotations
@@ -29,15 +32,23 @@ from hbcore.host.netlink.nftables import NftMessage
 from hbcore.host.netlink.rtnetlink import pack_ip
 from hbcore.model.timing import timeout_ms
 
-MIN_SHARED_ADDRESSES = 8  # addresses for which it is worth to share: fewer are renewed as cheaply each for itself
-MAX_SPREAD_MS = 1  # leases of one proof may differ by so much, by where their milliseconds begin
+MIN_SHARED_ADDRESSES = 8  # fewer addresses are just as cheap to renew individually
+MAX_SPREAD_MS = 1  # leases based on the same evidence may differ by this much because of rounding
 
 LeasedAddresses = tuple[str, ...]  # addresses that are opened and renewed together
 Elements = Mapping[NftSet, AbstractSet[bytes]]
 
 
 class GuardUpdate(Struct, frozen=True, dict=True):
-    """`going` is refused where one is not there, `timed` where one is. `lapsed`: leases that stay as they are."""
+    """The set changes of one transaction.
+
+    Attributes:
+        expired: The leases that cannot be renewed and are left unchanged.
+        deletions: The keys to delete from each set. The transaction fails if one is missing.
+        additions: The keys to add without a timeout.
+        timed_additions: Batches of keys to add, each with a timeout in milliseconds. The transaction fails if a key
+            already exists.
+    """
 
     expired: AbstractSet[LeasedAddresses] = frozenset()
     deletions: Elements = {}
@@ -50,7 +61,7 @@ class GuardUpdate(Struct, frozen=True, dict=True):
         return build_deletions(self.deletions) + additions + build_timed_additions(self.timed_additions)
 
     def apply_to_shared(self, before: Elements) -> dict[NftSet, AbstractSet[bytes]]:
-        """What is in these sets after it."""
+        """Return the contents of the `kept` sets after this update."""
         return {
             nft_set: before[nft_set] - self.deletions.get(nft_set, set()) | self.additions.get(nft_set, set())
             for nft_set in SHARED_BY_OPEN.values()
@@ -58,7 +69,7 @@ class GuardUpdate(Struct, frozen=True, dict=True):
 
     @functools.cached_property
     def uses_shared(self) -> bool:
-        """Whether it relies on what is in `kept`, or changes it."""
+        """True if the update depends on the contents of the `kept` sets or changes them."""
         touched = [
             nft_set
             for elements in (self.deletions, self.additions, self.timed_additions)
@@ -69,10 +80,11 @@ class GuardUpdate(Struct, frozen=True, dict=True):
 
 
 def plan_fast_renewal(leases: Mapping[LeasedAddresses, GateUpdate], shared: Elements) -> GuardUpdate | None:
-    """The two that are usual, where `kept` is true: no look is needed, and the kernel refuses where they are wrong.
+    """Plan one of the two common renewals without reading the sets, or return None if neither applies.
 
-    All that is in `kept` comes, and nothing else: then only ALIVE is new. Or one lease that does not share, and is too
-    small to.
+    If the leases cover exactly the addresses in `kept`, only `alive` is renewed. A single lease that is not in `kept`,
+    and is too small to share, renews its own elements. `shared` must be the current contents of the `kept` sets; if any
+    other assumption is wrong, the kernel rejects the transaction.
     """
     timeouts = {timeout_ms(update.remaining_ns) for update in leases.values()}
     ms = min(timeouts, default=0)
@@ -93,7 +105,7 @@ def plan_fast_renewal(leases: Mapping[LeasedAddresses, GateUpdate], shared: Elem
     )
 
 
-@functools.lru_cache(maxsize=8)  # what is left of a lease at its renewal hardly ever changes
+@functools.lru_cache(maxsize=8)  # the remaining time is nearly always the same at each renewal
 def _plan_single_renewal(leases: tuple[LeasedAddresses, ...], ms: int) -> GuardUpdate:
     elements = _get_renewal_elements(leases)
     return GuardUpdate(
@@ -119,8 +131,13 @@ def plan_renewal(
     *,
     may_share: bool,
 ) -> GuardUpdate:
-    """`there`: all elements of every set that opens or is a ticket. `outlasts`: whether ALIVE lives longer than the
-    ticket of this lease. `may_share`: whether `there` is sure to be true of `kept` when this is done.
+    """Plan a renewal from the current contents of the sets.
+
+    Args:
+        leases: The requested update for each lease.
+        present: The elements of the `open`, `kept`, `alive` and token sets.
+        outlasts_token: Returns whether `alive` expires after the given lease's token.
+        may_share: Whether `present` is guaranteed to be correct for `kept` when the transaction commits.
     """
     alive = all(keys <= present[nft_set] for nft_set, keys in ALIVE_KEYS.items())
     usable = {
@@ -142,8 +159,9 @@ def plan_renewal(
         if not all(elements[nft_set] <= present[nft_set] for nft_set in needed):
             dependent_lease = lease
 
-    # What is in `kept` and has no new right goes on until ALIVE ends, so that is left alone. That it lived when the
-    # others went is then proved by a ticket that ends before it. Where none does, the rest goes, a ticket's time early.
+    # Addresses in `kept` that are not being renewed stay open until `alive` expires, so `alive` is left unchanged. A
+    # lease that leaves `kept` must then prove that `alive` has not expired, by consuming a token that expires earlier.
+    # Without such a token, `alive` is deleted, and the remaining addresses close up to one token lifetime early.
     others_share = alive and any(
         present[shared_set] - renewed[nft_set] for nft_set, shared_set in SHARED_BY_OPEN.items()
     )
@@ -161,7 +179,7 @@ def plan_renewal(
         placed = {key for lease in sharing for key in get_lease_elements(lease).get(nft_set, ())}
         deletions[shared_set] = present[shared_set] & renewed[nft_set] if keep_alive else present[shared_set] - placed
         additions[shared_set] = placed - present[shared_set]
-        for lease in timeouts.keys() - sharing:  # an address on its way to another group may be in two leases
+        for lease in timeouts.keys() - sharing:  # an address that is changing groups may be in two leases
             keys = get_lease_elements(lease).get(nft_set, frozenset()) - placed
             timed_additions[nft_set].append((keys, timeouts[lease]))
             placed |= keys
@@ -175,7 +193,11 @@ def plan_renewal(
 def _select_sharing_leases(
     leases: Mapping[LeasedAddresses, GateUpdate], timeouts: Mapping[LeasedAddresses, int]
 ) -> tuple[set[LeasedAddresses], int]:
-    """The renewals that leave most addresses the same time, and the shortest of it."""
+    """Select the renewals that give the most addresses the same timeout, within MAX_SPREAD_MS.
+
+    Returns:
+        The leases and their shortest timeout in milliseconds, or (set(), 0) if sharing is not worthwhile.
+    """
     renewed = {lease: ms for lease, ms in timeouts.items() if not leases[lease].open_gate}
     address_counts = Counter[int]()
     for lease, ms in renewed.items():
@@ -194,17 +216,17 @@ def _is_worth_sharing(leases: Iterable[LeasedAddresses]) -> bool:
 
 @functools.lru_cache(maxsize=8)
 def plan_tokens(leases: tuple[LeasedAddresses, ...], ms: int) -> tuple[dict[NftSet, set[bytes]], list[NftMessage]]:
-    """Where the tickets of these leases belong, and the messages that put them there."""
+    """Return the token keys of these leases by set, and the messages that add them with a timeout of `ms`."""
     token_keys = collect_elements(leases, TOKEN_SETS)
     return token_keys, build_timed_additions({nft_set: [(keys, ms)] for nft_set, keys in token_keys.items()})
 
 
-# -- where a lease has its elements ------------------------------------------------------------------------------------
+# -- set elements of a lease -------------------------------------------------------------------------------------------
 
 
-@functools.lru_cache(maxsize=256)  # the same few, many times a second
+@functools.lru_cache(maxsize=256)  # called for the same leases many times per second
 def get_lease_elements(lease: LeasedAddresses) -> dict[NftSet, frozenset[bytes]]:
-    """A ticket on its first address for all of them, and each in every set that opens it."""
+    """Return a lease's keys by set: every address in its `open` sets, and the first address as the token."""
     keys = list(map(ip_to_key, lease))
     elements: dict[NftSet, set[bytes]] = defaultdict(set)
     for key in keys:
@@ -223,7 +245,7 @@ def _get_renewal_elements(leases: tuple[LeasedAddresses, ...]) -> dict[NftSet, f
 
 
 def collect_elements(leases: Iterable[LeasedAddresses], sets: Iterable[NftSet]) -> dict[NftSet, set[bytes]]:
-    """Of all of them, in these sets."""
+    """Return the combined keys of several leases, restricted to `sets`."""
     elements: dict[NftSet, set[bytes]] = defaultdict(set)
     for lease_elements in map(get_lease_elements, leases):
         for nft_set in lease_elements.keys() & sets:

@@ -1,8 +1,7 @@
-"""Rules of the old iptables (iptables-legacy), which nft does not show, in nft's form.
+"""Convert the rules of iptables-legacy, which nft does not list, to nft's JSON format.
 
-Owns the reading of what iptables-save(8) prints. Invariant: an option that is not understood becomes a condition
-that is not; the kernel is not made to load what it had not (asking iptables-legacy for a table would make one). Only
-looks. Must not know heartbeats.
+The input is the output of iptables-save(8). An unknown option becomes a condition that `inspect_nftables` treats as
+unknown. Only tables that are already loaded are read, because querying any other table would create it.
 """
 
 from __future__ import annotations
@@ -14,53 +13,36 @@ from typing import Any
 
 from hbcore.host.process.run import capture_output
 
-LEGACY_MARKER = (
-    "-legacy -t "  # within the name of each table here, which is how it is listed: iptables-legacy -t filter -S
-)
+# Part of each converted table's name, so that the name reads like the command: iptables-legacy -t filter -S
+LEGACY_MARKER = "-legacy -t "
 FAMILY_SOURCES = {
     "ip": ("ip_tables_names", "iptables-legacy-save"),
     "ip6": ("ip6_tables_names", "ip6tables-legacy-save"),
 }
 _PROC = Path("/proc/thread-self/net")
-_FILTERING_TABLES = {
-    "filter",
-    "mangle",
-    "raw",
-    "security",
-}  # tables whose chains may drop: nat's see no packet but the first
+# Tables whose chains may drop packets. nat is omitted, because it sees only the first packet of a connection.
+_FILTERING_TABLES = {"filter", "mangle", "raw", "security"}
 _HOOKS = {"PREROUTING", "INPUT", "OUTPUT", "POSTROUTING"}
-_NON_TERMINATING_TARGETS = {
-    "LOG",
-    "NFLOG",
-    "ULOG",
-    "TRACE",
-    "MARK",
-    "CONNMARK",
-}  # targets after which the next rule is asked
-_KNOWN_MATCH_MODULES = {
-    "udp",
-    "tcp",
-    "multiport",
-    "state",
-    "conntrack",
-    "addrtype",
-    "pkttype",
-    "comment",
-}  # ask by options only
+# Targets after which evaluation continues with the next rule.
+_NON_TERMINATING_TARGETS = {"LOG", "NFLOG", "ULOG", "TRACE", "MARK", "CONNMARK"}
+# Modules that match only through their options, so that `-m MODULE` itself is not a condition.
+_KNOWN_MATCH_MODULES = {"udp", "tcp", "multiport", "state", "conntrack", "addrtype", "pkttype", "comment"}
 _PORT_OPTIONS = {"--dport": "dport", "--dports": "dport", "--sport": "sport", "--sports": "sport"}
 NftJson = dict[str, Any]
 
 
 async def read_ruleset() -> list[NftJson] | None:
-    """Of both families; None where there are tables and they cannot be read. Only the machine's root is told that there
-    are: for the root of a user namespace, who has none but what it made, there are none.
+    """Return the legacy IPv4 and IPv6 rules, or None if tables exist but cannot be read.
+
+    Only the host's root user can see which tables exist. Root in a user namespace, which has only the tables that it
+    created itself, gets an empty list.
     """
     items: list[NftJson] = []
     for family, (names_file, program) in FAMILY_SOURCES.items():
         try:
             if not (_PROC / names_file).read_text().strip():
                 continue
-        except OSError:  # a kernel without it, or its module is not loaded; or not for us to see
+        except OSError:  # no kernel support, module not loaded, or permission denied
             continue
         text = await capture_output(program)
         if text is None:
@@ -70,7 +52,7 @@ async def read_ruleset() -> list[NftJson] | None:
 
 
 def parse_ruleset(family: str, text: str) -> Iterator[NftJson]:
-    """`text`: of iptables-save. As many items as it has chains and rules in tables that may drop."""
+    """Yield an item for each chain and rule in iptables-save output, for the tables that can drop packets."""
     table = ""
     chains: set[str] = set()
     for line in text.splitlines():
@@ -83,7 +65,7 @@ def parse_ruleset(family: str, text: str) -> Iterator[NftJson]:
         if line.startswith(":") and len(tokens) > 1:
             name, policy = tokens[0][1:], tokens[1]
             base = {"type": "filter", "hook": name.lower(), "policy": policy.lower()} if name in _HOOKS else {}
-            chains.add(name)  # all of a table come before its rules
+            chains.add(name)  # a table's chains are listed before its rules
             yield {"chain": location | {"name": name} | base}
         elif line.startswith("-A ") and len(tokens) > 1:
             yield {
@@ -94,12 +76,12 @@ def parse_ruleset(family: str, text: str) -> Iterator[NftJson]:
 def _split_line(line: str) -> list[str]:
     try:
         return shlex.split(line)
-    except ValueError:  # a comment that quotes in its own way
+    except ValueError:  # a rule comment with unbalanced quotes
         return [*line.split()[:2], "--unread"]
 
 
 def _parse_expressions(tokens: list[str], family: str, chains: set[str]) -> Iterator[NftJson]:
-    """Conditions as they stand, then the target, whose own options come last."""
+    """Yield a rule's conditions in order, then its target. The target's own options come last and are ignored."""
     remaining, operator = list(reversed(tokens)), "=="
     while remaining:
         option, values = remaining.pop(), []
@@ -108,7 +90,7 @@ def _parse_expressions(tokens: list[str], family: str, chains: set[str]) -> Iter
         if option == "!":
             operator = "!="
             continue
-        if option == "--comment" and not values and remaining:  # one that looks like an option
+        if option == "--comment" and not values and remaining:  # a comment that looks like an option
             remaining.pop()
         if option in ("-j", "-g"):
             yield _parse_target(option, " ".join(values), chains)
@@ -140,7 +122,7 @@ def _parse_condition(option: str, value: str, operator: str, family: str) -> Nft
         case "-s" | "-d":
             left = {"payload": {"protocol": family, "field": "saddr" if option == "-s" else "daddr"}}
             address, slash, length = value.partition("/")
-            if slash and not length.isdigit():  # a mask with holes
+            if slash and not length.isdigit():  # a non-contiguous mask
                 return {"xt": option}
             right = {"prefix": {"addr": address, "len": int(length)}} if slash else address
         case "--ctstate" | "--state":

@@ -1,9 +1,9 @@
-"""Whether this machine's own packet filter drops heartbeats: base chains for what comes in and goes out.
+"""Predict whether the host's firewall drops a heartbeat or a connection between nodes.
 
-Owns the judgement of rules as nftables prints them (libnftables-json(5)), and their reading; inspect_iptables.py brings
-those of the old iptables into the same form. Invariant: `sure` is said only where every condition of the rule that
-drops is understood and holds, and nothing before it was left unread. Only looks: what bridges and other machines drop
-stays unseen. Must not know links.
+A simulated packet is run through the inbound or outbound base chains, as listed by nft (libnftables-json(5)).
+`inspect_iptables` converts legacy rules to the same format. A drop is reported as certain only if all conditions of the
+dropping rule are understood and match, and no earlier rule with an unknown effect could have accepted the packet.
+Nothing is changed or sent, so filtering by bridges and other machines is not detected.
 """
 
 from __future__ import annotations
@@ -18,20 +18,24 @@ from msgspec import Struct
 from hbcore.host.firewall import inspect_iptables
 from hbcore.host.process.run import capture_output
 
-MAX_JUMP_DEPTH = 16  # chains that jump to chains; the kernel's own limit, NFT_JUMP_STACK_SIZE
+MAX_JUMP_DEPTH = 16  # the kernel's limit on nested jumps, NFT_JUMP_STACK_SIZE
 _HOOKS = {"in": ("prerouting", "input"), "out": ("output", "postrouting")}
 _INTERFACE_KEYS = {"in": ("iif", "iifname"), "out": ("oif", "oifname")}
-# Statements that neither ask nor decide; others beside them (limit, quota, xt, ...) may let a packet pass or not.
+# Statements that add no unknown condition and no verdict. With any other (limit, quota, xt, ...), it is unknown whether
+# the rule applies.
 _NEUTRAL_STATEMENTS = {"counter", "log", "match", "mangle", "notrack"}
 _VERDICTS = ("accept", "drop", "return")
 _VERDICT_STATEMENTS = {"reject", *_VERDICTS, "jump", "goto", "vmap", "queue"}
-OTHER_PROTOCOL = -1  # of another protocol: nothing of it is in the packet
+OTHER_PROTOCOL = -1  # the value of a field whose protocol is not in the packet
 NftJsonRule = list[dict[str, Any]]
 
 
 class SimulatedPacket(Struct, frozen=True):
-    """A heartbeat by UDP as the filter sees it, both its ports are `port`; or the first packet of a connection to
-    `port`. `source`, `target`: addresses, "" where they are not known.
+    """A packet to test against the ruleset.
+
+    It is either a UDP heartbeat from `port` to `port`, or the first packet of a TCP connection to `port`. `source` and
+    `destination` are IP addresses, or "" if unknown. On an inbound packet, a `destination` is treated as a multicast or
+    broadcast address, so leave it empty for unicast.
     """
 
     direction: Literal["in", "out"]
@@ -44,8 +48,11 @@ class SimulatedPacket(Struct, frozen=True):
 
 
 class DropVerdict(Struct, frozen=True):
-    """`chain`: as nft names it, e.g. "inet filter input"; "iptables-legacy -t filter INPUT" of the old kind.
-    `sure`: nothing before the verdict was left unread.
+    """The finding that a base chain drops a packet.
+
+    Attributes:
+        chain: The chain's name, such as "inet filter input" or "iptables-legacy -t filter INPUT".
+        certain: No rule with an unknown effect could have accepted the packet earlier.
     """
 
     chain: str
@@ -53,7 +60,10 @@ class DropVerdict(Struct, frozen=True):
 
 
 async def read_ruleset() -> list[dict[str, Any]] | None:
-    """All rules in nft's form; None where some cannot be seen here (no right, no program)."""
+    """Return all nftables and legacy rules in nft's JSON format.
+
+    Returns None if some cannot be read, for lack of privileges or because a program is missing.
+    """
     text = await capture_output("nft", "-j", "list", "ruleset")
     try:
         rules = msgspec.json.decode(text, type=dict[str, list[dict[str, Any]]]).get("nftables") if text else None
@@ -64,14 +74,14 @@ async def read_ruleset() -> list[dict[str, Any]] | None:
 
 
 def find_dropping_chain(rules: Iterable[dict[str, Any]], packet: SimulatedPacket) -> DropVerdict | None:
-    """The base chain that drops this packet, None where none is seen to. The surest of several."""
+    """Return a base chain that drops the packet, preferring a certain verdict, or None if none is found."""
     index = _ChainIndex(rules)
     drops = [drop for chain in index.find_base_chains(packet) if (drop := _evaluate_base_chain(index, chain, packet))]
     return max(drops, key=lambda drop: drop.certain, default=None)
 
 
 class _ChainIndex:
-    """Chains and their rules, by family, table and name."""
+    """Chains and their rules, indexed by family, table and chain name."""
 
     def __init__(self, rules: Iterable[dict[str, Any]]) -> None:
         self.chains: dict[tuple[str, str, str], dict[str, Any]] = {}
@@ -103,7 +113,7 @@ def _evaluate_base_chain(index: _ChainIndex, key: tuple[str, str, str], packet: 
 def _evaluate_chain(
     index: _ChainIndex, key: tuple[str, str, str], packet: SimulatedPacket, depth: int
 ) -> tuple[str, bool]:
-    """ "accept", "drop" or "" (it ran through), and whether all on the way there was understood."""
+    """Return a chain's verdict ("accept", "drop", or "" if it reaches none) and whether that is certain."""
     chain_certain = True
     for rule in index.rules.get(key, []):
         matches = [_evaluate_match(expression["match"], packet) for expression in rule if "match" in expression]
@@ -127,7 +137,7 @@ def _evaluate_chain(
 def _evaluate_verdict(
     index: _ChainIndex, key: tuple[str, str, str], statement: dict[str, Any], packet: SimulatedPacket, depth: int
 ) -> tuple[str, bool]:
-    """Of one statement, as `_walk`'s; "return" beside them."""
+    """Evaluate one verdict statement. The result is as for `_evaluate_chain`, but may also be "return"."""
     match statement:
         case {"reject": _}:
             return "drop", True
@@ -147,7 +157,7 @@ def _evaluate_verdict(
 
 
 def _evaluate_match(match: dict[str, Any], packet: SimulatedPacket) -> bool | None:
-    """None: not understood."""
+    """Return whether a match expression applies to the packet, or None if that is unknown."""
     left, right, operator = match.get("left", {}), match.get("right"), match.get("op")
     value = _get_packet_field(left, packet) if isinstance(left, dict) else None
     if value == OTHER_PROTOCOL:
@@ -159,7 +169,7 @@ def _evaluate_match(match: dict[str, Any], packet: SimulatedPacket) -> bool | No
 
 
 def _get_packet_field(left: dict[str, Any], packet: SimulatedPacket) -> str | int | None:
-    """What the packet has there; None: that cannot be told."""
+    """Return the packet's value for the left side of a match, OTHER_PROTOCOL if it has none, or None if unknown."""
     packet_type = (
         "" if not packet.destination else "multicast" if ip_address(packet.destination).is_multicast else "broadcast"
     )
@@ -186,7 +196,9 @@ def _get_packet_field(left: dict[str, Any], packet: SimulatedPacket) -> str | in
         case {"payload": {"protocol": "ip" | "ip6", "field": "daddr"}}:
             return packet.destination or None
         case {"ct": {"key": "state"}} if packet.direction == "in" and (packet_type or packet.protocol == "tcp"):
-            return "new"  # nothing of ours ever went back to where it came from; to a peer it does, from the same port
+            # Broadcasts, multicasts and TCP SYNs are never replies. A unicast heartbeat may count as one, because both
+            # nodes send from the same port.
+            return "new"
     return None
 
 

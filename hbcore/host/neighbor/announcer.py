@@ -1,10 +1,12 @@
-"""When the neighbours on one device are told again where our addresses are.
+"""Schedule the announcements of virtual IPs on one interface.
 
-Owns the moments: at once, after 50, 200 ms, 1, 2, 5 s, then every minute, or a hundred a minute where there are more.
-Invariants: an address is told of only while this host still has it and the guard leaves it open, which is asked anew
-whenever the answer may be old (a process that was stopped for an hour must not finish its round, and frames of a packet
-socket pass every gate); many that are due together are asked about together, and leave at the pace that switches bear.
-Must not know frames.
+An address is announced immediately, after 50 ms, 200 ms, 1 s, 2 s and 5 s, and then once a minute. With more than a
+hundred addresses, the interval grows to keep the average at no more than a hundred per minute.
+
+An address is announced only while this host has it and its gate is open. This is checked again whenever the last result
+may be stale, because frames from a packet socket bypass the guard, and a process that resumes after a long stall must
+not finish its schedule. Addresses that are due together are checked together, and their frames are rate-limited for the
+switches.
 """
 
 from __future__ import annotations
@@ -18,10 +20,10 @@ from hbcore.host import clock
 from hbcore.model.config import MS
 
 REPEAT_DELAYS_NS = (50 * MS, 200 * MS, 1000 * MS, 2000 * MS, 5000 * MS)
-STEADY_INTERVAL_NS = 60_000 * MS  # then one now and then: switches forget a MAC after 300 s
-VERIFICATION_TTL_NS = 50 * MS  # so long an answer counts, while many take their turn
+STEADY_INTERVAL_NS = 60_000 * MS  # switches forget a MAC address after 300 s
+VERIFICATION_TTL_NS = 50 * MS  # how long a presence check is valid while frames wait for the rate limit
 COALESCE_NS = 5 * MS
-MAX_BURST_FRAMES = 100  # frames; switches drop longer bursts
+MAX_BURST_FRAMES = 100  # switches drop longer bursts
 BURST_INTERVAL_S = 0.001
 
 PresenceCheck = Callable[[Mapping[str, str]], Awaitable[set[str]]]
@@ -29,14 +31,14 @@ SilenceCheck = Callable[[str], bool]
 
 
 class FrameRateLimiter:
-    """So many frames leave in one go."""
+    """A limit of MAX_BURST_FRAMES frames per BURST_INTERVAL_S."""
 
     def __init__(self) -> None:
         self._burst_started_ns = 0
         self._remaining = 0
 
     def try_acquire(self, frames: int = 1) -> bool:
-        """Whether so many may leave now, which are taken as sent then; else they have to wait for GAP_S."""
+        """Count `frames` as sent if the limit allows it. Otherwise return False; retry after BURST_INTERVAL_S."""
         now_ns = clock.now_ns()
         if now_ns - self._burst_started_ns >= BURST_INTERVAL_S * 1e9:
             self._burst_started_ns, self._remaining = now_ns, MAX_BURST_FRAMES
@@ -46,7 +48,7 @@ class FrameRateLimiter:
         return True
 
     async def acquire(self) -> None:
-        """Wait until one may leave."""
+        """Wait until one frame may be sent, and count it."""
         while True:
             if self.try_acquire():
                 return
@@ -54,8 +56,13 @@ class FrameRateLimiter:
 
 
 class AnnouncementSchedule(Struct):
-    """When one address is told of next. `sure_ns`: so long it is taken to be here. `opening`: it was just put on, and
-    the guard opens in a moment.
+    """The announcement schedule of one address.
+
+    Attributes:
+        started_ns: When the announcements began.
+        due_ns: When the next one is due.
+        verified_until_ns: Until this time, the address is assumed to be on this host.
+        gate_opening: The address was just added and its gate is about to open, so the guard is not consulted.
     """
 
     started_ns: int
@@ -67,7 +74,7 @@ class AnnouncementSchedule(Struct):
         return self.due_ns <= now_ns + COALESCE_NS
 
     def advance(self, now_ns: int, interval_ns: int) -> None:
-        """The steady times are the same for all, so that all are asked about at once."""
+        """Schedule the next announcement. Periodic ones are aligned, so that one check covers all addresses."""
         repeat_times = (self.started_ns + delay_ns for delay_ns in REPEAT_DELAYS_NS)
         steady_ns = (now_ns // interval_ns + 1) * interval_ns
         self.due_ns = next((at_ns for at_ns in repeat_times if at_ns > now_ns + COALESCE_NS), steady_ns)
@@ -75,8 +82,13 @@ class AnnouncementSchedule(Struct):
 
 
 class InterfaceAnnouncer:
-    """One device. `tell`: sends the frames about an address; False: there is no room now. `has`: which of these
-    addresses, each with its device, this host has now. `silenced`: whether the guard shuts an address now.
+    """The task that announces addresses on one interface.
+
+    Args:
+        device: The interface's name.
+        send: Sends the announcement for an address. Returns False if the rate limit was reached.
+        filter_present: Takes a mapping from addresses to interfaces, and returns the addresses that this host has.
+        is_silenced: Returns whether an address's gate is closed.
     """
 
     def __init__(
@@ -87,7 +99,7 @@ class InterfaceAnnouncer:
         self._task: asyncio.Task[None] | None = None
 
     def add(self, ips: Iterable[str], verified_until_ns: int) -> None:
-        """Tell of these from now on. `sure_ns`: until then nobody need be asked before the first time."""
+        """Start announcing addresses. Until `verified_until_ns`, the first announcement needs no checks."""
         now_ns = clock.now_ns()
         verified_until_ns = min(verified_until_ns, now_ns + VERIFICATION_TTL_NS)
         self._schedules |= {
@@ -99,7 +111,7 @@ class InterfaceAnnouncer:
         self._task = asyncio.get_running_loop().create_task(self._run(), name=f"announce on {self._device}")
 
     def remove(self, ips: Iterable[str]) -> bool:
-        """Tell of these no more; whether there are others."""
+        """Stop announcing these addresses. Return True if others remain."""
         for ip in ips:
             self._schedules.pop(ip, None)
         if not self._schedules:
@@ -128,10 +140,10 @@ class InterfaceAnnouncer:
                 await asyncio.sleep(BURST_INTERVAL_S)
 
     async def _verify_present(self, ips: list[str]) -> None:
-        """Forget those that are here no more."""
+        """Check which of the addresses this host still has, and stop announcing the others."""
         try:
             present = await self._filter_present(dict.fromkeys(ips, self._device))
-        except OSError:  # the kernel does not say: they are asked about again
+        except OSError:  # the query failed; retry after a pause
             await asyncio.sleep(VERIFICATION_TTL_NS / 1e9)
             return
         verified_until_ns = clock.now_ns() + VERIFICATION_TTL_NS
@@ -142,7 +154,7 @@ class InterfaceAnnouncer:
                 self._schedules[ip].verified_until_ns, self._schedules[ip].gate_opening = verified_until_ns, False
 
     def _send_due(self) -> bool:
-        """Tell of those that are due and here; False where there was no room for all."""
+        """Announce the addresses that are due and verified. Return False if the rate limit was reached."""
         interval_ns = STEADY_INTERVAL_NS * (1 + len(self._schedules) // (MAX_BURST_FRAMES + 1))
         for ip, schedule in self._schedules.items():
             now_ns = clock.now_ns()

@@ -1,8 +1,6 @@
-"""ARP frames as bytes, and the kernel filter that lets only the interesting ones through. Pure.
+"""Encode and parse ARP frames for IPv4 over Ethernet (RFC 826), and build socket filters for them.
 
-Owns the 42 bytes of ARP over Ethernet for IPv4 (RFC 826), and the words for what such a frame says, into which `ndp`
-reads those of IPv6 as well: the two modules are two spellings of one thing. Invariant: `read` gives None for everything
-else, and never raises. Must not know sockets.
+`NeighborPacket` and the BPF compiler are shared with `ndp`, the IPv6 counterpart of this module. There is no I/O here.
 """
 
 from __future__ import annotations
@@ -18,22 +16,27 @@ ETHERTYPE = 0x0806
 BROADCAST = b"\xff" * 6
 REQUEST, REPLY = 1, 2
 UNSPECIFIED_IP = UNSPECIFIED_REPLY_IP = "0.0.0.0"
-SNAPLEN_BYTES = 128  # bytes worth reading of a frame
+SNAPLEN_BYTES = 128  # the rest of a frame is not needed
 
 UNMARKED = b"\0" * 6
 _ARP = struct.Struct("!6s6sHHHBBH6s4s6s4s")
 _MIN_FRAME_BYTES = 60
 _SENDER_OFFSET, _TARGET_OFFSET = 28, 38
-_MAX_RANGES = 60  # a jump of the kernel's filter reaches 255 instructions; a range takes two for each place
+_MAX_RANGES = 60  # a BPF jump spans at most 255 instructions, and each range takes two per offset
 _LOAD, _LOAD_BYTE, _JEQ, _JGT, _JGE, _RET = 0x20, 0x30, 0x15, 0x25, 0x35, 0x06
 _ACCEPT, _REJECT = -1, -2
 
 
 class NeighborPacket(Struct, frozen=True):
-    """What a frame says. A request asks who has `target`; a reply says that `sender` is at `source`, to `target`.
+    """A parsed ARP or NDP packet.
 
-    `source` is the MAC that the payload claims, `frame_source` that of the frame around it. `mark`: 6 bytes that nodes
-    of one cluster put into their requests, where others have zeros, or what nobody reads.
+    Attributes:
+        op: REQUEST or REPLY.
+        sender_mac: The sender's MAC address according to the payload.
+        sender_ip: The requester's address or, in a reply, the address that is at `sender_mac`.
+        target_ip: The address to resolve or, in a reply, the recipient.
+        frame_mac: The source address in the Ethernet header.
+        mark: Six bytes that identify requests from the nodes of one cluster. Other hosts send zeros or arbitrary data.
     """
 
     op: int
@@ -45,20 +48,22 @@ class NeighborPacket(Struct, frozen=True):
 
 
 def build_request(mac: bytes, source: str, ip: str, to_mac: bytes | None = None, mark: bytes = UNMARKED) -> bytes:
-    """Who has `ip`? To everybody, or to one machine."""
+    """Build a request for `ip` from the address `source`. It is broadcast unless `to_mac` is given."""
     return build_frame(REQUEST, mac, source, ip, to_mac or BROADCAST, mark)
 
 
 def build_announcements(mac: bytes, ip: str, *, router: bool = False) -> list[bytes]:
-    """`ip` is here: both forms of gratuitous ARP, for some listen to one of them only."""
+    """Build a gratuitous ARP request and reply for `ip`, because some devices honor only one of the two."""
     return [build_frame(op, mac, ip, ip) for op in (REQUEST, REPLY)]
 
 
 def build_frame(
     op: int, mac: bytes, sender: str, target: str, to_mac: bytes = BROADCAST, mark: bytes = UNMARKED
 ) -> bytes:
-    """One frame. A reply names its receiver in the payload, too; in a request that field means nothing (RFC 826), and
-    has the mark.
+    """Build an ARP frame.
+
+    In a reply, the target hardware address is `to_mac`. In a request, that field is unused (RFC 826) and carries
+    `mark`.
     """
     target_mac = to_mac if op == REPLY else mark
     packed = _ARP.pack(
@@ -68,6 +73,7 @@ def build_frame(
 
 
 def parse_frame(frame: bytes) -> NeighborPacket | None:
+    """Parse an ARP request or reply for IPv4 over Ethernet. Return None for anything else; never raise."""
     if len(frame) < _ARP.size:
         return None
     _, frame_mac, ethertype, hardware, protocol, hlen, plen, op, mac, sender, target_mac, target = _ARP.unpack_from(
@@ -81,24 +87,31 @@ def parse_frame(frame: bytes) -> NeighborPacket | None:
 
 
 def build_filter(ips: Collection[str]) -> bytes:
-    """The filter for frames whose sender or target address is one of `ips`, or near them where those are many."""
+    """Build a BPF filter for frames whose sender or target is in `ips`. With many, nearby addresses also pass."""
     return compile_bpf((), map(inet_aton, ips), (_SENDER_OFFSET, _TARGET_OFFSET))
 
 
 def get_multicast_groups(ips: Collection[str]) -> frozenset[str]:
-    """The multicast groups in which others are asked for these addresses: none, everybody is asked."""
+    """Return no multicast groups, because ARP requests are broadcast."""
     return frozenset()
 
 
 def compile_bpf(
     byte_matches: Collection[tuple[int, bytes]], words: Iterable[bytes], word_offsets: Collection[int]
 ) -> bytes:
-    """Classic BPF: frames with one of the values at each of `bytes_at`, and one of `words` (4 bytes) in one of
-    `places`, or one between two of them, where they make more than _MAX_RANGES ranges.
+    """Compile a classic BPF program that accepts frames by their contents.
 
-    An array of struct sock_filter {u16 code, u8 jt, u8 jf, u32 k}, for SO_ATTACH_FILTER.
+    Args:
+        byte_matches: Pairs of an offset and the byte values allowed there. All pairs must match.
+        words: 4-byte values, one of which must appear in the frame. If they form more than `_MAX_RANGES` ranges, some
+            values between them are accepted too.
+        word_offsets: The offsets at which such a value may appear.
+
+    Returns:
+        An array of struct sock_filter {u16 code, u8 jt, u8 jf, u32 k}, for SO_ATTACH_FILTER.
     """
-    program: list[tuple[int, int | None, int | None, int]] = []  # code, where to if true and if false (None: on), value
+    # Each entry is (opcode, target if true, target if false, operand). A target of None is the next instruction.
+    program: list[tuple[int, int | None, int | None, int]] = []
     for offset, values in byte_matches:
         program.append((_LOAD_BYTE, None, None, offset))
         next_block = len(program) + len(values)
@@ -124,7 +137,10 @@ def compile_bpf(
 
 
 def merge_ranges(numbers: Collection[int], max_ranges: int = _MAX_RANGES) -> list[tuple[int, int]]:
-    """First and last of each run of `numbers`, in order; where there are more than `most`, the nearest ones are one."""
+    """Return (first, last) for each run of consecutive numbers, in order.
+
+    If there are more than `max_ranges` runs, the closest ones are merged.
+    """
     ordered = sorted(numbers)
     gaps = sorted(
         (low - high, index) for index, (high, low) in enumerate(itertools.pairwise(ordered), 1) if low - high > 1

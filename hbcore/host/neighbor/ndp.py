@@ -1,7 +1,6 @@
-"""Neighbour Discovery over Ethernet as bytes: what `arp_frames` is for IPv4, for IPv6 (RFC 4861). Pure.
+"""Encode and parse IPv6 neighbor solicitations and advertisements over Ethernet (RFC 4861).
 
-Owns solicitations and advertisements with their checksum. Invariant: `read` gives None for everything else (another hop
-limit than 255, a wrong checksum, an option without an end), and never raises. Must not know sockets.
+This is the IPv6 counterpart of `arp_frames`. There is no I/O here.
 """
 
 from __future__ import annotations
@@ -16,11 +15,11 @@ ETHERTYPE = 0x86DD
 UNSPECIFIED_IP = "::"
 ALL_NODES = UNSPECIFIED_REPLY_IP = "ff02::1"
 
-_ICMP, _HOP_LIMIT = 58, 255  # 255: no router passed it on, so its sender is on this network
+_ICMP, _HOP_LIMIT = 58, 255  # a hop limit of 255 proves that no router forwarded the packet
 _SOLICIT, _ADVERTISE = 135, 136
 _ROUTER, _SOLICITED, _OVERRIDE = 0x80, 0x40, 0x20
-_LINK_ADDRESS_OPTIONS = {_SOLICIT: 1, _ADVERTISE: 2}  # source's, target's link-layer address
-_MARK_OPTION = 253  # an option for experiments (RFC 4727, 6): who does not know it passes over it (RFC 4861, 4.6)
+_LINK_ADDRESS_OPTIONS = {_SOLICIT: 1, _ADVERTISE: 2}  # source and target link-layer address
+_MARK_OPTION = 253  # experimental option (RFC 4727, 6); receivers ignore unknown options (RFC 4861, 4.6)
 _ETHERNET = struct.Struct("!6s6sH")
 _IP = struct.Struct("!IHBB16s16s")
 _ND = struct.Struct("!BBHI16s")
@@ -30,25 +29,32 @@ _SOLICITED_NODE = inet_pton(AF_INET6, "ff02::1:ff00:0")[:13]
 
 
 def build_request(mac: bytes, source: str, ip: str, to_mac: bytes | None = None, mark: bytes = UNMARKED) -> bytes:
-    """Who has `ip`? To those who may, or to one machine. From ANY as a machine asks that has no address yet."""
+    """Build a neighbor solicitation for `ip`, addressed to its solicited-node group or to `to_mac`.
+
+    With UNSPECIFIED_IP as `source`, it has the form used by a host that has no address yet.
+    """
     unicast = to_mac is not None and source != UNSPECIFIED_IP
     return _build_frame(_SOLICIT, 0, mac, source, ip, ip if unicast else _get_solicited_node_group(ip), to_mac, mark)
 
 
 def build_announcements(mac: bytes, ip: str, *, router: bool = False) -> list[bytes]:
-    """`ip` is here: an advertisement nobody asked for, which overrides what others knew."""
+    """Build an unsolicited advertisement for `ip` that overrides the neighbors' cache entries."""
     return [build_advertisement(mac, ip, router=router)]
 
 
 def build_advertisement(
     mac: bytes, ip: str, destination: str = ALL_NODES, to_mac: bytes | None = None, *, router: bool = False
 ) -> bytes:
-    """The advertisement of `ip`, to all or to the one that asked."""
+    """Build a neighbor advertisement for `ip`, addressed to all nodes or, as a reply, to `destination`."""
     flags = _OVERRIDE | (_ROUTER if router else 0) | (_SOLICITED if destination != ALL_NODES else 0)
     return _build_frame(_ADVERTISE, flags, mac, ip, ip, destination, to_mac)
 
 
 def parse_frame(frame: bytes) -> NeighborPacket | None:
+    """Parse a neighbor solicitation or advertisement. Return None for anything else; never raise.
+
+    A packet with a hop limit other than 255, a wrong checksum or a malformed option also yields None.
+    """
     ip_offset, nd_offset = _ETHERNET.size, _ETHERNET.size + _IP.size
     if len(frame) < nd_offset + _ND.size:
         return None
@@ -71,19 +77,18 @@ def parse_frame(frame: bytes) -> NeighborPacket | None:
 
 
 def build_filter(ips: Collection[str]) -> bytes:
-    """The filter for frames whose sender or target may be one of `ips`: it looks at the last 32 bits, `read` at all."""
+    """Build a BPF filter for frames whose source or target may be in `ips`. It compares only the last 32 bits."""
     words = [inet_pton(AF_INET6, ip)[12:] for ip in ips]
     byte_matches = ((_NEXT_HEADER_OFFSET, bytes([_ICMP])), (_TYPE_OFFSET, bytes(_LINK_ADDRESS_OPTIONS)))
     return compile_bpf(byte_matches, words, (_SENDER_OFFSET + 12, _TARGET_OFFSET + 12))
 
 
 def get_multicast_groups(ips: Collection[str]) -> frozenset[str]:
-    """The multicast groups in which others are asked for these addresses."""
+    """Return the multicast groups that receive solicitations for these addresses."""
     return frozenset(map(_get_solicited_node_group, ips))
 
 
 def _get_solicited_node_group(ip: str) -> str:
-    """The solicited-node group of an address."""
     return inet_ntop(AF_INET6, _SOLICITED_NODE + inet_pton(AF_INET6, ip)[13:])
 
 
@@ -108,7 +113,7 @@ def _build_frame(
 
 
 def _compute_checksum(source: bytes, destination: bytes, body: bytes) -> int:
-    """The checksum of ICMPv6 with its pseudo header; 0 for a body that holds the right one."""
+    """Return the ICMPv6 checksum, including the pseudo-header. It is 0 if `body` contains a correct checksum."""
     data = source + destination + struct.pack("!II", len(body), _ICMP) + body + b"\0" * (len(body) % 2)
     total: int = sum(struct.unpack(f"!{len(data) // 2}H", data))
     while total >> 16:
@@ -117,7 +122,7 @@ def _compute_checksum(source: bytes, destination: bytes, body: bytes) -> int:
 
 
 def _find_option(body: bytes, kind: int) -> bytes | None:
-    """The 6 bytes in the option of that kind; b"" where there is none, None where the options are broken."""
+    """Return the 6-byte value of an option, b"" if it is missing, or None if the options are malformed."""
     offset, value = _ND.size, b""
     while offset < len(body):
         if offset + 8 > len(body) or not body[offset + 1]:

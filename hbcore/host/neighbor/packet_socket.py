@@ -1,7 +1,6 @@
-"""One packet socket on one interface, for ARP or for Neighbour Discovery.
+"""A packet socket for ARP or NDP on one interface, with its BPF filter and multicast memberships.
 
-Owns the socket, its kernel filter, the multicast groups it listens in, and its reading. Invariant: reads are bounded
-per wake-up, carry the kernel's receive time, and never block. Must not know what the frames mean.
+Reads never block and are limited per wakeup. Each packet is delivered with the time at which the kernel received it.
 """
 
 from __future__ import annotations
@@ -19,30 +18,31 @@ from hbcore.host.neighbor.protocol import NeighborCodec
 from hbcore.host.net import bpf
 
 _SO_RCVBUFFORCE, _SO_TIMESTAMPNS = 33, 35  # asm-generic/socket.h
-_RECEIVE_BUFFER_BYTES = (
-    2 << 20
-)  # the answers of a machine that has a thousand addresses, while this process has no turn
+# Enough for the replies of a host with 1,000 addresses while this process is not scheduled.
+_RECEIVE_BUFFER_BYTES = 2 << 20
 _TIMESPEC = struct.Struct("@ll")
 _ANCILLARY_BYTES = socket.CMSG_SPACE(_TIMESPEC.size)
 _PACKET_OUTGOING = 4
-_SOL_PACKET, _IGNORE_OUTGOING = 263, 23  # linux/if_packet.h; from Linux 4.20 on
+_SOL_PACKET, _IGNORE_OUTGOING = 263, 23  # linux/if_packet.h; since Linux 4.20
 _BATCH_FRAMES = 64
-_MAX_DRAIN_BATCHES = 64  # draining reads at most this many times _PER_WAKE frames
+_MAX_DRAIN_BATCHES = 64  # `drain` reads at most this many batches of _BATCH_FRAMES
 _DEVICE_GONE_ERRNOS = (errno.ENXIO, errno.ENODEV, errno.EBADF)
 
-PacketHandler = Callable[
-    ["PacketSocket", NeighborPacket, int, bytes], None
-]  # on which port, what, when, and that card's MAC then
+# Called with the socket, the packet, its receive time in nanoseconds and the interface's current MAC address.
+PacketHandler = Callable[["PacketSocket", NeighborPacket, int, bytes], None]
 
 
 class PacketSocket:
-    """Open on `device` from the start (raises OSError), hearing nothing until `listen`."""
+    """A packet socket on `device` that passes received packets to `on_packet` in the running event loop.
+
+    Nothing is received until `listen` is called. The constructor raises OSError if the socket cannot be opened.
+    """
 
     def __init__(self, device: str, codec: NeighborCodec, on_packet: PacketHandler) -> None:
         self.device = device
         self.codec = codec
-        self._member_socks: list[socket.socket] = []  # in the multicast groups, as long as they are open
-        self._joined: dict[str, socket.socket] = {}  # group -> which of them
+        self._member_socks: list[socket.socket] = []  # these hold the multicast memberships while they are open
+        self._joined: dict[str, socket.socket] = {}  # the member socket for each group
         self._filter_ips: frozenset[str] = frozenset()
         self._stale = False
         self._on_packet = on_packet
@@ -50,7 +50,7 @@ class PacketSocket:
         self._sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC, 0)
         try:
             self._sock.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
-            with contextlib.suppress(PermissionError):  # root of a container: what the system allows has to do
+            with contextlib.suppress(PermissionError):  # root in a container keeps the default size
                 self._sock.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _RECEIVE_BUFFER_BYTES)
             with contextlib.suppress(OSError):
                 self._sock.setsockopt(_SOL_PACKET, _IGNORE_OUTGOING, 1)
@@ -64,7 +64,7 @@ class PacketSocket:
 
     @property
     def is_stale(self) -> bool:
-        """The interface is gone or has another name now; whatever has this name needs a new socket."""
+        """True if the interface was removed or renamed, so that a new socket is needed for this name."""
         try:
             return self._stale or self._sock.getsockname()[0] != self.device
         except OSError:
@@ -72,14 +72,14 @@ class PacketSocket:
 
     @property
     def mac(self) -> bytes:
-        """As it is now: a bond changes it when it fails over."""
+        """The interface's current MAC address, or zeros if unknown. A bond may change it on failover."""
         try:
             return bytes(self._sock.getsockname()[4])
         except OSError:
             return b"\0" * 6
 
     def listen(self, ips: Collection[str]) -> None:
-        """Hear what is said about these addresses only."""
+        """Set the filter and the multicast memberships to receive the packets about these addresses."""
         if self._filter_ips != frozenset(ips):
             bpf.attach(self._sock, self.codec.build_filter(ips))
             self._filter_ips = frozenset(ips)
@@ -89,7 +89,7 @@ class PacketSocket:
         return self._filter_ips.issuperset(ips)
 
     def send(self, frame: bytes) -> int:
-        """0, or the errno where the frame did not leave."""
+        """Send a frame. Return 0, or the errno on failure."""
         try:
             self._sock.send(frame)
         except OSError as error:
@@ -98,7 +98,7 @@ class PacketSocket:
         return 0
 
     def drain(self) -> None:
-        """Read all there is now."""
+        """Process the queued frames now, up to a limit."""
         for _ in range(_MAX_DRAIN_BATCHES):
             if not self._read_batch():
                 return
@@ -110,8 +110,9 @@ class PacketSocket:
             member.close()
 
     def _sync_groups(self, groups: frozenset[str]) -> None:
-        """Be in exactly these multicast groups, so that card and switches let through what is asked in them. Where IPv6
-        is switched off nobody asks there; it is tried again each time.
+        """Join exactly these multicast groups, so that the NIC and the switches deliver their solicitations.
+
+        Errors are ignored, because there are no solicitations if IPv6 is disabled. The next call tries again.
         """
         with contextlib.suppress(OSError):
             for group in self._joined.keys() - groups:
@@ -122,7 +123,7 @@ class PacketSocket:
                 self._joined[group] = self._join_group(self._pack_membership(group))
 
     def _join_group(self, group: bytes) -> socket.socket:
-        """A socket that is in this group now. One has room for some 300 (net.core.optmem_max)."""
+        """Join a group and return the member socket. One socket holds about 300 groups (net.core.optmem_max)."""
         for sock in self._member_socks:
             try:
                 sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, group)
@@ -139,7 +140,7 @@ class PacketSocket:
         return struct.pack("@16sI", socket.inet_pton(socket.AF_INET6, group), self._ifindex)
 
     def _read_batch(self) -> bool:
-        """Read up to a bound; whether there may be more."""
+        """Process up to _BATCH_FRAMES frames. Return True if more may be queued."""
         mac = self.mac
         for _ in range(_BATCH_FRAMES):
             floor_ns = self._empty_ns
@@ -148,7 +149,7 @@ class PacketSocket:
             except (BlockingIOError, InterruptedError):
                 self._empty_ns = clock.now_ns()
                 return False
-            except OSError as error:  # ENETDOWN is told once per fall; the socket hears again when the card is up
+            except OSError as error:  # ENETDOWN is reported once; reception resumes when the interface is up
                 self._stale = self._stale or error.errno in _DEVICE_GONE_ERRNOS
                 return False
             packet = self.codec.parse_frame(frame) if sender[2] != _PACKET_OUTGOING else None

@@ -1,9 +1,8 @@
-"""One address probe (safety.md 5): what was asked, who answered, who did so twice.
+"""Track the requests and replies of one address probe (safety.md 5). `service` does the I/O.
 
-Owns the bookkeeping of a probe. Invariant: an answer counts as confirmed only if it answers the unicast question, which
-is told from the one to all by the address it came from: ANY for ARP, another one of ours for Neighbour Discovery. Where
-there is no other, the second question waits until the first is over. Must not know sockets; its only clock is the event
-loop's.
+A reply counts as confirmed only if it answers the unicast request. To tell the replies apart, that request uses a
+different source address than the initial broadcast: 0.0.0.0 for ARP, and a second local address for NDP. If no
+different address is available, the unicast request is sent only after the initial rounds have ended.
 """
 
 from __future__ import annotations
@@ -20,11 +19,17 @@ from hbcore.host.neighbor import ndp, protocol
 from hbcore.host.neighbor.arp_frames import REPLY, REQUEST, NeighborPacket
 from hbcore.host.neighbor.protocol import NeighborCodec
 
-MAX_RESPONDERS = 16  # per target; more machines than that do not share one address
+MAX_RESPONDERS = 16  # per target; no real network has more hosts on one address
 
 
 class NeighborReply(Struct, frozen=True):
-    """`at_ns`: when the first answer of that MAC arrived. `confirmed`: it answered by unicast, too."""
+    """A host's response to a probe.
+
+    Attributes:
+        mac: The host's MAC address.
+        at_ns: When its first reply arrived.
+        confirmed: It also replied to the unicast request.
+    """
 
     mac: bytes
     at_ns: int
@@ -32,9 +37,12 @@ class NeighborReply(Struct, frozen=True):
 
 
 class ProbeResult(Struct, frozen=True):
-    """`answers` has every target, with an empty list for silence.
+    """The outcome of a probe.
 
-    `trouble`: name of the errno where a frame did not leave ("ENETDOWN"): silence then proves nothing. "": all left.
+    Attributes:
+        replies: The replies for every target address, with an empty list if there were none.
+        error: The name of the errno, such as "ENETDOWN", if a request could not be sent; otherwise "". After an error,
+            a lack of replies proves nothing.
     """
 
     started_ns: int
@@ -44,7 +52,7 @@ class ProbeResult(Struct, frozen=True):
 
 
 class ProbeSources(Struct, frozen=True):
-    """From which addresses of ours one protocol asks all, and asks again by unicast."""
+    """The source addresses that one protocol uses for the initial request and for the unicast confirmation."""
 
     codec: NeighborCodec
     initial_ip: str
@@ -52,17 +60,23 @@ class ProbeSources(Struct, frozen=True):
 
     @property
     def is_ambiguous(self) -> bool:
-        """The answers to both look alike, so the second question waits until the first is over."""
+        """True if the replies to both requests look the same, so that confirmation must wait for the rounds to end."""
         return self.initial_ip == self.confirm_ip
 
     @property
     def confirm_reply_ip(self) -> str:
-        """Where answers to the second question go."""
+        """The destination address of replies to the unicast request."""
         return self.codec.UNSPECIFIED_REPLY_IP if self.confirm_ip == self.codec.UNSPECIFIED_IP else self.confirm_ip
 
 
 class NeighborProbe:
-    """`sources`: addresses of ours there, of both families, the preferred ones first."""
+    """The state of one probe.
+
+    Args:
+        targets: The addresses to probe for.
+        sources: This host's addresses on the interface, of both families, in order of preference.
+        confirm_macs: The MAC addresses whose replies must be confirmed by unicast.
+    """
 
     def __init__(self, targets: Iterable[str], sources: Iterable[str], confirm_macs: Collection[bytes]) -> None:
         self.targets = frozenset(targets)
@@ -81,7 +95,7 @@ class NeighborProbe:
 
     @property
     def codecs(self) -> list[NeighborCodec]:
-        """The protocols in which it has something to ask."""
+        """The protocols that the targets require."""
         return list(self._sources)
 
     def build_requests(self, codec: NeighborCodec, mac: bytes, mark: bytes) -> list[bytes]:
@@ -93,7 +107,7 @@ class NeighborProbe:
         ]
 
     def begin_confirmation(self, codec: NeighborCodec, mac: bytes) -> list[bytes]:
-        """The unicast questions to all that are still in doubt; answers from now on are answers to them."""
+        """Return unicast requests for all unconfirmed responders, and treat later replies as responses to them."""
         self._confirming = True
         source = self._sources[codec].confirm_ip
         return [
@@ -103,7 +117,7 @@ class NeighborProbe:
         ]
 
     def handle_packet(self, packet: NeighborPacket, at_ns: int, mac: bytes) -> bytes | None:
-        """Note what was heard; gives the unicast question to send where its sender is to be confirmed."""
+        """Record a received packet. Return a unicast request to send if its sender needs confirmation."""
         if packet.sender_ip not in self.targets:
             return None
         key = (packet.sender_ip, packet.sender_mac)
@@ -115,7 +129,9 @@ class NeighborProbe:
             self._first_reply_ns[key] = at_ns
         if packet.sender_mac not in self._confirm_macs or key in self._confirmed:
             return None
-        if known and packet.op == REQUEST:  # it names itself in each question, and may ask for hundreds of addresses
+        # Do not respond to every request: each carries the sender's address, and it may probe for hundreds of
+        # addresses.
+        if known and packet.op == REQUEST:
             return None
         codec = protocol.get_codec(packet.sender_ip)
         sources = self._sources[codec]
@@ -147,7 +163,7 @@ class NeighborProbe:
 
     @classmethod
     def build_failure(cls, targets: Iterable[str], error: OSError) -> ProbeResult:
-        """No socket on that device: nobody was asked."""
+        """Return the result of a probe that sent nothing because the socket could not be opened."""
         now = clock.now_ns()
         return ProbeResult(now, now, {ip: [] for ip in targets}, errno.errorcode.get(error.errno or 0, "EIO"))
 

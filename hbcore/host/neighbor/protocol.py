@@ -1,7 +1,4 @@
-"""The two protocols in which neighbours ask for an address and say that they have one: ARP and Neighbour Discovery.
-
-Owns the choice between them. Invariant: an address is spoken of in one of them only.
-"""
+"""The common interface of ARP and NDP. The family of an address determines which of them is used."""
 
 from __future__ import annotations
 
@@ -14,7 +11,13 @@ from hbcore.host.net.vip_placement import is_ipv6
 
 
 class NeighborCodec(Protocol):
-    """What `frames` and `ndp` both offer. ANY: the source of who has no address; ANYONE: where answers to it go."""
+    """The interface that the modules `arp_frames` and `ndp` implement.
+
+    Attributes:
+        ETHERTYPE: The EtherType of the protocol's frames.
+        UNSPECIFIED_IP: The source address of a host that has no address yet.
+        UNSPECIFIED_REPLY_IP: The destination of replies to such a host.
+    """
 
     ETHERTYPE: int
     UNSPECIFIED_IP: str

@@ -1,10 +1,10 @@
-"""Neighbours on the service interfaces: telling them where an address is, asking who has it, hearing who says so.
+"""Announce, probe for and watch virtual IPs on the service interfaces, by ARP and NDP.
 
-By ARP for IPv4, by Neighbour Discovery for IPv6 (protocol.py). Owns one packet socket for each of them on an interface.
-Invariants: an answer of our own cards is nobody's answer; silence after a round that could not be sent is marked as
-such; however many addresses there are, their frames leave at the pace that switches bear (announcing.Pace).
-Questions carry the cluster's mark, for a node that never heard the other one has nothing else to tell it from clients
-(decision 15). Must not know groups, owners or peers: who a MAC belongs to is the engine's question.
+Packets from this host's own interfaces are ignored. A probe whose requests could not be sent reports an error, so that
+it is not mistaken for an unanswered one. Announcements and probe rounds share one `FrameRateLimiter` per interface.
+
+Probes carry the cluster's mark, because a node that has never heard its peer has no other way to distinguish the peer's
+requests from those of clients (docs/decisions/0015). The engine decides which node a MAC address belongs to.
 """
 
 from __future__ import annotations
@@ -26,25 +26,32 @@ from hbcore.model.config import MS
 from hbcore.model.events import AddressObserved
 
 RATE_WINDOW_NS = 100 * MS
-MAX_OBSERVATIONS_PER_WINDOW = (
-    64  # sightings told per interface and window, and one more for each address; the rest is counted only
-)
-COALESCE_S = 0.005  # what is seen within this time is told at once: another node asks for all addresses in one go
+# Per interface, plus one for each watched address. Further observations are only counted.
+MAX_OBSERVATIONS_PER_WINDOW = 64
+COALESCE_S = 0.005  # observations are batched, because a peer probes for all its addresses at once
 REPLY_MARGIN_S = 0.005
 
 
 class NeighborService:
-    """All interfaces of one daemon, in its running loop.
+    """The daemon's ARP and NDP service for all interfaces. Use it within the running event loop.
 
-    `mark`: 6 bytes in the questions of this cluster's nodes. `has`, `silenced`: see announcing.Announcing.
-    `on_seen`: told of what others say about watched addresses, each (MAC, address, kind) at most once in 100 ms. `own`:
-    MACs of all our cards, which the caller keeps current.
+    Args:
+        filter_present: Takes a mapping from addresses to interfaces, and returns the addresses that this host has.
+        on_observed: Receives batches of observations of other hosts' packets about watched addresses. Each combination
+            of MAC, address and kind is reported at most once per RATE_WINDOW_NS.
+        mark: Six bytes that identify the probes of this cluster's nodes.
+        local_macs: The MAC addresses of this host. The caller keeps the attribute of the same name up to date.
+        is_silenced: Returns whether an address's gate is closed.
     """
 
     def __init__(
-        self, filter_present: PresenceCheck, on_observed: Callable[[list[AddressObserved]], None], mark: bytes, local_macs: Collection[bytes] = (),
+        self,
+        filter_present: PresenceCheck,
+        on_observed: Callable[[list[AddressObserved]], None],
+        mark: bytes,
+        local_macs: Collection[bytes] = (),
         is_silenced: SilenceCheck = lambda ip: False,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._filter_present = filter_present
         self._mark = mark
         self._is_silenced = is_silenced
@@ -58,12 +65,13 @@ class NeighborService:
         self._flush_timer: asyncio.TimerHandle | None = None
         self._rate_windows: dict[str, tuple[int, set[tuple[bytes, str, str]]]] = {}
         self.local_macs = frozenset(local_macs)
-        self.suppressed = 0  # sightings above the bound
+        self.suppressed = 0  # observations dropped by the rate limit
 
     def watch(self, addresses: Mapping[str, Iterable[str]]) -> dict[str, str]:
-        """Listen on exactly these devices for what is said about these addresses; again after a device came back.
+        """Replace the watched addresses, given by interface. Call this again when an interface reappears.
 
-        Gives the devices that cannot be listened on, each with the name of its errno (ENODEV, EPERM).
+        Returns:
+            The interfaces that cannot be watched, each with the name of its errno, such as ENODEV or EPERM.
         """
         errors: dict[str, str] = {}
         for device in set(self._watched) - set(addresses):
@@ -78,16 +86,16 @@ class NeighborService:
         return errors
 
     def announce(self, device: str, ips: Sequence[str], verified_until_ns: int = 0) -> None:
-        """Tell all, in every form they may listen to, where these addresses are, again and again until `hush`.
+        """Announce addresses on an interface repeatedly, until `stop_announcing` is called.
 
-        `sure_ns`: until then nobody need be asked before the first time.
+        Until `verified_until_ns`, the first announcement is sent without checking the address or its gate.
         """
-        for announcer in self._announcers.values():  # they may have been on another device
+        for announcer in self._announcers.values():  # the addresses may have moved from another interface
             announcer.remove(ips)
         if device not in self._announcers:
             self._announcers[device] = InterfaceAnnouncer(
                 device, lambda ip: self._send_announcement(device, ip), self._filter_present, self._is_silenced
-            )  # fmt: skip
+            )
         self._announcers[device].add(ips, verified_until_ns)
 
     def stop_announcing(self, ips: Sequence[str]) -> None:
@@ -106,11 +114,20 @@ class NeighborService:
         gap_ms: int = 30,
         other_sources: Iterable[str] = (),
     ) -> ProbeResult:
-        """Ask for all targets at once, `rounds` times `gap_ms` apart; takes rounds x gap + 5 ms, a gap more in doubt.
+        """Find out which other hosts have the target addresses.
 
-        `source`: our base address there, `others`: more of ours, for targets of the other family and to ask again from.
-        An answer from a MAC in `confirm` is asked again by unicast, since a switch may answer for a machine that is
-        gone. Errors of the card are in the result, not raised.
+        This takes `rounds` * `gap_ms` + 5 ms, and one more gap if a reply is still unconfirmed. Interface errors are
+        returned in the result instead of being raised.
+
+        Args:
+            device: The interface to probe on.
+            targets: The addresses, which are probed together.
+            source: This host's base address on the interface.
+            confirm_macs: Replies from these MAC addresses are confirmed by a unicast request, because a switch may
+                reply on behalf of a host that is down.
+            rounds: How many requests to send for each target.
+            gap_ms: The interval between rounds.
+            other_sources: Further local addresses, for targets of the other family and for NDP confirmations.
         """
         probe = NeighborProbe(targets, (source, *other_sources), confirm_macs)
         try:
@@ -131,7 +148,7 @@ class NeighborService:
                     await self._send_requests(sock, probe, probe.build_requests(codec, sock.mac, self._mark))
                 await asyncio.sleep(max(0.0, probe.started_s + (round_index + 1) * gap_ms / 1000 - loop.time()))
             await asyncio.sleep(REPLY_MARGIN_S)
-            self._drain(sockets.values())  # judge only after all that the kernel has was read
+            self._drain(sockets.values())  # evaluate only after reading the replies that the kernel has queued
             if probe.list_unconfirmed():
                 for codec, sock in sockets.items():
                     await self._send_requests(sock, probe, probe.begin_confirmation(codec, sock.mac))
@@ -143,8 +160,9 @@ class NeighborService:
                 self._probes[device][ip].discard(probe)
                 if not self._probes[device][ip]:
                     del self._probes[device][ip]
-            if device not in self._watched:  # else these are heard until it is watched anew: others may ask, too
-                with contextlib.suppress(OSError):  # the card went away meanwhile; the result says so
+            # On a watched interface, keep the wider filter until it is next updated: other probes may follow.
+            if device not in self._watched:
+                with contextlib.suppress(OSError):  # the interface has disappeared; the result reports that
                     self._sync_sockets(device)
 
     def close(self) -> None:
@@ -172,7 +190,7 @@ class NeighborService:
         }
 
     def _sync_sockets(self, device: str) -> None:
-        """Have the kernel pass what we want to hear on `device`, and close what we need not hear."""
+        """Update the filters of an interface's sockets, and close the sockets that are no longer needed."""
         for codec in protocol.CODECS:
             ips = self._get_filter_ips(device, codec)
             if ips:
@@ -191,14 +209,15 @@ class NeighborService:
 
     async def _send_requests(self, sock: PacketSocket, probe: NeighborProbe, frames: Iterable[bytes]) -> None:
         for frame in frames:
-            await self._limiters[sock.device].acquire()  # meanwhile the answers are read
+            await self._limiters[sock.device].acquire()  # replies are read while this waits
             probe.record_send(sock.send(frame))
 
     def _send_announcement(self, device: str, ip: str) -> bool:
+        """Send the announcement for an address. Return False if the rate limit was reached."""
         codec = protocol.get_codec(ip)
         try:
             sock = self._get_socket(device, codec)
-        except OSError:  # no such card now: it is told when it is back
+        except OSError:  # the interface is missing; a later announcement tries again
             return True
         frames = codec.build_announcements(sock.mac, ip, router=codec is ndp and sysctl.is_router(device))
         if not self._limiters[device].try_acquire(len(frames)):

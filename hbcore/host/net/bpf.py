@@ -1,7 +1,6 @@
-"""Filters in the kernel, which keep from a socket what its reader does not want: classic BPF, socket(7).
+"""Attach classic BPF filters to sockets, so that the kernel discards unwanted packets (socket(7)).
 
-Owns how one is attached. Must not know what it lets through. hbcore/links has its own (hbcore/links/flood_filter.py):
-it may not import the host.
+hbcore/links/flood_filter.py has its own implementation, because `hbcore.links` may not import `hbcore.host`.
 """
 
 from __future__ import annotations
@@ -10,11 +9,15 @@ import socket
 import struct
 from array import array
 
-_SO_ATTACH_FILTER = 26  # SO_ATTACH_FILTER of asm-generic/socket.h
+_SO_ATTACH_FILTER = 26  # asm-generic/socket.h
 
 
 def attach(sock: socket.socket, program: bytes) -> None:
-    """`program`: an array of struct sock_filter, 8 bytes each. Raises OSError."""
-    buffer = array("B", program)  # lives until the kernel has copied it
+    """Attach `program`, an array of 8-byte struct sock_filter, to the socket.
+
+    Raises:
+        OSError: The kernel rejected the filter.
+    """
+    buffer = array("B", program)  # must stay alive until the kernel has copied it
     address, length = buffer.buffer_info()
     sock.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("HP", length // 8, address))

@@ -1,7 +1,7 @@
-"""The host's interfaces and addresses as they were at one moment, and the questions that they answer.
+"""An indexed snapshot of the host's interfaces and addresses.
 
-Owns those answers. Invariant: what is asked of one look agrees with itself; a question about one address takes as long
-on a host that has hundreds; nothing here asks the kernel. Must not know why an address is wanted.
+Queries never go to the kernel, so their results are consistent with each other. Looking up one address stays fast on a
+host that has hundreds.
 """
 
 from __future__ import annotations
@@ -15,7 +15,14 @@ from hbcore.model.heartbeat import MAX_MACS, InterfaceInfo
 
 
 class InterfaceTable:
-    """`vips`: every virtual IP of the configuration, none of which is a base address. `at_ns`: when it was looked."""
+    """The host's interfaces and addresses at one point in time.
+
+    A base address is a usable address of the host that is not a virtual IP.
+
+    Attributes:
+        vips: All virtual IPs in the configuration.
+        at_ns: When the snapshot was started.
+    """
 
     def __init__(
         self, interfaces: list[HostInterface], addresses: list[HostAddress], vips: Collection[str], at_ns: int = 0
@@ -32,13 +39,13 @@ class InterfaceTable:
         self._placements: dict[Address, VipPlacement | PlacementFailure] = {}
         for address in addresses:
             self._by_ip.setdefault(address.ip, []).append(address)
-            if address.ifindex in self.by_index:  # an interface may have come since they were listed
+            if address.ifindex in self.by_index:  # the interface may be newer than the interface list
                 self._labels[address.ifindex].register(address)
                 if address.ip not in vips and address.usable:
                     self._base_addresses[address.ifindex].append(address)
 
     def resolve(self, address: Address) -> VipPlacement | PlacementFailure:
-        """Where `wanted` belongs now; see placing.resolve for the rules and codes."""
+        """Return where an address belongs on this host. See `vip_placement.resolve` for the rules and codes."""
         if address not in self._placements:
             self._placements[address] = vip_placement.resolve(
                 address, self.by_index, self._by_name, self._base_addresses, self._labels
@@ -46,8 +53,10 @@ class InterfaceTable:
         return self._placements[address]
 
     def find_addresses(self, ip: str, device: str = "") -> list[HostAddress]:
-        """Where the host has `ip`. A loopback does not count: there it serves a director's real server, not clients.
-        Nor does another interface than `device` for a link-local address: there it is another address.
+        """Return the host's entries for `ip`.
+
+        Entries on a loopback interface are ignored, because they belong to a real server behind a director and do not
+        serve clients directly. A link-local address counts only on `device`; elsewhere it is a different address.
         """
         matches = self._by_ip.get(ip, [])
         link_local = bool(matches) and vip_placement.is_link_local(ip)
@@ -59,11 +68,14 @@ class InterfaceTable:
         ]
 
     def get_device_name(self, ifindex: int) -> str:
-        """Its name; "" where it came after the interfaces were listed."""
+        """Return an interface's name, or "" if it appeared after the interfaces were listed."""
         return self.by_index[ifindex].name if ifindex in self.by_index else ""
 
     def get_base_placement(self, device: str) -> VipPlacement | None:
-        """Our own first address on a device, as a place; None where the device or such an address is missing."""
+        """Return an interface's first base address as a placement.
+
+        Returns None if the interface is missing, has no base address, or is a port of a bridge, bond or team.
+        """
         addresses = self.get_base_addresses(device)
         if not addresses or self._by_name[device].master_index:
             return None
@@ -72,8 +84,9 @@ class InterfaceTable:
         return VipPlacement(first.ifindex, device, first.ip, first.prefix, broadcast, "", first.ip)
 
     def get_base_addresses(self, device: str) -> list[HostAddress]:
-        """All our own addresses on a device, those of IPv4 first, link-local ones last: who asks there asks as the
-        first of its family.
+        """Return an interface's base addresses, IPv4 first and link-local last.
+
+        Probes use the first address of the target's family as their source.
         """
         interface = self._by_name.get(device)
         addresses = self._base_addresses[interface.index] if interface else []
@@ -92,8 +105,10 @@ class InterfaceTable:
     def list_service_interfaces(
         self, addresses: Iterable[Address], devices: Iterable[str] = ()
     ) -> tuple[InterfaceInfo, ...]:
-        """The interfaces those addresses belong on, then `devices`, each once, with its MAC and our base address: of
-        IPv4 where it has any, which every version can ask for.
+        """Return the MAC and base address of the interfaces for `addresses`, followed by those of `devices`.
+
+        Duplicates are omitted, and the result is limited to MAX_MACS entries. An IPv4 base address is preferred,
+        because every version of hbcore can probe for it.
         """
         bases = {device: self.get_base_placement(device) for device in self._by_name}
         interfaces: dict[InterfaceInfo, None] = {}

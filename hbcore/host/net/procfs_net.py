@@ -1,7 +1,7 @@
-"""This machine's network as /proc tells it: devices, addresses, subnets, and what silences an address.
+"""Read the host's interfaces, addresses, routes and ARP settings, mostly from /proc.
 
-Owns reading these tables. Invariant: only looks, bounded; a table that cannot be read is an empty one. `proc`: where
-/proc is. Must not know which addresses are virtual.
+Every read is limited in size, and a /proc file that cannot be read counts as empty. The `proc` argument is the mount
+point of procfs.
 """
 
 from __future__ import annotations
@@ -18,21 +18,21 @@ from hbcore.host.net.vip_placement import MAX_LABEL_CHARS
 from hbcore.host.procfs import read_text
 
 PROC = Path("/proc")
-# Connected subnets and their devices, the most specific first.
+# Connected subnets and their interfaces, most specific first.
 Subnets = Sequence[tuple[IPv4Network | IPv6Network, str]]
 _SIOCGIFCONF = 0x8912  # netdevice(7)
-# ifreq: a label and a sockaddr_in, in which two bytes each of family and port come before the address
+# ifreq: a label, then a sockaddr_in with two bytes each of family and port before the address
 _IFREQ = struct.Struct(f"16s4x4s{2 * struct.calcsize('l')}x")
-_MAX_ADDRESSES = 1000  # addresses
+_MAX_ADDRESSES = 1000
 
 
 def list_interfaces(proc: Path = PROC) -> list[str]:
-    """This host's network devices by name. Read, because libc's own way of asking opens a socket."""
+    """Return the sorted interface names. This reads /proc, because the libc function would open a socket."""
     return sorted(line.partition(":")[0].strip() for line in read_text(proc / "net" / "dev").splitlines()[2:])
 
 
 def find_master(device: str, sys: Path = Path("/sys")) -> str:
-    """The bridge, bond or team that a device belongs to, and that gets all that arrives on it; "" for none."""
+    """Return the bridge, bond or team that receives all of an interface's traffic, or "" if there is none."""
     directory = sys / "class" / "net" / device
     if not any((directory / marker).exists() for marker in ("brport", "bonding_slave")):
         return ""
@@ -43,7 +43,7 @@ def find_master(device: str, sys: Path = Path("/sys")) -> str:
 
 
 def resolve_altname(name: str) -> str:
-    """The device that has `name` as its alternative name (ip-link(8), altname), "" where none has."""
+    """Return the interface that has `name` as an alternative name (ip-link(8), altname), or "" if there is none."""
     try:
         primary_name = socket.if_indextoname(socket.if_nametoindex(name))
     except OSError:
@@ -52,7 +52,7 @@ def resolve_altname(name: str) -> str:
 
 
 def find_route_interfaces(ip: str, proc: Path = PROC) -> set[str]:
-    """The devices by which IPv4 packets to `ip` may leave this host."""
+    """Return the interfaces that have an IPv4 route to `ip`."""
     devices = set()
     for line in read_text(proc / "net" / "route").splitlines()[1:]:
         fields = line.split()
@@ -64,7 +64,7 @@ def find_route_interfaces(ip: str, proc: Path = PROC) -> set[str]:
 
 
 def list_local_addresses(proc: Path = PROC) -> set[str]:
-    """This host's addresses as the kernel's tables have them; empty where they cannot be read."""
+    """Return the host's IPv4 and IPv6 addresses, or an empty set if they cannot be read."""
     addresses: set[str] = set()
     last_ip = ""
     for line in read_text(proc / "net" / "fib_trie").splitlines():
@@ -79,7 +79,7 @@ def list_local_addresses(proc: Path = PROC) -> set[str]:
 
 
 def list_connected_subnets(proc: Path = PROC) -> Subnets:
-    """Directly connected subnets and their devices, the most specific first."""
+    """Return the directly connected subnets with their interfaces, most specific first."""
     subnets: list[tuple[IPv4Network | IPv6Network, str]] = []
     for line in read_text(proc / "net" / "route").splitlines()[1:]:
         fields = line.split()
@@ -88,7 +88,7 @@ def list_connected_subnets(proc: Path = PROC) -> Subnets:
             network, mask = (IPv4Address(bytes.fromhex(fields[n])[::-1]) for n in (1, 7))
             subnets.append((IPv4Network(f"{network}/{mask}", strict=False), fields[0]))
     for line in read_text(proc / "net" / "if_inet6").splitlines():
-        fields = line.split()  # address, interface, length of the prefix, scope, flags, device; all numbers in hex
+        fields = line.split()  # address, ifindex, prefix length, scope, flags, name; all numbers in hex
         if len(fields) == 6 and fields[2] != "80":
             address = IPv6Address(bytes.fromhex(fields[0]))
             if not address.is_link_local:
@@ -97,7 +97,7 @@ def list_connected_subnets(proc: Path = PROC) -> Subnets:
 
 
 def find_default_route(proc: Path = PROC) -> tuple[str, str] | None:
-    """This host's default gateway (IPv4) and the device to it, those that the kernel prefers; None: it has none."""
+    """Return the gateway and interface of the IPv4 default route with the lowest metric, or None."""
     routes: list[tuple[int, str, str]] = []
     for line in read_text(proc / "net" / "route").splitlines()[1:]:
         fields = line.split()  # device, destination, gateway, flags, ..., metric, mask
@@ -107,36 +107,40 @@ def find_default_route(proc: Path = PROC) -> tuple[str, str] | None:
 
 
 def find_subnet_interface(ip: str, subnets: Subnets) -> str | None:
+    """Return the interface of the first subnet that contains `ip`, or None."""
     return next((device for net, device in subnets if ip_address(ip) in net), None)
 
 
 def is_ipv6_enabled(device: str, proc: Path = PROC) -> bool:
-    """False where the kernel has no IPv6, or it is switched off there: then no address of it can be added."""
+    """True if the kernel supports IPv6 and it is enabled on the interface, so that IPv6 addresses can be added."""
     return read_text(proc / "sys" / "net" / "ipv6" / "conf" / device / "disable_ipv6").strip() == "0"
 
 
 def read_arp_ignore(device: str, proc: Path = PROC) -> int:
-    """Which ARP questions this machine leaves unanswered there; 0: none."""
+    """Return the interface's effective `arp_ignore` value. With 0, no ARP request for a local address is ignored."""
     return _read_effective_sysctl("arp_ignore", device, proc)
 
 
 def has_proxy_arp_pvlan(device: str, proc: Path = PROC) -> bool:
-    """Whether this machine says of each address on that network that it has it (proxy_arp_pvlan, where it forwards)."""
+    """True if `proxy_arp_pvlan` is set, so that a forwarding host answers ARP for every address on that network."""
     return _read_effective_sysctl("proxy_arp_pvlan", device, proc) > 0
 
 
 def _read_effective_sysctl(setting: str, device: str, proc: Path) -> int:
-    """The kernel takes the larger of the value for all interfaces and that of the interface."""
+    """Return the greater of the values for `all` and for the interface, which is the one that the kernel uses."""
     conf = proc / "sys" / "net" / "ipv4" / "conf"
     values = [read_text(conf / name / setting).strip() for name in ("all", device)]
     return max((int(text) for text in values if text.isdigit()), default=0)
 
 
 def list_non_alias_addresses() -> dict[str, str]:
-    """This host's IPv4 addresses that go by their device's own name, and that name; an alias like eth0:0 is none.
+    """Return the IPv4 addresses that have no alias label such as eth0:0, each with its interface's name.
 
-    An address that hbcored puts on gets an alias, unless the name is too long for one: such a device is left out.
-    Raises OSError where the kernel does not say.
+    hbcored labels the addresses that it adds with an alias. Interfaces whose names are too long for an alias are
+    omitted, because virtual IPs cannot be recognized there.
+
+    Raises:
+        OSError: The addresses cannot be listed.
     """
     return {
         ip: name
@@ -146,12 +150,16 @@ def list_non_alias_addresses() -> dict[str, str]:
 
 
 def list_loopback_addresses() -> set[str]:
-    """This host's IPv4 addresses on lo, or on an alias of it. Raises OSError where the kernel does not say."""
+    """Return the IPv4 addresses on lo, including its aliases.
+
+    Raises:
+        OSError: The addresses cannot be listed.
+    """
     return {ip for name, ip in _list_labeled_addresses() if name.partition(":")[0] == "lo"}
 
 
 def _list_labeled_addresses() -> list[tuple[str, str]]:
-    """Each IPv4 address with its label."""
+    """Return (label, address) for each IPv4 address."""
     buffer = array.array("B", bytes(_IFREQ.size * _MAX_ADDRESSES))
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         pointer, length = buffer.buffer_info()

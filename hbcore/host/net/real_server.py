@@ -1,14 +1,17 @@
-"""What direct routing needs on a real server: the load balancer's address on lo, and no answer to who asks for it.
+"""Set up a real server for direct routing, with the load balancer's address on lo and no ARP replies for it.
 
-Owns SCRIPT, which sets that at each boot without anything of ours, and is the one record of what was there before.
-Invariant: an IPv4 address of ours is on lo only while the kernel keeps silent about it. Must not know who balances.
+The script at SCRIPT_PATH applies the setup at each boot without needing hbcore. It is also the only record of the
+previous settings. An IPv4 address is added to lo only while ARP for it is suppressed.
 
-Facts (Linux 6.18, tried in namespaces; tests/cluster/lvs/test_real_server.py):
-- With arp_ignore=0 each interface answers for an address on lo, and with arp_announce=0 it asks in that name, so that
-  neighbours send there. The kernel takes the greater of the values for `all` and for the interface.
-- Neighbour Discovery answers only for addresses of the interface that is asked, so IPv6 needs no setting.
-- The kernel may choose an address on lo for this machine's own connections, whose answers then go to the balancer: of
-  IPv4 where the interface has none (not with scope host), of IPv6 where its own is deprecated (not if both are).
+Kernel behavior, tested in namespaces on Linux 6.18 (tests/cluster/lvs/test_real_server.py):
+
+- With arp_ignore=0, every interface replies to ARP requests for an address on lo. With arp_announce=0, the host also
+  uses that address as the sender of its own requests, which attracts its neighbors' traffic. The kernel uses the
+  greater of the values for `all` and for the interface.
+- Neighbor Discovery replies only for addresses of the receiving interface, so IPv6 needs no setting.
+- The kernel may choose an address on lo as the source of outgoing connections, whose replies then go to the load
+  balancer. For IPv4, this happens if the interface has no address, and scope host prevents it. For IPv6, it happens if
+  the interface's address is deprecated, and deprecating the one on lo as well prevents it.
 """
 
 from __future__ import annotations
@@ -33,10 +36,8 @@ SCRIPT_PATH = "/etc/lvs-real-server.sh"
 UNIT_PATH = "/etc/systemd/system/lvs-real-server.service"
 UNIT_LINK_PATH = "/etc/systemd/system/multi-user.target.wants/lvs-real-server.service"  # as `systemctl enable` links it
 SYSTEMD_RUNTIME_DIR = "/run/systemd/system"  # sd_booted(3)
-ARP_SYSCTL_VALUES: Mapping[str, tuple[int, ...]] = {
-    "arp_ignore": (1, 2, 8),
-    "arp_announce": (2,),
-}  # what will do; else the first
+# The acceptable values. If the current value is not among them, the first is set.
+ARP_SYSCTL_VALUES: Mapping[str, tuple[int, ...]] = {"arp_ignore": (1, 2, 8), "arp_announce": (2,)}
 
 _CONF_DIR = "/proc/sys/net/ipv4/conf/all"
 _SYSCTL_LINE = re.compile(rf"^echo (\d+) >{_CONF_DIR}/(\w+) .*# (\d+) before$", re.MULTILINE)
@@ -62,8 +63,11 @@ WantedBy=multi-user.target
 
 
 class RealServerSetup(Struct, frozen=True):
-    """`addresses`: those that are to be on lo, and whether each was there before. `settings`: of net.ipv4.conf.all, the
-    value that is to be there and the one that was.
+    """The configuration that the boot script applies, and the state that preceded it.
+
+    Attributes:
+        addresses: The addresses for lo, each with whether it was already there before the setup.
+        sysctls: The required and the previous value of each setting in net.ipv4.conf.all.
     """
 
     addresses: Mapping[str, bool] = {}
@@ -81,7 +85,10 @@ class RealServerSetup(Struct, frozen=True):
 
 
 class RealServerPlan(Struct, frozen=True):
-    """What is still to do, in this order. `back`, `settings`: of net.ipv4.conf.all. `files`: "" removes one."""
+    """The steps that remain to reach a setup, in the order of the fields.
+
+    The sysctls are those of net.ipv4.conf.all. `files` maps each path to its content or link target; "" deletes it.
+    """
 
     remove_ips: tuple[str, ...] = ()
     restore_sysctls: Mapping[str, int] = {}
@@ -98,6 +105,7 @@ def format_cidr(ip: str) -> str:
 
 
 def load_setup() -> RealServerSetup:
+    """Parse the boot script. If it does not exist, the setup is empty."""
     text = _read_file_or_link(Path(SCRIPT_PATH))
     return RealServerSetup(
         {ip: bool(preexisting) for ip, preexisting in _ADDRESS_LINE.findall(text)},
@@ -106,13 +114,14 @@ def load_setup() -> RealServerSetup:
 
 
 def find_non_loopback(table: InterfaceTable, ip: str) -> HostAddress | None:
-    """Where another interface than lo has it."""
+    """Return the host's entry for `ip` on an interface other than lo, or None."""
     return next(iter(table.find_addresses(ip)), None)
 
 
 def is_base_address(table: InterfaceTable, address: HostAddress) -> bool:
-    """This machine's own address gives it that subnet, and has no alias. (Of IPv6 none has an alias, and one of a group
-    looks the same.)
+    """True if the address appears to be the host's own: it has no alias and is the interface's only one in its subnet.
+
+    Always false for IPv6, which has no aliases, so that a virtual IP looks the same.
     """
     only_in_subnet = not any(
         a.ip != address.ip and (a.ifindex, a.network) == (address.ifindex, address.network) for a in table.addresses
@@ -126,6 +135,7 @@ def is_base_address(table: InterfaceTable, address: HostAddress) -> bool:
 
 
 def with_address(old: RealServerSetup, ip: str, table: InterfaceTable) -> RealServerSetup:
+    """Return the setup with `ip` added. The first IPv4 address also adds the ARP sysctls."""
     addresses = {**old.addresses, ip: old.addresses.get(ip, ip in _list_loopback_ips(table))}
     if is_ipv6(ip) or old.sysctls:
         return RealServerSetup(addresses, old.sysctls)
@@ -138,12 +148,16 @@ def with_address(old: RealServerSetup, ip: str, table: InterfaceTable) -> RealSe
 
 
 def without_address(old: RealServerSetup, ip: str) -> RealServerSetup:
+    """Return the setup with `ip` removed. The ARP sysctls are removed with the last IPv4 address."""
     addresses = {other: preexisting for other, preexisting in old.addresses.items() if other != ip}
     return RealServerSetup(addresses, {} if all(map(is_ipv6, addresses)) else old.sysctls)
 
 
 def plan_changes(old: RealServerSetup, new: RealServerSetup, table: InterfaceTable) -> RealServerPlan:
-    """From what this machine has now to `new`. A setting that somebody else changed since is not put back."""
+    """Plan the steps from the host's current state to `new`.
+
+    A sysctl that has been changed externally since `old` was applied is not restored.
+    """
     loopback_ips, current = _list_loopback_ips(table), _read_arp_sysctls()
     dropped = {key: pair for key, pair in old.sysctls.items() if key not in new.sysctls}
     contents = {SCRIPT_PATH: new.script if new.addresses else ""}
@@ -163,10 +177,13 @@ def plan_changes(old: RealServerSetup, new: RealServerSetup, table: InterfaceTab
 
 
 def apply_plan(plan: RealServerPlan) -> str:
-    """What the system's programs complain of. Raises OSError.
+    """Apply a plan and return the boot script's error output, if any.
 
-    The order lets an interrupted run begin again: addresses are taken off, settings go back, the record is written, and
-    only then are addresses added. The script that adds them is the one that does so at each boot.
+    The order makes an interrupted run safe to repeat: addresses are removed, sysctls are restored and the script is
+    written. Only then does the script run, as it does at boot, to set the sysctls and add the addresses.
+
+    Raises:
+        OSError: An address could not be removed, or a file could not be written.
     """
     if plan.remove_ips:
         index = socket.if_nametoindex("lo")
@@ -202,7 +219,7 @@ def _read_arp_sysctls() -> dict[str, int]:
 
 
 def _read_file_or_link(path: Path) -> str:
-    """Of a link its target; "" where nothing is."""
+    """Return a file's content, a symbolic link's target, or "" if the path does not exist."""
     if path.is_symlink():
         return str(path.readlink())
     return path.read_text("utf-8") if path.exists() else ""

@@ -1,9 +1,8 @@
-"""The address agent: puts virtual IPs on this host, takes them off, and says whether they are there.
+"""The resource agent for virtual IPs: add, remove and query them on this host.
 
-Owns every change of an address of ours. Invariants: adding twice or removing what is absent is success; after `up` an
-address is in exactly one place, after `down` in none; no other address ever goes with it; of many that are asked for
-together each has its own finding, and one that is refused keeps no other from coming up.
-Must not know why an address comes or goes, nor who else has it.
+Adding an address that is present, or removing one that is absent, succeeds. After `VipManager.add`, the address is on
+exactly one interface, and after `VipManager.remove` on none; other addresses are preserved. In a batch, each address
+has its own result, and one that the kernel rejects does not affect the others.
 """
 
 from __future__ import annotations
@@ -24,31 +23,33 @@ from hbcore.host.netlink.dump import NeighborEntry
 from hbcore.model.config import Address
 from hbcore.model.events import OperationOutcome
 
-VipResult = tuple[OperationOutcome, str, Mapping[str, str]]  # outcome, code for `words`, its arguments
-VipRequest = tuple[Address, int, int | None]  # see Addresses.up
+VipResult = tuple[OperationOutcome, str, Mapping[str, str]]  # outcome, message code, message arguments
+VipRequest = tuple[Address, int, int | None]  # see VipManager.add
 
 _MAX_ROUTES = 4096
 _NO_DEADLINE_NS = 1 << 62
-_BATCH_SIZE = 100  # addresses put on between two looks at the clock
-_SUCCESS_ERRNOS = {
-    AddAddressRequest: (0, errno.EEXIST),
-    HostAddress: (0, errno.EADDRNOTAVAIL, errno.ENODEV),
-}  # since it was looked
+_BATCH_SIZE = 100  # addresses added between two deadline checks
+# The nonzero codes mean that the host reached the desired state after the snapshot was taken.
+_SUCCESS_ERRNOS = {AddAddressRequest: (0, errno.EEXIST), HostAddress: (0, errno.EADDRNOTAVAIL, errno.ENODEV)}
 
 
 class VipAnnouncer(Protocol):
-    """Who tells others that addresses are here, and stops to before they go (hbcore.host.neighbor.service: the
-    neighbours).
+    """A component that notifies other hosts of added addresses, such as `NeighborService`.
+
+    It is stopped before an address is removed.
     """
 
     def announce(self, device: str, ips: Sequence[str], verified_until_ns: int = 0) -> None:
-        """`sure_ns`: until then the guard need not be asked, which opens a moment after they were put on."""
+        """Start announcing addresses that were just added.
+
+        Until `verified_until_ns`, the guard need not be consulted; the gates open a moment after the addition.
+        """
 
     def stop_announcing(self, ips: Sequence[str]) -> None: ...
 
 
 class GateProvider(Protocol):
-    """Who keeps addresses silent until they may speak (hbcore.daemon.drivers.guard)."""
+    """The guard, which keeps addresses silent until their gates open (`hbcore.daemon.drivers.guard`)."""
 
     def get_gate(self, ip: str) -> object | None: ...
 
@@ -62,8 +63,14 @@ class GateProvider(Protocol):
 
 
 class PendingVip(Struct, frozen=True):
-    """An address that has a place here. `right`: there it is already; `strays`: it is elsewhere, or in another way.
-    `until_ns`: it must not come later.
+    """A virtual IP that has a placement and is about to be added.
+
+    Attributes:
+        placement: Where it belongs.
+        existing: The host's entry that already matches the placement, if any.
+        misplaced: Entries for the same IP on another interface or with other settings.
+        deadline_ns: The latest time at which it may be added.
+        lifetime_s: Its lifetime in the kernel, or None if it is permanent.
     """
 
     placement: VipPlacement
@@ -74,7 +81,10 @@ class PendingVip(Struct, frozen=True):
 
     @property
     def changes(self) -> list[AddAddressRequest | HostAddress]:
-        """An interface has an IPv6 address once only, so what is wrong with it there has to go first."""
+        """The additions and deletions that put the address in place, in order.
+
+        An interface can have an IPv6 address only once, so a wrong entry on the same interface is deleted first.
+        """
         additions: list[AddAddressRequest | HostAddress] = []
         if self.existing is None or self.lifetime_s is not None or self.existing.expires:
             additions = [AddAddressRequest(self.placement, self.lifetime_s, replace=self.existing is not None)]
@@ -85,9 +95,13 @@ class PendingVip(Struct, frozen=True):
 
 
 class VipManager:
-    """One per daemon. `vips`: every virtual IP of the configuration, none of which is a base address.
+    """The daemon's single manager of virtual IPs.
 
-    What is read of the host still holds when it is changed: nobody else of this process has a turn in between.
+    No other task of this process changes addresses between the snapshot on which a change is based and the change
+    itself.
+
+    Attributes:
+        vips: All virtual IPs in the configuration. They are never used as base addresses.
     """
 
     def __init__(
@@ -106,17 +120,16 @@ class VipManager:
         self.vips = frozenset(vips)
 
     async def read_interfaces(self) -> InterfaceTable:
-        """The host as it is after this call began. All who ask at the same time share one look."""
+        """Return a snapshot of the host that was started after this call. Concurrent callers share one dump."""
         if self._pending_read is None:
             self._pending_read = asyncio.ensure_future(self._dump_interfaces())
-            self._pending_read.add_done_callback(
-                _consume_exception
-            )  # those who asked may all have been cancelled: the daemon ends
+            # At shutdown, all callers may be cancelled before the dump fails.
+            self._pending_read.add_done_callback(_consume_exception)
         return await asyncio.shield(self._pending_read)
 
     async def _dump_interfaces(self) -> InterfaceTable:
         async with self._read_lock:
-            self._pending_read = None  # the tables may be older than who asks from now on
+            self._pending_read = None  # later callers need a newer snapshot than this one
             while True:
                 started_ns = clock.now_ns()
                 try:
@@ -126,24 +139,27 @@ class VipManager:
                         self.vips,
                         started_ns,
                     )
-                except (
-                    NetlinkRequestError
-                ) as error:  # one lock serves all networks of a machine: containers can hold it
+                except NetlinkRequestError as error:
+                    # Retry after a timeout: all network namespaces share one lock, which a container may hold.
                     if error.errno != errno.ETIMEDOUT:
                         raise
 
     async def _read_fresh_interfaces(self) -> InterfaceTable:
-        """A look that is younger than our last change."""
+        """Return a snapshot that is newer than this manager's last change."""
         while (table := await self.read_interfaces()).at_ns <= self._changed_ns:
             pass
         return table
 
     async def add(self, requests: Sequence[VipRequest]) -> list[VipResult]:
-        """Put them on and announce them; for each OK, FAILED, UNKNOWN, LATE (nothing was done) or UNREADY (it has no
-        place on this host now).
+        """Install the gates of addresses, add the addresses and start announcing them.
 
-        With each address comes the moment after which it is too late (0: none), and the seconds after which the kernel
-        takes it off, unless somebody refreshes it (None: it stays).
+        Args:
+            requests: For each address, a tuple of the address, the deadline for adding it in nanoseconds (0 for none),
+                and the seconds after which the kernel removes it unless it is refreshed (None for never).
+
+        Returns:
+            A result for each request: OK, FAILED, UNKNOWN (no reply from the kernel), LATE (the deadline passed, and
+            nothing was done) or NOT_READY (the address cannot be placed on this host at present).
         """
         table = await self._read_fresh_interfaces()
         results: dict[int, VipResult] = {}
@@ -178,7 +194,7 @@ class VipManager:
             if c.lifetime_s is not None and not vip_placement.is_ipv6(c.placement.ip)
         }
         for device in expiring_devices:
-            sysctl.ensure_promote_secondaries(device)  # nobody of ours may be there when the kernel takes one off
+            sysctl.ensure_promote_secondaries(device)  # hbcored may not be running when an address expires
         results: dict[int, VipResult] = {}
         indexes = list(pending)
         for batch in (indexes[start : start + _BATCH_SIZE] for start in range(0, len(indexes), _BATCH_SIZE)):
@@ -188,9 +204,11 @@ class VipManager:
             codes = self._apply_changes(table, {n: pending[n].changes for n in batch if n not in results})
             results |= {n: _build_add_result(pending[n], code) for n, code in codes.items()}
         absent = [
-            vip.placement.ip for n, vip in pending.items()
-            if results[n][0] in (OperationOutcome.LATE, OperationOutcome.NOT_READY) and not (vip.existing or vip.misplaced)
-        ]  # fmt: skip
+            vip.placement.ip
+            for n, vip in pending.items()
+            if results[n][0] in (OperationOutcome.LATE, OperationOutcome.NOT_READY)
+            and not (vip.existing or vip.misplaced)
+        ]
         if absent and self._gates is not None:
             self._gates.remove_gates(absent)
         return results
@@ -199,7 +217,7 @@ class VipManager:
         now_ns = clock.now_ns()
         by_device: dict[tuple[str, bool], list[PendingVip]] = {}
         for vip in added:
-            late = vip.deadline_ns < now_ns  # we were stopped meanwhile: it may be the other node's by now
+            late = vip.deadline_ns < now_ns  # after a stall, another node may own the address by now
             by_device.setdefault((vip.placement.device, late), []).append(vip)
         for (device, late), batch in by_device.items():
             verified_until_ns = 0 if late else min(vip.deadline_ns for vip in batch)
@@ -207,11 +225,16 @@ class VipManager:
                 announcer.announce(device, [vip.placement.ip for vip in batch], verified_until_ns)
 
     async def remove(self, addresses: Sequence[Address]) -> list[VipResult]:
-        """Fall silent and take them off, wherever they are; for each OK (also where it was absent), or why not."""
+        """Stop announcing addresses, delete them from the interfaces that have them and remove their gates.
+
+        Returns:
+            A result for each address: OK, even if it was already absent, or the failure.
+        """
         for announcer in self.announcers:
             announcer.stop_announcing([address.ip for address in addresses])
         table = await self._read_fresh_interfaces()
-        # the last first: with a primary address the kernel puts on the routes of all others of its subnet anew
+        # Delete in reverse order: each time a primary address goes, the kernel rebuilds the routes of all other
+        # addresses in its subnet.
         matches = {
             n: table.find_addresses(addresses[n].ip, addresses[n].device or "") for n in reversed(range(len(addresses)))
         }
@@ -219,18 +242,20 @@ class VipManager:
         if self._gates is not None and (removed := [addresses[n].ip for n, code in codes.items() if not code]):
             self._gates.remove_gates(removed)
         return [
-            _build_error_result(codes[n], address.ip, "any interface") if codes[n]
+            _build_error_result(codes[n], address.ip, "any interface")
+            if codes[n]
             else (OperationOutcome.OK, "address-down" if matches[n] else "address-absent", {"ip": address.ip})
             for n, address in enumerate(addresses)
-        ]  # fmt: skip
+        ]
 
     async def remove_stale_gates(self, addresses: Sequence[Address]) -> None:
-        """Lift the gates that a daemon left which died between an address and its gate, or had other files. What is
-        there and has to have one keeps it, also while the kernel still asks about the address. What a daemon put on
-        (so it has an end) and no group runs with any more goes first: without its gate it would answer, beside the
-        other node.
+        """Remove the gates left by a daemon that crashed during a change or used another configuration.
 
-        Gates of addresses that are not configured at all, as restored from an old saved ruleset, are lifted too,
+        An address that is present and needs a gate keeps it, even during duplicate address detection. An address that a
+        daemon added (it has a lifetime) but no group uses is deleted first; without its gate, it would respond
+        alongside the other node.
+
+        Gates of addresses that are not configured at all, as restored from an old saved ruleset, are removed too,
         unless the address is on this host with a lifetime: a daemon may have added it.
         """
         table = await self._read_fresh_interfaces()
@@ -253,7 +278,7 @@ class VipManager:
             gates.remove_gates(stale)
 
     async def query(self, addresses: Sequence[Address]) -> list[VipResult]:
-        """For each RUNNING where this host has it (a loopback does not count), else STOPPED."""
+        """Return RUNNING for each address that is usable on a non-loopback interface, and STOPPED for the others."""
         table = await self.read_interfaces()
         results: list[VipResult] = []
         for address in addresses:
@@ -268,20 +293,20 @@ class VipManager:
         return results
 
     async def filter_present(self, ips: Mapping[str, str]) -> set[str]:
-        """Those of these addresses that this host has. With each comes its device, which a link-local one needs."""
+        """Return the addresses that this host has. `ips` maps each to its interface, for link-local addresses."""
         table = await self.read_interfaces()
         return {ip for ip, device in ips.items() if any(a.usable for a in table.find_addresses(ip, device))}
 
     def _apply_changes(
         self, table: InterfaceTable, requests: Mapping[int, Sequence[AddAddressRequest | HostAddress]]
     ) -> dict[int, int]:
-        """Carry it all out at once; for each an errno, 0 where it is now as wanted."""
+        """Apply all changes in one batch. Return an errno for each key, or 0 if the desired state was reached."""
         flattened = [(n, change) for n, changes in requests.items() for change in changes]
         codes = dict.fromkeys(requests, 0)
         if not flattened:
             return codes
         removals = [change for _, change in flattened if isinstance(change, HostAddress)]
-        dependents = vip_placement.find_dependents(removals, table.addresses)  # the kernel may take them along
+        dependents = vip_placement.find_dependents(removals, table.addresses)  # the kernel may delete these too
         unprotected = {
             i
             for i in {a.ifindex for a in dependents}
@@ -291,7 +316,7 @@ class VipManager:
             replies = self._netlink.apply_changes([change for _, change in flattened])
             for (n, change), code in zip(flattened, replies, strict=True):
                 codes[n] = codes[n] or (0 if code in _SUCCESS_ERRNOS[type(change)] else code)
-            if unprotected:  # /proc is read-only: put back what the kernel took along
+            if unprotected:  # /proc is read-only: restore the secondary addresses that the kernel deleted
                 restores = [
                     _build_restore_request(a, table.get_device_name(a.ifindex))
                     for a in dependents
@@ -303,14 +328,14 @@ class VipManager:
                     if code not in _SUCCESS_ERRNOS[AddAddressRequest]
                 ]
                 codes = {n: code or next(iter(failed), 0) for n, code in codes.items()}
-        except NetlinkRequestError as error:  # no answer: it may yet be done
+        except NetlinkRequestError as error:  # after a timeout, the change may still take effect
             return dict.fromkeys(requests, error.errno or errno.EIO)
         finally:
             self._changed_ns = clock.now_ns()
         return codes
 
     async def list_neighbors(self, device: str, limit: int = 8) -> list[NeighborEntry]:
-        """Machines on that network that answered before: to ask whether any neighbour answers."""
+        """Return up to `limit` known neighbors on an interface, for testing whether any neighbor responds."""
         interface = next(
             (interface for interface in (await self.read_interfaces()).interfaces if interface.name == device), None
         )
@@ -320,18 +345,18 @@ class VipManager:
             return []
 
     def watch_events(self) -> AsyncIterator[list[NetlinkEvent]]:
-        """What the kernel says of addresses and interfaces; see netlink.Netlink.reports."""
+        """Return the stream of address and interface events; see `NetlinkClient.watch_events`."""
         return self._netlink.watch_events()
 
 
 def _consume_exception(future: asyncio.Future[InterfaceTable]) -> None:
-    """Its error was told to whoever waits; where nobody does, asyncio would print it."""
+    """Retrieve a future's exception, so that asyncio does not log it when no caller is waiting."""
     if not future.cancelled():
         future.exception()
 
 
 def to_host_address(placement: VipPlacement, *, expires: bool) -> HostAddress:
-    """An address as the kernel lists it after it was put there."""
+    """Return the entry that the kernel would list after adding an address with this placement."""
     return HostAddress(
         placement.ifindex,
         placement.ip,
@@ -350,7 +375,7 @@ def _build_add_result(vip: PendingVip, code: int) -> VipResult:
             "address-adopted" if vip.existing else "address-up",
             {"address": placement.description},
         )
-    if code == errno.ENODEV and not vip.misplaced:  # the device went while we were about to
+    if code == errno.ENODEV and not vip.misplaced:  # the interface disappeared after the snapshot
         return OperationOutcome.NOT_READY, "address-refused", _build_error_args(code, placement.ip, placement.device)
     return _build_error_result(code, placement.ip, placement.device)
 
@@ -362,7 +387,11 @@ def _build_restore_request(address: HostAddress, device: str) -> AddAddressReque
 
 
 def _matches_placement(address: HostAddress, placement: VipPlacement, lifetime_s: int | None) -> bool:
-    """An IPv6 address without an end is not given one later: the kernel (6.18) then ends its route at once."""
+    """True if an existing entry can be kept for the placement.
+
+    A permanent IPv6 address cannot be kept if a lifetime is required: when it is given one, the kernel (6.18) expires
+    its route immediately.
+    """
     lifetime_ok = address.expires or lifetime_s is None or not vip_placement.is_ipv6(address.ip)
     return address.usable and lifetime_ok and (address.ifindex, address.prefix) == (placement.ifindex, placement.prefix)
 
@@ -370,9 +399,8 @@ def _matches_placement(address: HostAddress, placement: VipPlacement, lifetime_s
 def _build_error_result(code: int, ip: str, device: str) -> VipResult:
     if code == errno.EACCES and vip_placement.is_ipv6(ip):
         return OperationOutcome.FAILED, "address-ipv6-off", {"ip": ip, "device": device}
-    outcome = (
-        OperationOutcome.UNKNOWN if code == errno.ETIMEDOUT else OperationOutcome.FAILED
-    )  # no answer: it may yet be done
+    # After a timeout, the change may still take effect.
+    outcome = OperationOutcome.UNKNOWN if code == errno.ETIMEDOUT else OperationOutcome.FAILED
     return outcome, "address-refused", _build_error_args(code, ip, device)
 
 
@@ -381,7 +409,7 @@ def _build_error_args(code: int, ip: str, device: str) -> dict[str, str]:
 
 
 def find_default_gateway(device: str) -> str:
-    """The default gateway reached through `device`, by the lowest metric; "" where there is none."""
+    """Return the IPv4 default gateway on `device` that has the lowest metric, or "" if there is none."""
     routes: list[tuple[int, str]] = []
     try:
         with open("/proc/self/net/route", encoding="ascii", errors="replace") as file:

@@ -1,8 +1,7 @@
-"""Where an address belongs: which interface, which prefix, which label. Pure.
+"""Choose the interface, prefix length and label of a virtual IP. There is no I/O here.
 
-Owns the rules by which what `haresources` leaves out is found from what the host has. Invariant: the same tables give
-the same answer; a virtual IP never serves as the base by which another one is placed.
-Must not know netlink.
+Whatever `haresources` leaves unspecified is derived from the host's base addresses, which never include a virtual IP.
+The same input always gives the same placement.
 """
 
 from __future__ import annotations
@@ -18,12 +17,17 @@ from hbcore.model.config import Address
 
 MAX_LABEL_CHARS = 15  # IFNAMSIZ - 1
 _DIGITS = "0123456789"
-_CACHE_SIZE = 4096  # addresses as ipaddress reads them: it is slow, and a host is looked at again and again
+_CACHE_SIZE = 4096  # parsing with ipaddress is slow, and every snapshot has the same addresses
 
 
 class HostInterface(Struct, frozen=True):
-    """An interface. `mac` is empty where it has none of 6 bytes; `carrier` is LOWER_UP. `port_of`: index of the bridge,
-    bond or team that it belongs to, which gets all that arrives here; 0 where it stands alone.
+    """A network interface of this host.
+
+    Attributes:
+        mac: Its MAC address, or b"" if it has no 6-byte address.
+        up: It is administratively up.
+        carrier: IFF_LOWER_UP is set.
+        master_index: The index of the bridge, bond or team that receives all of its traffic, or 0 for none.
     """
 
     index: int
@@ -36,11 +40,13 @@ class HostInterface(Struct, frozen=True):
 
 
 class HostAddress(Struct, frozen=True):
-    """An address the host has. `secondary`: the kernel's flag, IPv4: another address of its subnet came first; IPv6: a
-    temporary one.
+    """An IP address on one of this host's interfaces.
 
-    `settled`: it can be used; false for one of IPv6 that the kernel still asks about, or found on another machine.
-    `ends`: it has a lifetime.
+    Attributes:
+        secondary: The kernel's flag. For IPv4, another address in the subnet was added first. For IPv6, the address is
+            temporary.
+        usable: False for an IPv6 address whose duplicate address detection is pending or has failed.
+        expires: It has a finite lifetime.
     """
 
     ifindex: int
@@ -57,8 +63,13 @@ class HostAddress(Struct, frozen=True):
 
 
 class VipPlacement(Struct, frozen=True):
-    """An address with its place. `broadcast` "" and `label` "" mean: none. `base`: our own address there, "" = none;
-    of IPv6 the link-local one where none is in that subnet.
+    """A virtual IP with its interface and settings.
+
+    Attributes:
+        broadcast: The broadcast address, or "" for none.
+        label: The alias, such as eth0:0, or "" for none.
+        base_ip: The host's base address on the interface, or "" for none. For IPv6, this is the link-local address if
+            no base address is in the same subnet.
     """
 
     ifindex: int
@@ -75,12 +86,12 @@ class VipPlacement(Struct, frozen=True):
 
     @property
     def has_base_in_subnet(self) -> bool:
-        """Our base address is in its subnet."""
+        """True if the base address is in the virtual IP's subnet."""
         return bool(self.base_ip) and ip_address(self.base_ip) in parse_network(self.ip, self.prefix)
 
 
 class PlacementFailure(Struct, frozen=True):
-    """Why an address has no place here: a code for `words` with its arguments."""
+    """The reason why an address cannot be placed on this host, as a message code and its arguments."""
 
     code: str
     args: tuple[tuple[str, str], ...] = ()
@@ -91,7 +102,7 @@ def is_ipv6(ip: str) -> bool:
 
 
 def is_link_local(ip: str) -> bool:
-    """An IPv6 address that every interface may have for itself."""
+    """True for an IPv6 link-local address, which is unique only per interface."""
     return is_ipv6(ip) and IPv6Address(ip).is_link_local
 
 
@@ -104,22 +115,24 @@ def parse_network(ip: str, prefix: int) -> IPv4Network | IPv6Network:
 
 
 class LabelAllocator:
-    """The names of the addresses on one interface: `eth0:N`, as users of ifconfig expect. What was given is taken."""
+    """An allocator of unique `eth0:N` labels on one interface, as users of ifconfig expect them."""
 
     def __init__(self, device: str) -> None:
         self._device = device
         self._used: set[str] = set()
         self._by_ip: dict[str, str] = {}
-        self._next_number = 0  # all numbers below are taken
+        self._next_number = 0  # all lower numbers are in use
 
     def register(self, address: HostAddress) -> None:
+        """Reserve the label of an existing address."""
         self._used.add(address.label)
         if address.label.startswith(f"{self._device}:"):
             self._by_ip.setdefault(address.ip, address.label)
 
     def allocate(self, ip: str, alias: str) -> str:
-        """The one that `ip` has, else the alias asked for, else the first free N from 0. "" where the name is too long
-        for any alias, and for IPv6, which has none.
+        """Return the existing label of `ip`, else the requested alias if it is free, else the lowest free number.
+
+        Returns "" if the interface's name is too long for an alias, and for IPv6, which has no labels.
         """
         if is_ipv6(ip):
             return ""
@@ -143,11 +156,22 @@ def resolve(
     base_addresses: Mapping[int, Sequence[HostAddress]],
     labels: Mapping[int, LabelAllocator],
 ) -> VipPlacement | PlacementFailure:
-    """Device and prefix as written, else from the interface whose base address shares a subnet with the address.
+    """Choose the placement of a virtual IP.
 
-    `own`: by interface, its settled addresses none of which is a virtual IP of the cluster. Where several interfaces
-    fit: the longest prefix, then one that is up, then the lowest index. Codes: address-no-device, address-no-subnet,
-    address-no-prefix, address-device-down, address-on-port.
+    A configured interface and prefix length are used as given. Otherwise they come from the base address whose subnet
+    contains the virtual IP. If several match, the longest prefix wins, then an interface that is up, then the lowest
+    index.
+
+    Args:
+        address: The configured address.
+        by_index: The host's interfaces by index.
+        by_name: The same interfaces by name.
+        base_addresses: The usable addresses of each interface, by index, excluding the cluster's virtual IPs.
+        labels: The label allocator of each interface, by index.
+
+    Returns:
+        The placement, or a failure with the code address-no-device, address-no-device-near, address-no-subnet,
+        address-no-prefix, address-device-down or address-on-port.
     """
     device, _, alias = (address.device or "").partition(":")
     interface: HostInterface | None
@@ -193,12 +217,12 @@ def resolve(
 
 @functools.lru_cache(_CACHE_SIZE)
 def compute_broadcast(ip: str, prefix: int) -> str:
-    """The highest address of the subnet; none for /31 and /32, nor for IPv6."""
+    """Return the highest address of the subnet, or "" for /31, /32 and IPv6."""
     return "" if is_ipv6(ip) or prefix > 30 else str(parse_network(ip, prefix).broadcast_address)
 
 
 def find_dependents(removed: Iterable[HostAddress], addresses: Iterable[HostAddress]) -> list[HostAddress]:
-    """The addresses the kernel takes along when `gone` are deleted and nothing is promoted; none of IPv6."""
+    """Return the secondary IPv4 addresses that the kernel deletes with `removed` if `promote_secondaries` is off."""
     removed_set = set(removed)
     subnets = {(a.ifindex, a.prefix, a.network) for a in removed_set if not (a.secondary or is_ipv6(a.ip))}
     return [
@@ -209,7 +233,7 @@ def find_dependents(removed: Iterable[HostAddress], addresses: Iterable[HostAddr
 
 
 def _filter_base_candidates(ip: str, addresses: Iterable[HostAddress]) -> list[HostAddress]:
-    """Those that may decide where `ip` goes."""
+    """Return the addresses that may determine the placement of `ip`: all others of the same family."""
     return [a for a in addresses if is_ipv6(a.ip) is is_ipv6(ip) and a.ip != ip]
 
 
@@ -224,8 +248,10 @@ def _select_base(
 
 
 def suggest_device(device: str, names: Iterable[str]) -> str:
-    """The device that was most likely meant by a name that no device has, "" where it looks like no typing error: one
-    that differs in its number only (br7 beside br0) is another device, which may come later.
+    """Return the interface name of which `device` is probably a misspelling, or "".
+
+    A name that differs only in its number (br7 and br0) is not suggested, because it refers to a different interface
+    that may appear later.
     """
     candidates = [name for name in names if name.rstrip(_DIGITS) != device.rstrip(_DIGITS)]
     return next(iter(difflib.get_close_matches(device, candidates, n=1, cutoff=0.5)), "")
@@ -250,6 +276,6 @@ def _format_subnets(bases: Iterable[HostAddress], by_index: Mapping[int, HostInt
 
 
 def format_names(names: Sequence[str], limit: int = 8) -> str:
-    """The first few, for a sentence."""
+    """Join up to `limit` names for use in a message, or return "none" if there are none."""
     text = ", ".join(names[:limit])
     return (text + ", ..." if len(names) > limit else text) or "none"

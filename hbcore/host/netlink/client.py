@@ -1,8 +1,7 @@
-"""The host's interfaces and addresses, asked and changed over netlink.
+"""List, change and watch the host's addresses and interfaces from asyncio, without forking.
 
-Owns the socket for changes, the one for questions (dump) and the one for the kernel's own reports. Invariant: no fork;
-a lost report (ENOBUFS) is itself reported, as `Overrun`, so that nobody trusts a picture with holes.
-Must not know which addresses are ours.
+Changes, dumps and notifications use separate sockets. Lost notifications (ENOBUFS) are reported as `NetlinkOverrun`, so
+that callers do not rely on an incomplete view.
 """
 
 from __future__ import annotations
@@ -28,16 +27,20 @@ T = TypeVar("T")
 _NODAD, _NOPREFIXROUTE = 0x02, 0x200
 _EVENT_GROUPS = 0x1 | 0x10 | 0x100  # RTMGRP_LINK, _IPV4_IFADDR, _IPV6_IFADDR
 _RCVBUFFORCE = 33  # asm-generic/socket.h
-_RECEIVE_BUFFER_BYTES = 1 << 20  # the kernel doubles it: reports of two thousand addresses that change together
+_RECEIVE_BUFFER_BYTES = 1 << 20  # doubled by the kernel; holds the events of 2,000 simultaneous address changes
 _INFINITE_LIFETIME = 2**32 - 1
-_NUD_RESOLVED = 0x02 | 0x04 | 0x08 | 0x10  # reachable, stale, delay, probe: it answered once and is not given up
+_NUD_RESOLVED = 0x02 | 0x04 | 0x08 | 0x10  # reachable, stale, delay, probe: has replied and not failed since
 _RETRY_INTERVAL_S = 0.02
-_MAX_BATCH_DATAGRAMS = 1000  # reports read before others have their turn
-REPLY_TIMEOUT_S = 2.0  # the kernel answers within a millisecond; its lock can be held by somebody else for a while
+_MAX_BATCH_DATAGRAMS = 1000  # notifications to read before yielding to other tasks
+REPLY_TIMEOUT_S = 2.0  # the kernel replies within a millisecond, unless another process holds its lock
 
 
 class AddressEvent(Struct, frozen=True):
-    """`ours`: this process asked for it. Of IPv6 the kernel does not say who asked: known is only what we took off."""
+    """A notification that an address was added or removed.
+
+    `self_initiated` is true if this client requested the change. For IPv6, the kernel does not identify the requester,
+    so only this client's removals are recognized.
+    """
 
     added: bool
     ip: str
@@ -49,8 +52,11 @@ class AddressEvent(Struct, frozen=True):
 
 
 class InterfaceEvent(Struct, frozen=True):
-    """An interface came, went, or changed its carrier, its admin state or (`other_mac`) its hardware address alone.
-    `up` is carrier and admin state; gone: not up.
+    """A notification that an interface appeared, disappeared or changed.
+
+    Attributes:
+        up: The interface exists, is administratively up and has a carrier.
+        mac_changed: Only its MAC address has changed.
     """
 
     device: str
@@ -61,7 +67,7 @@ class InterfaceEvent(Struct, frozen=True):
 
 
 class NetlinkOverrun(Struct, frozen=True):
-    """Reports were lost: read everything again."""
+    """A notification that events may have been lost. The receiver must read the complete state again."""
 
     at_ns: int
 
@@ -70,7 +76,7 @@ NetlinkEvent = AddressEvent | InterfaceEvent | NetlinkOverrun
 
 
 class NetlinkRequestError(OSError):
-    """The kernel's answer, as an errno; ETIMEDOUT where it gave none."""
+    """A failed netlink request. The errno is the kernel's, or ETIMEDOUT if it did not reply."""
 
     def __init__(self, code: int) -> None:
         super().__init__(code, os.strerror(code))
@@ -81,13 +87,21 @@ class NetlinkRequestError(OSError):
 
 
 class AddAddressRequest(Struct, frozen=True):
-    """An address that is to be there. `valid_s`: the kernel takes it off then, unless somebody refreshes it
-    (rtnl.refresh_addresses); None: it stays. Where this address with this prefix is there, EEXIST, unless `renew`ed.
+    """A request to add an address to an interface.
 
-    One of IPv6 is added without duplicate address detection: it serves at once, and a split that is over cannot leave
-    it refused for ever. It is deprecated from the start: else the kernel would take it, the newest of its prefix, as
-    the source of this node's own connections, which no secondary address of IPv4 is. Where a base address makes the
-    subnet's route, it makes none: with a lifetime it would put one on that route.
+    IPv6 addresses get special treatment:
+
+    - Duplicate address detection is skipped, so the address is usable at once, and a past split brain cannot leave it
+      permanently marked as a duplicate.
+    - The address is deprecated from the start. Otherwise the kernel would choose it, the newest in its prefix, as the
+      source of this node's own connections. That does not happen with a secondary IPv4 address.
+    - It gets no prefix route if a base address already provides one, because its lifetime would apply to that route.
+
+    Attributes:
+        placement: The address and its interface.
+        lifetime_s: The time after which the kernel removes the address, unless `rtnetlink.refresh_addresses` extends
+            it. None makes it permanent.
+        replace: Update an existing address with the same prefix instead of failing with EEXIST.
     """
 
     placement: VipPlacement
@@ -98,23 +112,30 @@ class AddAddressRequest(Struct, frozen=True):
         placement, ipv6 = self.placement, is_ipv6(self.placement.ip)
         lifetime_s = _INFINITE_LIFETIME if self.lifetime_s is None else self.lifetime_s
         return rtnetlink.build_add_request(
-            placement.ifindex, placement.ip, placement.prefix, placement.broadcast, placement.label,
+            placement.ifindex,
+            placement.ip,
+            placement.prefix,
+            placement.broadcast,
+            placement.label,
             flags=_NODAD | (_NOPREFIXROUTE if placement.has_base_in_subnet else 0) if ipv6 else 0,
-            valid_s=lifetime_s, preferred_s=0 if ipv6 else lifetime_s, replace=self.replace,
-        )  # fmt: skip
+            valid_s=lifetime_s,
+            preferred_s=0 if ipv6 else lifetime_s,
+            replace=self.replace,
+        )
 
 
 class NetlinkClient:
-    """Questions one at a time, changes many at once. Use inside one running loop; `close` when done.
+    """An rtnetlink client that runs dumps one at a time and applies changes in batches.
 
-    Every call may raise NetlinkRefused, or another OSError where the socket broke; the next one has a new socket.
+    Use it within one running event loop, and `close` it when done. Any request may raise NetlinkRequestError, or
+    another OSError if the socket failed; the next request then opens a new socket.
     """
 
     def __init__(self) -> None:
         self._dumper = NetlinkDumper()
         self._change_sock: socket.socket | None = None
-        self._port_id = 0  # the kernel's number for that socket: its reports name who asked for a change
-        self._removed_ipv6: set[tuple[int, str]] = set()  # (interface, IPv6 address), until the kernel reports it
+        self._port_id = 0  # of the change socket; notifications carry the requester's port ID
+        self._removed_ipv6: set[tuple[int, str]] = set()  # (ifindex, IP) of removals not yet notified
 
     def close(self) -> None:
         self._dumper.close()
@@ -129,7 +150,7 @@ class NetlinkClient:
         return await self._run_dump(self._dumper.list_addresses)
 
     async def list_neighbors(self, ifindex: int, limit: int = 8) -> list[NeighborEntry]:
-        """Machines on that interface that answered the kernel before, those of IPv4 first, then the surest."""
+        """Return up to `limit` resolved neighbors on an interface, IPv4 first and then by reachability."""
         neighbors = await self._run_dump(self._dumper.list_neighbors)
         resolved = [n for n in neighbors if n.ifindex == ifindex and n.mac and n.ip and n.state & _NUD_RESOLVED]
         return sorted(resolved, key=lambda n: (is_ipv6(n.ip), n.state, n.ip))[:limit]
@@ -142,19 +163,24 @@ class NetlinkClient:
             raise NetlinkRequestError(errno.ETIMEDOUT) from None
 
     def apply_changes(self, changes: Sequence[AddAddressRequest | HostAddress]) -> list[int]:
-        """Put addresses on, and take those off that the host has, in this order: an errno for each, 0 where it was done
-        (EEXIST, EADDRNOTAVAIL: so it was already). One that is refused keeps no other from it.
+        """Add each `AddAddressRequest` and delete each `HostAddress`, in order.
 
-        The kernel does it all before this returns, so nothing else happens here in between.
+        A rejected change does not affect the others. The call is synchronous, so no other task runs in between.
+
+        Returns:
+            An errno for each change, or 0 on success. EEXIST and EADDRNOTAVAIL mean that there was nothing to do.
         """
         removed_ipv6 = {(c.ifindex, c.ip) for c in changes if isinstance(c, HostAddress) and is_ipv6(c.ip)}
         requests = [
-            c.to_request() if isinstance(c, AddAddressRequest) else rtnetlink.build_delete_request(c.ifindex, c.ip, c.prefix) for c in changes
-        ]  # fmt: skip
+            c.to_request()
+            if isinstance(c, AddAddressRequest)
+            else rtnetlink.build_delete_request(c.ifindex, c.ip, c.prefix)
+            for c in changes
+        ]
         self._removed_ipv6 |= removed_ipv6
         try:
             codes = rtnetlink.apply_changes(self._get_change_socket(), requests)
-        except OSError as error:  # no answer, or a broken socket: start afresh
+        except OSError as error:  # timeout or broken socket: use a new socket next time
             self._removed_ipv6 -= removed_ipv6
             if self._change_sock is not None:
                 self._change_sock.close()
@@ -174,10 +200,10 @@ class NetlinkClient:
         return self._change_sock
 
     async def watch_events(self) -> AsyncIterator[list[NetlinkEvent]]:
-        """What the kernel says of addresses and interfaces, from now on, without an end: each time all that it said by
-        then.
+        """Yield batches of address and interface events indefinitely.
 
-        The first one is an `Overrun`: it says that the kernel's reports are being heard from then on.
+        The first batch is a single `NetlinkOverrun`, which signals that the subscription is active. Another one follows
+        whenever events were lost.
         """
         while True:
             try:
@@ -197,7 +223,7 @@ class NetlinkClient:
                         if events := [event for event in parsed if event is not None]:
                             yield events
             except OSError:
-                pass  # ENOBUFS: something was missed; all is looked at anew, and said so
+                pass  # ENOBUFS: events were lost, so subscribe again and report an overrun
             await asyncio.sleep(_RETRY_INTERVAL_S)
 
     def _parse_event(
@@ -220,7 +246,7 @@ class NetlinkClient:
                 now,
             )
         if kind not in (dump.NEW_LINK, dump.DEL_LINK) or body[0]:
-            return None  # a bridge reports its ports under a family of their own
+            return None  # bridges also report their ports, under a separate address family
         interface = dump.parse_interface(body)
         previous = interfaces.pop(interface.index, None)
         up = kind == dump.NEW_LINK and interface.up and interface.carrier
@@ -238,7 +264,7 @@ class NetlinkClient:
 
 
 async def _receive_batch(sock: socket.socket) -> list[bytes]:
-    """All that is there, once there is any. Raises OSError."""
+    """Wait for a datagram and return it with any others that are queued. Raise OSError if the socket fails."""
     datagrams = [await asyncio.get_running_loop().sock_recv(sock, dump.MAX_DATAGRAM_BYTES)]
     with suppress(BlockingIOError):
         while len(datagrams) < _MAX_BATCH_DATAGRAMS:
@@ -247,15 +273,15 @@ async def _receive_batch(sock: socket.socket) -> list[bytes]:
 
 
 def _open_event_socket() -> socket.socket:
-    """Bound to the kernel's reports, with room for many."""
+    """Open a socket with a large receive buffer and subscribe it to address and interface notifications."""
     sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.NETLINK_ROUTE)
     try:
         sock.setblocking(False)
         try:
             sock.setsockopt(socket.SOL_SOCKET, _RCVBUFFORCE, _RECEIVE_BUFFER_BYTES)
-        except PermissionError:  # root of a container: as much as the system allows
+        except PermissionError:  # root in a container is limited to net.core.rmem_max
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER_BYTES)
-        if pulse_pid := os.getppid():  # 0: the kernel itself
+        if pulse_pid := os.getppid():  # port ID 0 would match the kernel's own changes
             _filter_out_events(sock, dump.NEW_ADDRESS, pulse_pid)
         sock.bind((0, _EVENT_GROUPS))
     except OSError:
@@ -265,14 +291,19 @@ def _open_event_socket() -> socket.socket:
 
 
 def _filter_out_events(sock: socket.socket, kind: int, port_id: int) -> None:
-    """The kernel leaves out reports of this kind where this port asked for the change: pulse prolongs the lifetimes of
-    our addresses (hbcore.pulse.guard_renewal), and to read that of 500 takes 10 ms each time.
+    """Make the kernel drop notifications of type `kind` for changes that `port_id` requested.
+
+    Pulse regularly refreshes the lifetimes of the virtual IPs (`hbcore.pulse.guard_renewal`). With 500 addresses,
+    reading the resulting notifications would take 10 ms each time.
     """
-    # linux/filter.h; such a filter loads big endian numbers, and netlink's are the machine's
+    # Opcodes from linux/filter.h. BPF loads big-endian values, while netlink uses host byte order.
     load_half, load_word, jeq, ret = 0x28, 0x20, 0x15, 0x06
     program = (
-        (load_half, 0, 0, 4), (jeq, 0, 2, socket.htons(kind)),  # nlmsg_type
-        (load_word, 0, 0, 12), (jeq, 1, 0, socket.htonl(port_id)),  # nlmsg_pid
-        (ret, 0, 0, 0xFFFFFFFF), (ret, 0, 0, 0),
-    )  # fmt: skip
+        (load_half, 0, 0, 4),
+        (jeq, 0, 2, socket.htons(kind)),  # nlmsg_type
+        (load_word, 0, 0, 12),
+        (jeq, 1, 0, socket.htonl(port_id)),  # nlmsg_pid
+        (ret, 0, 0, 0xFFFFFFFF),
+        (ret, 0, 0, 0),
+    )
     bpf.attach(sock, b"".join(struct.pack("=HBBI", *instruction) for instruction in program))

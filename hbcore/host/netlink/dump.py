@@ -1,9 +1,9 @@
-"""The kernel's lists of interfaces, addresses and neighbours, read with nothing but the standard library.
+"""Dump the kernel's interface, address and neighbor tables without a netlink library.
 
-Owns three requests and the parts of their answers that we use. A host may have hundreds of containers or addresses: 300
-interfaces with 450 addresses take 27 ms, a tenth of what pyroute2 takes. Invariant: a list that changed while it was
-read is read again. Must not know which addresses are ours. Sources: rtnetlink(7), linux/if_link.h, linux/if_addr.h,
-linux/neighbour.h.
+A host may have hundreds of containers or addresses. Reading 300 interfaces with 450 addresses takes 27 ms, a tenth of
+the time that pyroute2 needs. A dump is retried if the table changed while it was being read.
+
+References: rtnetlink(7), linux/if_link.h, linux/if_addr.h, linux/neighbour.h.
 """
 
 from __future__ import annotations
@@ -26,20 +26,20 @@ _LINK = struct.Struct("=BxHiII")  # ifinfomsg: family, type, index, flags, chang
 _ADDRESS = struct.Struct("=BBBBI")  # ifaddrmsg: family, prefix length, flags, scope, interface
 _NEIGHBOR = struct.Struct("=BxxxiHBB")  # ndmsg: family, interface, state, flags, type
 _LINK_MAC, _LINK_NAME, _LINK_MASTER, _LINK_INFO, _LINK_MASK = 1, 3, 10, 18, 29
-_PORT_KIND = 4  # in _LINK_INFO
-MASTER_KINDS = ("bridge", "bond", "team")  # what arrives at a port of these goes to them; a port of a VRF keeps it
+_PORT_KIND = 4  # nested in _LINK_INFO
+MASTER_KINDS = ("bridge", "bond", "team")  # unlike a VRF, these receive all traffic that arrives on their ports
 _SKIP_STATS = codec.pack_attribute(_LINK_MASK, struct.pack("=I", 1 << 3))
 _IP, _LOCAL, _LABEL, _FLAGS = 1, 2, 3, 8
 _NEIGHBOR_IP, _NEIGHBOR_MAC = 1, 2
 _UP, _LOOPBACK, _LOWER_UP = 0x1, 0x8, 0x10000
 _SECONDARY, _DADFAILED, _TENTATIVE, _PERMANENT = 0x01, 0x08, 0x40, 0x80
 _MAX_ATTEMPTS = 5
-_REPLY_TIMEOUT_S = 2.0  # it comes at once, where the kernel has not lost it
-MAX_DATAGRAM_BYTES = 1 << 17  # bytes of one answer; the kernel sends 32 KiB at most
+_REPLY_TIMEOUT_S = 2.0  # the reply is immediate unless the kernel has lost it
+MAX_DATAGRAM_BYTES = 1 << 17  # the kernel sends at most 32 KiB per datagram
 
 
 class NeighborEntry(Struct, frozen=True):
-    """`state`: NUD_*, for nobody but netlink.Netlink."""
+    """An entry in the kernel's neighbor table. `state` holds the NUD_* flags, and is only for `NetlinkClient`."""
 
     ip: str
     mac: bytes
@@ -48,14 +48,14 @@ class NeighborEntry(Struct, frozen=True):
 
 
 class NetlinkDumper:
-    """One socket, one list at a time. Every call may raise OSError; the next one has a new socket then.
+    """A reader that runs one dump at a time on one socket.
 
-    A thread asks, since the kernel writes its answer before `send` and `recv` return, and may have to wait for it
-    (hbcore.host.process.worker_thread).
+    Any call may raise OSError; the next one then opens a new socket. Dumps run in a thread, because the kernel builds
+    its reply inside `send` and `recv` and may wait for a lock there (see `hbcore.host.process.worker_thread`).
     """
 
     def __init__(self) -> None:
-        self._sock: socket.socket | None = None  # the thread's
+        self._sock: socket.socket | None = None  # used only by the worker thread
         self._executor = threads.start_pool(1, "netlink")
         self._sequences = itertools.count(1)
 
@@ -76,12 +76,12 @@ class NetlinkDumper:
         return [_parse_neighbor(body) for body in rows if body[0] in (socket.AF_INET, socket.AF_INET6)]
 
     async def _dump(self, kind: int, body: bytes, reply_kind: int) -> list[memoryview]:
-        """Who is cancelled does not wait for the thread, which reads its answer to the end."""
+        """Run a dump in the thread. Cancellation returns at once, while the thread reads the reply to its end."""
         return await asyncio.get_running_loop().run_in_executor(
             self._executor, self._dump_with_retries, kind, body, reply_kind
         )
 
-    # -- in the thread -------------------------------------------------------------------------------------------------
+    # -- worker thread -------------------------------------------------------------------------------------------------
 
     def _dump_with_retries(self, kind: int, body: bytes, reply_kind: int) -> list[memoryview]:
         try:
@@ -90,7 +90,7 @@ class NetlinkDumper:
                 if consistent:
                     break
             return rows
-        except OSError:  # what is still to come would be taken for the next answer
+        except OSError:  # the unread remainder could be mistaken for the next reply
             self._close_socket()
             raise
 
@@ -100,12 +100,12 @@ class NetlinkDumper:
             self._sock = None
 
     def _dump_once(self, kind: int, body: bytes, reply_kind: int) -> tuple[list[memoryview], bool]:
-        """The rows, and whether nothing changed meanwhile."""
+        """Return the payloads of one dump, and whether the table stayed unchanged during it."""
         if self._sock is None:
             self._sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.NETLINK_ROUTE)
             self._sock.settimeout(_REPLY_TIMEOUT_S)
             self._sock.bind((0, 0))
-            self._sock.connect((0, 0))  # nobody but the kernel can answer then
+            self._sock.connect((0, 0))  # only the kernel can send to a connected socket
         request_sequence = next(self._sequences)
         self._sock.sendall(codec.pack_message(kind, codec.NLM_F_REQUEST | codec.NLM_F_DUMP, request_sequence, body))
         consistent = True
@@ -131,7 +131,7 @@ def _parse_attributes(body: memoryview, offset: int) -> dict[int, memoryview]:
 
 
 def parse_interface(body: memoryview) -> HostInterface:
-    """Of an RTM_NEWLINK or RTM_DELLINK."""
+    """Parse the payload of an RTM_NEWLINK or RTM_DELLINK message."""
     _, _, index, flags, _ = _LINK.unpack_from(body)
     attributes = _parse_attributes(body, _LINK.size)
     return HostInterface(
@@ -153,7 +153,7 @@ def _parse_master_index(attributes: dict[int, memoryview]) -> int:
 
 
 def parse_address(body: memoryview) -> HostAddress:
-    """Of an RTM_NEWADDR or RTM_DELADDR."""
+    """Parse the payload of an RTM_NEWADDR or RTM_DELADDR message."""
     family, prefix, flags, _, index = _ADDRESS.unpack_from(body)
     attributes = _parse_attributes(body, _ADDRESS.size)
     if _FLAGS in attributes:
@@ -177,7 +177,7 @@ def _parse_neighbor(body: memoryview) -> NeighborEntry:
 
 
 def _parse_mac(value: memoryview | None) -> bytes:
-    """Of one machine, not of many; b"" where it has none of 6 bytes."""
+    """Return the value if it is a 6-byte unicast MAC address, otherwise b""."""
     mac = bytes(value or b"")
     return mac if len(mac) == 6 and not mac[0] & 1 else b""
 

@@ -1,7 +1,7 @@
-"""The kernel's load balancer (IPVS): its table, and the daemons that copy connections to the other director.
+"""Manage the kernel's load balancer (IPVS) and its connection synchronization daemons.
 
-Owns the netlink messages of <linux/ip_vs.h>. Invariant: one call changes one entry. Must not know who is healthy.
-pyroute2 has no call for the daemons, so their message is described here.
+Each change affects one table entry. The messages are those of linux/ip_vs.h. pyroute2 does not support the sync
+daemons, so their message is defined here.
 """
 
 from __future__ import annotations
@@ -31,21 +31,21 @@ SCHEDULER_FLAGS = {
     "flag-2": 16,
     "flag-3": 32,
 }
-FORWARD_MASK = 7  # of the flags of a server, those that are its way of forwarding
+FORWARD_MASK = 7  # the bits of a real server's flags that select the forwarding method
 FORWARD_METHODS = {"masq": 0, "ipip": 2, "gate": 3}  # IP_VS_CONN_F_MASQ, _TUNNEL, _DROUTE
 MASTER, BACKUP = 1, 2  # IP_VS_STATE_*
-# The standby then knows a new connection after 20 ms if another one follows it, and within 3 s if none does. The
-# defaults copy it after its third packet, and every 50 packets: an idle connection never. A message of more than one
-# connection would wait until it is full.
-SYNC_SYSCTLS = {"sync_threshold": "0 0", "sync_refresh_period": "10"}  # docs of ipvs-sysctl; the period is in seconds
-# A client whose server is gone from the table is told so at its next packet, and begins anew; by default its packets
-# are dropped without a word. One that is bound to a drained server gets another one.
+# With these settings, the standby learns of a new connection after 20 ms if another one follows, and within 3 s
+# otherwise. By default, a connection is synchronized after its third packet and then every 50 packets, so an idle one
+# never is. See ipvs-sysctl in the kernel documentation.
+SYNC_SYSCTLS = {"sync_threshold": "0 0", "sync_refresh_period": "10"}  # the period is in seconds
+# When a real server is removed, its clients get an error at their next packet and can reconnect; by default their
+# packets are silently dropped. Persistent clients of a drained server are assigned to another one.
 EXPIRE_SYSCTLS = {"expire_nodest_conn": "1", "expire_quiescent_template": "1"}
-SYNC_MAXLEN_BYTES = 1  # bytes: each connection has a message of its own
+SYNC_MAXLEN_BYTES = 1  # one connection per message; a larger message would be held until it is full
 
 
 class IpvsServiceKey(Struct, frozen=True):
-    """What clients ask for: an address, a port and a protocol (IPPROTO_TCP), or packets with a firewall mark."""
+    """The identity of a virtual service: an address, port and protocol (such as IPPROTO_TCP), or a firewall mark."""
 
     ip: str = ""
     port: int = 0
@@ -55,7 +55,10 @@ class IpvsServiceKey(Struct, frozen=True):
 
 
 class IpvsServiceOptions(Struct, frozen=True):
-    """How a service is balanced. `persistent`: seconds; `prefix`: how many bits of a client's address count then."""
+    """The scheduling options of a virtual service.
+
+    `prefix` is the number of leading bits of a client's address that identify it for persistence.
+    """
 
     scheduler: str = "wrr"
     flags: int = 0
@@ -64,14 +67,14 @@ class IpvsServiceOptions(Struct, frozen=True):
 
 
 class IpvsServerKey(Struct, frozen=True):
-    """A real server of one service."""
+    """The identity of a real server within a virtual service."""
 
     ip: str
     port: int
 
 
 class IpvsServerOptions(Struct, frozen=True):
-    """How a real server is reached, and how much it gets."""
+    """The forwarding method, weight and connection thresholds of a real server."""
 
     forward_method: int = FORWARD_METHODS["gate"]
     weight: int = 1
@@ -80,7 +83,7 @@ class IpvsServerOptions(Struct, frozen=True):
 
 
 class IpvsEntry(Struct, frozen=True):
-    """A service of the table. `connections`: that are active, by server."""
+    """A virtual service's options and real servers, with the number of active connections of each server."""
 
     options: IpvsServiceOptions
     servers: Mapping[IpvsServerKey, IpvsServerOptions]
@@ -91,7 +94,7 @@ IpvsTable = Mapping[IpvsServiceKey, IpvsEntry]
 
 
 class _SyncDaemonMessage(genlmsg):  # type: ignore[misc]  # pyroute2 has no types
-    """IPVS_CMD_NEW_DAEMON and IPVS_CMD_DEL_DAEMON."""
+    """The message format of IPVS_CMD_NEW_DAEMON and IPVS_CMD_DEL_DAEMON."""
 
     prefix = "IPVS_CMD_ATTR_"
     nla_map = (
@@ -114,7 +117,7 @@ class _SyncDaemonMessage(genlmsg):  # type: ignore[misc]  # pyroute2 has no type
 
 @contextmanager
 def _translate_errors() -> Iterator[None]:
-    """What the kernel refuses, as OSError."""
+    """Convert pyroute2's NetlinkError to OSError."""
     try:
         yield
     except NetlinkError as error:
@@ -122,14 +125,16 @@ def _translate_errors() -> Iterator[None]:
 
 
 class IpvsClient:
-    """The table of this network namespace. Everything here raises OSError where the kernel refuses: without IPVS at the
-    beginning, with ENOENT.
+    """A client for the IPVS table of this network namespace.
+
+    Every method raises OSError if the kernel rejects the request. The constructor fails with ENOENT if the kernel has
+    no IPVS.
     """
 
     def __init__(self) -> None:
         try:
             self._socket = IPVS()
-        except NetlinkError:  # the module is loaded by nobody else, as ipvsadm(8) does it, too
+        except NetlinkError:  # the module is not loaded automatically; ipvsadm(8) also runs modprobe
             subprocess.run(["modprobe", "-q", "ip_vs"], stderr=subprocess.DEVNULL, check=False)
             with _translate_errors():
                 self._socket = IPVS()
@@ -138,23 +143,23 @@ class IpvsClient:
         self._socket.close()
 
     def enable_expiry(self, proc: Path = Path("/proc")) -> None:
-        """Connections and clients leave a server that is gone, or drained."""
+        """Make connections to removed servers, and persistence templates for drained servers, expire."""
         _write_sysctls(EXPIRE_SYSCTLS, proc)
 
     def read_table(self) -> IpvsTable:
-        """All of it, what is not ours included."""
+        """Return the whole table, including services that hbcore did not create."""
         with _translate_errors():
             return dict(self._read_entries())
 
     def change_service(self, verb: str, service: IpvsServiceKey, options: IpvsServiceOptions | None = None) -> None:
-        """`verb`: add, set or del; the last needs no manner."""
+        """Add, update or delete a virtual service. `verb` is "add", "set" or "del"; "del" needs no `options`."""
         with _translate_errors():
             self._socket.service(verb, service=_build_service(service, options))
 
     def change_server(
         self, verb: str, service: IpvsServiceKey, server: IpvsServerKey, options: IpvsServerOptions | None = None
     ) -> None:
-        """`verb`: add, set or del; the last needs no way."""
+        """Add, update or delete a real server. `verb` is "add", "set" or "del"; "del" needs no `options`."""
         options = options or IpvsServerOptions()
         attributes = {
             "fwd_method": options.forward_method,
@@ -168,7 +173,10 @@ class IpvsClient:
             )
 
     def start_sync_daemons(self, device: str, sync_id: int, proc: Path = Path("/proc")) -> None:
-        """Tell the other director of each connection, and learn its own. `number`: 1 to 255, the same on both."""
+        """Start the master and backup sync daemons, which exchange connections with the other director.
+
+        `sync_id` is between 1 and 255, and must be the same on both directors.
+        """
         _write_sysctls(SYNC_SYSCTLS, proc)
         for state in (MASTER, BACKUP):
             options = [
@@ -181,9 +189,8 @@ class IpvsClient:
             except OSError as error:
                 if error.errno != errno.EEXIST:
                     raise
-                self._send_daemon_command(
-                    IPVS_CMD_DEL_DAEMON, state, []
-                )  # of a former process, perhaps through another device
+                # Replace the daemon left by a previous process, which may use another interface.
+                self._send_daemon_command(IPVS_CMD_DEL_DAEMON, state, [])
                 self._send_daemon_command(IPVS_CMD_NEW_DAEMON, state, options)
 
     def stop_sync_daemons(self) -> None:
@@ -237,7 +244,7 @@ def _write_sysctls(values: Mapping[str, str], proc: Path) -> None:
 
 
 def _build_service(service: IpvsServiceKey, options: IpvsServiceOptions | None) -> IPVSService:
-    """`manner` None: what names the service is enough."""
+    """Build pyroute2's description of a service. Without `options`, it contains only the identifying fields."""
     key: dict[str, object] = {"af": AF_INET6 if service.ipv6 else AF_INET}
     if service.fwmark:
         key["fwmark"] = service.fwmark
@@ -245,13 +252,16 @@ def _build_service(service: IpvsServiceKey, options: IpvsServiceOptions | None) 
         key |= {"addr": service.ip, "port": service.port, "protocol": service.protocol}
     if options is None:
         return IPVSService(**key)
-    # the kernel takes the length of an IPv6 prefix where IPv4 has its mask
+    # For IPv6, the kernel expects the prefix length in the netmask field.
     netmask = (
         struct.pack("=I", options.prefix)
         if service.ipv6
         else ((1 << 32) - (1 << (32 - options.prefix))).to_bytes(4, "big")
     )
     return IPVSService(
-        **key, sched_name=options.scheduler, timeout=options.persistence_s, netmask=inet_ntoa(netmask),
+        **key,
+        sched_name=options.scheduler,
+        timeout=options.persistence_s,
+        netmask=inet_ntoa(netmask),
         flags={"flags": options.flags, "mask": 0xFFFFFFFF},
-    )  # fmt: skip
+    )

@@ -1,8 +1,8 @@
-"""nf_tables as bytes: the few netlink messages that the guard needs, and what the kernel's answers say. Pure.
+"""Encode the nf_tables netlink messages that the guard needs, and parse the replies. There is no I/O here.
 
-Owns the layouts (linux/netlink.h, netfilter/nfnetlink.h, netfilter/nf_tables.h). Invariants: an element of a set with a
-timeout cannot be packed without a time; reading never raises, what is cut or of another kind is left out.
-Must not know sockets, nor what the tables are for. Stays small: pulse imports it.
+The layouts are those of linux/netlink.h, netfilter/nfnetlink.h and netfilter/nf_tables.h. A timed set element cannot be
+encoded without a timeout. Parsing never raises; it skips truncated and unexpected data. Pulse imports this module, so
+keep its imports small.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from msgspec import Struct
 from hbcore.host.netlink import codec
 
 INET, ARP = 1, 3  # NFPROTO_*
-IPV4, IPV6 = b"\x02", b"\x0a"  # the same, as `meta nfproto` gives it
+IPV4, IPV6 = b"\x02", b"\x0a"  # NFPROTO_* values as loaded by `meta nfproto`
 NETWORK, TRANSPORT = 1, 2  # payload bases
 NFPROTO, L4PROTO = 15, 16  # meta keys
 EQUAL, GREATER_EQUAL, LESS_EQUAL = 0, 5, 3  # comparisons: ==, >=, <=
-KEY_TYPES = {1: 2, 2: 10, 4: 7, 16: 8}  # key length: nft's names for it: nf_proto, ether_type, ipv4_addr, ipv6_addr
+KEY_TYPES = {1: 2, 2: 10, 4: 7, 16: 8}  # nft's data type by key length: nf_proto, ether_type, ipv4_addr, ipv6_addr
 _TYPE_INTEGER = 4  # nft's TYPE_INTEGER, the type of a raw payload expression
 
 
@@ -29,16 +29,21 @@ _SUBSYSTEM, _BATCH_BEGIN, _BATCH_END, _BATCH_GENID = 10, 16, 17, 1
 _NEWTABLE, _DELTABLE, _NEWCHAIN, _NEWRULE, _GETRULE, _DELRULE, _NEWSET = 0, 2, 3, 6, 7, 8, 9
 _NEWSETELEM, _GETSETELEM, _DELSETELEM, _GETGEN = 12, 13, 14, 16
 _ELEMENTS = 3  # NFTA_SET_ELEM_LIST_ELEMENTS
-_MAX_ELEMENTS = 1000  # of one message: a list has 64 KiB at most
+_MAX_ELEMENTS = 1000  # per message, because an attribute holds at most 64 KiB
 _KEY_CACHE_SIZE = 1 << 13
 _HAS_TIMEOUT = 0x10
 _SEQUENCE, _SEQUENCE_OFFSET = struct.Struct("=I"), 8
 _NFGENMSG = struct.Struct("!BBH")  # nfgenmsg: family, version, resource id
-_ELEMENT = struct.Struct("=H6xH2x")  # the lengths of an element and of its key's value
+_ELEMENT = struct.Struct("=H6xH2x")  # the length of an element and that of its key's value attribute
 
 
 class NftMessage(Struct, frozen=True):
-    """One request. `body`: attributes that the kernel gives back when asked; `extra`: what only a request carries."""
+    """An nf_tables request.
+
+    Attributes:
+        body: The attributes that the kernel also returns when the object is queried.
+        extra: The attributes that appear only in the request.
+    """
 
     kind: int
     flags: int
@@ -59,7 +64,7 @@ class NftReply(Struct, frozen=True):
 
     @property
     def code(self) -> int:
-        """Of an ERROR or DONE: the errno, 0 where all is well."""
+        """The errno in an NLMSG_ERROR or NLMSG_DONE message, or 0 for success."""
         return codec.unpack_errno(self.payload)
 
 
@@ -83,7 +88,7 @@ def _pack_u64(kind: int, value: int) -> bytes:
 
 
 def find_attribute(data: bytes, *path: int) -> bytes:
-    """The first one at that path; b"" where there is none."""
+    """Return the value of the first attribute at a path of nested attribute types, or b"" if there is none."""
     for kind in path:
         data = next(
             (payload for attribute_kind, _, payload in codec.iter_attributes(data) if attribute_kind == kind), b""
@@ -91,11 +96,11 @@ def find_attribute(data: bytes, *path: int) -> bytes:
     return data
 
 
-@functools.lru_cache(maxsize=64)  # the same few are compared after every commit of anybody
+@functools.lru_cache(maxsize=64)  # the same objects are compared after every commit by any process
 def has_attributes(actual: bytes, expected: bytes) -> bool:
-    """Whether each attribute of `want` stands in `have` with that value, and lists have those items and no more.
+    """True if every attribute in `expected` has the same value in `actual`, and lists have exactly the same items.
 
-    What the kernel tells beyond that (handles, use counts, what later kernels add) is its own affair.
+    Other attributes in `actual` are ignored, such as handles, use counts and those that newer kernels add.
     """
     return _has_attributes(actual, expected)
 
@@ -121,7 +126,7 @@ def _has_attributes(actual: bytes, expected: bytes) -> bool:
 
 
 def add_table(family: int, name: str) -> NftMessage:
-    """Made where it is missing, woken where somebody made it dormant."""
+    """Build a message that creates a table, or reactivates it if it is dormant."""
     return NftMessage(_NEWTABLE, codec.NLM_F_CREATE, family, _pack_str(1, name) + _pack_u32(2, 0))
 
 
@@ -130,21 +135,21 @@ def delete_table(family: int, name: str) -> NftMessage:
 
 
 def add_base_chain(family: int, table: str, name: str, hook: int, priority: int) -> NftMessage:
-    """A base chain; what it does not drop is accepted."""
+    """Build a message that creates a base chain of type filter with the policy accept."""
     hook_attribute = _pack_nested(4, _pack_u32(1, hook), _pack_u32(2, priority))
     body = _pack_str(1, table) + _pack_str(3, name) + hook_attribute + _pack_u32(5, 1) + _pack_str(7, "filter")
     return NftMessage(_NEWCHAIN, codec.NLM_F_CREATE, family, body)
 
 
 def add_regular_chain(family: int, table: str, name: str) -> NftMessage:
-    """One that rules jump to."""
+    """Build a message that creates a chain without a hook, as a jump target."""
     return NftMessage(_NEWCHAIN, codec.NLM_F_CREATE, family, _pack_str(1, table) + _pack_str(3, name))
 
 
 def add_set(
     family: int, table: str, name: str, key_bytes: int, timeout_ms: int = 0, *, raw: bool = False
 ) -> NftMessage:
-    """Create a set. `timeout_ms` is the default timeout of its elements, 0 for none.
+    """Build a message that creates a set. `timeout_ms` is the default timeout of its elements, 0 for none.
 
     The keys of a `raw` set are plain integers, the only type that nft lets a raw payload expression look up.
     """
@@ -183,7 +188,7 @@ def flush_chain(family: int, table: str, chain: str) -> NftMessage:
 
 
 def add_rule(family: int, table: str, chain: str, *expressions: bytes) -> NftMessage:
-    """Appended to its chain."""
+    """Build a message that appends a rule to a chain."""
     body = _pack_str(1, table) + _pack_str(2, chain) + _pack_nested(4, *expressions)
     return NftMessage(_NEWRULE, codec.NLM_F_CREATE | codec.NLM_F_APPEND, family, body)
 
@@ -191,7 +196,14 @@ def add_rule(family: int, table: str, chain: str, *expressions: bytes) -> NftMes
 def add_timed_elements(
     family: int, table: str, name: str, batches: Iterable[tuple[Iterable[bytes], int]]
 ) -> list[NftMessage]:
-    """New elements: keys, and their time in ms. Refused (EEXIST) where one is: before 6.12 it keeps its time."""
+    """Build messages that add elements with timeouts. Each batch is a pair of keys and their timeout in milliseconds.
+
+    The kernel rejects an existing element with EEXIST. This is deliberate: before Linux 6.12, adding it again would
+    succeed but keep the old timeout.
+
+    Raises:
+        ValueError: A timeout is less than 1 ms. The kernel treats 0 as infinite.
+    """
     elements: list[bytes] = []
     for keys, timeout_ms in batches:
         if timeout_ms < 1:
@@ -202,12 +214,12 @@ def add_timed_elements(
 
 
 def add_elements(family: int, table: str, name: str, keys: Iterable[bytes]) -> list[NftMessage]:
-    """Elements without a time, in a set without a timeout; there already is well."""
+    """Build messages that add permanent elements to a set without timeouts. Existing elements are not an error."""
     return _build_element_messages(_NEWSETELEM, codec.NLM_F_CREATE, family, table, name, list(map(_pack_element, keys)))
 
 
 def delete_elements(family: int, table: str, name: str, keys: Iterable[bytes]) -> list[NftMessage]:
-    """Refused (ENOENT) where one is not there."""
+    """Build messages that delete elements. The kernel rejects a missing element with ENOENT."""
     return _build_element_messages(_DELSETELEM, 0, family, table, name, list(map(_pack_element, keys)))
 
 
@@ -221,19 +233,19 @@ def _build_element_messages(
     ]
 
 
-@functools.lru_cache(maxsize=_KEY_CACHE_SIZE)  # the same ones, many times a second
+@functools.lru_cache(maxsize=_KEY_CACHE_SIZE)  # the same keys are encoded many times per second
 def _pack_element(key: bytes) -> bytes:
     return _pack_nested(1, _pack_nested(1, codec.pack_attribute(1, key)))
 
 
 @functools.lru_cache(maxsize=_KEY_CACHE_SIZE)
 def _pack_timed_element_prefix(key: bytes) -> bytes:
-    """All of it but the time at its end."""
+    """Encode a timed element without its final timeout attribute."""
     timeout = _pack_u64(4, 0)
     return _pack_nested(1, _pack_nested(1, codec.pack_attribute(1, key)), timeout)[: -len(timeout)]
 
 
-# -- what a rule is made of; all in register 1 -------------------------------------------------------------------------
+# -- rule expressions, all using register 1 ----------------------------------------------------------------------------
 
 
 def _pack_expression(name: str, *parts: bytes) -> bytes:
@@ -255,7 +267,7 @@ def compare(operator: int, value: bytes) -> bytes:
 
 
 def lookup(name: str, inverted: bool = False) -> bytes:
-    """Go on where the register is in that set; `inverted`: where it is not."""
+    """Encode an expression that matches if the register's value is in the set or, if `inverted`, is not."""
     return _pack_expression("lookup", _pack_str(1, name), _pack_u32(2, 1), _pack_u32(5, int(inverted)))
 
 
@@ -269,11 +281,11 @@ def jump(chain: str) -> bytes:
     )
 
 
-# -- questions ---------------------------------------------------------------------------------------------------------
+# -- queries -----------------------------------------------------------------------------------------------------------
 
 
 def get_object(add_message: NftMessage) -> NftMessage:
-    """Ask for the table, chain or set that `made` makes: its GET is the number after its NEW."""
+    """Build a query for the table, chain or set that `add_message` creates. Each GET type is its NEW type plus one."""
     return NftMessage(add_message.kind + 1, codec.NLM_F_ACK, add_message.family, add_message.body)
 
 
@@ -299,7 +311,10 @@ def get_generation() -> NftMessage:
 
 
 def parse_keys(body: bytes) -> set[bytes]:
-    """Of one answer to `elements_of`. The kernel writes an element's key before all else (nf_tables_fill_setelem)."""
+    """Return the keys in one reply to `get_elements`.
+
+    This relies on the key being the first attribute of each element (nf_tables_fill_setelem).
+    """
     elements = find_attribute(body, _ELEMENTS)
     keys: set[bytes] = set()
     offset = 0
@@ -311,7 +326,7 @@ def parse_keys(body: bytes) -> set[bytes]:
 
 
 def parse_remaining_ms(body: bytes) -> int:
-    """Of the answer to `element_of`: what the kernel still leaves it; 0 where it does not say."""
+    """Return the time until the element in a reply to `get_element` expires, or 0 if the reply has none."""
     raw = find_attribute(body, _ELEMENTS, 1, 5)
     return int.from_bytes(raw, "big")
 
@@ -332,8 +347,13 @@ def pack_message(message: NftMessage, sequence: int, ack: bool = False) -> bytes
 def pack_transaction(
     messages: Sequence[NftMessage], first_sequence: int, generation: int = 0, dry_run: bool = False
 ) -> bytes:
-    """Its messages are numbered from `first`, which is its beginning. With a `generation` it is refused (ERESTART)
-    unless the ruleset still is that one. `rehearse`: without its end it is checked and aborted, as for `nft --check`.
+    """Encode messages as one batch.
+
+    Args:
+        messages: The changes.
+        first_sequence: The sequence number of the batch header. The messages take the following numbers.
+        generation: Make the kernel fail with ERESTART unless the ruleset is still at this generation. 0 accepts any.
+        dry_run: Omit the end marker, so that the kernel validates the batch and aborts it, as for `nft --check`.
     """
     condition = _pack_u32(_BATCH_GENID, generation) if generation else b""
     body, offsets = _pack_batch(tuple(messages), dry_run)
@@ -343,10 +363,10 @@ def pack_transaction(
     return _pack_with_header(_BATCH_BEGIN, codec.NLM_F_REQUEST, first_sequence, 0, _SUBSYSTEM, condition) + packet
 
 
-@functools.lru_cache(maxsize=8)  # the same few, many times a second
+@functools.lru_cache(maxsize=8)  # the same batches are sent many times per second
 def _pack_batch(messages: tuple[NftMessage, ...], dry_run: bool) -> tuple[bytes, tuple[int, ...]]:
-    """All but the beginning, and where the sequence numbers belong."""
-    last = len(messages) - 1  # one acknowledgement for all: refusals are told in any case, and before it
+    """Return the encoded batch without its header, and the offsets of its sequence number fields."""
+    last = len(messages) - 1  # only this one is acknowledged; errors are always reported, and arrive first
     parts = [pack_message(message, 0, ack=index == last) for index, message in enumerate(messages)]
     parts += [] if dry_run else [_pack_with_header(_BATCH_END, codec.NLM_F_REQUEST, 0, 0, _SUBSYSTEM)]
     offsets = itertools.accumulate(map(len, parts), initial=_SEQUENCE_OFFSET)
@@ -359,6 +379,6 @@ def _pack_with_header(kind: int, flags: int, sequence: int, family: int, resourc
 
 def parse_replies(packet: bytes) -> Iterator[NftReply]:
     for kind, flags, sequence, _, payload in codec.iter_messages(packet):
-        if len(payload) < _NFGENMSG.size:  # the shortest that is of use: an error number, an nfgenmsg
+        if len(payload) < _NFGENMSG.size:  # too short for an errno or an nfgenmsg
             return
         yield NftReply(kind, flags, sequence, payload)

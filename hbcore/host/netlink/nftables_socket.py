@@ -1,8 +1,7 @@
-"""A netlink socket to nf_tables: has a transaction done, asks a question, and never listens.
+"""A netlink socket for nf_tables transactions and queries. It never subscribes to notifications.
 
-Owns the socket and the reading of answers. Invariants: `commit` is one transaction, all of it or nothing; what is
-returned is the kernel's answer to this request and to no other; every wait and every read has a bound.
-Must not know what the tables are for. Stays small: pulse imports it.
+Replies are matched to their request by sequence number, and every wait and read is bounded. Pulse imports this module,
+so keep its imports small.
 """
 
 from __future__ import annotations
@@ -20,31 +19,37 @@ from hbcore.host import clock
 from hbcore.host.netlink import codec, nftables
 from hbcore.host.netlink.nftables import NftMessage, NftReply
 
-REPLY_TIMEOUT_NS = 1_000_000_000  # the kernel answers before send() returns; this bounds one that does not
-_MAX_PACKET_BYTES = 1 << 15  # the kernel makes no larger packet of a dump
-_MAX_REPLY_BYTES = 1 << 20  # 65,000 elements of a set
-_MIN_PACKET_COST_BYTES = 256  # what the shortest packet counts for
-_MAX_DUMP_ATTEMPTS = 4  # times a dump is asked for until no commit fell into it
+REPLY_TIMEOUT_NS = 1_000_000_000  # a safety limit; normally the reply is queued before send() returns
+_MAX_PACKET_BYTES = 1 << 15  # the largest packet that the kernel sends in a dump
+_MAX_REPLY_BYTES = 1 << 20  # enough for 65,000 set elements
+_MIN_PACKET_COST_BYTES = 256  # the least that a packet counts against _MAX_REPLY_BYTES
+_MAX_DUMP_ATTEMPTS = 4  # a dump is repeated if a commit interrupts it
 
 _NETLINK_NETFILTER, _SOL_NETLINK, _CAP_ACK = 12, 270, 10
-_SNDBUFFORCE, _SEND_BUFFER_BYTES = (
-    32,
-    1 << 20,
-)  # the gates of 10,000 addresses; without that right there is room for 2,000
+# Enough for the gates of 10,000 addresses. Without the privilege for SO_SNDBUFFORCE, the buffer holds 2,000.
+_SNDBUFFORCE, _SEND_BUFFER_BYTES = (32, 1 << 20)
 
 
 class NftRejection(Struct, frozen=True):
-    """`index`: of the message, -1 where it was the transaction. `code`: an errno."""
+    """An error in a transaction.
+
+    Attributes:
+        index: The index of the rejected message, or -1 if the transaction as a whole was rejected.
+        code: The errno.
+    """
 
     index: int
     code: int
 
 
 class NftSocket:
-    """One request at a time. `port`: what the kernel calls this socket.
+    """A socket that runs one nf_tables request at a time.
 
-    All raise OSError: of the socket, the kernel's refusal of a question, ETIMEDOUT, EMSGSIZE (more than anybody needs
-    to hear), EAGAIN (commits of others fell into every dump).
+    Requests raise OSError if the socket fails or the kernel rejects a query. They also raise it with ETIMEDOUT if there
+    is no reply, EMSGSIZE if the reply is too large, and EAGAIN if other commits interrupted every attempt at a dump.
+
+    Attributes:
+        port_id: The socket's netlink port ID.
     """
 
     def __init__(self) -> None:
@@ -56,7 +61,16 @@ class NftSocket:
         self._sock.close()
 
     def commit(self, messages: Sequence[NftMessage], generation: int = 0, dry_run: bool = False) -> list[NftRejection]:
-        """One transaction; [] where it is done, else why nothing of it is. `rehearse`: checked, then undone."""
+        """Apply messages as one atomic transaction.
+
+        Args:
+            messages: The changes.
+            generation: Fail with ERESTART unless the ruleset is still at this generation. 0 accepts any.
+            dry_run: Validate the transaction, then abort it.
+
+        Returns:
+            An empty list on success. Otherwise the errors, and nothing has been applied.
+        """
         first = self._allocate_sequences(len(messages) + 2)
         last = len(messages) - 1
         self._send(nftables.pack_transaction(messages, first, generation, dry_run))
@@ -72,7 +86,7 @@ class NftSocket:
         return rejections
 
     def query(self, request: NftMessage) -> list[bytes]:
-        """The attributes of each object that the kernel tells of."""
+        """Send a GET request and return the encoded attributes of each object in the reply."""
         for _ in range(_MAX_DUMP_ATTEMPTS):
             sequence = self._allocate_sequences(1)
             self._send(nftables.pack_message(request, sequence))
@@ -92,7 +106,7 @@ class NftSocket:
         raise _make_os_error(errno.EAGAIN)
 
     def _read_replies(self) -> Iterator[NftReply]:
-        """What the kernel sends to this socket; does not end, but raises, before what the caller waits for came."""
+        """Yield the kernel's messages until the caller stops, or raise OSError at the time or size limit."""
         deadline_ns = clock.now_ns() + REPLY_TIMEOUT_NS
         received_bytes = 0
         while received_bytes < _MAX_REPLY_BYTES:
@@ -104,7 +118,7 @@ class NftSocket:
                 self._reopen()
                 raise _make_os_error(errno.ETIMEDOUT) from None
             received_bytes += max(len(packet), _MIN_PACKET_COST_BYTES)
-            if sender[0] == 0 and not flags & socket.MSG_TRUNC:  # of the kernel, and whole
+            if sender[0] == 0 and not flags & socket.MSG_TRUNC:  # from the kernel, and not truncated
                 yield from nftables.parse_replies(packet)
         self._reopen()
         raise _make_os_error(errno.EMSGSIZE)
@@ -116,22 +130,23 @@ class NftSocket:
         return remaining_ns > 0 and bool(poll.poll(remaining_ns // 1_000_000 + 1))
 
     def _send(self, packet: bytes) -> None:
-        """With another socket, where there was no room for one the last time."""
+        """Send a packet, first opening a new socket if `_reopen` failed."""
         if self._sock.fileno() < 0:
             self._sock = _open_socket(0)
             self.port_id = self._sock.getsockname()[0]
         self._sock.send(packet)
 
     def _reopen(self) -> None:
-        """Leave an unfinished answer behind: it would make the next question EBUSY. The port stays, unless another
-        process took it in between, which any user's may.
+        """Replace the socket to discard an unfinished dump, which would make the next query fail with EBUSY.
+
+        The port ID is reused unless another process, which needs no privilege for that, has taken it in between.
         """
         self._sock.close()
         with contextlib.suppress(OSError):
             self._sock = _open_socket(self.port_id)
 
     def _allocate_sequences(self, count: int) -> int:
-        """The first of so many sequence numbers, none of which an answer under way can have."""
+        """Reserve `count` sequence numbers that no outstanding reply can have, and return the first."""
         if self._sequence > 1 << 31:
             self._sequence = 0
         self._sequence += count
@@ -140,7 +155,7 @@ class NftSocket:
 
 @contextlib.contextmanager
 def suppress_enoent() -> Iterator[None]:
-    """What the kernel does not have needs nothing: goes on after the question that said so."""
+    """Suppress an OSError with ENOENT, which means that the kernel does not have the queried object."""
     try:
         yield
     except OSError as error:
@@ -156,7 +171,7 @@ def _open_socket(port_id: int) -> socket.socket:
     sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, _NETLINK_NETFILTER)
     try:
         sock.setblocking(False)
-        sock.setsockopt(_SOL_NETLINK, _CAP_ACK, 1)  # a refusal does not bring the request back
+        sock.setsockopt(_SOL_NETLINK, _CAP_ACK, 1)  # do not echo the request in error replies
         with contextlib.suppress(PermissionError):
             sock.setsockopt(socket.SOL_SOCKET, _SNDBUFFORCE, _SEND_BUFFER_BYTES)
         sock.bind((port_id, 0))

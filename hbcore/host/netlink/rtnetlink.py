@@ -1,8 +1,8 @@
-"""Changes of addresses by netlink, with nothing but the standard library.
+"""Add, refresh and delete addresses over rtnetlink, synchronously and without forking.
 
-Owns these messages. Invariants: no fork, no import beyond the standard library, answers within `timeout_s`; a
-refresh never puts on what is not there; hundreds go with one call of the kernel, each with its own answer.
-The daemon uses `client`, which knows more; what pulse uses must work when the daemon does not.
+Hundreds of requests can be sent in one system call, and each gets its own result. The socket's timeout limits every
+wait for a reply. Pulse uses this module directly, because it must work when the daemon does not, so it imports no
+third-party library. The daemon uses the higher-level `client`.
 """
 
 from __future__ import annotations
@@ -25,23 +25,19 @@ _IFADDR = struct.Struct("=BBBBI")  # ifaddrmsg: family, prefix length, flags, sc
 _LIFETIMES = struct.Struct("=IIII")  # ifa_cacheinfo: preferred, valid, created, updated
 _DEPRECATED, _PERMANENT, _MCAUTOJOIN = 0x20, 0x80, 0x400
 _SEQUENCES = itertools.count(1)
-_RCVBUFFORCE, _RECEIVE_BUFFER_BYTES = (
-    33,
-    1 << 20,
-)  # the kernel doubles it; without that right there is room for 160 answers
-_REPLY_COST_BYTES = 1280  # what a short answer counts for in the buffer, at most
-_ABSENT_ERRNOS = (
-    0,
-    errno.EADDRNOTAVAIL,
-    errno.ENODEV,
-    errno.ENXIO,
-)  # deleted; was not there; nor its interface, nor IPv6 on it
+# The kernel doubles the size. Without the privilege for SO_RCVBUFFORCE, the buffer holds 160 replies.
+_RCVBUFFORCE, _RECEIVE_BUFFER_BYTES = (33, 1 << 20)
+_REPLY_COST_BYTES = 1280  # the most that a short reply counts against the receive buffer
+# Results after which the address is absent: deleted, not present, no such interface, IPv6 disabled.
+_ABSENT_ERRNOS = (0, errno.EADDRNOTAVAIL, errno.ENODEV, errno.ENXIO)
 
 
-RtnlRequest = tuple[int, int, bytes]  # type of the message, flags, body
+RtnlRequest = tuple[int, int, bytes]  # message type, flags, body
 
 
 class InterfaceAddress(NamedTuple):
+    """An address and its prefix length on one interface."""
+
     ifindex: int
     ip: str
     prefix: int
@@ -51,7 +47,7 @@ class InterfaceAddress(NamedTuple):
 
 
 def open_socket(timeout_s: float = 0.5, protocol: int = socket.NETLINK_ROUTE) -> socket.socket:
-    """One that hears the kernel alone: to a connected socket no other process can send (af_netlink.c)."""
+    """Open a netlink socket and connect it to the kernel, so that no other process can send to it (af_netlink.c)."""
     sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, protocol)
     sock.settimeout(timeout_s)
     with contextlib.suppress(PermissionError):
@@ -62,33 +58,46 @@ def open_socket(timeout_s: float = 0.5, protocol: int = socket.NETLINK_ROUTE) ->
 
 
 def delete_addresses(sock: socket.socket, addresses: Sequence[InterfaceAddress]) -> list[int]:
-    """Delete these addresses; for each 0 where it is gone now (also: was not there), else an errno. Raises OSError of
-    the socket.
+    """Delete addresses, keeping the others in their subnets if `sysctl.ensure_promote_secondaries` succeeds.
 
-    Other addresses of their subnets stay, wherever the kernel lets us ask for that (sysctl.keep_others).
+    Returns:
+        For each address, 0 if it was deleted or already absent, otherwise an errno.
+
+    Raises:
+        OSError: The socket failed.
     """
     for index in {address.ifindex for address in addresses if ":" not in address.ip}:
-        with contextlib.suppress(OSError):  # no such interface, so no address on it
+        with contextlib.suppress(OSError):  # the interface is gone, and its addresses with it
             sysctl.ensure_promote_secondaries(socket.if_indextoname(index))
     requests = [build_delete_request(*address) for address in addresses]
-    # the last first: with a primary address the kernel would put on the routes of all others of its subnet anew
+    # Delete in reverse order: each time a primary address goes, the kernel rebuilds the routes of all other addresses
+    # in its subnet.
     codes = apply_changes(sock, requests[::-1])[::-1]
     return [0 if code in _ABSENT_ERRNOS else code for code in codes]
 
 
 def refresh_addresses(sock: socket.socket, addresses: Sequence[InterfaceAddress], lifetime_s: int) -> list[int]:
-    """Let these addresses live for `valid_s` from now; for each 0, EADDRNOTAVAIL where it is not there (any more), or
-    another errno. Raises OSError of the socket. To be called well within `valid_s`: the kernel counts in seconds.
+    """Extend the lifetime of existing addresses to `lifetime_s` from now, without ever adding one.
 
-    Facts (Linux 6.1 and 6.18, both families): RTM_NEWADDR with NLM_F_REPLACE puts an address on that is not there, be
-    NLM_F_CREATE asked for or not ("userspace already relies on not having to provide this"), so a process that was
-    stopped would bring back what the kernel took off meanwhile. Asked to join the address as a multicast group besides
-    (IFA_F_MCAUTOJOIN), the kernel refuses with EINVAL where it would have to add it, and only there. So one message
-    checks and refreshes, and no pause can come between.
-    REPLACE changes of IPv4 the lifetimes (and the route's metric, which none of ours has): broadcast, label, scope and
-    flags stay. Of IPv6 it also sets the flags to those in the message, so the present ones are asked for first; what is
-    deprecated stays so; and "autojoin" stands among them from then on, which means nothing for one machine's address.
-    An IPv6 address without an end is left so: given one now, it would put that on the route which it may share.
+    Call this well before the lifetime ends, because the kernel counts in whole seconds. The method relies on the
+    following behavior, observed on Linux 6.1 and 6.18 for both families:
+
+    - RTM_NEWADDR with NLM_F_REPLACE adds a missing address even without NLM_F_CREATE ("userspace already relies on not
+      having to provide this"). A process that resumes after a stall could thus restore an expired address.
+    - With IFA_F_MCAUTOJOIN, which asks to join the address as a multicast group, the request fails with EINVAL if and
+      only if the address would have to be added. One message therefore checks and refreshes atomically.
+    - For IPv4, a replace changes only the lifetimes and the route metric, which virtual IPs do not use. The broadcast
+      address, label, scope and flags are kept.
+    - For IPv6, it also overwrites the flags, so they are read first. A deprecated address stays deprecated. The
+      "autojoin" flag remains set, which has no effect on a unicast address.
+
+    A permanent IPv6 address is left unchanged, because a lifetime would also apply to a route that it may share.
+
+    Returns:
+        For each address, 0 on success, EADDRNOTAVAIL if it is absent, or another errno.
+
+    Raises:
+        OSError: The socket failed.
     """
     flags = dict.fromkeys(addresses, 0)
     codes = dict.fromkeys(addresses, 0)
@@ -98,7 +107,7 @@ def refresh_addresses(sock: socket.socket, addresses: Sequence[InterfaceAddress]
         for address in ipv6_addresses
     ]
     for address, (code, reply) in zip(ipv6_addresses, _send_requests(sock, queries), strict=True):
-        # no such interface: the kernel looks at all others
+        # If the interface does not exist, the kernel searches all others.
         if code or _IFADDR.unpack_from(reply)[4] != address.ifindex:
             codes[address] = errno.EADDRNOTAVAIL if code in _ABSENT_ERRNOS else code
         else:
@@ -127,11 +136,21 @@ def _build_refresh_body(entry: InterfaceAddress, flags: int, lifetime_s: int) ->
 
 
 def build_add_request(
-    ifindex: int, ip: str, prefix: int, broadcast: str, label: str, flags: int, valid_s: int, preferred_s: int, *,
+    ifindex: int,
+    ip: str,
+    prefix: int,
+    broadcast: str,
+    label: str,
+    flags: int,
+    valid_s: int,
+    preferred_s: int,
+    *,
     replace: bool,
-) -> RtnlRequest:  # fmt: skip
-    """Puts an address on; where it is there already it is refused with EEXIST, or with `renew` given what is said here.
-    `broadcast`, `label`: "" for none.
+) -> RtnlRequest:
+    """Build a request that adds an address.
+
+    If the address exists, the request fails with EEXIST, or updates it if `replace` is set. An empty `broadcast` or
+    `label` is omitted.
     """
     family, address = pack_ip(ip)
     body = _IFADDR.pack(family, prefix, 0, 0, ifindex)
@@ -146,34 +165,39 @@ def build_add_request(
 
 
 def build_delete_request(ifindex: int, ip: str, prefix: int) -> RtnlRequest:
-    """Takes an address off. What else goes with it is the interface's setting (sysctl.keep_others)."""
+    """Build a request that deletes an address.
+
+    Secondary addresses may be deleted with it; see `sysctl.ensure_promote_secondaries`.
+    """
     family, address = pack_ip(ip)
     return _DELADDR, 0, _IFADDR.pack(family, prefix, 0, 0, ifindex) + codec.pack_attribute(_LOCAL, address)
 
 
 def apply_changes(sock: socket.socket, requests: Sequence[RtnlRequest]) -> list[int]:
-    """Carry them out in this order, each by itself: an errno for each, 0 where it was done. Raises OSError of the
-    socket, which is of no use then: nobody knows what was done.
+    """Execute independent requests in order, and return an errno for each, or 0 on success.
+
+    Raises:
+        OSError: The socket failed and must be discarded. It is unknown which requests were executed.
     """
     return [code for code, _ in _send_requests(sock, requests)]
 
 
 def pack_ip(ip: str) -> tuple[int, bytes]:
-    """Family, and the address as the kernel has it. Raises OSError where it is none."""
+    """Return the address family and the packed form of an IP address. Raise OSError if it is invalid."""
     family = socket.AF_INET6 if ":" in ip else socket.AF_INET
     return family, socket.inet_pton(family, ip)
 
 
 def _find_attribute(reply: bytes, wanted_kind: int) -> bytes:
-    """The value of an attribute in an RTM_NEWADDR, b"" where it has none."""
+    """Return the value of an attribute in an RTM_NEWADDR payload, or b"" if it is missing."""
     return next((value for kind, _, value in codec.iter_attributes(reply, _IFADDR.size) if kind == wanted_kind), b"")
 
 
 def _send_requests(sock: socket.socket, requests: Sequence[RtnlRequest]) -> list[tuple[int, bytes]]:
-    """For each the kernel's errno (0: done) and the payload that answers it, b"" for none.
+    """Send requests and return (errno or 0, reply payload or b"") for each.
 
-    All in one go, or in as few as the answers find room for. Refusals are told in any case, and before the answer to
-    the last, which alone asks for one.
+    The batches are as large as the receive buffer allows for their replies. Only the last request of a batch asks for
+    an acknowledgment: the kernel always reports errors, and does so in order.
     """
     batch_size = sock.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF) // _REPLY_COST_BYTES
     replies: list[tuple[int, bytes]] = []
@@ -193,7 +217,7 @@ def _send_batch(sock: socket.socket, requests: Sequence[RtnlRequest]) -> list[tu
     replies = [(0, b"")] * len(requests)
     while True:
         for reply_kind, _, sequence, _, reply in codec.iter_messages(sock.recv(4096)):
-            if sequence not in index_by_sequence:  # a late answer to an earlier request has another number
+            if sequence not in index_by_sequence:  # a late reply to an earlier request
                 continue
             if reply_kind != codec.NLMSG_ERROR:
                 replies[index_by_sequence[sequence]] = 0, reply

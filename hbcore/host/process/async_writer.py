@@ -1,9 +1,7 @@
-"""Lines for people, from a process that must neither wait for their reader nor end when the reader goes away.
+"""Write log lines without blocking, and without failing when the reader goes away.
 
-Owns, for each place that is written to, a bounded queue and the thread that empties it; the thread ends when nothing is
-left to write. Also owns `sys.stderr` of the processes that run for long. A disk that stands still, a terminal that is
-gone or a pipe that nobody reads holds up that thread alone. Invariant: `put` never waits and never raises; lines that
-found no room are counted, and the count is written in their place. Must not know what a line says.
+Each destination has a bounded queue and a thread that drains it and exits when it is empty. A stalled disk, a lost
+terminal or a full pipe blocks only that thread. Long-running processes also send `sys.stderr` through such a queue.
 """
 
 from __future__ import annotations
@@ -24,26 +22,32 @@ from typing import NoReturn
 
 from hbcore import reopen_closed_streams
 
-MAX_QUEUED_BYTES = 1 << 20  # bytes that wait for one place, but for a line that is longer by itself
-EXIT_FLUSH_TIMEOUT_S = 1.0  # for what still waits when the process ends
+MAX_QUEUED_BYTES = 1 << 20  # per destination; an empty queue also accepts a longer line
+EXIT_FLUSH_TIMEOUT_S = 1.0  # for lines that are still queued at exit
 
-DropNoticeFormatter = Callable[[int], bytes]  # the line, with its end, that says how many are missing here
+DropNoticeFormatter = Callable[[int], bytes]  # formats the number of dropped lines as a line, including the newline
 
 _writers: weakref.WeakSet[AsyncWriter] = weakref.WeakSet()
 
 
 class AsyncWriter:
-    """`write` gets whole lines, one after another, in a thread; it may wait, and raise OSError."""
+    """A bounded queue of lines that a background thread writes to one destination.
+
+    Args:
+        write: Called in the thread with one complete line at a time. It may block, and it may raise OSError.
+        format_dropped: Builds the notice that is written in place of lines that did not fit into the queue.
+    """
 
     def __init__(self, write: Callable[[bytes], None], format_dropped: DropNoticeFormatter) -> None:
         self._write, self._format_dropped = write, format_dropped
         self._lines: deque[bytes] = deque()
         self._queued_bytes = self._dropped = 0
         self._busy = False
-        self._condition = threading.Condition()  # reentrant, for a destructor or a signal may have a word to say, too
+        self._condition = threading.Condition()  # reentrant, because a destructor or signal handler may also write
         _writers.add(self)
 
     def put(self, line: bytes) -> None:
+        """Queue a line, or count it as dropped if the queue is full. This never blocks or raises."""
         with self._condition:
             if self._queued_bytes and self._queued_bytes + len(line) > MAX_QUEUED_BYTES:
                 self._dropped += 1
@@ -55,11 +59,11 @@ class AsyncWriter:
             self._busy = True
         try:
             threading.Thread(target=self._run, name="outlet", daemon=True).start()
-        except RuntimeError:  # the system has no thread for us now; the next line tries again
+        except RuntimeError:  # no thread is available; the next line retries
             self._busy = False
 
     def flush(self, timeout_s: float) -> bool:
-        """Waits until all is written; False where that takes longer."""
+        """Wait until all queued lines are written. Return False on timeout."""
         with self._condition:
             return self._condition.wait_for(lambda: not self._busy, timeout_s)
 
@@ -73,7 +77,7 @@ class AsyncWriter:
             self._append(self._format_dropped(count))
 
     def _run(self) -> None:
-        # Signals are the main thread's; and SIGTTOU would stop the process where a terminal has `stty tostop`.
+        # Leave signals to the main thread. Also, SIGTTOU would stop the process on a terminal with `stty tostop`.
         signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
         while True:
             with self._condition:
@@ -91,13 +95,17 @@ class AsyncWriter:
 
 
 def flush_all(timeout_s: float = EXIT_FLUSH_TIMEOUT_S) -> bool:
-    """As Outlet.drained, for all of this process together."""
+    """Flush all writers of this process within one shared timeout. Return False if it expires."""
     deadline = time.monotonic() + timeout_s
     return all(writer.flush(max(0.0, deadline - time.monotonic())) for writer in _writers)
 
 
 def write_all(fd: int, data: bytes) -> None:
-    """All of it, also where somebody made the open file non-blocking. Raises OSError."""
+    """Write all of `data`, even if another process has made the open file non-blocking.
+
+    Raises:
+        OSError: The write failed.
+    """
     view = memoryview(data)
     while view:
         try:
@@ -109,7 +117,7 @@ def write_all(fd: int, data: bytes) -> None:
 
 
 class _AsyncWriterStream(io.RawIOBase):
-    """What TextIOWrapper writes to: a line and its end come together."""
+    """The raw stream beneath a line-buffered TextIOWrapper, which passes on each line together with its newline."""
 
     def __init__(self, writer: AsyncWriter) -> None:
         self._writer = writer
@@ -118,15 +126,16 @@ class _AsyncWriterStream(io.RawIOBase):
         return True
 
     def write(self, data: object) -> int:
-        line = bytes(data)  # type: ignore[call-overload]  # any buffer
+        line = bytes(data)  # type: ignore[call-overload]  # accepts any buffer
         self._writer.put(line)
         return len(line)
 
 
 def install_async_stderr(format_dropped: Callable[[int], str]) -> None:
-    """From now on whatever this process says on standard error goes by an Outlet: print, tracebacks, warnings, logging.
+    """Send `sys.stderr` through an `AsyncWriter`, including tracebacks, warnings and logging.
 
-    The descriptor itself stays as it is, since others have it, too: a terminal that is made non-blocking is so for all.
+    The descriptor itself stays blocking, because O_NONBLOCK would affect every process that shares the terminal.
+    `format_dropped` turns a number of dropped lines into a notice, without a newline.
     """
     reopen_closed_streams()
     writer = AsyncWriter(lambda line: write_all(2, line), lambda count: f"{format_dropped(count)}\n".encode())
@@ -135,10 +144,10 @@ def install_async_stderr(format_dropped: Callable[[int], str]) -> None:
 
 
 def exit_now(status: int) -> NoReturn:
-    """Ends this process now, whatever its threads wait for.
+    """Flush the writers and exit, even if other threads are blocked.
 
-    One that waits for a frozen file system cannot be ended, and all descriptors stay open with it (seen with fsfreeze):
-    a socket whose end somebody waits for, a lock. So they are closed first.
+    A thread that waits for a frozen file system cannot be killed, and it keeps all descriptors open (observed with
+    fsfreeze). They are therefore closed first, to release locks and to let peers see their sockets close.
     """
     flush_all()
     for name in os.listdir("/proc/self/fd"):

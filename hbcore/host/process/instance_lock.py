@@ -1,7 +1,8 @@
-"""One hbcored for a runtime directory: a second one would beat in the same name, and hold nothing.
+"""Allow only one hbcored per runtime directory, by locking RUNTIME/hbcored.lock.
 
-Owns RUNTIME/hbcored.lock. Invariant: it is locked as long as pulse or the daemon lives, for both have the descriptor,
-also where one turns into the other; the file names the one that is pulse. No script ever gets it. Must not know why.
+A second instance would send heartbeats under the same node name without holding any resources. Pulse and the daemon
+share the descriptor, so the lock is held while either is alive, even when the daemon takes pulse's place. Scripts never
+inherit it. The file contains pulse's PID.
 """
 
 from __future__ import annotations
@@ -14,16 +15,21 @@ import time
 from pathlib import Path
 
 LOCK_FILE = "hbcored.lock"
-ACQUIRE_TIMEOUT_S = 5.0  # where pulse has just died, its daemon needs a moment to take its place
+ACQUIRE_TIMEOUT_S = 5.0  # if pulse has just died, its daemon needs a moment to replace it
 _RETRY_INTERVAL_S = 0.1
 UNKNOWN_PID = -1
 
 
 def acquire(directory: Path) -> int:
-    """0: it is ours, for as long as this process and its daemon live. Else the number of the process that is pulse, or
-    UNKNOWN.
+    """Take the lock, and keep it for the lifetime of this process and its daemon.
 
-    Raises OSError. Blocks for WAIT_S where the one that is named is dead and the lock is held all the same.
+    Blocks for up to ACQUIRE_TIMEOUT_S if the lock is held but the process named in the file is dead.
+
+    Returns:
+        0 on success. Otherwise the PID in the lock file, or UNKNOWN_PID if it contains none.
+
+    Raises:
+        OSError: The file cannot be opened or locked.
     """
     deadline = time.monotonic() + ACQUIRE_TIMEOUT_S
     while True:
@@ -37,15 +43,19 @@ def acquire(directory: Path) -> int:
                 return pid or UNKNOWN_PID
             time.sleep(_RETRY_INTERVAL_S)
             continue
-        os.set_inheritable(fd, True)  # and stays open: the only child that gets it is the daemon
-        with contextlib.suppress(OSError):  # a full disk keeps no service down
+        os.set_inheritable(fd, True)  # stays open; the daemon is the only child that inherits it
+        with contextlib.suppress(OSError):  # a full disk must not prevent the start
             _write_pid(fd)
         return 0
 
 
 def find_holder(directory: Path) -> int:
-    """The number of the process that is pulse, 0 where none is. Where nobody holds the lock the file is left over, and
-    the number in it may be anybody's. Raises PermissionError.
+    """Return pulse's PID, or 0 if pulse is not running.
+
+    The PID in an unlocked file is ignored, because it may have been reused.
+
+    Raises:
+        PermissionError: The caller may not read the lock file.
     """
     try:
         fd = os.open(directory / LOCK_FILE, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC)
@@ -64,7 +74,11 @@ def find_holder(directory: Path) -> int:
 
 
 def signal_holder(directory: Path, signum: signal.Signals) -> int:
-    """The number of the process that got it, 0 where none is pulse. Raises PermissionError."""
+    """Send a signal to pulse and return its PID, or 0 if it is not running.
+
+    Raises:
+        PermissionError: The caller may not read the lock file or signal pulse.
+    """
     pid = find_holder(directory)
     if pid:
         with contextlib.suppress(ProcessLookupError):
@@ -73,7 +87,7 @@ def signal_holder(directory: Path, signum: signal.Signals) -> int:
 
 
 def update_pid(directory: Path) -> None:
-    """The lock came with us, from the daemon that we were. A full disk is no reason not to go on."""
+    """Record this process as pulse after it has inherited the lock. Errors such as a full disk are ignored."""
     with contextlib.suppress(OSError):
         fd = os.open(directory / LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
         _write_pid(fd)
@@ -81,7 +95,7 @@ def update_pid(directory: Path) -> None:
 
 
 def _write_pid(fd: int) -> None:
-    os.pwrite(fd, f"{os.getpid():<10}\n".encode(), 0)  # always as long, so that it is never half there
+    os.pwrite(fd, f"{os.getpid():<10}\n".encode(), 0)  # fixed width, so that one write replaces the whole PID
 
 
 def _read_pid(fd: int) -> int:

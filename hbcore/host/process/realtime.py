@@ -1,7 +1,7 @@
-"""What a process of ours asks of the scheduler and of memory, and how it hears no.
+"""Request real-time scheduling, locked memory and protection from the OOM killer.
 
-Owns SCHED_RR, mlockall and oom_score_adj. Invariant: nothing here fails a start; each call returns a code for `words`,
-"" where it was granted. Must stay small: pulse imports it (ctypes comes only when memory is really locked).
+A refusal never prevents startup: each request returns a message code, or "" if it was granted. Pulse imports this
+module, so ctypes is loaded only when memory is actually locked.
 """
 
 from __future__ import annotations
@@ -11,16 +11,21 @@ import gc
 import os
 import resource
 
-PRIORITY = 10  # above every ordinary task, below the kernel's own threads (50)
-OOM_SCORE_ADJ = -900  # the last to go when memory runs out, yet not immune
+PRIORITY = 10  # above all normal tasks, below the kernel's real-time threads (50)
+OOM_SCORE_ADJ = -900  # among the last to be killed when memory runs out, but not exempt
 
 _CAP_IPC_LOCK = 14
 _MCL_CURRENT, _MCL_FUTURE, _MCL_ONFAULT = 1, 2, 4
 
 
 def minimize_latency() -> str:
-    """All of this, and no long pause for garbage from now on: for a process that renews leases. It takes 20 ms once;
-    called again it is quick. The code of `schedule` or `lock_memory`.
+    """Prepare this process for renewing leases on time.
+
+    Enables real-time scheduling and, if that succeeds, locks memory. Also lowers the OOM score and freezes existing
+    objects to avoid long garbage collection pauses. The first call takes about 20 ms; later calls are fast.
+
+    Returns:
+        The message code from `enable_scheduling` or `lock_memory`, or "" if both succeeded.
     """
     error_code = enable_scheduling() or lock_memory()
     set_oom_score_adj()
@@ -30,24 +35,27 @@ def minimize_latency() -> str:
 
 
 def enable_scheduling(priority: int = PRIORITY) -> str:
-    """SCHED_RR for this process; children fall back to the ordinary class by themselves. "realtime-refused" or ""."""
+    """Switch the calling thread to SCHED_RR, which children do not inherit. Return "realtime-refused" or ""."""
     try:
         os.sched_setscheduler(0, os.SCHED_RR | os.SCHED_RESET_ON_FORK, os.sched_param(priority))
     except OSError:
-        return "realtime-refused"  # also to root: a child cgroup without a real-time budget
+        return "realtime-refused"  # even for root, in a child cgroup without a real-time budget
     return ""
 
 
 def disable_scheduling() -> None:
-    """Undo `schedule`. SCHED_RESET_ON_FORK stays set, because an ordinary user may not clear it (sched(7))."""
+    """Undo `enable_scheduling`.
+
+    SCHED_RESET_ON_FORK stays set, because an unprivileged user may not clear it (sched(7)).
+    """
     with contextlib.suppress(OSError):
         os.sched_setscheduler(0, os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
 
 
 def probe_scheduling() -> str:
-    """What `schedule` would say to this process, which stays as it is.
+    """Return the code that `enable_scheduling` would return, and leave the scheduling policy as it was.
 
-    Without SCHED_RESET_ON_FORK: an ordinary user who has set that may not take it back (sched(7)).
+    The test omits SCHED_RESET_ON_FORK, because an unprivileged user may not clear it again (sched(7)).
     """
     policy, param = os.sched_getscheduler(0), os.sched_getparam(0)
     try:
@@ -59,7 +67,10 @@ def probe_scheduling() -> str:
 
 
 def restore_defaults() -> None:
-    """Undo, in a child that starts services: they must not inherit our place. Raising oom_score_adj is never denied."""
+    """Restore normal scheduling and the default OOM score in a child that starts services.
+
+    Services must not inherit hbcored's priority. Raising oom_score_adj needs no privilege.
+    """
     if os.sched_getscheduler(0) != os.SCHED_OTHER:
         os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))
     if _read_oom_score_adj() < 0:
@@ -67,10 +78,13 @@ def restore_defaults() -> None:
 
 
 def lock_memory() -> str:
-    """Keep the pages we touched in memory. "memlock-limit" where a limit stands, "memlock-refused", or "".
+    """Lock this process's pages in memory.
 
-    The limit is asked first: under a small RLIMIT_MEMLOCK mlockall succeeds and every later allocation fails. Pages are
-    locked as they are touched (MCL_ONFAULT), so the process does not grow by all it has mapped.
+    RLIMIT_MEMLOCK is checked first, because under a small limit mlockall succeeds and later allocations fail. Pages are
+    locked when they are first touched (MCL_ONFAULT), so unused mappings take no memory.
+
+    Returns:
+        "memlock-limit" if a limit applies, "memlock-refused" if mlockall failed, or "" on success.
     """
     if not _can_lock_memory():
         return "memlock-limit"
@@ -83,7 +97,10 @@ def lock_memory() -> str:
 
 
 def set_oom_score_adj(score: int = OOM_SCORE_ADJ) -> str:
-    """Set oom_score_adj of this process; children inherit it (see `ordinary`). "oom-refused" or ""."""
+    """Set this process's oom_score_adj. Return "oom-refused" or "".
+
+    Children inherit the value; see `restore_defaults`.
+    """
     try:
         with open("/proc/self/oom_score_adj", "w", encoding="ascii") as file:
             file.write(str(score))
@@ -110,6 +127,9 @@ def _read_effective_capabilities() -> int:
 
 
 def _is_initial_user_namespace() -> bool:
-    """Root of an unprivileged user namespace shows every capability, but this one counts in the first one only."""
+    """True in the initial user namespace, the only one in which CAP_IPC_LOCK has an effect.
+
+    Root in any other user namespace merely appears to have every capability.
+    """
     with open("/proc/self/uid_map", encoding="ascii") as file:
         return file.read().split() == ["0", "0", "4294967295"]

@@ -1,8 +1,4 @@
-"""What a program of the system prints when asked.
-
-Owns the bounds on such a question. Invariant: no more than LIMIT bytes are read and no more than PATIENCE_S waited, and
-the program is gone afterwards. Must not know what is looked for.
-"""
+"""Run system programs and helper processes with limits on their time and output."""
 
 from __future__ import annotations
 
@@ -18,8 +14,8 @@ from typing import Literal
 
 from msgspec import Struct
 
-KILL_TIMEOUT_S = 1.0  # a killed process that does not end by then hangs in the kernel, and nobody waits for it
-MAX_OUTPUT_BYTES = 4 << 20  # bytes; more are not read
+KILL_TIMEOUT_S = 1.0  # a process that survives SIGKILL this long is stuck in the kernel, and is abandoned
+MAX_OUTPUT_BYTES = 4 << 20
 TIMEOUT_S = 2.0
 
 
@@ -32,7 +28,7 @@ class ProcessResult(Struct, frozen=True):
 
 
 class OutputCollector(asyncio.SubprocessProtocol):
-    """Collects a child's output, and reports its exit even while its descendants keep the pipes open."""
+    """A protocol that collects a child's output and reports its exit, even while descendants keep the pipes open."""
 
     def __init__(self, max_stdout: int, max_stderr: int) -> None:
         self.stdout, self.stderr = bytearray(), bytearray()
@@ -71,7 +67,8 @@ async def run_process(
 ) -> ProcessResult:
     """Run a program with limits on its time and output.
 
-    A process that survives SIGKILL, or a descendant that keeps a pipe open, delays the result by at most GONE_S each.
+    A process that survives SIGKILL, or a descendant that keeps a pipe open, delays the result by at most KILL_TIMEOUT_S
+    each.
 
     Args:
         argv: The program and its arguments.
@@ -108,7 +105,7 @@ async def run_process(
     finally:
         if not (cancelled and kill == "group-on-timeout"):
             if kill == "group" or transport.get_returncode() is None:
-                with contextlib.suppress(ProcessLookupError):  # not transport.kill(): see `end`
+                with contextlib.suppress(ProcessLookupError):  # not transport.kill(): see `kill_process`
                     (os.kill if kill == "process" else os.killpg)(transport.get_pid(), signal.SIGKILL)
             with contextlib.closing(transport):
                 await _wait_for_event(output.exited, KILL_TIMEOUT_S)
@@ -125,7 +122,10 @@ async def _wait_for_event(event: asyncio.Event, timeout_s: float | None) -> None
 
 
 async def capture_output(*argv: str) -> bytes | None:
-    """Its output; None where there is no such program, it failed, or it took too long."""
+    """Run a program and return its standard output.
+
+    Returns None if the program cannot start, fails, or exceeds TIMEOUT_S or MAX_OUTPUT_BYTES.
+    """
     try:
         result = await run_process(argv, TIMEOUT_S, max_stdout=MAX_OUTPUT_BYTES)
     except OSError:
@@ -134,18 +134,28 @@ async def capture_output(*argv: str) -> bytes | None:
 
 
 async def call_helper(
-    argv: Sequence[str], request: bytes, timeout_s: float, env: Mapping[str, str] | None = None, *,
+    argv: Sequence[str],
+    request: bytes,
+    timeout_s: float,
+    env: Mapping[str, str] | None = None,
+    *,
     keep_running: bool = False,
-) -> bytes:  # fmt: skip
-    """Start a helper process, write `said` to its stdin and return its first line of output.
+) -> bytes:
+    """Start a helper process and return its first line of output, without waiting for its exit.
 
-    The helper may keep running after it has answered and, with `goes_on`, also after a timeout or cancellation. It may
-    therefore outlive the event loop, so a thread owns its pipes and reaps it: an asyncio transport can only be leaked
-    or closed, and closing it kills the process.
+    The helper may outlive the event loop, so a thread owns its pipes and reaps it: an asyncio transport can only be
+    leaked or closed, and closing it kills the process.
+
+    Args:
+        argv: The helper's command line.
+        request: Written to its stdin, which is then closed.
+        timeout_s: How long to wait for the line.
+        env: Its whole environment; by default that of this process.
+        keep_running: Do not kill it on timeout or cancellation.
 
     Raises:
         OSError: The helper could not start, or closed stdout before a complete line.
-        TimeoutError: No line arrived within `seconds`.
+        TimeoutError: No line arrived in time.
     """
     process = subprocess.Popen(  # noqa: ASYNC220 - asyncio starts its subprocesses in the same way
         argv, env=env, start_new_session=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE
@@ -176,8 +186,10 @@ def _run_helper(process: subprocess.Popen[bytes], request: bytes, first_line: Fu
 
 
 def kill_process(process: asyncio.subprocess.Process) -> None:
-    """SIGKILL, where it has not ended yet. `process.kill` asks for the exit status first, and takes it away from
-    whoever waits: asyncio then reports 255 and an unknown child.
+    """Send SIGKILL to a process unless it has already exited.
+
+    `process.kill` polls for the exit status first and may reap the child. asyncio then warns about an unknown child
+    process and reports status 255.
     """
     if process.returncode is None:
         with contextlib.suppress(ProcessLookupError):

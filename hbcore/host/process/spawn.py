@@ -1,7 +1,7 @@
-"""Starts a program of ours from a process that must never wait for a disk.
+"""Start a program from a process that must never wait for the disk.
 
-posix_spawn(3) and subprocess use vfork(2): the caller stands still until the disk has given the program. Pulse has to
-prolong leases in that time. fork(2) returns at once.
+posix_spawn(3) and subprocess use vfork(2), which suspends the caller until the program has been loaded. Pulse has to
+renew leases during that time, so it uses fork(2), which returns immediately.
 """
 
 from __future__ import annotations
@@ -10,18 +10,20 @@ import os
 import signal
 from collections.abc import Mapping
 
-EXIT_EXEC_FAILED = 127  # as a shell says it: exit status of what could not be run
+EXIT_EXEC_FAILED = 127  # the shell's exit status for a command that was not found
 
 
 def spawn(argv: list[str], env: Mapping[str, str]) -> int:
-    """The new process's id. A program that cannot be run ends with NOT_RUN. Raises OSError where there is no room for
-    another process.
+    """Fork, execute `argv` and return the child's PID. If exec fails, the child exits with EXIT_EXEC_FAILED.
+
+    Raises:
+        OSError: The process could not be created.
     """
     pid = os.fork()
     if pid:
         return pid
     try:
-        signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # which Python ignores, and a program would inherit that
+        signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Python ignores SIGPIPE, and exec would preserve that
         signal.pthread_sigmask(signal.SIG_SETMASK, [])
         os.execve(argv[0], argv, env)
     finally:

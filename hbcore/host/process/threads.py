@@ -1,7 +1,4 @@
-"""Threads that are there before they are needed: in a machine in trouble the kernel may have none left to give.
-
-Owns their start, and the wait for their end. Must not know what they do.
-"""
+"""Start thread pools in advance, because an overloaded machine may be unable to create threads later."""
 
 from __future__ import annotations
 
@@ -10,7 +7,11 @@ from threading import Barrier
 
 
 def start_pool(count: int, name: str) -> ThreadPoolExecutor:
-    """A pool whose threads all run already. Raises RuntimeError where there is no room for them."""
+    """Return a pool whose `count` threads are already running.
+
+    Raises:
+        RuntimeError: A thread could not be started.
+    """
     pool, barrier = ThreadPoolExecutor(count, name), Barrier(count + 1)
     for _ in range(count):
         pool.submit(barrier.wait)
@@ -19,7 +20,10 @@ def start_pool(count: int, name: str) -> ThreadPoolExecutor:
 
 
 def wait_until_idle(pool: ThreadPoolExecutor, timeout_s: float) -> bool:
-    """Whether a pool of one thread has done all that it was given within `limit_s`; a disk may hold it for ever."""
+    """Wait until a single-threaded pool has finished its queued work. Return False on timeout.
+
+    The timeout is needed because a stalled disk can block the thread indefinitely.
+    """
     try:
         pool.submit(int).result(timeout_s)
     except TimeoutError:

@@ -1,9 +1,8 @@
-"""A thread beside pulse's loop, for what may have to wait for the kernel.
+"""Run kernel calls that may block outside pulse's loop.
 
-Owns that thread. Invariant: whoever asks never waits, and of one thing no more than one waits. For addresses and
-interfaces the kernel has one lock for all networks of the machine, and an ordinary user who deletes a few hundred
-interfaces in a namespace of his own holds it for seconds. Must not know what is done there. Stays small: pulse
-imports it.
+Address and interface operations take one kernel lock that all network namespaces share. An unprivileged user can hold
+it for seconds by deleting a few hundred interfaces in a private namespace. Pulse imports this module, so keep its
+imports small.
 """
 
 from __future__ import annotations
@@ -18,13 +17,18 @@ Job = Callable[[], None]
 
 
 class WorkerThread:
+    """A background thread that runs jobs in order, with at most one queued job per key."""
+
     def __init__(self) -> None:
         self._jobs: SimpleQueue[tuple[str, Job]] = SimpleQueue()
         self._pending: set[str] = set()
         self._thread: threading.Thread | None = None
 
     def submit(self, key: str, job: Job) -> None:
-        """Soon; not at all where `what` still waits for its turn. `job` raises nothing."""
+        """Queue `job` without waiting, unless a job with the same `key` is still queued. The job must not raise.
+
+        If the thread cannot be started, the job runs in the caller, because blocking is better than skipping it.
+        """
         if self._thread is None and not self._try_start():
             job()
         elif key not in self._pending:
@@ -32,7 +36,7 @@ class WorkerThread:
             self._jobs.put((key, job))
 
     def _try_start(self) -> bool:
-        """False where the system has no thread for us now: then the loop may have to wait, as it needs what is done."""
+        """Start the thread. Return False if the system cannot create one now."""
         thread = threading.Thread(target=self._run, name="beside", daemon=True)
         try:
             thread.start()
@@ -42,7 +46,8 @@ class WorkerThread:
         return True
 
     def _run(self) -> None:
-        realtime.enable_scheduling()  # as an ordinary one on a busy machine it would keep the interpreter from the loop
+        # At normal priority on a busy machine, this thread could be preempted while it holds the GIL.
+        realtime.enable_scheduling()
         while True:
             key, job = self._jobs.get()
             self._pending.discard(key)

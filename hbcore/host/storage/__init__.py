@@ -1,1 +1,8 @@
-"""Persistent data: atomic file writes, node state, configuration versions and SCSI reservations."""
+"""Persistent data and disk queries.
+
+`atomic_file` replaces files atomically and detects damaged ones. Two modules build on it: `node_state` stores the
+engine's state and the node's incarnation, and `config_versions` keeps the history of the configuration files.
+
+`free_space` finds full file systems, and `scsi_reservations` reads the keys that are registered with a shared disk.
+Both are read-only.
+"""

@@ -1,10 +1,8 @@
-"""Durable files: what must survive a crash of the daemon or of the machine.
+"""Atomic, durable file writes that survive a crash of the daemon or the machine.
 
-Owns the way of any bytes to the disk, the envelope `{"format": N, "checksum": sha256 of the payload's bytes,
-"payload": ...}`, and the names under which damaged files are kept. Invariant: a reader sees the old content or the new
-one, whole; a file that cannot be trusted is never read as absent: `read` refuses it, `recover` keeps it aside and says
-so.
-Must not know what the payloads mean.
+A reader sees either the complete old content or the complete new content. `write` wraps its payload in the JSON
+envelope `{"format": N, "checksum": SHA-256 of the payload's bytes, "payload": ...}`. A damaged file is never silently
+treated as missing: `read` raises an error, and `read_or_quarantine` renames the file and reports it.
 """
 
 from __future__ import annotations
@@ -23,17 +21,17 @@ from typing import TypeVar
 import msgspec
 from msgspec import Struct
 
-MAX_BYTES = 4 * 1024 * 1024  # the largest of ours is a few kilobytes; a bigger one is not ours
+MAX_BYTES = 4 * 1024 * 1024  # normal files have a few kilobytes; one above this limit counts as damaged
 DAMAGED_SUFFIX = ".damaged-"
-UNWRITABLE_ERRNOS = (errno.EROFS, errno.ENOSPC, errno.EDQUOT, errno.EIO)  # a disk that is full, read-only or breaking
-MAX_DAMAGED_FILES = 5  # of each file, the newest
-# what msgspec raises for bytes it cannot make sense of; the last two for bad UTF-8 and for brackets without end
+UNWRITABLE_ERRNOS = (errno.EROFS, errno.ENOSPC, errno.EDQUOT, errno.EIO)  # full, read-only or failing disk
+MAX_DAMAGED_FILES = 5  # quarantined copies kept per file; older ones are deleted
+# What msgspec raises for invalid input. The last two are for invalid UTF-8 and excessive nesting.
 DECODE_ERRORS = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
 BLOCK_BYTES = 4096
 
 T = TypeVar("T")
 
-_write_lock = threading.Lock()  # writes may come from worker threads; they reach the disk in the order they came
+_write_lock = threading.Lock()  # serializes writes from worker threads, so that they reach the disk in order
 
 
 class FileEnvelope(msgspec.Struct, frozen=True):
@@ -43,7 +41,13 @@ class FileEnvelope(msgspec.Struct, frozen=True):
 
 
 class StateFileError(Exception):
-    """`code` is for `words`, `args_` fill its sentence."""
+    """A state file that cannot be loaded.
+
+    Attributes:
+        code: The message code.
+        path: The file.
+        details: The arguments of the message.
+    """
 
     code = "state-unreadable"
 
@@ -54,25 +58,25 @@ class StateFileError(Exception):
 
 
 class NewerFormatError(StateFileError):
-    """Written by a newer version of ours; reading it as if it were older would lose what that version knew."""
+    """A file written by a newer version of hbcore. Reading it in the older format would lose data."""
 
     code = "state-newer-format"
 
 
 class DamagedFileError(StateFileError):
-    """Not an envelope, a checksum that does not fit, or a payload of another shape."""
+    """A file with an invalid envelope, a wrong checksum or a payload of the wrong type."""
 
     code = "state-damaged"
 
 
 class UnreadableFileError(StateFileError):
-    """The file is there and the kernel does not give it to us."""
+    """A file that exists but cannot be opened or read."""
 
     code = "state-unreadable"
 
 
 class QuarantinedFile(Struct, frozen=True, rename={"moved_to": "kept", "reason": "trouble"}):
-    """A damaged file that was set aside: where it was, where it is now, and what is wrong with it."""
+    """A damaged file that was moved aside, with its old path, its new path and the defect."""
 
     path: str
     moved_to: str
@@ -80,7 +84,7 @@ class QuarantinedFile(Struct, frozen=True, rename={"moved_to": "kept", "reason":
 
     @property
     def code(self) -> str:
-        """For `words`, by the file's own name: "state-damaged" for state.json."""
+        """The message code, derived from the file name: "state-damaged" for state.json."""
         return f"{Path(self.path).stem}-damaged"
 
     @property
@@ -89,10 +93,19 @@ class QuarantinedFile(Struct, frozen=True, rename={"moved_to": "kept", "reason":
 
 
 def write(path: Path, format: int, payload: object, *, reserve: bool = False) -> None:
-    """Put `payload` (anything msgspec encodes) at `path`, mode 0600, and return when the disk has it.
+    """Store `payload` in a checksummed envelope with mode 0600, and wait until it is on disk.
 
-    Blocks for two fsyncs: call it from a worker thread where waiting matters. Raises OSError; the old file then stands.
-    With `reserve`, space is kept for the next write, so that it succeeds on a full disk (see `_put_reserved`).
+    This blocks for two fsyncs, so call it from a worker thread if latency matters.
+
+    Args:
+        path: The file to replace.
+        format: The version of the payload's format.
+        payload: Anything that msgspec can encode as JSON.
+        reserve: Keep space for the next write, so that it succeeds on a full disk (see `_write_reserved`).
+
+    Raises:
+        OSError: The write failed. The old file remains.
+        ValueError: The encoded data exceeds MAX_BYTES.
     """
     raw = msgspec.json.encode(payload)
     data = msgspec.json.encode(FileEnvelope(format, _compute_checksum(raw), msgspec.Raw(raw)))
@@ -102,9 +115,12 @@ def write(path: Path, format: int, payload: object, *, reserve: bool = False) ->
 
 
 def read(path: Path, format: int, type: type[T]) -> T | None:
-    """The payload at `path`, None where there is no file.
+    """Return the payload of a file stored by `write`, decoded as `type`, or None if the file does not exist.
 
-    Raises NewerFormat, Damaged (also for a format below `format`), Unreadable.
+    Raises:
+        NewerFormatError: The file's format is newer than `format`.
+        DamagedFileError: The file is damaged, or its format is older than `format`.
+        UnreadableFileError: The file cannot be read.
     """
     data = _read_bytes(path)
     if data is None:
@@ -113,7 +129,7 @@ def read(path: Path, format: int, type: type[T]) -> T | None:
         envelope = msgspec.json.decode(data, type=FileEnvelope)
     except DECODE_ERRORS as error:
         raise DamagedFileError(path, why=_format_error(error)) from None
-    if envelope.format > format:  # said before the checksum: a newer one may well have another envelope
+    if envelope.format > format:  # checked first: a newer format may use another kind of checksum
         raise NewerFormatError(path, found=str(envelope.format), known=str(format))
     if envelope.format < format:
         raise DamagedFileError(path, why=f"unknown format {envelope.format}")
@@ -127,8 +143,17 @@ def read(path: Path, format: int, type: type[T]) -> T | None:
 
 
 def read_or_quarantine(path: Path, format: int, type: type[T], unix_s: int) -> tuple[T | None, QuarantinedFile | None]:
-    """As `read`, but a damaged file is set aside and counts as none; on a disk that takes nothing now it stays where it
-    is. Raises NewerFormat, Unreadable, OSError.
+    """Read a file like `read`, but move a damaged file aside and treat it as missing.
+
+    If the disk is not writable, the damaged file stays in place. `unix_s` is the current time, for the new file name.
+
+    Returns:
+        The payload or None, and a description of the damaged file or None.
+
+    Raises:
+        NewerFormatError: The file's format is newer than `format`.
+        UnreadableFileError: The file cannot be read.
+        OSError: The file could not be moved for another reason than an unwritable disk.
     """
     try:
         return read(path, format, type), None
@@ -143,7 +168,7 @@ def read_or_quarantine(path: Path, format: int, type: type[T], unix_s: int) -> t
 
 
 def _quarantine(path: Path, unix_s: int) -> Path:
-    """Rename it to `<name>.damaged-<time>`, or the next second that is free, and keep the newest few of those."""
+    """Rename a file to `<name>.damaged-<time>`, using the first unused second, and delete the oldest such copies."""
     target = path
     while os.path.lexists(target):
         target = path.with_name(path.name + DAMAGED_SUFFIX + time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(unix_s)))
@@ -179,9 +204,10 @@ def _read_bytes(path: Path) -> bytes | None:
 
 
 def write_bytes(path: Path, data: bytes, mode: int = 0o600) -> None:
-    """These bytes at `path`, whole or not at all, never readable by more than `mode`; returns when the disk has them.
+    """Replace a file atomically and wait until it is on disk. The data is never more widely readable than `mode`.
 
-    Raises OSError; the old file then stands.
+    Raises:
+        OSError: The write failed. The old file remains.
     """
     spare = _get_spare_path(path)
     with _write_lock:
@@ -221,7 +247,10 @@ def replace_unsynced(path: Path, data: bytes, mode: int = 0o600) -> None:
 def probe_write(path: Path) -> None:
     """Test whether `write(path, ..., reserve=True)` would succeed, by overwriting and syncing the reserved space.
 
-    The file at `path` is not changed. Raises OSError.
+    The file at `path` is not changed.
+
+    Raises:
+        OSError: The test write failed.
     """
     with _lock_directory(path.parent):
         size = path.stat().st_size if path.exists() else BLOCK_BYTES
@@ -229,7 +258,7 @@ def probe_write(path: Path) -> None:
 
 
 def _write_reserved(path: Path, data: bytes) -> None:
-    """Like `put` for JSON, but without allocating a block or an inode once the file exists.
+    """Write JSON like `write_bytes`, but without allocating a block or an inode once the file exists.
 
     The data overwrites a spare file, which is then renamed to `path`. A hard link keeps the previous version, which
     becomes the next spare. Both are padded with spaces to leave room for growth. Copy-on-write file systems allocate
@@ -244,7 +273,7 @@ def _write_reserved(path: Path, data: bytes) -> None:
             os.link(path, previous, follow_symlinks=False)
         os.rename(spare, path)
         os.fsync(dir_fd)
-        with contextlib.suppress(OSError):  # the data is safe; `probe` reports a missing reserve
+        with contextlib.suppress(OSError):  # the data is safe; `probe_write` reports a missing reserve
             if previous.is_file() and not previous.is_symlink():
                 os.rename(previous, spare)
             else:

@@ -1,8 +1,8 @@
-"""The versions of a cluster's files: who changed what and when, the way back, and which node has the newer ones.
+"""Keep a history of the configuration files, for auditing, rollback and comparison between nodes.
 
-Owns the folder .versions beside the files: a file for each version, and one for a change under way. Invariant: a change
-that was interrupted is finished by the next look; a file that somebody else changed meanwhile is never replaced.
-authkeys is a secret, and in no version. Must not know what the files mean, nor how they travel.
+The directory `.versions` next to the configuration holds one file per version, and one for a change in progress. An
+interrupted change is completed by `VersionStore.complete_pending` or by the next change. A file that was edited in the
+meantime is never overwritten. authkeys is secret and is not part of any version.
 """
 
 from __future__ import annotations
@@ -23,26 +23,35 @@ import msgspec
 from hbcore.host.storage import atomic_file
 
 LDIRECTORD_CF = "ldirectord.cf"
-SHARED_FILES = ("haresources", "hbcore.yaml", LDIRECTORD_CF)  # equal on all nodes
+SHARED_FILES = ("haresources", "hbcore.yaml", LDIRECTORD_CF)  # identical on all nodes
 VERSIONED_FILES = ("ha.cf", *SHARED_FILES)
-MAX_VERSIONS = 50  # versions that are kept
+MAX_VERSIONS = 50
 MAX_FILE_BYTES = 64 * 1024
-MAX_LDIRECTORD_CF_BYTES = 256 * 1024  # ldirectord.cf
+MAX_LDIRECTORD_CF_BYTES = 256 * 1024
 FORMAT = 1
 _VERSIONS_DIR = ".versions"
 _PENDING_FILE = "next"
 
-FileContents = Mapping[str, bytes | None]  # by name; None: there is no such file
+FileContents = Mapping[str, bytes | None]  # by file name; None if the file does not exist
 
 
 class ConcurrentChangeError(Exception):
-    """A file is not as it was when the change was made; its name."""
+    """A file was modified after the change was prepared. The argument is the file's name."""
 
 
 class StoredVersion(msgspec.Struct, frozen=True, kw_only=True, rename={"command": "what"}):
-    """`id`: the same on all nodes, as `number` is not. `at`: unix seconds. `by`: a user of the machine where it was
-    made. `what`: the command line; "" for what was edited by hand. `nodes`: what changed with it in the list of nodes
-    in each node's own ha.cf, as hbcore.api.schema.NodeChange.
+    """A snapshot of the configuration files, with the change that produced it.
+
+    Attributes:
+        number: The position in this node's history. It may differ between nodes.
+        id: The identifier of the version, which is the same on all nodes.
+        at: The time of the change, in Unix seconds.
+        by: The user who made the change, on the machine where it was made.
+        command: The command line, or "" for a manual edit.
+        reason: The reason that the user gave.
+        files: The contents by file name; None for a missing file.
+        nodes: The accompanying change to the node list in each node's own ha.cf, in the form of
+            `hbcore.api.schema.NodeChange`.
     """
 
     number: int
@@ -56,17 +65,22 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True, rename={"command"
 
 
 class VersionRef(msgspec.Struct, frozen=True):
-    """One of a node's versions, to be compared with another node's. `id` "": edited by hand since the last one."""
+    """A version's ID and the digest of its shared files, for comparing the histories of two nodes.
+
+    An empty `id` marks files that have not been recorded as a version, as after a manual edit.
+    """
 
     id: str
     digest: str
 
 
 class VersionRelation(StrEnum):
+    """How one node's configuration relates to another's."""
+
     SAME = "same"
     BEHIND = "behind"
     AHEAD = "ahead"
-    DIVERGED = "apart"  # both were changed, or one by hand: nobody but a person can say which counts
+    DIVERGED = "apart"  # both changed, or one was edited by hand: the operator must choose
 
 
 def generate_version_id() -> str:
@@ -83,7 +97,7 @@ def compute_shared_digest(files: FileContents) -> str:
 
 
 def compare_histories(local: Sequence[VersionRef], remote: Sequence[VersionRef]) -> VersionRelation:
-    """What my files are to those of another node. Each: the steps of `Versions.steps`."""
+    """Return how the local configuration relates to a remote one. Both lists come from `VersionStore.list_refs`."""
     if local[0].digest == remote[0].digest:
         return VersionRelation.SAME
     behind, ahead = _is_ancestor(local, remote), _is_ancestor(remote, local)
@@ -93,7 +107,7 @@ def compare_histories(local: Sequence[VersionRef], remote: Sequence[VersionRef])
 
 
 def count_missing(local: Sequence[VersionRef], remote: Sequence[VersionRef]) -> int:
-    """How many of their newest versions I have not taken; 0 where mine are in no way the older ones."""
+    """Return how many remote versions are newer than the current local one, or 0 if the local one is not behind."""
     newest = local[0]
     if newest.id:
         return next((index for index, ref in enumerate(remote) if ref.id == newest.id), 0)
@@ -102,8 +116,9 @@ def count_missing(local: Sequence[VersionRef], remote: Sequence[VersionRef]) -> 
 
 
 def _is_ancestor(old: Sequence[VersionRef], new: Sequence[VersionRef]) -> bool:
-    """Whether `new` was made from the newest of `old`, and not by hand. A node without any version is told by what its
-    files are.
+    """True if `new` descends from the newest version in `old`, with no unrecorded manual edit on either side.
+
+    A node that has no versions yet is matched by the digest of its files.
     """
     if not new[0].id or (not old[0].id and len(old) > 1):
         return False
@@ -111,18 +126,22 @@ def _is_ancestor(old: Sequence[VersionRef], new: Sequence[VersionRef]) -> bool:
 
 
 class VersionStore:
-    """Of the files in `config`."""
+    """The version history of the configuration files in `config_dir`."""
 
     def __init__(self, config_dir: Path) -> None:
         self._config_dir = config_dir
         self._versions_dir = config_dir / _VERSIONS_DIR
 
     def read_files(self) -> dict[str, bytes | None]:
-        """The files as they are. Raises OSError, also for one of more than MAX_FILE bytes."""
+        """Return the current contents of the versioned files, with None for a missing file.
+
+        Raises:
+            OSError: A file cannot be read or exceeds its size limit.
+        """
         return {name: _read_file(self._config_dir / name) for name in VERSIONED_FILES}
 
     def list_versions(self) -> list[StoredVersion]:
-        """The newest first; what cannot be read is left out."""
+        """Return the stored versions, newest first, skipping unreadable ones."""
         versions = []
         for number in sorted(self._list_numbers(), reverse=True):
             with contextlib.suppress(atomic_file.StateFileError):
@@ -131,18 +150,45 @@ class VersionStore:
         return versions
 
     def list_refs(self) -> list[VersionRef]:
-        """The newest first. Raises OSError."""
+        """Return references to the versions, newest first.
+
+        If the shared files do not match the newest version, the list starts with an extra entry whose ID is empty.
+
+        Raises:
+            OSError: The current files cannot be read.
+        """
         versions = self.list_versions()
         refs = [VersionRef(version.id, compute_shared_digest(version.files)) for version in versions]
         current_digest = compute_shared_digest(self.read_files())
         return refs if refs and refs[0].digest == current_digest else [VersionRef("", current_digest), *refs]
 
     def commit(
-        self, before: FileContents, after: FileContents, *, at: float, by: str, command: str, reason: str = "", id: str = "",
+        self,
+        before: FileContents,
+        after: FileContents,
+        *,
+        at: float,
+        by: str,
+        command: str,
+        reason: str = "",
+        id: str = "",
         nodes: dict[str, Any] | None = None,
-    ) -> StoredVersion:  # fmt: skip
-        """Replaces the files by `after`, and remembers them. Raises ChangedMeanwhile where they are not `before` any
-        more, OSError where the disk refuses: then they are as they were.
+    ) -> StoredVersion:
+        """Replace the configuration files and record the result as a new version.
+
+        Args:
+            before: The contents on which the change is based.
+            after: The new contents.
+            at: The time of the change, in Unix seconds.
+            by: The user who makes the change.
+            command: The command line that makes the change.
+            reason: The reason that the user gave.
+            id: The ID of the new version; by default a random one.
+            nodes: The change to the node list, if any (see `StoredVersion`).
+
+        Raises:
+            ConcurrentChangeError: The files no longer match `before`.
+            OSError: A write failed. The files are restored to their previous contents.
         """
         with self._lock():
             current = self._record_current(at)
@@ -157,8 +203,16 @@ class VersionStore:
     def apply_remote(
         self, version: StoredVersion, base_digest: str, local_files: FileContents | None = None
     ) -> StoredVersion:
-        """Another node's version, here, too. `onto`: `digest` of the files it was made from. `own`: what changes with
-        it in files that are this node's own. Raises as `commit`.
+        """Apply a version from another node, unless it is already the current one.
+
+        Args:
+            version: The version to apply. Only its shared files are used.
+            base_digest: `compute_shared_digest` of the files on which the version is based.
+            local_files: New contents for node-specific files that change along with it.
+
+        Raises:
+            ConcurrentChangeError: The local files do not match `base_digest`.
+            OSError: A write failed. The files are restored to their previous contents.
         """
         with self._lock():
             current = self._record_current(version.at)
@@ -173,16 +227,15 @@ class VersionStore:
             )
 
     def _record_current(self, at: float) -> StoredVersion:
-        """The files as they are, as a version: that of the last change, or a new one where they were edited since."""
+        """Return the version that matches the current files, recording a new one if they were edited by hand."""
         self._apply_pending()
         files = self.read_files()
         newest = next(iter(self.list_versions()), None)
         if newest is not None and newest.files == files:
             return newest
         number = max(self._list_numbers(), default=0) + 1
-        version = StoredVersion(
-            number=number, id=compute_shared_digest(files), at=at, files=files
-        )  # two nodes that find the same agree on it
+        # The ID is the digest, so that nodes with identical files agree on it.
+        version = StoredVersion(number=number, id=compute_shared_digest(files), at=at, files=files)
         atomic_file.write(self._get_path(number), FORMAT, version)
         return version
 
@@ -201,7 +254,7 @@ class VersionStore:
         return version
 
     def _roll_back(self, previous: StoredVersion) -> None:
-        """Where even that fails, the next look ends the change."""
+        """Restore the previous files. If this fails too, the change stays pending and is completed later."""
         files = self.read_files()
         for name, data in previous.files.items():
             if files[name] != data:
@@ -209,7 +262,7 @@ class VersionStore:
         (self._versions_dir / _PENDING_FILE).unlink()
 
     def complete_pending(self) -> None:
-        """Ends a change that was interrupted; else does nothing, and writes nothing."""
+        """Complete an interrupted change. If there is none, nothing is written."""
         if (self._versions_dir / _PENDING_FILE).exists():
             with self._lock():
                 self._apply_pending()
@@ -222,9 +275,8 @@ class VersionStore:
         previous = atomic_file.read(self._get_path(version.number - 1), FORMAT, StoredVersion)
         files = self.read_files()
         for name, data in version.files.items():
-            if (
-                previous is not None and files[name] == previous.files[name] != data
-            ):  # else done, or edited by hand since
+            # Skip files that are already up to date or have since been edited by hand.
+            if previous is not None and files[name] == previous.files[name] != data:
                 _write_file(self._config_dir / name, data)
         os.rename(pending_path, self._get_path(version.number))
 
@@ -260,7 +312,7 @@ def _read_file(path: Path) -> bytes | None:
 
 
 def _write_file(path: Path, data: bytes | None) -> None:
-    """Also behind a link, which stays one."""
+    """Replace a file, or delete it if `data` is None. Symbolic links are followed and preserved."""
     target = path.resolve()
     if data is None:
         target.unlink(missing_ok=True)

@@ -1,7 +1,7 @@
-"""File systems without room: the most frequent reason why a service that ran for years does not start.
+"""Find full file systems, the most common reason why a service that ran for years fails to start.
 
-Owns what counts as full. Invariant: no file system is touched by this process, since one that hangs would hold it; and
-one that nobody can write to is not called full. Must not know services.
+The file systems are queried through df(1), so that one that hangs cannot block this process. Read-only file systems are
+never reported as full.
 """
 
 from __future__ import annotations
@@ -12,15 +12,13 @@ from contextlib import suppress
 from hbcore.host.process.run import capture_output
 
 _COLUMNS = "target,size,avail,itotal,iavail"  # KiB and inodes (df(1))
-_MIN_SIZE_KIB, _MIN_FREE_KIB = (
-    10 << 10,
-    1 << 10,
-)  # KiB: too small to be anybody's disk; so little that most services fail
+# File systems up to the first size are too small to be real disks. Below the second, most services fail.
+_MIN_SIZE_KIB, _MIN_FREE_KIB = (10 << 10, 1 << 10)
 _OCTAL_ESCAPE = re.compile(r"\\([0-7]{3})")
 
 
 async def find_full_filesystems() -> list[str]:
-    """Where those of this machine's own disks are mounted that have less than 1 MiB or no inode left, sorted."""
+    """Return the sorted mount points of local file systems that have less than 1 MiB or no inodes free."""
     output = await capture_output("df", "--local", f"--output={_COLUMNS}")
     return parse_full_filesystems((output or b"").decode("utf-8", "replace"), _read_mounts())
 
@@ -32,8 +30,14 @@ def _read_mounts() -> str:
 
 
 def parse_full_filesystems(df_output: str, mounts: str) -> list[str]:
-    """`df`: its output with these columns; `mounts`: /proc/self/mounts (proc(5))."""
-    # Any user may mount something of any name: but for these four the kernel writes its letters as they are
+    """Return the sorted mount points of the writable file systems that are full.
+
+    Args:
+        df_output: The output of df with the columns in `_COLUMNS`.
+        mounts: The contents of /proc/self/mounts (proc(5)).
+    """
+    # Any user can create a mount point with any name, and the kernel escapes only space, tab, newline and backslash.
+    # Split on exactly the kernel's separators, not on other whitespace.
     rows = [line.split(" ") for line in mounts.split("\n")]
     writable = {
         _OCTAL_ESCAPE.sub(lambda escape: chr(int(escape[1], 8)), row[1])

@@ -1,8 +1,8 @@
-"""What a node remembers over a restart: STATE/state.json is the engine's, STATE/incarnation.json is pulse's.
+"""Store the state that a node keeps across restarts.
 
-Owns their names, their formats, and what a node does that lost them: it starts as one that knows nothing, which claims
-nothing by a stored right. Invariant: what was lost is told to whoever asked, and through the environment to the daemons
-of this life. Must not know what the engine makes of it.
+STATE/state.json belongs to the engine, and STATE/incarnation.json to pulse. A node that has lost them starts with an
+empty state, so it claims no group on the basis of stored ownership. A damaged file is reported to the caller, and
+through the environment to every daemon of the same incarnation.
 """
 
 from __future__ import annotations
@@ -21,29 +21,49 @@ from hbcore.model.effects import StoredState
 
 STATE_FILE, STATE_FORMAT = "state.json", 1
 INCARNATION_FILE, INCARNATION_FORMAT = "incarnation.json", 1
-WRITE_TIMEOUT_S = 2.0  # a disk that stands still delays a start by no more
-QUARANTINED_ENV = "HBCORE_LOST"  # from hbcored, which reads the files first, to the daemons it starts
+WRITE_TIMEOUT_S = 2.0  # the longest that a stalled disk may delay startup
+QUARANTINED_ENV = "HBCORE_LOST"  # set by hbcored, which reads the files first, for the daemons that it starts
 
 
 def load(directory: Path, unix_s: int) -> tuple[StoredState, QuarantinedFile | None]:
-    """What the engine stored last. Raises FileTrouble where the file is newer or unreadable, OSError."""
+    """Return the engine's stored state and, if the file was damaged, its quarantine record.
+
+    A missing or damaged file yields an empty state.
+
+    Raises:
+        StateFileError: The file is unreadable or has a newer format.
+        OSError: A damaged file could not be moved aside.
+    """
     stored, quarantined = atomic_file.read_or_quarantine(directory / STATE_FILE, STATE_FORMAT, StoredState, unix_s)
     return stored or StoredState(), quarantined
 
 
 def save(directory: Path, stored: StoredState) -> None:
-    """Blocks until the disk has it. Raises OSError."""
+    """Write the engine's state, blocking until it is on disk.
+
+    Raises:
+        OSError: The write failed.
+    """
     atomic_file.write(directory / STATE_FILE, STATE_FORMAT, stored, reserve=True)
 
 
 def probe_write(directory: Path) -> None:
-    """Test with a real write whether `save` would succeed. Blocks. Raises OSError."""
+    """Test with a real, blocking write whether `save` would succeed.
+
+    Raises:
+        OSError: The test write failed.
+    """
     atomic_file.probe_write(directory / STATE_FILE)
 
 
 def advance_incarnation(directory: Path, unix_s: int) -> tuple[int, QuarantinedFile | None]:
-    """max(stored + 1, unix time), durable before the first beat (safety.md 3), unless the disk refuses or stands still:
-    then the daemon says so, and writes it as soon as that is possible (`keep`).
+    """Choose and store the next incarnation number, max(stored + 1, `unix_s`).
+
+    The number should be on disk before the first heartbeat (safety.md 3). If the disk fails or stalls, startup
+    continues; the daemon reports the problem and calls `save_incarnation` as soon as it can.
+
+    Returns:
+        The incarnation and, if the file was damaged, its quarantine record.
     """
     stored, quarantined = atomic_file.read_or_quarantine(directory / INCARNATION_FILE, INCARNATION_FORMAT, int, unix_s)
     incarnation = max((stored or 0) + 1, unix_s)
@@ -59,7 +79,11 @@ def advance_incarnation(directory: Path, unix_s: int) -> tuple[int, QuarantinedF
 
 
 def save_incarnation(directory: Path, incarnation: int) -> None:
-    """Blocks until the disk has it. Raises OSError."""
+    """Write the incarnation unless it is already stored, blocking until it is on disk.
+
+    Raises:
+        OSError: The write failed.
+    """
     directory.mkdir(mode=0o750, parents=True, exist_ok=True)
     path = directory / INCARNATION_FILE
     with contextlib.suppress(atomic_file.StateFileError):
@@ -69,9 +93,10 @@ def save_incarnation(directory: Path, incarnation: int) -> None:
 
 
 def export_quarantined(files: list[QuarantinedFile], env: MutableMapping[str, str] = os.environ) -> None:
-    """Leave word of what was set aside to the daemons of this life."""
+    """Record the quarantined files in the environment, for the daemons of this incarnation."""
     env[QUARANTINED_ENV] = msgspec.json.encode(files).decode()
 
 
 def get_quarantined(env: MutableMapping[str, str] = os.environ) -> list[QuarantinedFile]:
+    """Return the files recorded by `export_quarantined`."""
     return msgspec.json.decode(env.get(QUARANTINED_ENV, "[]"), type=list[QuarantinedFile])

@@ -1,6 +1,6 @@
-"""Who may write to a shared disk: the keys registered with it (SPC-4, 6.15.2, PERSISTENT RESERVE IN, READ KEYS).
+"""Read the registered keys of a shared SCSI disk, which determine the nodes that may write to it.
 
-Owns that question, asked through the kernel's SG_IO (sg(4)). Invariant: only reads. Must not know whose key is which.
+The only command sent is PERSISTENT RESERVE IN with READ KEYS (SPC-4, 6.15.2), through SG_IO (sg(4)).
 """
 
 from __future__ import annotations
@@ -14,34 +14,56 @@ from typing import NamedTuple
 
 SG_IO, FROM_DEVICE = 0x2285, -3
 READ_KEYS = struct.pack(">BBxxxxxHx", 0x5E, 0, 4096)
-HEADER_BYTES, KEY_BYTES = 8, 8  # bytes of the answer
+HEADER_BYTES, KEY_BYTES = 8, 8  # sizes in the response
 TIMEOUT_MS = 5000
-MAX_ATTEMPTS = 3  # after a change the disk answers the next command with a unit attention
+MAX_ATTEMPTS = 3  # after a change, the disk rejects the next command with a unit attention
 
 
 class _SgIoHeader(ctypes.Structure):
-    """sg_io_hdr_t."""
+    """The kernel's sg_io_hdr_t."""
 
     _fields_ = (
-        ("interface", ctypes.c_int), ("direction", ctypes.c_int), ("command_length", ctypes.c_ubyte),
-        ("sense_length", ctypes.c_ubyte), ("vectors", ctypes.c_ushort), ("length", ctypes.c_uint),
-        ("data", ctypes.c_void_p), ("command", ctypes.c_void_p), ("sense", ctypes.c_void_p),
-        ("timeout_ms", ctypes.c_uint), ("flags", ctypes.c_uint), ("number", ctypes.c_int), ("own", ctypes.c_void_p),
-        ("status", ctypes.c_ubyte), ("masked", ctypes.c_ubyte), ("message", ctypes.c_ubyte),
-        ("sense_written", ctypes.c_ubyte), ("host_status", ctypes.c_ushort), ("driver_status", ctypes.c_ushort),
-        ("missing", ctypes.c_int), ("took_ms", ctypes.c_uint), ("info", ctypes.c_uint),
-    )  # fmt: skip
+        ("interface", ctypes.c_int),
+        ("direction", ctypes.c_int),
+        ("command_length", ctypes.c_ubyte),
+        ("sense_length", ctypes.c_ubyte),
+        ("vectors", ctypes.c_ushort),
+        ("length", ctypes.c_uint),
+        ("data", ctypes.c_void_p),
+        ("command", ctypes.c_void_p),
+        ("sense", ctypes.c_void_p),
+        ("timeout_ms", ctypes.c_uint),
+        ("flags", ctypes.c_uint),
+        ("number", ctypes.c_int),
+        ("own", ctypes.c_void_p),
+        ("status", ctypes.c_ubyte),
+        ("masked", ctypes.c_ubyte),
+        ("message", ctypes.c_ubyte),
+        ("sense_written", ctypes.c_ubyte),
+        ("host_status", ctypes.c_ushort),
+        ("driver_status", ctypes.c_ushort),
+        ("missing", ctypes.c_int),
+        ("took_ms", ctypes.c_uint),
+        ("info", ctypes.c_uint),
+    )
 
 
 class RegisteredKeys(NamedTuple):
-    """`generation` grows with each change of the keys; a disk that lost its power begins at 0 again."""
+    """The keys that are registered with a disk.
+
+    `generation` increases whenever the keys change, and restarts at 0 after the disk loses power.
+    """
 
     generation: int
     keys: frozenset[int]
 
 
 def read_keys(device: str) -> RegisteredKeys:
-    """Of this block device. Blocks up to 15 s. Raises OSError, also where it cannot have keys."""
+    """Return the keys that are registered with a block device. This may block for up to 15 s.
+
+    Raises:
+        OSError: The device cannot be queried, or does not support persistent reservations.
+    """
     fd = os.open(device, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     try:
         for _ in range(MAX_ATTEMPTS):
@@ -56,14 +78,20 @@ def read_keys(device: str) -> RegisteredKeys:
 
 
 def _send_read_keys(fd: int, device: str) -> bytes | None:
-    """None where the disk refused."""
+    """Send one READ KEYS command and return the response, or None if the disk rejected it."""
     data = ctypes.create_string_buffer(4096)
     command, sense = ctypes.create_string_buffer(READ_KEYS, len(READ_KEYS)), ctypes.create_string_buffer(32)
     header = _SgIoHeader(
-        interface=ord("S"), direction=FROM_DEVICE, command_length=len(READ_KEYS), sense_length=len(sense),
-        length=len(data), data=ctypes.addressof(data), command=ctypes.addressof(command),
-        sense=ctypes.addressof(sense), timeout_ms=TIMEOUT_MS,
-    )  # fmt: skip
+        interface=ord("S"),
+        direction=FROM_DEVICE,
+        command_length=len(READ_KEYS),
+        sense_length=len(sense),
+        length=len(data),
+        data=ctypes.addressof(data),
+        command=ctypes.addressof(command),
+        sense=ctypes.addressof(sense),
+        timeout_ms=TIMEOUT_MS,
+    )
     try:
         fcntl.ioctl(fd, SG_IO, header)
     except OSError as error:
