@@ -1,8 +1,10 @@
-"""What pulse and the daemon say to each other, over one SEQPACKET pair.
+"""Messages between pulse and the daemon, and their transport over a SOCK_SEQPACKET socket pair.
 
-Owns the messages and their bytes. Invariant: the first message each way carries VERSION; every message is one packet,
-and one that cannot be sent now is dropped and counted, so neither process ever waits for the other.
-A packet is a msgpack map of the message's fields, with its `tag` under the key "type". tests/data/golden pins both.
+The first message in each direction carries `VERSION`. Each message is one packet. A message that cannot be sent
+immediately is dropped and counted, so neither process ever blocks on the other.
+
+A packet is a msgpack map of the message's fields, with its `tag` under the key "type". The files in tests/data/golden
+pin the tags and the encoded field names.
 """
 
 from __future__ import annotations
@@ -38,10 +40,10 @@ from hbcore.model.keys import Keyring
 from hbcore.model.tcp_flows import FlowsByAddress
 
 VERSION = 1
-MAX_PACKET_BYTES = 1 << 20  # the files of 2,000 resources; it has to fit into half of what a socket holds
-REPORT_CACHE_SIZE = 64  # the last one of each node, and some more
-SOCKET_BUFFER_BYTES = 4 << 20  # holds what pulse tells a daemon that hangs for 5 s, and more
-ALIVE_PACKET = b"\x00alive"  # the daemon's first packet, sent before it imports anything, and again after that
+MAX_PACKET_BYTES = 1 << 20  # enough to configure 2,000 resources; must fit into half of the socket buffer
+REPORT_CACHE_SIZE = 64  # the latest report of each node, with room to spare
+SOCKET_BUFFER_BYTES = 4 << 20  # holds more than pulse sends while the daemon hangs for 5 s
+ALIVE_PACKET = b"\x00alive"  # the daemon sends this first, before its imports, and again after them
 
 
 class PulseHello(
@@ -56,11 +58,19 @@ class PulseHello(
         "peer_silence": "heard_of",
     },
 ):
-    """Pulse's first message: all a daemon needs to begin or to go on. Times: ns of CLOCK_BOOTTIME.
+    """Pulse's first message, with everything that a daemon needs to start or resume.
 
-    `heard_ns`: since when the peer's silence counts, 0 = never heard (PulseCore.silence_ns); `asked_ns`: of the ping
-    nodes' newest answers (PulseCore.asked_ns).
-    `keys`: so that a daemon that has to become the next pulse can go on with what was in force.
+    Timestamps are in nanoseconds of CLOCK_BOOTTIME.
+
+    Attributes:
+        silent_since_ns: The time from which the peer's silence is measured, or 0 if it was never heard.
+        ping_answered_ns: For each ping target, the send time of the latest request that it answered.
+        resumed: True if this daemon replaces an earlier one, after a crash or a hot restart.
+        keys: The keys in use. The daemon needs them if it has to replace a dead pulse.
+        released_epochs: The new epoch of each group that pulse released itself, by group name.
+        votes: The votes that this node's heartbeats currently carry, by group.
+        peer_silence: For each node index, the start of the peer's silence and whether it has left.
+        last_heartbeat_ns: The arrival time of the latest accepted heartbeat from any peer.
     """
 
     version: int
@@ -75,21 +85,24 @@ class PulseHello(
     generation: int
     keys: Keyring
     released_epochs: dict[str, int]
-    votes: dict[int, int] = field(default_factory=dict)  # by group, as this node's heartbeats say them now
-    peer_silence: dict[int, tuple[int, bool]] = field(default_factory=dict)  # PulseCore.heard_of
-    last_heartbeat_ns: int = 0  # PulseCore.last_heard_ns
+    votes: dict[int, int] = field(default_factory=dict)
+    peer_silence: dict[int, tuple[int, bool]] = field(default_factory=dict)
+    last_heartbeat_ns: int = 0
 
 
 class DaemonReady(Struct, frozen=True, tag="daemon-ready"):
-    """The daemon's first real message."""
+    """The daemon's first message, not counting `ALIVE_PACKET`."""
 
     version: int
 
 
 class AddressBinding(Struct, frozen=True, rename={"arp_only": "neighbours", "valid_lifetime_s": "valid_s"}):
-    """Where pulse finds an address it may have to take off. `gated`: the guard has it; `neighbours`: its ARP alone.
+    """The location of a virtual IP address that pulse may have to remove.
 
-    `valid_s`: how long the kernel keeps it unless it is refreshed, 0 = for ever.
+    Attributes:
+        gated: The guard protects the address.
+        arp_only: The gate blocks only ARP for the address, not its other traffic.
+        valid_lifetime_s: How long the kernel keeps the address unless it is refreshed; 0 means forever.
     """
 
     group: str
@@ -102,12 +115,16 @@ class AddressBinding(Struct, frozen=True, rename={"arp_only": "neighbours", "val
 
 
 class SetAddresses(Struct, frozen=True, tag="set-addresses", rename={"bindings": "places"}):
+    """The daemon's complete list of address bindings, which replaces the previous one."""
+
     bindings: tuple[AddressBinding, ...]
 
 
 class GatesRemoved(Struct, frozen=True, tag="gates-removed", rename={"restored": "back"}):
-    """These addresses are off the host, and the daemon lifts their gates now. `back`: they are put on after all by the
-    right that there is, and the daemon has gated them again.
+    """Notice that these addresses are no longer on the host, and that the daemon is removing their gates.
+
+    If `restored` is set, the addresses are being added back under the existing ownership, and the daemon has
+    reinstalled their gates.
     """
 
     ips: tuple[str, ...]
@@ -115,33 +132,37 @@ class GatesRemoved(Struct, frozen=True, tag="gates-removed", rename={"restored":
 
 
 class AddPingTargets(Struct, frozen=True, tag="add-ping-targets", rename={"targets": "pings"}):
-    """More addresses to ping: gateways that vouch for a group's network."""
+    """Additional addresses to ping: the gateways that serve as connectivity checks for groups."""
 
     targets: tuple[str, ...]
 
 
 class ClientFlows(Struct, frozen=True, tag="client-connections"):
-    """Connections of clients: this node's on their way to the other, or the other's as it told them."""
+    """Client TCP connections: this node's when sent to pulse for the peer, or the peer's when sent by pulse."""
 
     flows: FlowsByAddress
 
 
 class DaemonExiting(Struct, frozen=True, tag="daemon-exiting"):
-    """The daemon is done; `clean`: everything was stopped and released."""
+    """Notice that the daemon is exiting. `clean` means that all groups were stopped and released."""
 
     clean: bool
 
 
 class SignalReceived(Struct, frozen=True, tag="signal-received", rename={"action": "what"}):
-    """SIGTERM came to pulse: "leave"."""
+    """Notice that pulse received SIGTERM or SIGINT. The only `action` is "leave"."""
 
     action: str
 
 
 class HandoverRequest(Struct, frozen=True, tag="handover-request", rename={"successor_pid": "successor"}):
-    """There is a successor, whose files have these groups: end, as soon as no start or stop is under way. `successor`:
-    its process, which comes back with the answer: that may be about one that died meanwhile. `voters`, `digest`: of its
-    files.
+    """A request that the daemon exit for a hot restart, as soon as no start or stop is in progress.
+
+    Attributes:
+        groups: The groups in the successor's configuration.
+        successor_pid: Echoed in the reply, so that pulse can ignore a reply about a successor that has since died.
+        voters: The voting nodes in the successor's configuration.
+        digest: `ClusterConfig.digest()` of the successor's configuration.
     """
 
     groups: tuple[GroupDef, ...]
@@ -153,8 +174,11 @@ class HandoverRequest(Struct, frozen=True, tag="handover-request", rename={"succ
 class HandoverReply(
     Struct, frozen=True, tag="handover-reply", rename={"refused": "lacking", "successor_pid": "successor"}
 ):
-    """The answer to Retire: the daemon ends now. Where `lacking`, it does not: the new files lack what runs here.
-    `successor`: as in Retire.
+    """The reply to a `HandoverRequest`. The daemon exits now, unless it has refused.
+
+    Attributes:
+        refused: The daemon keeps running, for example because the new configuration omits a running resource.
+        successor_pid: Copied from the request.
     """
 
     refused: bool
@@ -162,8 +186,10 @@ class HandoverReply(
 
 
 class SuccessorReady(Struct, frozen=True, tag="successor-ready"):
-    """A pulse that is about to go on in the place of the one that started it: read its files, which have these groups,
-    and is ready. `cluster`: the cluster's name; `digest`: ClusterConfig.digest().
+    """Notice from a successor to the pulse that started it: it has loaded its configuration and can take over.
+
+    `cluster` (the cluster name), `groups`, `voters` and `digest` (`ClusterConfig.digest()`) describe that
+    configuration.
     """
 
     version: int
@@ -186,9 +212,14 @@ class HandoverState(
         "service_restart": "managed",
     },
 ):
-    """What it gets, once the former daemon is gone: from now on it beats, and the former pulse does not. `managed`: the
-    service manager stops the former just now in order to start it again, and learns of the successor then. `voters`:
-    whom the numbers in `state` mean.
+    """The state that pulse passes to its successor once the old daemon has exited.
+
+    From this message on, only the successor sends heartbeats.
+
+    Attributes:
+        service_restart: The service manager is stopping the old pulse as part of a restart. It learns about the
+            successor when it starts the service again.
+        voters: The node list that the node indexes in `state` refer to.
     """
 
     state: PulseState
@@ -201,7 +232,7 @@ class HandoverState(
 
 
 class PulseLogEvent(Struct, frozen=True, tag="pulse-log-event"):
-    """Something pulse has to say to a person: a code for words, as hbcore.model.effects.LogEvent."""
+    """A log event from pulse, as a message code with arguments. See `hbcore.model.effects.LogEvent`."""
 
     code: str
     args: tuple[tuple[str, str], ...] = ()
@@ -210,7 +241,7 @@ class PulseLogEvent(Struct, frozen=True, tag="pulse-log-event"):
 
 
 class KeysReloaded(Struct, frozen=True, tag="keys-reloaded"):
-    """New keys are in force."""
+    """Notice that pulse has switched to new authentication keys."""
 
     keys: Keyring
 
@@ -228,12 +259,18 @@ class LinkStatistics(
         "heartbeat_sources": "beats_from",
     },
 ):
-    """Once a second: datagrams by class, and what is wrong with each link ("" = nothing).
+    """The state of the heartbeat links, which pulse sends once a second.
 
-    `own`: ucast lines that name an address of this machine, harmless and no path to anybody. `refused`: by link, what
-    it lately brought that was no beat (Carriers.refused). `namesake`: MACs of a machine that beats in this node's name,
-    () where none was heard of late; where this one refuses, of the one for which it does. `beside`: of one that beats
-    in the peer's name beside the peer. `beats_from`: by node and link, from which address its last one came.
+    Attributes:
+        datagrams: The number of received datagrams, by class.
+        link_errors: For each link, the message code and arguments of its error. The code is "" if there is none.
+        self_links: Unicast links to one of this host's own addresses. They are harmless, but reach no peer.
+        realtime: The message code of pulse's failure to set up real-time operation, or "".
+        rejected: For each link, why recent input was not accepted as a heartbeat (`LinkSet.recent_rejections`).
+        duplicate_macs: The MAC addresses of another host that has recently sent heartbeats under this node's name. If
+            this node refuses to run because of a duplicate name, they are those of the host that caused it.
+        peer_duplicate_macs: The MAC addresses of a second host that sends heartbeats under a peer's name.
+        heartbeat_sources: The source address of the latest heartbeat, by node and link.
     """
 
     datagrams: dict[str, int]
@@ -356,15 +393,20 @@ def decode(packet: bytes) -> IpcMessage:
 
 
 class IpcChannel:
-    """One end. `lost`: messages that found no room; `alive`: the other side gave its sign; `closed`: it is gone."""
+    """One non-blocking end of the socket pair.
+
+    Attributes:
+        dropped: The number of messages dropped because the send buffer was full.
+        alive: `ALIVE_PACKET` has been received.
+        closed: Either end has been closed, or the socket has failed.
+    """
 
     def __init__(self, sock: socket.socket) -> None:
         self.sock = sock
         self.dropped = 0
         self.alive = self.closed = False
-        self._receive_buffer = bytearray(
-            MAX_PACKET_BYTES
-        )  # once: in pulse, whose memory is locked, a new one costs more than a beat
+        # Allocated once: pulse's memory is locked, so a new buffer would cost more than processing a heartbeat.
+        self._receive_buffer = bytearray(MAX_PACKET_BYTES)
         sock.setblocking(False)
         for force_option, option in ((32, socket.SO_SNDBUF), (33, socket.SO_RCVBUF)):  # SO_SNDBUFFORCE, SO_RCVBUFFORCE
             try:
@@ -376,6 +418,7 @@ class IpcChannel:
         return self.sock.fileno()
 
     def send(self, message: IpcMessage) -> None:
+        """Send a message without blocking. A failure sets `closed` or increments `dropped` instead of raising."""
         try:
             self.sock.send(encode(message))
         except BlockingIOError:
@@ -384,7 +427,7 @@ class IpcChannel:
             self.closed = True
 
     def drain(self) -> list[IpcMessage]:
-        """All queued messages; a life sign is none, it sets `alive`."""
+        """Receive all queued messages without blocking. `ALIVE_PACKET` is not returned; it sets `alive`."""
         messages: list[IpcMessage] = []
         while not self.closed:
             try:
@@ -408,8 +451,11 @@ class IpcChannel:
 
 
 def write_hello_memfd(hello: PulseHello) -> int:
-    """A descriptor of a nameless file with this message, for the program that this process turns into: no secret
-    touches a disk, a command line or the environment. Inheritable; the reader closes it."""
+    """Write `hello` to an anonymous in-memory file, and return a descriptor that survives exec.
+
+    This passes the keys to the next program without exposing them on disk, on the command line or in the environment.
+    The reader closes the descriptor.
+    """
     fd = os.memfd_create("hbcore", 0)
     os.write(fd, encode(hello))
     os.lseek(fd, 0, os.SEEK_SET)
@@ -417,7 +463,12 @@ def write_hello_memfd(hello: PulseHello) -> int:
 
 
 def read_hello_memfd(fd: int) -> PulseHello:
-    """What `leave_behind` wrote before. Raises OSError, ValueError."""
+    """Read the message that `write_hello_memfd` wrote, and close `fd`.
+
+    Raises:
+        OSError: The descriptor cannot be read.
+        ValueError: The content is not a `PulseHello` of this protocol version.
+    """
     with os.fdopen(fd, "rb") as file:
         message = decode(file.read(MAX_PACKET_BYTES))
     if not isinstance(message, PulseHello) or message.version != VERSION:
