@@ -1,7 +1,6 @@
-"""`python -m hbcore.lab [--once [--json]]`: a lab of real daemons on this machine, and nothing of it left afterwards.
+"""Entry point of the lab: `python -m hbcore.lab [--once [--json]]`.
 
-Owns the command line and the order: enter the room, build, steer, leave. Invariant: single-threaded until the room is
-entered; whatever ends this process ends the lab. Must not know protocol or play.
+The process must be single-threaded until it has entered the sandbox. However it exits, the whole lab goes with it.
 """
 
 from __future__ import annotations
@@ -46,7 +45,7 @@ def parse_args(argv: list[str] | None = None) -> argparse.Namespace:
 
 
 def main(argv: list[str] | None = None) -> int:
-    parent_pidfd = os.pidfd_open(os.getppid())  # readable when whoever started us is gone, by kill -9 too
+    parent_pidfd = os.pidfd_open(os.getppid())  # becomes readable when the parent exits, even on SIGKILL
     options = parse_args(argv)
     if options.once and not options.json:
         i18n.set_language(os.environ)
@@ -61,7 +60,7 @@ def main(argv: list[str] | None = None) -> int:
         interfaces=tuple(filter(None, options.interfaces.split(","))),
         state_mb=options.state_mb,
     )
-    if sys.version_info < (3, 12):  # the child watcher of 3.11 would use a thread for each child
+    if sys.version_info < (3, 12):  # Python 3.11's default child watcher would start a thread for each child
         asyncio.set_child_watcher(asyncio.PidfdChildWatcher())
     try:
         sandbox = enter_sandbox()
@@ -80,6 +79,7 @@ def main(argv: list[str] | None = None) -> int:
 
 
 async def run_lab(spec: LabSpec, options: argparse.Namespace, sandbox: LabSandbox, parent_pidfd: int) -> int:
+    """Build the lab, then serve the JSON protocol or run the `--once` failover. Return the exit code."""
     lab = Lab(spec, sandbox)
     if not options.once:
         await LabServer(lab).serve()

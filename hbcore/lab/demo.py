@@ -1,7 +1,7 @@
-"""The failover script of `--once`: the owner is powered off, the other takes over; powered on, the service comes home.
+"""The scripted failover of `--once`: power off the owner, wait for takeover, power it on, wait for failback.
 
-Owns the order of the play and its verdict. Invariant: the verdict is the client's: exit 0 only if the service was on
-the first node, moved to the second, and came back. Must not know how a lab works.
+The result depends only on what the client observes. The run succeeds if the service starts on the first node, moves to
+the second and fails back, and its address never has two owners.
 """
 
 from __future__ import annotations
@@ -15,10 +15,12 @@ from msgspec import Struct, field
 from hbcore.lab.lab import Lab
 from hbcore.messages import format_message
 
-STEP_TIMEOUT_S = 60.0  # for each step: initdead is 12 s, and the machine may be slow
+STEP_TIMEOUT_S = 60.0  # generous, because initdead is 12 s and the machine may be slow
 
 
 class FailoverDemo(Struct):
+    """One run of the scripted failover, reported as progress messages or as one JSON object."""
+
     lab: Lab
     as_json: bool = False
     step_timeout_s: float = STEP_TIMEOUT_S
@@ -29,7 +31,7 @@ class FailoverDemo(Struct):
             print(format_message(code, **args), flush=True)
 
     async def run(self) -> int:
-        """The exit code."""
+        """Run the failover and return the exit code: 0 on success, 1 on failure."""
         lab = self.lab
         first, second = list(lab.nodes)[:2]
         await lab.client.start()
@@ -61,7 +63,10 @@ class FailoverDemo(Struct):
         return 0 if ok else 1
 
     async def _measure_step(self, node: str, step: str, since: float) -> bool:
-        """Waits until address and page are this node's; tells and keeps what it cost."""
+        """Wait until `node` serves the address and the page, and record and print the timings.
+
+        Returns False if the step timed out.
+        """
         served = await self.lab.client.wait_served(node, self.step_timeout_s)
         took_s = time.monotonic() - since
         await self.lab.client.wait_caught_up(since + took_s)
@@ -92,7 +97,7 @@ class FailoverDemo(Struct):
         return served
 
     def _print_log_tails(self) -> None:
-        """The last lines of what the nodes wrote, for whoever reads why it failed."""
+        """Print the end of each node's logs to help diagnose a failure."""
         for name, node in self.lab.nodes.items():
             for log in sorted(node.disk.log.glob("*")):
                 if log.is_file():

@@ -1,7 +1,4 @@
-"""LabError: what the lab cannot do, as a code with its arguments.
-
-Invariant: the sentence comes from `hbcore.messages`. Must not know anything else of the lab.
-"""
+"""The exception that the lab raises."""
 
 from __future__ import annotations
 
@@ -9,7 +6,7 @@ from hbcore.messages.coded_text import coded
 
 
 class LabError(Exception):
-    """`code` stands in hbcore.messages.en.lab."""
+    """A failed lab operation, described by a message code from `hbcore.messages.en.lab` and its arguments."""
 
     def __init__(self, code: str, /, **args: object) -> None:
         self.coded = coded(code, **args)

@@ -1,9 +1,10 @@
 #!/usr/bin/python3 -I
-"""`fence_lab`: the agent by which a cluster in the lab uses its power switch.
+"""`fence_lab`, the fence agent for the lab's power switch (`hbcore.lab.machines.pdu`).
 
-Owns the way from the options of a fence agent, NAME=VALUE lines on standard input (ClusterLabs, "Fence Agent API"), to
-the switch (hbcore/lab/machines/pdu.py). Exit code 0: done, or, for `monitor` and `status`, on; 2: off; 1: it failed. It
-is copied into the nodes and run there by the system's Python as any user, so it imports nothing of ours.
+Options are read from standard input as NAME=VALUE lines (ClusterLabs, "Fence Agent API"). The exit code is 0 on
+success, 1 on failure, and 2 if `status` finds the node off.
+
+This file is copied into the nodes, where the system's Python runs it as any user, so it must not import `hbcore`.
 """
 
 from __future__ import annotations
@@ -49,7 +50,7 @@ def main() -> int:
 
 
 def call_pdu(action: str, node: str) -> str:
-    """What the switch says."""
+    """Send one request to the power switch and return its reply, which starts with "failed" on an error."""
     try:
         with socket.create_connection((PDU_ADDRESS, PDU_PORT), TIMEOUT_S) as sock:
             sock.sendall(f"{action} {node}\n".encode())

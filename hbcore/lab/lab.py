@@ -1,11 +1,11 @@
-"""The lab: nodes on a switch, a ping node, a client, an observer, a foreign host; and all that can be done to them.
+"""Build the lab's machines and inject faults into them.
 
-Owns the machines and which faults are in force. Invariant: `state()` is what was done; faults change one at a time.
-Must not know how it is steered (protocol.py, demo.py).
+The nodes, a ping node, a client, an observer and a foreign host are connected to one switch. Faults are applied one at
+a time, and `Lab.get_state` reports those in effect.
 
-Addresses follow the tutorial's three files: node N is 192.168.100.N, the ping node and gateway .254, the client .200,
-the observer .201, the foreign host .66, the address that serves .100. Each has fd00:100::N beside it; the plan may name
-an address of IPv6 that serves, which all that look on then look at.
+The addresses match the tutorial's configuration in ha.d. Node N is 192.168.100.N, the ping node and gateway is .254,
+the client .200, the observer .201, the foreign host .66, and the service address .100. Each machine also has the IPv6
+address fd00:100::N. If `LabSpec.address` is an IPv6 address, all probes use IPv6.
 """
 
 from __future__ import annotations
@@ -47,11 +47,21 @@ def build_hbcored_argv() -> tuple[str, ...]:
 
 
 class LabSpec(Struct, frozen=True):
-    """What to build. `command` is what each node starts at boot; empty: nothing. `disk`: a folder outside for the
-    nodes' configuration, state and logs, which then outlive the lab; else they are in memory.
-    `demo`: prepare the nodes for interactive use (see `_prepare_demo`), and hide the host's init scripts from them:
-    those need the host's /var, so the group wizard would offer services that cannot start.
-    `interfaces`: the interface names of the first nodes; the others have eth0. `state_mb`: see `Disk.make`."""
+    """The parameters of a lab.
+
+    Attributes:
+        nodes: The host names of the nodes.
+        config: The directory that is copied to each node as /etc/ha.d.
+        command: The command that each node starts at boot; empty for none.
+        address: The service address that the client probes.
+        heartbeat_port: The UDP port that `Lab.cut_heartbeats` blocks.
+        disk: A host directory in which the nodes' configuration, state and logs outlive the lab. With None, they are
+            kept in memory.
+        demo: Prepare the nodes for interactive use (see `_prepare_demo`), and hide the host's init scripts from them.
+            Those need the host's /var, so the group wizard would offer services that cannot start.
+        interfaces: The interface names of the first nodes; the others use eth0.
+        state_mb: The size of each node's state file system in MiB; 0 for no separate file system.
+    """
 
     nodes: tuple[str, ...] = ("node1.xiaofei.com", "node2.xiaofei.com")
     config: Path = TEMPLATE_DIR
@@ -77,7 +87,7 @@ def _make_machine(name: str, hostname: str, number: int, interface: str = "eth0"
 
 
 def _set_node_names(config_dir: Path, nodes: Sequence[str]) -> None:
-    """The template's files, for these nodes; the first one is the group's home."""
+    """Rewrite the template configuration for `nodes`. The first one becomes the group's preferred node."""
     ha_cf, haresources = config_dir / "ha.cf", config_dir / "haresources"
     other_lines = [line for line in ha_cf.read_text().splitlines() if not line.startswith("node")]
     ha_cf.write_text("\n".join([*other_lines, f"node {' '.join(nodes)}", ""]))
@@ -99,7 +109,11 @@ def _prepare_demo(config_dirs: Sequence[Path]) -> None:
 
 
 class Lab:
-    """Made inside a room (hbcore/lab/machines/sandbox.py). Nodes are called by their short or full name."""
+    """The lab's machines and the faults in effect on them.
+
+    It must be created after `enter_sandbox`. Methods accept a node's short name ("node1") or its host name, and raise
+    `LabError` for an unknown node or an operation that fails.
+    """
 
     def __init__(self, spec: LabSpec, sandbox: LabSandbox) -> None:
         if not 2 <= len(spec.nodes) <= 32:
@@ -154,10 +168,10 @@ class Lab:
 
     @property
     def gateway(self) -> LabContainer:
-        """The machine that nodes ping, which also has their power switch."""
+        """The ping node, which is also the nodes' default gateway and hosts their power switch."""
         return self._containers["ping"]
 
-    # the nodes
+    # -- Nodes ---------------------------------------------------------------------------------------------------------
 
     def get_node(self, name: str) -> LabNode:
         for node in self.nodes.values():
@@ -166,7 +180,7 @@ class Lab:
         raise LabError("lab-unknown-node", node=name, nodes=", ".join(self.nodes))
 
     def get_socket_path(self, name: str) -> str:
-        """The node's control socket, as a path that works outside the room."""
+        """Return the path of a node's control socket, as seen from outside the sandbox."""
         return f"{self.sandbox.external_root}{self.get_node(name).disk.run}/hbcore.sock"
 
     def power_on(self, name: str) -> None:
@@ -180,13 +194,17 @@ class Lab:
         return timing
 
     def freeze(self, name: str, whole_node: bool = False) -> list[int]:
-        """SIGSTOP for all of ours; or, `whole`, for every process, with a kernel that answers nothing either."""
+        """Stop a node's hbcore processes with SIGSTOP and return their PIDs.
+
+        With `whole_node`, stop all of its processes and drop its traffic, so that its kernel does not respond either.
+        """
         node = self.get_node(name)
         self._frozen[node.machine.name] = "node" if whole_node else "ours"
         self._apply_faults()
         return node.signal_processes("all" if whole_node else "ours", signal.SIGSTOP)
 
     def thaw(self, name: str) -> list[int]:
+        """Undo `freeze` and return the PIDs that were sent SIGCONT."""
         node = self.get_node(name)
         kind = self._frozen.pop(node.machine.name, None)
         pids = node.signal_processes("all", signal.SIGCONT) if kind else []
@@ -194,6 +212,7 @@ class Lab:
         return pids
 
     def kill(self, name: str, kind: str, signum: signal.Signals = signal.SIGKILL) -> list[int]:
+        """Signal a node's processes of one kind (a key of `PROCESS_MATCHERS`) and return their PIDs."""
         node = self.get_node(name)
         pids = node.find_pids(kind)
         if not pids:
@@ -204,13 +223,17 @@ class Lab:
         return pids
 
     async def run(self, name: str, argv: Sequence[str], timeout_s: float, input_text: str = "") -> tuple[int, str, str]:
-        """Runs a program in a node, or at the client: (exit code, stdout, stderr); 124 where it took too long."""
+        """Run a program on a node, or on the client if `name` is "client".
+
+        Returns:
+            The exit code (124 after a timeout), stdout and stderr. Each output is truncated to `MAX_OUTPUT_BYTES`.
+        """
         if name == "client":
             options, env = ["-t", str(self._containers[name].pid), "-u", "-n"], {**os.environ, "PATH": PATH}
         else:
             node = self.get_node(name)
             options, env = ["-t", str(node.container.pid), "-m", "-u", "-i", "-n", "-p"], node.environment
-        # files, not pipes: what the program leaves running in the node may keep them open
+        # Use files instead of pipes, which a background process left by the program could keep open.
         with (
             TemporaryFile(dir=SANDBOX_DIR) as stdin,
             TemporaryFile(dir=SANDBOX_DIR) as out,
@@ -232,17 +255,17 @@ class Lab:
             outputs = [f.read(MAX_OUTPUT_BYTES).decode(errors="replace") for f in (out, err)]
         return exit_code, outputs[0], outputs[1]
 
-    # the network
+    # -- Network faults ------------------------------------------------------------------------------------------------
 
     def cut_heartbeats(self, source: str | None = None, target: str | None = None) -> None:
-        """Heartbeats from `source` to `target` are dropped at the switch; None stands for every node."""
+        """Drop heartbeats from `source` to `target` at the switch. None means every node."""
         sources = [self.get_node(source).machine.name] if source else list(self.nodes)
         targets = [self.get_node(target).machine.name] if target else list(self.nodes)
         self._heartbeat_cuts |= {(s, t) for s in sources for t in targets if s != t}
         self._apply_faults()
 
     def cut_link(self, name: str, silent: bool = False) -> None:
-        """The node's only cable: unplugged (no carrier), or `silent`: every frame is lost and no one is told."""
+        """Unplug a node's only cable or, with `silent`, drop all of its frames while the carrier stays up."""
         (self._blackholed if silent else self._unplugged).add(self.get_node(name).machine.name)
         self._apply_faults()
 
@@ -257,7 +280,7 @@ class Lab:
         self._apply_faults()
 
     def heal(self) -> None:
-        """Undo the impairment and every cut of heartbeats, links and traffic; nothing else."""
+        """Remove the impairment and all heartbeat, link and traffic cuts. Other faults stay in effect."""
         self._impairment = NetworkImpairment()
         self._heartbeat_cuts.clear()
         self._unplugged.clear()
@@ -269,7 +292,7 @@ class Lab:
         self._apply_faults()
 
     def set_foreign_host(self, active: bool) -> None:
-        """A host that is none of ours takes the address, or lets it go."""
+        """Add the service address to a host outside the cluster, or remove it."""
         if active != self.foreign_host_active:
             verb, ipv6 = "add" if active else "del", ":" in self.spec.address
             address = [
@@ -289,22 +312,26 @@ class Lab:
         self.switch.set_cuts(cuts, self._impairment)
         self.switch.set_down_ports(self._unplugged | (set() if self.ping_node_up else {"ping"}))
 
-    # what was seen
+    # -- Packet capture and state --------------------------------------------------------------------------------------
 
     def start_capture(self) -> Path:
-        """Captures on the switch, from now: ARP, heartbeats, ICMP (both), and all that the address itself sends."""
+        """Start a new packet capture on the switch and return the path of its file in the sandbox.
+
+        It records ARP, heartbeats, ICMP, ICMPv6 and all packets sent from the service address.
+        """
         self.stop_capture()
         self.capture = PacketCapture(self.spec.address, self.spec.heartbeat_port)
         return self.capture.file
 
     def stop_capture(self) -> dict[str, Any] | None:
-        """Ends the capture and judges it; None where there is none."""
+        """Stop the capture and return its path and analysis, or None if no capture is running."""
         if self.capture is None:
             return None
         capture, self.capture = self.capture, None
         return {"file": f"{self.sandbox.external_root}{capture.file}", **capture.stop(self.client.resolve_name)}
 
     def get_state(self) -> dict[str, Any]:
+        """Return the faults in effect, in the format of the protocol's "lab" event."""
         return {
             "nodes": {
                 name: {
@@ -321,5 +348,5 @@ class Lab:
         }
 
     async def close(self) -> None:
-        """Ends what this process reads; all else ends with the room."""
+        """Stop the client's probes. Everything else ends with the sandbox."""
         await self.client.close()

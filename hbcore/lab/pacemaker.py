@@ -1,8 +1,7 @@
-"""What a node of the lab starts at boot, where the lab is to show Pacemaker: corosync, pacemakerd, and hbcore in front
-of them.
+"""Boot a lab node as a Pacemaker node: configure and start corosync, pacemakerd and `hbcore.pacemaker`.
 
-Owns their configuration. Invariant: it writes to this node's own folders only; the cluster's configuration outlives a
-power off. Must not know the lab: the nodes are those of /etc/hosts.
+Only the node's own directories are written. The CIB is kept in the state directory, so it survives a power-off. The
+node list comes from /etc/hosts.
 """
 
 from __future__ import annotations
@@ -97,7 +96,7 @@ def main() -> int:
 
 
 def prepare_directories() -> None:
-    """As the packages make them on a machine, since a node begins without them."""
+    """Create the directories and configuration that a package installation would provide."""
     syscalls.mount("shm", "/dev/shm", "tmpfs", data="mode=1777")
     for path, mode in (
         ("/run/hbcore", 0o700),
@@ -132,7 +131,7 @@ def prepare_directories() -> None:
 
 
 def install_fence_agent() -> None:
-    """The lab's fence agent beside those of this machine, which stay as they are."""
+    """Add the lab's fence agent to /usr/sbin with an overlay mount, leaving the host's files unchanged."""
     upper, work = Path("/run/sbin/upper"), Path("/run/sbin/work")
     for directory in (upper, work):
         directory.mkdir(parents=True)
@@ -144,7 +143,7 @@ def install_fence_agent() -> None:
 
 
 def render_corosync_conf(hosts: str) -> str:
-    """`hosts`: /etc/hosts, of which all but the first line names nodes."""
+    """Return corosync.conf for the text of an /etc/hosts in which every line but the first is a node."""
     entries = [line.split()[:2] for line in hosts.splitlines()[1:]]
     nodes = [
         NODE_TEMPLATE.format(address=address, name=name, number=node_id)

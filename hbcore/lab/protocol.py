@@ -1,54 +1,87 @@
-"""Steers a lab by JSON lines: a command a line on stdin, answers and events a line on stdout.
+"""Control a lab with JSON lines: commands on stdin, responses and events on stdout.
 
-Owns the protocol. Invariant: every command gets exactly one answer with its id; nothing else but events is written.
-Ends at `close` or at the end of stdin, and with it everything the lab made. Must not know how the lab works.
+Every command gets exactly one response with the same id, and nothing but responses and events is written. The lab shuts
+down on `close` or at the end of stdin.
 
-A command is {"id": any, "cmd": NAME, ...}. Answers: {"id": ..., "ok": true, "result": {...}} or
-{"id": ..., "ok": false, "error": {"code": "lab-...", "text": SENTENCE}}. NODE is the short name ("node1") or the full
-one. Times are CLOCK_MONOTONIC seconds, the same clock as Python's time.monotonic() in any process of this machine.
+A command is {"id": any, "cmd": NAME, ...}. The response is {"id", "ok": true, "result": {...}} or {"id", "ok": false,
+"error": {"code": "lab-...", "text", "text_ref"}}. Below, `?` marks an optional field, other values are defaults, and
+`->` precedes the result. NODE is a short name ("node1") or a host name. Times are CLOCK_MONOTONIC seconds, comparable
+with `time.monotonic()` in any process on this machine. PIDs and paths are valid outside the sandbox.
 
-  start     {"nodes": [NODE...]?}                       powers on these (default: all that are off)
-  power_on  {"node"}            power_off {"node"}      -> {"at", "link_ms", "kill_ms", "dead_ms", "gone_ms"}
-  freeze    {"node", "whole": false}                    SIGSTOP to all of ours, or to the whole machine, which then
-                                                        answers nothing at all -> {"pids": [...]}
-  thaw      {"node"}                                    -> {"pids"}
-  kill      {"node", "kind": "pulse|daemon|ours|web", "signal": "KILL"}                 -> {"pids"}
-  cut       {"what": "beats", "from": NODE?, "to": NODE?}   heartbeats in this direction; both left out: all
-            {"what": "link", "node"}                    the cable is out     {"what": "traffic", "node"} frames vanish
-  restore_link {"node"}                                 undoes "link" and "traffic" for one node
-  impair    {"loss_percent": 0, "pings_per_s": 0}       random loss of all frames; a limit on ICMP echo requests
-  heal      {}                                          undoes all cuts and the impairment
-  ping_on / ping_off / foreign_on / foreign_off {}      the ping node; a foreign host that has the service's address
-  run       {"node", "argv": [...], "timeout": 30, "stdin": ""}      -> {"code", "stdout", "stderr"}; also "client"
-  find      {"node", "kind": as for kill, or "all"}     -> {"pids": [...]}, their numbers outside
-  wait_served {"by": NODE?, "timeout": 30, "steady": 0.5, "page": true}      -> {"served": bool, "at", "client": {...}}
-  report    {"since": t?, "until": t?}                  the client's figures since t (default: the mark), see below
-  capture_start {} -> {"file"}   capture_stop {} -> {"file", "frames", "dropped", "owners", "two_owners",
-                                                        "conflicts"}: every frame the switch saw, a pcap file
-  state     {}                                          -> as the event "lab"
-  close     {}                                          answers, then ends
+Fault commands set the mark to the current time and return it as "at". By default, `report` measures from the mark.
 
-Every fault (power_off, power_on, freeze, thaw, kill, cut, heal, ping_*, foreign_*) sets the mark `at`, which is in its
-result, and from which `report` and the event `client` count.
+    start {"nodes": [NODE...]?}
+        Power on these nodes; by default, all that are off.
+    power_on {"node"}
+    power_off {"node"} -> {"at", "link_ms", "kill_ms", "dead_ms", "gone_ms"}
+    freeze {"node", "whole": false} -> {"pids": [...]}
+        Send SIGSTOP to the hbcore processes. With "whole", stop all processes and drop the node's traffic.
+    thaw {"node"} -> {"pids"}
+    kill {"node", "kind": "pulse|daemon|ours|web|all", "signal": "KILL"} -> {"pids"}
+        The kind "ours" selects all hbcore processes.
+    cut {"what": "beats", "from": NODE?, "to": NODE?}
+        Drop heartbeats in one direction. An omitted end means every node.
+    cut {"what": "link|traffic", "node"}
+        Unplug the node's cable ("link"), or drop its frames while the carrier stays up ("traffic").
+    restore_link {"node"}
+        Undo the "link" and "traffic" cuts of one node.
+    impair {"loss_percent": 0, "pings_per_s": 0}
+        Drop a random share of all frames, and rate-limit ICMP echo requests.
+    heal {}
+        Undo all cuts and the impairment.
+    ping_on {}, ping_off {}
+        Connect or disconnect the ping node.
+    foreign_on {}, foreign_off {}
+        Add the service address to a host outside the cluster, or remove it.
 
-report -> {"since", "until", "echo": GAP|null, "page": GAP|null, "sent", "answered", "lost", "fetches", "pages",
-  "pages_lost", "owners": [{"node", "mac", "from", "to", "seen"}], "two_owners": bool,
-  "conflicts": [{"t", "nodes", "seen": [[t, node, question]]}]}.
-  GAP is the longest time without an answer: {"ms", "from", "to", "before": node, "after": node|null, "open": it lasts,
-  "stall_ms": the longest pause of the client itself in it}; null where nothing was ever answered. `echo` is the outage;
-  `lost`: not answered in 200 ms.
-  `owners`: who spoke for the address by ARP or NDP (asked every 20 ms
-  by a machine of its own), in order, a line each time that changed. `two_owners`: two answered the same question.
+Other commands:
 
-Events (no id):
-  {"event": "ready", "pid", "address", "nodes": {"node1": {"host", "address", "six", "mac", "socket", "config", "state",
-   "log"}}, "sockets": {"node1": PATH}}   once, when all is built; nodes are still off. Paths work outside the room.
-  {"event": "lab", "nodes": {"node1": {"power": "on|off", "frozen": null|"ours"|"node", "link": "up|down|silent"}},
-   "beats_cut": [{"from", "to"}], "ping": bool, "foreign": bool, "capture": bool}      after each change
-  {"event": "client", "t", "node": who answers echoes|null, "page": who the page names|null, "answers_per_s",
-   "pages_per_s", "owners": [by ARP], "silent_ms": since the last echo's answer|null, "mark", "outage_ms",
-   "page_outage_ms", "two_owners", "sent", "answered", "lost"}      four times a second; the last six since the mark
-  {"event": "failed", "text", "text_ref"}                   the lab can go on no more
+    run {"node", "argv": [...], "timeout": 30, "stdin": ""} -> {"code", "stdout", "stderr"}
+        Run a program. "node" may also be "client".
+    find {"node", "kind"} -> {"pids"}
+        List processes. The kinds are those of `kill`.
+    wait_served {"by": NODE?, "timeout": 30, "steady": 0.5, "page": true} -> {"served": bool, "at", "client": {...}}
+        Wait until one node has served the address, and the page, for "steady" seconds.
+    report {"since": t?, "until": t?} -> REPORT
+    capture_start {} -> {"file"}
+        Capture frames on the switch to a pcap file.
+    capture_stop {} -> {"file", "frames", "dropped", "owners", "two_owners", "conflicts"}
+    state {} -> the fields of the "lab" event
+    close {}
+        Respond, then shut down.
+
+REPORT holds the client's measurements:
+
+    "since", "until"
+        The interval that it covers.
+    "echo", "page"
+        The longest GAP in UDP echo replies, which is the outage, and in page fetches; null if there was never a reply.
+    "sent", "answered", "lost"
+        Counts of echo requests. A request is lost after 200 ms without a reply.
+    "fetches", "pages", "pages_lost"
+        The same counts for HTTP requests.
+    "owners": [{"node", "mac", "from", "to", "seen"}]
+        The successive owners of the address according to ARP or NDP, which a separate machine probes every 20 ms.
+    "two_owners": bool, "conflicts": [{"t", "nodes", "seen": [[t, node, probe_seq]]}]
+        Whether, and when, two machines answered the same probe.
+
+GAP is {"ms", "from", "to", "before": node, "after": node|null, "open": bool, "stall_ms"}. "open" means that the gap has
+not ended yet, and "stall_ms" is the longest stall of the client itself during the gap.
+
+Events have no id:
+
+    {"event": "ready", "pid", "address", "sockets": {"node1": PATH},
+     "nodes": {"node1": {"host", "address", "six", "mac", "socket", "config", "state", "log"}}}
+        Sent once, when the lab is built. The nodes are still off. "six" is the node's IPv6 address.
+    {"event": "lab", "beats_cut": [{"from", "to"}], "ping": bool, "foreign": bool, "capture": bool,
+     "nodes": {"node1": {"power": "on|off", "frozen": null|"ours"|"node", "link": "up|down|silent"}}}
+        Sent after each fault command, and when the power switch turns a node on or off.
+    {"event": "client", "t", "node", "page", "answers_per_s", "pages_per_s", "owners", "silent_ms", "mark",
+     "outage_ms", "page_outage_ms", "two_owners", "sent", "answered", "lost"}
+        Sent four times a second. "node" to "owners" are the fields of `ServiceSnapshot`. "silent_ms" is the time since
+        the last echo reply, or null. The last six fields cover the time since the mark.
+    {"event": "failed", "text", "text_ref"}
+        The lab has hit a fatal error and shuts down.
 """
 
 from __future__ import annotations
@@ -71,7 +104,9 @@ from hbcore.lab.machines.switch import NetworkImpairment
 from hbcore.messages.coded_text import coded, ref_of
 
 STATS_INTERVAL_S = 0.25
-OVERLAP_S = 2.0  # a gap or a conflict may reach back so far into what was judged already; longer gaps are kept whole
+# Successive evaluations overlap by this much, because a gap or a conflict may span both. A longer gap is still reported
+# whole.
+OVERLAP_S = 2.0
 MAX_LINE_BYTES = 1 << 20
 SIGNALS = ("KILL", "TERM", "STOP", "CONT", "HUP", "INT", "USR1", "USR2")
 
@@ -90,6 +125,8 @@ class WorstOutages(Struct, frozen=True):
 
 
 class LabServer:
+    """The server side of the protocol, which executes commands on one lab and emits its events."""
+
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
         self.mark = time.monotonic()
@@ -126,7 +163,7 @@ class LabServer:
             "close": self._close,
         }
 
-    # commands
+    # -- Command handlers ----------------------------------------------------------------------------------------------
 
     def _start(self, command: LabCommand) -> None:
         names = command.get("nodes") or [name for name, node in self.lab.nodes.items() if not node.is_on]
@@ -194,9 +231,10 @@ class LabServer:
         self._closing.set()
         return {}
 
-    # the wire
+    # -- Input and output ----------------------------------------------------------------------------------------------
 
     async def handle_line(self, line: bytes) -> None:
+        """Execute one command and write its response."""
         request_id = None
         try:
             command = json.loads(line)
@@ -221,6 +259,7 @@ class LabServer:
             write_message(build_error(request_id, "lab-kernel", coded("lab-kernel", why=error)))
 
     def emit_stats(self) -> None:
+        """Write a "client" event, and shut down if one of the client's probes has failed."""
         client = self.lab.client
         now = time.monotonic()
         worst = self._update_worst(now)
@@ -248,7 +287,10 @@ class LabServer:
             self._closing.set()
 
     def _update_worst(self, now: float) -> WorstOutages:
-        """The worst since the mark: what was known at the last call, and what came since, for the mark may be old."""
+        """Update and return the worst outages since the mark.
+
+        The mark may be old, so only the time since the previous call is evaluated and merged with the previous result.
+        """
         if self._worst.mark != self.mark:
             self._worst = WorstOutages(self.mark, self.mark)
         previous = self._worst
@@ -263,7 +305,7 @@ class LabServer:
         return self._worst
 
     async def serve(self) -> None:
-        """Until `close`, the end of stdin, or SIGTERM, SIGINT, SIGHUP."""
+        """Serve commands until `close`, the end of stdin, SIGTERM, SIGINT or SIGHUP."""
         loop = asyncio.get_running_loop()
         for signum in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             loop.add_signal_handler(signum, self._closing.set)
@@ -273,14 +315,14 @@ class LabServer:
         jobs = [asyncio.create_task(self._read_commands()), asyncio.create_task(self._emit_stats_forever())]
         closing = asyncio.create_task(self._closing.wait())
         await asyncio.wait([*jobs, closing], return_when=asyncio.FIRST_COMPLETED)
-        await asyncio.sleep(0)  # the answer to `close`
+        await asyncio.sleep(0)  # let the response to `close` be written
         for job in (*jobs, closing, *self._tasks):
             job.cancel()
         pdu_server.close()
         await self.lab.close()
 
     def _handle_pdu_request(self, action: str, name: str) -> str:
-        """What the power switch is told to do. Raises LabError."""
+        """Execute a power switch request and return the reply. Raises `LabError` on failure."""
         if action == "list":
             return " ".join(self.lab.nodes)
         node = self.lab.get_node(name)
@@ -345,12 +387,16 @@ def text_fields(text: str) -> LabResult:
 
 
 def max_outage_ms(previous_ms: float | None, gap: object) -> float | None:
-    """The greater of a known outage and a report's gap, in ms; None where there is neither."""
+    """Return the longer of a previous outage and a report's gap, or None if there is neither."""
     gap_ms = gap["ms"] if isinstance(gap, dict) else None
     return max((ms for ms in (previous_ms, gap_ms) if ms is not None), default=None)
 
 
 def write_message(message: Mapping[str, Any]) -> None:
-    """One line, at once. A reader that is gone ends the lab (SIGPIPE is off: BrokenPipeError)."""
+    """Write one JSON line to stdout and flush it.
+
+    Raises:
+        BrokenPipeError: The reader is gone (SIGPIPE is ignored). This ends the lab.
+    """
     sys.stdout.write(json.dumps(message, separators=(",", ":")) + "\n")
     sys.stdout.flush()

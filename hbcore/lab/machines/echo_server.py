@@ -1,7 +1,8 @@
-"""UDP echo on a node: answers each datagram with itself and the node's name, from the address that was asked.
+"""A UDP echo server that appends the node's name to each datagram and replies from the address it was sent to.
 
-Owns nothing; run as `python3 -c SOURCE NAME PORT`, so that no path of ours is in its command line: what freezes or
-kills "all of ours" must leave this alone. Invariant: it answers while the kernel delivers, whatever our daemons do.
+It replies whenever the kernel delivers a packet, regardless of the state of the cluster daemons. It runs as `python3 -c
+SOURCE NAME PORT`, which keeps the package's path out of its command line, so that freezing or killing the cluster's
+processes does not affect it. For the same reason, this file must not contain the package's name.
 """
 
 import contextlib
@@ -9,7 +10,7 @@ import select
 import socket
 import sys
 
-IP_PKTINFO = 8  # linux/in.h; Python has no name for it
+IP_PKTINFO = 8  # from linux/in.h; the socket module does not define it
 
 
 def main(name: bytes, port: int) -> None:
@@ -32,13 +33,13 @@ def echo_datagram(server: socket.socket, name: bytes) -> None:
     data, ancillary, _, peer = server.recvmsg(256, 64)
     for level, kind, info in ancillary:
         if (level, kind) == (socket.IPPROTO_IP, IP_PKTINFO):
-            # struct in_pktinfo {interface, address to send from, destination}: any interface, the address asked
+            # struct in_pktinfo {interface, source, destination}: reply from the request's destination, on any interface
             pktinfo = bytes(4) + bytes(info[8:12]) + bytes(4)
         elif (level, kind) == (socket.IPPROTO_IPV6, socket.IPV6_PKTINFO):
             pktinfo = bytes(info[:16]) + bytes(4)  # struct in6_pktinfo {address, interface}
         else:
             continue
-        with contextlib.suppress(OSError):  # the address may have gone meanwhile
+        with contextlib.suppress(OSError):  # the address may have been removed in the meantime
             server.sendmsg([data + b" " + name], [(level, kind, pktinfo)], 0, peer)
 
 

@@ -1,8 +1,8 @@
-"""A cell: a set of namespaces held by one sleeping process, and ways to start programs in it.
+"""Create containers and start programs in them.
 
-Owns fork, pidfds and the first process of each cell. Invariant: killing that process kills all in the cell's PID
-namespace at once; no zombie stays, for it and the warden ignore SIGCHLD, which makes the kernel reap.
-Must not know what a node is.
+A container is a set of namespaces that a sleeping init process keeps alive. If it has its own PID namespace, killing
+init kills all of its processes at once. No zombies remain: the init processes of the container and of the sandbox
+ignore SIGCHLD, so the kernel reaps their children.
 """
 
 from __future__ import annotations
@@ -25,12 +25,15 @@ from hbcore.lab.machines import syscalls
 
 HOST_NAMESPACES = syscalls.NEWNET | syscalls.NEWUTS
 NODE_NAMESPACES = HOST_NAMESPACES | syscalls.NEWNS | syscalls.NEWIPC | syscalls.NEWPID
-SOURCE_ROOT = Path(__file__).resolve().parents[3]  # the folder that holds the packages
+SOURCE_ROOT = Path(__file__).resolve().parents[3]  # the directory that contains the packages
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class DetachedProcess(Struct, frozen=True):
-    """A process that is not a child of this one: the kernel reaps it, even when this one is no more."""
+    """A handle to a process that is not a child of this one.
+
+    The kernel reaps the process, even after this one has exited.
+    """
 
     pidfd: int
 
@@ -39,7 +42,10 @@ class DetachedProcess(Struct, frozen=True):
             signal.pidfd_send_signal(self.pidfd, signum)
 
     def wait_exit(self, timeout_s: float = 5.0) -> bool:
-        """Whether it is dead by then (and with a first process all others of its cell); closes the pidfd then."""
+        """Wait for the process to exit and close the pidfd. On timeout, return False and keep it open.
+
+        When the init process of a PID namespace has exited, so have all other processes in that namespace.
+        """
         poller = select.poll()
         poller.register(self.pidfd, select.POLLIN)
         if not poller.poll(timeout_s * 1000):
@@ -52,7 +58,13 @@ class DetachedProcess(Struct, frozen=True):
 
 
 class LabContainer(Struct, frozen=True):
-    """`first` is the first process, `pid` its number outside the room; `kinds` the namespaces it has for itself."""
+    """A set of namespaces, kept alive by an init process.
+
+    Attributes:
+        pid: The PID of init, as seen from outside the sandbox.
+        init: The handle to init.
+        namespaces: The namespaces that are private to the container, as `syscalls.NEW*` flags.
+    """
 
     pid: int
     init: DetachedProcess
@@ -60,33 +72,38 @@ class LabContainer(Struct, frozen=True):
 
     @property
     def netns_path(self) -> str:
-        """The network namespace as `ip ... netns` takes it."""
+        """The path of the network namespace, for the `netns` argument of `ip`."""
         return f"/proc/{self.pid}/ns/net"
 
     def enter(self, namespaces: int = 0) -> None:
+        """Move the calling process into the given namespaces of the container; by default, into all."""
         syscalls.setns(self.init.pidfd, namespaces or self.namespaces)
 
     def run(self, argv: Sequence[str], input_text: str = "") -> str:
-        """Runs a short program of the room in this cell's network only. Raises LabError with what it said."""
+        """Like `run_command`, but in the container's network namespace. Its other namespaces are not entered."""
         return run_command(argv, input_text, preexec=lambda: self.enter(syscalls.NEWNET))
 
     def start(self, argv: Sequence[str], env: Mapping[str, str], output: str | int) -> DetachedProcess:
-        """Starts a program for good in the cell. `out`: a descriptor, or a file there to append to. Raises LabError."""
+        """Like `start_process`, but inside the container."""
         return start_process(argv, env, output, preexec=self.enter)
 
     def list_pids(self) -> list[int]:
-        """Every process of the cell's PID namespace but the first, as seen outside."""
+        """Return the host PIDs of all processes in the container's PID namespace, except init."""
         pid_ns_inode = os.stat(f"/proc/{self.pid}/ns/pid").st_ino
         pids = []
         for name in filter(str.isdigit, os.listdir("/proc")):
-            with suppress(OSError):  # it ended meanwhile, or is not ours to ask
+            with suppress(OSError):  # the process has exited, or access to it is denied
                 if os.stat(f"/proc/{name}/ns/pid").st_ino == pid_ns_inode and int(name) != self.pid:
                     pids.append(int(name))
         return pids
 
 
 def run_command(argv: Sequence[str], input_text: str = "", preexec: Callable[[], None] | None = None) -> str:
-    """Runs a short program with `text` as input, returns its output. Raises LabError when it fails."""
+    """Run a short command to completion and return its combined stdout and stderr.
+
+    Raises:
+        LabError: The program is missing, failed or timed out. A failure includes the program's output.
+    """
     try:
         result = subprocess.run(
             list(argv),
@@ -96,7 +113,7 @@ def run_command(argv: Sequence[str], input_text: str = "", preexec: Callable[[],
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             env={"PATH": PATH, "LC_ALL": "C.UTF-8"},
-            preexec_fn=preexec,  # the lab has one thread
+            preexec_fn=preexec,  # safe, because the lab is single-threaded
             timeout=20,
         )
     except FileNotFoundError as error:
@@ -109,7 +126,13 @@ def run_command(argv: Sequence[str], input_text: str = "", preexec: Callable[[],
 
 
 def create_container(namespaces: int, prepare: Callable[[], None]) -> LabContainer:
-    """A new cell; `prepare` runs in its first process before that falls asleep. Raises LabError."""
+    """Create a container with the given `syscalls.NEW*` namespaces.
+
+    `prepare` runs in the container's init process before that process goes to sleep.
+
+    Raises:
+        LabError: The namespaces could not be created, or `prepare` failed.
+    """
 
     def exec_init() -> NoReturn:
         signal.signal(signal.SIGCHLD, signal.SIG_IGN)
@@ -126,7 +149,19 @@ def create_container(namespaces: int, prepare: Callable[[], None]) -> LabContain
 def start_process(
     argv: Sequence[str], env: Mapping[str, str], output: str | int, preexec: Callable[[], None] = lambda: None
 ) -> DetachedProcess:
-    """Starts a program for good, in the room or where `before` goes; see Cell.start."""
+    """Start a long-running program as a detached process.
+
+    Args:
+        argv: The command line.
+        env: The complete environment.
+        output: The destination of stdout and stderr: a file descriptor, or the path of a file to append to. The path is
+            opened after `preexec`.
+        preexec: Called in an intermediate child, for example to enter a container. By default the program runs in the
+            sandbox.
+
+    Raises:
+        LabError: The program could not be started.
+    """
 
     def exec_program() -> NoReturn:
         output_fd = (
@@ -147,9 +182,15 @@ def _redirect_stdio(*fds: int) -> None:
 
 
 def _spawn_detached(description: str, preexec: Callable[[], None], body: Callable[[], NoReturn]) -> DetachedProcess:
-    """A child does `before`, forks, hands us the pidfd and ends; `body` runs in the grandchild, whose parent is then
-    the warden. Returns once `body` has become another program. Raises LabError where it did not."""
-    error_read_fd, error_write_fd = os.pipe()  # closed by exec; until then, why it failed
+    """Double-fork a process, and return its handle once it has called exec.
+
+    The child runs `preexec`, forks, sends the grandchild's pidfd to this process and exits. The grandchild runs `body`,
+    which must exec, and is reparented to the sandbox's init.
+
+    Raises:
+        LabError: `preexec` or `body` failed.
+    """
+    error_read_fd, error_write_fd = os.pipe()  # carries the traceback of a failure; exec closes it
     parent_sock, child_sock = socket.socketpair()
     child = os.fork()
     if child == 0:

@@ -1,7 +1,7 @@
-"""One node: a machine of its own as far as heartbeat can tell, which can be powered off and on, frozen and killed in.
+"""A lab node: a container that looks like a separate machine to the cluster software.
 
-Owns the node's cell, disk and processes. Invariant: after `power_off` no process of it runs, no frame of it is
-forwarded and its addresses are gone; its disk is as it was. Must not know other nodes.
+A node can be powered on and off, and its processes can be frozen or killed. After `LabNode.power_off`, none of its
+processes run, none of its frames are forwarded and its addresses are gone, but its disk is preserved.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ from hbcore.lab.machines.rootfs import NodeDisk, enter_rootfs
 from hbcore.lab.machines.switch import LabSwitch
 
 ECHO_PORT = 7007
-SIGSTOP_TIMEOUT_S = 1.0  # a process in the kernel takes its SIGSTOP when it leaves it
-CMDLINE_MARKER = b"hbcore"  # in the command line of every process of ours (safety.md 7)
+SIGSTOP_TIMEOUT_S = 1.0  # a process in a system call may not stop until it returns to user space
+CMDLINE_MARKER = b"hbcore"  # part of the command line of every hbcore process (safety.md 7)
 
-# Which processes a word stands for, by their command line (NUL-separated).
+# For each kind of process, a predicate on the NUL-separated command line.
 PROCESS_MATCHERS: Mapping[str, Callable[[bytes], bool]] = {
     "daemon": lambda cmdline: b"hbcore.daemon" in cmdline,
     "pulse": lambda cmdline: b"hbcored" in cmdline and b"hbcore.daemon" not in cmdline,
@@ -38,8 +38,16 @@ PROCESS_MATCHERS: Mapping[str, Callable[[bytes], bool]] = {
 
 
 class LabMachine(Struct, frozen=True):
-    """Who a host of the lab is. `port` is its port on the switch; `host` what `uname -n` says there; `six` its IPv6
-    address, which it has where this machine lets it.
+    """The name and network identity of a lab machine.
+
+    Attributes:
+        name: The short name, such as "node1".
+        hostname: The output of `uname -n` on the machine.
+        port: The name of its port on the switch.
+        address: Its IPv4 address.
+        address6: Its IPv6 address, which is configured only if the host supports IPv6.
+        mac: Its MAC address.
+        interface: The name of its network interface.
     """
 
     name: str
@@ -51,20 +59,30 @@ class LabMachine(Struct, frozen=True):
     interface: str = "eth0"
 
     def connect(self, container: LabContainer, switch: LabSwitch, gateway: str = "") -> None:
-        """Connect a new cell to the switch and add its addresses. Without `brd +`, broadcasts go to 0.0.0.0."""
+        """Connect a new container to the switch and add its addresses.
+
+        The IPv4 address needs `brd +`; without it, broadcasts go to 0.0.0.0.
+        """
         device = self.interface
         switch.plug(self.port, container, self.mac, device)
         lines = ["link set lo up", f"addr add {self.address}/24 brd + dev {device}", f"link set {device} up"]
         if gateway:
             lines.append(f"route add default via {gateway}")
         container.run(["ip", "-batch", "-"], "\n".join(lines) + "\n")
-        with suppress(LabError):  # a machine without IPv6
+        with suppress(LabError):  # the host may not support IPv6
             container.run(["ip", "addr", "add", f"{self.address6}/64", "dev", device, "nodad"])
 
 
 class PowerOffTiming(Struct, frozen=True):
-    """A power off: CLOCK_MONOTONIC seconds of its beginning, and when (ms later) the link was down, the kill was
-    sent, every process was dead, and the interface was gone."""
+    """The timing of a power-off.
+
+    Attributes:
+        at: When it began, in CLOCK_MONOTONIC seconds. The other fields are milliseconds since then.
+        link_ms: When the link was down.
+        kill_ms: When SIGKILL had been sent.
+        dead_ms: When all processes had exited.
+        gone_ms: When the interface had been deleted.
+    """
 
     at: float
     link_ms: float
@@ -74,6 +92,8 @@ class PowerOffTiming(Struct, frozen=True):
 
 
 class LabNode:
+    """A cluster node, with a persistent disk and a container that exists while the node is powered on."""
+
     def __init__(
         self, machine: LabMachine, disk: NodeDisk, switch: LabSwitch, gateway: str, hosts: Iterable[tuple[str, str]]
     ) -> None:
@@ -95,7 +115,7 @@ class LabNode:
         return self._container
 
     def power_on(self, command: Sequence[str] | None) -> None:
-        """A fresh boot; `command` is started in it, as its init system would start hbcored."""
+        """Boot the node and start `command` on it, as an init system would start hbcored."""
         if self._container is not None:
             raise LabError("lab-node-on", node=self.machine.name)
         self.disk.clear_runtime()
@@ -116,7 +136,8 @@ class LabNode:
     def _boot(self) -> None:
         socket.sethostname(self.machine.hostname)
         enter_rootfs(self.disk, self._hosts)
-        for key in ("accept_dad", "router_solicitations"):  # no second after boot with half an address, nobody to ask
+        # DAD would leave IPv6 addresses tentative for a second after boot, and there is no router to solicit.
+        for key in ("accept_dad", "router_solicitations"):
             with suppress(FileNotFoundError):  # a kernel without IPv6
                 Path(f"/proc/sys/net/ipv6/conf/default/{key}").write_text("0")
 
@@ -130,7 +151,7 @@ class LabNode:
         }
 
     def power_off(self) -> PowerOffTiming:
-        """Link and disks first, then every process: nothing of it can answer or write while it dies."""
+        """Cut the link and the disks, then kill all processes, so that none can reply or write while exiting."""
         container = self.container
         at = time.monotonic()
         elapsed_ms = []
@@ -151,20 +172,23 @@ class LabNode:
         power_loss.shut_down_filesystems(container.pid)
 
     def find_pids(self, kind: str) -> list[int]:
-        """Processes of this kind (`KINDS`), by their number outside."""
+        """Return the host PIDs of the node's processes of one kind, a key of `PROCESS_MATCHERS`."""
         if kind not in PROCESS_MATCHERS:
             raise LabError("lab-unknown-kind", kind=kind, kinds=", ".join(PROCESS_MATCHERS))
         pids = []
         for pid in self.container.list_pids():
             with suppress(OSError):
                 cmdline = Path(f"/proc/{pid}/cmdline").read_bytes()
-                if cmdline and PROCESS_MATCHERS[kind](cmdline):  # a zombie has none
+                if cmdline and PROCESS_MATCHERS[kind](cmdline):  # a zombie's command line is empty
                     pids.append(pid)
         return pids
 
     def signal_processes(self, kind: str, signum: signal.Signals) -> list[int]:
-        """Sends a signal to all of a kind until no new one appears (they may fork meanwhile); returns whom it hit.
-        After SIGSTOP they have stopped."""
+        """Send a signal to all processes of one kind and return their PIDs.
+
+        The search is repeated until it finds no new process, because they may fork in the meantime. After SIGSTOP, wait
+        up to `SIGSTOP_TIMEOUT_S` for them to stop.
+        """
         signaled: set[int] = set()
         while new := set(self.find_pids(kind)) - signaled:
             for pid in new:
@@ -178,7 +202,7 @@ class LabNode:
 
 
 def is_stopped(pid: int) -> bool:
-    """Whether a process is stopped, or no more."""
+    """True if the process is stopped or has exited."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] in "TZX"
     except OSError:

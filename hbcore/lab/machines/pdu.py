@@ -1,8 +1,8 @@
-"""The lab's power switch: a machine on the nodes' network that switches them off and on, as a rack's does.
+"""The lab's power switch, which turns nodes on and off like a rack's power distribution unit (PDU).
 
-Owns its wire: a line `ACTION NODE` (off, on, status) or `list`, answered by on, off, the names of the nodes, or what is
-wrong. Who cannot reach it over the network cannot use it. Must not know who asks (hbcore/lab/fence_agent.py is the
-agent that does).
+A request is one line over TCP: `ACTION NODE` (off, on, status) or `list`. The reply is "on", "off", the node names, or
+"failed: REASON". The switch is on the nodes' network, so a node that is cut off cannot use it. Its client is
+`hbcore.lab.fence_agent`.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from hbcore.lab.machines.namespace import LabContainer
 
 REQUEST_TIMEOUT_S = 5.0
 
-PduHandler = Callable[[str, str], str]  # (action, node) -> the answer
+PduHandler = Callable[[str, str], str]  # (action, node) -> reply
 
 
 async def start_server(container: LabContainer, handler: PduHandler) -> asyncio.Server:
-    """`cell`: the machine that it is. `do` raises LabError."""
+    """Start the power switch in the network of `container`. `handler` may raise `LabError` to fail a request."""
 
     async def handle_client(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
@@ -39,7 +39,7 @@ async def start_server(container: LabContainer, handler: PduHandler) -> asyncio.
 
 
 def _open_listener(container: LabContainer) -> socket.socket:
-    """It stays in the network in which it is made."""
+    """Open the listening socket in the container's network namespace, where it stays after this returns."""
     original_netns = os.open("/proc/self/ns/net", os.O_RDONLY)
     try:
         container.enter(syscalls.NEWNET)

@@ -1,7 +1,7 @@
-"""What a power cut does to the file systems a node has on block devices of its own: what is not on the disk is lost.
+"""Simulate a power loss for the file systems on a node's own block devices, by discarding unwritten data.
 
-Owns that cut; without it the kernel, which is not cut, would write everything back while it puts the dead node's mounts
-away. Invariant: only loop devices that nobody but the node has mounted are struck. Must not know nodes.
+The host's kernel keeps running when a node is powered off, and would otherwise flush everything while it unmounts the
+node's file systems. Only loop devices that are mounted in the node, and not on the host, are affected.
 """
 
 from __future__ import annotations
@@ -13,12 +13,15 @@ from contextlib import suppress
 from pathlib import Path
 
 IOC_SHUTDOWN = 0x8004587D  # EXT4_IOC_SHUTDOWN, XFS_IOC_GOINGDOWN: _IOR('X', 125, __u32)
-NOLOGFLUSH = (2).to_bytes(4, "little")  # ..._GOING_FLAGS_NOLOGFLUSH: neither data nor journal
+NOLOGFLUSH = (2).to_bytes(4, "little")  # *_GOING_FLAGS_NOLOGFLUSH: flush neither data nor journal
 FSTYPES = ("ext4", "xfs")
 
 
 def shut_down_filesystems(pid: int) -> list[str]:
-    """Ends all writing of the machine whose first process this is, at once. The mount points that it struck."""
+    """Stop all writes to a node's own file systems immediately, and return their mount points.
+
+    `pid` is the node's init process.
+    """
     host_devices = {device for device, *_ in _read_mounts("self")}
     mount_points = []
     for device, mount_point, fstype, source in _read_mounts(str(pid)):
@@ -38,7 +41,7 @@ def _shut_down(path: str) -> None:
 
 
 def _read_mounts(pid: str) -> list[tuple[str, str, str, str]]:
-    """Device number, mount point, kind and source of each (proc_pid_mountinfo(5))."""
+    """Return the device number, mount point, type and source of each mount (proc_pid_mountinfo(5))."""
     mounts = []
     for line in Path(f"/proc/{pid}/mountinfo").read_text().splitlines():
         left, _, right = line.partition(" - ")

@@ -1,8 +1,8 @@
-"""A node's view of the file system: the machine's programs, and folders of its own where a cluster keeps things.
+"""Build a node's root file system.
 
-Owns the root of a node: a tmpfs with the host's top folders bound into it, but its own /etc, /var, /run and /tmp, and
-empty /srv and /mnt for what it mounts. Invariant: a node writes nothing to the host's of these; what lasts over a power
-off is in `Disk` only. Must not know processes or the network.
+The root is a tmpfs with the host's top-level directories bind-mounted into it. The node has a private /etc, /var, /run
+and /tmp, and an empty /srv and /mnt for its own mounts; it never writes to the host's versions of these. Of the private
+directories, only those in `NodeDisk` survive a power-off.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ PRIVATE_ETC_ENTRIES = ("hostname", "hosts", "ha.d", "mtab", "init.d", "resolv.co
 
 
 class NodeDisk(Struct, frozen=True):
-    """The folders of one node as the room sees them; `run` is emptied at each boot, the others last."""
+    """A node's directories, as paths in the sandbox. `run` is emptied at each boot; the others persist."""
 
     config: Path  # the node's /etc/ha.d
     state: Path  # /var/lib/hbcore
@@ -38,9 +38,14 @@ class NodeDisk(Struct, frozen=True):
     def create(
         base_dir: Path, runtime: Path, template: Path, host_services: bool = True, state_mb: int = 0
     ) -> NodeDisk:
-        """Create the folders and copy the configuration from `template`; authkeys is readable by its owner only.
+        """Create the directories and copy `template` into them, unless a configuration already exists.
 
-        With `state_mb`, the state folder is a file system of that size, so that it can be filled.
+        Args:
+            base_dir: The parent of the configuration, state and log directories.
+            runtime: The directory that becomes /run/hbcore.
+            template: The initial configuration. The copy of authkeys is readable by its owner only.
+            host_services: Whether the host's init scripts appear in /etc/init.d.
+            state_mb: If not 0, the state directory is a tmpfs of this many MiB, so that a test can fill it.
         """
         disk = NodeDisk(base_dir / "ha.d", base_dir / "state", base_dir / "log", runtime, host_services)
         for directory in (disk.state, disk.log, disk.run):
@@ -57,7 +62,7 @@ class NodeDisk(Struct, frozen=True):
         return disk
 
     def clear_runtime(self) -> None:
-        """What a power off does to /run."""
+        """Empty the runtime directory, as a reboot empties /run."""
         for entry in self.run.iterdir():
             if entry.is_dir() and not entry.is_symlink():
                 shutil.rmtree(entry)
@@ -75,7 +80,7 @@ class NodeDisk(Struct, frozen=True):
 
 
 def list_python_dirs() -> list[Path]:
-    """Where this Python and this code live: a node must see them under the same paths."""
+    """Return the directories of the interpreter and of this code, which a node needs at the same paths."""
     return [
         SOURCE_ROOT,
         Path(sys.prefix).resolve(),
@@ -85,7 +90,11 @@ def list_python_dirs() -> list[Path]:
 
 
 def enter_rootfs(disk: NodeDisk, hosts: Iterable[tuple[str, str]]) -> None:
-    """Makes a new root and enters it. For the first process of a node, in its own mount and PID namespace."""
+    """Build the node's root file system and chroot into it.
+
+    Call this in the node's init process, inside its mount and PID namespaces. `hosts` holds the (address, host name)
+    pairs for /etc/hosts.
+    """
     root = SANDBOX_DIR / "root"
     root.mkdir(exist_ok=True)
     syscalls.mount("node", str(root), "tmpfs", data="mode=755")
@@ -104,7 +113,7 @@ def enter_rootfs(disk: NodeDisk, hosts: Iterable[tuple[str, str]]) -> None:
             _bind_mount(path, root / path.relative_to("/"))
     syscalls.mount("proc", str(root / "proc"), "proc")
     try:
-        syscalls.mount("sysfs", str(root / "sys"), "sysfs")  # of this node's network
+        syscalls.mount("sysfs", str(root / "sys"), "sysfs")  # a new sysfs shows this node's network interfaces
     except PermissionError:
         syscalls.mount("/sys", str(root / "sys"), flags=syscalls.MS_BIND | syscalls.MS_REC)
     os.chdir(root)

@@ -1,9 +1,10 @@
-"""The machine room: namespaces around the whole lab, which the kernel clears away when the lab's process ends.
+"""The sandbox: namespaces that enclose the whole lab, and that the kernel removes when the lab's process exits.
 
-Owns the outermost user, network, mount, UTS, IPC and PID namespaces and the tmpfs on /run that holds the nodes' disks.
-Invariant: nothing of the lab exists outside the room, so nothing is left when it ends, by kill -9 too: every process
-started here lives in a PID namespace whose first process, the warden, dies with this one.
-Must not know nodes. From outside, the room's files are under `/proc/PID/root` with this process' PID.
+It consists of the outermost user, network, mount, UTS, IPC and PID namespaces, and a tmpfs on /run for the nodes'
+disks. Nothing is left behind, even after SIGKILL: every process that the lab starts is in a PID namespace whose init
+dies with the lab's process.
+
+From outside, the sandbox's files are under `/proc/PID/root`, where PID is the lab's process.
 """
 
 from __future__ import annotations
@@ -18,24 +19,32 @@ from msgspec import Struct
 from hbcore.lab.errors import LabError
 from hbcore.lab.machines import syscalls
 
-SANDBOX_DIR = Path("/run")  # the room's own tmpfs; every Linux has this directory
-TMPFS_SIZE = "512m"  # disks, logs and captures of all nodes; memory is used only as it fills
+SANDBOX_DIR = Path("/run")  # mount point of the sandbox's tmpfs; it exists on every Linux system
+TMPFS_SIZE = "512m"  # for the disks, logs and captures of all nodes; memory is allocated only as it fills
 
 
 class LabSandbox(Struct, frozen=True):
-    """`pid`: the process that entered it; `warden`: the first process of its PID namespace."""
+    """A handle to the sandbox.
+
+    Attributes:
+        pid: The process that entered the sandbox.
+        init_pid: The init process of its PID namespace.
+    """
 
     pid: int
     init_pid: int
 
     @property
     def external_root(self) -> str:
-        """What to put before a path in the room to reach it from outside."""
+        """The prefix that makes a path in the sandbox accessible from outside."""
         return f"/proc/{self.pid}/root"
 
     def close(self) -> None:
-        """Returns when every process of the room is dead. The last thing to do: it reaps every child there is, for the
-        warden's end waits until the last process of its namespace is reaped."""
+        """Kill all processes in the sandbox and wait until they have exited.
+
+        Call this last. It reaps every child of this process, because init does not finish exiting until all other
+        processes in its namespace have been reaped.
+        """
         with suppress(ProcessLookupError, ChildProcessError):
             os.kill(self.init_pid, signal.SIGKILL)
             while os.waitpid(-1, 0)[0] != self.init_pid:
@@ -43,9 +52,12 @@ class LabSandbox(Struct, frozen=True):
 
 
 def enter_sandbox() -> LabSandbox:
-    """Puts this process into a room of its own: root, or anyone where user namespaces are allowed. Single-threaded.
+    """Move this process, which must be single-threaded, into a new sandbox.
 
-    Raises LabError where the kernel refuses.
+    This requires root or unprivileged user namespaces.
+
+    Raises:
+        LabError: The kernel refused to create the namespaces.
     """
     uid, gid = os.geteuid(), os.getegid()
     namespaces = syscalls.NEWNET | syscalls.NEWNS | syscalls.NEWUTS | syscalls.NEWIPC | syscalls.NEWPID
@@ -64,8 +76,11 @@ def enter_sandbox() -> LabSandbox:
 
 
 def _start_init() -> int:
-    """First process of the PID namespace: when it ends the kernel kills all others. It waits for our end of a pipe,
-    and for the signal of our death, whichever comes first; and reaps orphans by ignoring SIGCHLD."""
+    """Fork the init process of the PID namespace and return its PID.
+
+    When init exits, the kernel kills all other processes in the namespace. It exits when this process does, on the end
+    of a pipe or on the parent-death signal, whichever comes first. It ignores SIGCHLD, so that orphans are reaped.
+    """
     read_fd, write_fd = os.pipe()
     pid = os.fork()
     if pid:

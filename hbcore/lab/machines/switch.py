@@ -1,8 +1,4 @@
-"""The switch: one bridge, a port for each machine, and what it refuses to forward.
-
-Owns ports, their state and the cuts. Invariant: what `Cut`s and `down` say is what the kernel does, after each call.
-Must not know nodes, only port names.
-"""
+"""The lab's network switch: a bridge with a port for each machine, and nftables rules that drop frames."""
 
 from __future__ import annotations
 
@@ -19,7 +15,7 @@ BRIDGE = "switch"
 
 
 class SwitchCut(Struct, frozen=True):
-    """Frames from port `source` to port `target` are dropped: the heartbeats among them (UDP port), or all."""
+    """A rule that drops heartbeats ("beats") or all frames ("traffic") from port `source` to port `target`."""
 
     kind: Literal["beats", "traffic"]
     source: str
@@ -34,7 +30,7 @@ class NetworkImpairment(Struct, frozen=True):
 
 
 def build_ruleset(cuts: Iterable[SwitchCut], heartbeat_port: int, impairment: NetworkImpairment) -> str:
-    """All cuts as one nftables transaction, which replaces the one before."""
+    """Return an nftables script that atomically replaces the previous cuts and impairment."""
     rules = []
     if impairment.loss_percent:
         rules.append(f"numgen random mod 100 <= {impairment.loss_percent - 1} drop")
@@ -48,6 +44,11 @@ def build_ruleset(cuts: Iterable[SwitchCut], heartbeat_port: int, impairment: Ne
 
 
 class LabSwitch:
+    """The bridge and its ports.
+
+    After each call, `cuts`, `impairment` and `down_ports` match the state of the kernel.
+    """
+
     def __init__(self, heartbeat_port: int = 694) -> None:
         self._heartbeat_port = heartbeat_port
         self._links = LinkControl()
@@ -59,7 +60,7 @@ class LabSwitch:
         run_command(["ip", "-batch", "-"], f"{bridge}\nlink set lo up\nlink set {BRIDGE} up\n")
 
     def plug(self, port: str, container: LabContainer, mac: str, interface: str) -> None:
-        """Connect `port` to a new `interface` in the cell."""
+        """Connect `port` to a new `interface` in the container."""
         lines = [
             f"link add {port} type veth peer name {interface} address {mac} netns {container.netns_path}",
             f"link set {port} master {BRIDGE}",
@@ -69,20 +70,20 @@ class LabSwitch:
         self._plugged.add(port)
 
     def unplug(self, port: str) -> None:
-        """The cable is gone, with the interface at its other end and all that one's addresses."""
+        """Delete a port, together with the interface at its other end and that interface's addresses."""
         self._plugged.discard(port)
         try:
             self._links.delete_link(port)
         except OSError as error:
-            if error.errno != errno.ENODEV:  # the kernel may have been quicker, when its namespace ended
+            if error.errno != errno.ENODEV:  # the kernel may have deleted it already, with its namespace
                 raise
 
     def disable_port(self, port: str) -> None:
-        """No frame leaves or enters by this port from now on; the step before `unplug`, in microseconds."""
+        """Stop all frames through a port. This takes only microseconds, so it precedes `unplug`."""
         self._links.set_link(port, up=False)
 
     def set_down_ports(self, ports: Iterable[str]) -> None:
-        """These ports have no carrier, all others have."""
+        """Remove the carrier from these ports and restore it on all others."""
         down_ports = frozenset(ports)
         for port in (down_ports ^ self.down_ports) & self._plugged:
             self._links.set_link(port, up=port not in down_ports)

@@ -1,7 +1,6 @@
-"""What the kernel offers for namespaces, and Python 3.11 has no words for.
+"""Wrappers for the namespace-related system calls that Python 3.11 does not provide.
 
-Owns the ctypes layouts. Invariant: every call either did it or raises OSError.
-Must not know nodes, labs or sentences.
+They raise `OSError` on failure.
 """
 
 from __future__ import annotations
@@ -42,7 +41,7 @@ def unshare(flags: int) -> None:
 
 
 def setns(fd: int, flags: int) -> None:
-    """Enters the namespaces `flags` of the process that the pidfd `fd` stands for (Linux 5.8)."""
+    """Enter the namespaces `flags` of the process that the pidfd `fd` refers to (Linux 5.8 or later)."""
     _check_result(_libc.setns(fd, flags), "setns")
 
 
@@ -53,11 +52,11 @@ def mount(source: str, target: str, fstype: str = "", flags: int = 0, data: str 
 
 
 def die_with_parent() -> None:
-    """SIGKILL for me when the thread that forked me ends."""
+    """Have the kernel send SIGKILL to this process when the thread that forked it exits."""
     _check_result(_libc.prctl(PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL), 0, 0, 0), "prctl")
 
 
 def raise_priority() -> None:
-    """A better place in the CPU's queue where I may have it: a delay of a client would look like an outage."""
+    """Raise this process's CPU priority if permitted, because a delayed probe would look like an outage."""
     with suppress(OSError):
         os.nice(-10)

@@ -1,7 +1,7 @@
-"""Who owns an address: by what a client saw in ARP (or NDP) or a capture on the switch; and whether two did at once.
+"""Determine the owners of an address from ARP or NDP probes or from a packet capture, and detect conflicts.
 
-Owns the judgement only. Invariant: two owners are two machines that answer the same question; a move from one to the
-other, and back, is not called so. Must not know sockets or nodes.
+A conflict means that two machines answered the same request. An address that moves to another machine and back is not a
+conflict.
 """
 
 from __future__ import annotations
@@ -18,13 +18,19 @@ from hbcore.host.neighbor import protocol
 from hbcore.host.neighbor.arp_frames import REPLY, REQUEST
 
 CONTEXT_S = 0.5
-MAX_REPORTED = 100  # conflicts told, and sightings of each
+MAX_REPORTED = 100  # limit on reported owner periods, conflicts, and sightings per conflict
 MAX_PCAP_BYTES = 1 << 30
 IPV4, IPV6 = b"\x08\x00", b"\x86\xdd"
 
 
 class OwnerSighting(Struct, frozen=True):
-    """At `t` (seconds) this MAC spoke for the address. `round`: the probe it answered, 0 where none was asked."""
+    """An observation of a MAC address using the service address.
+
+    Attributes:
+        t: The time in CLOCK_MONOTONIC seconds.
+        mac: The sender's MAC address.
+        probe_seq: The number of the request that the frame answered, or 0 if it was not a reply.
+    """
 
     t: float
     mac: str
@@ -32,7 +38,7 @@ class OwnerSighting(Struct, frozen=True):
 
 
 class OwnerPeriod(Struct, frozen=True):
-    """One owner, seen `count` times in a row."""
+    """A run of `count` consecutive sightings of the same owner."""
 
     mac: str
     start: float
@@ -52,7 +58,7 @@ def group_by_owner(sightings: Iterable[OwnerSighting]) -> list[OwnerPeriod]:
 
 
 class OwnerConflict(Struct, frozen=True):
-    """At `t` two MACs spoke for the address at once; `seen` is what says so, 0.5 s around it."""
+    """Two MAC addresses answering the same request at time `t`, with the sightings within `CONTEXT_S` of it."""
 
     t: float
     macs: tuple[str, str]
@@ -60,7 +66,10 @@ class OwnerConflict(Struct, frozen=True):
 
 
 def find_conflicts(sightings: Sequence[OwnerSighting]) -> list[OwnerConflict]:
-    """Each question that two answered. Not every change of owner back and forth is one: a start may fail at once."""
+    """Return a conflict for each request that two machines answered, up to `MAX_REPORTED`.
+
+    A quick change of owner and back does not count, because a start may fail immediately.
+    """
     first_responders: dict[int, str] = {}
     conflicts = []
     for sighting in sightings:
@@ -77,7 +86,10 @@ def find_conflicts(sightings: Sequence[OwnerSighting]) -> list[OwnerConflict]:
 
 
 def summarize_owners(sightings: Sequence[OwnerSighting], resolve_name: Callable[[str], str]) -> dict[str, Any]:
-    """Owners and conflicts as the protocol tells them (hbcore/lab/protocol.py); `name` tells whose a MAC is."""
+    """Return the "owners", "two_owners" and "conflicts" fields of a report (see `hbcore.lab.protocol`).
+
+    `resolve_name` maps a MAC address to the name of its machine.
+    """
     conflicts = find_conflicts(sightings)
     return {
         "owners": [
@@ -103,14 +115,21 @@ def summarize_owners(sightings: Sequence[OwnerSighting], resolve_name: Callable[
 
 
 def read_sightings(path: Path, address: str, offset_s: float) -> list[OwnerSighting]:
-    """Every frame in a pcap file (microseconds, Ethernet) that speaks for `address`: ARP, NDP or from it; an answer to
-    a question has that one's number. `offset_s` is added to times.
+    """Return a sighting for each frame in a capture that was sent from `address`, including ARP and NDP.
 
-    Raises ValueError for a file of another kind; a truncated last packet is left out.
+    A reply gets the number of the latest request from its recipient. A truncated last packet is ignored.
+
+    Args:
+        path: An Ethernet pcap file with microsecond timestamps.
+        address: The IPv4 or IPv6 service address.
+        offset_s: Added to each timestamp.
+
+    Raises:
+        ValueError: The file has a different format.
     """
     codec = protocol.get_codec(address)
     source = IPV6 + inet_pton(AF_INET6, address) if ":" in address else IPV4 + inet_pton(AF_INET, address)
-    last_requests: dict[bytes, int] = {}  # MAC of who asks -> number of its last question
+    last_requests: dict[bytes, int] = {}  # requester's MAC -> number of its latest request
     sightings = []
     for t, frame in _iter_packets(path.read_bytes()[:MAX_PCAP_BYTES]):
         destination, mac, ethertype = frame[:6], frame[6:12], frame[12:14]

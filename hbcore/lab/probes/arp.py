@@ -1,8 +1,10 @@
-"""The observer's eye: who answers ARP (or NDP) for the address, asked every 20 ms, and who announces it.
+"""Send an ARP (or NDP) request for the address every 20 ms, and report all replies and announcements.
 
-Run in a network of its own as `python -m hbcore.lab.probes.arp ADDRESS`; one JSON line each 100 ms on stdout: {"t",
-"sightings": [[t, mac, round]]}, round 0 for what was not asked. Invariant: it is not the client's machine that asks,
-for the answers would refresh that one's table and hide a missing announcement. Must not know the lab.
+Run as `python -m hbcore.lab.probes.arp ADDRESS`. Every 100 ms it prints a JSON line {"t", "sightings": [[t, mac,
+probe_seq]]}, in which `probe_seq` is 0 for a frame that is not a reply to this probe.
+
+It runs on the observer, not on the client: the replies would refresh the client's neighbor cache and hide a missing
+announcement.
 """
 
 from __future__ import annotations
@@ -30,7 +32,7 @@ def main(address: str) -> None:
     sock.setblocking(False)
     local_mac = sock.getsockname()[4]
     with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as s:
-        s.connect((address, 9))  # sends nothing, tells my own address
+        s.connect((address, 9))  # sends nothing; only selects the local address
         request = codec.build_request(local_mac, s.getsockname()[0], address)
     probe_seq = 0
     next_request = time.monotonic()

@@ -1,7 +1,4 @@
-"""A capture on the switch while it runs, and its verdict: who spoke for the address, and whether two did at once.
-
-Owns the capturing process and its file. Invariant: a verdict says how many frames were lost. Must not know nodes.
-"""
+"""Run a packet capture on the switch and analyze it for the owners of the service address."""
 
 from __future__ import annotations
 
@@ -22,7 +19,7 @@ START_TIMEOUT_S = 10.0
 
 
 class PacketCapture:
-    """Runs from when it is made. Raises LabError where it cannot."""
+    """A packet capture that starts on construction. The constructor raises `LabError` if it cannot start."""
 
     def __init__(self, address: str, heartbeat_port: int) -> None:
         self.file = SANDBOX_DIR / f"capture-{time.monotonic_ns()}.pcap"
@@ -39,7 +36,10 @@ class PacketCapture:
         return self._log_file.read_text().strip() if self._log_file.exists() else ""
 
     def stop(self, resolve_name: Callable[[str], str]) -> dict[str, Any]:
-        """The verdict; `name` tells whose a MAC is."""
+        """Stop the capture and return its "frames" and "dropped" counts with the result of `summarize_owners`.
+
+        `resolve_name` maps a MAC address to the name of its machine.
+        """
         self._process.send_signal(signal.SIGTERM)
         self._process.wait_exit()
         sightings = address_owners.read_sightings(self.file, self._address, time.monotonic() - time.time())

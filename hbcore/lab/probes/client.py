@@ -1,7 +1,6 @@
-"""The client of the service: its probing processes, their records, and the figures made of them.
+"""The lab's client: run the probe processes, collect their results and compute reports.
 
-Owns the client and the observer of the lab. Invariant: figures come from what these saw, never from what a
-daemon says. Must not know nodes beyond the names and MACs it was told.
+All measurements come from the probes, never from what a daemon reports.
 """
 
 from __future__ import annotations
@@ -22,16 +21,24 @@ from hbcore.lab.machines.namespace import PATH, SOURCE_ROOT, DetachedProcess, La
 from hbcore.lab.probes.address_owners import OwnerSighting, summarize_owners
 from hbcore.lab.probes.outages import SLICE_S, ProbeHistory, ReplyGap, trim_oldest
 
-ProbeMessage = dict[str, Any]  # a line of an eye
-RETAINED_SIGHTINGS = 150_000  # at 50 a second 50 minutes
+ProbeMessage = dict[str, Any]  # one JSON line from a probe process
+RETAINED_SIGHTINGS = 150_000  # 50 minutes at 50 per second
 MAX_LINE_BYTES = 1 << 20
-RECENT_S = 0.35  # "who answers now": three slices
-MAX_STEADY_GAP_S = 0.1  # a gap that `wait_served` does not call steady
-PROBE_TIMEOUT_S = 3.0  # a probing process that says nothing for so long is not waited for
+RECENT_S = 0.35  # the period that a snapshot covers: three slices
+MAX_STEADY_GAP_S = 0.1  # `wait_served` requires all gaps to be shorter than this
+PROBE_TIMEOUT_S = 3.0  # stop waiting for probes that have been silent for this long
 
 
 class ServiceSnapshot(Struct, frozen=True):
-    """Who answers now: None where nobody does. `owners`: by ARP."""
+    """The state of the service during the last `RECENT_S`, as the client sees it.
+
+    Attributes:
+        node: The node that answered the most echo requests, or None if there was no reply.
+        page: The node that served the most pages, or None if there was no reply.
+        answers_per_s: The rate of echo replies.
+        pages_per_s: The rate of successful page fetches.
+        owners: The machines that own the address according to ARP or NDP.
+    """
 
     node: str | None
     page: str | None
@@ -41,7 +48,10 @@ class ServiceSnapshot(Struct, frozen=True):
 
 
 class LabClient:
-    """`names`: what a MAC or a host name is called, e.g. "node1"."""
+    """The UDP and HTTP probes on the client machine and the ARP probe on the observer, with their results.
+
+    `names` maps MAC addresses and host names to short names such as "node1". Times are CLOCK_MONOTONIC seconds.
+    """
 
     def __init__(
         self, container: LabContainer, observer: LabContainer, address: str, echo_port: int, names: Mapping[str, str]
@@ -61,7 +71,7 @@ class LabClient:
         self._updated = asyncio.Event()
 
     async def start(self) -> None:
-        """Opens the three eyes; each is a process of its own, for one would delay the other."""
+        """Start the three probes, each in its own process so that they cannot delay one another."""
         udp = python_argv("hbcore.lab.probes.udp", self._address, str(self._echo_port))
         http = python_argv("hbcore.lab.probes.http", self._address)
         arp = python_argv("hbcore.lab.probes.arp", self._address)
@@ -98,7 +108,7 @@ class LabClient:
         self, probe: str, reader: asyncio.StreamReader, handler: Callable[[ProbeMessage], None]
     ) -> None:
         async for line in reader:
-            if not line.startswith(b"{"):  # its last words
+            if not line.startswith(b"{"):  # error output, such as a traceback
                 self.error = f"{probe}: {line.decode(errors='replace').strip()}"
                 continue
             handler(json.loads(line))
@@ -110,7 +120,7 @@ class LabClient:
         for process in self._processes:
             process.send_signal(signal.SIGKILL)
         for task in self._tasks:
-            await task  # its pipe has ended
+            await task  # ends when the killed probe's pipe closes
 
     def resolve_name(self, mac_or_host: str) -> str:
         return self._names.get(mac_or_host, mac_or_host)
@@ -130,7 +140,10 @@ class LabClient:
         return [s for s in self.sightings[bisect_right(self.sightings, since, key=lambda s: s.t) :] if s.t <= until]
 
     async def _wait_for_update(self, until: float) -> bool:
-        """Waits for the next slice; False where that did not come by `until` (or within 3 s)."""
+        """Wait for the next message from a probe.
+
+        Returns False if a probe has failed, or if no message arrives by `until` or within `PROBE_TIMEOUT_S`.
+        """
         self._updated.clear()
         try:
             await asyncio.wait_for(self._updated.wait(), max(0.0, min(PROBE_TIMEOUT_S, until - time.monotonic())))
@@ -139,15 +152,24 @@ class LabClient:
         return self.error is None
 
     async def wait_caught_up(self, until: float) -> None:
-        """Returns when all eyes have told what they saw up to then, or do not tell any more."""
+        """Wait until all probes have reported their results up to `until`, or have stopped reporting."""
         while min(
             self.echo.reported_until, self.page.reported_until, self._arp_reported_until
         ) < until and await self._wait_for_update(until + PROBE_TIMEOUT_S):
             pass
 
     async def wait_served(self, node: str | None, timeout_s: float, steady_s: float = 0.5, page: bool = True) -> bool:
-        """Whether within `timeout_s` the address (and the page) was answered for `steady_s` by this node (None: by any
-        one node) without a gap of 100 ms."""
+        """Wait until one node has served the address without a gap of `MAX_STEADY_GAP_S`.
+
+        Args:
+            node: The short name of the expected node, or None for any single node.
+            timeout_s: How long to wait.
+            steady_s: How long the node must have been serving.
+            page: Require the web page as well as echo replies.
+
+        Returns:
+            False on timeout, or if a probe has failed.
+        """
         histories = (self.echo, self.page) if page else (self.echo,)
         deadline = time.monotonic() + timeout_s
         while not all(is_steady(history, node, steady_s) for history in histories):
@@ -156,7 +178,7 @@ class LabClient:
         return True
 
     def build_report(self, since: float, until: float) -> dict[str, object]:
-        """The figures of this time: see the protocol in hbcore/lab/protocol.py."""
+        """Return the measurements for an interval, as the REPORT described in `hbcore.lab.protocol`."""
         sightings = self._get_sightings(since, until)
         echo, page = self.echo.count_probes(since, until), self.page.count_probes(since, until)
         return {
@@ -189,7 +211,10 @@ def gap_to_json(gap: ReplyGap | None) -> dict[str, object] | None:
 
 
 def is_steady(history: ProbeHistory, expected_node: str | None, seconds: float) -> bool:
-    """Answered throughout the last `seconds` by one node, without a long gap; one slice may be missing (a busy CPU)."""
+    """True if a single node replied throughout the last `seconds` without a long gap.
+
+    One slice may be missing, to tolerate a busy CPU.
+    """
     now = history.reported_until
     slices = history.get_slices(now - seconds, now)
     nodes = {node for item in slices for node in item.nodes}
@@ -200,5 +225,5 @@ def is_steady(history: ProbeHistory, expected_node: str | None, seconds: float) 
         and sum(bool(item.nodes) for item in slices) >= int(seconds / SLICE_S) - 1
         and (
             longest is None or longest.seconds - longest.stall_s < MAX_STEADY_GAP_S
-        )  # what the asker slept is not the service's
+        )  # a stall of the probe itself is not an outage
     )

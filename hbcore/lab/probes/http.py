@@ -1,8 +1,10 @@
-"""The client's second eye: fetches the page over and over, a new connection every 15 ms, and notes which node it names.
+"""Fetch the web page over a new connection every 15 ms, and report which node served it.
 
-Run in the client's network as `python -m hbcore.lab.probes.http ADDRESS`; one JSON line each 100 ms on stdout, a slice
-(outages.py). Invariant: a connection that hangs does not delay the next; each is given up after 200 ms, before TCP
-would repeat its first packet (1 s), so a gap is the service's and not TCP's. Must not know the lab.
+Run in the client's network namespace as `python -m hbcore.lab.probes.http ADDRESS`. Every 100 ms it prints one slice as
+a JSON line (see `outages`).
+
+A connection that hangs does not delay the next. Each is abandoned after 200 ms, before TCP would retransmit its SYN (1
+s), so that gaps measure the service and not TCP's backoff.
 """
 
 from __future__ import annotations
@@ -27,6 +29,8 @@ PAGE_PATTERN = re.compile(rb"^HTTP/1\.[01] 200 .*<h1>([\w.-]{1,64})</h1>", re.DO
 
 
 class PageFetch(Struct):
+    """A non-blocking HTTP request in progress."""
+
     socket: socket.socket
     seq: int
     deadline: float
@@ -34,12 +38,12 @@ class PageFetch(Struct):
 
     @property
     def node(self) -> str | None:
-        """The node that the page names, once it is whole."""
+        """The node name on the page, or None until it has been received."""
         match = PAGE_PATTERN.match(self.response)
         return match[1].decode() if match else None
 
     def advance(self, address: str, events: int) -> bool:
-        """One step; False when it is over, well or not."""
+        """Send the request or read more of the response. Return False once the fetch has succeeded or failed."""
         try:
             if events & select.POLLOUT and not self.response:
                 host = f"[{address}]" if ":" in address else address
@@ -78,7 +82,7 @@ def main(address: str) -> None:
             if client.connect_ex((address, 80)) in (0, errno.EINPROGRESS):
                 in_flight[client.fileno()] = PageFetch(client, seq, now + TIMEOUT_S)
                 poller.register(client, select.POLLOUT)
-            else:  # no neighbour answers
+            else:  # the address is unreachable
                 client.close()
             next_fetch = max(next_fetch + INTERVAL_S, now)
         if now >= next_slice:

@@ -1,8 +1,10 @@
-"""Answers over time, and the gaps between them: the one measure of an outage.
+"""Measure outages as gaps between the replies to a probe.
 
-Owns `Tally` (in a probing process) and `Record` (in the lab), joined by `Slice`, one JSON line every 100 ms.
-Times are CLOCK_MONOTONIC seconds, alike in every process of the machine. Invariant: every gap of at least
-`SHORTEST_S` is kept with its ends, shorter ones as the longest of their slice. Must not know sockets.
+A probe process counts requests and replies in a `ProbeCounter`. Every 100 ms it prints a summary, called a slice, as a
+JSON line, which the lab adds to a `ProbeHistory`. Every gap of at least `MIN_GAP_S`, or between replies from different
+nodes, is kept with its start and end. Of the other gaps, only the longest in each slice is kept.
+
+Times are CLOCK_MONOTONIC seconds, which are comparable between all processes on the machine.
 """
 
 from __future__ import annotations
@@ -13,14 +15,22 @@ from typing import Any
 
 from msgspec import Struct, field
 
-MIN_GAP_S = 0.004  # two lost echoes at one each 2 ms
+MIN_GAP_S = 0.004  # two intervals of the UDP probe
 SLICE_S = 0.1
-LOSS_TIMEOUT_S = 0.2  # a question this old is lost, unless its answer comes later after all
-RETAINED_ITEMS = 50_000  # slices, 1.4 hours; as many gaps
+LOSS_TIMEOUT_S = 0.2  # a request counts as lost after this time, unless its reply still arrives
+RETAINED_ITEMS = 50_000  # 1.4 hours of slices, and the same number of gaps
 
 
 class ReplyGap(Struct, frozen=True):
-    """Silence between two answers, and who gave them. `stall_s`: the longest pause of the asker itself within it."""
+    """The interval between two consecutive replies.
+
+    Attributes:
+        start: The time of the earlier reply.
+        end: The time of the later reply, or the end of the observation if the gap is still open.
+        before: The node that sent the earlier reply.
+        after: The node that sent the later reply, or "" if the gap is still open.
+        stall_s: The longest interval between the probe's own requests during the gap.
+    """
 
     start: float
     end: float
@@ -34,7 +44,7 @@ class ReplyGap(Struct, frozen=True):
 
 
 class ProbeCounter(Struct):
-    """Counts in a probing process; `slice` empties it."""
+    """The request, reply and gap statistics of a probe process."""
 
     sent: int = 0
     answered: int = 0
@@ -48,7 +58,7 @@ class ProbeCounter(Struct):
     _pending: dict[int, float] = field(default_factory=dict)
 
     def record_request(self, now: float) -> int:
-        """The number of this question."""
+        """Count a request and return its sequence number."""
         self.sent += 1
         self._pending[self.sent] = now
         if self._last_request_at is not None:
@@ -69,6 +79,7 @@ class ProbeCounter(Struct):
         self.last_reply_at, self.last_node, self._stall_s = now, node, 0.0
 
     def take_slice(self, now: float) -> dict[str, Any]:
+        """Return the message for `ProbeHistory.add` and begin a new slice. The totals are not reset."""
         self._pending = {seq: t for seq, t in self._pending.items() if now - t < LOSS_TIMEOUT_S}
         gaps = self._gaps + ([self._longest] if self._longest else [])
         message = {
@@ -85,7 +96,10 @@ class ProbeCounter(Struct):
 
 
 class ProbeSlice(Struct, frozen=True):
-    """`sent`, `answered`, `lost` count from the beginning; `nodes`: answers in this slice by node."""
+    """A probe's counters at time `t`.
+
+    `sent`, `answered` and `lost` are totals since the probe started. `nodes` counts this slice's replies by node.
+    """
 
     t: float
     sent: int
@@ -95,7 +109,7 @@ class ProbeSlice(Struct, frozen=True):
 
 
 class ProbeCounts(Struct, frozen=True):
-    """Questions sent, answered, and given up, in so many seconds."""
+    """The numbers of requests sent, answered and lost in an interval of `seconds`."""
 
     sent: int
     answered: int
@@ -104,12 +118,12 @@ class ProbeCounts(Struct, frozen=True):
 
     @property
     def rate(self) -> float:
-        """Answers per second."""
+        """Replies per second."""
         return round(self.answered / self.seconds, 1) if self.seconds else 0.0
 
 
 class ProbeHistory(Struct):
-    """All that one kind of question brought, in the lab; both lists in the order of time."""
+    """The slices and gaps that one probe has reported, in chronological order."""
 
     slices: list[ProbeSlice] = field(default_factory=list)
     gaps: list[ReplyGap] = field(default_factory=list)
@@ -127,12 +141,14 @@ class ProbeHistory(Struct):
 
     @property
     def reported_until(self) -> float:
-        """Up to when all is told."""
+        """The time of the latest slice, or 0 if there is none."""
         return self.slices[-1].t if self.slices else 0.0
 
     def find_longest_gap(self, since: float, until: float) -> ReplyGap | None:
-        """The longest gap that ended after `since` and began before `until`, the one still open included. None where
-        nothing was ever answered."""
+        """Return the longest gap that overlaps the interval, including one that is still open.
+
+        Returns None if there is no such gap, or if the probe has never received a reply.
+        """
         if self.last_reply_at is None:
             return None
         gaps = [g for g in self.gaps[bisect_right(self.gaps, since, key=lambda g: g.end) :] if g.start < until]
@@ -145,11 +161,11 @@ class ProbeHistory(Struct):
         return max(gaps, key=lambda g: g.seconds, default=None)
 
     def get_slices(self, since: float, until: float) -> list[ProbeSlice]:
-        """The slices told after `since`, up to `until`."""
+        """Return the slices reported after `since`, up to and including `until`."""
         return self.slices[self._find_index(since) : self._find_index(until)]
 
     def count_replies_by_node(self, since: float, until: float) -> dict[str, int]:
-        """Answers by node in the slices of this time."""
+        """Return the number of replies from each node in the slices of an interval."""
         totals: dict[str, int] = {}
         for item in self.get_slices(since, until):
             for node, count in item.nodes.items():
@@ -157,7 +173,7 @@ class ProbeHistory(Struct):
         return totals
 
     def count_probes(self, since: float, until: float) -> ProbeCounts:
-        """Between the last slices told by these times."""
+        """Return the counts between the last slice up to `since` and the last slice up to `until`."""
         first, last = (
             self.slices[i - 1] if i else ProbeSlice(since, 0, 0, 0, {})
             for i in (self._find_index(since), self._find_index(until))
@@ -171,6 +187,6 @@ class ProbeHistory(Struct):
 
 
 def trim_oldest(items: list[Any], keep: int = RETAINED_ITEMS) -> None:
-    """Bounds a list to twice `kept`; in halves, so that it costs nothing each time."""
+    """Delete the oldest `keep` items once the list has more than twice that many, which amortizes the cost."""
     if len(items) > 2 * keep:
         del items[:keep]

@@ -1,9 +1,10 @@
-"""A capture on the switch, written as a pcap file that any tool reads.
+"""Capture packets on the switch to a standard pcap file.
 
-Run on the switch as `python -m hbcore.lab.probes.pcap INTERFACE FILE ADDRESS PORT` until SIGTERM; kept are ARP, ICMP
-(both), UDP to PORT, and every packet from ADDRESS, 128 bytes of each. Says "ready", and at last a JSON line {"frames",
-"dropped"}. Not tcpdump: that gives up its rights first, which a user namespace with one user does not let it.
-Invariant: a frame the kernel had to drop is counted. Must not know the lab.
+Run as `python -m hbcore.lab.probes.pcap INTERFACE FILE ADDRESS PORT`. It records the first 128 bytes of ARP, ICMP,
+ICMPv6, IPv4 UDP to PORT, and every packet from ADDRESS. It prints "ready" when the capture has started. On SIGTERM it
+prints a JSON line {"frames", "dropped"} and exits; "dropped" counts the frames that the kernel had to discard.
+
+tcpdump cannot be used: it drops its privileges first, which fails in a user namespace that maps only one user.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from hbcore.lab.machines.syscalls import raise_priority
 
 SNAPLEN = 128
 RECEIVE_BUFFER_BYTES = 8 << 20
-# linux/if_packet.h, asm-generic/socket.h; Python has no names for them
+# From linux/if_packet.h and asm-generic/socket.h; the socket module does not define them.
 SOL_PACKET, PACKET_ADD_MEMBERSHIP, PACKET_STATISTICS, PACKET_MR_PROMISC = 263, 1, 6, 1
 SO_RCVBUFFORCE, SO_TIMESTAMPNS = 33, 35
 ETH_P_ALL = 3
@@ -43,7 +44,7 @@ def matches_filter(frame: bytes, address: bytes, port: bytes) -> bool:
 
 
 def write_capture(sock: socket.socket, file: BinaryIO, address: bytes, port: bytes) -> int:
-    """Writes until `wire` is made non-blocking and empty; the number of frames written."""
+    """Write matching frames until `sock` has been made non-blocking and is drained. Return their number."""
     file.write(struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, SNAPLEN, 1))
     frames = 0
     try:
@@ -60,8 +61,9 @@ def write_capture(sock: socket.socket, file: BinaryIO, address: bytes, port: byt
 def main(interface: str, path: str, address: str, port: int) -> None:
     raise_priority()
     sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW)
-    signal.signal(signal.SIGTERM, lambda *_: sock.setblocking(False))  # the read under way is tried again, and ends
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)  # as much as anyone may have
+    # The interrupted read is retried without blocking, which ends the capture once the socket is drained.
+    signal.signal(signal.SIGTERM, lambda *_: sock.setblocking(False))
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)  # capped for unprivileged users
     with suppress(PermissionError):
         sock.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, RECEIVE_BUFFER_BYTES)
     sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)

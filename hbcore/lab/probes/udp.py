@@ -1,7 +1,8 @@
-"""The client's first eye: a UDP echo to the address every 2 ms. The longest gap between answers is the outage.
+"""Send a UDP echo request to the address every 2 ms. The longest gap between replies is the outage.
 
-Run in the client's network as `python -m hbcore.lab.probes.udp ADDRESS PORT`; one JSON line each 100 ms on stdout, a
-slice (outages.py). Invariant: asks on schedule; a pause of its own is told as such. Must not know the lab.
+Run in the client's network namespace as `python -m hbcore.lab.probes.udp ADDRESS PORT`. Every 100 ms it prints one
+slice as a JSON line (see `outages`). Requests are sent on schedule without waiting for replies, and stalls of the probe
+itself are reported as such.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ def main(address: str, port: int) -> None:
         now = time.monotonic()
         if now >= next_echo:
             seq = counter.record_request(now)
-            with suppress(OSError):  # no route or no neighbour is an answer that does not come
+            with suppress(OSError):  # a request to an unreachable address counts as lost
                 sock.sendto(b"%d" % seq, (address, port))
             next_echo = max(next_echo + INTERVAL_S, now)
         if now >= next_slice:
