@@ -1,8 +1,4 @@
-"""What IPv4 and IPv6 call the same things: options, addresses, and how a group is joined.
-
-Owns the differences between the two, for the UDP links. Invariant: a socket prepared here notes for each packet where
-it came in and what for, and hears no group that others on this machine joined. Must not know links nor beats.
-"""
+"""One interface to the socket options and address formats that differ between IPv4 and IPv6, for the UDP links."""
 
 from __future__ import annotations
 
@@ -23,26 +19,41 @@ SocketAddress = tuple[str, int] | tuple[str, int, int, int]
 
 
 class IpFamily(Protocol):
-    """`packed`: an address as packets carry it; `place`: as sockets take it."""
+    """The socket operations that depend on the IP version."""
 
     socket_family: int
 
-    def configure(self, sock: socket.socket) -> None: ...
-    def set_egress_interface(self, sock: socket.socket, ifindex: int) -> None: ...
-    def join_group(self, sock: socket.socket, group: str, ifindex: int, hops: int, loop: bool) -> None: ...
-    def to_sockaddr(self, address: str, port: int, ifindex: int) -> SocketAddress: ...
-    def pack_address(self, address: str) -> bytes: ...
+    def configure(self, sock: socket.socket) -> None:
+        """Report each packet's interface and destination, and ignore multicast groups joined by other sockets."""
+        ...
+
+    def set_egress_interface(self, sock: socket.socket, ifindex: int) -> None:
+        """Send unicast through an interface. This is the fallback if SO_BINDTODEVICE is not permitted."""
+        ...
+
+    def join_group(self, sock: socket.socket, group: str, ifindex: int, hops: int, loop: bool) -> None:
+        """Join a multicast group on an interface, and set the interface, TTL and loopback for sending to it."""
+        ...
+
+    def to_sockaddr(self, address: str, port: int, ifindex: int) -> SocketAddress:
+        """Return the address tuple for `bind` and `sendto`."""
+        ...
+
+    def pack_address(self, address: str) -> bytes:
+        """Return an address in binary form, as in an IP header."""
+        ...
 
 
 class Ipv4Family:
+    """The `IpFamily` for IPv4."""
+
     socket_family: int = socket.AF_INET
 
     def configure(self, sock: socket.socket) -> None:
         sock.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
-        sock.setsockopt(socket.IPPROTO_IP, IP_MULTICAST_ALL, 0)  # or groups others joined would come here too
+        sock.setsockopt(socket.IPPROTO_IP, IP_MULTICAST_ALL, 0)  # ignore groups that other sockets joined
 
     def set_egress_interface(self, sock: socket.socket, ifindex: int) -> None:
-        """Where a socket may not be bound to its device: at least it sends there."""
         sock.setsockopt(socket.IPPROTO_IP, IP_UNICAST_IF, struct.pack("!I", ifindex))
 
     def join_group(self, sock: socket.socket, group: str, ifindex: int, hops: int, loop: bool) -> None:
@@ -60,10 +71,12 @@ class Ipv4Family:
 
 
 class Ipv6Family:
+    """The `IpFamily` for IPv6."""
+
     socket_family: int = socket.AF_INET6
 
     def configure(self, sock: socket.socket) -> None:
-        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)  # IPv4 has sockets of its own on this port
+        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)  # IPv4 links bind this port separately
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
         sock.setsockopt(socket.IPPROTO_IPV6, IPV6_MULTICAST_ALL, 0)
 
@@ -78,7 +91,7 @@ class Ipv6Family:
         sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, membership)
 
     def to_sockaddr(self, address: str, port: int, ifindex: int) -> SocketAddress:
-        """An address that exists on every network anew comes with its interface."""
+        """Return the address tuple, with the interface as the scope of a link-local or multicast address."""
         ip = IPv6Address(address)
         return address, port, 0, ifindex if ip.is_link_local or ip.is_multicast else 0
 

@@ -1,9 +1,10 @@
-"""What others send to our port in floods is sifted by the kernel, so that nobody without our key sets our pace.
+"""Drop UDP floods in the kernel, so that an unauthenticated host cannot keep pulse busy.
 
-Owns when that begins and ends, and the filter: all from machines whose heartbeats count, and one in PART of the rest,
-so that a peer which comes with another address is still heard, and what is sent can be told. A reader of Python spends
-40 us on each datagram, the kernel far less than one. Must not know what a datagram means.
-Format: classic BPF, socket(7) SO_ATTACH_FILTER; offsets and the random number as in linux/filter.h.
+Python needs 40 us per datagram, and the kernel far less than 1 us. During a flood, a socket filter passes all datagrams
+from the sources of accepted heartbeats, and a random one in SAMPLE_ONE_IN of the others. The sample lets a peer with a
+new address get through, and shows what the flood consists of.
+
+The filter is classic BPF (socket(7), SO_ATTACH_FILTER). The special offsets are those of linux/filter.h.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from contextlib import suppress
 
 from hbcore.model.config import SECOND
 
-FLOOD_DATAGRAMS_PER_S = 500  # strange datagrams in a second
+FLOOD_DATAGRAMS_PER_S = 500  # rejected datagrams per second that count as a flood
 FILTER_DURATION_NS = 60 * SECOND
 SAMPLE_ONE_IN = 32
 MAX_TRUSTED_SOURCES = 16
@@ -24,11 +25,15 @@ MAX_TRUSTED_SOURCES = 16
 _SO_ATTACH_FILTER, _SO_DETACH_FILTER = 26, 27  # asm-generic/socket.h
 _LOAD, _AND, _JEQ, _RET = 0x20, 0x54, 0x15, 0x06
 _NET_OFFSET, _RANDOM = 0xFFF00000, 0xFFFFF000 + 56  # SKF_NET_OFF; SKF_AD_OFF + SKF_AD_RANDOM
-_SOURCE_OFFSETS = {4: 12, 16: 20}  # by the length of an address: where its last four bytes are in the header
+_SOURCE_OFFSETS = {4: 12, 16: 20}  # by address length: offset of the source's last four bytes in the IP header
 
 
 class FloodDetector:
-    """`sifted`: the addresses from which all is read, None while nothing is sifted."""
+    """The state that decides when the flood filter is active and which sources it exempts.
+
+    Attributes:
+        allowlist: The exempt source addresses while the filter is active, otherwise None.
+    """
 
     def __init__(self) -> None:
         self.allowlist: frozenset[str] | None = None
@@ -37,14 +42,17 @@ class FloodDetector:
         self._window_started_ns = self._filter_until_ns = 0
 
     def trust(self, source: str) -> None:
-        """A heartbeat from there counted. That it was signed is not enough: anybody can send a recorded one."""
+        """Exempt the source of an accepted heartbeat. Only the MAX_TRUSTED_SOURCES most recent ones are kept.
+
+        A valid signature alone is not enough, because anyone can replay a recorded heartbeat.
+        """
         self._trusted.pop(source, None)
         self._trusted[source] = None
         while len(self._trusted) > MAX_TRUSTED_SOURCES:
             del self._trusted[next(iter(self._trusted))]
 
     def update(self, now_ns: int, rejected: int) -> bool:
-        """`strange`: how many datagrams did not count since the last call. Whether `sifted` changed."""
+        """Count the datagrams rejected since the last call, and return True if `allowlist` has changed."""
         self._count += rejected
         if now_ns - self._window_started_ns >= SECOND:
             if self._count >= FLOOD_DATAGRAMS_PER_S:
@@ -56,7 +64,7 @@ class FloodDetector:
 
 
 def set_filter(sock: socket.socket, allowlist: Collection[str] | None) -> None:
-    """From now on; None: no more. A kernel that refuses leaves all as it is."""
+    """Attach the flood filter to a socket, or detach it if `allowlist` is None. Errors are ignored."""
     with suppress(OSError):
         if allowlist is None:
             sock.setsockopt(socket.SOL_SOCKET, _SO_DETACH_FILTER, 0)
@@ -67,6 +75,7 @@ def set_filter(sock: socket.socket, allowlist: Collection[str] | None) -> None:
 
 
 def _build_program(allowlist: Collection[str], family: int) -> bytes:
+    """Assemble the BPF program. It compares only the last four bytes of an IPv6 source address."""
     packed = [socket.inet_pton(family, ip) for ip in allowlist if (":" in ip) is (family == socket.AF_INET6)]
     length = 16 if family == socket.AF_INET6 else 4
     program = [(_LOAD, 0, 0, _NET_OFFSET + _SOURCE_OFFSETS[length])]

@@ -1,8 +1,4 @@
-"""All links of this node as one: what a beat is on each kind of them, and what became of each beat received.
-
-Owns which format goes with which carrier. Invariant: `drain` reads every carrier before it says anything, and each
-datagram comes out as a beat, as a page of connections, or as one reason why it is neither. Must not judge a peer.
-"""
+"""Send and receive on all of this node's links, using the wire format that belongs to each transport."""
 
 from __future__ import annotations
 
@@ -22,11 +18,18 @@ from hbcore.model.heartbeat import Heartbeat, IncarnationKey
 from hbcore.model.keys import AuthKey, Keyring
 from hbcore.model.tcp_flows import FlowPage, FlowsByAddress
 
-REJECTION_TTL_NS = 3 * SECOND  # how long it is told what a link brought that was no beat
+REJECTION_TTL_NS = 3 * SECOND  # how long a rejection is reported in `recent_rejections`
 
 
 class ReceivedMessage(Struct, frozen=True):
-    """A datagram or frame of a link, read. `at_ns`: when it came, CLOCK_BOOTTIME; `source`: from which address."""
+    """A datagram or serial frame after decoding.
+
+    Attributes:
+        link: The name of the link on which it arrived.
+        at_ns: Its arrival time on CLOCK_BOOTTIME.
+        message: Its authenticated content, or the reason why it was rejected.
+        source: The sender's IP address, or the path of the serial device.
+    """
 
     link: str
     at_ns: int
@@ -35,9 +38,14 @@ class ReceivedMessage(Struct, frozen=True):
 
 
 class LinkSet:
-    """`health`: by link. `beside`: see UdpLinks."""
+    """All UDP and serial links of this node, behind one file descriptor.
+
+    Attributes:
+        stats: The statistics of each link, by link name. They are updated in place.
+    """
 
     def __init__(self, config: ClusterConfig, clock: LinkClock, submit_job: JobSubmitter = run_inline) -> None:
+        """Prepare the configured links without opening them. For `submit_job`, see `UdpLinks`."""
         self._cluster, self._node_count = config.cluster_id, len(config.nodes)
         self._udp = UdpLinks(
             [link for link in config.links if link.is_network], config.timing, clock, submit_job=submit_job
@@ -48,23 +56,27 @@ class LinkSet:
         }
         self._clock = clock
         self._flood_detector = FloodDetector()
-        self._rejected_count = 0  # well-formed heartbeats that did not count
-        self._rejections: dict[str, tuple[int, str, dict[str, str]]] = {}  # by link: when, and why, as words say it
+        self._rejected_count = 0  # valid heartbeats that the caller has not accepted since the last `drain`
+        self._rejections: dict[str, tuple[int, str, dict[str, str]]] = {}  # by link: time, message code, arguments
         self._poll = select.epoll()
         for transport in (self._udp, self._serial):
             self._poll.register(transport.fileno(), select.EPOLLIN)
 
     @property
     def is_drained(self) -> bool:
-        """Whether the last `drain` read all there was; where not, drain again before judging anyone."""
+        """True if the last `drain` left nothing unread. If not, drain again before declaring a peer silent."""
         return self._udp.is_drained and self._serial.is_drained
 
     def fileno(self) -> int:
-        """For the caller's poll; it stays the same."""
+        """Return a descriptor that is readable while any link has input. It never changes."""
         return self._poll.fileno()
 
     def open(self) -> None:
-        """Raises LinkError; then nothing stays open. A device that is not there is no error."""
+        """Open all links. A missing device is not an error; it is retried while heartbeats are sent.
+
+        Raises:
+            LinkError: A UDP link failed permanently. No link is left open.
+        """
         self._udp.open()
         self._serial.open()
 
@@ -73,17 +85,24 @@ class LinkSet:
         self._serial.close()
 
     def send(self, heartbeat: Heartbeat, key: AuthKey) -> None:
-        """Send one heartbeat on every link. Send errors are counted in `health`."""
+        """Send one heartbeat on every link. Send errors are counted in `stats`."""
         self._udp.send(envelope.encode(heartbeat, key))
         self._serial.send(lambda extended: serial_payload.encode(heartbeat, key, extended=extended))
 
     def send_flows(self, node: int, incarnation_key: IncarnationKey, flows: FlowsByAddress, key: AuthKey) -> None:
-        """A list of connections, on the network links only: it is for convenience, and serial lines are narrow."""
+        """Send a list of client connections on the UDP links. It is optional data, too large for serial links."""
         for datagram in tcp_flows.encode(node, incarnation_key, self._clock.now_ns(), flows, self._cluster, key):
             self._udp.send(datagram)
 
     def drain(self, limit: int, keys: Keyring) -> list[ReceivedMessage]:
-        """All that came, those of one link in order of arrival; of datagrams at most `most`."""
+        """Read from all links, then decode the input. Each link's messages are returned in order of arrival.
+
+        Every datagram or frame yields one message, even if it is rejected. This also turns the flood filter on or off.
+
+        Args:
+            limit: The maximum number of UDP datagrams to read, and of reads from each serial port.
+            keys: The keys that are accepted.
+        """
         datagrams, frames = self._udp.drain(limit), self._serial.drain(limit)
         udp_messages = [(d, decode_datagram(d.data, keys, self._cluster, self._node_count)) for d in datagrams]
         rejected, self._rejected_count = (
@@ -105,7 +124,10 @@ class LinkSet:
         return [ReceivedMessage(d.link, d.at_ns, message, d.source) for d, message in (*udp_messages, *serial_messages)]
 
     def record_verdict(self, received: ReceivedMessage, *, accepted: bool) -> None:
-        """Whether that heartbeat counted: all of its sender's are read then, also while others flood us."""
+        """Record whether the caller accepted a heartbeat.
+
+        The source of an accepted heartbeat is exempt from the flood filter. Other heartbeats count toward a flood.
+        """
         if accepted:
             self._flood_detector.trust(received.source)
         else:
@@ -117,7 +139,7 @@ class LinkSet:
 
     @property
     def recent_rejections(self) -> dict[str, tuple[str, dict[str, str]]]:
-        """By link: the last thing it brought that was no beat, where that was lately; as `words` say it."""
+        """The message code and arguments of each link's latest rejection within REJECTION_TTL_NS."""
         now_ns = self._clock.now_ns()
         return {
             link: (code, details)
@@ -127,7 +149,10 @@ class LinkSet:
 
 
 def decode_datagram(data: bytes, keys: Keyring, cluster: bytes, node_count: int) -> Heartbeat | FlowPage | RejectReason:
-    """What a datagram is; `nodes`: how many the configuration has."""
+    """Decode a UDP datagram as a connection list page or a heartbeat, depending on its magic.
+
+    The arguments are as for `envelope.decode`.
+    """
     decode = tcp_flows.decode if data.startswith(tcp_flows.MAGIC) else envelope.decode
     return decode(data, keys, cluster, node_count)
 
@@ -136,8 +161,9 @@ _SERIAL_REJECT_CODES = {RejectReason.BAD_SIGNATURE: "link-wrong-key", RejectReas
 
 
 def _get_reject_code(data: bytes, reject: RejectReason, cluster: bytes) -> str:
-    """The code for `words`. Whose key is not ours, and who does not even say that it is of this cluster, is of
-    another.
+    """Return the message code for a rejected UDP datagram.
+
+    A datagram that fails authentication and has another cluster ID is reported as foreign, not as a key mismatch.
     """
     match reject:
         case RejectReason.BAD_SIGNATURE | RejectReason.UNKNOWN_KEY if envelope.peek_cluster_id(data) != cluster:

@@ -1,9 +1,8 @@
-"""Ping nodes: ICMP echo of both families, non-blocking.
+"""Non-blocking ICMP and ICMPv6 echo, for ping nodes and the load balancer's ping check.
 
-Owns the ICMP sockets and the requests that are out. Invariant: an `Answer` is to one request of this process, came from
-the address that was asked, and counts once; when that was is our own memory's word, found by a random cookie in the
-payload, so that no forged, repeated or stale answer can pass for a fresh one.
-Must not know what an answer proves, nor names: whom a name stands for, the caller says at its start.
+A reply counts only if it matches an outstanding request of this process and comes from that request's target, and it
+counts only once. Requests are identified by a random cookie in the payload, and their send times are kept locally, so a
+forged, duplicated or stale reply cannot pass for a fresh one. Host names must be resolved by the caller.
 """
 
 from __future__ import annotations
@@ -25,15 +24,21 @@ from hbcore.links.sockets import (
     parse_ancillary,
 )
 
-COOKIE_BYTES = 16  # bytes: not to be guessed
-MAX_OUTSTANDING = 1024  # requests remembered, of all targets together; 32 s of 8 targets at 4 a second
+COOKIE_BYTES = 16  # too long to guess
+MAX_OUTSTANDING = 1024  # unanswered requests kept per socket: 32 s for 8 targets at 4 requests per second
 _ICMP = struct.Struct("!BBHHH")  # type, code, checksum, identifier, sequence
-_MAX_PACKET_BYTES = 256  # bytes read of a packet; our own answers have at most 60 + 8 + 16
-_SOL_RAW, _ICMP_FILTER, _ICMPV6_FILTER = 255, 1, 1  # linux/icmp.h, icmpv6.h: a bit mask of the types to leave out
+_MAX_PACKET_BYTES = 256  # a valid reply has at most 60 (IP header) + 8 (ICMP header) + 16 bytes
+_SOL_RAW, _ICMP_FILTER, _ICMPV6_FILTER = 255, 1, 1  # linux/icmp.h, icmpv6.h; a filter is a mask of the types to block
 
 
 class PingReply(Struct, frozen=True):
-    """`at_ns`: when the kernel received it; both times of CLOCK_BOOTTIME."""
+    """An echo reply that matched a request.
+
+    Attributes:
+        target: The name under which the request was sent, or else the target's address.
+        sent_ns: When the request was sent, on CLOCK_BOOTTIME.
+        at_ns: When the kernel received the reply, on CLOCK_BOOTTIME.
+    """
 
     target: str
     sent_ns: int
@@ -41,18 +46,27 @@ class PingReply(Struct, frozen=True):
 
 
 class PingerSet:
-    """All ping nodes of this node. `groups`: name -> addresses that are asked as one, for whom any of them answers.
-    `six`: there is one of IPv6 among all; else no socket of that family is opened.
-    """
+    """The ICMP sockets for all ping nodes, behind one file descriptor."""
 
     def __init__(self, groups: Mapping[str, tuple[str, ...]], clock: LinkClock, *, ipv6: bool) -> None:
+        """Prepare the sockets without opening them.
+
+        Args:
+            groups: The member addresses of each ping group, by name. A reply from any member counts for the group.
+            clock: The clock for arrival times.
+            ipv6: Whether any target is an IPv6 address. If not, no ICMPv6 socket is opened.
+        """
         self._groups = dict(groups)
         self._ipv4_pinger = Pinger(clock)
         self._pingers = [self._ipv4_pinger, *([Pinger(clock, ipv6=True)] if ipv6 else [])]
         self._poll = select.epoll()
 
     def open(self) -> None:
-        """Raises LinkError: ping-denied. What else fails (no IPv6 yet) is tried again with each question."""
+        """Open the sockets. A temporary failure, such as IPv6 not being available yet, is retried by `send`.
+
+        Raises:
+            LinkError: This process may not open ICMP sockets (`ping-denied`).
+        """
         for pinger in self._pingers:
             self._ensure_open(pinger)
 
@@ -69,26 +83,32 @@ class PingerSet:
         return True
 
     def fileno(self) -> int:
-        """For the caller's poll."""
+        """Return a descriptor that is readable while any socket has input."""
         return self._poll.fileno()
 
     def send(self, name: str, now_ns: int) -> None:
-        """Ask whom the name stands for: a group, or one address."""
+        """Ping every member of the ping group `name`. If there is no such group, `name` is an IP address."""
         for target in self._groups.get(name, (name,)):
             pinger = self._pingers[-1] if ":" in target else self._ipv4_pinger
             if self._ensure_open(pinger):
                 pinger.send(target, now_ns, name)
 
     def drain(self) -> list[PingReply]:
-        """All queued answers; `target` is the name that was asked."""
+        """Return the queued replies. Their `target` is the name that was passed to `send`."""
         return [reply for pinger in self._pingers if not pinger.closed for reply in pinger.drain()]
 
 
 class Pinger:
-    """One ICMP socket for all ping nodes of a family: unprivileged where net.ipv4.ping_group_range lets us, else a raw
-    one.
+    """One ICMP socket for all targets of an address family.
 
-    `sent`, `unsent` (refused by the kernel), `strays` (answers to no request of ours) only grow.
+    It is an unprivileged ping socket if net.ipv4.ping_group_range allows that, and a raw socket otherwise.
+
+    Attributes:
+        sent: The number of requests sent.
+        send_errors: The number of requests that the kernel refused.
+        unmatched: The number of received packets that matched no outstanding request.
+        raw: The socket is a raw socket.
+        is_drained: The last `drain` left nothing unread.
     """
 
     def __init__(self, clock: LinkClock, *, ipv6: bool = False) -> None:
@@ -102,10 +122,14 @@ class Pinger:
         self._ident = int.from_bytes(os.urandom(2), "big")
         self._sequence = 0
         self._floor_ns = 0
-        self._outstanding: dict[bytes, tuple[str, str, int]] = {}  # cookie -> name, address, when; oldest first
+        self._outstanding: dict[bytes, tuple[str, str, int]] = {}  # cookie -> (name, address, sent_ns), oldest first
 
     def open(self) -> None:
-        """Raises LinkError: ping-denied, ping-failed."""
+        """Open the socket.
+
+        Raises:
+            LinkError: Permission was denied (`ping-denied`), or another error occurred (`ping-failed`).
+        """
         try:
             sock = self._open_socket()
         except PermissionError as error:
@@ -138,7 +162,7 @@ class Pinger:
         return sock
 
     def fileno(self) -> int:
-        """For the caller's poll; the same until `close`."""
+        """Return the descriptor of the open socket, for polling."""
         assert self._sock is not None, "open first"
         return self._sock.fileno()
 
@@ -149,8 +173,15 @@ class Pinger:
         self._outstanding.clear()
 
     def send(self, target: str, now_ns: int, name: str = "") -> bool:
-        """Ask `target`, an address; a link-local one with its device (fe80::1%eth0). `name`: whom its answer speaks
-        for. False where the kernel refused: no route, device down, buffer full.
+        """Send one echo request.
+
+        Args:
+            target: An IP address. A link-local one includes its interface, as in fe80::1%eth0.
+            now_ns: The current time, which becomes the reply's `sent_ns`.
+            name: The value for the reply's `target`, if that should not be the address.
+
+        Returns:
+            False if the kernel refused the packet: no route, interface down or buffer full.
         """
         assert self._sock is not None, "open first"
         cookie = os.urandom(COOKIE_BYTES)
@@ -169,12 +200,12 @@ class Pinger:
         return True
 
     def _to_sockaddr(self, target: str) -> tuple[str, int] | tuple[str, int, int, int]:
-        """Raises OSError where the device of a link-local address is not there."""
+        """Return the address for `sendto`. Raise OSError if a link-local address's interface is missing."""
         ip, scoped, device = target.partition("%")
         return (ip, 0, 0, socket.if_nametoindex(device) if scoped else 0) if self._ipv6 else (target, 0)
 
     def drain(self, limit: int = 1000) -> list[PingReply]:
-        """All queued answers to requests of ours. At most `most` packets are read; `dry` tells whether that was all."""
+        """Read at most `limit` packets, return the valid replies among them, and update `is_drained`."""
         assert self._sock is not None, "open first"
         floor_ns = self._clock.now_ns()
         replies: list[PingReply] = []
@@ -185,7 +216,7 @@ class Pinger:
             except BlockingIOError:
                 self._floor_ns, self.is_drained = floor_ns, True
                 break
-            except OSError:  # an error left on the socket: reading took it away
+            except OSError:  # a pending socket error, which this call has cleared
                 continue
             request = self._pop_request(packet, source.partition("%")[0])
             if request is None:
@@ -197,7 +228,10 @@ class Pinger:
         return replies
 
     def _pop_request(self, packet: bytes, source: str) -> tuple[str, int] | None:
-        """The request, forgotten herewith, that a packet answers. A raw socket of IPv4 delivers the IP header too."""
+        """Remove the request that a packet answers, and return its name and send time. Return None if none matches.
+
+        Packets from a raw IPv4 socket start with the IP header.
+        """
         icmp = packet[(packet[0] & 15) * 4 :] if self.raw and packet and not self._ipv6 else packet
         if len(icmp) != _ICMP.size + COOKIE_BYTES or icmp[0] != self._reply_type:
             return None
@@ -209,15 +243,17 @@ class Pinger:
 
 
 def _build_request(kind: int, ident: int, sequence: int, cookie: bytes) -> bytes:
-    """An unprivileged socket puts its own identifier and the checksum in, one of IPv6 the checksum (RFC 3542, 3.1); a
-    raw one of IPv4 sends ours.
+    """Build an echo request.
+
+    The kernel replaces the identifier and checksum on an unprivileged socket, and the checksum on any ICMPv6 socket
+    (RFC 3542, 3.1). Only a raw IPv4 socket sends the packet unchanged.
     """
     unchecksummed = _ICMP.pack(kind, 0, 0, ident, sequence) + cookie
     return _ICMP.pack(kind, 0, _compute_checksum(unchecksummed), ident, sequence) + cookie
 
 
 def _compute_checksum(data: bytes) -> int:
-    """The Internet checksum (RFC 1071) of an even number of bytes."""
+    """Return the Internet checksum (RFC 1071) of an even number of bytes."""
     total: int = sum(struct.unpack(f"!{len(data) // 2}H", data))
     total = (total >> 16) + (total & 0xFFFF)
     return ~(total + (total >> 16)) & 0xFFFF

@@ -1,8 +1,7 @@
-"""Serial lines: raw 8N1, no flow control, a frame only where half of the line's capacity is left over.
+"""The ports of serial heartbeat links: raw 8N1 without flow control, using at most half of the line's capacity.
 
-Owns the devices and their troubles. Invariant: nothing here waits, not for a line that takes nothing nor for one that
-is gone; what does not fit is dropped and counted, and a device that comes back is opened again.
-Must not know what is inside a frame, nor judge a peer by its silence.
+No call blocks, even if a port accepts no data or has disappeared. A frame that the port cannot take is dropped and
+counted, and a device that returns is reopened. The content of frames is not inspected here.
 """
 
 from __future__ import annotations
@@ -23,19 +22,24 @@ from hbcore.links.stats import Datagram, LinkStats
 from hbcore.model.config import LinkConfig, Media
 from hbcore.model.serial_timing import transmit_time_ns
 
-EXTENDED_EVERY_FRAMES = 8  # every so many frames say what need not be said all the time
-READ_BYTES = 4096  # what a terminal's queue holds
+EXTENDED_EVERY_FRAMES = 8  # one in this many frames also carries the service interfaces and an override
+READ_BYTES = 4096  # the size of a tty's input queue
 MAX_STUFFED_BYTES = MAX_FRAME_BYTES + MAX_FRAME_BYTES // 254 + 2
 
 _SPEEDS = {
-    9600: termios.B9600, 19200: termios.B19200, 38400: termios.B38400, 57600: termios.B57600, 115200: termios.B115200,
-    230400: termios.B230400, 460800: termios.B460800,
-}  # fmt: skip
+    9600: termios.B9600,
+    19200: termios.B19200,
+    38400: termios.B38400,
+    57600: termios.B57600,
+    115200: termios.B115200,
+    230400: termios.B230400,
+    460800: termios.B460800,
+}
 _OPEN_ERROR_CODES = {
     errno.ENOENT: "serial-missing",
     errno.ENXIO: "serial-missing",
     errno.ENODEV: "serial-missing",
-    errno.EIO: "serial-missing",  # a port that the driver knows and the machine has not
+    errno.EIO: "serial-missing",  # the device node exists, but the hardware does not
     errno.EACCES: "serial-denied",
     errno.EPERM: "serial-denied",
     errno.EBUSY: "serial-busy",
@@ -45,7 +49,12 @@ _OPEN_ERROR_CODES = {
 
 
 class SerialLinks:
-    """All serial lines of this node. `fileno()` is readable while any line has something to read."""
+    """All serial links of this node, behind one file descriptor.
+
+    Attributes:
+        stats: The statistics of each link, by link name.
+        is_drained: The last `drain` left nothing unread.
+    """
 
     def __init__(self, links: Iterable[LinkConfig], clock: LinkClock) -> None:
         self.is_drained = True
@@ -56,10 +65,11 @@ class SerialLinks:
         self.stats = {port.link.name: port.stats for port in self._ports}
 
     def fileno(self) -> int:
+        """Return a descriptor that is readable while any port has input."""
         return self._poll.fileno()
 
     def open(self) -> None:
-        """Open all lines. One that cannot be opened is no error: it is tried again, and its health says why."""
+        """Open all ports. A failure is only recorded in `stats`, and `send` retries it."""
         for port in self._ports:
             port.open()
         self._next_check_ns = self._clock.now_ns() + DEVICE_CHECK_INTERVAL_NS
@@ -69,7 +79,10 @@ class SerialLinks:
             port.close(LinkError("link-closed"))
 
     def send(self, build_frame: Callable[[bool], bytes]) -> None:
-        """Send on every line that has the capacity for it now. `frame` is asked for the frame, rich or not."""
+        """Send a frame on every port that has capacity for it now, reopening ports at intervals.
+
+        `build_frame` is called for each open port, with True if the frame should be an extended one.
+        """
         now_ns = self._clock.now_ns()
         if now_ns >= self._next_check_ns:
             self._next_check_ns = now_ns + DEVICE_CHECK_INTERVAL_NS
@@ -79,10 +92,11 @@ class SerialLinks:
             port.send(build_frame, now_ns)
 
     def drain(self, max_reads: int = 1000) -> list[Datagram]:
-        """All frames that are whole. At most `most` reads a line; `dry` tells whether that was all there is.
+        """Return the complete frames, using at most `max_reads` reads per port, and update `is_drained`.
 
-        The kernel does not note when a byte came: it counts as just now, which only lengthens a silence. What a beat
-        proves goes by the time of my own that it echoes.
+        The kernel does not timestamp serial input, so a frame is dated when it is read. That can only delay the
+        detection of a silent peer. It cannot extend a lease, which is based on the send time of the heartbeat that the
+        peer echoes.
         """
         frames: list[Datagram] = []
         unread = [port for port in self._ports if not port.read(max_reads, self._clock, frames)]
@@ -91,8 +105,10 @@ class SerialLinks:
 
 
 class _SerialPort:
-    """One device. `_free_ns`: up to when its capacity is spent; a frame may be sent one ahead of that, since words that
-    are urgent do not wait for the rhythm.
+    """One serial device, with a rate limit.
+
+    Each frame advances `_busy_until_ns` by twice its transmission time. One frame may be sent ahead of that time, so
+    that an urgent heartbeat does not have to wait for the next regular slot.
     """
 
     def __init__(self, link: LinkConfig, poll: select.epoll) -> None:
@@ -105,7 +121,7 @@ class _SerialPort:
         self._unwritten = b""
         self._deframer = cobs.Deframer(MAX_STUFFED_BYTES)
 
-    # -- opening -------------------------------------------------------------------------------------------------------
+    # -- Opening -------------------------------------------------------------------------------------------------------
 
     def open(self) -> None:
         fd = -1
@@ -125,7 +141,7 @@ class _SerialPort:
         self.stats.error_code, self.stats.details = "", {}
 
     def reopen_if_needed(self) -> None:
-        """Open what is closed; leave a device whose name stands for another one now."""
+        """Reopen the port if it is closed, or if its path no longer refers to the open device."""
         if self._fd >= 0:
             try:
                 if os.fstat(self._fd).st_rdev == os.stat(self.link.device).st_rdev:
@@ -137,7 +153,7 @@ class _SerialPort:
 
     def close(self, error: LinkError) -> None:
         if self._fd >= 0:
-            with contextlib.suppress(OSError):  # one that hung up is no longer waited for
+            with contextlib.suppress(OSError):  # a port that hung up may no longer be registered
                 self._poll.unregister(self._fd)
             os.close(self._fd)
             self._fd = -1
@@ -146,7 +162,7 @@ class _SerialPort:
     def _close_as_missing(self) -> None:
         self.close(LinkError("serial-missing", device=self.link.device))
 
-    # -- traffic -------------------------------------------------------------------------------------------------------
+    # -- Sending and receiving -----------------------------------------------------------------------------------------
 
     def send(self, build_frame: Callable[[bool], bytes], now_ns: int) -> None:
         if self._fd < 0:
@@ -176,14 +192,18 @@ class _SerialPort:
         self.stats.error_code, self.stats.details = "", {}
 
     def _flush_and_check_backlog(self, data: bytes) -> bool:
-        """Whether what was written before still waits: then a new beat would only come late. Raises OSError."""
+        """Continue a partial write, and return True if earlier output would still delay the frame `data`.
+
+        Raises:
+            OSError: Writing to the port or querying its output queue failed.
+        """
         if self._unwritten:
             self._unwritten = self._unwritten[os.write(self._fd, self._unwritten) :]
         (queued_bytes,) = struct.unpack("i", fcntl.ioctl(self._fd, termios.TIOCOUTQ, b"\0" * 4))
         return bool(self._unwritten) or queued_bytes > len(data)
 
     def read(self, max_reads: int, clock: LinkClock, frames: list[Datagram]) -> bool:
-        """Read what is there, append what became whole; whether that was all."""
+        """Read the available input and append complete frames to `frames`. Return True if no input is left."""
         for _ in range(max_reads if self._fd >= 0 else 0):
             try:
                 data = os.read(self._fd, READ_BYTES)
@@ -202,8 +222,11 @@ class _SerialPort:
 
 
 def _configure_tty(fd: int, baud: int) -> None:
-    """Raw, 8 bits, no parity, one stop bit, no flow control, and the modem's lines are not asked. Raises OSError
-    (ENOTTY for what is no terminal) and termios.error.
+    """Set a port to raw 8N1 without flow control, ignoring the modem control lines, and flush it.
+
+    Raises:
+        OSError: The file is not a terminal (ENOTTY).
+        termios.error: The port cannot be configured.
     """
     if not os.isatty(fd):
         raise OSError(errno.ENOTTY, os.strerror(errno.ENOTTY))

@@ -1,8 +1,7 @@
-"""What the UDP links and the ping nodes share of the kernel's socket interface.
+"""Socket helpers for the UDP links and the ping sockets.
 
-Owns the numbers that Python's socket module has no names for, receive stamps, and the one error of this room.
-Invariant: `LinkError` carries a code and arguments for `words`, never a sentence.
-Must not know beats.
+This module has the constants that Python's `socket` lacks, queries for local addresses, receive timestamps and other
+ancillary data, and `LinkError`.
 """
 
 from __future__ import annotations
@@ -17,40 +16,47 @@ from typing import Protocol
 
 from msgspec import Struct
 
-# include/uapi/asm-generic/socket.h and linux/in.h: x86, arm, riscv, power, s390 (not alpha, parisc, sparc, mips)
+# From include/uapi/asm-generic/socket.h and linux/in.h. Valid on x86, arm, riscv, power and s390, but not on alpha,
+# parisc, sparc or mips.
 SO_RCVBUFFORCE = 33
 SO_RXQ_OVFL = 40
-SO_TIMESTAMPNS = 64  # the variant of two 64-bit numbers on every word length, Linux 5.1
+SO_TIMESTAMPNS = 64  # SO_TIMESTAMPNS_NEW: two 64-bit fields on every architecture, since Linux 5.1
 IP_PKTINFO = 8
 IP_MULTICAST_ALL = 49
 IP_UNICAST_IF = 50
 IPV6_MULTICAST_ALL = 29
 IPV6_PKTINFO = 50
 IPV6_UNICAST_IF = 76
-DEVICE_CHECK_INTERVAL_NS = 250_000_000  # how often a lost device is looked for, while beats are sent
-ADDRESS_POLL_INTERVAL_NS = 1_000_000_000  # ... and whether a link's target is this machine
-TC_PRIO_INTERACTIVE = 6  # linux/pkt_sched.h: ahead of bulk traffic in the device's queue; 7 would take a right
+DEVICE_CHECK_INTERVAL_NS = 250_000_000  # how often `send` checks for missing or replaced devices
+ADDRESS_POLL_INTERVAL_NS = 1_000_000_000  # how often `send` refreshes this host's addresses
+TC_PRIO_INTERACTIVE = 6  # linux/pkt_sched.h: queued ahead of bulk traffic; 7 would need CAP_NET_ADMIN
 
 _SIOCGIFCONF, _SIOCGIFADDR, _SIOCGIFBRDADDR, _SIOCGIFNETMASK = 0x8912, 0x8915, 0x8919, 0x891B  # linux/sockios.h
 _TIMESPEC = struct.Struct("=qq")
 _PKTINFO = struct.Struct("=i4s4s")
 _PKTINFO6 = struct.Struct("=16sI")
 _U32 = struct.Struct("=I")
-ANCILLARY_BYTES = sum(map(socket.CMSG_SPACE, (_TIMESPEC.size, _PKTINFO6.size, _U32.size)))  # that of IPv4 is shorter
+# in_pktinfo of IPv4 is smaller
+ANCILLARY_BYTES = sum(map(socket.CMSG_SPACE, (_TIMESPEC.size, _PKTINFO6.size, _U32.size)))
 
 
 class LinkClock(Protocol):
-    """The host's clock module fits; nanoseconds of CLOCK_BOOTTIME."""
+    """A source of CLOCK_BOOTTIME nanoseconds, such as the module `hbcore.host.clock`."""
 
     def now_ns(self) -> int: ...
 
     def to_boottime_ns(self, realtime_ns: int, floor_ns: int = 0) -> int:
-        """A receive stamp of the wall clock on our clock, clipped to floor_ns..now."""
+        """Convert a CLOCK_REALTIME receive timestamp to CLOCK_BOOTTIME, clamped to floor_ns..now."""
         ...
 
 
 class LinkError(Exception):
-    """`code` and `details` are for `words.say(code, **details)`."""
+    """A link or ping socket is unusable.
+
+    Attributes:
+        code: A message code for `hbcore.messages.format_message`.
+        details: The arguments of that message.
+    """
 
     def __init__(self, code: str, **details: str) -> None:
         super().__init__(code, details)
@@ -59,13 +65,16 @@ class LinkError(Exception):
 
 
 def describe_os_error(error: OSError) -> str:
-    """The system's own words for an error number: data in our sentences, as a file name would be."""
+    """Return the system's description of an error, for use as a message argument."""
     return os.strerror(error.errno) if error.errno else str(error)
 
 
 def list_local_addresses() -> set[str]:
-    """The addresses this machine has now, secondary ones too (SIOCGIFCONF of the first 1024; IPv6 from /proc)."""
-    entry_bytes = 16 + max(16, 3 * struct.calcsize("P"))  # struct ifreq: a name, and a union as long as struct ifmap
+    """Return this host's current IP addresses, including secondary ones.
+
+    The first 1024 IPv4 addresses are read with SIOCGIFCONF, and IPv6 addresses from /proc.
+    """
+    entry_bytes = 16 + max(16, 3 * struct.calcsize("P"))  # struct ifreq: a name, and a union as large as struct ifmap
     buffer = array("B", bytes(1024 * entry_bytes))
     address, _ = buffer.buffer_info()
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as sock:
@@ -79,14 +88,15 @@ def _list_local_ipv6() -> set[str]:
     try:
         with open("/proc/self/net/if_inet6", encoding="ascii") as lines:
             hex_addresses = [line.split(maxsplit=1)[0] for line in lines]
-    except OSError:  # a kernel without it
+    except OSError:  # the kernel has no IPv6
         return set()
     return {socket.inet_ntop(socket.AF_INET6, bytes.fromhex(text)) for text in hex_addresses}
 
 
 def get_broadcast_address(device: str) -> str:
-    """Where a broadcast on this device goes: as it was set, else the last address of its subnet. "" where it has no
-    IPv4 address.
+    """Return an interface's broadcast address, or "" if it has no IPv4 address.
+
+    If no broadcast address is configured, the last address of the interface's subnet is used.
     """
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as sock:
 
@@ -102,26 +112,39 @@ def get_broadcast_address(device: str) -> str:
 
 
 def enable_packet_metadata(sock: socket.socket) -> None:
-    """Have the kernel note when each packet arrived, and how many it had to drop."""
+    """Make the kernel attach the arrival time and the socket's drop count to received packets."""
     sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
     sock.setsockopt(socket.SOL_SOCKET, SO_RXQ_OVFL, 1)
 
 
 class PacketMetadata(Struct):
-    """What the kernel noted about one packet."""
+    """The ancillary data of one received packet.
 
-    realtime_ns: int | None = None  # the wall clock when it arrived
-    ifindex: int = 0  # where it came in
-    destination: bytes = b""  # the address in its header
-    local: bytes = b""  # the address of ours that answers for that one; of IPv6 the same, or none for a group
-    dropped: int = 0  # packets this socket had no room for since it was opened, modulo 2**32
+    Attributes:
+        realtime_ns: The arrival time on CLOCK_REALTIME, or None if the packet has no timestamp.
+        ifindex: The index of the receiving interface.
+        destination: The packed destination address in the IP header.
+        local: The packed local address that received it (ip(7), `ipi_spec_dst`). For IPv6, it equals `destination`, or
+            is empty for multicast.
+        dropped: The number of packets dropped on this socket since it was opened, modulo 2**32.
+    """
+
+    realtime_ns: int | None = None
+    ifindex: int = 0
+    destination: bytes = b""
+    local: bytes = b""
+    dropped: int = 0
 
     def compute_arrival_ns(self, clock: LinkClock, floor_ns: int) -> int:
-        """`floor_ns`: a time when the packet was not there yet; a missing stamp counts as just now."""
+        """Return the arrival time on CLOCK_BOOTTIME, or the current time if there is no timestamp.
+
+        `floor_ns` is a time at which the packet had not yet arrived. It limits the error if the wall clock is stepped.
+        """
         return clock.now_ns() if self.realtime_ns is None else clock.to_boottime_ns(self.realtime_ns, floor_ns)
 
 
 def parse_ancillary(ancillary: Iterable[tuple[int, int, bytes]]) -> PacketMetadata:
+    """Parse the ancillary data returned by `socket.recvmsg`, ignoring unknown items."""
     metadata = PacketMetadata()
     for level, kind, data in ancillary:
         if (level, kind) == (socket.SOL_SOCKET, SO_TIMESTAMPNS):

@@ -1,7 +1,4 @@
-"""What every carrier of beats hands up: what it received, and how it fares.
-
-Owns those shapes. Invariant: counters only grow. Must not know how anything is carried.
-"""
+"""Records that the UDP and serial transports share: received data and per-link statistics."""
 
 from __future__ import annotations
 
@@ -11,7 +8,14 @@ from msgspec import Struct, field
 
 
 class Datagram(Struct, frozen=True):
-    """`at_ns`: when the kernel received it, CLOCK_BOOTTIME. `data` is cut at MAX_BYTES + 1, which is oversized."""
+    """A UDP datagram or serial frame as received, not yet authenticated.
+
+    Attributes:
+        link: The name of the link on which it arrived.
+        data: Its content. UDP data is truncated to MAX_BYTES + 1, so that an oversized datagram stays oversized.
+        at_ns: The CLOCK_BOOTTIME time at which the kernel received the datagram, or at which the frame was read.
+        source: The sender's IP address, or the path of the serial device.
+    """
 
     link: str
     data: bytes
@@ -20,10 +24,14 @@ class Datagram(Struct, frozen=True):
 
 
 class LinkStats(Struct):
-    """How one link fares; counters only grow. `trouble` and `details` are for `words.say`, "" while all is well.
+    """The counters and the current error of one link. Counters never decrease.
 
-    `own`: a ucast line that names an address of this machine; nothing is sent there.
-    `stray`: datagrams not meant for this link. `dropped`: those the kernel had no room for (of the link's socket).
+    Attributes:
+        stray: Datagrams that reached the link's socket but were not addressed to any of its links.
+        dropped: Datagrams that the kernel dropped on the link's socket, usually because its buffer was full.
+        is_local: This is a unicast link to one of this host's own addresses. Nothing is sent on it.
+        error_code: The message code of the current error, or "" if the link works.
+        details: The arguments of that message.
     """
 
     sent: int = 0

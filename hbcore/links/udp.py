@@ -1,8 +1,8 @@
-"""UDP links: multicast, unicast and broadcast, the sockets that beats travel on.
+"""The sockets of multicast, unicast and broadcast heartbeat links.
 
-Owns those sockets and their troubles. Invariant: only what was sent to a configured link's device, port and address
-comes out of `drain`; a device that is down, missing or back costs counted errors, never an exception after `open`.
-Must not know what is inside a datagram, nor judge a peer by its silence.
+Only datagrams that arrive on a configured link's interface, port and destination address are delivered. Their content
+is not inspected here. Once the links are open, an interface that goes down, disappears or returns never causes an
+exception: errors are counted, and the socket is reopened.
 """
 
 from __future__ import annotations
@@ -35,26 +35,22 @@ from hbcore.links.stats import Datagram, LinkStats
 from hbcore.model.config import LinkConfig, Media, Timing
 from hbcore.model.heartbeat import MAX_BYTES
 
-BATCH_DATAGRAMS = 64  # datagrams read from one socket before the others have their turn
-BUFFER_DEADTIMES = 4  # a receive buffer holds the beats of so many deadtimes...
-MIN_BUFFER_BYTES = (
-    1 << 20
-)  # ...and never less than this: after a long stall the newest beats are those that found no room
-HEARTBEAT_COST_BYTES = (
-    2304  # bytes of buffer the kernel charges for one queued full-sized beat (skb->truesize), at most
-)
+BATCH_DATAGRAMS = 64  # datagrams read from one socket before moving on to the next
+BUFFER_DEADTIMES = 4  # a receive buffer holds the heartbeats of this many deadtimes
+MIN_BUFFER_BYTES = 1 << 20  # generous, because a buffer that fills up during a stall drops the newest heartbeats
+HEARTBEAT_COST_BYTES = 2304  # the most that the kernel charges for a queued full-size heartbeat (skb->truesize)
 
 _DEVICE_GONE_ERRNOS = frozenset({errno.ENODEV, errno.ENXIO})
 _OPEN_ERROR_CODES = {
     errno.EACCES: "link-port-denied",
     errno.EPERM: "link-port-denied",
     errno.EADDRINUSE: "link-port-busy",
-    errno.EAFNOSUPPORT: "link-not-yet",  # IPv6 is a module of the kernel, or switched off
+    errno.EAFNOSUPPORT: "link-not-yet",  # the IPv6 module is not loaded yet, or IPv6 is disabled
     errno.ENETDOWN: "link-not-yet",
     errno.ENOBUFS: "link-not-yet",
     errno.ENOMEM: "link-not-yet",
 }
-TRANSIENT_ERROR_CODES = frozenset({"link-no-device", "link-port-busy", "link-not-yet"})  # these may mend themselves
+TRANSIENT_ERROR_CODES = frozenset({"link-no-device", "link-port-busy", "link-not-yet"})  # opening is retried
 _SEND_ERROR_CODES = {
     errno.ENETUNREACH: "link-unreachable",
     errno.EHOSTUNREACH: "link-unreachable",
@@ -62,19 +58,23 @@ _SEND_ERROR_CODES = {
 }
 
 JobSubmitter = Callable[[str, Callable[[], None]], None]
-LocalAddresses = tuple[set[str], dict[str, str]]  # addresses, and by device where a broadcast goes
+LocalAddresses = tuple[set[str], dict[str, str]]  # this host's addresses, and the broadcast address by interface
 
 
 def run_inline(_: str, job: Callable[[], None]) -> None:
-    """For those who may wait."""
+    """Run a job immediately. This is the `JobSubmitter` for callers that may block."""
     job()
 
 
 class UdpLinks:
-    """All UDP links of this node.
+    """All UDP links of this node, behind one file descriptor.
 
-    `fileno()` is one descriptor for the caller's poll, readable while any link has something to read; it stays the same
-    when sockets come and go. A port below 1024 is bound again after its device came back: keep the right to.
+    A port is bound again when its interface returns, so the process must keep CAP_NET_BIND_SERVICE for ports below
+    1024.
+
+    Attributes:
+        stats: The statistics of each link, by link name.
+        is_drained: The last `drain` left nothing unread. If not, drain again before declaring a peer silent.
     """
 
     def __init__(
@@ -85,8 +85,15 @@ class UdpLinks:
         peers: int = 1,
         submit_job: JobSubmitter = run_inline,
     ) -> None:
-        """`clock`: the host's clock module. `peers`: how many other nodes send here. `beside`: does a named job soon,
-        for which a heartbeat must not wait.
+        """Prepare the sockets without opening them.
+
+        Args:
+            links: The network links.
+            timing: The heartbeat interval and deadtime, for sizing the receive buffers.
+            clock: The clock for arrival times and retry intervals.
+            peers: The number of other nodes that send to this one, for sizing the receive buffers.
+            submit_job: Called with a name and a function that may block. It should run the function in the
+                background, so that heartbeats are not delayed.
         """
         by_socket: dict[tuple[object, ...], list[LinkConfig]] = {}
         for link in links:
@@ -99,7 +106,7 @@ class UdpLinks:
         self._clock = clock
         self._next_check_ns = self._next_poll_ns = 0
         self._submit_job = submit_job
-        self._polled_addresses: LocalAddresses | None = None  # news of this machine's addresses
+        self._polled_addresses: LocalAddresses | None = None  # the latest poll result, until it is applied
         self._poll = select.epoll()
         mcast_ports = {members[0].port for members in by_socket.values() if members[0].is_multicast}
         self._sockets = [
@@ -114,12 +121,14 @@ class UdpLinks:
         ]
 
     def fileno(self) -> int:
+        """Return a descriptor that is readable while any link has input. Reopening a socket does not change it."""
         return self._poll.fileno()
 
     def open(self) -> None:
-        """Open all links. What may mend itself (WAITING) is no error: it is tried again, and the health says why.
+        """Open all links. Errors in TRANSIENT_ERROR_CODES are only recorded in `stats`, and `send` retries them.
 
-        Raises LinkError: link-port-denied, link-open-failed. Then nothing stays open.
+        Raises:
+            LinkError: A link failed permanently (`link-port-denied`, `link-open-failed`). No link is left open.
         """
         for sock in self._sockets:
             error = sock.open()
@@ -135,7 +144,10 @@ class UdpLinks:
             sock.close()
 
     def send(self, data: bytes) -> None:
-        """Send one datagram on every link; what cannot be sent is counted in `health`."""
+        """Send one datagram on every link. Send errors are counted in `stats`.
+
+        At intervals, this also reopens sockets and refreshes this host's addresses.
+        """
         if self._clock.now_ns() >= self._next_check_ns:
             self._next_check_ns = self._clock.now_ns() + DEVICE_CHECK_INTERVAL_NS
             reopened = [sock.reopen_if_needed() for sock in self._sockets]
@@ -149,7 +161,7 @@ class UdpLinks:
             sock.send(data)
 
     def _poll_addresses(self) -> None:
-        """The kernel may let whoever asks for addresses wait for seconds."""
+        """Query this host's addresses for `_apply_addresses`. The kernel can block this call for seconds."""
         with contextlib.suppress(OSError):
             self._polled_addresses = (
                 list_local_addresses(),
@@ -163,14 +175,14 @@ class UdpLinks:
                 sock.update_local_addresses(addresses, broadcasts)
 
     def set_flood_filter(self, allowlist: Collection[str] | None) -> None:
-        """See strangers."""
+        """Filter all sockets with `flood_filter`, exempting `allowlist`. None removes the filter."""
         for sock in self._sockets:
             sock.set_flood_filter(allowlist)
 
     def drain(self, limit: int = 10_000) -> list[Datagram]:
-        """All queued datagrams, those of one socket in order of arrival. At most `most` are read, strays included.
+        """Return the queued datagrams, in order of arrival for each socket, and update `is_drained`.
 
-        Afterwards `dry` tells whether every socket was read empty; where not, drain again before judging anyone.
+        At most `limit` datagrams are read, including stray ones.
         """
         floor_ns = self._clock.now_ns()
         datagrams: list[Datagram] = []
@@ -180,7 +192,7 @@ class UdpLinks:
                 batch = min(BATCH_DATAGRAMS, limit)
                 count = sock.read(batch, self._clock, datagrams)
                 limit -= count
-                if count < batch:  # it was empty, and later than floor_ns
+                if count < batch:  # the socket was empty at some time after floor_ns
                     sock.floor_ns = floor_ns
                     pending.remove(sock)
         self.is_drained = not pending
@@ -188,8 +200,10 @@ class UdpLinks:
 
 
 def _get_socket_key(link: LinkConfig) -> tuple[object, ...]:
-    """Links of one path share a socket: a multicast group, or all other lines of one family, device and port. Of two
-    sockets on one port each packet for this machine comes to one only.
+    """Return a key that is equal for links that share a socket.
+
+    Each multicast group has its own socket. All other links with the same family, interface and port must share one,
+    because the kernel delivers a unicast packet to only one of the sockets on a port.
     """
     return _is_ipv6(link), link.device, link.port, link.target if link.is_multicast else ""
 
@@ -204,7 +218,7 @@ def _compute_buffer_bytes(timing: Timing, senders: int) -> int:
 
 
 class _UdpSocket:
-    """One socket and the links on it: one multicast link, or the unicast and broadcast lines of one device and port."""
+    """A socket for one multicast link, or for all unicast and broadcast links of an interface and port."""
 
     def __init__(
         self,
@@ -214,9 +228,9 @@ class _UdpSocket:
         stats: dict[str, LinkStats],
         poll: select.epoll,
     ) -> None:
-        self.floor_ns = 0  # a time when the socket was empty: what is read next came later
+        self.floor_ns = 0  # when the socket was last known to be empty; a lower bound for arrival times
         self._links = links
-        self._shares_port = shares_port  # a multicast group and unicast live on one port: both must allow that
+        self._shares_port = shares_port  # a multicast link uses this port too, so both need SO_REUSEADDR
         self._buffer_bytes = buffer_bytes
         self._stats = {link.name: stats[link.name] for link in links}
         self._poll = poll
@@ -229,10 +243,10 @@ class _UdpSocket:
         self._broadcast_link = next((link.name for link in links if link.media is Media.BCAST), None)
         self._broadcast_ip = ""
 
-    # -- opening -------------------------------------------------------------------------------------------------------
+    # -- Opening -------------------------------------------------------------------------------------------------------
 
     def open(self) -> LinkError | None:
-        """Open it, or say why that failed; the links' health says it too."""
+        """Open the socket. Return the error, which is also recorded in the links' statistics, or None."""
         assert self._sock is None, "close first"
         link = self._links[0]
         try:
@@ -253,19 +267,17 @@ class _UdpSocket:
         return self._set_error(None)
 
     def _configure(self, sock: socket.socket, link: LinkConfig) -> None:
-        """Options before the bind, so that nothing unstamped or from elsewhere is ever queued."""
+        """Set the options, then bind, so that no packet is queued without a timestamp or from another interface."""
         enable_packet_metadata(sock)
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_PRIORITY, TC_PRIO_INTERACTIVE)
         self._family.configure(sock)
         try:
             sock.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, self._buffer_bytes)
         except PermissionError:
-            sock.setsockopt(
-                socket.SOL_SOCKET, socket.SO_RCVBUF, self._buffer_bytes
-            )  # as much as net.core.rmem_max allows
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, self._buffer_bytes)  # capped at net.core.rmem_max
         try:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, link.device.encode())
-        except PermissionError:  # before Linux 5.7, without the right: the packet's own note must do
+        except PermissionError:  # needs CAP_NET_RAW before Linux 5.7; `_find_link` still checks the interface
             self._family.set_egress_interface(sock, self._ifindex)
         if not link.is_multicast:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, self._shares_port)
@@ -277,7 +289,7 @@ class _UdpSocket:
         self._family.join_group(sock, link.target, self._ifindex, link.ttl, link.loop)
 
     def _to_link_error(self, error: OSError, link: LinkConfig) -> LinkError:
-        # if_nametoindex reports a missing device as ENODEV, or as an error without a number
+        # if_nametoindex reports a missing interface as ENODEV, or as an error without an errno.
         if error.errno is None or error.errno in _DEVICE_GONE_ERRNOS:
             return LinkError("link-no-device", device=link.device)
         code = _OPEN_ERROR_CODES.get(error.errno, "link-open-failed")
@@ -289,16 +301,20 @@ class _UdpSocket:
         return error
 
     def update_local_addresses(self, addresses: set[str], broadcasts: Mapping[str, str]) -> None:
-        """`addresses`: this machine's. `broadcasts`: where those go, by device."""
+        """Mark the links whose target is one of this host's `addresses`, and update the broadcast address.
+
+        `broadcasts` maps interface names to broadcast addresses.
+        """
         for link in self._links:
             self._stats[link.name].is_local = link.target in addresses
         if self._broadcast_link is not None:
             self._broadcast_ip = broadcasts[self._links[0].device]
 
     def reopen_if_needed(self) -> bool:
-        """Open what is closed; close what hangs on a device that is gone, or another one of the same name now.
+        """Reopen the socket if it is closed, or if its interface was removed or recreated.
 
-        True where there is another socket than before.
+        Returns:
+            True if a new socket was opened.
         """
         if self._sock is not None:
             with contextlib.suppress(OSError):
@@ -320,7 +336,7 @@ class _UdpSocket:
         if self._sock is not None:
             flood_filter.set_filter(self._sock, allowlist)
 
-    # -- traffic -------------------------------------------------------------------------------------------------------
+    # -- Sending and receiving -----------------------------------------------------------------------------------------
 
     def send(self, data: bytes) -> None:
         for link in self._links:
@@ -347,7 +363,7 @@ class _UdpSocket:
                 stats.error_code, stats.details = "", {}
 
     def read(self, limit: int, clock: LinkClock, datagrams: list[Datagram]) -> int:
-        """Read up to `most` datagrams, append those meant for our links, return how many were read."""
+        """Read up to `limit` datagrams, and append all but the stray ones to `datagrams`. Return the number read."""
         if self._sock is None:
             return 0
         for count in range(limit):
@@ -355,13 +371,13 @@ class _UdpSocket:
                 data, ancillary, _, (source, *_) = self._sock.recvmsg(MAX_BYTES + 1, ANCILLARY_BYTES)
             except BlockingIOError:
                 return count
-            except OSError:  # an error the device left on the socket: reading took it away
+            except OSError:  # a pending socket error, which this call has cleared
                 continue
             metadata = parse_ancillary(ancillary)
             source = source.partition("%")[0]
             link = self._find_link(source, metadata)
             stats = self._stats[link or self._links[0].name]
-            if metadata.dropped:  # not noted while there were none
+            if metadata.dropped:  # the kernel omits the counter while it is zero
                 stats.dropped += (metadata.dropped - self._dropped) % 2**32
                 self._dropped = metadata.dropped
             if link is None:
@@ -372,10 +388,10 @@ class _UdpSocket:
         return limit
 
     def _find_link(self, source: str, metadata: PacketMetadata) -> str | None:
-        """The name of the link that a packet came on, None for a stray.
+        """Return the name of the link to which a packet belongs, or None if it is stray.
 
-        A unicast packet from an address that no line names (the peer's other address) counts for the first peer's line:
-        who speaks is for the signature to say.
+        A unicast packet from an unconfigured source, such as another address of the peer, is attributed to the first
+        unicast link with a remote target. The signed content identifies the sender, not the source address.
         """
         if metadata.ifindex != self._ifindex:
             return None
@@ -385,7 +401,7 @@ class _UdpSocket:
                 if metadata.destination == self._family.pack_address(self._links[0].target)
                 else None
             )
-        if metadata.destination != metadata.local:  # not for this machine alone
+        if metadata.destination != metadata.local:  # not unicast
             is_broadcast = self._broadcast_ip and metadata.destination == self._family.pack_address(self._broadcast_ip)
             return self._broadcast_link if is_broadcast else None
         if not self._by_source:

@@ -1,7 +1,7 @@
-"""Frames on a line of bytes: Consistent Overhead Byte Stuffing (Cheshire and Baker, 1997).
+"""Framing for serial links: Consistent Overhead Byte Stuffing (Cheshire and Baker, 1997).
 
-Owns the framing and nothing of what is framed. Invariant: a frame has no zero in it and zeros stand around it, so
-whatever noise does to the line, the next whole frame is read. Must not know beats or devices.
+A frame contains no zero byte and is enclosed in zero bytes. After any line noise, the receiver therefore resynchronizes
+at the next complete frame.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ DELIMITER = b"\0"
 
 
 def encode(data: bytes) -> bytes:
-    """`data` between two zeros, without one inside; the first zero ends what noise may have begun."""
+    """Return `data` stuffed and enclosed in delimiters. The leading delimiter ends any preceding line noise."""
     out = bytearray(DELIMITER)
     for run in data.split(DELIMITER):
         while len(run) >= 254:
@@ -21,7 +21,7 @@ def encode(data: bytes) -> bytes:
 
 
 def decode(stuffed: bytes) -> bytes | None:
-    """What stood between two zeros; None where no frame could have made that."""
+    """Unstuff the bytes found between two delimiters. Return None if they are not valid COBS."""
     out = bytearray()
     offset = 0
     while offset < len(stuffed):
@@ -37,14 +37,14 @@ def decode(stuffed: bytes) -> bytes | None:
 
 
 class Deframer:
-    """Cuts what a line delivers into frames. Keeps at most `most` bytes of one that is not whole yet."""
+    """A splitter that turns a byte stream into frames, buffering at most `max_bytes` of an incomplete one."""
 
     def __init__(self, max_bytes: int) -> None:
         self._max_bytes = max_bytes
         self._partial = bytearray()
 
     def feed(self, data: bytes) -> list[bytes]:
-        """All frames that are whole now, still stuffed; one that got longer than `most` is cut there."""
+        """Add received bytes and return the frames that they complete, still stuffed and truncated to `max_bytes`."""
         frames = []
         *complete, rest = data.split(DELIMITER)
         for part in complete:

@@ -1,18 +1,19 @@
-"""The bytes of a beat: how it is signed, checked and refused.
+"""The signed envelope of UDP datagrams, and the encoding and decoding of UDP heartbeats.
 
-Owns the envelope. Invariant: whatever the bytes, `decode` returns a `Beat` within the bounds
-of hbcore/model/heartbeat.py or exactly one `Reject`, and never raises; nothing of the payload is parsed before its
-signature is found right. Must not know sockets, the clock, or what a beat means (replays, echoes, one's own copies are
-the PulseCore's to judge).
+For any input, `decode` returns either a `Heartbeat` within the limits of `hbcore.model.heartbeat` or a `RejectReason`;
+it never raises. The payload is parsed only after its signature has been verified. Detecting replays, checking echoes
+and recognizing this node's own heartbeats is left to `PulseCore`.
 
-Layout, big endian; the digest has 4, 16, 20 or 32 bytes by the key's method and covers everything but itself:
+The layout is big-endian, with sizes in bytes:
 
     magic 4 | version 1 | key id 1 | payload length 2 | cluster 8 | digest | payload
 
-udp_payload.py defines the payload. The longest beat there can be without rules (64 groups, 8 services, every
-number at its bound, sha256) has 1398 bytes and always fits; only operators' rules may have to wait. In the tutorial's
-cluster (one group, one service interface, sha1) a beat has 132 bytes when young and 136 after years; each further group
-adds 18, sha256 adds 12.
+The digest covers all other fields. It has 4, 16, 20 or 32 bytes, depending on the key's method. `udp_payload` defines
+the payload.
+
+The largest heartbeat without overrides (64 groups, 8 service interfaces, every number at its limit, sha256) has 1398
+bytes and always fits, so only overrides are ever deferred. In the tutorial's cluster (one group, one service interface,
+sha1), a heartbeat has 132 bytes after startup and 136 after years. Each further group adds 18, and sha256 adds 12.
 """
 
 from __future__ import annotations
@@ -29,56 +30,63 @@ from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 
 
 class RejectReason(StrEnum):
-    """Why a datagram is no beat of ours: the classes that pulse counts."""
+    """Why a datagram or serial frame was rejected. Pulse keeps a counter for each reason."""
 
-    LEGACY_HEARTBEAT = "old-heartbeat"  # heartbeat 2 or 3 on this port: no forgery
-    TRUNCATED = "truncated"  # shorter than its own header says
-    OVERSIZED = "oversized"  # longer than its own header says, or than any beat
-    BAD_MAGIC = "not-ours"  # another magic
-    VERSION = "version"  # a wire version we do not read
+    LEGACY_HEARTBEAT = "old-heartbeat"  # heartbeat 2 or 3 uses this port; not a forgery
+    TRUNCATED = "truncated"  # shorter than the length in its header
+    OVERSIZED = "oversized"  # longer than the length in its header, or than any heartbeat
+    BAD_MAGIC = "not-ours"
+    VERSION = "version"  # unsupported wire version
     UNKNOWN_KEY = "unknown-key"
     BAD_SIGNATURE = "bad-signature"
-    FOREIGN_CLUSTER = "foreign-cluster"  # signed with our key, by another cluster
-    MALFORMED = "malformed"  # signed right, but undecodable or out of bounds
-    UNKNOWN_NODE = "unknown-node"  # signed right, but no node of this configuration
+    FOREIGN_CLUSTER = "foreign-cluster"  # valid signature, but another cluster's ID
+    MALFORMED = "malformed"  # valid signature, but undecodable or out of bounds
+    UNKNOWN_NODE = "unknown-node"  # valid signature, but the sender is not a configured node
 
 
-MAGIC = b"\x89hbc"  # not text, so never the start of an old heartbeat's message
+MAGIC = b"\x89hbc"  # not text, so it cannot be confused with a message of heartbeat 2 or 3
 _LEGACY_PREFIXES = (b"###", b">>>")  # the two envelopes of heartbeat 2 and 3
 _HEADER = struct.Struct(">4sBBH8s")
 
 
 def encode(heartbeat: Heartbeat, key: AuthKey) -> bytes:
-    """The datagram for `beat`, signed with `key`; at most MAX_BYTES long.
+    """Return the signed datagram for a heartbeat, at most MAX_BYTES long.
 
-    Ages are capped and a person's free text is cleaned here. Where the rules do not fit, as many as do go now, the
-    others with later beats; a rule that would not fit even alone goes without its reason.
+    Ages are capped and free text is sanitized. Overrides that do not fit are left for later heartbeats. An override
+    that does not fit even on its own is sent without its reason.
     """
     payload = next(p for p in udp_payload.encode_candidates(heartbeat) if compute_datagram_size(p, key) <= MAX_BYTES)
     return sign_payload(payload, heartbeat.header.cluster, key, VERSION)
 
 
 def sign_payload(payload: bytes, cluster: bytes, key: AuthKey, version: int, magic: bytes = MAGIC) -> bytes:
-    """Header, digest and payload as one datagram."""
+    """Return a datagram that consists of the header, the digest and `payload`."""
     assert len(cluster) == 8, "a cluster id has 8 bytes"
     header = _HEADER.pack(magic, version, key.id, len(payload), cluster)
     return header + compute_digest(key, header + payload) + payload
 
 
 def decode(data: bytes, keyring: Keyring, cluster: bytes, node_count: int) -> Heartbeat | RejectReason:
-    """The beat in a datagram, or the one reason why there is none. `nodes` is how many the configuration has."""
+    """Return the heartbeat in a datagram, or the reason for rejecting it.
+
+    Args:
+        data: The datagram as received.
+        keyring: The keys that are accepted.
+        cluster: This cluster's 8-byte ID.
+        node_count: The number of configured nodes. The sender's node number must be lower.
+    """
     payload = verify_datagram(data, keyring, cluster, MAGIC, VERSION)
     if isinstance(payload, RejectReason):
         return payload
     try:
         heartbeat = udp_payload.decode(payload, cluster)
-    except ValueError:  # msgspec's errors and UnicodeDecodeError are ValueErrors, and so are ours
+    except ValueError:  # includes msgspec's errors and UnicodeDecodeError
         return RejectReason.MALFORMED
     return heartbeat if heartbeat.header.node < node_count else RejectReason.UNKNOWN_NODE
 
 
 def verify_datagram(data: bytes, keyring: Keyring, cluster: bytes, magic: bytes, version: int) -> bytes | RejectReason:
-    """Verify a datagram's magic, version, signature and cluster, and return its payload."""
+    """Verify a datagram's magic, version, signature and cluster. Return its payload, or why it is rejected."""
     if data.startswith(_LEGACY_PREFIXES):
         return RejectReason.LEGACY_HEARTBEAT
     if len(data) > MAX_BYTES:
@@ -103,16 +111,17 @@ def verify_datagram(data: bytes, keyring: Keyring, cluster: bytes, magic: bytes,
 
 
 def peek_cluster_id(data: bytes) -> bytes:
-    """The cluster that a datagram says it is of, true or not; b"" where it is too short to say so."""
+    """Return the unauthenticated cluster ID in a datagram's header; fewer than 8 bytes if it is truncated."""
     return data[8 : _HEADER.size]
 
 
-# -- signatures --------------------------------------------------------------------------------------------------------
+# -- Signatures --------------------------------------------------------------------------------------------------------
 
 DIGEST_BYTES = {AuthMethod.CRC: 4, AuthMethod.MD5: 16, AuthMethod.SHA1: 20, AuthMethod.SHA256: 32}
 
 
 def compute_digest(key: AuthKey, data: bytes) -> bytes:
+    """Return the HMAC of `data`, or its unkeyed CRC-32 if the key's method is `crc`."""
     if key.method is AuthMethod.CRC:
         return zlib.crc32(data).to_bytes(4, "big")
     mac = _get_hmac(key).copy()
@@ -120,10 +129,11 @@ def compute_digest(key: AuthKey, data: bytes) -> bytes:
     return mac.digest()
 
 
-@lru_cache(maxsize=8)  # making one is most of the work where the processor has just woken up
+@lru_cache(maxsize=8)  # creating an HMAC object dominates the cost on a CPU that has just left an idle state
 def _get_hmac(key: AuthKey) -> hmac.HMAC:
     return hmac.new(key.secret, digestmod=key.method.value)
 
 
 def compute_datagram_size(payload: bytes, key: AuthKey) -> int:
+    """Return the size in bytes of `payload` after signing it with `key`."""
     return _HEADER.size + DIGEST_BYTES[key.method] + len(payload)

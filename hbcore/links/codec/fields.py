@@ -37,14 +37,14 @@ from hbcore.model.heartbeat import (
 
 U16, U32, U48, U63, U64 = (2**bits - 1 for bits in (16, 32, 48, 63, 64))
 MAX_RELEASE_CHARS = 24
-_MAX_UNIX_S = 253402300799  # end of the year 9999: the last that datetime can show
+_MAX_UNIX_S = 253402300799  # the end of the year 9999, which is the limit of `datetime`
 
 _SAFE_TEXT_PATTERN = rf"\A[^{UNSAFE_CHARS}]*\Z"
 _UNSAFE_CHAR = re.compile(f"[{UNSAFE_CHARS}]")
 
 Uint32 = Annotated[int, Meta(ge=0, le=U32)]
 Uint63 = Annotated[int, Meta(ge=0, le=U63)]
-Nonce = Annotated[int, Meta(ge=1)]  # 0 means "never heard"; msgpack itself ends at 2**64 - 1
+Nonce = Annotated[int, Meta(ge=1)]  # 0 means that nothing was received yet; msgpack itself limits it to 2**64 - 1
 _UnixSeconds = Annotated[int, Meta(ge=0, le=_MAX_UNIX_S)]
 _Name = Annotated[str, Meta(max_length=MAX_NAME, pattern=NAME_PATTERN)]
 _Subject = Annotated[str, Meta(min_length=1, max_length=MAX_NAME, pattern=NAME_PATTERN)]
@@ -52,7 +52,7 @@ _Author = Annotated[str, Meta(max_length=MAX_NAME, pattern=_SAFE_TEXT_PATTERN)]
 _Reason = Annotated[str, Meta(max_length=MAX_REASON, pattern=_SAFE_TEXT_PATTERN)]
 Release = Annotated[str, Meta(max_length=MAX_RELEASE_CHARS, pattern=_SAFE_TEXT_PATTERN)]
 
-# What a group's word says in bits
+# Masks for the result of `pack_group_bits`.
 _OWNERSHIP, _CONNECTIVITY, _STATE, _FAILED, _READY, _VOTE, _ARMED = (
     0x0003,
     0x000C,
@@ -67,10 +67,9 @@ _LOCATED = 1 << 47  # in the epoch field
 _INTERFACE = struct.Struct(">6s4s")  # MAC, IPv4 address; 0.0.0.0 = none
 INTERFACE_BYTES = _INTERFACE.size
 _NO_IP = bytes(4)
-_IPV6_MARKERS = (
-    b"\x03\x07\x0b\x0f"  # first bytes of four records that spell an IPv6 address; no machine's MAC begins so
-)
-_IPV6_CHUNK_BYTES = 5  # bytes of it in each
+# The first bytes of the four records that hold an IPv6 address. They have the group bit set, unlike a unicast MAC.
+_IPV6_MARKERS = b"\x03\x07\x0b\x0f"
+_IPV6_CHUNK_BYTES = 5  # address bytes per record
 
 
 class _WireOverrideKind(StrEnum):
@@ -79,7 +78,7 @@ class _WireOverrideKind(StrEnum):
     PIN = "pin"
     CLEAR = "clear"
     FORCED = "forced"
-    OFF = "off"  # of a node: the incarnation that is proved to be over
+    OFF = "off"  # the value is the node's incarnation that is confirmed to have ended
     RESERVED = "reserved"
     FENCING = "fencing"
 
@@ -92,6 +91,8 @@ _ALLOWED_VALUES = {  # the other kinds take a node name, an incarnation or ""
 
 
 class WireOverride(msgspec.Struct, array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
+    """An `Override` as sent in heartbeats, with the limits that msgspec enforces while decoding."""
+
     kind: _WireOverrideKind
     subject: _Subject
     value: _Name
@@ -103,20 +104,22 @@ class WireOverride(msgspec.Struct, array_like=True, forbid_unknown_fields=True, 
 
 
 def clamp(value: int, maximum: int) -> int:
+    """Limit `value` to the range 0..maximum."""
     return max(0, min(value, maximum))
 
 
 def sanitize_text(text: str, max_chars: int) -> str:
+    """Replace characters that are unsafe for a terminal with "?", and truncate to `max_chars`."""
     return _UNSAFE_CHAR.sub("?", text)[:max_chars]
 
 
 def is_valid_release(release: str) -> bool:
-    """Short, and nothing a terminal must never be sent."""
+    """True if a product version is within the length limit and safe to print on a terminal."""
     return len(release) <= MAX_RELEASE_CHARS and not _UNSAFE_CHAR.search(release)
 
 
 def pack_group_bits(report: GroupReport) -> int:
-    """All that a group's word says in bits."""
+    """Pack a group's ownership, connectivity, run state, flags and vote into 16 bits."""
     bits = (
         report.ownership
         | report.connectivity << 2
@@ -133,9 +136,10 @@ def pack_epoch(report: GroupReport) -> int:
 
 
 def iter_override_subsets(overrides: tuple[Override, ...], seq: int) -> Iterator[tuple[WireOverride, ...]]:
-    """Choices of these rules, from all to none: the first that fits is sent.
+    """Yield ever smaller subsets of the overrides, down to none. The caller sends the first that fits.
 
-    Which rule comes first changes with seq, so that of rules that never fit together each has its turn.
+    The order rotates with `seq`, so that every override is sent eventually even if they never fit together. The last
+    non-empty subset is a single override without its reason.
     """
     if not overrides:
         yield ()
@@ -149,6 +153,7 @@ def iter_override_subsets(overrides: tuple[Override, ...], seq: int) -> Iterator
 
 
 def encode_override(override: Override) -> WireOverride:
+    """Convert an override to its wire form, clamping its times and sanitizing its free text."""
     assert is_valid_name(override.subject) and (not override.value or is_valid_name(override.value)), "a bad name"
     kind = _WireOverrideKind(override.kind)
     assert kind not in _ALLOWED_VALUES or override.value in _ALLOWED_VALUES[kind], "a rule without meaning"
@@ -165,7 +170,11 @@ def encode_override(override: Override) -> WireOverride:
 
 
 def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> GroupReport:
-    """Decode a group report from the results of `what_of` and `pack_epoch`. Raises ValueError."""
+    """Decode a group report from the results of `pack_group_bits` and `pack_epoch`.
+
+    Raises:
+        ValueError: The vote or the run state is out of range.
+    """
     vote = (bits & _VOTE) >> 9
     if vote > MAX_NODES:
         raise ValueError
@@ -175,7 +184,7 @@ def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> Group
         epoch=packed_epoch & (_LOCATED - 1),
         digest=digest,
         failed=bool(bits & _FAILED),
-        state=GroupRunState((bits & _STATE) >> 4),  # a ValueError for the one number without a meaning
+        state=GroupRunState((bits & _STATE) >> 4),  # raises ValueError for the unassigned value 7
         ready=bool(bits & _READY),
         connectivity=Connectivity((bits & _CONNECTIVITY) >> 2),
         vote=vote,
@@ -185,6 +194,7 @@ def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> Group
 
 
 def decode_override(override: WireOverride) -> Override:
+    """Convert an override from its wire form. Raise ValueError if its kind does not allow its value."""
     if override.kind in _ALLOWED_VALUES and override.value not in _ALLOWED_VALUES[override.kind]:
         raise ValueError
     return Override(
@@ -200,7 +210,10 @@ def decode_override(override: WireOverride) -> Override:
 
 
 def pack_interfaces(interfaces: Sequence[InterfaceInfo]) -> bytes:
-    """A base address of IPv6 goes where there is room for it, else its interface goes without."""
+    """Encode service interfaces as at most MAX_MACS records.
+
+    An IPv6 base address needs four extra records. If they do not fit, its interface is sent without an address.
+    """
     assert all(len(s.mac) == 6 and not s.mac[0] & 1 for s in interfaces), "a service has the MAC of one machine"
     free_records = MAX_MACS - len(interfaces)
     records = []
@@ -225,8 +238,11 @@ def _pack_ipv6(ip: str) -> list[bytes]:
 
 
 def unpack_interfaces(data: bytes) -> tuple[InterfaceInfo, ...]:
-    """Raises ValueError. Records of an IPv6 address that are not whole, or follow no service, are as wrong as a MAC of
-    many machines.
+    """Decode the result of `pack_interfaces`.
+
+    Raises:
+        ValueError: A record is truncated or has a multicast MAC address, or the records of an IPv6 address are
+            malformed or do not follow an interface.
     """
     if len(data) % INTERFACE_BYTES:
         raise ValueError

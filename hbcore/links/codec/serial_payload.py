@@ -1,15 +1,17 @@
-"""A beat as small as can be, for lines that carry two thousand bytes a second.
+"""The compact heartbeat format for serial links, which may carry only 2,000 bytes per second.
 
-Owns that second wire format. Invariant: as `envelope`'s, whatever the bytes, `decode` returns a `Beat` within bounds or
-one `Reject`, and never raises; nothing of the body is parsed before its signature is found right; every beat says all
-that a decision needs, so one that is lost leaves nothing behind. Must not know devices, nor how frames are cut.
+As in `envelope`, `decode` returns either a `Heartbeat` within the limits or a `RejectReason` for any input, and parses
+the body only after verifying its signature. Every heartbeat contains all that a decision needs, so a lost frame has no
+lasting effect. The layout, with sizes in bytes:
 
     version and key id 1 | signature 8 (crc: 4) | body
 
-Signed is a mark of this format, the cluster (which is not sent: who is at the other end of a line is of this cluster,
-or its signature is wrong), head and body. 64 bits of an HMAC are enough where a guess takes 20 ms (NIST SP 800-107,
-5.3.3). The body: fixed fields, then numbers of seven bits a byte, the release, the groups; and with every eighth frame
-(`rich`) the service interfaces and one of the rules the peer lacks.
+The signature covers a prefix specific to this format, the cluster ID, the first byte and the body. The cluster ID is
+not sent: a frame from another cluster simply has a bad signature. An HMAC truncated to 64 bits is sufficient, because
+each guess takes 20 ms on the line (NIST SP 800-107, 5.3.3).
+
+The body consists of fixed-size fields, varints, the product version, the alarm flags and the groups. Every eighth frame
+is extended with the service interfaces and one of the overrides that the peer lacks.
 """
 
 from __future__ import annotations
@@ -51,26 +53,36 @@ from hbcore.model.heartbeat import (
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 
 VERSION = 1
-MAX_FRAME_BYTES = 1600  # 64 groups and 8 services with every number at its bound, and room for a rule
-_SIGNATURE_PREFIX = b"\x89hbs"  # what is signed for a line is no datagram (wire.MAGIC), and the other way round
-_SIGNATURE_BYTES = 8  # bytes
-_FIXED_FIELDS = struct.Struct(">BQQII")  # node and mode, nonce, your nonce, configuration, digest of all rules
-_GROUP = struct.Struct(">IIH")  # crc32 of its name, digest of its definition, what it says in bits
+MAX_FRAME_BYTES = 1600  # 64 groups, 8 service interfaces, every number at its limit, and room for an override
+_SIGNATURE_PREFIX = b"\x89hbs"  # differs from `envelope.MAGIC`, so a signature is valid in only one format
+_SIGNATURE_BYTES = 8
+_FIXED_FIELDS = struct.Struct(">BQQII")  # node and mode, nonce, echoed nonce, config digest, overrides digest
+_GROUP = struct.Struct(">IIH")  # CRC-32 of the name, digest of the definition, `pack_group_bits`
 _NO_ECHO = Echo(0, 0, 0)
 _unpack_override = msgspec.msgpack.Decoder(WireOverride).decode
 
 
 def encode(heartbeat: Heartbeat, key: AuthKey, *, extended: bool) -> bytes:
-    """The frame for `beat`, signed with `key`. `rich`: with what need not be said all the time, where there is room."""
+    """Return the signed frame for a heartbeat, before byte stuffing.
+
+    With `extended`, the frame also has the service interfaces and, if it fits, one override.
+    """
     header, report = heartbeat.header, heartbeat.report
     assert header.node < 32 and key.id < 16, "a beat out of bounds"
     echo = header.echoes[0] if header.echoes else _NO_ECHO
     head = bytes([VERSION << 4 | key.id])
     release = sanitize_text(report.release, MAX_RELEASE_CHARS).encode()
     numbers = (
-        header.incarnation, header.generation, header.seq, echo.seq, clamp(echo.age_us, U32), header.max_version,
-        clamp(report.deadtime_ms, U32), clamp(report.grace_ms, U32), len(release),
-    )  # fmt: skip
+        header.incarnation,
+        header.generation,
+        header.seq,
+        echo.seq,
+        clamp(echo.age_us, U32),
+        header.max_version,
+        clamp(report.deadtime_ms, U32),
+        clamp(report.grace_ms, U32),
+        len(release),
+    )
     body = _FIXED_FIELDS.pack(
         header.node << 3 | report.mode, header.nonce, echo.nonce, report.config_digest, report.overrides_digest
     )
@@ -89,7 +101,7 @@ def encode(heartbeat: Heartbeat, key: AuthKey, *, extended: bool) -> bytes:
 
 
 def _extend_body(body: bytes, heartbeat: Heartbeat) -> bytes:
-    """With the services, and a rule that changes with seq; or as much of that as fits."""
+    """Append the service interfaces and, if it fits, one override, which is selected by the sequence number."""
     interfaces = fields.pack_interfaces(heartbeat.report.interfaces[:MAX_MACS])
     with_interfaces = body + bytes([len(interfaces)]) + interfaces
     if not heartbeat.report.overrides:
@@ -100,11 +112,14 @@ def _extend_body(body: bytes, heartbeat: Heartbeat) -> bytes:
 
 
 def decode(data: bytes, keyring: Keyring, cluster: bytes, node_count: int) -> Heartbeat | RejectReason:
-    """The beat in a frame, or the one reason why there is none. `nodes` is how many the configuration has."""
+    """Return the heartbeat in an unstuffed frame, or the reason for rejecting it.
+
+    The arguments are as for `envelope.decode`.
+    """
     if len(data) > MAX_FRAME_BYTES:
         return RejectReason.OVERSIZED
     if not data or data[0] >> 4 != VERSION:
-        return RejectReason.BAD_MAGIC  # noise, most likely
+        return RejectReason.BAD_MAGIC  # most likely line noise
     key = keyring.find(data[0] & 15)
     if key is None:
         return RejectReason.UNKNOWN_KEY
@@ -130,7 +145,7 @@ def _sign(key: AuthKey, cluster: bytes, data: bytes) -> bytes:
 
 
 def _pack_varint(value: int) -> bytes:
-    """Seven bits a byte, the lowest first; the eighth says that more follow."""
+    """Encode an unsigned integer as LEB128: seven bits per byte, lowest first; the high bit means more follow."""
     out = bytearray()
     while value > 0x7F:
         out.append(value & 0x7F | 0x80)
@@ -140,7 +155,7 @@ def _pack_varint(value: int) -> bytes:
 
 
 class _FrameReader(Struct):
-    """Reads a body from left to right. Raises IndexError, ValueError and struct.error."""
+    """A sequential reader of a frame's body. Truncated or invalid data raises IndexError or ValueError."""
 
     data: bytes
     offset: int = 0

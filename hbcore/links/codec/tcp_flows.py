@@ -1,11 +1,11 @@
-"""The bytes of a page of clients' connections (hbcore.model.tcp_flows), a datagram of its own kind beside the beats.
+"""The wire format of client connection lists (`hbcore.model.tcp_flows`), which are sent in pages on UDP links.
 
-Owns its layout and its bounds. Invariant: as for beats (envelope.py): exactly one `Reject` or a page within the bounds,
-and nothing is parsed before its signature is found right. It is sealed as a beat is, under another magic.
-Must not know sockets, nor whether a page is new.
+Each page is a separate datagram. It has the same envelope as a heartbeat, with a different magic, and the same
+guarantees: nothing is parsed before the signature has been verified, and decoding yields either a page within the
+limits or a `RejectReason`. The caller decides whether a page is new.
 
-The payload is one msgpack array (`_Payload`). By address: the address in 4 or 16 bytes, then for each connection its
-port here, the client's address (as long) and the client's port: 8 or 20 bytes.
+The payload is one msgpack array (`_FlowPagePayload`). It lists virtual IP addresses (4 or 16 bytes), each with a record
+per connection: server port, client address and client port. A record has 8 bytes for IPv4 and 20 for IPv6.
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ from hbcore.model.tcp_flows import MAX_PAGES, Flow, FlowPage, FlowsByAddress, is
 
 MAGIC = b"\x89hbf"
 VERSION = 1
-_RECORD = {4: struct.Struct(">H4sH"), 16: struct.Struct(">H16sH")}  # by the length of an address
+_RECORD = {4: struct.Struct(">H4sH"), 16: struct.Struct(">H16sH")}  # by address length
 _PageIndex = Annotated[int, Meta(ge=0, lt=MAX_PAGES)]
 _Bytes = Annotated[bytes, Meta(max_length=MAX_BYTES)]
-_ADDRESS_OVERHEAD_BYTES = 8  # what msgpack spends at most on an address and the lengths before it, with some to spare
+_ADDRESS_OVERHEAD_BYTES = 8  # upper bound of msgpack's array and length headers per address, with a margin
 
 
 class _FlowPagePayload(msgspec.Struct, array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
@@ -50,7 +50,18 @@ _unpack = msgspec.msgpack.Decoder(_FlowPagePayload).decode
 def encode(
     node: int, incarnation_key: IncarnationKey, number: int, flows: FlowsByAddress, cluster: bytes, key: AuthKey
 ) -> list[bytes]:
-    """The datagrams that tell this list, each at most MAX_BYTES long; what does not fit into MAX_PAGES is not told."""
+    """Return the signed datagrams for a connection list, each at most MAX_BYTES long.
+
+    Connections that do not fit into MAX_PAGES pages are omitted.
+
+    Args:
+        node: The sender's node number.
+        incarnation_key: The sender's current incarnation.
+        number: Identifies this list, and is higher for each later one.
+        flows: The connections to each virtual IP address.
+        cluster: This cluster's 8-byte ID.
+        key: The signing key.
+    """
     empty = _FlowPagePayload(node, *incarnation_key, number, MAX_PAGES - 1, MAX_PAGES, ())
     chunks = list(_paginate(flows, MAX_BYTES - compute_datagram_size(_pack(empty), key)))[:MAX_PAGES]
     pages = (msgspec.structs.replace(empty, part=n, parts=len(chunks), flows=s) for n, s in enumerate(chunks))
@@ -58,14 +69,14 @@ def encode(
 
 
 def _paginate(flows: FlowsByAddress, page_bytes: int) -> Iterator[tuple[tuple[bytes, bytes], ...]]:
-    """The list in pieces that take up `room` bytes at most."""
+    """Split a list into pages of (packed address, packed records) that take at most `page_bytes` each."""
     page: list[tuple[bytes, bytes]] = []
     free_bytes = page_bytes
     for ip, clients in flows:
         address = inet_pton(AF_INET6 if ":" in ip else AF_INET, ip)
         record, overhead = _RECORD[len(address)], len(address) + _ADDRESS_OVERHEAD_BYTES
         start = 0
-        while start == 0 or start < len(clients):  # one without connections is named, too
+        while start == 0 or start < len(clients):  # an address without connections is listed too
             capacity = (free_bytes - overhead) // record.size
             if capacity < 1:
                 yield tuple(page)
@@ -80,24 +91,31 @@ def _paginate(flows: FlowsByAddress, page_bytes: int) -> Iterator[tuple[tuple[by
 
 
 def decode(data: bytes, keyring: Keyring, cluster: bytes, node_count: int) -> FlowPage | RejectReason:
-    """The page in a datagram that begins with MAGIC, or the one reason why there is none."""
+    """Return the page in a datagram, or the reason for rejecting it. The arguments are as for `envelope.decode`."""
     payload = verify_datagram(data, keyring, cluster, MAGIC, VERSION)
     if isinstance(payload, RejectReason):
         return payload
     try:
-        p = _unpack(payload)
-        if p.nonce > U64 or p.part >= p.parts:
+        wire = _unpack(payload)
+        if wire.nonce > U64 or wire.part >= wire.parts:
             raise ValueError
-        flows = tuple(_decode_flows(*entry) for entry in p.flows)
-    except ValueError:  # msgspec's errors are ValueErrors, and so are those of addresses and ours
+        flows = tuple(_decode_flows(*entry) for entry in wire.flows)
+    except ValueError:  # includes msgspec's errors and invalid addresses
         return RejectReason.MALFORMED
-    if p.node >= node_count:
+    if wire.node >= node_count:
         return RejectReason.UNKNOWN_NODE
-    return FlowPage(p.node, (p.incarnation, p.generation, p.nonce), p.number, p.part, p.parts, flows)
+    return FlowPage(
+        wire.node, (wire.incarnation, wire.generation, wire.nonce), wire.number, wire.part, wire.parts, flows
+    )
 
 
 def _decode_flows(address: bytes, records: bytes) -> tuple[str, tuple[Flow, ...]]:
-    """Raises ValueError for what no connection has: a packet is going to be sent to it."""
+    """Decode one virtual IP address and its connections.
+
+    Raises:
+        ValueError: The data is malformed, or has a port or client address that no real connection can have. This
+            is checked because packets will be sent to these clients.
+    """
     record = _RECORD.get(len(address))
     if record is None or len(records) % record.size:
         raise ValueError

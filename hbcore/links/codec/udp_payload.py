@@ -1,11 +1,11 @@
-"""The heartbeat payload, wire version 2: an echo for each other node, and a report that is parsed when it is new.
+"""The payload of a UDP heartbeat, wire version 2: one echo per peer, and the node report.
 
-Owns its layout. Invariant: as wire's; in the report's bytes nothing changes from heartbeat to heartbeat unless there is
-news, and equal bytes give the same object, so that whoever receives it sees at a glance that there is none. What always
-changes, or is short, stands before it. Must not know signatures.
+The payload is one msgpack array (`_HeartbeatPayload`). Fields that are short or change with every heartbeat come first.
+The report is nested as bytes, which change only when the sender's state does. Decoded reports are cached, so equal
+bytes yield the same object and the receiver can detect an unchanged report cheaply.
 
-The payload is one msgpack array (`_Payload`). An echo has 15 bytes, a group 16 in the report and 2 outside (the age of
-its control's last answer), a service 10.
+An echo takes 15 bytes and a service interface 10. A group takes 16 bytes in the report, and 2 outside it for the age of
+the last reply from its ping target.
 """
 
 from __future__ import annotations
@@ -52,12 +52,12 @@ from hbcore.model.heartbeat import (
     decode_echo,
 )
 
-_MAX_AGE_MS = 65504.0  # the largest half-precision number
-# Where an echo's age begins; an age whose first byte is this or more is infinite, no number, or below 0.
+_MAX_AGE_MS = 65504.0  # the largest finite half-precision float
+# The offset of the age in a packed echo. If its first byte is 0x7C or higher, the age is infinite, NaN or negative.
 _AGE_OFFSET, _INVALID_AGE_BYTE = 13, 0x7C
-_MAX_EAGER_ECHOES = 4  # so many echoes are read at once; of more only the one that is asked for (Frame.echo)
-_GROUP = struct.Struct(">IIHHI")  # crc32 of its name, digest, its bits (fields.what_of), epoch (high, low)
-REPORT_CACHE_SIZE = 64  # the last one of each node, and some while operators' rules are on their way
+_MAX_EAGER_ECHOES = 4  # with more echoes, each is decoded on demand (`HeartbeatHeader.find_echo`)
+_GROUP = struct.Struct(">IIHHI")  # CRC-32 of the name, digest, `pack_group_bits`, `pack_epoch` (high, low)
+REPORT_CACHE_SIZE = 64  # the latest report of each node, plus variants while overrides are being replicated
 
 
 class _HeartbeatPayload(msgspec.Struct, array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
@@ -91,7 +91,7 @@ _unpack_report = msgspec.msgpack.Decoder(_ReportPayload).decode
 
 
 def encode_candidates(heartbeat: Heartbeat) -> Iterator[bytes]:
-    """The beat's payloads, from the one with all rules to that without any."""
+    """Yield alternative payloads for a heartbeat, from the one with all overrides to the one with none."""
     header, ages = heartbeat.header, heartbeat.ping_ages_ms
     assert len(ages) == len(heartbeat.report.groups) <= MAX_GROUPS and 0 < header.nonce <= U64, "a beat out of bounds"
     echoes = b"".join(map(_encode_echo, header.echoes))
@@ -112,22 +112,34 @@ def encode_candidates(heartbeat: Heartbeat) -> Iterator[bytes]:
 
 
 def decode(payload: bytes, cluster: bytes) -> Heartbeat:
-    """Raises ValueError where it is undecodable or out of bounds."""
-    p = _unpack(payload)
-    if p.nonce > U64 or len(p.echoes) % PACKED_ECHO.size:
+    """Decode the payload of a verified datagram from the cluster with ID `cluster`.
+
+    Raises:
+        ValueError: The payload is malformed, or a field is out of bounds.
+    """
+    wire = _unpack(payload)
+    if wire.nonce > U64 or len(wire.echoes) % PACKED_ECHO.size:
         raise ValueError
-    if max(p.echoes[_AGE_OFFSET :: PACKED_ECHO.size], default=0) >= _INVALID_AGE_BYTE:
+    if max(wire.echoes[_AGE_OFFSET :: PACKED_ECHO.size], default=0) >= _INVALID_AGE_BYTE:
         raise ValueError
-    packed_echoes = p.echoes if len(p.echoes) > _MAX_EAGER_ECHOES * PACKED_ECHO.size else b""
-    echoes = () if packed_echoes else tuple(decode_echo(*values) for values in PACKED_ECHO.iter_unpack(p.echoes))
+    packed_echoes = wire.echoes if len(wire.echoes) > _MAX_EAGER_ECHOES * PACKED_ECHO.size else b""
+    echoes = () if packed_echoes else tuple(decode_echo(*values) for values in PACKED_ECHO.iter_unpack(wire.echoes))
     if not all(echo.nonce for echo in echoes):
         raise ValueError
-    report = _decode_report(p.report)
-    if len(p.ping_ages_ms) != 2 * len(report.groups):
+    report = _decode_report(wire.report)
+    if len(wire.ping_ages_ms) != 2 * len(report.groups):
         raise ValueError
-    ages = struct.unpack(f">{len(report.groups)}H", p.ping_ages_ms)
+    ages = struct.unpack(f">{len(report.groups)}H", wire.ping_ages_ms)
     header = HeartbeatHeader(
-        cluster, p.node, p.incarnation, p.generation, p.seq, p.nonce, echoes, p.max_version, packed_echoes
+        cluster,
+        wire.node,
+        wire.incarnation,
+        wire.generation,
+        wire.seq,
+        wire.nonce,
+        echoes,
+        wire.max_version,
+        packed_echoes,
     )
     return Heartbeat(header, report, ages)
 
@@ -165,19 +177,19 @@ def _encode_group(report: GroupReport) -> bytes:
 
 @lru_cache(REPORT_CACHE_SIZE)
 def _decode_report(data: bytes) -> NodeReport:
-    r = _unpack_report(data)
-    if len(r.groups) % _GROUP.size:
+    wire = _unpack_report(data)
+    if len(wire.groups) % _GROUP.size:
         raise ValueError
-    groups = _GROUP.iter_unpack(r.groups)
+    groups = _GROUP.iter_unpack(wire.groups)
     return NodeReport(
-        mode=r.mode,
-        config_digest=r.config_digest,
-        overrides_digest=r.overrides_digest,
-        release=r.release,
-        deadtime_ms=r.deadtime_ms,
-        grace_ms=r.grace_ms,
+        mode=wire.mode,
+        config_digest=wire.config_digest,
+        overrides_digest=wire.overrides_digest,
+        release=wire.release,
+        deadtime_ms=wire.deadtime_ms,
+        grace_ms=wire.grace_ms,
         groups=tuple(decode_group(name, digest, bits, high << 32 | low) for name, digest, bits, high, low in groups),
-        interfaces=fields.unpack_interfaces(r.interfaces),
-        overrides=tuple(map(decode_override, r.overrides)),
-        alarm_flags=r.alarm_flags,
+        interfaces=fields.unpack_interfaces(wire.interfaces),
+        overrides=tuple(map(decode_override, wire.overrides)),
+        alarm_flags=wire.alarm_flags,
     )
