@@ -1,9 +1,10 @@
-"""`python -m hbcore.lvs FILE`: balances by an ldirectord.cf until SIGTERM.
+"""Run a load balancer for an ldirectord.cf file until SIGTERM: `python -m hbcore.lvs FILE`.
 
-A changed file counts at once; SIGHUP has it read again. One that is at fault changes nothing: the old one goes on, and
-standard error says what is wrong.
+The file is reloaded when it changes, and on SIGHUP. If it is invalid, the previous configuration stays in use and the
+errors are logged, by default to standard error.
 
-hbcored starts it with `--door`, on each node: it then checks the servers, and balances while hbcored wants it to.
+hbcored starts this process on each node with `--door`. It then checks the real servers all the time, but balances only
+when hbcored requests it.
 """
 
 from __future__ import annotations
@@ -23,13 +24,13 @@ from hbcore.messages import format_message
 
 
 def main() -> int:
-    """2 where the file is at fault."""
+    """Run the load balancer and return the exit status: 2 if the file is invalid in standalone mode, otherwise 0."""
     parser = argparse.ArgumentParser(prog="hbcore.lvs", description=__doc__)
     parser.add_argument("file", type=Path)
     parser.add_argument("--door", type=Path, metavar="SOCKET", help="take orders there, and balance only when told")
     parser.add_argument("--copy", nargs=2, metavar=("DEVICE", "NUMBER"), help="copy connections to the other director")
     options = parser.parse_args()
-    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]  # a connection for each server
+    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]  # each running check needs a socket
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     apply_memory_limit()
     sync = ConnectionSyncConfig(options.copy[0], int(options.copy[1])) if options.copy else None
@@ -46,18 +47,18 @@ def main() -> int:
 
 
 async def serve(watcher: LvsConfigWatcher, sync: ConnectionSyncConfig | None, path: Path) -> None:
-    """Until SIGTERM."""
+    """Run the load balancer under hbcored's control, with the control socket at `path`, until SIGTERM."""
     control = DirectorControlServer()
     balancer = LoadBalancer(watcher, sync, control.publish_log, path.with_suffix(".ours"))
     server = await control.start(path, balancer)
     try:
         await balancer.run(standalone=False)
     finally:
-        server.close()  # without waiting for hbcored, which follows the news
+        server.close()  # no wait_closed(): hbcored keeps a connection open to follow the log
 
 
 def log_to_stderr(code: str, args: dict[str, str], severity: str) -> None:
-    """On standard error."""
+    """Print a log message to standard error. This is the `LogCallback` in standalone mode."""
     print(format_message(code, **args), file=sys.stderr, flush=True)
 
 

@@ -1,7 +1,7 @@
-"""The file that a director works by, and the folder of servers in maintenance.
+"""Poll the load balancer's configuration file and its maintenance directory.
 
-Invariant: a file that is at fault changes nothing, and it is said what is wrong; a file that somebody just writes is
-left alone until it has not changed for a look.
+An invalid file is reported and does not replace the current configuration. A changed file is loaded only after it has
+stayed the same for two consecutive polls, because it may still be being written.
 """
 
 from __future__ import annotations
@@ -17,7 +17,13 @@ from hbcore.model.config import Problem, Severity
 
 
 class LvsConfigWatcher:
-    """`director`: by the newest file that was right, None before there was one. `troubles`: of the file as it is."""
+    """A configuration file that is reloaded when it changes.
+
+    Attributes:
+        file: The path of the file.
+        config: The latest valid configuration, or None if there has been none.
+        errors: The errors found when the file was last loaded.
+    """
 
     def __init__(self, file: Path) -> None:
         self.file = file
@@ -27,7 +33,10 @@ class LvsConfigWatcher:
         self._loaded_signature: object = None
 
     def poll(self, *, force: bool = False) -> bool:
-        """Whether there is another Director since the last look. `now`: also where the file may still be written."""
+        """Reload the file if it has changed and settled. Return True if `config` has changed.
+
+        With `force`, the file is loaded at once, even if it looks unchanged or may still be being written.
+        """
         signature = self._read_signature()
         settled = force or signature == self._polled_signature
         self._polled_signature = signature
@@ -37,11 +46,11 @@ class LvsConfigWatcher:
         return self._load()
 
     def is_current(self) -> bool:
-        """True if `director` reflects the file as it is now."""
+        """True if `config` reflects the file as it is now."""
         return self._read_signature() == self._loaded_signature and not self.errors
 
     def list_maintenance(self) -> frozenset[str]:
-        """Names of the files in `maintenancedir`: ADDRESS or ADDRESS:PORT of servers that get no new connections."""
+        """Return the file names in `maintenancedir`: HOST or HOST:PORT of the servers to drain."""
         directory = self.config.maintenancedir if self.config else ""
         try:
             return frozenset(os.listdir(directory)) if directory else frozenset()
@@ -49,6 +58,7 @@ class LvsConfigWatcher:
             return frozenset()
 
     def _read_signature(self) -> object:
+        """Return a value that changes when the file does: its mtime, size and inode, or an errno."""
         try:
             stat = self.file.stat()
         except OSError as error:

@@ -1,6 +1,7 @@
-"""How hbcored speaks to a director on its node: a line of JSON each way, through a socket that only root may open.
+"""The client and server of the control protocol between hbcored and a local load balancer process.
 
-Owns the orders and the answers, for both ends.
+The transport is a Unix socket that only its owner, root, can open. Each connection carries one request as a line of
+JSON. The reply is one line with the status or, for `follow`, an endless stream of log entries.
 """
 
 from __future__ import annotations
@@ -19,18 +20,22 @@ from msgspec import Struct
 from hbcore.api.schema import LvsDirector
 from hbcore.messages.coded_text import MessageRef, ref_of
 
-if TYPE_CHECKING:  # hbcored asks through this module, and is not to load what only the checks need
+if TYPE_CHECKING:  # hbcored imports this module, and should not load the checks' dependencies
     from hbcore.lvs.director import LoadBalancer
 
-MAX_LINE_BYTES = 4 << 20  # bytes: the answer names each server
-MAX_QUEUED_LOG_ENTRIES = 100  # that wait for a slow reader
+MAX_LINE_BYTES = 4 << 20  # a status lists every real server
+MAX_QUEUED_LOG_ENTRIES = 100  # per client; further entries are dropped
 RETRY_INTERVAL_S = 0.05
 NO_DEADLINE = 1e12  # seconds; JSON has no infinity
 
 
 class DirectorRequest(Struct, frozen=True):
-    """`start` and `stop`: of balancing, not of the checks. `follow`: a line for each piece of news, without an end.
-    `until`: by the monotonic clock; who asked has given up then, and decided otherwise.
+    """A request from hbcored.
+
+    Attributes:
+        do: The operation. `start` and `stop` control balancing, not the health checks. `follow` streams the log.
+        until: The client's deadline, in `time.monotonic()` seconds. An expired request is ignored, because the
+            client has given up and may have made a different decision.
     """
 
     do: Literal["start", "stop", "status", "follow"]
@@ -38,7 +43,14 @@ class DirectorRequest(Struct, frozen=True):
 
 
 class DirectorLogEntry(Struct, frozen=True):
-    """Something for the log of the cluster. `refs` has the references of those `args` that are messages."""
+    """A message for the cluster's event log.
+
+    Attributes:
+        code: The message code.
+        args: The arguments of the message, as text.
+        severity: "info", "warning" or "error".
+        refs: The message references of those arguments that are messages themselves.
+    """
 
     code: str
     args: dict[str, str]
@@ -47,11 +59,20 @@ class DirectorLogEntry(Struct, frozen=True):
 
 
 async def request(path: Path, operation: str, timeout_s: float) -> LvsDirector:
-    """Waits until the director is there, and has done it. Raises TimeoutError."""
+    """Execute an operation and return the resulting status. Retry until the load balancer process replies.
+
+    Args:
+        path: The control socket.
+        operation: "start", "stop" or "status".
+        timeout_s: The time limit, including all retries.
+
+    Raises:
+        TimeoutError: No reply arrived in time.
+    """
     deadline = time.monotonic() + timeout_s
     async with asyncio.timeout(timeout_s):
         while True:
-            with suppress(OSError, ValueError):  # it is not there yet, or ended meanwhile
+            with suppress(OSError, ValueError):  # the process is not listening yet, or has exited
                 async for line in _stream_replies(path, operation, deadline):
                     return msgspec.json.decode(line, type=LvsDirector)
             await asyncio.sleep(RETRY_INTERVAL_S)
@@ -60,7 +81,8 @@ async def request(path: Path, operation: str, timeout_s: float) -> LvsDirector:
 async def poll(path: Path, timeout_s: float) -> LvsDirector | None:
     """Return the director's status, or None if it accepts no connection because it is starting or exiting.
 
-    Raises TimeoutError if it accepts the connection but does not answer.
+    Raises:
+        TimeoutError: It accepted the connection, but did not reply within `timeout_s`.
     """
     async with asyncio.timeout(timeout_s):
         with suppress(OSError, ValueError):
@@ -70,7 +92,7 @@ async def poll(path: Path, timeout_s: float) -> LvsDirector | None:
 
 
 async def follow_log(path: Path) -> AsyncIterator[DirectorLogEntry]:
-    """Of all the directors that come to live there, one after the other."""
+    """Yield the log entries of the load balancer at `path` forever, reconnecting whenever its process restarts."""
     while True:
         with suppress(OSError, ValueError):
             async for line in _stream_replies(path, "follow", NO_DEADLINE):
@@ -89,26 +111,27 @@ async def _stream_replies(path: Path, operation: str, deadline: float) -> AsyncI
 
 
 class DirectorControlServer:
-    """`tell` is given to the Work, whose news go to all who follow."""
+    """The load balancer's end of the control socket."""
 
     def __init__(self) -> None:
         self._followers = set[asyncio.Queue[DirectorLogEntry]]()
 
     def publish_log(self, code: str, args: dict[str, str], severity: str) -> None:
+        """Queue a log entry for every client that follows the log. This is the load balancer's `LogCallback`."""
         refs = {name: ref for name, text in args.items() if (ref := ref_of(text))}
-        news = DirectorLogEntry(code, {name: str(text) for name, text in args.items()}, severity, refs)
+        entry = DirectorLogEntry(code, {name: str(text) for name, text in args.items()}, severity, refs)
         for queue in self._followers:
             if not queue.full():
-                queue.put_nowait(news)
+                queue.put_nowait(entry)
 
     async def start(self, path: Path, balancer: LoadBalancer) -> asyncio.Server:
-        """Takes orders until it is closed."""
+        """Listen on `path`, replacing any stale socket, and return the server. The caller must close it."""
 
         async def handle_client(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            with suppress(OSError), closing(writer):  # it left
+            with suppress(OSError), closing(writer):  # the client disconnected
                 try:
                     command = msgspec.json.decode(await reader.readline(), type=DirectorRequest)
-                except ValueError:  # it is none of ours
+                except ValueError:  # not a valid request
                     return
                 async for reply in self._handle_request(command, balancer):
                     writer.write(msgspec.json.encode(reply) + b"\n")

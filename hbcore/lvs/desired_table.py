@@ -1,7 +1,7 @@
-"""What the kernel's table should hold, given what the file says and which servers are healthy.
+"""Compute the desired IPVS table from the configuration and the servers' health, and the changes that lead to it.
 
-Pure: no clock, no sockets. Invariant: a service that is not ours is never touched; a new server enters before an old
-one leaves, so that a service is not empty in between.
+All functions are pure. Services that this process does not manage are never changed. New real servers are added before
+old ones are removed, so that a service is never empty in between.
 """
 
 from __future__ import annotations
@@ -34,11 +34,18 @@ from hbcore.host.netlink.ipvs import (
 from hbcore.lvs.checks.base import HealthCheck
 
 PROTOCOLS = {"tcp": IPPROTO_TCP, "udp": IPPROTO_UDP, "fwm": 0}
-AddressesByHost = Mapping[str, Collection[str]]  # of the machines that are named
+AddressesByHost = Mapping[str, Collection[str]]  # host name or literal address -> IP addresses
 
 
 class IpvsChange(Struct, frozen=True):
-    """One entry of the table. `verb`: add, set or del. `to`: of a server its way, of a service its manner."""
+    """One change to a service or real server in the IPVS table.
+
+    Attributes:
+        verb: "add", "set" or "del".
+        service: The service to change, or the one that `server` belongs to.
+        server: The real server to change, or None to change the service itself.
+        settings: The new options of the server or service; None for "del".
+    """
 
     verb: str
     service: IpvsServiceKey
@@ -47,14 +54,11 @@ class IpvsChange(Struct, frozen=True):
 
 
 def resolve_virtual(virtual: VirtualServiceConfig, addresses: AddressesByHost) -> VirtualServiceConfig | None:
-    """The same, with an address in the place of each name. Without the servers whose address nobody knows yet; None
-    where it is the service's own.
+    """Return a copy of a virtual service with host names replaced by addresses.
+
+    Servers that are not resolved yet are omitted. The result is None if the service's own name is not resolved.
     """
-    ipv6 = (
-        virtual.endpoint.ipv6
-        if virtual.endpoint
-        else any(resolve_real.endpoint.ipv6 for resolve_real in virtual.real_servers)
-    )
+    ipv6 = virtual.endpoint.ipv6 if virtual.endpoint else any(real.endpoint.ipv6 for real in virtual.real_servers)
     endpoint = virtual.endpoint and _resolve_endpoint(virtual.endpoint, addresses, ipv6)
     if virtual.endpoint and not endpoint:
         return None
@@ -71,7 +75,7 @@ def resolve_virtual(virtual: VirtualServiceConfig, addresses: AddressesByHost) -
 
 
 def _resolve_endpoint(endpoint: LvsEndpoint, addresses: AddressesByHost, ipv6: bool) -> LvsEndpoint | None:
-    """A name with addresses of both kinds takes one of the service's kind."""
+    """Resolve an endpoint, preferring the address family given by `ipv6`. Return None if it is unknown."""
     ips = sorted(addresses.get(endpoint.host, ()), key=lambda ip: (":" in ip) is not ipv6)
     return (
         LvsEndpoint(ips[0], endpoint.port, hostname="" if ips[0] == endpoint.host else endpoint.host) if ips else None
@@ -79,13 +83,14 @@ def _resolve_endpoint(endpoint: LvsEndpoint, addresses: AddressesByHost, ipv6: b
 
 
 def format_service(service: IpvsServiceKey) -> str:
-    """As people read it, and as hbcore.config.lvs.model.called has it."""
+    """Return the display name of an IPVS service, in the format of `hbcore.config.lvs.model.format_service`."""
     if service.fwmark:
         return f"mark {service.fwmark}"
     return format_endpoint(service.ip, service.port) + "/udp" * (service.protocol == IPPROTO_UDP)
 
 
 def to_service(virtual: VirtualServiceConfig) -> IpvsServiceKey:
+    """Return the IPVS key of a resolved virtual service. A firewall mark service has its servers' address family."""
     if virtual.endpoint is None:
         servers = (*virtual.real_servers, *([virtual.fallback] if virtual.fallback else []))
         return IpvsServiceKey(fwmark=virtual.mark, ipv6=any(":" in real.endpoint.host for real in servers))
@@ -94,7 +99,7 @@ def to_service(virtual: VirtualServiceConfig) -> IpvsServiceKey:
 
 
 def build_check(virtual: VirtualServiceConfig, real: RealServerConfig) -> HealthCheck:
-    """The question for this server."""
+    """Return the health check for one real server of a resolved virtual service."""
     service = to_service(virtual)
     ip, port = (
         real.endpoint.host,
@@ -128,8 +133,16 @@ def build_check(virtual: VirtualServiceConfig, real: RealServerConfig) -> Health
 def select_servers(
     virtual: VirtualServiceConfig, healthy: Collection[HealthCheck], maintenance: Collection[LvsEndpoint]
 ) -> dict[IpvsServerKey, IpvsServerOptions]:
-    """Those of this service that get connections now. If none is healthy, the fallback does. `maintained`: servers in
-    maintenance, which keep the connections that they have.
+    """Return the real servers that belong in a service's IPVS entry, with their options.
+
+    A drained server stays with weight 0 while it is healthy, so that it keeps its connections. A failed server is
+    omitted, or gets weight 0 with `quiescent`. If no server takes new connections, the fallback server is added, unless
+    the check type is `off`.
+
+    Args:
+        virtual: The resolved virtual service.
+        healthy: The checks whose servers are up.
+        maintenance: The servers that are listed in the maintenance directory.
     """
     up, down, drained = (
         dict[IpvsServerKey, IpvsServerOptions](),
@@ -152,13 +165,14 @@ def select_servers(
 
 
 def is_drained(virtual: VirtualServiceConfig, real: RealServerConfig, maintenance: Collection[LvsEndpoint]) -> bool:
-    """By its weight, or by its name or address in `maintained`, where port 0 is any."""
+    """True if a real server has weight 0, or its name or address is in `maintenance`, where port 0 matches any."""
     port = real.endpoint.port or to_service(virtual).port
     hosts = (real.endpoint.host, *([real.endpoint.hostname] if real.endpoint.hostname else []))
     return not real.weight or any(LvsEndpoint(host, p) in maintenance for host in hosts for p in (0, port))
 
 
 def build_service_options(virtual: VirtualServiceConfig, ipv6: bool) -> IpvsServiceOptions:
+    """Return a service's IPVS options: scheduler, flags, persistence timeout and prefix length."""
     flags = PERSISTENT * bool(virtual.persistent) | ONE_PACKET * virtual.ops
     for name in virtual.schedflags.split(","):
         flags |= SCHEDULER_FLAGS.get(name.strip(), 0)
@@ -167,7 +181,7 @@ def build_service_options(virtual: VirtualServiceConfig, ipv6: bool) -> IpvsServ
 
 
 def diff(current: IpvsTable, desired: IpvsTable, managed: Collection[IpvsServiceKey]) -> Iterator[IpvsChange]:
-    """From one table to the other. `ours`: services that may go if they are no longer wanted."""
+    """Yield the changes that turn `current` into `desired`. Only services in `managed` are ever deleted."""
     for service, entry in desired.items():
         existing = current.get(service)
         if existing is None or existing.options != entry.options:
@@ -185,7 +199,7 @@ def diff(current: IpvsTable, desired: IpvsTable, managed: Collection[IpvsService
 
 
 def to_server(virtual: VirtualServiceConfig, real: RealServerConfig) -> IpvsServerKey:
-    """The port can be another one only where the packets are rewritten."""
+    """Return the IPVS key of a real server. Its port can differ from the service's only with NAT (`masq`)."""
     port = virtual.endpoint.port if virtual.endpoint else 0
     return IpvsServerKey(
         real.endpoint.host, (real.endpoint.port if real.forward is ForwardingMethod.MASQ else 0) or port

@@ -1,8 +1,8 @@
-"""One director at work: what the servers answer becomes the kernel's table.
+"""The load balancer's main loop, which turns the configuration and the health checks into the IPVS table.
 
-Owns that loop. Invariants: a file that cannot be read changes nothing; while the other director has the addresses, the
-table here is empty, since this machine may be one of the real servers, and would pass their packets on again.
-Connections that were copied need no table until then.
+An invalid configuration file changes nothing. While another director has the virtual addresses, this node's table has
+none of the services: this node may also be a real server, and would forward that director's packets again. Synchronized
+connections need no table entries until the takeover.
 """
 
 from __future__ import annotations
@@ -28,16 +28,24 @@ from hbcore.lvs.ipvs_sync import ConnectionSyncConfig, IpvsSynchronizer, Managed
 from hbcore.lvs.resolver import HostResolver
 from hbcore.messages.coded_text import coded
 
-FIRST_CHECK_TIMEOUT_S = 1.0  # a start waits so long for the first answers of the servers
-CONFIG_POLL_INTERVAL_S = 1.0  # how often the file and the folder of maintenance are looked at
-TABLE_POLL_INTERVAL_S = 10.0  # how often the kernel's table is: for what others did to it, and for the connections
+FIRST_CHECK_TIMEOUT_S = 1.0  # how long `start` waits for the first result of every check
+CONFIG_POLL_INTERVAL_S = 1.0  # how often the file and the maintenance directory are polled
+TABLE_POLL_INTERVAL_S = 10.0  # how often the IPVS table is read, for external changes and connection counts
 
-LogCallback = Callable[[str, dict[str, str], str], None]  # code for `words`, its arguments, severity
+LogCallback = Callable[[str, dict[str, str], str], None]  # message code, arguments, severity
 
 
 class LoadBalancer:
-    """`virtuals`: the services whose address is known. `serving`: the table is to hold them. `told` hears of servers
-    that come and go.
+    """The load balancer for one configuration file.
+
+    Attributes:
+        watcher: The source of the configuration.
+        ipvs: The access to the kernel's table.
+        monitor: The health of the real servers. It is created by `run`.
+        virtuals: The virtual services whose address is known, with host names resolved.
+        maintenance: The real servers that are listed in the maintenance directory.
+        serving: This node is balancing, so the services belong in the kernel's table.
+        ready: Set once `run` has initialized; `start` and `stop` must not be called earlier.
     """
 
     def __init__(
@@ -47,28 +55,37 @@ class LoadBalancer:
         log: LogCallback,
         state_file: Path | None = None,
     ) -> None:
+        """Create an idle load balancer.
+
+        Args:
+            watcher: The source of the configuration.
+            sync: How connections are synchronized with the other director, or None to disable that.
+            log: Called for new errors, and when real servers go up or down.
+            state_file: Where the managed services are recorded for the next process, or None.
+        """
         self.watcher, self.ipvs = watcher, IpvsSynchronizer(sync)
         self.virtuals: list[VirtualServiceConfig] = []
         self.maintenance: frozenset[LvsEndpoint] = frozenset()
         self.serving = False
-        self.ready = asyncio.Event()  # for `start` and `stop`
+        self.ready = asyncio.Event()
         self._log = log
         self._managed = ManagedServices(state_file)
-        self._initial_table: IpvsTable = {}  # the kernel's when this process began
-        self._partly_resolved: set[IpvsServiceKey] = set()  # servers of theirs are still looked up
+        self._initial_table: IpvsTable = {}  # the kernel's table when this process started
+        self._partly_resolved: set[IpvsServiceKey] = set()  # services with real servers that are not resolved yet
         self._wake = asyncio.Event()
         self._resolver = HostResolver(self._wake.set)
         self._lock = asyncio.Lock()
         self._fallback = FallbackCommandRunner()
         self._stopping = False
         self._applied: object = None  # the configuration that the kernel's table was last matched to
-        self._table_read_at = 0.0  # at the table, by the monotonic clock
+        self._table_read_at = 0.0  # time.monotonic()
         self._maintenance_files = frozenset[str]()
-        self._logged_errors: set[str] = set()  # what was told, and is still so
-        self._transitions: list[tuple[HealthCheck, ServerHealth]] = []  # servers that came or went, and nobody was told
+        self._logged_errors: set[str] = set()  # errors that were logged and still apply
+        self._transitions: list[tuple[HealthCheck, ServerHealth]] = []  # health changes that are not logged yet
 
     @property
     def errors(self) -> list[Message]:
+        """The current errors in the configuration, name resolution and IPVS."""
         unresolved = [Message(code="lvs-name", text=coded("lvs-name", name=name)) for name in self._resolver.unresolved]
         return [*self.watcher.errors, *unresolved, *self.ipvs.errors]
 
@@ -78,7 +95,11 @@ class LoadBalancer:
         return self._applied is self.watcher.config and not table_outdated and self.watcher.is_current()
 
     async def run(self, *, standalone: bool) -> None:
-        """Until SIGTERM. `alone`: serves at once, and leaves an empty table; else `start` and `stop` say when."""
+        """Run the health checks and maintain the IPVS table until SIGTERM.
+
+        With `standalone`, balancing starts at once and the services are removed on exit. Otherwise, `start` and `stop`
+        control it, and the table is left as it is on exit.
+        """
         loop = asyncio.get_running_loop()
         loop.add_signal_handler(signal.SIGTERM, self._on_sigterm)
         loop.add_signal_handler(signal.SIGHUP, self._on_sighup)
@@ -88,7 +109,7 @@ class LoadBalancer:
         async with CheckRunner() as runner:
             self.monitor = HealthMonitor(runner, self._on_health_changed)
             self._resolve_virtuals()
-            # a former process was serving: nothing is taken out by the new one being new
+            # If the previous process was balancing, continue, so that a restart removes no service.
             self.serving = standalone or not self._managed.services.isdisjoint(self.ipvs.table)
             self._update_checks()
             self._applied = None if self.serving else self.watcher.config
@@ -107,7 +128,7 @@ class LoadBalancer:
         await self.ipvs.close()
 
     async def start(self) -> None:
-        """Returns when the kernel balances, or it is known what is in the way."""
+        """Start balancing, after a short wait for the first check results. Failures are reported in `errors`."""
         with suppress(TimeoutError):
             async with asyncio.timeout(FIRST_CHECK_TIMEOUT_S):
                 await self.monitor.wait_until_checked()
@@ -115,7 +136,7 @@ class LoadBalancer:
         await self._sync_table()
 
     async def stop(self) -> None:
-        """Returns when the kernel has none of our services any more."""
+        """Stop balancing: remove the managed services from the kernel's table. Health checks continue."""
         self.serving = False
         await self._sync_table()
 
@@ -128,7 +149,7 @@ class LoadBalancer:
         self._wake.set()
 
     async def _wait_for_change(self) -> None:
-        """Returns when a server came or went, or the files or the table may have changed."""
+        """Wait until a server's health changes, or the configuration or the IPVS table may have changed."""
         while not self._wake.is_set():
             with suppress(TimeoutError):
                 async with asyncio.timeout(CONFIG_POLL_INTERVAL_S):
@@ -147,20 +168,19 @@ class LoadBalancer:
         self._table_read_at = time.monotonic()
 
     def _on_health_changed(self, check: HealthCheck, health: ServerHealth, was_up: bool | None) -> None:
-        """A server came or went."""
         self._wake.set()
-        if not (health.up and was_up is None):  # the first look at a healthy server is no news
+        if not (health.up and was_up is None):  # a successful first check is not worth logging
             self._transitions.append((check, health))
 
     def _log_errors(self) -> None:
-        """Each once, as long as it lasts."""
+        """Log each error once when it appears."""
         errors = {error.coded for error in self.errors}
         for text in sorted(errors - self._logged_errors):
             self._log("lvs-trouble", {"file": str(self.watcher.file), "said": text}, "error")
         self._logged_errors = errors
 
     def _log_transitions(self) -> None:
-        """Those that came, and those that went since, in a sentence for each reason, however many they are."""
+        """Log the pending health changes: one message for all recovered servers, and one per failure reason."""
         grouped: dict[tuple[bool, str], dict[str, None]] = {}
         for check, health in self._transitions:
             reason = format_result(health.last_result) if health.last_result and not health.up else ""
@@ -171,7 +191,7 @@ class LoadBalancer:
         self._transitions.clear()
 
     def _resolve_virtuals(self) -> None:
-        """Where the services and their servers are."""
+        """Update `virtuals` and `maintenance`, and record the configured services as managed."""
         config, self._maintenance_files = self.watcher.config or DirectorConfig(), self.watcher.list_maintenance()
         self.maintenance = frozenset(map(_parse_endpoint, self._maintenance_files))
         self._resolver.set_names(item.host for virtual in config.services for item in _list_endpoints(virtual))
@@ -186,11 +206,11 @@ class LoadBalancer:
 
     @property
     def _configured_services(self) -> set[IpvsServiceKey]:
-        """By the file as it is."""
+        """The IPVS keys of the resolved services in the current configuration."""
         return {desired_table.to_service(virtual) for virtual in self.virtuals}
 
     def _update_checks(self) -> None:
-        """What the table has already counts as healthy until it is asked."""
+        """Update the set of health checks. A server that is active in the kernel's table starts as healthy."""
         checks, up = set[HealthCheck](), set[HealthCheck]()
         for virtual in self.virtuals:
             entry = self.ipvs.table.get(desired_table.to_service(virtual))
@@ -207,7 +227,7 @@ class LoadBalancer:
     async def _sync_table(self) -> None:
         async with self._lock:
             await self.ipvs.apply(dict(self._desired_entries()) if self.serving else {}, self._managed.services)
-            if not self.ipvs.errors:  # what the file has no more is gone, and may be another director's now
+            if not self.ipvs.errors:  # unconfigured services are now removed, and another process may take them over
                 self._managed.save(self._configured_services)
         self._fallback.update(self.virtuals, self.monitor.healthy, serving=self.serving)
 
@@ -217,25 +237,26 @@ class LoadBalancer:
             service = desired_table.to_service(virtual)
             servers = desired_table.select_servers(virtual, healthy, self.maintenance)
             if service in self._partly_resolved and (entry := self._initial_table.get(service)):
-                # a server whose name is still looked up stays: this process may be new, and the name server down
+                # Keep servers that may belong to an unresolved name: this process may have restarted during a DNS
+                # outage.
                 known = {real.endpoint.host for real in (*virtual.real_servers, virtual.fallback) if real}
                 servers |= {server: options for server, options in entry.servers.items() if server.ip not in known}
             yield service, IpvsEntry(desired_table.build_service_options(virtual, service.ipv6), servers)
 
 
 def format_result(result: CheckResult) -> str:
-    """In words."""
+    """Return the message for a check result, as text that retains its message code."""
     return coded(result.code, **dict(result.args))
 
 
 def _list_endpoints(virtual: VirtualServiceConfig) -> Iterator[LvsEndpoint]:
-    """All that it names."""
+    """Yield the endpoints of a virtual service, its fallback server and its real servers."""
     yield from (endpoint for endpoint in (virtual.endpoint, virtual.fallback and virtual.fallback.endpoint) if endpoint)
     yield from (real.endpoint for real in virtual.real_servers)
 
 
 def _parse_endpoint(name: str) -> LvsEndpoint:
-    """Of a file in `maintenancedir`: ADDRESS or ADDRESS:PORT, where the address may be a name."""
+    """Parse a file name in `maintenancedir`: HOST or HOST:PORT, where HOST is an address or a name."""
     host, _, port = name.rpartition(":")
     has_port = host and port.isdigit() and (host.startswith("[") or ":" not in host)
     return LvsEndpoint(host.strip("[]"), int(port)) if has_port else LvsEndpoint(name.strip("[]"))

@@ -1,4 +1,4 @@
-"""`fallbackcommand`: a program that is told when a service has no healthy server, and when it has one again."""
+"""Run `fallbackcommand` when a virtual service loses its last healthy real server, and when it regains one."""
 
 from __future__ import annotations
 
@@ -13,20 +13,23 @@ from hbcore.lvs import desired_table
 from hbcore.lvs.checks.base import HealthCheck
 from hbcore.lvs.checks.external import run_program
 
-TIMEOUT_S = 60.0  # then it is ended
+TIMEOUT_S = 60.0  # the command is killed after this time
 
 
 class FallbackCommandRunner:
-    """ldirectord(8): `fallbackcommand start|stop ADDRESS:PORT PROTOCOL`."""
+    """A runner of `fallbackcommand start|stop ADDRESS:PORT PROTOCOL`, as defined by ldirectord(8)."""
 
     def __init__(self) -> None:
-        self._in_fallback = set[IpvsServiceKey]()  # that they have no server
+        self._in_fallback = set[IpvsServiceKey]()  # services for which `start` was run
         self._tasks = set[asyncio.Task[None]]()
 
     def update(
         self, virtuals: Sequence[VirtualServiceConfig], healthy: Collection[HealthCheck], *, serving: bool
     ) -> None:
-        """`serving`: they are balanced here, else no program is needed."""
+        """Run the command in the background for each service that has entered or left the fallback state.
+
+        A service is in that state if this node is `serving` and none of the service's checks is in `healthy`.
+        """
         for virtual in virtuals:
             service = desired_table.to_service(virtual)
             all_down = serving and not any(

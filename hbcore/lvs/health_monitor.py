@@ -1,6 +1,7 @@
-"""Asks all servers, side by side, and keeps how each is.
+"""Run the health checks of all real servers concurrently, and track which servers are up.
 
-Invariant: a server that hangs delays no other; each is asked every `interval`, however long its answers take.
+Each check has its own task, so a server that hangs delays no other. The interval is measured between the starts of two
+checks, so a slow reply does not add to it.
 """
 
 from __future__ import annotations
@@ -15,13 +16,18 @@ from msgspec import Struct
 from hbcore.lvs.checks.base import CheckResult, HealthCheck, make_result
 from hbcore.lvs.checks.runner import CheckNotRunError, CheckRunner
 
-TIMEOUT_SLACK_S = 0.5  # that a time limit may come late
-JITTER = 0.1  # of an interval, by which a question comes earlier: so thousands do not go out at once
+TIMEOUT_SLACK_S = 0.5  # a timeout that fires later than this indicates a local stall
+JITTER = 0.1  # the maximum fraction by which an interval is shortened, to spread out thousands of checks
 
 
 class ServerHealth(Struct):
-    """What is known of one server. `up` None: not asked yet. `row`: how many answers in a row were good, or, below
-    zero, bad. `since_s`: wall clock, of the last change.
+    """The state of one real server according to one health check.
+
+    Attributes:
+        up: Whether the server is healthy, or None if that is not known yet.
+        streak: The number of consecutive successes or, if negative, of consecutive failures.
+        since_s: The Unix time at which `up` last changed, or 0.
+        last_result: The result of the latest check.
     """
 
     up: bool | None = None
@@ -30,7 +36,11 @@ class ServerHealth(Struct):
     last_result: CheckResult | None = None
 
     def record(self, result: CheckResult, check: HealthCheck, now_s: float) -> bool:
-        """Whether the server came or went. The first answer counts by itself."""
+        """Record a result, and return True if `up` has changed.
+
+        If the state is unknown, one result decides it. Otherwise, a change takes `check.successes` or `check.failures`
+        consecutive results.
+        """
         self.last_result = result
         self.streak = max(self.streak, 0) + 1 if result.ok else min(self.streak, 0) - 1
         if self.up is None:
@@ -44,7 +54,13 @@ class ServerHealth(Struct):
 
 
 class HealthMonitor:
-    """A task for each check. `changed` is called whenever a server came or went, with how it is and was."""
+    """A scheduler with one task per health check.
+
+    When a server goes up or down, `on_change` is called with the check, the new state and the previous value of `up`.
+
+    Attributes:
+        health: The state of each configured check.
+    """
 
     def __init__(
         self, runner: CheckRunner, on_change: Callable[[HealthCheck, ServerHealth, bool | None], None]
@@ -56,7 +72,10 @@ class HealthMonitor:
         self._all_checked = asyncio.Event()
 
     def set_checks(self, checks: Iterable[HealthCheck], assumed_up: Collection[HealthCheck] = ()) -> None:
-        """From now on these, and no others. `up`: those that count as healthy until they are asked."""
+        """Start the new checks, and cancel all that are not in `checks`.
+
+        New checks that are in `assumed_up` start as healthy instead of unknown.
+        """
         wanted = dict.fromkeys(checks)
         for check in self._tasks.keys() - wanted.keys():
             self._tasks.pop(check).cancel()
@@ -71,10 +90,11 @@ class HealthMonitor:
 
     @property
     def healthy(self) -> set[HealthCheck]:
+        """The checks whose servers are up."""
         return {check for check, health in self.health.items() if health.up}
 
     async def wait_until_checked(self) -> None:
-        """Returns when each server has answered, or failed to, once."""
+        """Wait until every check has finished at least once, with any result."""
         await self._all_checked.wait()
 
     def _update_all_checked(self) -> None:
@@ -82,6 +102,7 @@ class HealthMonitor:
             self._all_checked.set()
 
     async def close(self) -> None:
+        """Cancel all checks and wait for their tasks to end."""
         tasks = list(self._tasks.values())
         self.set_checks(())
         await asyncio.gather(*tasks, return_exceptions=True)
@@ -98,7 +119,7 @@ class HealthMonitor:
                 health.last_result = make_result(False, "server-unasked", why=error)
             else:
                 late = not result.ok and time.monotonic() - started > check.timeout + TIMEOUT_SLACK_S
-                if late and not retried:  # this machine stood still: the server may have answered in time
+                if late and not retried:  # this host stalled, so the server may have replied in time
                     retried = True
                     continue
                 retried = False

@@ -1,8 +1,8 @@
 """Synchronize the kernel's IPVS table with the desired table.
 
 Netlink calls run in their own thread, because pyroute2 blocks and has its own event loop. A change that the kernel
-refuses is reported and retried in the next round, and the other changes are still applied. `Ours` records on disk which
-services this process created, so that they can be removed after a crash or a configuration change.
+refuses is reported and retried in the next round, and the other changes are still applied. `ManagedServices` records on
+disk which services this process created, so that they can be removed after a crash or a configuration change.
 """
 
 from __future__ import annotations
@@ -36,14 +36,24 @@ from hbcore.lvs import desired_table
 
 
 class ConnectionSyncConfig(Struct, frozen=True):
-    """Through which device connections are copied to the other director, and the number both use (1 to 255)."""
+    """The settings of the kernel's IPVS connection synchronization between directors.
+
+    Attributes:
+        device: The interface that carries the synchronization messages.
+        sync_id: The ID that both directors use, 1 to 255.
+    """
 
     device: str
     sync_id: int
 
 
 class IpvsSynchronizer:
-    """`table`: as it was at the last look. `troubles`: what the kernel refuses now."""
+    """Asynchronous access to the kernel's IPVS table.
+
+    Attributes:
+        table: The kernel's table as last read or written.
+        errors: The failures since the start of the last `refresh`.
+    """
 
     def __init__(self, sync: ConnectionSyncConfig | None) -> None:
         self.table: IpvsTable = {}
@@ -53,19 +63,19 @@ class IpvsSynchronizer:
         self._thread = ThreadPoolExecutor(1)
 
     async def refresh(self) -> None:
-        """Reads the table, and opens the way to it where that was impossible."""
+        """Clear `errors` and read the table. Connect to IPVS and configure it first, if that is still necessary."""
         await asyncio.get_running_loop().run_in_executor(self._thread, self._refresh)
 
     async def apply(self, desired: IpvsTable, managed: Collection[IpvsServiceKey]) -> None:
-        """Makes the table `wanted`, but for services that are not `ours`."""
+        """Change the kernel's table to `desired`, deleting only services in `managed`. Failures go to `errors`."""
         await asyncio.get_running_loop().run_in_executor(self._thread, self._apply, desired, managed)
 
     async def close(self) -> None:
-        """Connections are copied no more. What is in the table stays."""
+        """Stop connection synchronization and disconnect. The kernel's table is left as it is."""
         await asyncio.get_running_loop().run_in_executor(self._thread, self._close)
         self._thread.shutdown()
 
-    # -- in the thread -------------------------------------------------------------------------------------------------
+    # -- Methods that run in the netlink thread ------------------------------------------------------------------------
 
     def _refresh(self) -> None:
         self.errors = []
@@ -79,7 +89,10 @@ class IpvsSynchronizer:
             self.errors = [make_message(code, error=error.strerror)]
 
     def _configure(self, ipvs: IpvsClient) -> None:
-        """Without these it balances as well, but for the connections of a director that dies."""
+        """Enable connection expiry and synchronization.
+
+        A failure is not fatal: balancing still works, but connections are lost when a director fails.
+        """
         try:
             ipvs.enable_expiry()
             if self._sync:
@@ -89,7 +102,7 @@ class IpvsSynchronizer:
 
     def _close(self) -> None:
         if self._ipvs is not None:
-            with suppress(OSError):  # it copied none
+            with suppress(OSError):  # no sync daemon was running
                 self._ipvs.stop_sync_daemons()
             self._ipvs.close()
 
@@ -117,7 +130,7 @@ class IpvsSynchronizer:
             }
 
     def _with_connections(self, service: IpvsServiceKey, entry: IpvsEntry) -> IpvsEntry:
-        """With the connections of the last look."""
+        """Return `entry` with the connection counts that were last read for the service."""
         previous = self.table.get(service)
         return replace(entry, connections=previous.connections) if previous else entry
 
@@ -139,7 +152,10 @@ class IpvsSynchronizer:
 
 
 def _describe_failure(change: desired_table.IpvsChange, error: OSError) -> Message:
-    """ENOENT for a service: the kernel knows no such scheduler (ip_vs_ctl.c, ip_vs_add_service)."""
+    """Return the message for a change that the kernel refused.
+
+    ENOENT for a service means that its scheduler is unknown (ip_vs_ctl.c, ip_vs_add_service).
+    """
     service, reason = desired_table.format_service(change.service), os.strerror(error.errno or 0)
     if isinstance(change.settings, IpvsServiceOptions) and error.errno == errno.ENOENT:
         return make_message("lvs-no-scheduler", service=service, scheduler=change.settings.scheduler)
@@ -148,7 +164,10 @@ def _describe_failure(change: desired_table.IpvsChange, error: OSError) -> Messa
 
 
 class ManagedServices:
-    """`path`: where they are noted; None for a director that nobody replaces."""
+    """The IPVS services that this load balancer may delete, persisted in `path` for its next process.
+
+    If `path` is None, as in standalone mode, they are kept only in memory.
+    """
 
     def __init__(self, path: Path | None) -> None:
         self.services: AbstractSet[IpvsServiceKey] = frozenset()
@@ -158,9 +177,10 @@ class ManagedServices:
                 self.services = frozenset(msgspec.json.decode(path.read_bytes(), type=list[IpvsServiceKey]))
 
     def save(self, services: AbstractSet[IpvsServiceKey]) -> None:
+        """Replace the set of services, and write it to the file if it has changed. Write errors are ignored."""
         if services == self.services:
             return
         self.services = frozenset(services)
         if self._path is not None:
-            with suppress(OSError):  # the next change notes them again
+            with suppress(OSError):  # the next change writes the whole set again
                 atomic_file.replace_unsynced(self._path, msgspec.json.encode(list(services)))

@@ -1,6 +1,7 @@
-"""The addresses of the machines that a file names.
+"""Resolve the host names in a load balancer configuration in the background.
 
-Invariant: nobody waits for a name server; a name that nobody knows yet is looked up again.
+The caller never waits for DNS. A failed lookup is retried until it succeeds, and the result is then kept for as long as
+the name is configured.
 """
 
 from __future__ import annotations
@@ -14,7 +15,11 @@ RETRY_INTERVAL_S = 5.0
 
 
 class HostResolver:
-    """`known`: by name, all its addresses; an address stands for itself. `found` is called for each new one."""
+    """A background resolver that calls `on_resolved` after each successful lookup.
+
+    Attributes:
+        addresses: All IP addresses of each resolved name. A literal address maps to itself.
+    """
 
     def __init__(self, on_resolved: Callable[[], None]) -> None:
         self.addresses: dict[str, tuple[str, ...]] = {}
@@ -23,10 +28,11 @@ class HostResolver:
 
     @property
     def unresolved(self) -> list[str]:
+        """The names whose lookup has not succeeded yet, sorted."""
         return sorted(self._lookups)
 
     def set_names(self, names: Iterable[str]) -> None:
-        """From now on these, and no others."""
+        """Start lookups for new names, and forget all names that are not in `names`."""
         wanted = set(names)
         for name in self._lookups.keys() - wanted:
             self._lookups.pop(name).cancel()

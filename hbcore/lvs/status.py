@@ -1,4 +1,4 @@
-"""What people read of a director: its services, their servers, and how these are."""
+"""Build the API status of a load balancer: its virtual services, their real servers and the servers' health."""
 
 from __future__ import annotations
 
@@ -13,23 +13,30 @@ from hbcore.lvs.health_monitor import ServerHealth
 
 
 def build_director_status(balancer: LoadBalancer) -> LvsDirector:
+    """Return the current status. `serving` is set only if a service is actually in the kernel's table."""
     services = [_build_service(virtual, balancer) for virtual in balancer.virtuals]
     serving = balancer.serving and any(
         desired_table.to_service(virtual) in balancer.ipvs.table for virtual in balancer.virtuals
     )
     return LvsDirector(
-        file=str(balancer.watcher.file), serving=serving, services=services, troubles=balancer.errors,
+        file=str(balancer.watcher.file),
+        serving=serving,
+        services=services,
+        troubles=balancer.errors,
         current=balancer.is_current(),
-    )  # fmt: skip
+    )
 
 
 def _build_service(virtual: VirtualServiceConfig, balancer: LoadBalancer) -> LvsService:
     entry = balancer.ipvs.table.get(desired_table.to_service(virtual))
     address, name = format_service(virtual), format_service(virtual, use_hostname=True)
     return LvsService(
-        place=address, name=name if name != address else "", title=virtual.servicename, scheduler=virtual.scheduler,
+        place=address,
+        name=name if name != address else "",
+        title=virtual.servicename,
+        scheduler=virtual.scheduler,
         servers=[*_build_servers(virtual, balancer, entry), *_build_fallback(virtual, entry)],
-    )  # fmt: skip
+    )
 
 
 def _build_servers(
@@ -45,7 +52,7 @@ def _build_servers(
 
 
 def _build_fallback(virtual: VirtualServiceConfig, entry: IpvsEntry | None) -> Iterator[LvsServer]:
-    """Only while it gets connections."""
+    """Yield the fallback server if it is currently in the kernel's table."""
     if virtual.fallback and entry and desired_table.to_server(virtual, virtual.fallback) in entry.servers:
         yield _build_server(virtual, virtual.fallback, entry, state="fallback")
 

@@ -1,5 +1,9 @@
-"""How a real server is asked whether it is healthy: a module for each way to ask.
+"""Health checks of real servers, with one module per protocol or family of protocols (docs/decisions/0026).
 
-Invariant: no check looks at more than MAX_BODY bytes of an answer. `runner.py` limits the time and turns errors of the
-network into answers, so a check lets them pass.
+`runner.CheckRunner` takes a `base.HealthCheck`, selects the implementation for its kind, and returns a
+`base.CheckResult`. It enforces the timeout and turns exceptions into results, so an implementation lets network errors
+propagate, and can raise `base.CheckFailedError` to fail with a specific message.
+
+`stream` and `datagram` provide the TCP, TLS and UDP transports. No check examines more than `base.MAX_BODY_BYTES` of a
+response body.
 """

@@ -12,15 +12,32 @@ from hbcore.api.sanitize import sanitize_text
 
 MAX_BODY_BYTES = 256 * 1024
 REGEX_TIMEOUT_S = 0.05
-MAX_QUOTED_CHARS = 200  # of what a server says, a person reads so much
+MAX_QUOTED_CHARS = 200  # the maximum length of server output in a message
 
 
 class HealthCheck(Struct, frozen=True):
-    """How one server is asked. Services that ask a server the same question share its answer. Times are seconds."""
+    """The parameters of one real server's health check. Services with equal checks share one result.
+
+    Attributes:
+        kind: "connect", "ping", "external", "external-perl", "on", "off", "none", or a protocol such as "http".
+        connects: The number of connect-only checks between two full checks of a healthy server.
+        interval: The seconds between the starts of two checks.
+        timeout: The time limit of one check, in seconds.
+        tries: The maximum number of echo requests in one ping check (`checkcount`).
+        failures: The number of consecutive failures after which the server is down.
+        request: What to request, such as a URL path or an SQL query, depending on the protocol.
+        receive: A regular expression that the response must contain; "" accepts any response.
+        method: The HTTP method.
+        host: The HTTP virtual host.
+        command: The command line of an external check.
+        arguments: The arguments to append to `command`.
+        successes: The number of consecutive successes after which the server is up again.
+        protocol: The protocol of the virtual service: "tcp", "udp", or "fwm" for a firewall mark.
+    """
 
     ip: str
     port: int
-    kind: str  # connect, ping, external, external-perl, on, off, or the protocol: http, ...
+    kind: str
     connects: int
     interval: int
     timeout: int
@@ -36,11 +53,11 @@ class HealthCheck(Struct, frozen=True):
     command: str = ""
     arguments: tuple[str, ...] = ()
     successes: int = 1
-    protocol: str = "tcp"  # that is balanced: tcp, udp, or fwm for a mark
+    protocol: str = "tcp"
 
 
 class CheckResult(Struct, frozen=True):
-    """`code` and `args` are the sentence that a person reads of it."""
+    """The outcome of one health check, with the code and arguments of the message that explains it."""
 
     ok: bool
     code: str
@@ -48,7 +65,7 @@ class CheckResult(Struct, frozen=True):
 
 
 class CheckFailedError(Exception):
-    """Ends a check: the server is not healthy, for this reason."""
+    """The server failed its check. `result` has the given message code and arguments."""
 
     def __init__(self, code: str, /, **args: object) -> None:
         super().__init__(code)
@@ -56,20 +73,27 @@ class CheckFailedError(Exception):
 
 
 def make_result(ok: bool, code: str, /, **args: object) -> CheckResult:
+    """Build a result from a message code and its arguments, which are sanitized and truncated."""
     return CheckResult(ok, code, tuple((name, sanitize_reply(str(value))) for name, value in args.items()))
 
 
 def evaluate_body(check: HealthCheck, body: bytes) -> CheckResult:
-    """Whether a server's text has what the file says it should have."""
+    """Return a result that is successful if `body` matches `check.receive`."""
     return make_result(True, "server-well") if matches_expected(check, body) else mismatch_result(check)
 
 
 def mismatch_result(check: HealthCheck) -> CheckResult:
+    """Return the failure for a response that does not match `check.receive`."""
     return make_result(False, "server-other-text", pattern=check.receive)
 
 
 def matches_expected(check: HealthCheck, text: bytes) -> bool:
-    """Raises Failure where the search takes long: a server could choose its text so, and no other one is asked then."""
+    """True if `check.receive` is empty or matches anywhere in `text`.
+
+    Raises:
+        CheckFailedError: The search exceeded REGEX_TIMEOUT_S. Without that limit, a crafted response could block
+            the event loop, and with it all other checks.
+    """
     try:
         return not check.receive or regex.search(os.fsencode(check.receive), text, timeout=REGEX_TIMEOUT_S) is not None
     except TimeoutError:
@@ -77,13 +101,13 @@ def matches_expected(check: HealthCheck, text: bytes) -> bool:
 
 
 def sanitize_reply(text: bytes | str) -> str:
-    """What a server said, fit for a sentence."""
+    """Make a server's output safe to quote in a message, and truncate it."""
     data = os.fsencode(text) if isinstance(text, str) else text
     return sanitize_text(data.decode("utf-8", "replace"), MAX_QUOTED_CHARS)
 
 
 def describe_os_error(error: OSError) -> str:
-    """TLS has errors of its own below the same numbers."""
+    """Describe a connection error. TLS errors are handled separately, because their `errno` is not a system one."""
     if isinstance(error, ssl.SSLError):
         return f"TLS, {error.reason or error}"
     return os.strerror(error.errno) if error.errno else str(error)

@@ -1,4 +1,4 @@
-"""A question that fits into one datagram."""
+"""UDP queries with retransmission, for health checks."""
 
 from __future__ import annotations
 
@@ -9,11 +9,15 @@ from contextlib import suppress
 
 from hbcore.lvs.checks.base import HealthCheck
 
-RETRANSMIT_TIMEOUT_S = 1.0  # a datagram may be lost: it is sent again then, and after twice the time
+RETRANSMIT_TIMEOUT_S = 1.0  # the initial value; it doubles with each retransmission
 
 
 async def query_udp(check: HealthCheck, request: bytes, accept: Callable[[bytes], bool]) -> bytes:
-    """The first answer that fits, however long it takes. The kernel passes on only what that server sends."""
+    """Send `request` to the real server, and return the first reply for which `accept` is true.
+
+    The request is retransmitted until the caller cancels the call. The socket is connected, so the kernel discards
+    datagrams from other sources.
+    """
     loop = asyncio.get_running_loop()
     with socket.socket(socket.AF_INET6 if ":" in check.ip else socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.setblocking(False)

@@ -1,4 +1,4 @@
-"""Does a name server know what it should?"""
+"""DNS health check: look up a name or an address, and match the records in the answer."""
 
 from __future__ import annotations
 
@@ -16,12 +16,15 @@ from hbcore.lvs.checks.base import (
 from hbcore.lvs.checks.datagram import query_udp
 from hbcore.lvs.checks.stream import open_stream
 
-TRUNCATED = 0x02  # RFC 1035, 4.1.1: in the third byte
+TRUNCATED = 0x02  # the TC bit, in the third byte of the header (RFC 1035, 4.1.1)
 
 
 async def check_dns(check: HealthCheck) -> CheckResult:
-    """`request` is a name, of which an address has to fit `receive`; or an address, of which a name has to."""
-    import dns.exception  # 5 MiB that only those need who check a name server
+    """Look up `check.request`. The server is healthy if a record in the answer matches `check.receive`.
+
+    A name is queried for A and then AAAA records, and an IP address for PTR records.
+    """
+    import dns.exception  # imported on demand, because it takes 5 MiB
     import dns.message
     import dns.rcode
     import dns.rdatatype
@@ -54,7 +57,7 @@ async def check_dns(check: HealthCheck) -> CheckResult:
 
 
 async def _send_query(check: HealthCheck, query: bytes) -> bytes:
-    """Asked by the protocol that is balanced; what is too long for a datagram, by TCP."""
+    """Send a query and return the reply. TCP is used for a TCP virtual service, or if the UDP reply is truncated."""
     if check.protocol != "tcp":
         reply = await query_udp(check, query, lambda reply: len(reply) > 3 and reply[:2] == query[:2])
         if not reply[2] & TRUNCATED:

@@ -1,4 +1,4 @@
-"""A program of the administrator says whether the server is healthy."""
+"""External health check: run the administrator's `checkcommand`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hbcore.lvs.memory_limit import lift_memory_limit
 
 
 async def check_external(check: HealthCheck) -> CheckResult:
-    """ldirectord(8): `checkcommand VIP VPORT RIP RPORT`, and 0 is success. Its children end with it."""
+    """Run `checkcommand VIP VPORT RIP RPORT`, as defined by ldirectord(8). Exit status 0 means healthy."""
     argv = [*shlex.split(check.command or "true"), *check.arguments]
     if check.kind == "external-perl":
         argv.insert(0, "perl")
@@ -20,7 +20,13 @@ async def check_external(check: HealthCheck) -> CheckResult:
 
 
 async def run_program(argv: Sequence[str]) -> int:
-    """Its exit status. Whoever gives up waiting ends it, and all that it started. Raises OSError."""
+    """Run a program without the load balancer's memory limit, and return its exit status.
+
+    There is no timeout. The program's whole process group is killed when it exits or when the caller is canceled.
+
+    Raises:
+        OSError: The program could not be started.
+    """
     result = await run_process(argv, None, kill="group", preexec_fn=lift_memory_limit)
     assert result.returncode is not None, "there is no timeout"
     return result.returncode

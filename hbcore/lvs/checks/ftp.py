@@ -1,4 +1,4 @@
-"""Does an FTP server let us in, and give the file that it should?"""
+"""FTP health check: log in, and optionally download a file."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ from hbcore.lvs.checks.stream import open_stream, read_body
 
 
 async def check_ftp(check: HealthCheck) -> CheckResult:
-    """Without `request`, a server that lets us in is healthy."""
+    """Log in, anonymously by default. If `check.request` names a file, download it and match its content."""
     check = replace(check, login=check.login or "anonymous", passwd=check.passwd or "hbcored@localhost")
     async with open_stream(check) as (reader, writer):
         await run_dialog(check, FTP, reader, writer)
         if not check.request:
             writer.write(b"QUIT\r\n")
             return make_result(True, "server-well")
-        # The address that PASV names is not used: behind a router it is a foreign one.
+        # The address in the PASV reply is ignored: behind NAT, it is not the real server's.
         writer.write(b"EPSV\r\n" if ":" in check.ip else b"PASV\r\n")
         reply = await expect_line(reader, "22[79] ", FTP.continuation)
         match = re.search(r"\|(\d+)\|\)|,(\d+),(\d+)\D*$", reply)

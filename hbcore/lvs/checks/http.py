@@ -1,4 +1,4 @@
-"""Does a web server give the page that it should?"""
+"""HTTP, HTTPS and HTTP proxy health checks: request a page, and check its status and content."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ MAX_REQUESTS_PER_CHECK = 4
 
 
 class HttpChecker:
-    """`async with`: it has connections that have to be closed."""
+    """An HTTP client for all checks. Use it with `async with`, which opens and closes its session."""
 
     async def __aenter__(self) -> Self:
         connector = aiohttp.TCPConnector(limit=0, force_close=True, ssl=unverified_tls_context())
@@ -33,8 +33,10 @@ class HttpChecker:
         await self._session.close()
 
     async def run(self, check: HealthCheck) -> CheckResult:
-        """A status of 2xx is success (RFC 9110). A redirect is success, too, unless `receive` is set: then it is
-        followed, always on the same server, and the text is looked for there.
+        """Request the page. The server is healthy if the status is below 400 (RFC 9110) and the body matches.
+
+        The body is matched against `check.receive` only for GET. Redirects are followed only if `check.receive` is set,
+        and always on the same real server.
         """
         address = f"[{check.ip}]" if ":" in check.ip else check.ip
         if check.kind == "http_proxy":
@@ -59,16 +61,18 @@ class HttpChecker:
         return evaluate_body(check, body) if check.method == "GET" else make_result(True, "server-well")
 
     async def _fetch(self, check: HealthCheck, url: URL) -> tuple[aiohttp.ClientResponse, bytes]:
-        """The answer, closed, and its text. The server is asked by its address, and told the name."""
+        """Send one request, and return the closed response and its body.
+
+        The connection goes to the real server's address. The host name in `url` is used for the Host header and SNI.
+        """
         proxied = check.kind == "http_proxy"
         server = URL.build(scheme="http", host=check.ip, port=check.port) if proxied else url.with_host(check.ip)
-        if url.scheme == check.kind:  # a redirect names the port of the virtual service
+        if url.scheme == check.kind:  # a redirect has the virtual service's port, not the real server's
             server = server.with_port(check.port)
         if check.login:
             server = server.with_user(check.login).with_password(check.passwd)
-        is_virtual_host = (
-            check.host and url.host == check.host
-        )  # its port is that of the virtual service, as clients know it
+        # Omit the real server's port from the virtual host's name: clients use the port of the virtual service.
+        is_virtual_host = check.host and url.host == check.host
         async with self._session.request(
             check.method,
             url if proxied else server,

@@ -1,6 +1,6 @@
-"""Does a directory server know the entry that it should?
+"""LDAP health check: bind, then look up one entry.
 
-Owns what such a check needs of LDAP (RFC 4511) and of its encoding (X.690).
+This module implements the small subset of LDAP (RFC 4511) and its BER encoding (X.690) that the check needs.
 """
 
 from __future__ import annotations
@@ -13,12 +13,15 @@ from hbcore.lvs.checks.stream import open_stream
 
 INTEGER, OCTET_STRING, ENUMERATED, BOOLEAN, SEQUENCE = 0x02, 0x04, 0x0A, 0x01, 0x30
 BIND_REQUEST, BIND_RESPONSE, SEARCH_REQUEST, SEARCH_ENTRY, SEARCH_REFERENCE = 0x60, 0x61, 0x63, 0x64, 0x73
-SIMPLE_AUTH, FILTER_PRESENT = 0x80, 0x87  # a password; a filter that asks for an attribute
+SIMPLE_AUTH, FILTER_PRESENT = 0x80, 0x87  # context tags: password authentication, and an (attribute=*) filter
 NO_SUCH_OBJECT = 32
 
 
 async def check_ldap(check: HealthCheck) -> CheckResult:
-    """`request` is the name of an entry, empty for the one that each server has, and `receive` has to fit its name."""
+    """Check that the entry with the DN `check.request` exists, and that its DN matches `check.receive`.
+
+    An empty request selects the root DSE. The bind is anonymous unless both a login and a password are configured.
+    """
     has_credentials = bool(check.login and check.passwd)
     login, passwd = (os.fsencode(text if has_credentials else "") for text in (check.login, check.passwd))
     async with open_stream(check, tls=check.kind == "ldaps") as (reader, writer):
@@ -51,6 +54,7 @@ async def check_ldap(check: HealthCheck) -> CheckResult:
 
 
 def _tlv(tag: int, *parts: bytes) -> bytes:
+    """Encode a BER element whose value is the concatenation of `parts`."""
     body = b"".join(parts)
     size = len(body).to_bytes(4, "big")
     return bytes([tag]) + (size[3:] if len(body) < 128 else b"\x84" + size) + body
@@ -61,7 +65,7 @@ def _encode_request(message_id: int, operation: bytes) -> bytes:
 
 
 async def _read_response(reader: asyncio.StreamReader) -> tuple[int, bytes]:
-    """What kind of answer it is, and its parts."""
+    """Read one LDAP message, and return the tag and value of its protocol operation."""
     header = await reader.readexactly(2)
     if header[1] & 0x80:
         header += await reader.readexactly(header[1] & 0x7F)
@@ -74,7 +78,7 @@ async def _read_response(reader: asyncio.StreamReader) -> tuple[int, bytes]:
 
 
 def _split_tlv(data: bytes) -> tuple[int, bytes, bytes]:
-    """Tag and body of the first part, and what follows it."""
+    """Return the tag and value of the first BER element in `data`, and the remaining bytes."""
     start = 2 + (data[1] & 0x7F if data[1] & 0x80 else 0)
     size = int.from_bytes(data[2:start], "big") if data[1] & 0x80 else data[1]
     return data[0], data[start : start + size], data[start + size :]

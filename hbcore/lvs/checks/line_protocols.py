@@ -1,6 +1,7 @@
-"""Services that speak in lines of text: what they say first, and what is sent and awaited.
+"""Health checks for line-based protocols (SMTP, POP, IMAP, NNTP, Redis and the FTP login), and `simpletcp`.
 
-Owns the table of these dialogues. Invariant: a server's answer to a password is never quoted, since some repeat it.
+Each protocol is described by a `LineProtocol`. A server's reply to a login command is never quoted in a message,
+because some servers repeat the password.
 """
 
 from __future__ import annotations
@@ -24,17 +25,27 @@ from hbcore.lvs.checks.stream import MAX_LINE_BYTES, open_stream
 
 
 class LineProtocol(Struct, frozen=True):
-    """`login`, `asked`: what is sent, and how a good answer begins. `more`: lines that may come before it."""
+    """The dialog of one protocol. Patterns are case-insensitive regular expressions for the start of a line.
+
+    Attributes:
+        greeting: The pattern of the server's greeting, or "" if it sends none.
+        login: Pairs of a command and the pattern of a successful reply, used only if credentials are configured. The
+            commands may contain `{login}` and `{passwd}`.
+        commands: Further pairs of a command and a pattern, used after the login.
+        goodbye: The command that ends the session.
+        continuation: The pattern of lines to skip while waiting for a reply. The default matches nothing.
+        quote_credentials: Send the user name and password as quoted strings.
+    """
 
     greeting: str = ""
     login: tuple[tuple[str, str], ...] = ()
     commands: tuple[tuple[str, str], ...] = ()
     goodbye: str = "QUIT"
     continuation: str = "(?!)"
-    quote_credentials: bool = False  # names and passwords are sent in quotes
+    quote_credentials: bool = False
 
 
-_MULTILINE_REPLY = r"\d{3}-|\D"  # RFC 959, 4.2: a reply of several lines ends with its number and a blank
+_MULTILINE_REPLY = r"\d{3}-|\D"  # RFC 959, 4.2: the last line of a reply starts with its code and a space
 _SMTP = LineProtocol(r"220(?!-)", continuation=_MULTILINE_REPLY)
 _POP = LineProtocol(r"\+OK", (("USER {login}", r"\+OK"), ("PASS {passwd}", r"\+OK")))
 _IMAP = LineProtocol(
@@ -59,16 +70,22 @@ TLS_PROTOCOLS = ("pops", "imaps")
 
 
 async def check_line_protocol(check: HealthCheck) -> CheckResult:
+    """Check that the server completes the dialog of the protocol `check.kind`."""
     async with open_stream(check, tls=check.kind in TLS_PROTOCOLS) as (reader, writer):
         await run_dialog(check, LINE_PROTOCOLS[check.kind], reader, writer)
-        writer.write(LINE_PROTOCOLS[check.kind].goodbye.encode() + b"\r\n")  # what it says to that proves nothing more
+        writer.write(LINE_PROTOCOLS[check.kind].goodbye.encode() + b"\r\n")  # the reply is irrelevant
     return make_result(True, "server-well")
 
 
 async def run_dialog(
     check: HealthCheck, protocol: LineProtocol, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> None:
-    """All but the goodbye. Raises Failure."""
+    """Run a protocol's greeting, login and commands, but not its goodbye.
+
+    Raises:
+        CheckFailedError: The server refused the login or sent an unexpected reply.
+        EOFError: The server closed the connection.
+    """
     if protocol.greeting:
         await expect_line(reader, protocol.greeting, protocol.continuation)
     credentials = {"login": check.login, "passwd": check.passwd}
@@ -90,7 +107,12 @@ async def run_dialog(
 
 
 async def expect_line(reader: asyncio.StreamReader, expected: str, continuation: str = "(?!)") -> str:
-    """The first line that is not one of `more`, if it begins as `good` says."""
+    """Return the first line that matches the pattern `expected`, skipping lines that match `continuation`.
+
+    Raises:
+        CheckFailedError: A line matches neither pattern.
+        EOFError: The server closed the connection.
+    """
     while line := await reader.readline():
         text = line.decode("utf-8", "replace").rstrip("\r\n")
         if re.match(expected, text, re.IGNORECASE):
@@ -101,8 +123,9 @@ async def expect_line(reader: asyncio.StreamReader, expected: str, continuation:
 
 
 async def check_simpletcp(check: HealthCheck) -> CheckResult:
-    """Sends the request, and reads until a line has what is awaited: without `receive`, any line. Our side of the
-    connection stays open, since many servers hang up when it ends.
+    """Send `check.request`, then read until a line matches `check.receive`. If that is empty, any line does.
+
+    The connection is not half-closed after the request, because many servers disconnect on EOF.
     """
     async with open_stream(check) as (reader, writer):
         writer.write(os.fsencode(check.request.replace("\\r", "\r").replace("\\n", "\n")))

@@ -1,4 +1,4 @@
-"""Does a MySQL or MariaDB server answer a query with a row?"""
+"""MySQL and MariaDB health check: the server is healthy if the configured query returns a row."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from hbcore.lvs.checks.stream import MAX_STREAM_BYTES
 
 
 async def check_mysql(check: HealthCheck) -> CheckResult:
-    import aiomysql  # with cryptography, which only those need who check such a server
+    """Log in and run `check.request`."""
+    import aiomysql  # imported on demand, because it also loads `cryptography`
 
     connection = aiomysql.Connection(
         check.ip, check.login, check.passwd, check.database or None, check.port, charset="utf8mb4"
@@ -15,7 +16,7 @@ async def check_mysql(check: HealthCheck) -> CheckResult:
     remaining, read = MAX_STREAM_BYTES, connection._read_bytes
 
     async def read_bounded(count: int) -> bytes:
-        """The library itself reads as much as the server says."""
+        """Read at most MAX_STREAM_BYTES in total. aiomysql alone reads any length that the server announces."""
         nonlocal remaining
         remaining -= count
         if remaining < 0:
@@ -25,7 +26,7 @@ async def check_mysql(check: HealthCheck) -> CheckResult:
     connection._read_bytes = read_bounded
     try:
         await connection._connect()
-        cursor = await connection.cursor(aiomysql.SSCursor)  # gives row after row, and we take one
+        cursor = await connection.cursor(aiomysql.SSCursor)  # unbuffered, because only the first row is needed
         await cursor.execute(check.request)
         row = await cursor.fetchone()
     except aiomysql.MySQLError as error:

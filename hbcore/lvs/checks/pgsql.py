@@ -20,7 +20,7 @@ from hbcore.lvs.checks.stream import MAX_STREAM_BYTES, open_stream, unverified_t
 SSL_REQUEST = struct.pack("!II", 8, 80877103)
 MESSAGE_HEADER = struct.Struct("!cI")  # type, and length including the length field
 SASL_CONTINUE = struct.pack("!I", 11)
-MAX_SCRAM_ITERATIONS = 100_000  # of a hash, as the server says; 4096 are usual, and these take 30 ms
+MAX_SCRAM_ITERATIONS = 100_000  # the server chooses the count; 4096 is usual, and this maximum takes 30 ms
 
 
 async def check_pgsql(check: HealthCheck) -> CheckResult:
@@ -89,7 +89,8 @@ class GuardedLoop:
     """The running event loop, except that `create_connection` attaches to an open connection and limits its input.
 
     Attributes:
-        error: Why the connection ended: a `Failure` or `ValueError` for a violated limit, `EOFError` or `OSError`.
+        error: Why the connection ended: `CheckFailedError` or `ValueError` for a violated limit, otherwise `EOFError`
+            or `OSError`.
     """
 
     def __init__(self, reader: asyncio.StreamReader, transport: asyncio.WriteTransport) -> None:

@@ -1,4 +1,4 @@
-"""Does the machine answer a ping?"""
+"""Ping health check: the server is healthy if it answers an ICMP echo request."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from hbcore.lvs.checks.base import CheckFailedError, CheckResult, HealthCheck, m
 
 
 class PingChecker:
-    """One socket of each family for all servers, opened for the first of them; `close` it."""
+    """The ICMP sockets for all ping checks, one per address family. They are opened on demand and need `close`."""
 
     def __init__(self) -> None:
         self._pingers = {ipv6: Pinger(clock, ipv6=ipv6) for ipv6 in (False, True)}
@@ -26,7 +26,12 @@ class PingChecker:
                 pinger.close()
 
     async def run(self, check: HealthCheck) -> CheckResult:
-        """`checkcount` questions at most, spread over the time that there is."""
+        """Send up to `check.tries` echo requests, evenly spread over `check.timeout`, until one is answered.
+
+        Raises:
+            CheckFailedError: The ICMP socket could not be opened.
+            TimeoutError: No reply arrived.
+        """
         pinger = self._pingers[":" in check.ip]
         if pinger.closed:
             try:
@@ -38,7 +43,7 @@ class PingChecker:
         replied = self._pending[request_id] = asyncio.get_running_loop().create_future()
         try:
             for _ in range(check.tries):
-                self._read_replies(pinger)  # so that the answers to a thousand questions at once find room
+                self._read_replies(pinger)  # keeps the receive buffer from overflowing when many checks start at once
                 pinger.send(check.ip, clock.now_ns(), request_id)
                 if (await asyncio.wait([replied], timeout=check.timeout / check.tries))[0]:
                     return make_result(True, "server-pinged")

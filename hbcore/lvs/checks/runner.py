@@ -1,7 +1,6 @@
-"""How a real server is asked whether it is healthy.
+"""Select and run the implementation of a health check.
 
-Owns which check answers which kind. Invariants: no answer takes longer than its check allows; whatever a server does
-becomes an Answer.
+No check takes longer than its timeout, and any behavior of the server yields a `CheckResult`, never an exception.
 """
 
 from __future__ import annotations
@@ -29,11 +28,11 @@ LOCAL_ERRNOS = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.E
 
 
 class CheckNotRunError(Exception):
-    """This machine is in trouble, which says nothing about the server."""
+    """A check could not run because this host lacks a resource. The server's health is unknown."""
 
 
 class CheckRunner:
-    """Asks servers. `async with`: it has connections that have to be closed."""
+    """The entry point to all health checks. Use it with `async with`, which closes its shared sockets."""
 
     def __init__(self) -> None:
         self._http, self._ping = HttpChecker(), PingChecker()
@@ -65,12 +64,20 @@ class CheckRunner:
         await self._http.__aexit__()
 
     async def run(self, check: HealthCheck, kind: str = "") -> CheckResult:
-        """`kind`: instead of the check's own. Raises Unasked."""
+        """Run one health check.
+
+        Args:
+            check: The check to run.
+            kind: Overrides `check.kind` unless empty.
+
+        Raises:
+            CheckNotRunError: This host ran out of file descriptors, memory or local addresses.
+        """
         kind = kind or check.kind
         if kind in ("on", "none", "off"):
             return make_result(kind != "off", f"server-{kind}")
         if kind == "connect" and check.protocol == "udp":
-            kind = "ping"  # no port of UDP takes connections
+            kind = "ping"  # UDP has no connections
         try:
             async with asyncio.timeout(check.timeout):
                 return await self._checkers[kind](check)
@@ -86,5 +93,5 @@ class CheckRunner:
             return make_result(False, "server-refused", why=describe_os_error(error))
         except MemoryError:  # any check can hit the process's limit, so this server may be healthy
             raise CheckNotRunError(os.strerror(errno.ENOMEM)) from None
-        except Exception as error:  # it speaks something else; a check that ended here would leave the server as it was
+        except Exception as error:  # probably another protocol; propagating this would freeze the server's state
             return make_result(False, "server-foreign", kind=kind, why=type(error).__name__)

@@ -1,4 +1,4 @@
-"""Does a telephone server answer OPTIONS?"""
+"""SIP health check: the server is healthy if it answers OPTIONS with status 200."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ STATUS_OK, STATUS_PROVISIONAL = "SIP/2.0 200", "SIP/2.0 1"
 
 
 async def check_sip(check: HealthCheck) -> CheckResult:
-    """RFC 3261, 11. By the protocol that is balanced."""
+    """Send OPTIONS (RFC 3261, 11), over UDP for a UDP virtual service and over TCP otherwise."""
     if check.protocol == "udp":
         request = _build_options(check, "UDP", _find_source_ip(check))
         reply = await query_udp(check, request, lambda reply: not reply.startswith(STATUS_PROVISIONAL.encode()))
@@ -28,14 +28,14 @@ async def check_sip(check: HealthCheck) -> CheckResult:
 
 
 def _find_source_ip(check: HealthCheck) -> str:
-    """From which this machine speaks to the server."""
+    """Return the local address that the kernel selects for reaching the real server."""
     with socket.socket(socket.AF_INET6 if ":" in check.ip else socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.connect((check.ip, check.port))
         return str(sock.getsockname()[0])
 
 
 def _build_options(check: HealthCheck, transport: str, local: str) -> bytes:
-    """`rport`: the answer comes to the port that asked (RFC 3581)."""
+    """Build an OPTIONS request. Its `rport` makes the server reply to the request's source port (RFC 3581)."""
     local, remote = (f"[{ip}]" if ":" in ip else ip for ip in (local, check.ip))
     uri = f"sip:{check.login or f'{remote}:{check.port}'}"
     tag = os.urandom(8).hex()

@@ -1,6 +1,6 @@
 """TCP and TLS connections for health checks, and the plain `connect` check.
 
-A connection is closed after MAX_STREAM bytes, so an endless response cannot exhaust memory.
+Reading fails after MAX_STREAM_BYTES, so an endless response cannot exhaust memory.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ MAX_STREAM_BYTES = 4 * MAX_BODY_BYTES
 
 
 class BoundedReader(asyncio.StreamReader):
-    """Fails after MAX_STREAM bytes."""
+    """A stream reader that raises `CheckFailedError` once more than MAX_STREAM_BYTES have arrived."""
 
     _remaining = MAX_STREAM_BYTES
 
@@ -34,7 +34,10 @@ class BoundedReader(asyncio.StreamReader):
 
 @cache
 def unverified_tls_context() -> ssl.SSLContext:
-    """The servers have names of the service, or none, so that a certificate proves nothing."""
+    """Return a TLS client context that does not verify certificates.
+
+    A real server's certificate names the virtual service, if anything, so it cannot identify the server.
+    """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
@@ -46,7 +49,7 @@ class _Readable(Protocol):
 
 
 async def read_body(reader: _Readable) -> bytes:
-    """All that comes until the end, and at most MAX_BODY bytes."""
+    """Read until EOF, but at most MAX_BODY_BYTES."""
     body = b""
     while len(body) < MAX_BODY_BYTES and (chunk := await reader.read(MAX_BODY_BYTES - len(body))):
         body += chunk
@@ -57,7 +60,7 @@ async def read_body(reader: _Readable) -> bytes:
 async def open_stream(
     check: HealthCheck, *, port: int = 0, tls: bool = False
 ) -> AsyncIterator[tuple[BoundedReader, asyncio.StreamWriter]]:
-    """`port`: instead of the check's own."""
+    """Connect to the real server, on `port` if given and otherwise on `check.port`. Close the connection on exit."""
     loop = asyncio.get_running_loop()
     reader = BoundedReader(limit=MAX_LINE_BYTES)
     protocol = asyncio.StreamReaderProtocol(reader)
@@ -74,6 +77,7 @@ async def open_stream(
 
 
 async def check_connect(check: HealthCheck) -> CheckResult:
+    """Check that the server accepts a TCP connection."""
     with socket.socket(socket.AF_INET6 if ":" in check.ip else socket.AF_INET) as sock:
         sock.setblocking(False)
         await asyncio.get_running_loop().sock_connect(sock, (check.ip, check.port))
