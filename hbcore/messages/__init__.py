@@ -1,8 +1,11 @@
 """The message catalog: the text for every message code, used by the command line, the log and the TUI.
 
 Each module in `en` has a `MESSAGES` table of `str.format` templates, and each code is in exactly one of them. `i18n`
-translates them with gettext. `say` formats a message for this process, and `coded_text.coded` one that is sent to a
-client. Both show an unknown code or a missing argument as it is.
+translates them with gettext. `format_message` formats a message for this process, and `coded_text.coded` one that is
+sent to a client. Neither fails on an unknown code or a missing argument.
+
+`time_format`, `text_width` and `short_names` format times, wrap text and shorten node names for display.
+`command_aliases` maps the commands of other cluster software to their hbctl equivalents.
 """
 
 from __future__ import annotations
@@ -34,9 +37,27 @@ from hbcore.messages.en import (
 from hbcore.messages.i18n import translate_template
 
 _CATALOG_MODULES = (
-    config, engine, agents, api, cli, init, explain, doctor, lab, links, lvs, compat, pacemaker, service,
-    sim, tui, alerts, monitoring, report, split_brain,
-)  # fmt: skip
+    config,
+    engine,
+    agents,
+    api,
+    cli,
+    init,
+    explain,
+    doctor,
+    lab,
+    links,
+    lvs,
+    compat,
+    pacemaker,
+    service,
+    sim,
+    tui,
+    alerts,
+    monitoring,
+    report,
+    split_brain,
+)
 CATALOG: Mapping[str, str] = {code: text for module in _CATALOG_MODULES for code, text in module.MESSAGES.items()}
 
 
@@ -46,7 +67,11 @@ class _TemplateArgs(dict[str, object]):
 
 
 def format_message(code: str, /, **args: object) -> str:
-    """The sentence for `code` with `args` filled in; unknown codes come back as themselves."""
+    """Return the message for `code` in the current language, with `args` filled in.
+
+    An unknown code is returned as it is, followed by its arguments. A missing argument leaves its placeholder in the
+    text.
+    """
     template = CATALOG.get(code)
     if template is None:
         return " ".join([code, *(f"{k}={v}" for k, v in args.items())])

@@ -1,8 +1,8 @@
 """Messages that another process translates.
 
-`say` returns plain text, for output in this process. `coded` returns the same text as a `CodedText`, which also has a
-`MessageRef`: the code and the arguments. The API sends the reference next to the English text (`TextStruct` in
-`hbcore.api.schema`), and the client renders it from its own catalog. The sender's wording does not matter to that.
+`format_message` returns plain text, for output in this process. `coded` returns the same text as a `CodedText`, which
+also has a `MessageRef`: the code and the arguments. The API sends the reference next to the English text (`TextStruct`
+in `hbcore.api.schema`), and the client renders it from its own catalog, regardless of the sender's wording.
 
 String operations on a `CodedText` return a plain `str`, which stays English. To keep the reference, pass the text as
 an argument of another `coded` message, or use the functions here that join and shorten messages. msgspec does not
@@ -38,7 +38,7 @@ class CodedText(str):
 
 
 def coded(code: str, /, **args: object) -> str:
-    """Format a message like `say`, and keep its code and the arguments that its template uses.
+    """Format a message like `format_message`, and keep its code and the arguments that its template uses.
 
     An argument is kept as a nested message if it is a `CodedText`, or has one as its attribute `coded`.
     """
@@ -69,7 +69,7 @@ def ref_of(text: object) -> MessageRef | None:
 
 
 def is_within_limits(ref: MessageRef) -> bool:
-    """Return True if a reference exceeds neither MAX_DEPTH nor MAX_SIZE."""
+    """True if a reference exceeds neither MAX_DEPTH nor MAX_SIZE."""
     size, level = 0, [ref]
     for _ in range(MAX_DEPTH):
         nested = []
@@ -130,7 +130,7 @@ def join_sentences(texts: Iterable[str]) -> str:
 
 
 def split_first_sentence(text: str) -> tuple[str, str]:
-    """Split a message into its first sentence, without the full stop, and the rest, which may be empty."""
+    """Split a message into its first sentence, without the period, and the rest, which may be empty."""
     rest = _apply("@rest", text=text)
     return (_apply("@first", text=text), rest) if rest else (text, "")
 

@@ -1,6 +1,6 @@
-"""What other cluster software calls it, and what it is called here.
+"""The hbctl equivalents of commands and settings from other cluster software.
 
-Owns the one table of old and new words. `hbctl WORD` answers from it, and docs/reference/hbctl.md shows it.
+hbctl suggests the equivalent when it is given one of these words, and docs/reference/hbctl.md lists the table.
 """
 
 from __future__ import annotations
@@ -9,7 +9,13 @@ from typing import NamedTuple
 
 
 class CommandEquivalent(NamedTuple):
-    """`of`: the software that has the word. `line`: what to type or write here. `remark`: what else differs, or ""."""
+    """The replacement for a command or setting of other software.
+
+    Attributes:
+        software: The software that it comes from.
+        replacement: The command to run or the setting to write instead.
+        remark: Further differences, or "".
+    """
 
     software: str
     replacement: str
@@ -101,7 +107,7 @@ COMMAND_EQUIVALENTS: dict[str, CommandEquivalent] = {
 
 
 def render_markdown_table() -> str:
-    """The table as Markdown, for docs/reference/hbctl.md."""
+    """Return the table in Markdown, for docs/reference/hbctl.md."""
     rows = [
         f"| `{name}` | {equivalent.software} | `{equivalent.replacement}` | {equivalent.remark} |"
         for name, equivalent in COMMAND_EQUIVALENTS.items()

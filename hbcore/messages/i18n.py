@@ -27,7 +27,10 @@ _translations: NullTranslations | None = None
 
 
 def wants_chinese(env: Mapping[str, str]) -> bool:
-    """Return True if the environment selects Chinese. The Linux console (TERM=linux) has no font for it."""
+    """True if the environment selects Chinese.
+
+    The Linux console (TERM=linux) has no font for it, so only HBCORE_LANG selects it there.
+    """
     locale = next((env[name] for name in LOCALE_VARIABLES if env.get(name)), "")
     return locale.lower().startswith("zh") and (env.get("TERM") != "linux" or bool(env.get("HBCORE_LANG")))
 
@@ -57,7 +60,7 @@ def use_language(env: Mapping[str, str]) -> Iterator[None]:
 
 
 def is_translating() -> bool:
-    """Return True if the current language is not English."""
+    """True if the current language is not English."""
     return _translations is not None
 
 
@@ -80,7 +83,7 @@ def translate_template(code: str, template: str, args: Mapping[str, object]) -> 
 
 
 def first_sentence(text: str) -> str:
-    """Return the first sentence of an English or Chinese text, without its full stop if more sentences follow."""
+    """Return the first sentence of an English or Chinese text, without its period if more sentences follow."""
     return text.partition("。")[0].partition(". ")[0]
 
 

@@ -18,7 +18,7 @@ class Plural(str):
         return self
 
     def get_count(self, args: Mapping[str, object]) -> int:
-        """Return the number that selects the form; 0, which is plural, if the argument is missing or no integer."""
+        """Return the number that selects the form, or 0 (plural) if the argument is missing or not an integer."""
         try:
             return int(str(args.get(self.by)))
         except ValueError:

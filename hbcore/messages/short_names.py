@@ -1,4 +1,4 @@
-"""Short node names in the place of long ones, wherever a person reads them. Pure."""
+"""Shorten fully qualified node names for display."""
 
 from __future__ import annotations
 
@@ -7,7 +7,10 @@ from collections.abc import Mapping, Sequence
 
 
 def build_short_names(names: Sequence[str]) -> dict[str, str]:
-    """Node names without the domain they all share: node1.example.com -> node1, as long as they stay distinct."""
+    """Map each node name to its first label, for example node1.example.com to node1.
+
+    The names are left unchanged unless all have the same domain and their first labels are distinct and not numeric.
+    """
     short = {name: name.split(".", 1)[0] for name in names}
     domains = {name.partition(".")[2] for name in names}
     numeric = any(part.isdigit() for part in short.values())
@@ -17,7 +20,10 @@ def build_short_names(names: Sequence[str]) -> dict[str, str]:
 
 
 def shorten_node_names(text: str, short: Mapping[str, str]) -> str:
-    """A sentence with the short names of `short_names` in it; commands take them as well."""
+    """Replace the node names in a text with their short forms from `build_short_names`.
+
+    This is safe for suggested commands, because hbctl accepts short names.
+    """
     if not text or not any(name in text for name in short):
         return text
     names = sorted((name for name in short if short[name] != name), key=len, reverse=True)

@@ -1,7 +1,6 @@
-"""Texts on a grid of cells: a Chinese character takes two.
+"""Measure, pad and wrap text in terminal cells, where a Chinese character takes two.
 
-Owns how wide a text is, and where a line may break: between Chinese characters as well as at blanks, but never before a
-mark that ends something, nor after one that begins it.
+A line may break at a space or between Chinese characters, but not before closing or after opening punctuation.
 """
 
 from __future__ import annotations
@@ -11,7 +10,7 @@ from unicodedata import combining, east_asian_width
 
 _WIDE_CHARS = "\u2e80-\u9fff\uf900-\ufaff\uff00-\uffef"
 _OPENING_MARKS, _CLOSING_MARKS = "（《“「", "，。；：、）》”」！？…"
-_NUMBER_WITH_UNIT = r"\d[\d.]* (?:us|ms|s|min|h|bit)\b"  # stays with its unit
+_NUMBER_WITH_UNIT = r"\d[\d.]* (?:us|ms|s|min|h|bit)\b"  # a number is never separated from its unit
 WRAP_TOKEN = re.compile(
     rf"\s+|[{_OPENING_MARKS}]*(?:[{_WIDE_CHARS}]|{_NUMBER_WITH_UNIT}[^\s{_WIDE_CHARS}]*|[^\s{_WIDE_CHARS}{_OPENING_MARKS}]+)[{_CLOSING_MARKS}]*|\S"
 )
@@ -24,12 +23,12 @@ def display_width(text: str) -> int:
 
 
 def pad(text: str, cells: int) -> str:
-    """At least so wide, with blanks behind it."""
+    """Append spaces to make the text at least `cells` wide."""
     return text + " " * (cells - display_width(text))
 
 
 def wrap_text(text: str, cells: int, indent: str = "") -> list[str]:
-    """Lines of at most `cells`, where no single word is longer; those after the first begin with `indent`."""
+    """Wrap text into lines of at most `cells`, and prefix all but the first with `indent`. Words are not split."""
     lines, line, used = [], "", 0
     for token in WRAP_TOKEN.findall(text):
         size = display_width(token)

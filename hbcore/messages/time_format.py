@@ -1,6 +1,6 @@
-"""Points and lengths of time as people read them, in this machine's time zone.
+"""Format and parse times and durations, in the local time zone.
 
-Other machines tell them, and may say anything.
+Timestamps may come from other hosts, so one that is out of range is shown as "?" instead of raising an error.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ _UNIT_S = {"s": 1, "m": 60, "min": 60, "h": 3600, "d": 86400}
 
 
 def format_time(timestamp: float) -> str:
-    """HH:MM:SS; "?" for what no clock can show."""
+    """Format a Unix timestamp as HH:MM:SS."""
     return _format_local("%H:%M:%S", timestamp)
 
 
@@ -23,7 +23,7 @@ def format_datetime(timestamp: float) -> str:
 
 
 def format_iso_datetime(iso: str) -> str:
-    """The same of a moment as the control API writes it, in UTC."""
+    """Format an ISO 8601 time from the API, which is in UTC, like `format_datetime`."""
     try:
         return format_datetime(datetime.fromisoformat(iso).timestamp())
     except (OverflowError, ValueError, OSError):
@@ -31,7 +31,11 @@ def format_iso_datetime(iso: str) -> str:
 
 
 def parse_timestamp(text: str, now: float) -> float | None:
-    """A moment as people type it: 10m, 2h, 3d (ago), 14:05[:30] (the last one), an ISO date, or unix seconds."""
+    """Parse a time that a user entered. Return Unix seconds, or None if it is invalid.
+
+    The accepted forms are an age (10m, 2h, 3d), a time of day (14:05 or 14:05:30, meaning its latest occurrence), an
+    ISO date, and Unix seconds.
+    """
     text = text.strip()[:40]
     if ago := _RELATIVE_TIME.match(text):
         return now - float(ago[1]) * _UNIT_S[ago[2]]
@@ -49,7 +53,7 @@ def parse_timestamp(text: str, now: float) -> float | None:
 
 
 def format_duration(seconds: float) -> str:
-    """A length of time with its unit, two figures at most."""
+    """Format a duration with at most two units, such as "1.5 s" or "3 h 05 min"."""
     if seconds < 10:
         return f"{max(0.0, seconds):.1f} s"
     if seconds < 120:

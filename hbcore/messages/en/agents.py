@@ -1,4 +1,4 @@
-"""Sentences of the agents part of the house, and of what the host does for it: addresses, scripts, files, real time."""
+"""Messages about resource agents and the host facilities they use: addresses, scripts, files, real-time scheduling."""
 
 from hbcore.messages.plural import Plural
 

@@ -1,9 +1,9 @@
-"""Sentences of the messages that are sent when something is wrong, and of `hbctl alert`."""
+"""Messages of alert notifications and of `hbctl alert`."""
 
 from hbcore.messages.plural import Plural
 
 MESSAGES: dict[str, str] = {
-    # a message
+    # Notification texts
     "alert-over": "It is over after {span}: {cause}",
     "alert-again": "Again: {cause}",
     "alert-more": "{cause} (and {count} more)",
@@ -25,12 +25,12 @@ MESSAGES: dict[str, str] = {
         "{count} older message was never sent: `hbctl events` shows what happened.",
         "{count} older messages were never sent: `hbctl events` shows what happened.",
     ),
-    # events
+    # Events
     "alert-sent": "message sent: {cause}",
     "alert-end-sent": "message sent: it is over: {cause}",
     "alert-failed": "a message could not be sent by {target}: {why}. It is kept, and tried again",
     "alert-broken": "messages cannot be sent from this node ({why}). They are kept, and tried again",
-    # what came of it
+    # Delivery results
     "alert-silent": "no answer within {seconds} s",
     "alert-unknown": "this is no address that apprise knows. `apprise --details` lists them; for mail write "
     "mailto://RELAY/TO@example.com?from=FROM@example.com",

@@ -1,12 +1,12 @@
-"""Sentences of the control part of the house."""
+"""Messages of the control API: its server, its clients and their transports."""
 
 MESSAGES: dict[str, str] = {
-    # punctuation around other messages
+    # Punctuation around other messages
     "reason-separator": "; ",
     "full-stop": "{text}.",
     "hint-and-output": "{hint} | {output}",
     "problem-at": "{place}: {text}",
-    # the socket
+    # The control socket
     "control-path-long": "The socket path {path} has {length} bytes; the kernel takes at most {most}. "
     "Choose a shorter runtime directory (--runtime).",
     "control-path-taken": "{path} exists and is not a socket. hbcored does not remove it: move it away.",
@@ -15,7 +15,7 @@ MESSAGES: dict[str, str] = {
     "control-dropped": "A control client (pid {pid}, uid {uid}) did not read for too long and was dropped.",
     "control-internal": "The daemon failed while answering {method}; its log has the details.",
     "files-late": "This node did not answer within {seconds} s about its files. Nothing was changed: try again.",
-    # refusals of the server
+    # Requests that the server refuses
     "not-permitted": "Only root and members of the group {group} may talk to this daemon.",
     "role-too-low": "{method} needs the role {least}; you are {role}.",
     "too-many-clients": "The daemon already has {most} clients; close one.",
@@ -24,7 +24,7 @@ MESSAGES: dict[str, str] = {
     "bad-request": "That line is not a request: {error}.",
     "no-such-method": "There is no method {method}.",
     "bad-params": "The parameters of {method} do not fit: {error}.",
-    # the way to a node
+    # Connecting to a node
     "bad-target": "{target} names no machine: write the path of a socket, or [USER@]HOST[:PORT].",
     "no-daemon": "hbcored does not run on this machine (nothing answers on {path}). Start it: systemctl start "
     "hbcored. If it does not start, `hbctl check` says why.",
@@ -40,7 +40,7 @@ MESSAGES: dict[str, str] = {
     "lost": "The connection to {where} was lost.",
     "timeout": "{where} did not answer {method} within {seconds} s.",
     "bad-answer": "{where} sent a message that this program does not understand: {error}.",
-    # between the nodes
+    # The tunnel between daemons
     "channel-crc": "The daemons of the nodes do not talk to each other, since authkeys has only crc, which protects "
     "nothing. Write a sha256 key there.",
     "channel-unheard": "No heartbeat of {node} arrives over a network, so its daemon cannot be asked.",
@@ -51,7 +51,7 @@ MESSAGES: dict[str, str] = {
     "opened ({error}).",
     "channel-ended": "The process that talks to the other nodes ended ({reason}); it is started again every few "
     "seconds.",
-    # over SSH
+    # SSH
     "no-ssh": "{host} cannot be reached: neither paramiko nor the ssh program is installed.",
     "ssh-failed": "SSH to {host} failed: {said}.",
     "unknown-host": "There is no host {host}.",
@@ -69,7 +69,7 @@ MESSAGES: dict[str, str] = {
     "bridge-failed": "hbctl stdio on {where} ended with code {status}: {said}.",
 }
 
-# States and the like, as the control API has them: tables show them to people. Each is its own code, as any label.
+# States and similar API values that tables display. Like every label, each has the code "=" followed by its text.
 STATES = """
 online standby maintenance offline joining unclean fencing
 self two-way one-way lost left never LOST ok no suspended none

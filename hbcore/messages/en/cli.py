@@ -1,4 +1,4 @@
-"""Sentences of the cli part of the house."""
+"""Messages of hbctl: help texts, errors, prompts and status output."""
 
 from hbcore.messages.plural import Plural
 
@@ -169,7 +169,7 @@ exit codes: 0 done, 1 refused or failed, 2 usage, 3 no daemon, 4 not permitted""
     "usage-agents-show": "agents lists them; `agents show AGENT` describes one",
     "usage-after": "--after follows the --add it belongs to",
     "usage-range": "{given} is not between {least} and {most}",
-    # names and times
+    # Names and times
     "unknown-node": "There is no node {given}; nearest: {nearest}.",
     "unknown-group": "There is no group {given}; nearest: {nearest}.",
     "ambiguous-node": "{given} may be any of {fits}; say which.",
@@ -188,7 +188,7 @@ exit codes: 0 done, 1 refused or failed, 2 usage, 3 no daemon, 4 not permitted""
     "only-here": "{command} looks at files on this machine, so it takes neither --host nor --socket.",
     "output-failed": "The output could not be written: {error}.",
     "check-good": "{path}: no mistakes were found.",
-    # the files
+    # Configuration changes
     "group-wrong": "{where}: {what}. A file with errors is not edited: correct that first.",
     "group-home": "{path} names no nodes: say with --home where the group runs.",
     "group-care": "{given} is not a setting: write RESOURCE:WORD=VALUE, like mysql:stop=120.",
@@ -250,7 +250,7 @@ exit codes: 0 done, 1 refused or failed, 2 usage, 3 no daemon, 4 not permitted""
     "version-found": "as found: not changed by hbctl",
     "version-by-hand": "The files in {path} were changed since then, and not by hbctl.",
     "version-none": "hbctl has changed nothing in {path} yet.",
-    # scripts
+    # Events, script output and agents
     "events-lack": "The events of {node} are missing here. {why}",
     "output-none": "Nothing was started, stopped or asked of {resource} on {node} since hbcored began; the other node"
     " may have done so (--host).",
@@ -261,7 +261,7 @@ exit codes: 0 done, 1 refused or failed, 2 usage, 3 no daemon, 4 not permitted""
     "agent-optional": "optional",
     "agent-parameter": "  {name} ({type})",
     "agent-parameter-default": "  {name} ({type}, default {default!r})",
-    # acting
+    # Running commands
     "act-ask": "Do it? [y/N]",
     "act-type-name": "Type {name} to do it:",
     "act-nothing-done": "Nothing was done.",
@@ -272,7 +272,7 @@ exit codes: 0 done, 1 refused or failed, 2 usage, 3 no daemon, 4 not permitted""
     "act-waiting": "not finished after {time}; it goes on:",
     "ask-host-key": "The host {host} port {port} is unknown. Its {kind} key is {fingerprint}. Trust it? "
     "[o]nce, [s]ave, [a]bort:",
-    # status
+    # Status
     "show-cluster": "cluster {cluster}   seen by {node}   {age}   {software}",
     "show-age": "{age} old",
     "show-quorum": "{votes} of {expected} nodes are up   {level}",
@@ -316,7 +316,8 @@ exit codes: 0 done, 1 refused or failed, 2 usage, 3 no daemon, 4 not permitted""
     "watch-connected": "connected to {node} of cluster {cluster}",
     "watch-retry": "Next try in {seconds} s.",
     "watch-change": "{what} {name}: {old} -> {new}",
-    # what argparse itself says, as it asks gettext for it; not "invalid choice", by which grammar knows a wrong word
+    # argparse's own messages, exactly as it passes them to gettext. "invalid choice" is left out, because
+    # hbcore.cli.parser matches its English text.
     "argparse-usage": "usage: ",
     "argparse-words": "positional arguments",
     "argparse-options": "options",

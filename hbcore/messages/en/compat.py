@@ -1,4 +1,4 @@
-"""Sentences of the old commands: cl_status, hb_standby, hb_takeover, send_arp, ha_propagate, and their links."""
+"""Messages of the heartbeat compatibility commands: cl_status, hb_standby, hb_takeover, send_arp and ha_propagate."""
 
 MESSAGES: dict[str, str] = {
     "old-which": "this program is called by one of these names: {names}",
@@ -26,7 +26,7 @@ we end; another send_arp that it names is ended. hbcored announces its own addre
     "send-arp-number": "{given} is not between {least} and {most}",
     "send-arp-device": "{device} cannot be sent on: {error}",
     "send-arp-pidfile": "{path} cannot be the pidfile: {error}",
-    # ha_propagate and its other end
+    # ha_propagate and `hbctl receive`
     "help-receive": "the other end of ha_propagate: files of a configuration come in on standard input",
     "propagate-about": """Copies this node's configuration to the other nodes of ha.cf over SSH, and shows first what
 would change there. ha.cf and authkeys go; the other files only with --all; scripts of resource.d never.""",
@@ -56,7 +56,7 @@ wrong keeps its own. Keys are never shown. 0: all nodes have the files; 1: not a
     "receive-large": "{name} has more than {most} bytes",
     "receive-changed": "{name} was changed here meanwhile: look at the difference again",
     "receive-failed": "{path}: {error}",
-    # cl_status: the lines that scripts compare are heartbeat's interface, the rest are ours
+    # cl_status. The lines that scripts parse must match heartbeat's output; the others may be reworded.
     "cl-about": "What heartbeat's cl_status said, answered by hbcored.",
     "cl-epilog": """sub-commands:
   hbstatus [-v]                   does it run here

@@ -1,6 +1,6 @@
-"""Sentences about what people wrote: each says where, what, and the nearest right thing, in one sentence.
+"""Messages about problems in the configuration. Each names the problem and the likely correction in one sentence.
 
-The codes are those of `hbcore.config` and `hbcore.admin.check.preflight`; file and line stand before the sentence.
+The codes come from `hbcore.config` and `hbcore.admin.check`. The file name and line number are printed before the text.
 """
 
 from hbcore.messages.plural import Plural
@@ -593,5 +593,15 @@ LDIRECTORD = {
 }
 
 MESSAGES: dict[str, str] = {
-    **SYNTAX, **FILES, **VALUES, **HA_CF, **IGNORED_OPTIONS, **TIMING, **AUTHKEYS, **HARESOURCES, **YAML, **HOST_CHECKS, **LDIRECTORD,
-}  # fmt: skip
+    **SYNTAX,
+    **FILES,
+    **VALUES,
+    **HA_CF,
+    **IGNORED_OPTIONS,
+    **TIMING,
+    **AUTHKEYS,
+    **HARESOURCES,
+    **YAML,
+    **HOST_CHECKS,
+    **LDIRECTORD,
+}

@@ -1,4 +1,4 @@
-"""Sentences of doctor: "dr-" says what is wrong, "fix-" how to correct it."""
+"""Messages of `hbctl doctor`. Codes that start with "dr-" describe a problem, and "fix-" its solution."""
 
 MESSAGES: dict[str, str] = {
     "help-doctor": "look for what keeps this node, or both together, from working; each finding comes with the line "
@@ -15,7 +15,7 @@ MESSAGES: dict[str, str] = {
     "doctor-fix": "  fix: {text}",
     "doctor-unlike": "{where}: hbctl there gives no usable answer; is its version older than this one?",
     "doctor-no-peer": "ha.cf names no other node to look at; name it: hbctl doctor --peer [USER@]HOST.",
-    # what is wrong
+    # Problems
     "dr-name": "hbcored is told to be {node} (HBCORE_NODE), but `uname -n` prints {uname}",
     "dr-loopback": "the name {node} has the address {ip} here, so a service that binds to the name cannot be reached "
     "from other machines",
@@ -57,7 +57,7 @@ MESSAGES: dict[str, str] = {
     "and ports were not compared",
     "dr-unseen-firewall": "the rules of the firewall could not be read, so it is not known whether it lets heartbeats "
     "in",
-    # how to correct it
+    # Fixes
     "fix-place": "edit {place}, then: hbctl check {config}",
     "fix-device": "nothing, if the device appears by itself later (`ip link` lists what is there); otherwise edit "
     "{place}",

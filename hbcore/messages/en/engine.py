@@ -1,12 +1,12 @@
-"""Sentences of the engine part of the house: events, reasons, holes, plans and the two processes.
+"""Messages of the engine, the daemon and pulse: events, reasons, protection gaps, alarms and plans.
 
-Codes beginning "why-" say why a group is where it is (or is not), "hole-" what it is not protected against.
+Codes that start with "why-" explain a group's placement or why it is not running; "hole-" codes are protection gaps.
 """
 
 from hbcore.messages.plural import Plural
 
 MESSAGES: dict[str, str] = {
-    # -- the peer and the wire
+    # -- Peers and links -----------------------------------------------------------------------------------------------
     "peer-two-way": "{node} and this node hear each other",
     "peer-one-way": "heartbeats from {node} arrive here, but {node} does not receive ours: check the firewall there "
     "(`hbctl firewall` prints the rules that it needs) and the network",
@@ -43,7 +43,7 @@ MESSAGES: dict[str, str] = {
     "loaded. If it stays, `hbctl status` says what to do",
     "config-agrees": "the files of {node} are the same as this node's again",
     "rules-changed": "{node} passed on an operator's order",
-    # -- groups
+    # -- Groups --------------------------------------------------------------------------------------------------------
     "group-started": "{group} is started",
     "group-stopped": "{group} is stopped ({why})",
     "group-found": "{group}: found running here: {resources}",
@@ -101,7 +101,7 @@ MESSAGES: dict[str, str] = {
     "group-blocked": "a resource did not stop on {node}, so no node may start the group. Stop the resource by hand "
     "on {node}, then: `hbctl group clear {group}`",
     "stopping-because": "stopping: {why}",
-    # -- orders
+    # -- Operator commands ---------------------------------------------------------------------------------------------
     "asked-standby": "standby of {about} ({scope})",
     "asked-online": "{about} online again",
     "asked-takeover": "takeover ({scope}) to {about}",
@@ -114,7 +114,7 @@ MESSAGES: dict[str, str] = {
     "asked-cleanup": "failures in {about} are forgotten",
     "asked-fence": "{about} is declared off by the operator",
     "asked-power-off": "{about} is being switched off by its device",
-    # -- causes, in an event's brackets
+    # -- Causes, shown in parentheses in an event ----------------------------------------------------------------------
     "cause-stopped-by-operator": "by the operator",
     "cause-pinned": "moved by the operator",
     "cause-namesake": "another live machine has this node's name",
@@ -153,7 +153,7 @@ MESSAGES: dict[str, str] = {
     "cause-isolated": "no machine on its network answers",
     "cause-abandoned": "hbcored was silent for too long",
     "cause-peer-answers": "the other node still answers for its address",
-    # -- why a group is where it is
+    # -- Reasons for a group's placement -------------------------------------------------------------------------------
     "why-stopped-by-operator": "stopped by the operator; `hbctl group start {group}` starts it",
     "why-pinned": "moved to {at} by the operator; `hbctl group clear {group}` lets it go home",
     "why-stop-fails": "{failed_here}. It is tried again, and the other node has to wait",
@@ -244,7 +244,7 @@ MESSAGES: dict[str, str] = {
     "alarm-no-majority": "this node reaches only {votes} of {expected} votes, counting its own. Without a majority no "
     "group starts here, but a running heavy group may keep running. If the other nodes are down and cannot be "
     "restored, run `hbctl cluster force-quorum` on a surviving server",
-    # -- forced quorum
+    # -- Forced quorum -------------------------------------------------------------------------------------------------
     "alarm-forced-quorum": "quorum is forced on {node}, so there is no failover and no protection against split brain. "
     "Restore the absent nodes, or replace them with `hbctl node replace`",
     "asked-force-quorum": "quorum is forced on {about}",
@@ -281,7 +281,7 @@ MESSAGES: dict[str, str] = {
     "why-initdead": "waiting for {peer} until initdead has passed",
     "why-one-way": "not taken over: {peer} is heard, but does not hear this node",
     "why-probing": "asking on the network who has its address",
-    # -- how a group is protected, and what it is not protected against
+    # -- Protection levels and gaps ------------------------------------------------------------------------------------
     "level-full": "a database moves only when the machine that ran it is proved to be off",
     "level-address": "a node that is lost cannot keep an address",
     "level-classic": "before a takeover a node asks on the network whether the other one still answers",
@@ -305,7 +305,7 @@ MESSAGES: dict[str, str] = {
     "on {peer}",
     "hole-suspended": "neither node reaches {control}, so if the nodes lose contact, they cannot tell which one is "
     "cut off: check {control}",
-    # -- alarms
+    # -- Alarms --------------------------------------------------------------------------------------------------------
     "alarm-lost": "{node} is lost: no heartbeat arrives from it. Until it is back, no other node can take over the "
     "services of this one. Check the power and the network of {node}, and there: `systemctl status hbcored`",
     "alarm-not-met": "{node} has not been heard since this node started. Until it is, no other node can take over the "
@@ -347,7 +347,7 @@ MESSAGES: dict[str, str] = {
     "alarm-control-restless": "the ping node {control} answers only some questions of this node, so this node may be "
     "unable to take over groups. If it limits ICMP, exempt the nodes there, or write `profile: vm` into hbcore.yaml: "
     "then it is asked less often",
-    # -- plans
+    # -- Plans ---------------------------------------------------------------------------------------------------------
     "mode-standby": "{node} takes nothing until `hbctl online {node}`",
     "mode-online": "{node} may run groups again",
     "pin-for": "stays on {node} until `hbctl group clear {group}`, for {hours} h at most",
@@ -442,7 +442,7 @@ MESSAGES: dict[str, str] = {
     "fence-disproved": "{node} does not count as off: its heartbeats were received after the confirmation",
     "standby-by": "standby by {by}",
     "standby-because": "standby by {by}: {reason}",
-    # -- the two processes
+    # -- The daemon and pulse ------------------------------------------------------------------------------------------
     "fencing": "{node} is lost and may still run a database or a file system: it is being switched off",
     "fence-cancelled": "fencing of {node} was cancelled because the node has recovered",
     "fencing-stop-failed": "fencing {node}: it failed to stop an exclusive group",

@@ -1,7 +1,7 @@
-"""What hbctl explain says: what a cluster does on each fault, and what heartbeat 3 did.
+"""Messages of `hbctl explain`: how a cluster handles each fault, compared with heartbeat 3.
 
-"when-..." names a fault, "x-..." says what this cluster does, "m-..." what one does where a majority decides, "hb-..."
-what heartbeat 3 does with the same files.
+Codes that start with "when-" name a fault. "x-" describes this cluster's behavior, "m-" its behavior under majority
+voting, and "hb-" that of heartbeat 3 with the same configuration.
 """
 
 from hbcore.messages.plural import Plural

@@ -1,6 +1,6 @@
-"""What hbctl init writes and says: the comments that teach in a first configuration, and the next steps.
+"""Messages of `hbctl init`: its output, and the explanatory comments in the configuration that it generates.
 
-Codes "file-..." are comments in the three files; they are wrapped when written.
+Codes that start with "file-" are comments in the three generated files. They are wrapped when written.
 """
 
 FILE_COMMENTS = {

@@ -1,4 +1,4 @@
-"""Sentences of the lab part of the house."""
+"""Messages of the lab, which runs a cluster in network namespaces for the demo and the tests."""
 
 MESSAGES: dict[str, str] = {
     "lab-no-namespaces": "The lab cannot be built: the kernel refuses namespaces ({why}). Run it as root, or allow "

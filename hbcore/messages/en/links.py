@@ -1,4 +1,4 @@
-"""Sentences of the links part of the house."""
+"""Messages about heartbeat links."""
 
 MESSAGES: dict[str, str] = {
     "link-closed": "it is not open",

@@ -82,15 +82,15 @@ MESSAGES: dict[str, str] = {
     "lvs-no-scheduler": "{service}: the kernel has no scheduler {scheduler}: load it with "
     "`modprobe ip_vs_{scheduler}`, or write rr, wrr, lc or wlc",
     "lvs-refused": "{service}: the kernel refuses {server}: {error}",
-    # healthy
+    # Check results: healthy
     "server-well": "It answers as it should.",
     "server-connected": "It takes connections.",
     "server-pinged": "It answers a ping.",
     "server-on": "It is not checked, and counts as healthy (checktype=on).",
     "server-none": "It is not checked, and counts as healthy (service=none).",
-    # either
+    # Check results: healthy or unhealthy
     "server-command": "{command} ended with status {status}.",
-    # not healthy
+    # Check results: unhealthy
     "server-off": "It gets no connections (checktype=off).",
     "server-refused": "It cannot be reached: {why}.",
     "server-unasked": "It cannot be asked, since this machine is in trouble: {why}.",

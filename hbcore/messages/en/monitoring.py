@@ -1,4 +1,4 @@
-"""Sentences of what other monitoring gets from us: `hbctl metrics`, `hbctl health` and `hbctl install-monitoring`."""
+"""Messages for external monitoring: `hbctl metrics`, `hbctl health` and `hbctl install-monitoring`."""
 
 MESSAGES: dict[str, str] = {
     "help-metrics": "the status as metrics for Prometheus: printed, written for node_exporter, or served",
@@ -35,14 +35,14 @@ For Nagios and Icinga: hbctl health""",
     "unverified-director": "{node} has no current check result for the real servers in {file}.",
     "unverified-peer": "{node} has no current check result for its state disk, fence devices or real servers.",
     "show-health": "health {state}",
-    # alarms of groups and load balancers
+    # Alarms of groups and load balancers
     "alarm-duplicate": "{group} is active on several nodes: {nodes}. Check its data once it runs on one node again",
     "alarm-no-real-server": "virtual service {service} on {node} has no healthy real server. Run `hbctl lvs status`",
     "alarm-no-real-server-standby": "the standby load balancer on {node} finds no healthy real server for {service}. "
     "Run `hbctl lvs status`",
     "alarm-real-server": "virtual service {service} has real servers that fail their checks from {node}: {servers}",
     "alarm-director": "the load balancer for {file} on {node} reports an error: {why}",
-    # alarms of other nodes
+    # Alarms of other nodes
     "alarm-on-node": "on {node}: {text}",
     "peer-alarm": "{node} reports {what}. Run `hbctl status` on {node} for details",
     "peer-alarm-contact": "a lost node or heartbeat link",
@@ -64,7 +64,7 @@ For Nagios and Icinga: hbctl health""",
     "health-node": "Node {node} is {state}.",
     "health-link": "Link {link} to {node} is {state}.",
     "health-ping": "Ping node {ping} does not answer.",
-    # what each metric says
+    # Help texts of the metrics
     "metric-hbcore_up": "Whether the daemon answered (1) or not (0).",
     "metric-hbcore_data_timestamp_seconds": "When this was true, in Unix time: how old all these metrics are.",
     "metric-hbcore_info": "The node that answered, and what runs the cluster.",

@@ -1,14 +1,14 @@
-"""Sentences about a Pacemaker cluster."""
+"""Messages of the Pacemaker backend."""
 
 from hbcore.messages.plural import Plural
 
 MESSAGES: dict[str, str] = {
-    # the way to it
+    # Connecting to Pacemaker
     "pcmk-stopped": "Pacemaker does not run on this machine ({said}). Start it: systemctl start pacemaker, or pcs "
     "cluster start.",
     "pcmk-not-permitted": "Only root and members of the group haclient may look at Pacemaker on this machine.",
     "pcmk-unreadable": "Pacemaker's tools gave an answer that is no XML. Look at it: crm_mon -1 --output-as=xml",
-    # why something does not run
+    # Why a resource is not running
     "pcmk-why-no-dc": "No node coordinates the cluster now, since it is still starting or has lost its majority, so "
     "nothing is decided.",
     "pcmk-why-no-quorum": "This part of the cluster has no majority of the votes, so it runs no resources.",
@@ -40,7 +40,7 @@ MESSAGES: dict[str, str] = {
     "pcmk-failed-before": "It runs. Before, {task} failed on {node}: {why}",
     "pcmk-failed-somehow": "no reason is known",
     "pcmk-group-unmanaged": "The cluster only watches it, and neither starts nor stops it.",
-    # what stands against a node
+    # Why a node cannot run a resource
     "pcmk-not-unclean": "{node} is lost and may still run something",
     "pcmk-not-offline": "{node} is offline",
     "pcmk-not-joined": "{node} is just joining",
@@ -52,7 +52,7 @@ MESSAGES: dict[str, str] = {
     "pcmk-not-banned": "{id} keeps it off {node}",
     "pcmk-not-banned-until": "{id} keeps it off {node} until {until}",
     "pcmk-not-allowed": "no rule allows it on {node}",
-    # nodes and links
+    # Nodes and links
     "pcmk-node-fencing": "It is being switched off (fenced).",
     "pcmk-node-unclean": "It is lost, and may still run its resources. They start elsewhere only after it was fenced.",
     "pcmk-node-fenced": "It was switched off (fenced).",
@@ -61,7 +61,7 @@ MESSAGES: dict[str, str] = {
     "pcmk-node-on-fail": "A resource failed there whose on-fail is standby.",
     "pcmk-node-health": "Its health is red, so the cluster may keep resources off it.",
     "pcmk-link-down": "Corosync gets no answer on this link. Its cable or switch, or the node itself, is down.",
-    # alarms
+    # Alarms
     "pcmk-alarm-unclean": "{node} is lost. Its resources wait until it was switched off (fenced). If you are sure that "
     "it is off: hbctl fence {node} --confirm-off",
     "pcmk-alarm-not-fenced": "{node} is lost, and no fencing device could switch it off. Its resources wait. Why: "
@@ -69,19 +69,19 @@ MESSAGES: dict[str, str] = {
     "pcmk-alarm-fencing": "{node} is being switched off (fenced), and its resources start elsewhere afterwards. Where "
     "that does not end, and you are sure that it is off: hbctl fence {node} --confirm-off",
     "pcmk-alarm-failed": "{resource}: {task} failed on {nodes}: {why}. Once that is mended: hbctl cleanup {resource}",
-    # protection
+    # Protection gaps
     "pcmk-hole-off": "Fencing is switched off (stonith-enabled=false): after a cut both parts may run the same "
     "resource.",
     "pcmk-hole-none": "No fencing device is configured: a lost node cannot be switched off.",
     "pcmk-hole-node": "No fencing device can switch these nodes off: {nodes}. Where one of them is lost, its groups "
     "wait for a person.",
     "pcmk-hole-stopped": "No fencing device runs: a lost node cannot be switched off.",
-    # events
+    # Events
     "pcmk-done": "{resource}: {task} on {node}",
     "pcmk-failed": "{resource}: {task} on {node} failed: {why}",
     "pcmk-fenced": "{node}: {action} asked for by {by}: {state}",
     "pcmk-changed": "The configuration was changed with {tool} on {node}",
-    # orders
+    # Operator commands
     "pcmk-no-order": "This cannot be ordered from here yet. Pacemaker's own tools can: crm_resource, pcs, crm.",
     "pcmk-no-undo": "Pacemaker keeps its former configurations in /var/lib/pacemaker/cib. Take back a change of a "
     "group by `hbctl group edit`.",
@@ -115,7 +115,7 @@ MESSAGES: dict[str, str] = {
     "pcmk-settled-on": "{group} runs on: {nodes}.",
     "pcmk-parameter": "Pacemaker knows no parameter {name} of a fencing device.",
     "pcmk-settled": "{group}: {state}. {why}",
-    # groups in the configuration
+    # Editing groups
     "pcmk-word": "`{word}` is no resource. Write an address, a service, or CLASS:NAME with one of: {known}.",
     "pcmk-word-arguments": "`{word}`: only OCF agents take parameters. Write ocf:PROVIDER:NAME::PARAMETER=VALUE.",
     "pcmk-word-named": "`{word}`: {given} needs the name of its parameter, like ip={given}.",

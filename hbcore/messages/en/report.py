@@ -23,7 +23,7 @@ MESSAGES: dict[str, str] = {
     "report-verdict-open": "All services run. But something is still broken, and the next fault may stop them: mend it "
     "soon.",
     "report-verdict-well": "All services run, and nothing is broken any more.",
-    # how it is
+    # Current state
     "report-now": "HOW IT IS NOW",
     "report-runs": "{group} runs on {node}.",
     "report-starts": "{group} is being started on {node}.",
@@ -32,7 +32,7 @@ MESSAGES: dict[str, str] = {
     "report-down": "{group} DOES NOT RUN.",
     "report-stopped": "{group} is stopped, as somebody ordered.",
     "report-away": "Not heard: {node}. If one more node fails, services may stop.",
-    # what to do
+    # Recommended actions
     "report-do": "WHAT TO DO",
     "report-do-down": "Bring {group} back: {why}.",
     "report-do-unsure": "Find out whether {group} still runs on {node}, and do not start it elsewhere before you know: "
@@ -57,7 +57,7 @@ MESSAGES: dict[str, str] = {
     "report-why-cut": "Find out what cut the network between {about} and {node} at {at}.",
     "report-why-off": "Ask {about} what happened at {at}: it cannot be asked from here now.",
     "report-why-service": "Find out why {about} failed on {node}: `hbctl output` shows what its script printed.",
-    # what was lost
+    # Impact
     "report-lost": "WHAT WAS LOST",
     "report-gone": "{group} could not be used for {span}.",
     "report-gone-still": "{group} could not be used for {span}, and still cannot.",
@@ -65,7 +65,7 @@ MESSAGES: dict[str, str] = {
     "report-twice": "DATA MAY BE DAMAGED: {group} ran on two nodes at {at}. Compare what both wrote before you go on.",
     "report-twice-light": "{group} ran on two nodes for a moment at {at}. That does it no harm, as its weight says.",
     "report-never-twice": "No service ran on two nodes at once.",
-    # what happened
+    # Timeline
     "report-none": "NOTHING WENT WRONG",
     "report-one": "WHAT HAPPENED: one fault",
     "report-older": Plural(

@@ -1,4 +1,4 @@
-"""Sentences of what belongs to the machine around us: installed files, the service, its manual, the firewall."""
+"""Messages about system integration: installed files, the systemd service, manual pages and the firewall."""
 
 MESSAGES: dict[str, str] = {
     "help-install-compat": "install heartbeat's old commands (hb_standby, cl_status, ...), for scripts that call them",
@@ -50,7 +50,7 @@ MESSAGES: dict[str, str] = {
     "firewall-firewalld": "firewalld, in the default zone (--zone=ZONE for another)",
     "firewall-ufw": "ufw",
     "firewall-nothing": "Heartbeats come by serial lines only: there is nothing to open.",
-    # the manual, around what is made from the grammar and the tables
+    # Manual pages: the text around the sections that are generated from the parser and the tables
     "man-hbctl": """hbctl looks at a cluster of hbcored(8) and steers it, from a terminal and from scripts.
 
 Where a command acts, a terminal is shown the plan first and asked; elsewhere the words of the line are the consent.

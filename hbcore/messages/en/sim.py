@@ -1,4 +1,4 @@
-"""Sentences of the simulator: what was done to a simulated cluster, what came of it, and what hbctl drill says."""
+"""Messages of the simulator and of `hbctl drill`: injected faults and their outcomes."""
 
 from hbcore.messages.plural import Plural
 
@@ -104,7 +104,7 @@ DRILL = {
     "drill-no-group": "{where}: {what} (then drill again)",
 }
 
-# what a kind of fault is called in a list
+# Short names of the fault kinds, for lists.
 FAULT_KINDS = {
     "kind-beats": "heartbeats cut on one link, one way or both",
     "kind-all-beats": "heartbeats cut on every link",

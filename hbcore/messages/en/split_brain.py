@@ -1,14 +1,14 @@
-"""Sentences about nodes that contradict each other, and what to do about it."""
+"""Messages about split brain and other conflicts between nodes, and how to resolve them."""
 
 MESSAGES: dict[str, str] = {
-    # acknowledged alarms
+    # Acknowledged alarms
     "alarm-seen": "alarm acknowledged: {alarm}",
     "alarm-of-all": "the nodes contradict each other ({about})",
     "alarm-seen-by": "acknowledged by {by} at {at}{reason}",
     "ack-none": "There is no alarm that nobody has acknowledged yet.",
     "help-ack": "say that you have seen the alarms: nobody gets messages about them again, unless a service stops",
     "help-ack-about": "only alarms about this node, link or group, as `hbctl status` names it",
-    # alarms
+    # Alarms
     "split-owners-heavy": "SPLIT-BRAIN: {group} runs on {one} AND {other}. Both write, and its data is at risk",
     "split-owners-light": "SPLIT-BRAIN: {group} runs on {one} AND {other}. Clients reach one or the other",
     "split-cut": "CUT: {sides} are alive, but do not hear each other",
@@ -16,7 +16,7 @@ MESSAGES: dict[str, str] = {
     "split-apart": "{one} and {other} do not hear each other, though other nodes hear both",
     "split-deaf": "{one} does not hear {other}, though {other} hears {one}. Heartbeats are lost on the way to {one}",
     "split-places": "{one} and {other} disagree on whether {group} is on {other}. They hear each other",
-    # the window's page
+    # The TUI's alarm screen
     "tui-alarms": "Alarms",
     "tui-alarms-of": "Alarms of {node}",
     "tui-belief-says": "{node} hears",
@@ -41,7 +41,7 @@ MESSAGES: dict[str, str] = {
     "tui-band-votes": " ({votes} of {expected} votes)",
     "tui-band-nothing": "nothing",
     "tui-band-seen": "acknowledged by {by}",
-    # which side goes on
+    # Which side should keep running
     "split-keep-majority": "{node} should go on: it has the majority of the votes.",
     "split-keep-nobody": "No side has a majority of the votes, so no service runs. Mend the network first.",
     "split-keep-control": "{node} should go on: it reaches its ping node or router, and the other one does not.",
@@ -49,7 +49,7 @@ MESSAGES: dict[str, str] = {
     "split-keep-light": "No data is at risk: {group} may run twice for a while. Mend the network.",
     "split-keep-runs": "Nothing runs twice. {node} should go on: it runs the services.",
     "split-keep-none": "Nothing runs twice, and nothing speaks for one of the sides.",
-    # what can be done, and what follows
+    # Recovery options and their consequences
     "split-mend": "Mend the network between {stays} and {goes}: {ways}",
     "split-mend-twice": "Once they hear each other, {keeps} keeps {groups}, since it took it over last, and the other "
     "node stops it by itself. What that one wrote meanwhile stays on its disk, and nobody merges it.",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hbcore.messages.plural import Plural
 
 MESSAGES: dict[str, str] = {
-    # what an object says
+    # Details of the selected object
     "tui-gone": "{name} is no longer part of the status.",
     "tui-ping-use": "a third machine that both nodes can reach: a node that does not reach it takes nothing over",
     "tui-by-cluster": "the cluster itself",
@@ -19,7 +19,7 @@ MESSAGES: dict[str, str] = {
     "tui-pin-by-somebody-until-clear": "pinned to {node} for ever; H lifts that",
     "tui-ban-by-somebody-until-time": "kept off {node} until {until}; H lifts that",
     "tui-ban-by-somebody-until-clear": "kept off {node} for ever; H lifts that",
-    # waiting, and being told why
+    # Connection progress and errors
     "tui-waiting": "Waiting for the first status from {target} ...",
     "tui-no-daemon": "No status yet from {target}: {reason}",
     "tui-no-events": "No events yet.",
@@ -40,7 +40,7 @@ MESSAGES: dict[str, str] = {
     "tui-copied": "Copied: {text}",
     "tui-ime": "Input method is on: switch it off (Shift or Ctrl+Space), or use the F-keys and Ctrl+P.",
     "tui-settling": "The plan is still running. Line 2 shows `pending` until it has ended.",
-    # the plan dialog
+    # The plan dialog
     "tui-output-asking": "Asking all nodes what the scripts printed ...",
     "tui-node-may-go": "You can restart this machine, or switch it off, without harm.",
     "tui-output-none": "No script has run since the daemons started.",
@@ -86,15 +86,15 @@ MESSAGES: dict[str, str] = {
     "tui-plan-timeout": "Not finished within {elapsed}. It goes on.",
     "tui-plan-unknown": "The connection was lost while it ran ({why}); the dashboard shows how it ends.",
     "tui-fence-why": "Only if you have seen that {node} is powered off.",
-    # an SSH host nobody knows
+    # Unknown SSH hosts
     "tui-host-title": "Unknown SSH host",
     "tui-host-unknown": "The key of {where} is in no known_hosts file. It shows this fingerprint:",
     "tui-host-compare": "Compare it with `ssh-keygen -lf /etc/ssh/ssh_host_*_key.pub` on the node's console.",
-    # starting
+    # Startup
     "tui-dumb": "hbtui: TERM={term} cannot show a screen; set TERM (for example xterm-256color) or use --once.",
     "tui-background": "hbtui: it needs the terminal for itself: start it without & (or use --once)",
     "tui-unreachable": "hbtui: {target}: {why}",
-    # the demo
+    # The demo
     "tui-demo-pacemaker": "The demo with Pacemaker needs root, and its programs: apt-get install pacemaker "
     "pacemaker-cli-utils",
     "tui-demo-starting": "Starting demo ...",
@@ -102,7 +102,7 @@ MESSAGES: dict[str, str] = {
     "tui-demo-scenarios": "hbtui: there is no demo {scenario}; there is: {known}.",
     "tui-demo-ended": "The lab ended{why}.",
     "tui-demo-refused": "The lab refused: {why}",
-    # the header, with figures
+    # Header texts with arguments
     "tui-live": "live {age}",
     "tui-stale": "stale {age}",
     "tui-data-age": ", data {age} old",
@@ -125,7 +125,7 @@ MESSAGES: dict[str, str] = {
     "tui-holes": Plural("{level}, {count} hole", "{level}, {count} holes"),
     "tui-alarm": "{text}  for {since}",
     "tui-alarms-more": "+{count} more: !",
-    # rows and details, with figures
+    # Row and detail texts with arguments
     "tui-late": "{count} late",
     "tui-nodes": Plural("{count} node", "{count} nodes"),
     "tui-for": "for {age}",
@@ -143,7 +143,7 @@ MESSAGES: dict[str, str] = {
     "tui-event-number": "{code}, no. {id}",
     "tui-heartbeats": "(heartbeat {value})",
     "tui-only-on": "only on {nodes}",
-    # titles of plans
+    # Plan titles
     "tui-title-standby": "Standby {node}",
     "tui-title-online": "Online {node}",
     "tui-title-takeover": "Takeover by {node}",
@@ -164,7 +164,7 @@ MESSAGES: dict[str, str] = {
     "tui-title-fence-off": "Confirm that {node} is off",
     "tui-about": "about {name}",
     "tui-move-to": "Move {group} to",
-    # the demo's keys and line
+    # The demo's keys and status line
     "tui-demo-power-on": "Power on {node}",
     "tui-demo-power-on-short": "on {node}",
     "tui-demo-power-off": "Power off {node}",
