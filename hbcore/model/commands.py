@@ -52,7 +52,7 @@ class Command(Struct, frozen=True):
 class PlanStep(Struct, frozen=True):
     """One expected consequence of a command."""
 
-    kind: str  # stop | start | move | keep | rule | mode | blocked
+    kind: str  # stop | start | move | keep | rule (a change to overrides or failure records) | mode | blocked
     subject: str  # name of a group, resource or node
     node: str = ""
     to: str = ""  # destination node of a move
@@ -67,14 +67,15 @@ class CommandPlan(
     """What a command would do in the current state, or why it is refused.
 
     Attributes:
-        order: The command that was planned.
-        lines: Its expected consequences.
+        command: The command that was planned.
+        steps: Its expected consequences.
         warnings: (message code, arguments) of each warning.
         refused: Message code of the reason for refusal, or "" if the command is allowed.
-        level: The confirmation required; see `hbcore.api.schema.Plan`.
+        refused_args: The arguments of that message.
+        level: The confirmation required; see `hbcore.api.schema.ActionPlan`.
         undo: The hbctl commands that revert it, or "".
-        sets: (kind, subject, value, expires_s) of each override that the command writes.
-        expect: (group, node) placements that are expected once the command has completed.
+        overrides: (kind, subject, value, expires_s) of each override that the command writes.
+        expected: (group, node) placements that are expected once the command has completed.
     """
 
     command: Command

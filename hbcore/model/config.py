@@ -35,6 +35,8 @@ class GuardMode(StrEnum):
 
 
 class Severity(StrEnum):
+    """The severity of a configuration `Problem`."""
+
     ERROR = "error"
     WARNING = "warning"
     NOTE = "note"
@@ -85,6 +87,8 @@ class AppliedDefault(Struct, frozen=True):
 
 
 class Media(StrEnum):
+    """The transport of a heartbeat link, named after its ha.cf directive."""
+
     MCAST = "mcast"
     UCAST = "ucast"
     BCAST = "bcast"
@@ -208,7 +212,7 @@ class Resource(Struct, frozen=True):
 
     @property
     def key(self) -> str:
-        """What the resource occupies: the device of a file system, wherever it is mounted, or else the name."""
+        """The key that identifies the resource across groups: a file system's device, otherwise the resource name."""
         device, _, _ = self.filesystem or ("", "", "")
         return device or self.name
 
@@ -250,7 +254,7 @@ class GroupDef(Struct, frozen=True):
 
     @property
     def resource_keys(self) -> frozenset[str]:
-        """The `Resource.key` of every resource that occupies something."""
+        """The `Resource.key` of every resource except notifiers."""
         return frozenset(resource.key for resource in self.resources if not resource.is_notifier)
 
     @property
@@ -439,7 +443,7 @@ class ClusterConfig(Struct, frozen=True):
         return tuple(node for node in self.nodes if node not in self.witnesses)
 
     def has_auto_failback(self, group: GroupDef) -> bool:
-        """Return whether the group moves back automatically once its preferred node can run it again."""
+        """True if the group moves back automatically once its preferred node can run it again."""
         return self.auto_failback if group.failback is None else group.failback
 
     def presumes_stop(self, group: GroupDef) -> bool:

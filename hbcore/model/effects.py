@@ -35,9 +35,10 @@ class HeldLease(Struct, frozen=True):
     Attributes:
         wire_id: The group's ID in heartbeats.
         ping_target: The ping node or gateway that checks the group's network, or "" if there is none.
-        alone: A reply from any neighbour suffices for renewal, because the peer has been lost for long enough or has
+        alone: A reply from any neighbor suffices for renewal, because the peer has been lost for long enough or has
             left, or the connectivity check is suspended. In majority mode: quorum is forced.
-        light: The group is non-exclusive. Pulse removes its addresses if no daemon manages them any more.
+        light: The group is non-exclusive and has addresses. Pulse removes them if the lease expires or no daemon
+            manages them anymore.
         gated: The kernel guard protects the group's addresses.
         opened_ns: When opening the gate was last authorized. 0 if the group was found running, in which case the gate
             may be kept open but not opened.
@@ -74,7 +75,7 @@ class ReportEvidence(Struct, frozen=True, tag="report-evidence"):
     """Pass a probe reply to pulse as evidence for renewing a group's lease."""
 
     group: str
-    kind: str  # who replied: "base" (the peer's base address) | "neighbour"
+    kind: str  # what replied: "base" (the peer's base address) or "neighbour" (any other host)
     sent_ns: int  # when the probe round started
 
 
@@ -144,7 +145,7 @@ class SendProbe(Struct, frozen=True, tag="send-probe"):
     source: str  # sender IP address
     targets: tuple[str, ...]
     confirm: tuple[bytes, ...] = ()  # replies from these MAC addresses are verified by unicast
-    neighbours: bool = False  # also probe some neighbours
+    neighbours: bool = False  # also probe some neighbors
     attempts: int = 3  # requests per target, 30 ms apart
 
 
@@ -171,7 +172,7 @@ class AnnounceAddress(Struct, frozen=True, tag="announce-address"):
 
 
 class LogEvent(Struct, frozen=True, tag="log-event"):
-    """Add an entry to the event log. `severity` and `kind` are as in `hbcore.api.schema.Event`."""
+    """Add an entry to the event log. `severity` and `kind` are as in `hbcore.api.schema.ClusterEvent`."""
 
     code: str  # message code
     args: tuple[tuple[str, str], ...] = ()

@@ -30,7 +30,10 @@ class OperationOutcome(StrEnum):
 
 
 class Actor(Struct, frozen=True):
-    """Who issued a command. `uid`, `login` and `name` are based on kernel credentials; the client supplies the rest."""
+    """The user who issued a command.
+
+    `uid`, `login` and `name` are based on kernel credentials; the client supplies the rest.
+    """
 
     uid: int = -1  # -1 if unknown
     login: int = -1  # login UID; -1 if unknown
@@ -120,7 +123,7 @@ class ProbeFinished(Struct, frozen=True, tag="probe-finished"):
     started_ns: int
     ended_ns: int
     replies: tuple[ProbeReply, ...] = ()
-    neighbours: bool = False  # at least one neighbour replied
+    neighbours: bool = False  # at least one neighbor replied
     failed: bool = False  # a frame could not be sent, so the round is inconclusive, and silence proves nothing
 
 
@@ -278,7 +281,7 @@ class NodeListMismatch(Struct, frozen=True, tag="node-list-mismatch"):
 class ConfigPending(Struct, frozen=True, tag="config-pending"):
     """This node is ready to switch to a new configuration."""
 
-    digest: int  # its ClusterConfig.digest(); 0 if no change is pending any more
+    digest: int  # its ClusterConfig.digest(); 0 if no change is pending anymore
 
 
 class AlarmsChanged(Struct, frozen=True, tag="alarms-changed"):

@@ -1,7 +1,7 @@
 """The contents and size limits of a heartbeat (safety.md 3).
 
 A heartbeat has two parts. Pulse writes the `HeartbeatHeader`, which establishes the sender, ordering and freshness.
-The engine writes the `NodeReport`, which says what the node owns and claims.
+The engine writes the `NodeReport`, which lists the groups that the node owns and claims.
 
 Every field is bounded. The decoders in `hbcore.links.codec` reject heartbeats that exceed the bounds.
 """
@@ -33,7 +33,7 @@ _NAME_RE = re.compile(NAME_PATTERN)
 
 
 def is_valid_name(text: str) -> bool:
-    """Return whether `text` is allowed as a node or group name in a heartbeat."""
+    """True if `text` is allowed as a node or group name in a heartbeat."""
     return 0 < len(text) <= MAX_NAME and _NAME_RE.match(text) is not None
 
 
@@ -131,7 +131,7 @@ class GroupReport(Struct, frozen=True):
         vote: The number of the node that the sender votes for, plus 1. 0 means no vote.
         armed: Lease expiry is enforced even if hbcored is frozen: the guard blocks the addresses of a non-exclusive
             group, and the watchdog reboots the owner of an exclusive one.
-        located: No server runs the resources of this exclusive group, except the sender or the one it votes for.
+        located: No node runs the resources of this exclusive group, except the sender or the one it votes for.
     """
 
     group: int
@@ -214,7 +214,7 @@ class NodeReport(Struct, frozen=True, cache_hash=True):
 
 
 class Echo(Struct, frozen=True):
-    """An acknowledgement of the latest heartbeat that the sender received from another node."""
+    """An acknowledgment of the latest heartbeat that the sender received from another node."""
 
     node: int
     nonce: int  # nonce of that node's current incarnation

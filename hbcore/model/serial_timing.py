@@ -36,7 +36,7 @@ def send_interval_ns(size: int, baud: int, keepalive_ns: int) -> int:
 
 
 def can_sustain_lease(timing: Timing, groups: int, baud: int) -> bool:
-    """Return whether this line alone keeps contact with the peer two-way at all times (safety.md 1 and 6).
+    """True if this line alone keeps contact with the peer two-way at all times (safety.md 1 and 6).
 
     An echo is oldest just before the next one arrives. By then a heartbeat has been transmitted, has waited up to one
     send interval on the peer, has been echoed back, and another interval has passed. The total must fit in the lease.

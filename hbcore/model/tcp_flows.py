@@ -28,7 +28,7 @@ class Flow(NamedTuple):
 
 
 def is_remote_unicast(packed: bytes) -> bool:
-    """Return whether a packed IP address can belong to a single remote host.
+    """True if a packed IP address can belong to a single remote host.
 
     Multicast, loopback, unspecified and IPv4-mapped addresses cannot.
     """

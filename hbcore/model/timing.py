@@ -79,7 +79,7 @@ def unfenced_takeover_ns(lease: LeaseTiming, grace_ns: int, stop_allowance_ns: i
 
 
 def needs_realtime(timing: Timing) -> bool:
-    """Return whether the token lifetime or the slack is too short to be met without real-time scheduling."""
+    """True if the token lifetime or the slack is too short to be met without real-time scheduling."""
     return timing.token_ns < STANDARD.token_ns or timing.slack_ns < STANDARD.slack_ns
 
 
@@ -113,7 +113,7 @@ class LeaseEvidence(Struct, frozen=True):
     echo_ns: int = 0  # heartbeat that the peer echoed
     ping_ns: int = 0  # ping to the ping target on the group's network
     base_ns: int = 0  # probe of the peer's base address on that network
-    neighbour_ns: int = 0  # probe of any neighbour
+    neighbour_ns: int = 0  # probe of any neighbor
 
 
 def compute_lease_expiry(
@@ -125,7 +125,7 @@ def compute_lease_expiry(
         now_ns: The current time.
         length_ns: The length of the lease.
         evidence: The latest evidence of connectivity.
-        alone: Accept a reply from any neighbour, because the peer has been lost for `settled_ns` or has left, or the
+        alone: Accept a reply from any neighbor, because the peer has been lost for `settled_ns` or has left, or the
             connectivity check is suspended.
         has_ping_target: The group's network has a ping target. Without one, connectivity cannot be checked and the
             lease is always renewed (protection gap H3).
