@@ -1,7 +1,7 @@
-"""`python -m hbcore.pacemaker`: answers the one who started it, by the socket that is its standard input, and ends with
-him. With `--listen` it answers at hbcored's usual socket, as a service.
+"""Entry point of the Pacemaker backend, `python -m hbcore.pacemaker`.
 
-Owns its beginning and end. Must not know what is asked.
+By default it serves one client on the socket that is its standard input, and exits when that client disconnects. With
+`--listen` it runs as a service on hbcored's control socket.
 """
 
 from __future__ import annotations
@@ -22,20 +22,18 @@ from hbcore.api.tasks import run_until_first_done
 from hbcore.pacemaker.backend import PacemakerBackend
 from hbcore.pacemaker.event_store import PacemakerEventStore
 
-GROUP_ROLES: Mapping[str, Role] = {
-    OPERATOR_GROUP: "admin",
-    VIEWER_GROUP: "viewer",
-}  # Pacemaker lets haclient do everything
+# Pacemaker itself grants the haclient group full access.
+GROUP_ROLES: Mapping[str, Role] = {OPERATOR_GROUP: "admin", VIEWER_GROUP: "viewer"}
 FLUSH_TIMEOUT_S = 2.0
-RETRY_INTERVAL_S = 1.0  # where Pacemaker does not run yet
+RETRY_INTERVAL_S = 1.0  # while Pacemaker is not running
 
 
 async def serve(sock: socket.socket) -> int:
-    """Exit code."""
+    """Serve one client on `sock` and return the exit code, which is 1 if the cluster state could not be read."""
     try:
         backend = await PacemakerBackend.create()
     except ControlError as error:
-        with contextlib.suppress(OSError):  # who asked may have given up
+        with contextlib.suppress(OSError):  # the client may have disconnected
             sock.sendall(encode_refusal(error))
         return 1
     server = ApiServer(backend)
@@ -44,8 +42,13 @@ async def serve(sock: socket.socket) -> int:
 
 
 async def listen() -> int:
-    """Until SIGTERM; while no cluster answers there is no socket. Raises ControlError where it cannot be had, and what
-    ended it otherwise: systemd keeps that, and starts it again.
+    """Serve the control socket until SIGTERM or SIGINT, and return the exit code.
+
+    The socket exists only while the cluster responds. Errors propagate, so that systemd logs them and restarts the
+    service.
+
+    Raises:
+        ControlError: The socket cannot be created.
     """
     event_store = PacemakerEventStore()
     stopping = asyncio.Event()

@@ -1,7 +1,8 @@
-"""A Pacemaker cluster as the control server's ClusterBackend.
+"""The `ClusterBackend` implementation for Pacemaker.
 
-Owns the last Picture and the events that were seen. Invariant: a quiet cluster is not polled; where no cluster answers,
-nothing is published, so that every window shows the age of what it has. Must not know who asks.
+The backend caches the latest snapshot and the events seen so far. It does not poll Pacemaker while the cluster is idle;
+a background crm_mon signals changes. While the cluster does not respond, nothing is published, so that clients show the
+age of their last status.
 """
 
 from __future__ import annotations
@@ -44,38 +45,44 @@ from hbcore.pacemaker.snapshot import PacemakerSnapshot
 from hbcore.pacemaker.status import build_links, build_status
 from hbcore.pacemaker.stop_reasons import strip_clone_suffix
 
-# One more crm_mon, which paints anew at each change; since version 3 on a terminal only, so it gets one. With
-# an interval below 100 ms it would spin while Pacemaker is down; it joins changes that are less than two seconds apart.
+# A background crm_mon redraws its screen on every change, which signals that a refresh is due. Since Pacemaker 3 it
+# does so only on a terminal, so it runs on a pty. With an interval below 100 ms it would spin while Pacemaker is down.
+# It coalesces changes that are less than two seconds apart.
 WATCH_ARGV = ("setpriv", "--pdeathsig=TERM", "crm_mon", "--interval=100ms", "--exclude=all", "--include=times")
 WATCH_ENV = {"TERM": "vt100", "LC_ALL": "C"}
-FAST_POLL_WINDOW_S = 2.5  # after a change: so long we look again and again
+FAST_POLL_WINDOW_S = 2.5  # how long to keep polling after a change
 IDLE_INTERVAL_S = 1.0
-LINK_POLL_INTERVAL_S = (
-    2.0  # how often the links are looked at, which know of a lost machine seconds before Pacemaker does
-)
-FENCE_POLL_INTERVAL_S = 60.0  # how often the fencing devices are asked which nodes they can switch off
-CLUSTER_LOST_AFTER_S = 5.0  # so long no cluster answers, and there is none
+LINK_POLL_INTERVAL_S = 2.0  # Corosync's links show a lost node seconds before Pacemaker does.
+FENCE_POLL_INTERVAL_S = 60.0  # between queries for the nodes that the fence devices can fence
+CLUSTER_LOST_AFTER_S = 5.0  # without a response
 WATCH_RESTART_DELAY_S = 2.0
-MAX_EVENTS = 2000  # events
-CONFIG_EVENT_ID_BASE = -(
-    2**31
-)  # the numbers of changes begin here: within one second a change comes before what follows from it
+MAX_EVENTS = 2000
+# Negative IDs sort a configuration change before the operations that it causes in the same second.
+CONFIG_EVENT_ID_BASE = -(2**31)
 
-IDLE_POLLS_TO_SETTLE = 2  # in a row, before an action counts as done
-GROUP_CHANGE_VERB = "group-made"  # the verb of a ticket for a group that was created or changed
-WORKER_TIMEOUT_S, APPLY_TIMEOUT_S = 25.0, 350.0  # below those of hbcore.api.client.connection
-RETRY_WINDOW_S = 8.0  # no new attempt at a command after this: the last one must end before the client's PLAN_S
+IDLE_POLLS_TO_SETTLE = 2  # consecutive idle polls after which an action counts as finished
+GROUP_CHANGE_VERB = "group-made"  # the verb recorded for adding or editing a group
+WORKER_TIMEOUT_S, APPLY_TIMEOUT_S = 25.0, 350.0  # below the timeouts in hbcore.api.client.connection
+RETRY_WINDOW_S = 8.0  # no retry after this, so that the last attempt ends within the client's PLAN_TIMEOUT_S
 
 ABILITIES = BackendCapabilities(
-    engine="pacemaker", verbs=list(planner.VERBS), scopes=["all"], edits=["add", "edit", "delete"],
+    engine="pacemaker",
+    verbs=list(planner.VERBS),
+    scopes=["all"],
+    edits=["add", "edit", "delete"],
     answers=["fence-agents"],
     options=["home", "name", "note", *constraint_edit.RELATION_FORMS],
-)  # fmt: skip
+)
 
 
 class SubmittedAction(Struct, frozen=True):
-    """An order that was accepted. `begun_s`: monotonic. `process`: what carries it out, where that takes its time, and
-    `command`: its command line.
+    """An accepted action, kept for `wait_settled`.
+
+    Attributes:
+        started_s: When it was accepted, on the monotonic clock.
+        action: The requested action.
+        process: The process that executes it, if it is long-running.
+        command: The Pacemaker command line, for error messages.
     """
 
     started_s: float
@@ -85,7 +92,11 @@ class SubmittedAction(Struct, frozen=True):
 
 
 class PacemakerBackend:
-    """Made by `begin`. `follow` keeps it up to date. `archive`: where events of before are, and new ones go."""
+    """The API backend for a Pacemaker cluster.
+
+    Build it with `create` and keep it current with `watch`. An `event_store`, if given, supplies the events of earlier
+    runs and receives new ones.
+    """
 
     def __init__(self, state: PacemakerSnapshot, event_store: PacemakerEventStore | None = None) -> None:
         self._event_store = event_store
@@ -94,10 +105,10 @@ class PacemakerBackend:
         self._unpublished: list[ClusterEvent] = []
         self._submitted: list[SubmittedAction] = []
         self._changed = asyncio.Event()
-        self._epoch: str | None = None  # of the configuration
-        self._snapshot_started_s = 0.0  # when the look began that is known
-        self._next_fence_poll_s = 0.0  # when the fencing devices are asked next
-        self._unfenceable_nodes: list[str] = []  # nodes that none of them can switch off
+        self._epoch: str | None = None  # the CIB's configuration version
+        self._snapshot_started_s = 0.0  # when the capture of the current snapshot began
+        self._next_fence_poll_s = 0.0
+        self._unfenceable_nodes: list[str] = []
         self._status: ClusterStatus
         for event in event_store.read() if event_store is not None else ():
             self._event_keys[event.at, event.node, event.id] = None
@@ -106,10 +117,14 @@ class PacemakerBackend:
 
     @classmethod
     async def create(cls, event_store: PacemakerEventStore | None = None) -> PacemakerBackend:
-        """Raises ControlError where no cluster answers."""
+        """Create a backend from a new snapshot of the cluster.
+
+        Raises:
+            ControlError: The cluster state cannot be read.
+        """
         return cls(await snapshot.capture(), event_store)
 
-    # -- what the control server asks ----------------------------------------------------------------------------------
+    # -- API requests --------------------------------------------------------------------------------------------------
 
     @property
     def capabilities(self) -> BackendCapabilities:
@@ -122,10 +137,10 @@ class PacemakerBackend:
         return [event for event in self._events if event.at >= (since or 0.0)][-limit:]
 
     async def get_output(self, params: schema.OutputParams, *, local_only: bool) -> list[schema.OperationOutput]:
-        return []  # Pacemaker keeps exit codes and reasons, not what a script printed
+        return []  # Pacemaker keeps exit codes and reasons, but no agent output
 
     async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
-        return []  # there ldirectord is an agent like others
+        return []  # under Pacemaker, ldirectord is an ordinary resource agent
 
     async def get_history(self, params: schema.HistoryParams) -> schema.HistorySegment:
         raise ControlError("past-none")
@@ -153,8 +168,10 @@ class PacemakerBackend:
         return await planner.plan_action(action, self._status, self._operations)
 
     async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
-        """What runs is what the plan showed: it is made anew, and refused where it would do something else by now.
-        Where somebody changes the configuration at that moment, it is made again, within RETRY_WINDOW_S.
+        """Plan the action again and execute it, unless the plan differs from the one that the client saw.
+
+        If another program changes the configuration between planning and patching, the attempt is repeated, for up to
+        `RETRY_WINDOW_S`.
         """
         process: subprocess.Popen[bytes] | None = None
         retry_until_s = time.monotonic() + RETRY_WINDOW_S
@@ -182,20 +199,23 @@ class PacemakerBackend:
     def _register_action(
         self, action: Action, process: subprocess.Popen[bytes] | None = None, command: str = ""
     ) -> int:
+        """Record an accepted action and return its command ID."""
         self._changed.set()
         self._submitted.append(SubmittedAction(time.monotonic(), action, process, command))
         return len(self._submitted)
 
     async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
-        """Pacemaker's own `crm_resource --wait` reports success for a group that could start nowhere."""
+        """Wait until the cluster has finished an action, and report whether it had the intended result.
+
+        `crm_resource --wait` is not used, because it reports success for a group that could not start anywhere.
+        """
         if not 0 < command_id <= len(self._submitted):
             return SettleResult(done=True, ok=False, said=[make_message("no-such-ticket", ticket=str(command_id))])
         submitted = self._submitted[command_id - 1]
         deadline = time.monotonic() + timeout_s
         busy, idle_polls = True, 0
-        while (
-            idle_polls < IDLE_POLLS_TO_SETTLE and time.monotonic() <= deadline
-        ):  # between two steps of the cluster nothing is under way
+        # One idle poll is not enough: the cluster also looks idle between two steps of a transition.
+        while idle_polls < IDLE_POLLS_TO_SETTLE and time.monotonic() <= deadline:
             busy = await self._poll_busy(submitted)
             idle_polls = 0 if busy else idle_polls + 1
             if idle_polls < IDLE_POLLS_TO_SETTLE:
@@ -209,13 +229,15 @@ class PacemakerBackend:
             if submitted.action.verb == GROUP_CHANGE_VERB and failures
             else None
         )
-        if blocker is not None:  # the group is there, as it was wanted, and starts when the cluster starts anything
+        if blocker is not None:  # the group was configured as requested, and starts once the blocker is gone
             return SettleResult(done=True, ok=True, said=[blocker], elapsed_ms=elapsed_ms)
         return SettleResult(done=True, ok=not failures, said=failures, elapsed_ms=elapsed_ms)
 
     async def _poll_busy(self, submitted: SubmittedAction) -> bool:
-        """Whether what carries it out still runs, the scheduler has something to do about it that it can do, or a
-        resource is on its way, which the scheduler does not name again.
+        """Refresh the status and return whether the action is still in progress.
+
+        It is in progress while its process runs, the scheduler has a runnable action for it, or an affected group is
+        starting or stopping. The scheduler does not list operations that have already begun.
         """
         if submitted.process is not None and submitted.process.poll() is None:
             return True
@@ -232,7 +254,7 @@ class PacemakerBackend:
         )
 
     def _find_unmet_goals(self, action: Action) -> Iterator[Message]:
-        """What should run by now, and does not; or runs, and should not."""
+        """Yield a message for each affected group that is not in the intended state or on the intended node."""
         for group in self._status.groups:
             elsewhere = action.verb == "group-move" and action.node not in group.nodes
             if action.group == group.name and (elsewhere or (action.verb == "group-stop" and group.nodes)):
@@ -242,13 +264,17 @@ class PacemakerBackend:
                 reason = reasons[0].coded if reasons else ""
                 yield make_message("pcmk-settled", group=group.name, state=group.state, why=reason)
 
-    # -- keeping up ----------------------------------------------------------------------------------------------------
+    # -- Watching the cluster ------------------------------------------------------------------------------------------
 
     async def watch(self, server: ApiServer) -> None:
-        """Look at each change and for a while after it; else only at the links. Returns when the cluster is gone."""
+        """Publish the status and new events to `server` until the cluster stops responding.
+
+        The full state is polled after each change for `FAST_POLL_WINDOW_S`, and while operations are pending. Otherwise
+        only the links and fence devices are polled.
+        """
         watcher = asyncio.create_task(self._run_crm_mon())
         fast_poll_until_s, next_link_poll_s = 0.0, 0.0
-        self._unpublished.clear()  # who connects asks for what has been
+        self._unpublished.clear()  # clients request earlier events when they connect
         try:
             while True:
                 with contextlib.suppress(TimeoutError):
@@ -265,7 +291,7 @@ class PacemakerBackend:
                         next_link_poll_s = time.monotonic() + LINK_POLL_INTERVAL_S
                         await self._poll_links_and_fencing()
                     else:
-                        self._mark_fresh()  # crm_mon would have told of a change
+                        self._mark_fresh()  # crm_mon would have signaled a change
                 except ControlError:
                     if time.monotonic() - self._refreshed_s > CLUSTER_LOST_AFTER_S:
                         return
@@ -280,7 +306,7 @@ class PacemakerBackend:
             watcher.cancel()
 
     async def _run_crm_mon(self) -> None:
-        """Runs as long as we do: crm_mon waits where Pacemaker is down, and connects again by itself."""
+        """Keep a background crm_mon running. It waits while Pacemaker is down and reconnects by itself."""
         loop = asyncio.get_running_loop()
         while True:
             master_fd, slave_fd = os.openpty()
@@ -320,7 +346,7 @@ class PacemakerBackend:
         self._mark_fresh()
 
     def _add_fencing_gaps(self, status: ClusterStatus) -> ClusterStatus:
-        """A lost node has to be switched off before its groups start elsewhere."""
+        """Add a protection gap for nodes that no device can fence: their groups cannot fail over."""
         protection = status.protection
         gaps = (
             [make_message("pcmk-hole-node", nodes=", ".join(self._unfenceable_nodes))]
@@ -334,7 +360,10 @@ class PacemakerBackend:
         self._refreshed_s = time.monotonic()
 
     async def refresh(self) -> None:
-        """Where two look at the same time, the one that began later knows better, whichever ends first."""
+        """Capture a snapshot and update the status and events.
+
+        Of two concurrent refreshes, the one that started later wins, whichever finishes first.
+        """
         started_s = time.monotonic()
         state = await snapshot.capture()
         if started_s >= self._snapshot_started_s:
@@ -360,45 +389,61 @@ class PacemakerBackend:
             del self._event_keys[next(iter(self._event_keys))]
 
     def _extract_events(self, state: PacemakerSnapshot) -> Iterator[ClusterEvent]:
-        """All that the cluster's records have now. Their numbers make them the same on each node."""
+        """Yield all events that the cluster currently has on record. Their IDs are the same on every node."""
         yield from (_operation_to_event(record) for record in self._operations if record.outcome != "running")
         for record in history.parse_fence_history(state.mon):
             if record.at:
                 yield ClusterEvent(
-                    id=0, at=record.at, node=record.node, code="pcmk-fenced", about=record.node, kind="fence",
+                    id=0,
+                    at=record.at,
+                    node=record.node,
+                    code="pcmk-fenced",
+                    about=record.node,
+                    kind="fence",
                     severity="warning",
-                    text=coded("pcmk-fenced", node=record.node, action=record.action, by=record.origin, state=record.state),
-                )  # fmt: skip
+                    text=coded(
+                        "pcmk-fenced", node=record.node, action=record.action, by=record.origin, state=record.state
+                    ),
+                )
         yield from _extract_config_events(state.cib)
 
 
 def _operation_to_event(operation: history.OperationRecord) -> ClusterEvent:
-    """An operation as an event."""
     failed = operation.outcome == "failed"
     code = "pcmk-failed" if failed else "pcmk-done"
     return ClusterEvent(
-        id=operation.call_id, at=operation.at, node=operation.node, code=code, about=operation.resource,
+        id=operation.call_id,
+        at=operation.at,
+        node=operation.node,
+        code=code,
+        about=operation.resource,
         text=coded(code, resource=operation.resource, task=operation.task, node=operation.node, why=operation.reason),
         kind="failure" if failed else "stop" if operation.task == "stop" else "start",
         severity="error" if failed else "info",
-    )  # fmt: skip
+    )
 
 
 def _extract_config_events(cib: Element) -> Iterator[ClusterEvent]:
-    """The last change of the configuration: Pacemaker keeps no other. Its time is the local one of the node that wrote
-    it, as ctime(3) gives it, without a zone; we take it for our own.
+    """Yield an event for the latest configuration change, the only one that Pacemaker records.
+
+    Its timestamp is in ctime(3) format, in the local time of the node that wrote it. This node's time zone is assumed.
     """
-    with contextlib.suppress(ValueError, OverflowError):  # a CIB that was never changed has no time
+    with contextlib.suppress(ValueError, OverflowError):  # a CIB that was never changed has no timestamp
         at = time.mktime(time.strptime(cib.get("cib-last-written", ""), "%a %b %d %H:%M:%S %Y"))
         node, user, tool = (cib.get(f"update-{name}", "") for name in ("origin", "user", "client"))
         yield ClusterEvent(
-            id=CONFIG_EVENT_ID_BASE + int(cib.get("epoch", "0")), at=at, node=node, code="pcmk-changed", kind="config",
-            text=coded("pcmk-changed", tool=tool, node=node), actor=ActorInfo(name=user, tool=tool),
-        )  # fmt: skip
+            id=CONFIG_EVENT_ID_BASE + int(cib.get("epoch", "0")),
+            at=at,
+            node=node,
+            code="pcmk-changed",
+            kind="config",
+            text=coded("pcmk-changed", tool=tool, node=node),
+            actor=ActorInfo(name=user, tool=tool),
+        )
 
 
 def _describe_command_failure(submitted: SubmittedAction) -> Iterator[Message]:
-    """Where the command that carried it out failed."""
+    """Yield a message if the action's process exited with an error."""
     if submitted.process is not None and submitted.process.returncode:
         code = "pcmk-not-fenced" if submitted.action.verb == "fence" else "pcmk-ended"
         yield make_message(
@@ -407,7 +452,11 @@ def _describe_command_failure(submitted: SubmittedAction) -> Iterator[Message]:
 
 
 async def _call_worker(method: str, params: schema.ApiStruct) -> msgspec.Raw:
-    """Answered by a process of its own, since it takes its time. Raises ControlError."""
+    """Run a slow request in a helper process and return its JSON reply.
+
+    Raises:
+        ControlError: The helper reported an error or timed out.
+    """
     argv, timeout_s = (
         low_priority_argv("hbcore.admin.change.cib_worker", method),
         APPLY_TIMEOUT_S if method == "apply" else WORKER_TIMEOUT_S,

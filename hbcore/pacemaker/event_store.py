@@ -1,7 +1,7 @@
-"""Events that outlive the process which saw them: Pacemaker itself keeps only the last operation of each resource.
+"""Keep cluster events across restarts, since Pacemaker records only the last operation of each resource.
 
-Owns the file, a JSON object a line, and its bound. Invariant: a disk that is full or stands still costs events of
-before, and nothing else. Must not know what an event means.
+Events are appended to a size-limited JSON Lines file in a background thread. A full or hanging disk loses stored
+events, but affects nothing else.
 """
 
 from __future__ import annotations
@@ -16,16 +16,18 @@ from hbcore.api.schema import ClusterEvent
 from hbcore.host.process.async_writer import AsyncWriter
 
 DEFAULT_PATH = Path("/var/lib/hbcore/pacemaker-events")
-MAX_FILE_BYTES = 8 << 20  # of the file, and of the one before it
+MAX_FILE_BYTES = 8 << 20  # per file; one rotated file is kept
 
 
 class PacemakerEventStore:
+    """An append-only file of cluster events."""
+
     def __init__(self, path: Path = DEFAULT_PATH) -> None:
         self._path = path
         self._writer = AsyncWriter(self._write, lambda _: b"")
 
     def read(self) -> list[ClusterEvent]:
-        """The oldest first. A line that a power loss cut off is left out."""
+        """Return the stored events, oldest first. Invalid lines, such as one truncated by a power loss, are skipped."""
         events = []
         for path in (self._rotated_path, self._path):
             with contextlib.suppress(OSError):
@@ -35,11 +37,11 @@ class PacemakerEventStore:
         return events
 
     def add(self, event: ClusterEvent) -> None:
-        """Without waiting for the disk."""
+        """Queue an event for writing, without waiting for the disk."""
         self._writer.put(msgspec.json.encode(event) + b"\n")
 
     def flush(self, timeout_s: float) -> bool:
-        """Waits until the disk has all; False where that takes longer."""
+        """Wait until all queued events are written. Return False on timeout."""
         return self._writer.flush(timeout_s)
 
     @property

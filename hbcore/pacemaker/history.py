@@ -1,7 +1,7 @@
-"""What Pacemaker did lately, by the records of its nodes in the CIB and by its fencing history.
+"""Parse recent resource operations (`lrm_rsc_op` in the CIB) and the fencing history (crm_mon's `fence_event`).
 
-Owns the reading of `lrm_rsc_op` and `fence_event`. Invariant: pure. An operation failed where its result is not the one
-that the scheduler expected (the third field of `transition-key`), or where it had none. Must not know why it was done.
+An operation has failed if it ended without a result, or if its exit code differs from the one that the scheduler
+expected, which is the third field of `transition-key`.
 """
 
 from __future__ import annotations
@@ -18,26 +18,33 @@ from hbcore.redact import redact_secrets
 
 # Exit codes of OCF agents (https://github.com/ClusterLabs/OCF-spec, resource agent API 1.1, section 3.6).
 OCF_EXIT_REASONS = {
-    "1": "the agent gives no reason", "2": "wrong parameters", "3": "the agent cannot do that", "4": "not permitted",
-    "5": "a program or file that it needs is missing here", "6": "wrong configuration", "7": "it does not run",
-    "8": "it runs promoted", "9": "it failed while promoted", "189": "it failed while promoted",
-}  # fmt: skip
+    "1": "the agent gives no reason",
+    "2": "wrong parameters",
+    "3": "the agent cannot do that",
+    "4": "not permitted",
+    "5": "a program or file that it needs is missing here",
+    "6": "wrong configuration",
+    "7": "it does not run",
+    "8": "it runs promoted",
+    "9": "it failed while promoted",
+    "189": "it failed while promoted",
+}
 OP_TIMED_OUT = "2"  # op-status: pcmk_exec_status in include/crm/common/results.h
 OP_PENDING, OP_DONE = "-1", "0"
-MAX_REASON_CHARS = 300  # characters of an agent's own words
+MAX_REASON_CHARS = 300
 INTEGER_PATTERN = re.compile("-?[0-9]{1,18}")
-PROBE_FAILURE_CODES = (
-    "2",
-    "3",
-    "4",
-    "5",
-    "6",
-)  # results by which a first look, which should find nothing, shows a fault
+# Exit codes that mark a probe as failed. A probe normally finds the resource stopped.
+PROBE_FAILURE_CODES = ("2", "3", "4", "5", "6")
 
 
 class OperationRecord(Struct, frozen=True):
-    """`at`: unix seconds. `end`: how it ended. `call` counts up on each node. `why`: the agent's own words, or ours.
-    `result`: its exit code.
+    """One resource operation on one node.
+
+    Attributes:
+        task: The agent's action, such as "start" or "monitor".
+        call_id: A sequence number that each node counts separately.
+        at: When the result last changed, in Unix seconds.
+        reason: Why it failed: the agent's exit reason, or a description of the exit code or timeout.
     """
 
     node: str
@@ -52,7 +59,14 @@ class OperationRecord(Struct, frozen=True):
 
 
 class FenceRecord(Struct, frozen=True):
-    """`at`: unix seconds of its end. `state`: success, failed or pending."""
+    """One entry of the fencing history.
+
+    Attributes:
+        node: The target.
+        origin: The node that requested it.
+        state: "success", "failed" or "pending".
+        at: When it completed, in Unix seconds, or 0 if it has not.
+    """
 
     node: str
     action: str
@@ -62,7 +76,7 @@ class FenceRecord(Struct, frozen=True):
 
 
 def parse_operations(cib: Element) -> list[OperationRecord]:
-    """Without what is no news: checks that went well, and first looks that found nothing. The oldest first."""
+    """Return the operations in the CIB, oldest first, without successful monitors and routine probes."""
     operations = [
         operation
         for node_state in cib.iterfind("status/node_state")
@@ -96,21 +110,31 @@ def _parse_operation(node: str, resource: str, op: Element) -> OperationRecord |
         )
         reason = redact_secrets(op.get("exit-reason") or default_reason)[:MAX_REASON_CHARS]
     return OperationRecord(
-        node, resource, task, parse_int(op.get("call-id")), outcome, float(parse_int(op.get("last-rc-change"))),
-        float(parse_int(op.get("exec-time"))), reason, exit_code,
-    )  # fmt: skip
+        node,
+        resource,
+        task,
+        parse_int(op.get("call-id")),
+        outcome,
+        float(parse_int(op.get("last-rc-change"))),
+        float(parse_int(op.get("exec-time"))),
+        reason,
+        exit_code,
+    )
 
 
 def parse_fence_history(mon: Element) -> Iterator[FenceRecord]:
     for event in mon.iterfind("fence_history/fence_event"):
         yield FenceRecord(
-            event.get("target", ""), event.get("action", ""), event.get("origin", ""), event.get("status", ""),
+            event.get("target", ""),
+            event.get("action", ""),
+            event.get("origin", ""),
+            event.get("status", ""),
             parse_timestamp(event.get("completed", "")),
-        )  # fmt: skip
+        )
 
 
 def parse_timestamp(text: str) -> float:
-    """Unix seconds of a time as crm_mon writes it, 0 where there is none."""
+    """Convert a crm_mon timestamp to Unix seconds. Return 0 if it is empty or invalid."""
     try:
         return datetime.fromisoformat(text).timestamp()
     except ValueError:
@@ -118,5 +142,5 @@ def parse_timestamp(text: str) -> float:
 
 
 def parse_int(text: str | None) -> int:
-    """0 for what is no number."""
+    """Parse an integer. Return 0 if it is missing or invalid."""
     return int(text) if text and INTEGER_PATTERN.fullmatch(text) else 0

@@ -1,8 +1,9 @@
-"""What an order would do, asked of Pacemaker's own scheduler on a copy of the configuration.
+"""Plan and execute operator actions on a Pacemaker cluster.
 
-Owns which command stands for an order, and the patch that carries it out. Invariant: a plan touches nothing but its own
-files; the patch holds the plan's difference and nothing else, and Pacemaker refuses it where the configuration has
-changed since (exit code 103). Must not know who asks.
+An action maps to a Pacemaker command. To plan a configuration change, the command runs on a temporary copy of the CIB
+and Pacemaker's scheduler predicts the result, so planning never affects the cluster. The change is executed as a patch
+that contains only the planned difference. Pacemaker rejects it with exit code 103 if the configuration has changed in
+the meantime.
 """
 
 from __future__ import annotations
@@ -25,25 +26,42 @@ from hbcore.pacemaker import tools
 from hbcore.pacemaker.history import OperationRecord
 from hbcore.pacemaker.stop_reasons import strip_clone_suffix
 
-PIN_LIFETIME = "PT8H"  # ISO 8601: as long as hbcored keeps a group where an operator moved it
+PIN_LIFETIME = "PT8H"  # ISO 8601 duration; the same as for a move in hbcored
 MAX_PATCH_ATTEMPTS = 8  # each takes about 0.3 s, in which another program may change the configuration
-POLL_INTERVAL_S = 0.4  # between two looks at something that is under way
-OPERATION_OVERHEAD_MS = 50.0  # what the cluster itself needs between two operations
+POLL_INTERVAL_S = 0.4  # while an operation is in progress
+OPERATION_OVERHEAD_MS = 50.0  # Pacemaker's own delay between two operations
 VERBS = (
-    "standby", "online", "maintenance-on", "maintenance-off", "group-move", "group-promote", "group-ban", "group-clear",
-    "group-stop", "group-start", "group-unmanage", "group-manage", "group-restart", "cleanup", "fence", "if-off",
-)  # fmt: skip
-WHAT_IF_VERB = "if-off"  # only planned: what would follow if a machine died
-VERBS_REQUIRING_NODE = (
+    "standby",
+    "online",
+    "maintenance-on",
+    "maintenance-off",
     "group-move",
     "group-promote",
     "group-ban",
-)  # without one, crm_resource bans the node where it runs
+    "group-clear",
+    "group-stop",
+    "group-start",
+    "group-unmanage",
+    "group-manage",
+    "group-restart",
+    "cleanup",
+    "fence",
+    "if-off",
+)
+WHAT_IF_VERB = "if-off"  # predicts the result of a node failure; never executed
+# Without a node, crm_resource would ban the resource from its current node.
+VERBS_REQUIRING_NODE = ("group-move", "group-promote", "group-ban")
 
 
 class CrmCommand(Struct, frozen=True):
-    """`argv`: the cluster's command. `line`: the hbctl line that does the same, `undo` the one that takes it back.
-    `direct`: it is no change of the configuration, so the command itself is run. `long`: that waits until all is done.
+    """The Pacemaker command for an action.
+
+    Attributes:
+        argv: Its command line.
+        hbctl_line: The equivalent hbctl command.
+        undo_line: The hbctl command that reverts it, or "".
+        direct: It is not a configuration change, so it is run on the live cluster instead of being applied as a patch.
+        long_running: It blocks until the cluster has finished, so it is run in the background.
     """
 
     argv: list[str]
@@ -54,7 +72,10 @@ class CrmCommand(Struct, frozen=True):
 
 
 class CrmCommandPlan(Struct, frozen=True):
-    """`patch`: XML for `cibadmin --patch`, "" where the configuration stays as it is."""
+    """A plan, together with the command or patch that executes it.
+
+    `patch` is the XML for `cibadmin --patch`, or "" if the configuration does not change.
+    """
 
     plan: ActionPlan
     command: CrmCommand
@@ -62,8 +83,9 @@ class CrmCommandPlan(Struct, frozen=True):
 
 
 def build_command(action: Action) -> CrmCommand | None:
-    """None for what Pacemaker has no such order for. The commands are those of crm_resource(8), crm_attribute(8) and
-    stonith_admin(8).
+    """Return the Pacemaker command for an action, or None if there is none.
+
+    See crm_resource(8), crm_attribute(8) and stonith_admin(8).
     """
     node, group, lifetime = action.node or "", action.group or "", ("--lifetime", PIN_LIFETIME)
     resource = ["crm_resource", "--resource", group]
@@ -75,7 +97,7 @@ def build_command(action: Action) -> CrmCommand | None:
     node_attribute = ["crm_attribute", "--type", "nodes", "--node", node, "--name"]  # crm_standby is a shell script
     node_maintenance = [*node_attribute, "maintenance"]
     on, off = (f"hbctl maintenance {mode} {node}".rstrip() for mode in ("on", "off"))
-    cleanup_target = (action.resource or group).partition("@")[0]  # of a clone
+    cleanup_target = (action.resource or group).partition("@")[0]  # a clone instance is NAME@NODE
     commands = {
         "standby": CrmCommand([*node_attribute, "standby", "--update", "on"], standby, online),
         "online": CrmCommand([*node_attribute, "standby", "--delete"], online, standby),
@@ -113,9 +135,13 @@ def build_command(action: Action) -> CrmCommand | None:
 
 
 async def plan_action(action: Action, status: ClusterStatus, operations: Sequence[OperationRecord]) -> CrmCommandPlan:
-    """What `action` would do, by the configuration of this moment. Raises ControlError.
+    """Predict the effects of an action with the current configuration.
 
-    The plan's generation stands for what it does, and where all is: what others change besides makes no plan stale.
+    The plan's `generation` is a checksum of its effects and of the status generation, so unrelated configuration
+    changes do not invalidate it.
+
+    Raises:
+        ControlError: A tool timed out, or the temporary files could not be written.
     """
     planned = await _build_plan(action, status, operations)
     fingerprint = repr([(effect.kind, effect.subject, effect.node, effect.to) for effect in planned.plan.effects])
@@ -172,7 +198,10 @@ async def _build_plan(action: Action, status: ClusterStatus, operations: Sequenc
 
 
 def _check_names(action: Action, status: ClusterStatus) -> Message | None:
-    """What it names and is not there. No tool ever gets another word of the caller."""
+    """Return a refusal if the action names an unknown node, group or resource.
+
+    This keeps arbitrary client input out of the tools' command lines.
+    """
     group = next((item for item in status.groups if item.name == action.group), None)
     if action.node and action.node not in [item.name for item in status.nodes]:
         return make_message("pcmk-not-there", node=action.node)
@@ -184,7 +213,7 @@ def _check_names(action: Action, status: ClusterStatus) -> Message | None:
 
 
 def _check_preconditions(action: Action, status: ClusterStatus) -> tuple[Message | None, list[Message]]:
-    """Why the cluster would not do it, and what a person should know before."""
+    """Return the reason to refuse the action, or None, and the warnings for the operator."""
     group = next((item for item in status.groups if item.name == action.group), None)
     if group is None:
         return None, []
@@ -201,32 +230,41 @@ def _check_preconditions(action: Action, status: ClusterStatus) -> tuple[Message
 
 
 async def simulate_change(before: Path, after: Path, status: ClusterStatus) -> tuple[list[Element], str]:
-    """What the scheduler would do with the configuration `after` and not with `before`, where something may be under
-    way by `status`; and the guarded patch that makes one of the other.
+    """Return the scheduler actions that a configuration change causes, and the guarded patch that makes it.
+
+    Args:
+        before: A copy of the current CIB.
+        after: The CIB with the change.
+        status: The current status. If it shows activity, actions that are also due without the change are left out.
     """
     idle = not status.pending and all(group.state in ("started", "stopped") for group in status.groups)
     (_, actions), (_, baseline), patch = await asyncio.gather(
-        run_scheduler("--xml-file", str(after)), _skip_simulation() if idle else run_scheduler("--xml-file", str(before)),
+        run_scheduler("--xml-file", str(after)),
+        _skip_simulation() if idle else run_scheduler("--xml-file", str(before)),
         make_patch(before, after),
-    )  # fmt: skip
+    )
     baseline_attrs = [dict(action.items()) for action in baseline or ()]
     return [action for action in actions or () if dict(action.items()) not in baseline_attrs], patch
 
 
 async def _skip_simulation() -> tuple[None, None]:
-    """In the place of an answer that nobody needs."""
+    """Replace `run_scheduler` when its result is not needed."""
     return None, None
 
 
 async def make_patch(before: Path, after: Path) -> str:
-    """Guarded."""
+    """Return the guarded patch between two CIB files, or "" if they are equal. See `guard_patch`."""
     return guard_patch((await tools.run("crm_diff", "--original", str(before), "--new", str(after))).stdout)
 
 
 async def run_scheduler(*options: str) -> tuple[tools.ToolResult, list[Element] | None]:
-    """What crm_simulate(8) says, and the actions that Pacemaker's scheduler would take; None where it names none.
+    """Run Pacemaker's scheduler through crm_simulate(8).
 
-    --run asks the scheduler once. --simulate plays each operation, and takes a minute for 500 resources.
+    It uses `--run`, which invokes the scheduler once. `--simulate` would step through every operation, and takes a
+    minute for 500 resources.
+
+    Returns:
+        The tool's result and the scheduled actions, which are None if the output is not XML.
     """
     result = await tools.run("crm_simulate", *options, "--run", "--output-as=xml")
     root = tools.parse_xml(result.stdout)
@@ -234,7 +272,7 @@ async def run_scheduler(*options: str) -> tuple[tools.ToolResult, list[Element] 
 
 
 async def try_patch(patch: str, cib_copy: Path) -> bool:
-    """Whether Pacemaker would take the patch. `copy`: of the configuration that it was made from; it is changed."""
+    """Apply the patch to `cib_copy`, a copy of the CIB that it was made from. Return whether Pacemaker accepts it."""
     return (
         not patch
         or not (await tools.run("cibadmin", "--patch", "--xml-pipe", cib=cib_copy, stdin_text=patch)).exit_code
@@ -242,7 +280,11 @@ async def try_patch(patch: str, cib_copy: Path) -> bool:
 
 
 async def execute_plan(planned: CrmCommandPlan) -> Message | None:
-    """None where it was done, else why not. Raises ControlError."""
+    """Apply the plan's patch or run its command. Return None on success, or the reason for the failure.
+
+    Raises:
+        ControlError: The tool timed out.
+    """
     if not planned.command.direct:
         return await apply_patch(planned.patch)
     result = await tools.run(*planned.command.argv)
@@ -250,8 +292,10 @@ async def execute_plan(planned: CrmCommandPlan) -> Message | None:
 
 
 async def apply_patch(patch: str) -> Message | None:
-    """Change the configuration; None where that was done. "state-changed" where it is no longer the one that the patch
-    was made for.
+    """Apply a patch to the live CIB.
+
+    Returns:
+        None on success, "state-changed" if the configuration has changed since the patch was made, or another refusal.
     """
     result = await tools.run("cibadmin", "--patch", "--xml-pipe", stdin_text=patch) if patch else None
     if result is None or not result.exit_code:
@@ -260,13 +304,16 @@ async def apply_patch(patch: str) -> Message | None:
 
 
 def spawn_command(command: CrmCommand) -> subprocess.Popen[bytes]:
-    """One that is `long`. It comes to its end without us: ended halfway, it would leave the group stopped."""
+    """Start a long-running command in its own session.
+
+    It must survive this process: an interrupted restart would leave the group stopped.
+    """
     devnull = subprocess.DEVNULL
     return subprocess.Popen(command.argv, stdin=devnull, stdout=devnull, stderr=devnull, start_new_session=True)
 
 
 def guard_patch(patch: str) -> str:
-    """`patch` bound to the configuration that it was made from, but not to the status, which changes all the time."""
+    """Bind a crm_diff patch to the version of the configuration, but not of the ever-changing status section."""
     diff = tools.parse_xml(patch) if patch.strip() else None
     if diff is None:
         return ""
@@ -282,7 +329,7 @@ def describe_refusal(result: tools.ToolResult) -> Message:
 
 
 def _command_to_effect(action: Action, command: CrmCommand) -> PlannedEffect:
-    """The order itself, with Pacemaker's own command for it."""
+    """Return the effect that represents the action itself and shows its Pacemaker command."""
     description = make_message("pcmk-runs", command=" ".join(command.argv))
     if action.group:
         return PlannedEffect(kind="rule", subject=action.group, to=action.node, said=description)
@@ -292,13 +339,23 @@ def _command_to_effect(action: Action, command: CrmCommand) -> PlannedEffect:
 async def _plan_node_loss(
     lost: Sequence[str], status: ClusterStatus, operations: Sequence[OperationRecord]
 ) -> ActionPlan:
-    """Who would go where, and whether a majority remains, without these nodes: they died, or no link leads to them."""
+    """Predict where the groups would move, and whether quorum would remain, if these nodes failed or were cut off."""
     votes_left, votes_needed = status.quorum.votes - len(lost), status.quorum.expected // 2 + 1
     plan = ActionPlan(
-        action=WHAT_IF_VERB, command=f"hbctl whatif {' '.join(lost)}", generation=status.generation, effects=[],
-        refused=None, level=0,
-        warnings=[make_message("pcmk-majority" if votes_left >= votes_needed else "pcmk-no-majority", left=votes_left, needed=votes_needed)],
-    )  # fmt: skip
+        action=WHAT_IF_VERB,
+        command=f"hbctl whatif {' '.join(lost)}",
+        generation=status.generation,
+        effects=[],
+        refused=None,
+        level=0,
+        warnings=[
+            make_message(
+                "pcmk-majority" if votes_left >= votes_needed else "pcmk-no-majority",
+                left=votes_left,
+                needed=votes_needed,
+            )
+        ],
+    )
     online = [member.name for member in status.nodes if member.heard in ("self", "two-way")]
     if absent := [node for node in lost if node not in online]:
         return replace(plan, refused=make_message("pcmk-not-there", node=", ".join(absent)), warnings=[])
@@ -312,13 +369,16 @@ async def _plan_node_loss(
 
 
 async def list_fence_devices(node: str) -> list[str]:
-    """The fencing devices that say that they can switch this node off."""
+    """Return the fence devices that report that they can fence the node."""
     result = await tools.run("stonith_admin", "--list", node)
-    return [line for line in result.stdout.splitlines() if line and " " not in line]  # then how many there are
+    return [line for line in result.stdout.splitlines() if line and " " not in line]  # skips the final count line
 
 
 async def _simulate_node_failure(*nodes: str, has_quorum: bool = True) -> tuple[tools.ToolResult, list[Element] | None]:
-    """As `scheduled`, where these nodes have failed. In two steps, since version 3 makes no plan in the first one."""
+    """Return the result of `run_scheduler` for a cluster in which these nodes have failed.
+
+    This takes two runs, because Pacemaker 3 computes no actions in the run that injects the failure.
+    """
     with tools.private_temp_dir() as folder:
         cib_path, fail_args = folder / "failed.xml", [arg for node in nodes for arg in ("--node-fail", node)]
         quorum_args = () if has_quorum else ("--quorum", "false")
@@ -331,7 +391,7 @@ async def _simulate_node_failure(*nodes: str, has_quorum: bool = True) -> tuple[
 async def _plan_fence(
     action: Action, plan: ActionPlan, status: ClusterStatus, operations: Sequence[OperationRecord]
 ) -> ActionPlan:
-    """A fencing device switches the node off, and on again where it can."""
+    """Complete the plan for fencing a node: a device powers it off, and on again if it can."""
     node = next((item for item in status.nodes if item.name == action.node), None)
     if node is None or node.name == status.node:
         return replace(
@@ -350,7 +410,7 @@ async def _plan_fence(
 async def _plan_confirm_off(
     action: Action, plan: ActionPlan, status: ClusterStatus, operations: Sequence[OperationRecord]
 ) -> ActionPlan:
-    """An operator says that a lost node is off. What waited for that is then free to start elsewhere."""
+    """Complete the plan for confirming that a lost node is off, which lets its resources start elsewhere."""
     node = next((item for item in status.nodes if item.name == action.node), None)
     if node is None or node.state not in ("unclean", "fencing"):
         return replace(plan, refused=make_message("pcmk-not-waited-for", node=action.node or ""))
@@ -364,7 +424,7 @@ async def _plan_confirm_off(
 def _build_restart_effects(
     action: Action, status: ClusterStatus, operations: Sequence[OperationRecord]
 ) -> list[PlannedEffect]:
-    """It stops and starts where it is."""
+    """Return the effects of restarting a group in place."""
     group = next((item for item in status.groups if item.name == action.group), None)
     if group is None:
         return []
@@ -377,15 +437,17 @@ def _build_restart_effects(
 
 
 def map_resources_to_groups(status: ClusterStatus) -> dict[str, str]:
-    """Each resource with its group."""
+    """Map each resource name to the name of its group."""
     return {resource.name.partition("@")[0]: group.name for group in status.groups for resource in group.resources}
 
 
 def actions_to_effects(
     actions: Iterable[Element], group_by_resource: Mapping[str, str], operations: Sequence[OperationRecord]
 ) -> Iterator[PlannedEffect]:
-    """The scheduler's actions; those of one group that go the same way are one line, under the group's name where it is
-    all of it. `home`: each resource's group.
+    """Convert the scheduler's actions to planned effects.
+
+    Actions of one group with the same verb, source and destination become one effect. It is named after the group if it
+    covers all members, and after the resources otherwise.
     """
     group_sizes = Counter(group_by_resource.values())
     batches: dict[tuple[str, str, str, str], list[Element]] = {}
@@ -397,7 +459,7 @@ def actions_to_effects(
         members = list(dict.fromkeys(strip_clone_suffix(item.get("resource", "")) for item in items))
         if len(members) < group_sizes[subject]:
             subject = ", ".join(members)
-        if items[0].tag == "node_action":  # a fencing
+        if items[0].tag == "node_action":  # fencing
             reason = make_message("pcmk-because", reasons=items[0].get("reason", ""))
             yield PlannedEffect(kind="mode", subject=source, to=verb.lower(), said=reason)
             continue
@@ -429,7 +491,10 @@ def actions_to_effects(
 
 
 def _estimate_outage_ms(names: Iterable[str], operations: Sequence[OperationRecord]) -> float | None:
-    """From the first stop to the last start, by what each took the last time; None where one never started."""
+    """Estimate the time from the first stop to the last start, from the latest durations of these operations.
+
+    Return None if one of the resources has no recorded start.
+    """
     durations_ms = {
         (strip_clone_suffix(op.resource), op.task): op.duration_ms + OPERATION_OVERHEAD_MS
         for op in operations

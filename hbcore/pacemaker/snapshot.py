@@ -1,6 +1,6 @@
-"""One look at a running Pacemaker cluster: what its own tools say at this moment.
+"""Capture the state of a running cluster with the tools of Pacemaker and Corosync.
 
-Owns which tools are asked. Invariant: a Picture is whole, or there is none. Must not know what the parts mean.
+A snapshot always has the output of both crm_mon and cibadmin; if either fails, the capture fails.
 """
 
 from __future__ import annotations
@@ -17,13 +17,17 @@ from hbcore.api.errors import ControlError
 from hbcore.pacemaker import tools
 from hbcore.pacemaker.tools import ToolResult
 
-LOCAL_HOSTNAME_KEY = "this machine"  # among corosync's keys, which only root may read
+LOCAL_HOSTNAME_KEY = "this machine"  # added to Corosync's keys to identify this node, since only root can read those
 CRM_MON_ARGV = ("crm_mon", "--one-shot", "--output-as=xml")
 
 
 class PacemakerSnapshot(Struct, frozen=True):
-    """`mon`: crm_mon's XML. `cib`: the cluster information base, with the history of all nodes. `corosync`: its keys
-    (corosync-cmapctl(8)) and what corosync-quorumtool(8) says.
+    """The state of the cluster at one moment.
+
+    Attributes:
+        mon: crm_mon's XML output.
+        cib: The cluster information base (CIB), including the operation history of all nodes.
+        corosync: The keys from corosync-cmapctl(8) and the fields from corosync-quorumtool(8).
     """
 
     mon: Element
@@ -32,11 +36,18 @@ class PacemakerSnapshot(Struct, frozen=True):
 
 
 async def capture() -> PacemakerSnapshot:
-    """Raises ControlError pcmk-stopped, pcmk-not-permitted or pcmk-unreadable."""
+    """Run the tools concurrently and return their combined output.
+
+    Raises:
+        ControlError: "pcmk-stopped", "pcmk-not-permitted", "pcmk-unreadable" or "timeout".
+    """
     mon, cib, quorum, cmap, link_stats = await asyncio.gather(
-        tools.run(*CRM_MON_ARGV), tools.run("cibadmin", "--query"), tools.run("corosync-quorumtool", "-s"),
-        tools.run("corosync-cmapctl"), fetch_link_stats(),
-    )  # fmt: skip
+        tools.run(*CRM_MON_ARGV),
+        tools.run("cibadmin", "--query"),
+        tools.run("corosync-quorumtool", "-s"),
+        tools.run("corosync-cmapctl"),
+        fetch_link_stats(),
+    )
     mon_xml, cib_xml = _parse_result(mon), _parse_result(cib)
     if mon_xml.find("nodes/node") is None:
         raise ControlError("pcmk-stopped", said="it knows no nodes")
@@ -49,21 +60,25 @@ async def capture() -> PacemakerSnapshot:
 
 
 async def fetch_link_stats() -> dict[str, str]:
-    """Of knet, corosync's transport. Empty for the older ones, which keep none. Raises ControlError pcmk-stopped."""
+    """Return the link statistics of Corosync's knet transport. Older transports have none.
+
+    Raises:
+        ControlError: "pcmk-stopped" if Corosync is not running, or "timeout".
+    """
     result = await tools.run("corosync-cmapctl", "-m", "stats", "stats.knet.node")
-    if "CS_ERR_LIBRARY" in result.stderr:  # nothing answers; CS_ERR_ACCESS: corosync answers root only
+    if "CS_ERR_LIBRARY" in result.stderr:  # not running; CS_ERR_ACCESS only means that the caller is not root
         raise ControlError("pcmk-stopped", said=result.error_text)
     return parse_key_values(result.stdout)
 
 
 def parse_key_values(text: str, separator: str = "=") -> dict[str, str]:
-    """`NAME (type) = VALUE` or `NAME: VALUE` lines."""
+    """Parse lines of the form `NAME (type) = VALUE`, or `NAME: VALUE` if `separator` is a colon."""
     pairs = (line.partition(separator) for line in text.splitlines())
     return {name.partition(" (")[0].strip(): value.strip() for name, delimiter, value in pairs if delimiter}
 
 
 def has_cluster_access() -> bool:
-    """Whether Pacemaker answers this user at all. To others its tools say that it does not run."""
+    """True if this user may query Pacemaker. For other users, its tools claim that it is not running."""
     try:
         haclient_gid = grp.getgrnam("haclient").gr_gid
     except KeyError:

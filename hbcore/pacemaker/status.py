@@ -1,7 +1,7 @@
-"""The control API's Status of a Pacemaker cluster, made from one Picture.
+"""Convert a Pacemaker snapshot to the API's `ClusterStatus`.
 
-Owns which fact is shown where. Invariant: pure, and it takes whatever Pacemaker's tools may write: an attribute that is
-missing is no error. What runs, and how it fares, is as crm_mon has it. Must not know how a Picture is taken.
+The functions are pure and tolerate missing attributes in the tools' output. Resource locations and states are taken
+from crm_mon.
 """
 
 from __future__ import annotations
@@ -42,25 +42,31 @@ from hbcore.pacemaker.stop_reasons import StopCauses, collect_stop_causes, expla
 
 DEFAULT_TOKEN_MS = "1000"  # corosync's own default (corosync.conf(5), token)
 STONITH_PREFIX = "stonith:"
-MAX_DETAIL_CHARS = 200  # characters of a value
-INFINITY = 1_000_000  # a fail count that one failure is enough for
-PROMOTED_ROLES = ("Promoted", "Master")  # Pacemaker 2.1 has new words for the roles
+MAX_DETAIL_CHARS = 200
+INFINITY = 1_000_000  # Pacemaker's INFINITY; a single fatal failure sets the fail count to it
+PROMOTED_ROLES = ("Promoted", "Master")  # Pacemaker 2.1 renamed the roles
 UNPROMOTED_ROLES = ("Unpromoted", "Slave")
 STATE_PRECEDENCE: tuple[GroupState, ...] = ("blocked", "failed", "stopping", "starting")
 
 
 class ResourceContext(Struct, frozen=True):
-    """What the parts of a status are made from, by the name of the resource."""
+    """Lookup tables for building the status of resources. The mappings are keyed by resource name."""
 
     operations: Mapping[str, list[OperationRecord]]
     causes: StopCauses
-    primitives: Mapping[str, Element]  # as configured
-    fail_counts: Mapping[str, dict[str, int]]  # by node
-    unclean_nodes: frozenset[str]  # nodes
+    primitives: Mapping[str, Element]  # from the CIB
+    fail_counts: Mapping[str, dict[str, int]]  # resource -> node -> count
+    unclean_nodes: frozenset[str]
 
 
 def build_status(snapshot: PacemakerSnapshot, operations: Sequence[OperationRecord], at: float) -> ClusterStatus:
-    """`operations`: those in the picture's `cib` (history.operations). `at`: unix seconds of the look."""
+    """Build the cluster status from a snapshot.
+
+    Args:
+        snapshot: The output of Pacemaker's and Corosync's tools.
+        operations: `history.parse_operations` of the snapshot's CIB.
+        at: When the snapshot was taken, in Unix seconds.
+    """
     mon, cib, corosync = snapshot.mon, snapshot.cib, snapshot.corosync
     ops_by_resource: dict[str, list[OperationRecord]] = {}
     for record in operations:
@@ -80,9 +86,8 @@ def build_status(snapshot: PacemakerSnapshot, operations: Sequence[OperationReco
         hostname if hostname in names_by_id.values() else next(iter(names_by_id.values()), "?")
     )
     groups = [_build_group(item, context) for item in mon.iterfind("resources/*")]
-    fence_states = {
-        record.node: record.state for record in reversed([*history.parse_fence_history(mon)])
-    }  # the newest is the first
+    # crm_mon lists the newest record first; reversing lets it override the older ones.
+    fence_states = {record.node: record.state for record in reversed([*history.parse_fence_history(mon)])}
     nodes = [_build_node(item, local_node, fence_states, context.fail_counts) for item in mon.iterfind("nodes/node")]
     fence_failed = {name for name, fence_state in fence_states.items() if fence_state == "failed"}
     gaps = _find_protection_gaps(options, groups)
@@ -96,7 +101,8 @@ def build_status(snapshot: PacemakerSnapshot, operations: Sequence[OperationReco
         quorum=Quorum(
             quorate=dc.get("with_quorum") == "true",
             votes=parse_int(corosync.get("Total votes")) or sum(node.heard in ("self", "two-way") for node in nodes),
-            expected=parse_int(corosync.get("Expected votes")) or len(nodes), mode=options.get("no-quorum-policy", ""),
+            expected=parse_int(corosync.get("Expected votes")) or len(nodes),
+            mode=options.get("no-quorum-policy", ""),
         ),
         protection=Protection(level="none" if gaps else "full", holes=gaps),
         nodes=nodes,
@@ -108,10 +114,10 @@ def build_status(snapshot: PacemakerSnapshot, operations: Sequence[OperationReco
         alarms=list(_build_alarms(context.causes, operations, nodes, fence_failed, at)),
         values=list(_build_settings(cib, corosync)),
         pending=sum(record.outcome == "running" for record in operations),
-    )  # fmt: skip
+    )
 
 
-# -- nodes and links ---------------------------------------------------------------------------------------------------
+# -- Nodes and links ---------------------------------------------------------------------------------------------------
 
 
 def _build_node(
@@ -142,13 +148,19 @@ def _build_node(
         else "left"
     )
     return NodeStatus(
-        name=name, state=state, heard=contact, why=[make_message(reason_code, node=name)] if reason_code else [],
+        name=name,
+        state=state,
+        heard=contact,
+        why=[make_message(reason_code, node=name)] if reason_code else [],
         failures=sum(bool(by_node.get(name)) for by_node in fail_counts.values()),
-    )  # fmt: skip
+    )
 
 
 def build_links(corosync: Mapping[str, str], names: Mapping[str, str]) -> Iterator[LinkStatus]:
-    """By the statistics of knet; corosync's older transports have none. `names`: of the nodes, by their ids."""
+    """Yield the state of each Corosync link, from knet's statistics. Older transports have none.
+
+    `names` maps Corosync node IDs to node names.
+    """
     for key, value in corosync.items():
         if key.startswith("stats.knet.node") and key.endswith(".connected"):
             node, link = key.removeprefix("stats.knet.node").split(".")[:2]
@@ -157,16 +169,20 @@ def build_links(corosync: Mapping[str, str], names: Mapping[str, str]) -> Iterat
             up, stem = value == "1", key.removesuffix("connected")
             rtt_us = parse_int(corosync.get(stem + "latency_ave"))
             yield LinkStatus(
-                name=link, peer=names.get(node, node), state="up" if up else "down", media="knet",
-                rtt_ms=rtt_us / 1000 if up else None, reason=None if up else coded("pcmk-link-down"),
-            )  # fmt: skip
+                name=link,
+                peer=names.get(node, node),
+                state="up" if up else "down",
+                media="knet",
+                rtt_ms=rtt_us / 1000 if up else None,
+                reason=None if up else coded("pcmk-link-down"),
+            )
 
 
-# -- groups ------------------------------------------------------------------------------------------------------------
+# -- Groups ------------------------------------------------------------------------------------------------------------
 
 
 def _build_group(item: Element, context: ResourceContext) -> GroupStatus:
-    """A group, clone, bundle or single resource. A clone runs on many nodes, and an instance is called NAME@NODE."""
+    """Build the status of a top-level group, clone, bundle or primitive. Clone instances are named NAME@NODE."""
     name, kind = item.get("id", ""), _classify_group(item)
     multi_instance = item.tag in ("clone", "bundle")
     resources = [
@@ -181,10 +197,15 @@ def _build_group(item: Element, context: ResourceContext) -> GroupStatus:
     default_state: GroupState = "started" if states == {"started"} or (multi_instance and running) else "stopped"
     disabled = name in context.causes.stopped or item.get("disabled") == "true" or item.get("target_role") == "Stopped"
     state = next((state for state in STATE_PRECEDENCE if state in states), default_state)
-    placements = [
-        CloneInstance(node=entry.node, role=role, state=entry.state) for entry, role in zip(resources, _list_roles(item), strict=True)
-        if entry.node
-    ] if multi_instance else []  # fmt: skip
+    placements = (
+        [
+            CloneInstance(node=entry.node, role=role, state=entry.state)
+            for entry, role in zip(resources, _list_roles(item), strict=True)
+            if entry.node
+        ]
+        if multi_instance
+        else []
+    )
     promoted = [entry.node for entry in placements if entry.role == "promoted"]
     nodes = promoted or list(dict.fromkeys(entry.node for entry in running if entry.node))
     unmanaged = item.get("managed") == "false" and state != "blocked"
@@ -226,19 +247,22 @@ def _list_roles(item: Element) -> Iterator[str]:
 def _explain_waiting_members(
     members: list[ResourceStatus], group: str, context: ResourceContext
 ) -> list[ResourceStatus]:
-    """The members of a group start one after the other: only the first that does not run has a reason of its own."""
+    """Mark the stopped members after the first one as waiting for it, since group members start in order."""
     first_stopped = next((index for index, member in enumerate(members) if not member.node), len(members))
     return [
-        replace(member, why=[explain_stopped(context.causes, [member.name, group], predecessor=members[first_stopped].name)])
-        if index > first_stopped and not member.node and member.state == "stopped" else member
+        replace(
+            member, why=[explain_stopped(context.causes, [member.name, group], predecessor=members[first_stopped].name)]
+        )
+        if index > first_stopped and not member.node and member.state == "stopped"
+        else member
         for index, member in enumerate(members)
-    ]  # fmt: skip
+    ]
 
 
 def _build_resource(
     item: Element, parents: list[str], context: ResourceContext, multi_instance: bool
 ) -> ResourceStatus:
-    """`around`: the group, clone or bundle that it is in."""
+    """Build the status of one resource. `parents` names the enclosing group, clone or bundle, if any."""
     name, role = strip_clone_suffix(item.get("id", "")), item.get("role", "")
     nodes = [node.get("name", "") for node in item.iterfind("node")]
     node = nodes[0] if nodes else None
@@ -287,7 +311,10 @@ def _derive_state(item: Element, running: bool, fail_count: int) -> GroupState:
 
 
 def _format_detail(primitive: Element | None) -> str:
-    """The first parameter says most: an address, a device, a file. A password is never shown, also not within one."""
+    """Return the first parameter that is not a secret, with embedded passwords masked.
+
+    The first parameter is usually the most informative: an address, a device or a file.
+    """
     pairs = primitive.iterfind("instance_attributes/nvpair") if primitive is not None else ()
     values = (pair.get("value", "") for pair in pairs if not is_secret(f"{pair.get('name')}="))
     return mask_secrets(next(values, ""))[:MAX_DETAIL_CHARS]
@@ -303,7 +330,7 @@ def _list_preferred_nodes(locations: Sequence[LocationConstraint]) -> list[str]:
 
 
 def _parse_fail_counts(mon: Element) -> dict[str, dict[str, int]]:
-    """By resource and node."""
+    """Return the fail counts by resource and node. INFINITY counts as one failure."""
     counts: dict[str, dict[str, int]] = {}
     for node in mon.iterfind("node_history/node"):
         for entry in node.iterfind("resource_history[@fail-count]"):
@@ -314,22 +341,31 @@ def _parse_fail_counts(mon: Element) -> dict[str, dict[str, int]]:
     return counts
 
 
-# -- what must be seen now ---------------------------------------------------------------------------------------------
+# -- Overrides, alarms, protection and settings ------------------------------------------------------------------------
 
 
 def _build_overrides(cib: Element) -> Iterator[LocationOverride]:
-    """What a move or a ban left behind. Who asked for it, and when, Pacemaker does not keep."""
+    """Yield the constraints left by moves and bans. Pacemaker does not record their author or creation time."""
     for location in constraints.parse_locations(cib):
         if location.id.startswith((MOVE_ID_PREFIX, BAN_ID_PREFIX)):
             yield LocationOverride(
-                group=location.resource, node=location.node, kind="pin" if location.id.startswith(MOVE_ID_PREFIX) else "ban", by="", at="",
-                expires=location.until or None, reason=None,
-            )  # fmt: skip
+                group=location.resource,
+                node=location.node,
+                kind="pin" if location.id.startswith(MOVE_ID_PREFIX) else "ban",
+                by="",
+                at="",
+                expires=location.until or None,
+                reason=None,
+            )
 
 
 def _build_alarms(
-    causes: StopCauses, operations: Sequence[OperationRecord], nodes: Sequence[NodeStatus], fence_failed: Container[str], at: float
-) -> Iterator[Alarm]:  # fmt: skip
+    causes: StopCauses,
+    operations: Sequence[OperationRecord],
+    nodes: Sequence[NodeStatus],
+    fence_failed: Container[str],
+    at: float,
+) -> Iterator[Alarm]:
     blocker = causes.cluster_blocker
     if blocker is not None:
         critical = blocker.code in ("pcmk-why-no-quorum", "pcmk-why-no-dc")

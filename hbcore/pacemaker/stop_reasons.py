@@ -1,7 +1,7 @@
-"""Why a resource does not run; `crm_resource --why` tells a part of it.
+"""Explain why a resource is not running, in more cases than `crm_resource --why` does.
 
-Owns the order in which causes are believed: what holds for the whole cluster, what a person ordered, what stands
-against each node, what it depends on. Invariant: pure; where none of them explains it, the answer says so.
+Causes are checked in this order: cluster-wide conditions, the resource's own settings (such as a stop by an operator),
+obstacles on every node, dependencies, and past failures. If none applies, the reason is reported as unknown.
 """
 
 from __future__ import annotations
@@ -21,15 +21,26 @@ from hbcore.pacemaker.cib.constraints import LocationConstraint, ResourceDepende
 from hbcore.pacemaker.history import OperationRecord
 from hbcore.pacemaker.snapshot import PacemakerSnapshot
 
-FALSE_VALUES = ("false", "off", "no", "n", "0")  # crm_is_true() of Pacemaker knows these, too
-OCF_ERR_CONFIGURED = "6"  # an OCF agent's result: its parameters are wrong, on whatever node
+FALSE_VALUES = ("false", "off", "no", "n", "0")  # Pacemaker's spellings of false; see crm_is_true()
+OCF_ERR_CONFIGURED = "6"  # OCF exit code: the parameters are invalid on every node
 
 
 class StopCauses(Struct, frozen=True):
-    """`everywhere`: what keeps all resources from running. `nodes`: by name, why it can run nothing, "" where it can.
-    `places`: by resource. `fails`: (resource, node) -> whether it failed there too often to be tried again.
-    `said`: (resource, node) -> what the last failure was. `wrong`: resource -> why no node can ever start it.
-    `stopped`: those that a person stopped. `active`: names of resources, groups and clones that run.
+    """The facts from one snapshot that can explain why resources are stopped.
+
+    Attributes:
+        cluster_blocker: The condition that prevents all resources from starting, if any.
+        node_blockers: By node, the message code of the reason why it cannot run resources, or "".
+        locations: The location constraints, by resource.
+        symmetric: Resources may run on any node by default (`symmetric-cluster`).
+        threshold_reached: By (resource, node), whether the fail count has reached the migration threshold.
+        last_failures: By (resource, node), the reason for the latest failure.
+        config_errors: By resource, the configuration error that prevents it from starting on any node.
+        stopped: The IDs with `target-role=Stopped`.
+        unmanaged: The IDs with `is-managed=false`.
+        dependencies: The mandatory colocation and order constraints.
+        missing_tickets: By resource, the required tickets that are not granted.
+        active: The IDs of the running resources, groups and clones.
     """
 
     cluster_blocker: Message | None
@@ -47,8 +58,12 @@ class StopCauses(Struct, frozen=True):
 
 
 def explain_stopped(causes: StopCauses, names: Sequence[str], predecessor: str = "") -> Message:
-    """`names`: of the resource and of the group, clone or bundle that it is in, the outermost last. `after`: the member
-    of its group that starts before it, where that does not run.
+    """Return the reason why a resource is not running.
+
+    Args:
+        causes: The result of `collect_stop_causes`.
+        names: The resource, followed by its enclosing group, clone or bundle, outermost last.
+        predecessor: An earlier member of its group that is not running, or "".
     """
     if causes.cluster_blocker is not None:
         return causes.cluster_blocker
@@ -81,7 +96,7 @@ def explain_stopped(causes: StopCauses, names: Sequence[str], predecessor: str =
 
 
 def _find_node_blocker(causes: StopCauses, names: Sequence[str], node: str) -> str:
-    """Why none of `names` can run on that node, "" where nothing is known to stand against it."""
+    """Return the coded reason why the resource cannot run on the node, or "". `names` is as in `explain_stopped`."""
     if causes.node_blockers[node]:
         return coded(causes.node_blockers[node], node=node)
     for name in names:
@@ -127,7 +142,7 @@ def collect_stop_causes(snapshot: PacemakerSnapshot, operations: Sequence[Operat
 
 
 def find_cluster_blocker(snapshot: PacemakerSnapshot) -> Message | None:
-    """What keeps the cluster from starting anything."""
+    """Return the condition that prevents the cluster from starting any resource, or None."""
     mon, cib = snapshot.mon, snapshot.cib
     dc, options = mon.find("summary/current_dc"), mon.find("summary/cluster_options")
     if dc is None or dc.get("present") != "true":
@@ -145,14 +160,17 @@ def find_cluster_blocker(snapshot: PacemakerSnapshot) -> Message | None:
 
 
 def _get_node_blocker_code(node: Element) -> str:
-    """A code for `words` that names the node, "" where it can run resources."""
+    """Return the message code of the reason why the node cannot run resources, or ""."""
     flags = {key for key, value in node.items() if value == "true"}
     for code, applies in (
-        ("pcmk-not-unclean", "unclean" in flags), ("pcmk-not-offline", "online" not in flags),
-        ("pcmk-not-joined", "pending" in flags), ("pcmk-not-leaving", "shutdown" in flags),
-        ("pcmk-not-maintained", "maintenance" in flags), ("pcmk-not-standby", bool(flags & {"standby", "standby_onfail"})),
+        ("pcmk-not-unclean", "unclean" in flags),
+        ("pcmk-not-offline", "online" not in flags),
+        ("pcmk-not-joined", "pending" in flags),
+        ("pcmk-not-leaving", "shutdown" in flags),
+        ("pcmk-not-maintained", "maintenance" in flags),
+        ("pcmk-not-standby", bool(flags & {"standby", "standby_onfail"})),
         ("pcmk-not-healthy", node.get("health") == "red"),
-    ):  # fmt: skip
+    ):
         if applies:
             return code
     return ""
@@ -167,7 +185,7 @@ def _parse_failure_thresholds(mon: Element) -> Iterator[tuple[tuple[str, str], b
 
 
 def _find_ids_with_meta(cib: Element, name: str, *values: str) -> Iterator[str]:
-    """Names of resources, groups and clones whose own meta attribute has one of these values, whatever their case."""
+    """Yield the resources, groups and clones that set meta attribute `name` to one of `values`, ignoring case."""
     for item in cib.iterfind("configuration/resources//*[meta_attributes]"):
         for pair in item.iterfind(f"meta_attributes/nvpair[@name='{name}']"):
             if pair.get("value", "").lower() in values:
@@ -187,5 +205,5 @@ def _list_active_ids(mon: Element) -> Iterator[str]:
 
 
 def strip_clone_suffix(name: str) -> str:
-    """Of an instance of a clone, the resource: `db:1` is one of `db`."""
+    """Return the resource name of a clone instance: `db` for `db:1`."""
     return name.partition(":")[0]

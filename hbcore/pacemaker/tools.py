@@ -1,7 +1,7 @@
-"""Runs the programs that Pacemaker and Corosync bring along.
+"""Run the command-line tools of Pacemaker and Corosync.
 
-Owns the bounds on them. Invariant: no shell, nothing of ours in their environment but a file to work on, and a program
-that takes longer than PATIENCE_S is ended. Must not know what is asked.
+Tools run without a shell, in the C locale and UTC, and are killed after `TIMEOUT_S`. They inherit no `CIB_*` variable,
+so they work on the live cluster unless the caller passes a file.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ from hbcore.host.process.run import run_process
 
 TIMEOUT_S = 20.0  # the scheduler takes 0.8 s for 500 resources
 MAX_OUTPUT_BYTES = 64 << 20
-EXIT_NOT_FOUND = 127  # as a shell reports a program that is not there
+EXIT_NOT_FOUND = 127  # the shell's exit code for "command not found"
 
 # Exit codes of Pacemaker's tools (crm_error, include/crm/common/results.h).
 EXIT_NOT_PERMITTED, EXIT_NO_CLUSTER, EXIT_CIB_CHANGED = 4, 102, 103
 
 
 class ToolResult(Struct, frozen=True):
-    """`code`: the exit code. `out`, `err`: what it printed."""
+    """The exit code and output of a tool."""
 
     exit_code: int
     stdout: str
@@ -36,7 +36,7 @@ class ToolResult(Struct, frozen=True):
 
     @property
     def error_text(self) -> str:
-        """What went wrong, on one line. With --output-as=xml it stands in the answer."""
+        """The error message on one line. With `--output-as=xml` it is taken from the XML output."""
         root = parse_xml(self.stdout)
         errors = [error.text or "" for error in root.iterfind("status/errors/error")][-1:] if root is not None else []
         lines = errors or (self.stderr or self.stdout).splitlines()
@@ -46,8 +46,12 @@ class ToolResult(Struct, frozen=True):
 
 @contextmanager
 def private_temp_dir() -> Iterator[Path]:
-    """For copies of the configuration, which may have passwords in it. Root's is not in /tmp, which others may fill.
-    Raises ControlError where there is no room.
+    """Create a temporary directory for copies of the CIB, which may contain passwords.
+
+    For root it is under /run, because other users can fill /tmp.
+
+    Raises:
+        ControlError: The directory cannot be created or written, for example because the file system is full.
     """
     try:
         with tempfile.TemporaryDirectory(prefix="hbcore-plan-", dir="/run" if os.geteuid() == 0 else None) as path:
@@ -57,14 +61,18 @@ def private_temp_dir() -> Iterator[Path]:
 
 
 async def run(*argv: str, cib: Path | None = None, stdin_text: str = "") -> ToolResult:
-    """`cib`: the tool works on that copy of the configuration, and the cluster does not notice (CIB_file). `said`: for
-    its standard input; passwords may be in it, which every user could read on a command line.
+    """Run a tool and return its result, with `EXIT_NOT_FOUND` if it cannot be started.
 
-    Raises ControlError "timeout" where it takes too long.
+    Args:
+        *argv: The command line.
+        cib: A copy of the CIB to work on instead of the live cluster (`CIB_file`).
+        stdin_text: Standard input. Use it for text that may contain passwords, since any user can read a command line.
+
+    Raises:
+        ControlError: "timeout" if the tool runs longer than `TIMEOUT_S`.
     """
-    inherited = {
-        name: value for name, value in os.environ.items() if not name.startswith("CIB_")
-    }  # crm_shadow(8) sets some
+    # crm_shadow(8) sets CIB_* variables, which would redirect the tool to a shadow copy.
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith("CIB_")}
     env = {**inherited, "LC_ALL": "C", "TZ": "UTC"}
     if cib is not None:
         env["CIB_file"] = str(cib)
@@ -87,9 +95,9 @@ async def run(*argv: str, cib: Path | None = None, stdin_text: str = "") -> Tool
 
 
 def parse_xml(text: str) -> Element | None:
-    """None for what is no XML. Comments stay: a patch of the configuration counts them."""
-    parser = ElementTree.XMLParser(target=ElementTree.TreeBuilder(insert_comments=True))  # noqa: S314 - see below
+    """Parse XML, or return None if it is malformed. Comments are kept, because positions in a CIB patch count them."""
+    parser = ElementTree.XMLParser(target=ElementTree.TreeBuilder(insert_comments=True))  # noqa: S314  # see below
     try:
-        return ElementTree.fromstring(text, parser)  # noqa: S314 - who may write it may do all that root may
+        return ElementTree.fromstring(text, parser)  # noqa: S314  # anyone who can edit the CIB has root access
     except ElementTree.ParseError:
         return None

@@ -1,8 +1,7 @@
-"""Rules between groups, which hb_gui called order, colocation and location.
+"""Read, write and describe the order, colocation and location constraints of groups.
 
-Owns what their plain forms mean in the configuration, and a sentence for each rule that there is. Invariant: pure; a
-rule with more to it than its plain form (a set, a role, another score) is told, and changed only where what it names is
-renamed or deleted. Must not know what runs.
+Only simple constraints are editable: the forms in `RELATION_FORMS`, and the preferred node. One with a resource set, a
+role or another score is described, but changes only when a resource that it names is renamed or deleted.
 """
 
 from __future__ import annotations
@@ -18,15 +17,23 @@ from hbcore.pacemaker.cib.constraints import MOVE_ID_PREFIX, parse_score
 CONSTRAINTS_PATH = "configuration/constraints"
 PREFERRED_NODE = "home"
 PREFERRED_NODE_SCORE = "100"
-REFERENCE_ATTRS = {  # attributes that name a resource or group, by element; all others are constraints
-    "resource_ref": ("id",), "obj_ref": ("id",), "acl_permission": ("reference",),
-}  # fmt: skip
+REFERENCE_ATTRS = {  # By tag, the attributes that name a resource or group. Other tags use CONSTRAINT_REF_ATTRS.
+    "resource_ref": ("id",),
+    "obj_ref": ("id",),
+    "acl_permission": ("reference",),
+}
 CONSTRAINT_REF_ATTRS = ("rsc", "with-rsc", "first", "then")
 
 
 class ConstraintForm(Struct, frozen=True):
-    """`mine`, `other`: the attributes of `tag` that name the group and the other one. `fixed`: attributes that the rule
-    must have. `usual`: default values that it may state.
+    """The XML form of a simple constraint between two groups.
+
+    Attributes:
+        tag: The element's tag.
+        subject_attr: The attribute that names the constrained group.
+        other_attr: The attribute that names the other group.
+        required: Attributes that must be present with these values.
+        defaults: Attributes that may be present, but only with these default values.
     """
 
     tag: str
@@ -36,16 +43,21 @@ class ConstraintForm(Struct, frozen=True):
     defaults: Mapping[str, str]
 
 
-RELATION_FORMS = {  # by option of `hbctl group`
-    "starts-after": ConstraintForm("rsc_order", "then", "first", {}, {"kind": "Mandatory", "symmetrical": "true",
-                                                            "first-action": "start", "then-action": "start"}),
+RELATION_FORMS = {  # keyed by the option of `hbctl group`
+    "starts-after": ConstraintForm(
+        "rsc_order",
+        "then",
+        "first",
+        {},
+        {"kind": "Mandatory", "symmetrical": "true", "first-action": "start", "then-action": "start"},
+    ),
     "runs-with": ConstraintForm("rsc_colocation", "rsc", "with-rsc", {"score": "INFINITY"}, {}),
     "never-with": ConstraintForm("rsc_colocation", "rsc", "with-rsc", {"score": "-INFINITY"}, {}),
-}  # fmt: skip
+}
 
 
 def read_relations(cib: Element, group: str) -> dict[str, list[str]]:
-    """By kind, the other groups; HOME: the node that it prefers."""
+    """Return the group's related groups by relation, and its preferred node under `PREFERRED_NODE`."""
     relations: dict[str, list[str]] = {relation: [] for relation in (*RELATION_FORMS, PREFERRED_NODE)}
     for constraint in cib.iterfind(f"{CONSTRAINTS_PATH}/*"):
         relation = _classify_constraint(constraint)
@@ -56,7 +68,14 @@ def read_relations(cib: Element, group: str) -> dict[str, list[str]]:
 
 
 def write_relations(cib: Element, group: str, relation: str, others: Sequence[str]) -> None:
-    """Of this kind it has these rules then. Those that it had already stay as they are."""
+    """Replace the group's constraints of one relation. Constraints that are still wanted are left untouched.
+
+    Args:
+        cib: The tree to modify.
+        group: The constrained group.
+        relation: A key of `RELATION_FORMS`, or `PREFERRED_NODE`.
+        others: The related groups, or at most one node for `PREFERRED_NODE`. Empty removes the relation.
+    """
     section = cib.find(CONSTRAINTS_PATH)
     assert section is not None, "every configuration has that part"
     if relation == PREFERRED_NODE:
@@ -77,7 +96,10 @@ def write_relations(cib: Element, group: str, relation: str, others: Sequence[st
 
 
 def describe_constraints(cib: Element) -> dict[str, list[str]]:
-    """Every rule once, by the resource or group that it is about first."""
+    """Return a sentence for each constraint, under the first resource or group that it names.
+
+    Fencing levels are listed under each of their devices.
+    """
     descriptions: dict[str, list[str]] = {}
     for constraint in cib.iterfind(f"{CONSTRAINTS_PATH}/*"):
         relation = _classify_constraint(constraint)
@@ -102,7 +124,7 @@ def describe_constraints(cib: Element) -> dict[str, list[str]]:
 
 
 def rename_references(cib: Element, old: str, new: str) -> None:
-    """Wherever the configuration names it."""
+    """Update all references in the configuration to a renamed resource or group."""
     for element in cib.iterfind("configuration//*"):
         for attribute in _get_reference_attrs(element):
             if element.get(attribute) == old:
@@ -111,7 +133,10 @@ def rename_references(cib: Element, old: str, new: str) -> None:
 
 
 def remove_references(cib: Element, name: str) -> None:
-    """Without what is about a deleted resource or group: Pacemaker refuses to name something unknown."""
+    """Remove a deleted resource or group from constraints, tags and fencing levels.
+
+    Pacemaker rejects a configuration with dangling references.
+    """
     for path in (CONSTRAINTS_PATH, "configuration/tags"):
         section = cib.find(path)
         for entry in list(section) if section is not None else ():
@@ -131,7 +156,7 @@ def remove_references(cib: Element, name: str) -> None:
 
 
 def _replace_fence_device(cib: Element, old: str, new: str) -> None:
-    """In the levels of fencing; one without a device goes."""
+    """Rename a device in the fencing levels, or remove it if `new` is "". A level without devices is removed."""
     topology = cib.find("configuration/fencing-topology")
     for level in list(topology) if topology is not None else ():
         devices = level.get("devices", "").split(",")
@@ -147,13 +172,13 @@ def _get_reference_attrs(element: Element) -> Sequence[str]:
 
 
 def _list_references(constraint: Element) -> Iterator[str]:
-    """The resources and groups that a constraint names."""
+    """Yield the resources and groups that a constraint names."""
     for element in constraint.iter():
         yield from (name for attribute in _get_reference_attrs(element) if (name := element.get(attribute)))
 
 
 def _classify_constraint(constraint: Element) -> str:
-    """The name of its plain form, "" where it has more to it."""
+    """Return the key in `RELATION_FORMS` that the constraint matches exactly, or ""."""
     for relation, form in RELATION_FORMS.items():
         if (
             constraint.tag != form.tag
@@ -174,7 +199,7 @@ def _classify_constraint(constraint: Element) -> str:
 
 
 def _is_node_preference(constraint: Element) -> bool:
-    """It likes a node, for no role in particular. Moves have rules of their own."""
+    """True for a simple location constraint with a positive score and no role that was not created by a move."""
     plain = set(constraint.keys()) <= {"id", "rsc", "node", "score"} and not constraint.get("id", "").startswith(
         MOVE_ID_PREFIX
     )
@@ -187,7 +212,7 @@ def _is_node_preference(constraint: Element) -> bool:
 
 
 def _list_node_preferences(cib: Element, group: str) -> list[Element]:
-    """The rules by which it likes nodes, that for the node that it likes most first."""
+    """Return the group's node preferences, highest score first."""
     preferences = [
         constraint
         for constraint in cib.iterfind(f"{CONSTRAINTS_PATH}/rsc_location")
@@ -197,7 +222,10 @@ def _list_node_preferences(cib: Element, group: str) -> list[Element]:
 
 
 def _write_preferred_node(cib: Element, section: Element, group: str, node: str) -> None:
-    """The next best node keeps its place, or changes it with the new home."""
+    """Set the group's preferred node, or remove its highest preference if `node` is "".
+
+    If the node already has a lower preference, it swaps places with the previously preferred node.
+    """
     preferences = _list_node_preferences(cib, group)
     if not preferences and node:
         attrs = {"id": f"{group}-{PREFERRED_NODE}", "rsc": group, "node": node, "score": PREFERRED_NODE_SCORE}

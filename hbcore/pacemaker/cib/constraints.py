@@ -1,7 +1,6 @@
-"""What Pacemaker's configuration demands of places and order.
+"""Parse the location, colocation, order and ticket constraints in the CIB.
 
-Owns the reading of `constraints` in the CIB. Invariant: pure. Rules that test more than a node's name or a date are not
-judged here: only Pacemaker's scheduler can. Must not know what runs.
+Rules that test more than a node name and a date are ignored, because only Pacemaker's scheduler can evaluate them.
 """
 
 from __future__ import annotations
@@ -13,12 +12,18 @@ from xml.etree.ElementTree import Element
 
 from msgspec import Struct
 
-RESOURCE_TAGS = ("primitive", "group", "clone", "master", "bundle")  # what a rule can be about
-MOVE_ID_PREFIX, BAN_ID_PREFIX = "cli-prefer-", "cli-ban-"  # ids of what crm_resource --move and --ban leave behind
+RESOURCE_TAGS = ("primitive", "group", "clone", "master", "bundle")  # elements that a constraint can refer to
+MOVE_ID_PREFIX, BAN_ID_PREFIX = "cli-prefer-", "cli-ban-"  # constraints made by crm_resource --move and --ban
 
 
 class LocationConstraint(Struct, frozen=True):
-    """`score`: -inf keeps it off the node. `until`: ISO 8601, "" for ever. `role`: "" or the only one it is about."""
+    """A location constraint for one resource and one node.
+
+    Attributes:
+        score: The preference for the node; -inf bans the resource from it.
+        until: When it expires, in ISO 8601 format, or "" for never.
+        role: The role that it applies to, or "" for all roles.
+    """
 
     id: str
     resource: str
@@ -29,13 +34,14 @@ class LocationConstraint(Struct, frozen=True):
 
 
 class ResourceDependency(Struct, frozen=True):
-    """`resource` needs `other`: there, or before it."""
+    """A dependency of `resource` on `requires`, which must run on the same node or start first."""
 
     resource: str
     requires: str
 
 
 def parse_locations(cib: Element) -> Iterator[LocationConstraint]:
+    """Yield the location constraints, one for each resource that a constraint names or matches."""
     resources = [
         element.get("id", "")
         for element in cib.iterfind("configuration/resources//*[@id]")
@@ -50,14 +56,17 @@ def parse_locations(cib: Element) -> Iterator[LocationConstraint]:
             date = rule.find("date_expression")
             node = uname_test.get("value", "") if uname_test is not None else ""
             score, until = rule.get("score", score), date.get("end", "") if date is not None else ""
-        role = element.get("role", "").removeprefix("Started")  # which is every role
+        role = element.get("role", "").removeprefix("Started")  # "Started" covers every role
         pattern_matches = _match_names(element.get("rsc-pattern", ""), resources)
         for name in (*_list_resource_ids(element), *pattern_matches) if node else ():
             yield LocationConstraint(element.get("id", ""), name, node, parse_score(score), until, role)
 
 
 def _match_names(pattern: str, names: Iterable[str]) -> list[str]:
-    """An extended regular expression, as regcomp(3) has it; Python reads the usual ones alike."""
+    """Return the names that match an `rsc-pattern`.
+
+    The pattern is a POSIX extended regular expression (regcomp(3)). Python interprets the common ones in the same way.
+    """
     try:
         return [name for name in names if re.search(pattern, name)] if pattern else []
     except re.error:
@@ -65,7 +74,7 @@ def _match_names(pattern: str, names: Iterable[str]) -> list[str]:
 
 
 def parse_dependencies(cib: Element) -> Iterator[ResourceDependency]:
-    """Those that keep a resource from starting while the other one does not run."""
+    """Yield the mandatory colocations and orderings, which keep a resource stopped while another is not running."""
     for constraint in cib.iterfind("configuration/constraints/rsc_colocation[@rsc]"):
         if parse_score(constraint.get("score", "INFINITY")) == inf:
             yield ResourceDependency(constraint.get("rsc", ""), constraint.get("with-rsc", ""))
@@ -75,7 +84,7 @@ def parse_dependencies(cib: Element) -> Iterator[ResourceDependency]:
 
 
 def find_missing_tickets(cib: Element) -> dict[str, list[str]]:
-    """By resource, the tickets that it needs (booth(8)) and this cluster has not, or holds in standby."""
+    """Return, by resource, the required tickets (booth(8)) that are not granted to this cluster or are in standby."""
     granted = {
         element.get("id", "") for element in cib.iterfind("status/tickets/ticket_state") if is_ticket_granted(element)
     }
@@ -88,18 +97,18 @@ def find_missing_tickets(cib: Element) -> dict[str, list[str]]:
 
 
 def is_ticket_granted(ticket: Element) -> bool:
-    """Whether this cluster has that ticket (a `ticket_state`), and may use it."""
+    """True if a `ticket_state` element shows the ticket as granted and not in standby."""
     return ticket.get("granted") == "true" and ticket.get("standby", "false") == "false"
 
 
 def _list_resource_ids(constraint: Element) -> Iterator[str]:
-    """Names of the resources that it is about: one, or those of a set."""
+    """Return the resources that a constraint names in its `rsc` attribute or its resource sets."""
     references = (reference.get("id", "") for reference in constraint.iterfind("resource_set/resource_ref"))
     return filter(None, [constraint.get("rsc", ""), *references])
 
 
 def parse_score(score: str) -> float:
-    """A score as Pacemaker writes it; 1000000 is infinity there."""
+    """Parse a Pacemaker score. A magnitude of 1,000,000 or more is infinite, and invalid text is 0."""
     if score.endswith("INFINITY"):
         return -inf if score.startswith("-") else inf
     try:

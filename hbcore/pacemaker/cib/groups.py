@@ -1,8 +1,7 @@
-"""`hbctl group add | edit | delete` in Pacemaker's configuration.
+"""Implement `hbctl group add`, `edit` and `delete` on a CIB tree.
 
-Owns where a group and its resources stand there, and their names. A resource alone is a group of one, as crm_mon shows
-it. Invariant: pure; it changes the Element that it is given, and only what the change is about. Must not know whether
-the result is right: Pacemaker's own tools say that.
+A standalone primitive counts as a group of one, as crm_mon shows it. The functions modify the given tree in place and
+leave unrelated elements untouched. Pacemaker's own tools validate the result later.
 """
 
 from __future__ import annotations
@@ -21,14 +20,17 @@ from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
 
 RESOURCES_PATH = "configuration/resources"
 DEFAULT_OP_TIMEOUT = f"{primitives.DEFAULT_OP_TIMEOUT_S}s"
-TimeoutLookup = Callable[[PrimitiveSpec], Mapping[str, int]]  # seconds that its agent asks for, by action
-HOLD_ID_SUFFIX = "-held-by-hbctl"  # the end of the id of what stops something for a while
+TimeoutLookup = Callable[[PrimitiveSpec], Mapping[str, int]]  # the agent's recommended timeouts in seconds, by action
+HOLD_ID_SUFFIX = "-held-by-hbctl"  # marks the meta attributes that hold_stopped() adds
 _ID_PATTERN = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]*")  # an XML name without a colon
 
 
 class CibGroupSettings(Struct, frozen=True):
-    """Settings of the group itself; None leaves one unchanged. `relations`: by kind, the names of other groups or of a
-    node.
+    """Settings of the group itself. None leaves a setting unchanged.
+
+    Attributes:
+        note: The description; "" removes it.
+        relations: By relation, the other groups or the preferred node. See `constraint_edit.write_relations`.
     """
 
     name: str | None = None
@@ -37,9 +39,12 @@ class CibGroupSettings(Struct, frozen=True):
 
 
 class CibMemberEdits(Struct, frozen=True):
-    """Changes of a group that is there. Its resources are known by their names.
+    """Changes to the members of an existing group. Members are identified by ID, and specs use haresources syntax.
 
-    `added`: (name of the resource before it, word), "" for the first place.
+    Attributes:
+        changed: The new spec of each changed member.
+        dropped: The members to remove.
+        added: (predecessor, spec) for each new member. The predecessor "" inserts it first.
     """
 
     changed: Mapping[str, str] = field(default_factory=dict)
@@ -48,7 +53,7 @@ class CibMemberEdits(Struct, frozen=True):
 
 
 def list_names(cib: Element) -> list[str]:
-    """Of all groups, clones, bundles and resources that stand alone."""
+    """Return the IDs of all top-level groups, clones, bundles and primitives."""
     return [element.get("id", "") for element in cib.iterfind(f"{RESOURCES_PATH}/*") if element.tag in RESOURCE_TAGS]
 
 
@@ -57,12 +62,12 @@ def map_resources_to_groups(cib: Element) -> dict[str, str]:
 
 
 def find_element(cib: Element, name: str) -> Element:
-    """`name`: one of `names`."""
+    """Return the top-level element with this ID, which must be one of `list_names`."""
     return next(element for element in cib.iterfind(f"{RESOURCES_PATH}/*") if element.get("id") == name)
 
 
 def get_members(cib: Element, name: str) -> dict[str, PrimitiveSpec]:
-    """The resources of a group by their names, in the order in which they start."""
+    """Return the primitives of a group by ID, in start order."""
     return {
         primitive.get("id", ""): primitives.from_element(primitive)
         for primitive in find_element(cib, name).iter("primitive")
@@ -70,7 +75,17 @@ def get_members(cib: Element, name: str) -> dict[str, PrimitiveSpec]:
 
 
 def add(cib: Element, spec_texts: Sequence[str], settings: CibGroupSettings, get_timeouts: TimeoutLookup) -> str:
-    """The name of the new group. Raises ControlError for words and names that cannot be."""
+    """Add a group and return its name. A single resource is added as a standalone primitive.
+
+    Args:
+        cib: The tree to modify.
+        spec_texts: The resources in haresources syntax, in start order.
+        settings: The group's settings. Without a name, one is derived from its resources.
+        get_timeouts: Looks up the timeouts that a resource's agent recommends.
+
+    Raises:
+        ControlError: A resource spec is invalid, or the name is invalid or in use.
+    """
     existing = set(cib.iter())
     specs = [primitives.parse(text) for text in spec_texts]
     services = [spec for spec in specs if spec.agent != VIP_AGENT] or specs
@@ -91,7 +106,11 @@ def add(cib: Element, spec_texts: Sequence[str], settings: CibGroupSettings, get
 def edit(
     cib: Element, name: str, edits: CibMemberEdits, settings: CibGroupSettings, get_timeouts: TimeoutLookup
 ) -> str:
-    """The group's name from now on. Raises ControlError as `add`, and where nothing would be left."""
+    """Edit a group and return its name, which changes if it is renamed or a primitive is wrapped in a new group.
+
+    Raises:
+        ControlError: A spec or name is invalid, no resource would remain, or the element does not support the edit.
+    """
     existing = set(cib.iter())
     item = find_element(cib, name)
     if edits.added and item.tag == "primitive":
@@ -121,6 +140,7 @@ def edit(
 
 
 def delete(cib: Element, name: str) -> None:
+    """Delete a group, and all references to it and its members."""
     item, section = find_element(cib, name), cib.find(RESOURCES_PATH)
     assert section is not None, "the group stands in it"
     for element in item.iter():
@@ -130,7 +150,7 @@ def delete(cib: Element, name: str) -> None:
 
 
 def hold_stopped(cib: Element, name: str, until: str) -> None:
-    """Stop a group or resource for a while. Where nobody lets it go, it starts again at `until` (ISO 8601)."""
+    """Stop a group or resource until `release_holds` is called, or at the latest until `until` (ISO 8601)."""
     hold_id = f"{name}{HOLD_ID_SUFFIX}"
     meta = SubElement(
         next(element for element in cib.iter() if element.get("id") == name and element.tag in RESOURCE_TAGS),
@@ -143,7 +163,7 @@ def hold_stopped(cib: Element, name: str, until: str) -> None:
 
 
 def release_holds(cib: Element, names: Iterable[str]) -> None:
-    """What `hold` stopped."""
+    """Undo `hold_stopped` for these groups or resources."""
     ids = [f"{name}{HOLD_ID_SUFFIX}" for name in names]
     for item in list(cib.iter()):
         for meta in item.findall("meta_attributes"):
@@ -152,7 +172,10 @@ def release_holds(cib: Element, names: Iterable[str]) -> None:
 
 
 def choose_predecessor(cib: Element, name: str, spec_text: str) -> str:
-    """The resource behind which a new one starts: an address behind the last one, anything else at the end."""
+    """Return the member after which a new resource is inserted by default, or "" to insert it first.
+
+    An address goes after the last address, and any other resource at the end.
+    """
     members = get_members(cib, name)
     addresses = [member for member, spec in members.items() if spec.agent == VIP_AGENT]
     if primitives.parse(spec_text).agent == VIP_AGENT:
@@ -161,12 +184,12 @@ def choose_predecessor(cib: Element, name: str, spec_text: str) -> str:
 
 
 def describe_all(cib: Element) -> dict[str, list[str]]:
-    """Each group for people to read: its resources, times that are not Pacemaker's own, and its rules."""
+    """Return readable lines for each group: its note, resources, non-default timeouts and constraints."""
     constraints = constraint_edit.describe_constraints(cib)
     return {name: [*_describe_group(find_element(cib, name), constraints)] for name in list_names(cib)}
 
 
-# -- parts -------------------------------------------------------------------------------------------------------------
+# -- Helpers -----------------------------------------------------------------------------------------------------------
 
 
 def _describe_group(item: Element, constraints: Mapping[str, Sequence[str]]) -> Iterator[str]:
@@ -189,8 +212,11 @@ def _describe_group(item: Element, constraints: Mapping[str, Sequence[str]]) -> 
 
 def _edit_members(
     cib: Element, group: Element, members: Mapping[str, Element], edits: CibMemberEdits, get_timeouts: TimeoutLookup
-) -> None:  # fmt: skip
-    """First the resources, then their order. `slots`: a key for each place; a replaced resource keeps its place."""
+) -> None:
+    """Apply the edits to the members of a `group` element, then put them in order.
+
+    `slots` has one key per position, so a replaced resource keeps its position.
+    """
     name, slots, by_slot = group.get("id", ""), list(members), dict(members)
     dropped = {member: primitives.from_element(members[member]) for member in edits.dropped}
 
@@ -200,14 +226,13 @@ def _edit_members(
 
     for member, spec_text in edits.changed.items():
         entry = primitives.parse(spec_text)
-        if not _update_parameters(members[member], entry):  # another agent is another resource
+        if not _update_parameters(members[member], entry):  # a different agent needs a new primitive
             by_slot[member] = append_member(entry)
             _remove_member(cib, group, members[member])
-    for index, (after, spec_text) in enumerate(reversed(edits.added)):  # each is put right behind `after`
+    for index, (after, spec_text) in enumerate(reversed(edits.added)):  # each goes directly after `after`
         entry = primitives.parse(spec_text)
-        moved = next(
-            (member for member, old_spec in dropped.items() if old_spec == entry), ""
-        )  # it stays the same resource
+        # A resource that is dropped and added again is only moved, and keeps its element.
+        moved = next((member for member, old_spec in dropped.items() if old_spec == entry), "")
         dropped.pop(moved, None)
         slots.insert(slots.index(after) + 1 if after else 0, f"+{index}")
         by_slot[f"+{index}"] = members[moved] if moved else append_member(entry)
@@ -223,7 +248,11 @@ def _edit_members(
 
 
 def _update_parameters(primitive: Element, spec: PrimitiveSpec) -> bool:
-    """Give it new parameters; False where it has another agent. Raises ControlError where it shares them."""
+    """Set the primitive's parameters from `spec`. Return False, and change nothing, if the agent differs.
+
+    Raises:
+        ControlError: The primitive uses a template or shared attributes.
+    """
     if primitives.is_shared(primitive):
         raise ControlError("pcmk-template", name=primitive.get("id"))
     if primitives.from_element(primitive).agent != spec.agent:
@@ -243,7 +272,10 @@ def _remove_member(cib: Element, group: Element, member: Element) -> None:
 
 
 def _wrap_in_group(cib: Element, primitive: Element) -> tuple[str, Element]:
-    """A resource that stood alone, in a group of its own. It runs on, and the rules about it are the group's."""
+    """Wrap a standalone primitive in a new group, and return the group's name and element.
+
+    The resource keeps running, and its constraints now apply to the group.
+    """
     section = cib.find(RESOURCES_PATH)
     assert section is not None, "the resource stands in it"
     primitive_id = primitive.get("id", "")
@@ -274,7 +306,7 @@ def _validate_new_id(cib: Element, name: str) -> str:
 
 
 def _choose_free_id(cib: Element, base: str) -> str:
-    """A name that nothing in the configuration has yet."""
+    """Return an ID derived from `base` that is not yet used in the CIB."""
     return _make_unique(base if _ID_PATTERN.match(base) else f"r-{base}", _collect_ids(cib.iter()))
 
 
@@ -283,7 +315,7 @@ def _make_unique(base: str, used: set[str]) -> str:
 
 
 def _deduplicate_ids(cib: Element, existing: set[Element]) -> None:
-    """Another id for each new parameter, operation and rule whose id something else has."""
+    """Make the IDs of new parameters, operations and constraints unique. `existing` holds the old elements."""
     used = _collect_ids(element for element in cib.iter() if element in existing or element.tag in RESOURCE_TAGS)
     for element in cib.iter():
         if (
@@ -296,5 +328,5 @@ def _deduplicate_ids(cib: Element, existing: set[Element]) -> None:
 
 
 def _collect_ids(elements: Iterator[Element]) -> set[str]:
-    """`resource_ref` and the like have the id of what they refer to."""
+    """Return the IDs that the elements define. The `id` of `resource_ref` and similar elements is a reference."""
     return {element.get("id", "") for element in elements if element.tag not in constraint_edit.REFERENCE_ATTRS}

@@ -1,7 +1,6 @@
-"""A resource as a word of haresources, and as the `primitive` that it is in Pacemaker's configuration.
+"""Convert resources between haresources syntax and the CIB's `primitive` elements.
 
-Owns the translation, both ways. Invariant: pure; a primitive that is read and written again has the same agent and the
-same parameters. Must not know groups.
+A primitive that is read and written back keeps its agent and parameters.
 """
 
 from __future__ import annotations
@@ -19,19 +18,14 @@ from hbcore.config.parsers.haresources import ADDRESS_KINDS
 from hbcore.config.syntax import address
 from hbcore.config.syntax.values import ParseFailure
 
-RESOURCE_CLASSES = (
-    "ocf",
-    "systemd",
-    "lsb",
-    "stonith",
-    "service",
-)  # those of crm_resource --list-standards that people use
+# The commonly used classes from `crm_resource --list-standards`.
+RESOURCE_CLASSES = ("ocf", "systemd", "lsb", "stonith", "service")
 VIP_AGENT = ("ocf", ocf.DEFAULT_PROVIDER, "IPaddr2")
-VIP_PARAMS = ("ip", "cidr_netmask", "nic")  # of which 192.168.100.100/24/eth0 consists
+VIP_PARAMS = ("ip", "cidr_netmask", "nic")  # the fields of 192.168.100.100/24/eth0
 FILESYSTEM_AGENT = ("ocf", ocf.DEFAULT_PROVIDER, "Filesystem")
-MONITOR_INTERVAL_S = 10  # how often Pacemaker asks whether it runs
-DEFAULT_OP_TIMEOUT_S = 20  # what Pacemaker gives an operation that has no time of its own
-TEMPLATE_CLASS = "template"  # the class of a resource that has its agent from a template
+MONITOR_INTERVAL_S = 10
+DEFAULT_OP_TIMEOUT_S = 20  # Pacemaker's default operation timeout
+TEMPLATE_CLASS = "template"  # pseudo-class of a primitive whose agent comes from a template
 _NAMED_PARAM_PATTERN = re.compile(r"[A-Za-z_][A-Za-z0-9_-]*=")
 _SEPARATOR_PATTERN = re.compile(r"::(?![^\[]*\])")  # not within the brackets of an IPv6 address
 _INVALID_ID_CHARS = re.compile(r"[^A-Za-z0-9_.-]+")
@@ -39,25 +33,34 @@ _SHORT_NAMES = {VIP_AGENT: "ip", FILESYSTEM_AGENT: "disk"}
 
 
 class PrimitiveSpec(Struct, frozen=True):
-    """`agent`: class, provider ("" but for OCF agents) and type. `parameters`: as the agent names them."""
+    """The agent and parameters of a resource.
+
+    Attributes:
+        agent: (class, provider, type). Only OCF agents have a provider; for others it is "".
+        parameters: The instance attributes, under the agent's own parameter names.
+    """
 
     agent: tuple[str, str, str]
     parameters: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def agent_name(self) -> str:
-        """As Pacemaker's tools write it: ocf:heartbeat:IPaddr2, systemd:apache2."""
+        """The agent in Pacemaker's notation, such as `ocf:heartbeat:IPaddr2` or `systemd:apache2`."""
         return ":".join(filter(None, self.agent))
 
     @property
     def short_name(self) -> str:
-        """What can stand in the name of a resource."""
+        """A short name for the agent that is valid in a resource ID."""
         kind = self.agent[2].removesuffix(".service").lower()
         return _SHORT_NAMES.get(self.agent) or _INVALID_ID_CHARS.sub("-", kind).strip("-.")
 
 
 def parse(text: str) -> PrimitiveSpec:
-    """Raises ControlError for a word that means no resource."""
+    """Parse a resource in haresources syntax.
+
+    Raises:
+        ControlError: The text is not a valid resource for Pacemaker.
+    """
     agent, *args = _SEPARATOR_PATTERN.split(text)
     if address.looks_like_ipv4(text) or address.looks_like_ipv6(text):
         return _parse_vip(text)
@@ -77,7 +80,7 @@ def parse(text: str) -> PrimitiveSpec:
     for arg in args:
         if _NAMED_PARAM_PATTERN.match(arg):
             assignments.append(arg)
-        elif assignments:  # a value with colons of its own
+        elif assignments:  # the previous value contains "::"
             assignments[-1] += f"::{arg}"
         else:
             raise ControlError("pcmk-word-named", word=text, given=arg)
@@ -88,7 +91,7 @@ def parse(text: str) -> PrimitiveSpec:
 
 
 def from_element(primitive: Element) -> PrimitiveSpec:
-    """What the configuration has. A parameter without a value is none."""
+    """Read the agent and parameters of a `primitive` element. Parameters with empty values are omitted."""
     agent = primitive.get("class", ""), primitive.get("provider", ""), primitive.get("type", "")
     if template := primitive.get("template"):
         agent = TEMPLATE_CLASS, "", template
@@ -96,7 +99,7 @@ def from_element(primitive: Element) -> PrimitiveSpec:
 
 
 def get_ip(spec: PrimitiveSpec) -> str:
-    """The address that it is, however that is written; "" for all else."""
+    """Return the normalized IP address of an address resource, or "" for any other resource."""
     if spec.agent[:2] != VIP_AGENT[:2] or spec.agent[2] not in ADDRESS_KINDS:
         return ""
     value = spec.parameters.get("ip", spec.parameters.get("ipv6addr", ""))
@@ -107,13 +110,13 @@ def get_ip(spec: PrimitiveSpec) -> str:
 
 
 def is_shared(primitive: Element) -> bool:
-    """Whether it has its agent, or some of its parameters, from elsewhere in the configuration."""
+    """True if the primitive takes its agent from a template, or refers to shared elements with `id-ref`."""
     references = [child for child in primitive.iter() if child.get("id-ref")]
     return bool(references) or primitive.get("template") is not None
 
 
 def format_spec(spec: PrimitiveSpec) -> str:
-    """The shortest that means the same."""
+    """Return the shortest haresources text that means the same as `spec`."""
     for text in _list_short_forms(spec):
         try:
             if parse(text) == spec:
@@ -124,7 +127,10 @@ def format_spec(spec: PrimitiveSpec) -> str:
 
 
 def build_element(name: str, spec: PrimitiveSpec, advised_timeouts_s: Mapping[str, int]) -> Element:
-    """`advised`: seconds that the agent asks for, by its action."""
+    """Build a `primitive` element with a recurring monitor.
+
+    `advised_timeouts_s` holds the agent's recommended timeouts by action. Those above Pacemaker's default are used.
+    """
     cls, provider, kind = spec.agent
     primitive = Element("primitive", {"id": name, "class": cls})
     if provider:
@@ -142,7 +148,7 @@ def build_element(name: str, spec: PrimitiveSpec, advised_timeouts_s: Mapping[st
 
 
 def set_parameters(primitive: Element, parameters: Mapping[str, str]) -> None:
-    """These and no others. What is unchanged keeps its place and its id."""
+    """Replace the primitive's parameters. Those that remain keep their position and ID."""
     existing = _index_nvpairs(primitive)
     for attribute_set in _list_attribute_sets(primitive):
         for pair in list(attribute_set):
@@ -165,7 +171,7 @@ def set_parameters(primitive: Element, parameters: Mapping[str, str]) -> None:
 
 
 def _list_attribute_sets(primitive: Element) -> list[Element]:
-    """The sets of parameters that hold always: others have a rule, which says when, or belong to another resource."""
+    """Return the primitive's own unconditional `instance_attributes`, without sets that have a rule or are shared."""
     return [
         attribute_set
         for attribute_set in primitive.findall("instance_attributes")
@@ -174,7 +180,7 @@ def _list_attribute_sets(primitive: Element) -> list[Element]:
 
 
 def _index_nvpairs(primitive: Element) -> dict[str, Element]:
-    """Its parameters by name. Where several sets have one, the first set counts."""
+    """Return the primitive's non-empty `nvpair` elements by name. If several sets have a name, the first one wins."""
     nvpairs: dict[str, Element] = {}
     for attribute_set in _list_attribute_sets(primitive):
         for pair in attribute_set.iterfind("nvpair"):
@@ -199,7 +205,7 @@ def _split_assignments(assignments: tuple[str, ...] | list[str]) -> Iterator[tup
 
 
 def _list_short_forms(spec: PrimitiveSpec) -> Iterator[str]:
-    """Ways to write it as heartbeat did, some of which may mean something else."""
+    """Yield candidate spellings in heartbeat's syntax. The caller must check that they parse back to `spec`."""
     cls, _, kind = spec.agent
     values = spec.parameters
     if spec.agent == VIP_AGENT:
