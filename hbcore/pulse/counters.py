@@ -1,6 +1,6 @@
-"""What pulse counts: datagrams by class, machines that beat in the name of another one, and where others beat from.
+"""Collect the link statistics that pulse sends to the daemon.
 
-Owns the counters and for how long such a machine is spoken of. Must not know why a datagram is what it is.
+They include datagram counts by class, the source address of each peer's heartbeats, and duplicate node names.
 """
 
 from __future__ import annotations
@@ -12,10 +12,12 @@ from hbcore.ipc import protocol
 from hbcore.links.link_set import LinkSet
 from hbcore.model.config import SECOND
 
-DUPLICATE_EXPIRY_NS = 5 * SECOND  # so long it is told after its last beat
+DUPLICATE_EXPIRY_NS = 5 * SECOND  # how long a duplicate node name is still reported after its last heartbeat
 
 
 class PulseCounters:
+    """Datagram counts and heartbeat source addresses since pulse started."""
+
     def __init__(self, deadtime_ns: int) -> None:
         self._by_class: Counter[str] = Counter()
         self._duplicate_expiry_ns = max(DUPLICATE_EXPIRY_NS, deadtime_ns)
@@ -25,16 +27,19 @@ class PulseCounters:
         self._by_class[kind] += 1
 
     def record_source(self, node: str, link: str, source: str) -> None:
-        """A heartbeat of `node` came by `link` from the address `source`."""
+        """Record the source address of the latest heartbeat from `node` on `link`."""
         self._sources.setdefault(node, {})[link] = source
 
     def build_report(
         self, links: LinkSet, realtime_error: str, core: PulseCore, now_ns: int
     ) -> protocol.LinkStatistics:
+        """Combine the counters with the current link errors and duplicate node names."""
         link_errors = {name: (h.error_code, dict(h.details)) for name, h in links.stats.items()}
         own_links = tuple(name for name, h in links.stats.items() if h.is_local)
-        name = core.duplicate_detector
-        duplicate_macs = name.last_duplicate[1] if name.refused else self._recent_macs(name.last_duplicate, now_ns)
+        detector = core.duplicate_detector
+        duplicate_macs = (
+            detector.last_duplicate[1] if detector.refused else self._recent_macs(detector.last_duplicate, now_ns)
+        )
         peer_duplicate_macs = self._recent_macs(max(peer.last_duplicate for peer in core.peers.values()), now_ns)
         return protocol.LinkStatistics(
             dict(self._by_class),

@@ -1,7 +1,7 @@
-"""Lists of clients' connections on their way through pulse: the daemon's to the other node, and the other node's to it.
+"""Relay lists of client connections between the local daemon and the peer.
 
-Owns which pages count, and the peer's last whole list, for a daemon that comes later. Invariant: a list is passed on
-whole and once, and only one of the peer's present life, so a recording brings nothing back. Must not know its use.
+A list from the peer arrives in pages. It is forwarded once, when it is complete, and only if it comes from the peer's
+current incarnation, so replayed packets cannot bring back an old list.
 """
 
 from __future__ import annotations
@@ -16,6 +16,8 @@ from hbcore.model.tcp_flows import FlowPage, FlowsByAddress
 
 
 class FlowRelay:
+    """The relay for connection lists. It keeps the peer's last complete list for a daemon that starts later."""
+
     def __init__(self, node_index: int, core: PulseCore, links: LinkSet) -> None:
         self._node_index = node_index
         self._core = core
@@ -27,7 +29,7 @@ class FlowRelay:
         self._links.send_flows(self._node_index, self._core.incarnation_key, message.flows, key)
 
     def receive_page(self, page: FlowPage, daemon: IpcChannel | None) -> HeartbeatClass:
-        """What it counts as; a list that it completes is told."""
+        """Process a page and return its class for the counters. Forward the list if it is now complete."""
         kind = self._core.classify_flow_page(page)
         if kind is HeartbeatClass.FLOW_PAGE:
             kind = self._reassembler.add_page(page)
@@ -37,5 +39,6 @@ class FlowRelay:
         return kind
 
     def send_to_daemon(self, daemon: IpcChannel | None) -> None:
+        """Send the peer's last complete list to the daemon, if there is one."""
         if daemon is not None and self._peer_flows:
             daemon.send(ClientFlows(self._peer_flows))

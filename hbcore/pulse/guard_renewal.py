@@ -1,7 +1,7 @@
-"""Pulse's hand on the kernel's guard: which addresses a group has here, and renewals carried out step by step.
+"""Pulse's side of the guard: renew leases in the kernel, close gates, and refresh or remove addresses.
 
-Owns the Guard of this process and the places the daemon told. Invariant: gates are opened or prolonged by the steps of
-`leases.renewals` alone; an address is taken off only after its gate was shut. Must not know leases' ends or beats.
+Gates are opened or extended only by the steps of `hbcore.engine.pulse.leases.run_renewals`. An address is removed only
+after its gate has been closed. The daemon's side is `hbcore.daemon.drivers.guard`.
 """
 
 from __future__ import annotations
@@ -19,50 +19,54 @@ from hbcore.host.process.worker_thread import Job
 from hbcore.ipc.protocol import AddressBinding
 from hbcore.model.config import MS, NEVER
 
-CHECK_INTERVAL_NS = 105 * MS  # nobody tells that the guard was flushed (decision 4)
+CHECK_INTERVAL_NS = 105 * MS  # a flushed ruleset is detected only by polling (decision 4)
 
 
 class GuardRenewer:
-    """`trouble`: why this kernel gives no guard, "" where it does. `beside`: see
-    hbcore.host.process.worker_thread.Beside.do.
+    """The executor of pulse's effects on gates and addresses.
+
+    Attributes:
+        error: The name of the errno that explains why the kernel provides no guard, or "" if it does.
     """
 
     def __init__(self, submit: Callable[[str, Job], None]) -> None:
+        """Open the guard. `submit` runs a job outside the event loop; see `WorkerThread.submit`."""
         self._guard = Guard()
         self.error = self._guard.error
-        # The kernel gives a process's first socket the process's own number: so the daemon knows these reports
+        # Must be opened first. A process's first netlink socket gets the PID as its port ID, which the daemon uses to
+        # filter out the events that refreshes cause.
         self._refresh_socket: socket.socket = rtnetlink.open_socket()
         self._netlink: socket.socket = rtnetlink.open_socket()
         self._submit = submit
         self._placements: dict[str, list[AddressBinding]] = {}
-        self._leases: dict[str, LeasedAddresses] = {}  # by group, until its places or what was lifted changes
-        self._renewed: dict[LeaseRenewal, LeasedAddresses] = {}  # what the last renewals were of
+        self._leases: dict[str, LeasedAddresses] = {}  # cache by group; depends on `_placements` and `_removed`
+        self._renewed: dict[LeaseRenewal, LeasedAddresses] = {}  # the addresses covered by the latest renewals
         self._checked_ns = 0
-        self._installed: set[str] = set()  # addresses whose gates this process looks after
-        self._removed: set[str] = set()  # ... whose gates the daemon took away, until there is a new right to them
+        self._installed: set[str] = set()  # addresses whose gates this process maintains
+        self._removed: set[str] = set()  # addresses whose gates the daemon removed, until restored or newly owned
 
     def export_state(self) -> tuple[tuple[AddressBinding, ...], tuple[str, ...], tuple[str, ...]]:
-        """For the successor: places, and which of their gates are installed, which lifted."""
-        placements = tuple(place for group in self._placements.values() for place in group)
+        """Return the address bindings, the installed gates and the removed gates, for a successor."""
+        placements = tuple(binding for bindings in self._placements.values() for binding in bindings)
         return placements, tuple(self._installed), tuple(self._removed)
 
     def restore_state(
         self, placements: tuple[AddressBinding, ...], installed: Iterable[str], removed: Iterable[str]
     ) -> None:
-        """What stands open stays open: a gate that is there is not installed anew."""
+        """Adopt the result of the old pulse's `export_state`. Gates that are open stay open."""
         self.set_placements(placements)
         self._removed = set(removed)
         installed_ips = set(installed)
-        self._install(place for place in placements if place.ip in installed_ips)
+        self._install(binding for binding in placements if binding.ip in installed_ips)
 
     def set_placements(self, placements: Iterable[AddressBinding]) -> None:
-        """Where the groups' addresses belong now."""
+        """Replace the bindings of all groups' addresses to interfaces."""
         self._placements, self._leases = {}, {}
-        for place in placements:
-            self._placements.setdefault(place.group, []).append(place)
+        for binding in placements:
+            self._placements.setdefault(binding.group, []).append(binding)
 
     def _install(self, placements: Iterable[AddressBinding]) -> None:
-        gates = [Gate(place.ip, place.arp_only) for place in placements]
+        gates = [Gate(binding.ip, binding.arp_only) for binding in placements]
         if gates and not self._guard.install_gates(gates):
             self._installed.update(gate.ip for gate in gates)
 
@@ -71,22 +75,24 @@ class GuardRenewer:
 
     def _leased_addresses(self, group: str) -> LeasedAddresses:
         if group not in self._leases:
-            self._leases[group] = tuple(place.ip for place in self._gated_placements(group))
+            self._leases[group] = tuple(binding.ip for binding in self._gated_placements(group))
         return self._leases[group]
 
-    # -- renewals ------------------------------------------------------------------------------------------------------
+    # -- Renewals ------------------------------------------------------------------------------------------------------
 
     def renew(self, renewals: Sequence[LeaseRenewal], token_ns: int) -> RenewalResults:
-        """Tickets, clock, swaps: one transaction for all tickets, one for all swaps. FAILED where no address of the
-        group has a place here, or all gates were lifted.
+        """Renew leases in the kernel and return the result of each renewal.
+
+        One transaction adds all renewal tokens, then the clock is read, and a second transaction updates all gates. A
+        renewal is FAILED if its group has no gated address on this host, or if the daemon has removed all of its gates.
         """
         for renewal in renewals:
             if renewal.open_gate and self._removed:
-                self._removed -= {place.ip for place in self._placements.get(renewal.group, ())}
+                self._removed -= {binding.ip for binding in self._placements.get(renewal.group, ())}
                 self._leases.pop(renewal.group, None)
         leases = self._renewed = {renewal: self._leased_addresses(renewal.group) for renewal in renewals}
         missing = [renewal.group for renewal, ips in leases.items() if not self._installed.issuperset(ips)]
-        self._install(place for group in missing for place in self._gated_placements(group))
+        self._install(binding for group in missing for binding in self._gated_placements(group))
         results: RenewalResults = {
             renewal: RenewalResult.GUARD_MISSING if ips else RenewalResult.FAILED for renewal, ips in leases.items()
         }
@@ -102,26 +108,31 @@ class GuardRenewer:
         return results
 
     def _execute_steps(self, steps: RenewalSteps, token_ns: int) -> RenewalResults:
-        """All are tickets, or all are swaps: they go step by step together."""
+        """Execute one round of steps. Renewals run in lockstep, so all steps are of the same type."""
         leases = {renewal: self._renewed[renewal] for renewal in steps}
         updates = {leases[renewal]: step for renewal, step in steps.items() if isinstance(step, GateUpdate)}
         if not updates:
             result = self._guard.begin_renewal(leases.values(), token_ns)
-            self._checked_ns = clock.now_ns() if self._guard.ruleset_unchanged else 0  # not alone: look soon
+            # If the ruleset may have been changed by another process, check it at once.
+            self._checked_ns = clock.now_ns() if self._guard.ruleset_unchanged else 0
             return dict.fromkeys(steps, result)
         results = self._guard.commit_renewal(updates)
         return {renewal: results[lease] for renewal, lease in leases.items()}
 
     def has_addresses_changed(self, renewal: LeaseRenewal) -> bool:
-        """Whether an address of it was lifted since: what the kernel refused then says nothing of the rest."""
+        """True if the group's gated addresses have changed since the renewal.
+
+        The kernel may then have rejected it because of a removed gate, which does not mean that the other gates
+        expired.
+        """
         return self._renewed[renewal] != self._leased_addresses(renewal.group)
 
-    # -- the second layer ----------------------------------------------------------------------------------------------
+    # -- Address lifetimes ---------------------------------------------------------------------------------------------
 
     def refresh(self, groups: Iterable[str]) -> None:
-        """Their addresses live on for a while; one that is not there is not put on."""
-        placements = [place for group in groups for place in self._placements.get(group, ())]
-        lifetimes = {place.valid_lifetime_s for place in placements} - {0}  # one cluster has one
+        """Extend the lifetime of the groups' addresses in the background. Missing addresses are not added."""
+        placements = [binding for group in groups for binding in self._placements.get(group, ())]
+        lifetimes = {binding.valid_lifetime_s for binding in placements} - {0}  # in practice a single value
         by_lifetime = {
             valid_s: [_to_netlink_address(p) for p in placements if p.valid_lifetime_s == valid_s]
             for valid_s in lifetimes
@@ -133,21 +144,21 @@ class GuardRenewer:
             with contextlib.suppress(OSError):
                 rtnetlink.refresh_addresses(self._refresh_socket, addresses, valid_s)
 
-    # -- what others do to the rules -----------------------------------------------------------------------------------
+    # -- Changes to the ruleset by other processes ---------------------------------------------------------------------
 
     def rebuild(self) -> str:
-        """Reinstall all gates and revoke their leases. Returns "" on success, or the name of an errno."""
+        """Reinstall all gates and revoke their leases. Return "" on success, or the name of an errno."""
         error = self._guard.install_gates(())
         if not error:  # a loaded ruleset brings back the leases that were open when it was saved
             self._guard.close_gates((ip,) for ip in self._installed)
         return error
 
     def next_deadline(self) -> int:
-        """When the kernel's rules are to be looked at again."""
+        """Return when `poll_guard_lost` is next due, or NEVER if no gates are installed."""
         return self._checked_ns + CHECK_INTERVAL_NS if self._installed else NEVER
 
     def poll_guard_lost(self, now_ns: int) -> bool:
-        """Somebody else changed the kernel's rules, and ours do not stand any more."""
+        """Check the ruleset if that is due. Return True if another process has damaged the guard."""
         if not self._installed or now_ns - self._checked_ns < CHECK_INTERVAL_NS:
             return False
         self._checked_ns = now_ns
@@ -157,7 +168,7 @@ class GuardRenewer:
         return self._guard.verify()
 
     def on_gates_removed(self, ips: Iterable[str]) -> None:
-        """The daemon took these addresses off and lifts their gates itself."""
+        """Stop maintaining the gates of addresses that the daemon has removed. It deletes the gates itself."""
         removed = set(ips)
         self._guard.forget_gates(removed)
         self._removed |= removed
@@ -165,21 +176,23 @@ class GuardRenewer:
         self._installed -= removed
 
     def on_gates_restored(self, ips: Iterable[str]) -> list[str]:
-        """The daemon has gated them again: the groups whose gates are to be opened for that."""
+        """Record that the daemon has reinstalled these gates. Return the groups whose gates must be reopened."""
         restored = self._removed.intersection(ips)
         self._removed -= restored
         self._leases = {}
         return [
-            group for group, placements in self._placements.items() if any(place.ip in restored for place in placements)
+            group
+            for group, placements in self._placements.items()
+            if any(binding.ip in restored for binding in placements)
         ]
 
-    # -- the end -------------------------------------------------------------------------------------------------------
+    # -- End of a lease ------------------------------------------------------------------------------------------------
 
     def close_gates(self, groups: Iterable[str]) -> None:
         self._guard.close_gates(map(self._leased_addresses, groups))
 
     def remove_addresses(self, groups: Sequence[str]) -> None:
-        """They lapsed, or the daemon is gone and nobody manages them any more."""
+        """Close the gates and remove the addresses of groups whose lease expired or that no daemon manages."""
         self.close_gates(groups)
         with contextlib.suppress(OSError):
             rtnetlink.delete_addresses(

@@ -1,9 +1,9 @@
-"""One pulse goes on in the place of another: for a new version, or for files that were changed.
+"""Pulse's side of a hot restart: hand over to a new hbcored with a new version or a changed configuration.
 
-SIGUSR2 asks for it; SIGUSR1 where systemd restarts the unit. Owns the start of the successor, and the way to it.
-Invariant: until the state is sent nothing has changed, and a successor that ends before is forgotten; after it the
-former pulse neither beats nor renews. The successor reads everything from disk before it says that it is ready, so the
-gap between the two is some ms. Must not know beats.
+SIGUSR2 requests a hot restart; SIGUSR1 does so when systemd restarts the unit. Nothing changes until the state is sent,
+so a successor that exits before then is simply discarded. Afterward, the old pulse sends no heartbeats and renews no
+leases. The successor reads everything from disk before it reports that it is ready, so the gap lasts a few
+milliseconds. The daemon's side is `hbcore.daemon.hot_restart`.
 """
 
 from __future__ import annotations
@@ -19,16 +19,22 @@ from hbcore.host.sd_notify import SystemdNotifier
 from hbcore.ipc import protocol
 from hbcore.model.config import ClusterConfig
 
-SUCCESSOR_FD_ENV = "HBCORE_SUCCESSOR"  # a descriptor: the socket to the pulse that is to be succeeded
+SUCCESSOR_FD_ENV = "HBCORE_SUCCESSOR"  # holds the file descriptor of the successor's socket to the old pulse
 
 
 class HotRestart:
-    """The former pulse's side. `ready`: what the successor said, once it only waits for the daemon's end; `agreed`: the
-    daemon found all there that runs, and ends.
+    """A hot restart in progress, as seen by the old pulse.
+
+    Attributes:
+        pid: The successor's process ID.
+        pipe: The channel to the successor.
+        ready: The successor's message that it is ready to take over, or None until it arrives.
+        accepted: The old daemon has agreed to the handover and is exiting.
+        managed: The hot restart is part of a restart of the systemd unit.
     """
 
     def __init__(self, arguments: list[str], *, managed: bool) -> None:
-        """Starts the successor. `managed`: as FormerPulse's. Raises OSError."""
+        """Start the successor with the given hbcored arguments. Raises OSError if that fails."""
         parent_sock, child_sock = protocol.create_socket_pair()
         os.set_inheritable(child_sock.fileno(), True)
         argv = python_argv("hbcore.cli.hbcored", *arguments)
@@ -43,10 +49,10 @@ class HotRestart:
         self.managed = managed
 
     def read_messages(self, config: ClusterConfig, node: str) -> str:
-        """Reads what the successor said. Code of why it cannot succeed, "" while it may."""
+        """Read the successor's messages. Return the code of the reason why it cannot take over, or ""."""
         try:
             messages = self.pipe.drain()
-        except ValueError:  # its groups have what ours have not
+        except ValueError:  # its group definitions have fields that this version cannot decode
             return "successor-version"
         for message in messages:
             match message:
@@ -61,8 +67,10 @@ class HotRestart:
         return "successor-failed" if self.pipe.closed else ""
 
     def hand_over(self, handover: protocol.HandoverState) -> bool:
-        """Whether it has it; then this process only ends. The service manager believes the process that it watches, and
-        no other in the unit: services run there, too.
+        """Send the state to the successor. Return True if it was sent; this process must then exit.
+
+        This process reports the new main PID itself, unless systemd is restarting the unit. systemd trusts only the
+        current main process, because services run in the same unit.
         """
         self.pipe.send(handover)
         if self.pipe.closed or self.pipe.dropped:
@@ -73,11 +81,21 @@ class HotRestart:
 
 
 def receive_handover(fd: int, config: ClusterConfig, node: str, runtime: Path) -> protocol.HandoverState | None:
-    """The successor's side: says that it is ready, and waits. None where the former pulse goes on, or is gone.
+    """In the successor, report readiness to the old pulse and block until it sends its state.
 
-    `fd`: the descriptor that SUCCESSOR names. Raises ValueError for an undecodable message.
+    Args:
+        fd: The socket to the old pulse, from SUCCESSOR_FD_ENV. It is closed on return.
+        config: The configuration that the successor has loaded.
+        node: This node's name.
+        runtime: The runtime directory. The PID in its instance lock is updated on success.
+
+    Returns:
+        The state, or None if the old pulse has canceled the hot restart or died.
+
+    Raises:
+        ValueError: The message cannot be decoded.
     """
-    realtime.minimize_latency()  # once the former is gone nothing may hold this process up
+    realtime.minimize_latency()  # nothing may delay this process once the old pulse has exited
     with socket.socket(fileno=fd) as sock:
         pipe = protocol.IpcChannel(sock)
         pipe.send(

@@ -1,7 +1,7 @@
-"""Pulse's loop: reads everything, lets the PulseCore judge, sends.
+"""Pulse's event loop: read all input, pass it to `PulseCore`, and execute the resulting effects.
 
-Owns the sockets, the signals and the order "drain, then judge". Invariant: no decision is taken here and nothing waits:
-a slow disk, a slow daemon or a slow name server cannot delay a beat. Must not know groups beyond their addresses.
+Sockets are drained before timeouts are evaluated, so an unread heartbeat does not count as silence. The loop makes no
+cluster decisions and never blocks: a slow disk, daemon or name server cannot delay a heartbeat.
 """
 
 from __future__ import annotations
@@ -58,28 +58,31 @@ from hbcore.pulse.supervisor import DaemonSupervisor
 
 HOT_RESTART_SIGNALS = frozenset({signal.SIGUSR1, signal.SIGUSR2})
 GOODBYE_COUNT = 3
-MAX_DATAGRAMS_PER_READ = 200  # datagrams: some ms of work
+MAX_DATAGRAMS_PER_READ = 200  # a few milliseconds of work
 STALL_THRESHOLD_NS = 10_000_000
-SMALL_CLUSTER_NODES = 8  # more of them send so much that it pays to read it less often
+SMALL_CLUSTER_NODES = 8  # larger clusters send so many heartbeats that it pays to read them less often
 REJECT_COALESCE_NS = 5_000_000
 GOODBYE_INTERVAL_S = 0.02
-HANG_TIMEOUT_NS = 10 * SECOND  # a daemon that showed no life for so long is ended, so that a new one can adopt
-STARTUP_TIMEOUT_NS = (
-    60 * SECOND
-)  # one that begins: a busy machine may need long to load it, and the next one is no quicker
+HANG_TIMEOUT_NS = 10 * SECOND  # a daemon that is silent for longer is killed, so that a new one can adopt its groups
+# Replaces HANG_TIMEOUT_NS until the daemon is ready. It may load slowly on a busy host, and so would a replacement.
+STARTUP_TIMEOUT_NS = 60 * SECOND
 SWITCH_INTERVAL_S = (
-    0.0002  # a renewal gets the interpreter back from a thread that reads files; Python's own 5 ms are too long
+    0.0002  # How soon a renewal gets the GIL back from a thread that reads files. Python's default of 5 ms is too long.
 )
 SHUTDOWN_TIMEOUT_NS = 300 * SECOND
 
 
-ReloadResult = tuple[Keyring | None, list[protocol.PulseLogEvent]]  # new keys or None, and what to tell
-KeyLoader = Callable[[], ReloadResult]  # from the disk, in a thread
+ReloadResult = tuple[Keyring | None, list[protocol.PulseLogEvent]]  # the new keys or None, and the events to log
+KeyLoader = Callable[[], ReloadResult]  # reads from disk, so it is called in a thread
 
 
 class PulseSettings(Struct, frozen=True):
-    """What pulse starts from. `incarnation` stays over a restart of pulse alone, `generation` counts those. `told`:
-    whether `node` is what somebody told it to be; else it is the machine's own name.
+    """The settings that pulse starts with.
+
+    Attributes:
+        incarnation: Identifies this run of hbcored. It is kept when only pulse restarts.
+        generation: The number of pulse restarts within the incarnation.
+        node_is_explicit: `node` was specified by the user rather than derived from the hostname.
     """
 
     node: str
@@ -94,7 +97,7 @@ class PulseSettings(Struct, frozen=True):
 
 
 class PulseLoop:
-    """`run()` returns the exit status."""
+    """The event loop of the pulse process."""
 
     def __init__(
         self,
@@ -103,7 +106,14 @@ class PulseLoop:
         handover: protocol.HandoverState | None = None,
         daemon: DaemonSupervisor | None = None,
     ) -> None:
-        """`former`: of a pulse that ended for this one, which brings a daemon that waits for its first message."""
+        """Set up the loop. The links are not opened until `run`.
+
+        Args:
+            settings: The configuration and identity of this node.
+            load_keys: Rereads the authentication keys on SIGHUP.
+            handover: In a hot restart, the state of the old pulse.
+            daemon: In a hot restart, the supervisor of a daemon that is already waiting for its `PulseHello`.
+        """
         self._settings = settings
         self._keys = settings.keys
         self._load_keys = load_keys
@@ -141,7 +151,7 @@ class PulseLoop:
         self._pending_signals: set[int] = set()
         self._shutdown_ns = 0
         self._daemon_seen_ns = now
-        self._last_report_s = 0  # in which second
+        self._last_report_s = 0  # the second in which link statistics were last sent
         self._exit_status: int | None = None
         self._resumed = settings.generation > 0
         self._realtime_error = ""
@@ -150,21 +160,25 @@ class PulseLoop:
             silent=handover is not None and handover.service_restart,
         )
         self._watchdog = Watchdog(config.watchdog)
-        self._watchdog_error = ""  # what the daemon was told of it
-        self._coalesce_ns = 0  # until the next multiple of this nothing is read, and then all in one go; 0: at once
+        self._watchdog_error = ""  # as last reported to the daemon
+        self._coalesce_ns = 0  # if not 0, delay the next read until the clock reaches a multiple of this
         self._steady_coalesce_ns = settings.config.timing.keepalive_ns // (
             8 if len(settings.config.nodes) <= SMALL_CLUSTER_NODES else 4
         )
-        self._deferred: list[ForwardEvent] = []  # to be told along with the next of our own heartbeats
-        self._daemon_ready = False  # this daemon was, once
+        self._deferred: list[ForwardEvent] = []  # forwarded with this node's next heartbeat
+        self._daemon_ready = False  # the current daemon has sent DaemonReady
         self._hot_restart: HotRestart | None = None
         if handover is not None:
             self._resume_from(handover, now)
 
-    # -- life ----------------------------------------------------------------------------------------------------------
+    # -- Main loop -----------------------------------------------------------------------------------------------------
 
     def run(self) -> int:
-        """Raises LinkError where a link cannot be opened; everything later is counted or told, never raised."""
+        """Run until shutdown or handover, and return the exit status.
+
+        Raises:
+            LinkError: A link cannot be opened at startup. Later link errors are only counted or reported.
+        """
         self._links.open()
         self._pinger.open()
         sys.setswitchinterval(SWITCH_INTERVAL_S)
@@ -172,9 +186,8 @@ class PulseLoop:
         for signum in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD, *HOT_RESTART_SIGNALS):
             signal.signal(signum, lambda n, _: self._pending_signals.add(n))
         signal.set_wakeup_fd(self._wakeup_write_fd, warn_on_full_buffer=False)
-        signal.pthread_sigmask(
-            signal.SIG_UNBLOCK, HOT_RESTART_SIGNALS
-        )  # hbcored blocks them as long as they would end it
+        # hbcored blocks these signals until their handlers are installed, because they would terminate it.
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, HOT_RESTART_SIGNALS)
         for fd in (self._links.fileno(), self._pinger.fileno(), self._wakeup_read_fd):
             self._poll.register(fd, select.POLLIN)
         self._start_daemon(clock.now_ns())
@@ -188,19 +201,19 @@ class PulseLoop:
         deadline = min(self._core.next_deadline(now), self._gates.next_deadline())
         if self._daemon.pipe is None:
             deadline = min(deadline, max(self._daemon.next_start_ns, now))
-        if self._coalesce_ns:  # neither strangers nor thirty other nodes set our pace: what they send is read in one go
+        if self._coalesce_ns:  # batch reads, so that unauthenticated hosts or many peers cannot set the wakeup rate
             time.sleep(min(self._coalesce_ns - now % self._coalesce_ns, max(0, deadline - now)) / SECOND)
             self._coalesce_ns, now = 0, clock.now_ns()
-        # as long as all is in time, answers of ping nodes are read along with heartbeats, and wake nobody
+        # While nothing is late, ping replies are read together with heartbeats and cause no wakeup of their own.
         self._poll.register(self._pinger.fileno(), 0 if self._core.can_defer_ping_replies(now) else select.POLLIN)
         ready = {fd for fd, _ in self._poll.poll(max(0, -(-(deadline - now) // 1_000_000)))}
         now = clock.now_ns()
-        stalled = now - deadline > STALL_THRESHOLD_NS  # then more may have come since the kernel was asked
+        stalled = now - deadline > STALL_THRESHOLD_NS  # more input may have arrived since poll() returned
         links_ready = self._links.fileno() in ready
         replies = self._pinger.drain() if stalled or links_ready or not self._core.can_defer_ping_replies(now) else ()
         if stalled or links_ready:
             self._read_links()
-        for reply in replies:  # told right after the heartbeat, so that the daemon has to wake up only once for both
+        for reply in replies:  # forwarded right after the heartbeats, so that the daemon wakes up only once
             if (forward := self._core.on_ping_reply(PingReplied(reply.target, reply.sent_ns, reply.at_ns))) is not None:
                 self._forward(forward)
         if self._daemon.pipe is not None and (stalled or self._daemon.pipe.fileno() in ready):
@@ -227,12 +240,12 @@ class PulseLoop:
                 self._service_manager.notify_watchdog(now)
 
     def _start_daemon(self, now: int) -> None:
-        """Start a daemon and tell it all it needs."""
+        """Start a daemon, unless a hot restart has preloaded one, and send it the current state."""
         pipe = self._daemon.pipe
         if pipe is None:
             try:
                 pipe = self._daemon.start(now)
-            except OSError:  # this machine has no process left to give: heartbeats and leases go on without it
+            except OSError:  # no process can be created now; heartbeats and leases continue without a daemon
                 self._daemon.next_start_ns = now + SECOND
                 return
         else:
@@ -268,11 +281,13 @@ class PulseLoop:
         self._flow_relay.send_to_daemon(pipe)
         if self._shutdown_ns:
             pipe.send(protocol.SignalReceived("leave"))
-        if self._hot_restart is not None:  # beside it a daemon died, perhaps for want of memory, and had not agreed
+        # The previous daemon died before it agreed to the handover, perhaps because the successor used up the memory.
+        if self._hot_restart is not None:
             self._log("successor-dropped", "error")
             self._abort_hot_restart(self._hot_restart)
 
     def _supervise_daemon(self, now: int) -> None:
+        """Restart a dead daemon, kill a hung one, complete an accepted handover, and time out a shutdown."""
         if self._daemon.pipe is None:
             if self._hot_restart is not None and self._hot_restart.accepted:
                 self._hand_over(self._hot_restart)
@@ -284,11 +299,13 @@ class PulseLoop:
         if self._shutdown_ns and now - self._shutdown_ns > SHUTDOWN_TIMEOUT_NS:
             self._finish(1)
 
-    # -- who comes after -----------------------------------------------------------------------------------------------
+    # -- Hot restart ---------------------------------------------------------------------------------------------------
 
     def _begin_hot_restart(self, *, managed: bool) -> None:
-        """A new pulse, by the code and the files on the disk, is to go on in our place. One that only waits, as with
-        another list of nodes, is given up for it: it has read older files.
+        """Start a successor with the code and configuration that are on disk now.
+
+        A successor that is still waiting for approval, e.g. of a new node list, is replaced because its configuration
+        is older.
         """
         if (waiting := self._hot_restart) is not None and waiting.ready and not waiting.accepted:
             self._abort_hot_restart(waiting)
@@ -315,7 +332,10 @@ class PulseLoop:
         self._hot_restart = None
 
     def _hand_over(self, restart: HotRestart) -> None:
-        """The daemon is gone: all that is left to do is to end. The links go first, their ports are the successor's."""
+        """Send the state to the successor and exit, now that the daemon has exited. Resume if that fails.
+
+        The links are closed first, because the successor needs their ports.
+        """
         self._links.close()
         placements, installed, removed = self._gates.export_state()
         state = self._core.export_state()
@@ -341,10 +361,13 @@ class PulseLoop:
         if self._daemon.pipe is not None:
             self._daemon.pipe.send(protocol.PulseLogEvent(code, tuple(args.items()), severity, "node"))
 
-    # -- reading -------------------------------------------------------------------------------------------------------
+    # -- Input ---------------------------------------------------------------------------------------------------------
 
     def _read_links(self) -> None:
-        """Everything queued, before anybody is judged; where more comes than can be read, nobody is judged."""
+        """Read all queued datagrams before any peer's timeout is evaluated.
+
+        If they arrive faster than they can be read, stop and report a stall, so that no peer is declared lost.
+        """
         started_ns = clock.now_ns()
         while True:
             for received in self._links.drain(MAX_DATAGRAMS_PER_READ, self._keys):
@@ -360,9 +383,8 @@ class PulseLoop:
                 self._counters.increment(kind.value)
                 if forward is not None:
                     self._forward(forward)
-                elif (
-                    len(self._nodes) > 2 and self._core.in_steady_state
-                ):  # what others send may be read along with the next one
+                # In the steady state, heartbeats from several peers can be read in one batch.
+                elif len(self._nodes) > 2 and self._core.in_steady_state:
                     self._coalesce_ns = self._coalesce_ns or self._steady_coalesce_ns
                 if kind is HeartbeatClass.ACCEPTED:
                     self._counters.record_source(self._nodes[message.header.node], received.link, received.source)
@@ -373,7 +395,7 @@ class PulseLoop:
             if self._links.is_drained:
                 break
             now = clock.now_ns()
-            if now - started_ns >= self._settings.config.timing.keepalive_ns // 2:  # beats and leases must go on
+            if now - started_ns >= self._settings.config.timing.keepalive_ns // 2:  # heartbeats and renewals are due
                 self._forward(ForwardEvent(ProcessStalled(started_ns, now)))
                 break
 
@@ -420,7 +442,7 @@ class PulseLoop:
             self._core.on_daemon_changed(now)
             self._daemon.on_exit(now)
 
-    # -- doing ---------------------------------------------------------------------------------------------------------
+    # -- Effects -------------------------------------------------------------------------------------------------------
 
     def _execute(self, effects: list[PulseEffect]) -> None:
         for effect in effects:
@@ -448,7 +470,10 @@ class PulseLoop:
                         print(format_message("pulse-abandons", groups=", ".join(groups)), file=sys.stderr)
 
     def _renew_leases(self, renewals: tuple[LeaseRenewal, ...]) -> RenewalResults:
-        """Gates that the daemon lifted meanwhile are not lost, and the rest of their group did not lapse."""
+        """Renew leases, and report FAILED for errors that the daemon caused by removing gates meanwhile.
+
+        Such a removal means neither that the guard is missing nor that the group's other gates have expired.
+        """
         results = self._gates.renew(renewals, self._core.lease_timing.token_ns)
         if {RenewalResult.GUARD_MISSING, RenewalResult.EXPIRED}.isdisjoint(results.values()):
             return results
@@ -461,7 +486,10 @@ class PulseLoop:
         return results
 
     def _confirm_guard_missing(self) -> bool:
-        """Whether rules of ours are gone, and the daemon did not lift them: it says so before, if it was read yet."""
+        """Return True if the guard is damaged, and not merely because the daemon removed gates.
+
+        The daemon announces each removal in advance, so its pending messages are processed first.
+        """
         if self._daemon.pipe is not None:
             self._read_daemon(self._daemon.pipe)
         return not self._gates.is_intact()
@@ -484,7 +512,7 @@ class PulseLoop:
                 self._daemon.pipe.send(forward.event)
 
     def _send_goodbye(self) -> None:
-        """The last words again, in case a copy is lost."""
+        """Send the final heartbeat several times, in case one is lost."""
         for _ in range(GOODBYE_COUNT):
             self._execute(self._core.send_goodbye(clock.now_ns()))
             select.select([], [], [], GOODBYE_INTERVAL_S)
@@ -492,7 +520,7 @@ class PulseLoop:
     def _finish(self, status: int) -> None:
         self._exit_status = status
 
-    # -- signals -------------------------------------------------------------------------------------------------------
+    # -- Signals -------------------------------------------------------------------------------------------------------
 
     def _handle_signals(self, now: int) -> None:
         with contextlib.suppress(BlockingIOError):
@@ -513,7 +541,7 @@ class PulseLoop:
             self._shutdown_ns = self._shutdown_ns or now
 
     def _reload(self) -> None:
-        """A thread reads the files: their disk may stand still. What is asked for meanwhile is done after that."""
+        """Reload the keys in a thread, because the disk may hang. A request during a reload runs after it."""
         if self._reloading:
             self._pending_signals.add(signal.SIGHUP)
             return
@@ -521,20 +549,21 @@ class PulseLoop:
         self._service_manager.notify_reloading()
         try:
             threading.Thread(target=self._reload_in_thread, name="files", daemon=True).start()
-        except RuntimeError as error:  # the system has no thread for us now
+        except RuntimeError as error:  # no thread can be created now
             self._finish_reload(*_failed_reload(error))
 
     def _reload_in_thread(self) -> None:
-        realtime.enable_scheduling()  # as an ordinary one on a busy machine it would keep the interpreter from the other thread
+        # At normal priority on a busy host, this thread could be preempted while holding the GIL and stall the loop.
+        realtime.enable_scheduling()
         try:
             self._reload_result = self._load_keys()
-        except Exception as error:  # a folder that went stale, for one: the next signal reads again
+        except Exception as error:  # e.g. a stale directory; the next SIGHUP tries again
             self._reload_result = _failed_reload(error)
-        with contextlib.suppress(BlockingIOError):  # full: it wakes anyway
+        with contextlib.suppress(BlockingIOError):  # a full pipe wakes the loop anyway
             os.write(self._wakeup_write_fd, b"\0")
 
     def _finish_reload(self, keys: Keyring | None, entries: list[protocol.PulseLogEvent]) -> None:
-        """New keys are taken when the file is right; a bad one leaves the old keys in force."""
+        """Switch to the new keys, or keep the old ones if `keys` is None, and notify the daemon."""
         self._reload_result, self._reloading = None, False
         if keys is not None:
             self._keys = keys
@@ -546,15 +575,17 @@ class PulseLoop:
 
 
 def _failed_reload(error: Exception) -> ReloadResult:
-    """The files could not be read: what is in force stays so."""
+    """Return the result of a reload that could not read the configuration: the old keys stay in use."""
     return None, [
         protocol.PulseLogEvent("keys-kept", (("problem", f"{type(error).__name__}: {error}"),), "error", "config")
     ]
 
 
 def build_successor_args(settings: PulseSettings) -> list[str]:
-    """The successor's command line. A machine that was renamed has another name than ours, and a successor of that name
-    is refused: it needs a stop and a start.
+    """Return the hbcored arguments for a successor.
+
+    The node name is passed only if it was explicit. After a hostname change, the successor therefore has a different
+    name and is refused: renaming a node requires a full stop and start.
     """
     args = [
         "--config",
@@ -568,5 +599,5 @@ def build_successor_args(settings: PulseSettings) -> list[str]:
 
 
 def build_daemon_args(settings: PulseSettings) -> list[str]:
-    """The daemon's command line."""
+    """Return the daemon's command-line arguments, except for `--fd`."""
     return ["--state", str(settings.state_dir), "--runtime", str(settings.runtime_dir)]

@@ -1,7 +1,6 @@
-"""The daemon as pulse's child: started at once, and again when it dies (hbcore/engine/pulse/daemon_liveness.py says
-when).
+"""Run the daemon as a child process of pulse, connected by a socket pair.
 
-Owns the process and the socket pair. Must not know what the daemon does.
+`hbcore.engine.pulse.daemon_liveness` decides how soon a daemon that died may be restarted.
 """
 
 from __future__ import annotations
@@ -19,7 +18,13 @@ STARTUP_TIMEOUT_S = 60.0
 
 
 class DaemonSupervisor:
-    """`pipe` is None while no daemon runs; `due_ns`: when the next one may start."""
+    """The daemon process and the channel to it.
+
+    Attributes:
+        pid: The daemon's process ID, or 0 if there is none.
+        pipe: The channel to the daemon, or None while no daemon runs.
+        next_start_ns: The earliest time at which the next daemon may start.
+    """
 
     def __init__(self, arguments: list[str]) -> None:
         self._arguments = arguments
@@ -29,7 +34,7 @@ class DaemonSupervisor:
         self.next_start_ns = 0
 
     def start(self, now_ns: int) -> IpcChannel:
-        """Raises OSError where there is no room for another process."""
+        """Start a daemon and return the channel to it. Raises OSError if the process cannot be created."""
         parent_sock, child_sock = create_socket_pair()
         os.set_inheritable(child_sock.fileno(), True)
         argv = python_argv("hbcore.daemon", "--fd", str(child_sock.fileno()), *self._arguments)
@@ -45,7 +50,10 @@ class DaemonSupervisor:
         return self.pipe
 
     def wait_until_loaded(self) -> bool:
-        """Waits until it has imported all it needs, and only waits for its first message. False where it ended."""
+        """Block until the daemon has sent two life signs. Return False if it exits or times out.
+
+        The daemon sends one before its imports and one after them, and more in between if they are slow.
+        """
         assert self.pipe is not None
         self.pipe.sock.settimeout(STARTUP_TIMEOUT_S)
         try:
@@ -56,7 +64,7 @@ class DaemonSupervisor:
         return life_signs == [ALIVE_PACKET] * 2
 
     def on_exit(self, now_ns: int) -> None:
-        """It is gone: reap it, and say when the next one may come."""
+        """Close the channel to a daemon that has exited, reap it, and schedule the next start."""
         if self.pipe is not None:
             self.pipe.close()
         self.pipe = None
@@ -69,7 +77,7 @@ class DaemonSupervisor:
                 os.kill(self.pid, signal.SIGKILL)
 
     def reap(self) -> None:
-        """Take in every ended child, also scripts a former daemon left behind."""
+        """Reap every child that has exited, including scripts left behind by a previous daemon."""
         with contextlib.suppress(ChildProcessError):
             while True:
                 pid, _ = os.waitpid(-1, os.WNOHANG)
