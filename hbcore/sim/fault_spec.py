@@ -1,6 +1,4 @@
-"""One fault of a run: what strikes whom, when, and for how long. What it does stands in faults.py and
-network_faults.py.
-"""
+"""The description of one fault in a two-node run. `faults` and `network_faults` implement the kinds."""
 
 from __future__ import annotations
 
@@ -8,9 +6,16 @@ from msgspec import Struct
 
 
 class FaultSpec(Struct, frozen=True):
-    """`at_ns`: after the begin. `for_ns`: how long it lasts (0: until all is healed). `node`: whom it strikes (0, 1).
+    """A fault to inject.
 
-    `device`: which segment. `detail`: what else there is to say, by kind. `amount`: of the kind's own unit.
+    Attributes:
+        at_ns: When it begins, relative to the start of the run.
+        kind: A key of `faults.INJECTORS`.
+        node: The index of the affected machine, 0 or 1.
+        device: The affected interface or network segment.
+        duration_ns: How long it lasts; 0 means until the final repair.
+        amount: A quantity whose unit depends on the kind.
+        detail: A variant or arguments, depending on the kind.
     """
 
     at_ns: int

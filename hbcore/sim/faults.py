@@ -1,7 +1,7 @@
-"""The catalogue of faults: what each does to the world, and how it is taken back.
+"""Inject and revert the faults of two-node runs.
 
-Owns the kinds. Invariant: a fault is data; the same list on the same seed gives the same run, and any part of the list
-is a run, too, so that a long one can be shrunk. Must not know what should come of it.
+Each injector applies a `FaultSpec` to the world, and returns a function that reverts it, or None. Faults are plain
+data: the same list and seed give the same run, and any sublist is a valid run too, which makes shrinking possible.
 """
 
 from __future__ import annotations
@@ -25,20 +25,23 @@ KINDS_WITH_VARIANTS = frozenset({"beats", "card", "noise", "power", "disk", "age
 
 
 def message_code(fault: FaultSpec) -> str:
-    """For words: kinds with variants are told by their variant."""
+    """Return the message code that describes a fault. For some kinds it includes the variant."""
     variant = fault.detail.split()[0] if fault.detail and fault.kind in KINDS_WITH_VARIANTS else ""
     return f"fault-{fault.kind}-{variant}" if variant else f"fault-{fault.kind}"
 
 
 def message_args(world: SimWorld, fault: FaultSpec) -> tuple[tuple[str, str], ...]:
     return (
-        ("node", world.machines[fault.node].name), ("device", fault.device), ("detail", fault.detail),
-        ("ms", str(fault.amount)), ("permille", str(fault.amount)),
-    )  # fmt: skip
+        ("node", world.machines[fault.node].name),
+        ("device", fault.device),
+        ("detail", fault.detail),
+        ("ms", str(fault.amount)),
+        ("permille", str(fault.amount)),
+    )
 
 
 def inject(world: SimWorld, fault: FaultSpec) -> None:
-    """Put it in force now, and plan its end."""
+    """Apply a fault now, and schedule its end if it has a duration."""
     machine = world.machines[fault.node]
     world.log_event("", message_code(fault), "warning", *message_args(world, fault))
     world.checker.count(f"fault {fault.kind}")
@@ -56,7 +59,7 @@ def _revert(world: SimWorld, fault: FaultSpec, undo: Undo) -> None:
 
 
 def repair_all(world: SimWorld) -> None:
-    """Everything that can be mended is: nets, disks, agents, power, stopped processes."""
+    """Repair the network, disks and agents, and boot or resume every machine and process."""
     world.checker.observe()
     world.log_event("", "sim-healed")
     network = world.network
@@ -85,7 +88,7 @@ def repair_all(world: SimWorld) -> None:
     world.checker.observe()
 
 
-# -- time: in a machine that its hypervisor paused nobody stops or kills anything --------------------------------------
+# -- Stalls and clocks (processes on a paused machine cannot be stopped or killed) -------------------------------------
 
 
 def _freeze_hbcored(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo | None:
@@ -117,21 +120,21 @@ def _pause_machine(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Un
 
 
 def _pause_renewal(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
-    """The next renewal of a gate stops for `amount` ms between its ticket and its swap."""
+    """Freeze the next lease renewal for `amount` ms between its token and its gate update."""
     if machine.pulse is not None:
         machine.pulse.renewal_pause_ns = fault.amount * MS
 
 
 def _step_wall_clock(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
-    """The wall clock jumps by `amount` s."""
+    """Step the wall clock by `amount` seconds."""
     machine.send_event(WallClockRead(UNIX_OFFSET_NS + machine.now + fault.amount * SECOND))
 
 
-# -- machines ----------------------------------------------------------------------------------------------------------
+# -- Power and processes -----------------------------------------------------------------------------------------------
 
 
 def _cut_power(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
-    """detail "wiped" | "stale": what the disk has when it comes back."""
+    """Power the machine off. With `detail` "wiped" or "stale", it returns with an empty or outdated disk."""
     stored = machine.kernel.stored
     if machine.powered:
         machine.power_off()
@@ -159,7 +162,7 @@ def _kill_pulse(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
 
 
 def _kill_hbcored(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo | None:
-    """All of ours killed; what runs goes on without us, until hbcored is started again."""
+    """Kill both processes. Resources keep running unmanaged until hbcored is started again."""
     if machine.paused:
         return None
     machine.kill_hbcored()
@@ -167,13 +170,13 @@ def _kill_hbcored(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Und
 
 
 def _shut_down_hbcored(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
-    """SIGTERM, and later a new start."""
+    """Shut hbcored down cleanly. It is started again when the fault ends."""
     machine.request_shutdown()
     return partial(_restart_hbcored, world, machine)
 
 
 def _restart_hbcored(world: SimWorld, machine: SimMachine) -> None:
-    """hbcored is started, once the machine runs and the one before has left."""
+    """Start hbcored as soon as the machine is not paused and the previous instance has exited."""
     if machine.powered and (machine.paused or (machine.leaving and machine.pulse_core is not None)):
         world.schedule(SECOND, partial(_restart_hbcored, world, machine))
     elif machine.powered and machine.pulse_core is None:
@@ -181,7 +184,7 @@ def _restart_hbcored(world: SimWorld, machine: SimMachine) -> None:
 
 
 def _set_crash_point(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
-    """A crash or a stop between two effects: detail "WHAT EFFECT EFFECT ...", after `amount` of them."""
+    """Set a `CrashPoint`. `detail` is "ACTION EFFECT_TAG...", and `amount` matching effects are executed first."""
     action, *effect_tags = fault.detail.split()
     machine.crash_point = CrashPoint(action, frozenset(effect_tags), fault.amount)
 
@@ -197,11 +200,11 @@ def _set_crash_point(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> 
     return undo
 
 
-# -- disks, kernels, scripts -------------------------------------------------------------------------------------------
+# -- Disks, kernels, scripts and commands ------------------------------------------------------------------------------
 
 
 def _degrade_disk(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
-    """detail "slow": `amount` ms a write; "full": nothing is written."""
+    """Make each write take `amount` ms (`detail` "slow") or fail (`detail` "full")."""
     if fault.detail == "full":
         machine.disk_full = True
     else:
@@ -228,7 +231,7 @@ def _kill_services(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> No
 
 
 def _break_agents(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
-    """detail "fails OPERATION" | "hangs OPERATION": every script of this node."""
+    """Break one operation of every script on the machine. `detail` is "fails OPERATION" or "hangs OPERATION"."""
     mode, operation = fault.detail.split()
     for group in world.config.groups:
         for resource in group.resources:
@@ -247,7 +250,7 @@ def _break_agents(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Und
 
 
 def _run_command(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
-    """An operator on this node: detail "VERB [GROUP]". Of a machine that is on he does not say that it is off."""
+    """Run the operator command in `detail`, "VERB [GROUP]". A peer that is powered on is never confirmed off."""
     verb, _, group = fault.detail.partition(" ")
     if verb == "fence" and machine.peer.powered:
         return

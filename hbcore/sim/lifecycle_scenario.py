@@ -35,7 +35,7 @@ from hbcore.sim.rng import RandomStream
 from hbcore.sim.run import boot_machine
 
 TOPOLOGIES = {(2, 0): 5.0, (3, 1): 3.5, (3, 0): 3.5, (5, 0): 1.0}  # (nodes, witnesses): weight
-DATABASE, PROXY = ("first", "mysqld"), ("first", "proxy")  # keys in `Kernel.services`
+DATABASE, PROXY = ("first", "mysqld"), ("first", "proxy")  # keys in `SimKernel.services`
 # Each layout maps group names to services. An edit switches between them, which splits, merges or renames groups.
 LAYOUTS: tuple[dict[str, tuple[str, ...]], ...] = (
     {"first": ("mysqld", "proxy")},
@@ -48,7 +48,7 @@ FAULT_PHASE_MS, SETTLE_TIMEOUT_S, RELOAD_INTERVAL_NS = 25_000, 40, SECOND // 2
 
 
 class ResourceExclusionChecker(MajorityChecker):
-    """Checks that the database never runs on two machines. The proxy may start at boot, so it is not judged."""
+    """A check that the database never runs on two machines. The proxy may start at boot, so it is exempt."""
 
     def check_single_owner(self, machine: SimMachine, group: str) -> None:
         hosts = [other.name for other in self.world.machines if DATABASE in other.kernel.services]
@@ -82,7 +82,10 @@ class LifecycleScenario:
         return replace(self._base, groups=tuple(groups))
 
     def roll_out(self, machine: SimMachine) -> None:
-        """Reload the machine until it has the wanted configuration. As in hbcored, a running group cannot vanish."""
+        """Keep reloading the machine until it has the desired configuration.
+
+        As in hbcored, the reload waits while it would remove a running group.
+        """
         self.world.schedule(RELOAD_INTERVAL_NS + machine.index, partial(self.roll_out, machine))
         if machine.config is self.desired_config or machine.engine is None:
             return
@@ -95,7 +98,7 @@ class LifecycleScenario:
             machine.run_command(verb, node, group.name)
 
     def is_serving(self) -> bool:
-        """True if every node has the wanted configuration, and exactly its services run, once each."""
+        """True if every node has the desired configuration, and exactly its services run, once each."""
         expected = sorted(
             resource.name
             for group in self.desired_config.groups
@@ -110,7 +113,7 @@ class LifecycleScenario:
 
 
 def _common(scenario: LifecycleScenario, rng: RandomStream) -> None:
-    """A fault of a host, a process or the network."""
+    """Inject a fault of a host, a process or the network."""
     majority_scenario.inject_random_fault(scenario.world, rng)
 
 
@@ -130,7 +133,7 @@ def _command(scenario: LifecycleScenario, rng: RandomStream) -> None:
 
 
 def _autostart(scenario: LifecycleScenario, rng: RandomStream) -> None:
-    """The owner crashes, and its init system starts the proxy at boot, possibly behind a partition."""
+    """Crash the owner. Its init system starts the proxy at boot, possibly behind a partition."""
     world = scenario.world
     machine = next(
         (server for server in scenario.servers if DATABASE in server.kernel.services), rng.choice(scenario.servers)
@@ -148,7 +151,7 @@ def _autostart(scenario: LifecycleScenario, rng: RandomStream) -> None:
 
 
 def _rollback(scenario: LifecycleScenario, rng: RandomStream) -> None:
-    """A machine is later restored from a disk snapshot that is taken now."""
+    """Take a snapshot of a machine's disk now, and restore it later."""
     machine = rng.choice(scenario.world.machines)
     snapshot = machine.kernel.stored
 
@@ -161,7 +164,7 @@ def _rollback(scenario: LifecycleScenario, rng: RandomStream) -> None:
 
 
 def _restore_memory(scenario: LifecycleScenario, rng: RandomStream) -> None:
-    """A virtual machine is later reverted to a snapshot with memory that is taken now.
+    """Take a snapshot of a virtual machine with its memory now, and revert to it later.
 
     Two cases are left out, because no protocol survives them (docs/guide/quorum.md): reviving a database that has been
     stopped since, and erasing the machine's vote for a new owner that it cannot hear.
@@ -201,7 +204,7 @@ def _owned_groups(machine: SimMachine) -> list[tuple[str, int, GroupPhase]]:
 
 
 def _force_quorum(scenario: LifecycleScenario, rng: RandomStream) -> None:
-    """One server loses all others, which are off or still running. Its operator forces quorum and fences them."""
+    """Isolate one server or power off all others. Its operator then forces quorum and fences them."""
     world, survivor = scenario.world, rng.choice(scenario.servers)
     if rng.chance(0.5):
         world.network.interface_faults[survivor.index, DEVICE] = "silent"
@@ -229,9 +232,15 @@ def _failing_stop(scenario: LifecycleScenario, rng: RandomStream) -> None:
 
 
 FAULTS: dict[Callable[[LifecycleScenario, RandomStream], None], float] = {
-    _common: 6.0, _edit: 3.0, _command: 3.0, _autostart: 1.5, _rollback: 1.0, _failing_stop: 1.0,
-    _restore_memory: 1.5, _force_quorum: 1.0,
-}  # fmt: skip
+    _common: 6.0,
+    _edit: 3.0,
+    _command: 3.0,
+    _autostart: 1.5,
+    _rollback: 1.0,
+    _failing_stop: 1.0,
+    _restore_memory: 1.5,
+    _force_quorum: 1.0,
+}
 
 
 def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> MajorityRunResult:
@@ -261,16 +270,23 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
     log = world.log if world.checker.violations else []
     duration_ns = world.now - world.started_ns
     return MajorityRunResult(
-        seed, len(world.machines), world.checker.violations, world.checker.counts, [], log, duration_ns, repair_ns,
+        seed,
+        len(world.machines),
+        world.checker.violations,
+        world.checker.counts,
+        [],
+        log,
+        duration_ns,
+        repair_ns,
         SETTLE_TIMEOUT_S * SECOND,
-    )  # fmt: skip
+    )
 
 
 def _settle(scenario: LifecycleScenario) -> bool:
-    """Repair everything, and do what the status asks of an operator. Return whether the cluster then serves.
+    """Repair everything, run the commands that the status calls for, and return whether the cluster then serves.
 
     An edit takes effect when its group has stopped, and a failed stop must be cleared. Nothing else may need a command.
-    The time limit does not run while the result of a fence is open: if the fencer has restarted, its target starts
+    The time limit is suspended while the result of a fence is unknown: if the fencer has restarted, its target starts
     nothing for the device's timeout (safety.md 12, rule 6).
     """
     world, waited_s = scenario.world, 0

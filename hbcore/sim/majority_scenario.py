@@ -1,7 +1,9 @@
-"""Random plays of a cluster where a majority decides: three nodes to seven, and what breaks there.
+"""Random runs of clusters with three to seven nodes, which decide ownership by majority.
 
-Owns the faults of such a run, and its course: faults, then all is mended, then one owner is asked for. Invariant: a
-seed gives one run, to the nanosecond. Must not know what is right (hbcore/sim/invariants/majority.py).
+A run injects faults, repairs everything, and then requires one owner for each group. A seed reproduces it to the
+nanosecond. The invariants are in `hbcore.sim.invariants.majority`.
+
+`python -m hbcore.sim.majority_scenario SEED` prints one run.
 """
 
 from __future__ import annotations
@@ -45,8 +47,13 @@ DEVICE = "eth0"
 
 
 class MajorityRunResult(Struct):
-    """`happened` where it broke something: else nobody will read it. `rest_ns`: so long after all was mended each
-    group had to run again.
+    """The result of one majority, membership or lifecycle run.
+
+    Attributes:
+        counts: Coverage counters.
+        log: The event log; empty unless an invariant was violated.
+        repair_ns: The time of the final repair, relative to the start of the run.
+        settle_ns: The time after the repair within which every group had to run again.
     """
 
     seed: int
@@ -62,7 +69,14 @@ class MajorityRunResult(Struct):
 
 
 def build_cluster(nodes: int, groups: int = 1, witnesses: int = 0, heavy: int = 0) -> ClusterConfig:
-    """The last `witnesses` nodes only vote; the last `heavy` groups must never run twice."""
+    """Build a cluster with one link and no ping node, in which each group has an address and a service.
+
+    Args:
+        nodes: The number of nodes, including witnesses.
+        groups: The number of groups.
+        witnesses: How many of the last nodes only vote.
+        heavy: How many of the last groups are exclusive.
+    """
     names = tuple(f"node{number}" for number in range(1, nodes + 1))
     servers, witness_names = names[: nodes - witnesses], names[nodes - witnesses :]
     definitions = []
@@ -78,42 +92,40 @@ def build_cluster(nodes: int, groups: int = 1, witnesses: int = 0, heavy: int = 
 
 
 def with_ping_node(config: ClusterConfig) -> ClusterConfig:
-    """The same, and there is a ping node."""
+    """Return the configuration with a ping node."""
     return replace(config, pings=(PING_NODE_IP,))
 
 
 def with_takeover_delay(config: ClusterConfig, delay_ns: int = MANUAL_TAKEOVER) -> ClusterConfig:
-    """The same, and each group waits for its lost owner."""
+    """Return the configuration with a takeover delay for every group. The default disables automatic takeover."""
     return replace(config, groups=tuple(replace(group, takeover_delay_ns=delay_ns) for group in config.groups))
 
 
 def with_watchdog(config: ClusterConfig) -> ClusterConfig:
-    """The same, and each machine has a watchdog."""
+    """Return the configuration with a watchdog on every node."""
     return replace(config, watchdog="/dev/watchdog")
 
 
 def with_fence_devices(config: ClusterConfig) -> ClusterConfig:
-    """The same, and each node can be switched off."""
+    """Return the configuration with a fence device for every node."""
     return replace(config, fencing=tuple(FenceDevice(node, "fence_lab") for node in config.nodes))
 
 
 def with_constraint(config: ClusterConfig, kind: str) -> ClusterConfig:
-    """The same, and each group says this of the one before."""
-    groups = [
-        replace(group, **{kind: (previous.name,)}) for previous, group in itertools.pairwise(config.groups)
-    ]  # fmt: skip
+    """Return the configuration with a constraint from each group to the previous one. `kind` is one of `RELATIONS`."""
+    groups = [replace(group, **{kind: (previous.name,)}) for previous, group in itertools.pairwise(config.groups)]
     return replace(config, groups=(config.groups[0], *groups))
 
 
 def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> MajorityRunResult:
-    """A run of a cluster that is drawn, too."""
+    """Draw a cluster from the seed and run it with `run_cluster`."""
     rng = RandomStream(seed, "many")
     nodes = int(rng.uniform(3, 8))
     groups = int(rng.uniform(1, 4))
     config = build_cluster(nodes, groups, 1 if rng.chance(0.3) else 0, 1 if rng.chance(0.4) else 0)
     if RandomStream(seed, "takeover").chance(0.1):
         config = with_takeover_delay(config)
-    fencing_rng = RandomStream(seed, "proof")  # that a silent machine runs no heavy group any more
+    fencing_rng = RandomStream(seed, "proof")  # what proves that a silent node has stopped its exclusive groups
     if fencing_rng.chance(0.7):
         config = fencing_rng.choice([with_fence_devices, with_watchdog])(config)
     if RandomStream(seed, "ping").chance(0.6):
@@ -127,7 +139,10 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
 def run_cluster(
     config: ClusterConfig, seed: int, on_start: Callable[[SimWorld], None] | None = None
 ) -> MajorityRunResult:
-    """One run of this cluster: who boots when, clocks that drift, up to eight faults, then all mended."""
+    """Run a cluster with random boot times, clock drift and up to eight faults, then repair and verify it.
+
+    `on_start` is called with the world before the run begins.
+    """
     time_scale = max(1.0, config.timing.deadtime_ns / Timing().deadtime_ns)
     rng = RandomStream(seed, "trial", time_scale)
     checker = MajorityChecker()
@@ -154,7 +169,10 @@ def run_cluster(
 def repair_and_verify(
     world: SimWorld, checker: MajorityChecker, seed: int, settle_ns: int, nodes: Container[str] | None = None
 ) -> MajorityRunResult:
-    """All is mended, and `rest_ns` later each group has one owner again. `nodes`: those that are to run, None: all."""
+    """Repair everything, check that each group has one owner `settle_ns` later, and return the run's result.
+
+    `nodes` limits the repair to these machines, as in `repair_all`.
+    """
     repair_ns = world.now - world.started_ns
     checker.outages.close_unresolved(world)
     repair_all(world, nodes)
@@ -168,12 +186,20 @@ def repair_and_verify(
             )
     log = world.log if checker.violations else []
     return MajorityRunResult(
-        seed, len(world.machines), checker.violations, checker.counts, checker.outages.recorded, log, world.now - world.started_ns,
-        repair_ns, settle_ns,
-    )  # fmt: skip
+        seed,
+        len(world.machines),
+        checker.violations,
+        checker.counts,
+        checker.outages.recorded,
+        log,
+        world.now - world.started_ns,
+        repair_ns,
+        settle_ns,
+    )
 
 
 def run_measured(world: SimWorld, duration_ns: int) -> None:
+    """Advance the world by `duration_ns`, sampling owners and outages every `MEASURE_INTERVAL_S`."""
     end_ns = world.now + duration_ns
     while world.now < end_ns:
         world.run(MEASURE_INTERVAL_S)
@@ -188,13 +214,14 @@ def inject_random_fault(world: SimWorld, rng: RandomStream) -> None:
 
 
 def _power(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
+    """Power the machine off, and boot it later."""
     if machine.powered:
         machine.power_off()
         world.schedule(rng.duration_ns(50, 6_000), lambda: None if machine.powered else machine.boot())
 
 
 def _cut(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """Some ways between it and others, in one direction or both."""
+    """Cut the heartbeats between the machine and some of its peers, in one or both directions."""
     cut = world.network.heartbeats_cut
     paths = set[tuple[str, int, int]]()
     for other in machine.peers:
@@ -210,19 +237,22 @@ def _heartbeat_paths(world: SimWorld, source: SimMachine, target: SimMachine) ->
 
 
 def _part(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """The cluster falls into two parts."""
+    """Split the cluster into two partitions that do not receive each other's heartbeats."""
     cut = world.network.heartbeats_cut
     side = {node.index for node in world.machines if rng.chance(0.5)}
     paths = {
-        path for source in world.machines for target in source.peers if (source.index in side) != (target.index in side)
+        path
+        for source in world.machines
+        for target in source.peers
+        if (source.index in side) != (target.index in side)
         for path in _heartbeat_paths(world, source, target)
-    }  # fmt: skip
+    }
     cut |= paths
     world.schedule(rng.duration_ns(50, 6_000), lambda: cut.difference_update(paths))
 
 
 def _ping(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """The ping node answers this machine no more, or nobody."""
+    """Make the ping node unreachable for this machine, or for all machines."""
     cut = set(range(len(world.machines))) if rng.chance(0.3) else {machine.index}
     world.network.pings_cut |= cut
     world.schedule(rng.duration_ns(50, 6_000), lambda: world.network.pings_cut.difference_update(cut))
@@ -235,13 +265,13 @@ def _freeze(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
 
 
 def _pause(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    if machine.powered and not machine.paused and not world.config.watchdog:  # which stands still, too
+    if machine.powered and not machine.paused and not world.config.watchdog:  # a pause stops the watchdog too
         machine.pause()
         world.schedule(rng.duration_ns(10, 3_000), lambda: machine.resume() if machine.paused else None)
 
 
 def _hang(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """The daemon alone; after 5 s pulse gives its light groups away."""
+    """Stop only the daemon. After 5 s, pulse releases its non-exclusive groups."""
     if machine.awake and not machine.daemon_hung:
         machine.hang_daemon()
         world.schedule(rng.duration_ns(500, 8_000), lambda: machine.resume_daemon() if machine.daemon_hung else None)
@@ -258,7 +288,7 @@ def _pulse(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
 
 
 def _leave(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """hbcored is stopped, and started again later."""
+    """Shut hbcored down cleanly, and start it again later."""
     if machine.awake and machine.pulse is not None:
         machine.request_shutdown()
         world.schedule(rng.duration_ns(500, 5_000), lambda: _start_if_stopped(machine))
@@ -270,7 +300,7 @@ def _start_if_stopped(machine: SimMachine) -> None:
 
 
 def _unplug(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """The machine's switch port fails, possibly for longer than the grace period."""
+    """Fail the machine's switch port, possibly for longer than the grace period."""
     port = machine.index, world.network.service_interface
     world.network.interface_faults[port] = "silent"
     world.schedule(rng.duration_ns(500, 12_000), partial(_restore_port, world, port))
@@ -281,31 +311,43 @@ def _restore_port(world: SimWorld, port: tuple[int, str]) -> None:
 
 
 def _firewall(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """The machine sends, but drops all IP input."""
+    """Drop all IP input on the machine, which can still send."""
     world.network.firewalled.add(machine.index)
     world.schedule(rng.duration_ns(500, 12_000), lambda: world.network.firewalled.discard(machine.index))
 
 
 def _disk(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """The state disk becomes slow or refuses writes."""
+    """Make the state disk slow, and possibly full."""
     machine.disk_latency_ns, machine.disk_full = rng.duration_ns(20, 400), rng.chance(0.3)
 
 
 def _slow_stop(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
-    """Services take seconds to stop."""
+    """Make services take up to several seconds to stop."""
     for group in world.config.groups:
         for resource in group.resources:
             machine.agents[group.name, resource.name] = AgentBehavior(stop_ns=rng.duration_ns(500, 3_000))
 
 
 FAULTS: dict[Callable[[SimWorld, SimMachine, RandomStream], None], float] = {
-    _power: 3.0, _cut: 3.0, _part: 1.5, _freeze: 2.0, _hang: 1.0, _pause: 0.5, _daemon: 1.0, _pulse: 1.0, _leave: 1.0,
-    _ping: 1.5, _unplug: 2.0, _firewall: 1.5, _disk: 1.0, _slow_stop: 1.0,
-}  # fmt: skip
+    _power: 3.0,
+    _cut: 3.0,
+    _part: 1.5,
+    _freeze: 2.0,
+    _hang: 1.0,
+    _pause: 0.5,
+    _daemon: 1.0,
+    _pulse: 1.0,
+    _leave: 1.0,
+    _ping: 1.5,
+    _unplug: 2.0,
+    _firewall: 1.5,
+    _disk: 1.0,
+    _slow_stop: 1.0,
+}
 
 
 def repair_all(world: SimWorld, nodes: Container[str] | None = None) -> None:
-    """All is mended. `nodes`: those that are to run, None: all."""
+    """Repair the network, and repair, boot or resume the machines named in `nodes` (all of them if None)."""
     world.network.heal()
     world.noises[0] = NetworkNoise()
     for machine in world.machines:
@@ -326,13 +368,14 @@ def repair_all(world: SimWorld, nodes: Container[str] | None = None) -> None:
 
 
 def print_run(run_scenario: Callable[[int, Callable[[SimWorld], None]], MajorityRunResult]) -> None:
-    """The run that the command line names: what happened, and what broke."""
+    """Run the seed given on the command line, and print its log and violations."""
     worlds: list[SimWorld] = []
     result = run_scenario(int(sys.argv[1]), worlds.append)
     for entry in worlds[0].log:
         print(f"{(entry.at_ns - worlds[0].started_ns) / SECOND:8.4f} {entry.node:6} {entry.code} {dict(entry.args)}")
     violations = [
-        f"{(violation.at_ns - worlds[0].started_ns) / SECOND:.4f} {violation.invariant} {violation.group}: {violation.text}"
+        f"{(violation.at_ns - worlds[0].started_ns) / SECOND:.4f} "
+        f"{violation.invariant} {violation.group}: {violation.text}"
         for violation in result.violations
     ]
     print(result.nodes, "nodes:", *(violations or ["nothing broke"]), sep="\n")

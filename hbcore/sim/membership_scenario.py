@@ -1,8 +1,9 @@
-"""Random plays of a cluster whose list of nodes changes while it runs, and while other things break.
+"""Random runs in which the node list changes while the cluster is running and faults occur.
 
-Owns the course of such a run: from one list to its neighbour, each node in its own time. Invariant: a seed gives one
-run, to the nanosecond. Must not know what is right (hbcore/sim/invariants/majority.py), nor when a node may go on with
-another list (machine.succeed asks the engine).
+Each node switches to the next list at its own pace; `SimMachine.hot_restart` lets the engine decide when it may. A seed
+reproduces a run to the nanosecond. The invariants are in `hbcore.sim.invariants.majority`.
+
+`python -m hbcore.sim.membership_scenario SEED` prints one run.
 """
 
 from __future__ import annotations
@@ -29,12 +30,12 @@ from hbcore.sim.rng import RandomStream
 
 NODE_CHANGES = 3
 STEP_NS, SETTLE_NS = 6 * SECOND, 10 * SECOND
-RETRY_INTERVAL_NS = 100 * MS  # a node that may not go on with the new list yet
-MAX_RELOAD_ATTEMPTS = 50  # so often it tries; then somebody stops and starts it
+RETRY_INTERVAL_NS = 100 * MS  # between attempts to switch to the new list
+MAX_RELOAD_ATTEMPTS = 50  # after this many, the administrator stops and starts hbcored instead
 
 
 def with_nodes(config: ClusterConfig, nodes: Sequence[str], *, majority: bool = False) -> ClusterConfig:
-    """The same cluster with these nodes alone."""
+    """Return the configuration restricted to these nodes. `majority` makes two nodes use majority voting."""
     groups = tuple(
         replace(group, prefer=tuple(node for node in group.prefer if node in nodes)) for group in config.groups
     )
@@ -45,8 +46,12 @@ def with_nodes(config: ClusterConfig, nodes: Sequence[str], *, majority: bool = 
 def draw_node_lists(
     rng: RandomStream, nodes: Sequence[str], servers: Sequence[str]
 ) -> list[tuple[tuple[str, ...], bool]]:
-    """Lists of nodes, each the neighbour of the one before, and whether two nodes need a majority there. Two of the
-    nodes that may run groups always stay.
+    """Draw a sequence of node lists, each of which differs from the previous one by one node or by the voting mode.
+
+    The first two of `servers`, the nodes that can run groups, are in every list.
+
+    Returns:
+        (nodes, majority) pairs, where `majority` is True if a list of two nodes uses majority voting.
     """
     members = list(servers[:2]) if rng.chance(0.5) else list(nodes[: int(rng.uniform(3, len(nodes) + 1))])
     steps = [(tuple(members), False)]
@@ -67,7 +72,7 @@ def draw_node_lists(
 
 
 class MembershipRollout:
-    """One list after the other."""
+    """An administrator who rolls out a sequence of node lists, one at a time."""
 
     def __init__(self, world: SimWorld, rng: RandomStream, steps: Sequence[ClusterConfig]) -> None:
         self.world, self.steps, self._rng = world, steps, rng
@@ -78,7 +83,10 @@ class MembershipRollout:
         return self.steps[self.step_index]
 
     def advance(self) -> None:
-        """The next list, where every node has the present one, and each goes on with it in its own time."""
+        """Roll out the next list once every member uses the current one, and schedule the next call.
+
+        Each node reloads after its own random delay.
+        """
         if self.step_index + 1 == len(self.steps) or not self._is_settled():
             self.world.schedule(RETRY_INTERVAL_NS, self.advance)
             return
@@ -99,8 +107,9 @@ class MembershipRollout:
         self.world.schedule(RETRY_INTERVAL_NS, self.advance)
 
     def _shut_down_removed(self, machine: SimMachine, config: ClusterConfig) -> None:
-        """Nobody takes a node out of the list that runs on: one that hangs is told to leave until it has, and one that
-        starts again with its machine is told again.
+        """Keep requesting the shutdown of a removed node while `config` is the current list.
+
+        A node must not keep running after its removal, and a single request is not enough if it hangs or reboots.
         """
         if config is self.config:
             if machine.pulse is not None:
@@ -108,7 +117,7 @@ class MembershipRollout:
             self.world.schedule(RETRY_INTERVAL_NS, partial(self._shut_down_removed, machine, config))
 
     def _is_settled(self) -> bool:
-        """Every node but a removed one runs by the present list."""
+        """True if every member of the current list has a running daemon that uses that list."""
         members = [machine for machine in self.world.machines if machine.name in self.config.nodes]
         return all(machine.config is self.config and machine.engine is not None for machine in members)
 
@@ -124,7 +133,7 @@ class MembershipRollout:
         ):
             self.world.network.heal()  # without votes or a ping node, a partition is protection gap H3
         if machine.pulse is None and not machine.restart_pending:
-            machine.config = config  # it reads its files when it starts
+            machine.config = config  # it reads the configuration when it starts
             if machine.awake:
                 machine.start_hbcored()
             return
@@ -136,7 +145,7 @@ class MembershipRollout:
 
 
 def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> MajorityRunResult:
-    """One run: up to seven lists, and faults while a majority decides."""
+    """Run a cluster through up to seven node lists, and inject faults while it uses majority voting."""
     rng = RandomStream(seed, "changes")
     count = int(rng.uniform(3, 7))
     full_config = build_cluster(count, int(rng.uniform(1, 3)), 1 if rng.chance(0.4) else 0, 1 if rng.chance(0.4) else 0)
@@ -165,7 +174,7 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
 
 
 def _inject_fault(rollout: MembershipRollout, rng: RandomStream) -> None:
-    """Two nodes alone go by presumption, and have their own plays."""
+    """Inject a random fault, except in two-node mode, which has protection gaps and is covered by `hbcore.sim.run`."""
     in_two_node_mode = [
         machine for machine in rollout.world.machines if machine.pulse is not None and not machine.config.uses_majority
     ]

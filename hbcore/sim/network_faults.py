@@ -1,7 +1,6 @@
-"""Faults of the network: beats, cards, switches, the ping node, strangers on the wire.
+"""Inject and revert network faults: cut heartbeats, failed NICs, switches and ping nodes, noise and foreign hosts.
 
-Owns what each does to the simulated network, and how it is taken back. Invariant: as that of faults.py. Must not know
-the rest of the catalogue.
+The injectors follow the conventions described in `hbcore.sim.faults`.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ Undo = Callable[[], None]
 
 
 def _cut_heartbeats(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
-    """detail "to" | "from": beats of this node, or to it; "both"."""
+    """Drop heartbeats on one link. `detail` is "to" (this node to its peer), "from" (the reverse) or "both"."""
     outbound = (fault.device, machine.index, 1 - machine.index)
     inbound = (fault.device, 1 - machine.index, machine.index)
     paths = {"to": {outbound}, "from": {inbound}}.get(fault.detail, {outbound, inbound})
@@ -40,7 +39,7 @@ def _cut_all_heartbeats(world: SimWorld, machine: SimMachine, fault: FaultSpec) 
 
 
 def _fail_interface(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
-    """detail: down | silent | no-tx | no-rx."""
+    """Break a NIC. `detail` is "down", "silent", "no-tx" or "no-rx"."""
     world.network.interface_faults[machine.index, fault.device] = fault.detail
     if fault.detail == "down":
         report_carrier(machine, fault.device)
@@ -61,7 +60,7 @@ def report_carrier(machine: SimMachine, device: str) -> None:
 
 
 def _flap_interface(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
-    """The card goes down and up, `amount` ms each."""
+    """Take a NIC down and up repeatedly, for `amount` ms each."""
     active = [True]
 
     def toggle(down: bool) -> None:
@@ -93,7 +92,7 @@ def _separate_nodes(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> U
 
 
 def _fail_ping_node(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
-    """detail "" : it is gone; "one": this node alone does not reach it."""
+    """Make the ping node unreachable: for this machine only if `detail` is "one", and otherwise for all."""
     network = world.network
     if fault.detail == "one":
         network.pings_cut.add(machine.index)
@@ -107,7 +106,7 @@ def _fail_ping_node(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> U
 
 
 def _add_address_conflict(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
-    """A machine that is none of ours says that it has an address of the first group that has one."""
+    """Let a host outside the cluster claim an address of the first group that has one."""
     world.network.foreign_ip = next((ip for ips in world.ips.values() for ip in sorted(ips)), "")
 
     def undo() -> None:
@@ -117,7 +116,7 @@ def _add_address_conflict(world: SimWorld, machine: SimMachine, fault: FaultSpec
 
 
 def _add_noise(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
-    """detail "loss": `amount` permille; "slow": `amount` ms on every beat."""
+    """Drop `amount` per thousand packets (`detail` "loss"), or delay every heartbeat by `amount` ms ("slow")."""
     added = (
         NetworkNoise(loss=fault.amount / 1000) if fault.detail == "loss" else NetworkNoise(delay_ms=float(fault.amount))
     )
@@ -130,7 +129,7 @@ def _add_noise(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
 
 
 def _replay_heartbeats(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
-    """Somebody sends beats again that were taken before, and forged ones without this node's nonce (S8)."""
+    """Replay accepted heartbeats, and send forged ones that do not echo this node's nonce (invariant S8)."""
     pulse = machine.pulse
     if pulse is None or not machine.awake:
         return

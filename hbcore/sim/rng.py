@@ -1,7 +1,7 @@
-"""Chance that can be replayed: numbered draws from named streams.
+"""Reproducible random numbers from named, independent streams.
 
-Owns the generator. Invariant: the n-th draw of a stream depends on (seed, stream, n) alone, so taking one fault out of
-a run changes no other stream. Must not know what is drawn.
+The n-th value of a stream depends only on the seed, the stream's name and n, so removing one fault from a run does not
+affect the other streams.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _GOLDEN_GAMMA = 0x9E3779B97F4A7C15  # splitmix64 (Steele, Lea, Flood 2014)
 
 
 class RandomStream:
-    """One stream of draws in [0, 1). `pace`: its times are so many times as long."""
+    """A stream of random values. `time_scale` multiplies the results of `duration_ns`."""
 
     __slots__ = ("_draws", "_key", "_time_scale")
 
@@ -26,6 +26,7 @@ class RandomStream:
         self._draws = 0
 
     def random(self) -> float:
+        """Return the next value in [0, 1)."""
         self._draws += 1
         z = (self._key + self._draws * _GOLDEN_GAMMA) & _MASK
         z = ((z ^ (z >> 30)) * 0xBF58476D1CE4E5B9) & _MASK

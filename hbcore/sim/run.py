@@ -1,7 +1,6 @@
-"""One run: the world of a plan, its faults, then everything healed and the demand that all is well again.
+"""Execute a two-node `RunPlan`: inject its faults, repair everything, and check that the cluster recovers.
 
-Owns the course of a run and its verdict. Invariant: `run(plan)` is a pure function of the plan.
-Must not know how results are shown.
+The result depends only on the plan.
 """
 
 from __future__ import annotations
@@ -22,14 +21,19 @@ from hbcore.sim.invariants.outages import SimOutage
 from hbcore.sim.scenario import RunPlan
 
 SAMPLE_INTERVAL_S, MEASURE_INTERVAL_S = 0.5, 0.01
-MIN_STABLE_NS = 5 * SECOND  # at least, of a cluster that is well again
-OPERATOR_DELAY_NS = 3 * SECOND  # after the healing an operator takes all orders back
+MIN_STABLE_NS = 5 * SECOND  # the minimum time for which the recovered cluster is observed
+OPERATOR_DELAY_NS = 3 * SECOND  # from the final repair until the operator clears all overrides
 
 
 class TwoNodeRunResult(Struct):
-    """`outages` where the run was measured. `happened` where it broke something: else nobody will read it.
+    """The result of one two-node run.
 
-    `length_ns`: how long it was.
+    Attributes:
+        overlaps: The periods with two owners, including those that a protection gap excuses.
+        counts: Coverage counters.
+        log: The event log; empty unless an invariant was violated.
+        outages: The outages; empty unless they were measured.
+        duration_ns: The simulated length of the run.
     """
 
     plan: RunPlan
@@ -50,12 +54,12 @@ class TwoNodeRunResult(Struct):
 
     @property
     def repair_ns(self) -> int:
-        """When all was mended."""
+        """The time of the final repair, relative to the start of the run."""
         return self.plan.repair_ns
 
     @property
     def settle_ns(self) -> int:
-        """How long it had to come to rest after that."""
+        """The time that the cluster was allowed for recovery after the final repair."""
         return settle_limit_ns(self.plan)
 
 
@@ -66,9 +70,13 @@ def run_plan(
     fail_fast: bool = False,
     measure_outages: bool = False,
 ) -> TwoNodeRunResult:
-    """Play it. `watch` is given the world before it begins. `to_first`: no further than the first invariant broken.
+    """Execute a plan and check the invariants.
 
-    `measured`: look every 10 ms who serves, for the lengths of outages.
+    Args:
+        plan: The cluster and its faults.
+        on_start: Called with the world before the run begins.
+        fail_fast: End the run early if an invariant is violated before the final repair.
+        measure_outages: Record outages, by sampling the active nodes every 10 ms (times the plan's `time_scale`).
     """
     checker = InvariantChecker(check_accuracy=plan.check_accuracy, aftermath_ns=int(GAP_AFTERMATH_NS * plan.time_scale))
     world = build_world(plan, checker)
@@ -116,7 +124,7 @@ def _build_result(plan: RunPlan, checker: InvariantChecker, world: SimWorld, sta
 
 
 def _run_measured(world: SimWorld, seconds: float, interval_s: float) -> None:
-    """Measured at each step, where that is shorter than all of it."""
+    """Advance by `seconds` and sample outages every `interval_s`, if that is shorter than `seconds`."""
     if interval_s >= seconds:
         world.run(seconds)
         return
@@ -126,6 +134,7 @@ def _run_measured(world: SimWorld, seconds: float, interval_s: float) -> None:
 
 
 def build_world(plan: RunPlan, checker: InvariantChecker) -> SimWorld:
+    """Create the world for a plan, without booting its machines or scheduling its faults."""
     world = SimWorld(plan.config, checker, seed=plan.seed, ppm=plan.ppm, offset_ns=plan.offset_ns)
     world.noises[0] = replace(plan.noise)
     world.network.has_neighbors = plan.has_neighbors
@@ -145,7 +154,11 @@ def boot_machine(world: SimWorld, index: int) -> None:
 
 
 def takeover_limit_ns(plan: RunPlan) -> int:
-    """D + claim + start and stop; a D more for the less preferred, and one for an address that must be silent."""
+    """Return the time within which a takeover must complete.
+
+    It covers the deadtime, the claim, and the stops and starts. One more deadtime is allowed for the less preferred
+    node, and one for an address that must stay silent. The wait before an unfenced takeover is added where it applies.
+    """
     timing = plan.config.timing
     resource_count = sum(len(group.resources) for group in plan.config.groups)
     agent_time_ns = 2 * resource_count * (plan.agent.start_ns + plan.agent.stop_ns)
@@ -156,12 +169,12 @@ def takeover_limit_ns(plan: RunPlan) -> int:
 
 
 def settle_limit_ns(plan: RunPlan) -> int:
-    """L1's T: initdead + D + claim + start and stop timeouts (those of the plan's agents)."""
+    """Return the time that invariant L1 allows for recovery: initdead plus the takeover limit."""
     return plan.config.timing.initdead_ns + takeover_limit_ns(plan)
 
 
 def _settle(world: SimWorld, limit_ns: int) -> bool:
-    """Take all standing orders back, then wait for one owner each; L1 where it does not come in time."""
+    """Clear all overrides and wait until each group has one owner. On timeout, record L1 and return False."""
     end_ns = world.now + limit_ns
     command_rounds = 0
     while world.now < end_ns:

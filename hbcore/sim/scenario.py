@@ -1,7 +1,7 @@
-"""From a seed to a whole run: the cluster, its parameters, and the faults that come (swarm testing: each run has
-another mix, so that rare mixes are often seen).
+"""Draw a random two-node run from a seed: the cluster, its parameters and its faults.
 
-Owns the distributions. Invariant: everything comes from the seed's own streams. Must not know outcomes.
+Each run uses only a random subset of the fault kinds, so that rare combinations occur often (swarm testing). All values
+come from the seed's own random streams.
 """
 
 from __future__ import annotations
@@ -30,17 +30,25 @@ from hbcore.sim.rng import RandomStream
 
 NODE_NAMES = ("node1", "node2")
 PING_NODE_IP = "192.168.100.254"
-RUN_DURATION_NS = 120 * SECOND  # or longer, where it takes longer until all must be well again
+RUN_DURATION_NS = 120 * SECOND  # extended if recovery takes longer
 REPAIR_AT_NS = 75 * SECOND
 FAULTS_END_NS = REPAIR_AT_NS - SECOND
-SLOWEST_UNSCALED_TIMING = PROFILES["vm"]  # up to these times a run is as long as that; a slower cluster's is longer
+SLOWEST_UNSCALED_TIMING = PROFILES["vm"]  # runs of slower clusters are stretched in proportion
 SERVICE_INTERFACE, HEARTBEAT_INTERFACE = "eth0", "eth1"
 
 
 class RunPlan(Struct, frozen=True):
-    """All that a run is made of. `boots_ns`: when each machine is switched on. `capable`: kernels that can guard.
+    """Everything that determines a two-node run. Pairs have one value per machine.
 
-    `pace`: so many times as long it takes, since its cluster is so much slower.
+    Attributes:
+        ppm: Clock drift, in parts per million.
+        offset_ns: Clock offset from world time.
+        has_neighbors: A host outside the cluster responds on the service segment.
+        supports_guard: Whether the kernel supports the guard.
+        boot_times_ns: When the machine is powered on, relative to the start of the run.
+        agent: The initial behavior of all scripts.
+        check_accuracy: Check invariant L3. No fault in such a plan justifies declaring a node lost.
+        time_scale: The factor by which the run is stretched for a cluster with long timeouts.
     """
 
     seed: int
@@ -63,12 +71,19 @@ class RunPlan(Struct, frozen=True):
 
     @property
     def repair_ns(self) -> int:
-        """When everything is mended."""
+        """The time at which all faults are repaired, relative to the start of the run."""
         return int(REPAIR_AT_NS * self.time_scale)
 
 
 class FaultTarget(Struct, frozen=True):
-    """What faults may strike: the segments, and kinds of faults with their weights. `pace`: as Plan's."""
+    """The inputs for drawing faults.
+
+    Attributes:
+        config: The cluster.
+        devices: The network segments that can fail.
+        fault_weights: The relative frequency of each kind of fault.
+        time_scale: As in `RunPlan`.
+    """
 
     config: ClusterConfig
     devices: tuple[str, ...]
@@ -82,11 +97,15 @@ class FaultTarget(Struct, frozen=True):
 def draw_plan(
     seed: int, config: ClusterConfig | None = None, supports_guard: tuple[bool, bool] = (True, True)
 ) -> RunPlan:
-    """The run of this seed, of a cluster that is drawn, too; or of `config`, a cluster with at least one group, whose
-    kernels can guard as `capable` says.
+    """Draw the plan for a seed.
+
+    Args:
+        seed: Determines all random choices.
+        config: The cluster, which needs at least one group. If None, a cluster is drawn too.
+        supports_guard: Whether each kernel supports the guard. Used only with `config`.
     """
     rng = RandomStream(seed, "plan")
-    has_config = config is not None  # then only what is not the cluster's own is drawn
+    has_config = config is not None
     config = config or _draw_config(RandomStream(seed, "config"))
     service_interface, fault_weights = (
         (find_service_interface(config), _applicable_fault_weights(config, supports_guard))
@@ -106,7 +125,8 @@ def draw_plan(
         time_scale,
     )
     check_accuracy, noisy = rng.chance(0.12), rng.chance(0.4)
-    loss = rng.uniform(0, 0.004 if check_accuracy else 0.05)  # four in a row are a deadtime: L3 asks for less
+    # Four lost heartbeats in a row make a deadtime, so checking L3 needs a lower loss rate.
+    loss = rng.uniform(0, 0.004 if check_accuracy else 0.05)
     noise = NetworkNoise(loss, rng.uniform(0, 0.05), rng.uniform(0, 5)) if noisy else NetworkNoise()
     boot_delay_ns = (
         target.draw_duration_ns(rng, 200, 30_000) if rng.chance(0.3) and not check_accuracy else rng.duration_ns(0, 300)
@@ -131,8 +151,16 @@ def draw_plan(
 
 
 def _draw_config(rng: RandomStream) -> ClusterConfig:
-    kinds = rng.weighted_choice([(("light",), 5.0), (("heavy",), 2.5), (("light", "light"), 1.0), (("light", "heavy"), 1.0),
-                        (("bare",), 0.8), (("plain",), 0.4)])  # fmt: skip
+    kinds = rng.weighted_choice(
+        [
+            (("light",), 5.0),
+            (("heavy",), 2.5),
+            (("light", "light"), 1.0),
+            (("light", "heavy"), 1.0),
+            (("bare",), 0.8),
+            (("plain",), 0.4),
+        ]
+    )
     groups = tuple(
         build_group(index, kind, tuple(rng.choice((NODE_NAMES, NODE_NAMES[::-1])))) for index, kind in enumerate(kinds)
     )
@@ -141,15 +169,22 @@ def _draw_config(rng: RandomStream) -> ClusterConfig:
     )
     links = tuple(LinkConfig(device, Media.MCAST, device, "225.100.0.1", 694) for device in devices)
     timing = rng.weighted_choice(
-        [(PROFILES["standard"], 7.5), (PROFILES["vm"], 1.5),
-         (Timing(50 * MS, 150 * MS, 400 * MS, 5 * SECOND, 400 * MS), 1.0)]
-    )  # fmt: skip
+        [
+            (PROFILES["standard"], 7.5),
+            (PROFILES["vm"], 1.5),
+            (Timing(50 * MS, 150 * MS, 400 * MS, 5 * SECOND, 400 * MS), 1.0),
+        ]
+    )
     pings = (PING_NODE_IP,) if rng.chance(0.85) else ()
     return ClusterConfig("sim", NODE_NAMES, links, pings, groups, timing, rng.chance(0.75))
 
 
 def build_group(index: int, kind: str, prefer: tuple[str, ...]) -> GroupDef:
-    """light | heavy: an address and a service; plain (light) | bare (heavy): a service alone."""
+    """Build a group of one of four kinds.
+
+    "light" (non-exclusive) and "heavy" (exclusive) have an address and a service. "plain" (non-exclusive) and "bare"
+    (exclusive) have only a service.
+    """
     ip, light = f"192.168.100.{100 + index}", kind in ("light", "plain")
     script = "httpd" if light else "mysqld"
     service = Resource(script, "script", script)
@@ -158,18 +193,45 @@ def build_group(index: int, kind: str, prefer: tuple[str, ...]) -> GroupDef:
     return GroupDef(f"{kind}{index}", prefer, (service,) if kind in ("bare", "plain") else (vip, service), weight)
 
 
-# kind -> weight; a run draws some kinds only, and of these each as often as it comes
+# The relative frequency of each kind of fault. A run draws from a random subset of the kinds.
 _FAULT_WEIGHTS = {
-    "beats": 3.0, "all-beats": 1.5, "card": 3.0, "flap": 0.8, "switch": 1.2, "pair": 1.2, "ping": 1.5, "noise": 0.8,
+    "beats": 3.0,
+    "all-beats": 1.5,
+    "card": 3.0,
+    "flap": 0.8,
+    "switch": 1.2,
+    "pair": 1.2,
+    "ping": 1.5,
+    "noise": 0.8,
     "foreign": 0.8,
-    "replay": 0.5, "freeze": 2.5, "hang": 1.0, "pause": 0.8, "renew-pause": 1.0, "wall": 0.3, "power": 3.0,
-    "daemon": 1.6, "pulse": 1.0, "ours": 1.2, "leave": 1.0, "edge": 1.5, "disk": 0.8, "flush": 0.8, "address": 0.6,
-    "service": 0.8, "agent": 0.8, "order": 2.0,
-}  # fmt: skip
-_FOLLOW_UP_FAULTS = {  # kind -> how often it has one, of these kinds
-    "foreign": (0.7, ("power", "ours")), "agent": (0.7, ("power", "leave")), "disk": (0.7, ("power",)),
-    "flush": (0.7, ("freeze",)), "ping": (0.7, ("power",)), "order": (0.7, ("power",)), "power": (0.4, ("fence",)),
-}  # fmt: skip
+    "replay": 0.5,
+    "freeze": 2.5,
+    "hang": 1.0,
+    "pause": 0.8,
+    "renew-pause": 1.0,
+    "wall": 0.3,
+    "power": 3.0,
+    "daemon": 1.6,
+    "pulse": 1.0,
+    "ours": 1.2,
+    "leave": 1.0,
+    "edge": 1.5,
+    "disk": 0.8,
+    "flush": 0.8,
+    "address": 0.6,
+    "service": 0.8,
+    "agent": 0.8,
+    "order": 2.0,
+}
+_FOLLOW_UP_FAULTS = {  # kind -> (probability of a follow-up fault, its possible kinds)
+    "foreign": (0.7, ("power", "ours")),
+    "agent": (0.7, ("power", "leave")),
+    "disk": (0.7, ("power",)),
+    "flush": (0.7, ("freeze",)),
+    "ping": (0.7, ("power",)),
+    "order": (0.7, ("power",)),
+    "power": (0.4, ("fence",)),
+}
 _BENIGN_FAULTS = (
     "ping",
     "replay",
@@ -195,14 +257,19 @@ _CRASH_POINT_EFFECTS = (
 
 
 def _applicable_fault_weights(config: ClusterConfig, supports_guard: tuple[bool, bool]) -> dict[str, float]:
-    """Without the kinds that nothing in this cluster would notice: they would count as tried."""
+    """Return the weights without the kinds that cannot affect this cluster, which would falsely count as covered."""
     has_addresses = any(group.addresses for group in config.groups)
     gated = any(group.is_gated for group in config.groups) and any(supports_guard)
     has_scripts = any(resource.agent == "script" for group in config.groups for resource in group.resources)
     applicable = {
-        "ping": bool(config.pings), "foreign": has_addresses, "address": has_addresses, "agent": has_scripts, "service": has_scripts,
-        "flush": gated, "renew-pause": gated,
-    }  # fmt: skip
+        "ping": bool(config.pings),
+        "foreign": has_addresses,
+        "address": has_addresses,
+        "agent": has_scripts,
+        "service": has_scripts,
+        "flush": gated,
+        "renew-pause": gated,
+    }
     return {kind: weight for kind, weight in _FAULT_WEIGHTS.items() if applicable.get(kind, True)}
 
 
@@ -214,7 +281,7 @@ def _draw_faults(seed: int, target: FaultTarget, *, check_accuracy: bool) -> tup
         kinds = [("order", 1.0)]
     count = int(rng.uniform(1, 9))
     start_ns = target.draw_duration_ns(rng, 1_000, 20_000)
-    burst = rng.chance(0.5)  # close together, so that one meets the other's consequences
+    burst = rng.chance(0.5)  # faults close together, so that one hits the consequences of another
     faults = []
     for number in range(count):
         at_ns = start_ns + (
@@ -230,9 +297,9 @@ def _draw_faults(seed: int, target: FaultTarget, *, check_accuracy: bool) -> tup
 
 
 def _draw_follow_up(rng: RandomStream, fault: FaultSpec, kind: str, target: FaultTarget) -> FaultSpec:
-    """What brings the first one's consequences to light: a script that cannot start is noticed by who has to.
+    """Draw a second fault that exposes the first; for example, a broken start script shows only after a failover.
 
-    "fence": the operator's word, given on the other node.
+    The kind "fence" is an operator's confirmation, on the other node, that the failed node is off.
     """
     earliest_ns = fault.at_ns + target.draw_duration_ns(rng, 50, 3_000)
     follow_up = _draw_fault(rng, earliest_ns, "order" if kind == "fence" else kind, target, check_accuracy=False)
@@ -296,6 +363,16 @@ def _draw_fault(rng: RandomStream, at_ns: int, kind: str, target: FaultTarget, *
                 at_ns, duration_ns = min(at_ns, 9 * SECOND), rng.duration_ns(100, 3_000)
         case "order":
             name = rng.choice(config.groups).name
-            detail = rng.choice(("standby", "online", "takeover", "fence", f"group-stop {name}", f"group-start {name}",
-                             f"group-move {name}", f"group-clear {name}"))  # fmt: skip
+            detail = rng.choice(
+                (
+                    "standby",
+                    "online",
+                    "takeover",
+                    "fence",
+                    f"group-stop {name}",
+                    f"group-start {name}",
+                    f"group-move {name}",
+                    f"group-clear {name}",
+                )
+            )
     return FaultSpec(at_ns, kind, node, device, duration_ns, amount, detail)

@@ -1,17 +1,21 @@
-"""A run as a story: a few lines that a person writes, and what happens then, told by the nodes and by the world.
+"""Parse and run handwritten two-node scenarios.
 
-Owns the text of a scenario and the telling. Invariant: the same text gives the same tale; the tale is codes and
-arguments, its sentences are words'. Must not know how a tale is printed.
+The same text always produces the same log, which consists of message codes and arguments. The syntax is:
 
-    cluster light          light | heavy | plain | bare, one word a group
-    links eth0             devices that carry heartbeats; addresses, ping node and clients are on eth0
-    without ping guard     what this cluster does not have: ping, guard, failback
-    with neighbours        other machines on eth0 answer, too
-    scripts 900            how long a start and a stop take, in ms; disk 50: a write
+    cluster light          one word per group: light | heavy | plain | bare (see `scenario.build_group`)
+    links eth0             the heartbeat interfaces; addresses, ping node and clients are on eth0
+    without ping guard     features to disable: ping, guard, failback
+    with neighbours        other hosts on eth0 respond too
+    scripts 900            the duration of a start or stop, in ms
+    disk 50                the duration of a write, in ms
+    2.0 boot node2         boot a node at this time, in seconds, instead of at 0
     10.0 freeze node1 for 5
     12.0 beats node1 eth0 to
     20.0 order node2 takeover
-    ends 30
+    ends 30                the length of the run, in seconds
+
+A fault line has a time and a kind from `faults.INJECTORS`, optionally followed by a node, an interface, `for SECONDS`,
+`ms AMOUNT` and the words of `FaultSpec.detail`. `#` starts a comment.
 """
 
 from __future__ import annotations
@@ -32,11 +36,15 @@ from hbcore.sim.scenario import NODE_NAMES, SERVICE_INTERFACE, RunPlan
 
 
 class ScenarioSyntaxError(ValueError):
-    """A line that is none of a story: (line number, the line)."""
+    """An invalid line in a scenario. The arguments are the line number and the line."""
 
 
 def parse_scenario(text: str) -> tuple[RunPlan, float]:
-    """The plan of a scenario, and its length in seconds. Raises Unreadable."""
+    """Parse a scenario and return its plan and its length in seconds.
+
+    Raises:
+        ScenarioSyntaxError: A line is invalid.
+    """
     kinds, devices, disabled, duration_s = ["light"], [SERVICE_INTERFACE], set[str](), 30.0
     has_neighbors, agent, disk_latency_ns = False, AgentBehavior(), MS
     fault_specs: list[FaultSpec] = []
@@ -73,9 +81,15 @@ def parse_scenario(text: str) -> tuple[RunPlan, float]:
     config = ClusterConfig("story", NODE_NAMES, links, pings, groups, Timing(), "failback" not in disabled)
     supports_guard = ("guard" not in disabled,) * 2
     plan = RunPlan(
-        0, config, has_neighbors=has_neighbors, supports_guard=supports_guard, boot_times_ns=(boot_times_ns[0], boot_times_ns[1]), disk_latency_ns=(disk_latency_ns, disk_latency_ns),
-        agent=agent, faults=tuple(fault_specs),
-    )  # fmt: skip
+        0,
+        config,
+        has_neighbors=has_neighbors,
+        supports_guard=supports_guard,
+        boot_times_ns=(boot_times_ns[0], boot_times_ns[1]),
+        disk_latency_ns=(disk_latency_ns, disk_latency_ns),
+        agent=agent,
+        faults=tuple(fault_specs),
+    )
     return plan, duration_s
 
 
@@ -102,7 +116,10 @@ def _parse_fault(at_ns: int, kind: str, words: list[str]) -> FaultSpec:
 def run_scenario(
     plan: RunPlan, seconds: float, *, on_start: Callable[[SimWorld], None] = lambda _: None
 ) -> tuple[SimWorld, InvariantChecker]:
-    """The world after `seconds`, with what happened in it: nodes' events, faults, and who answered for what."""
+    """Run a plan for `seconds`, without a final repair, and return the world and its checker.
+
+    The world's log has the nodes' events, the faults, and each change of where a group is active.
+    """
     checker = InvariantChecker(check_accuracy=False)
     world = build_world(plan, checker)
     on_start(world)
@@ -126,7 +143,7 @@ def run_scenario(
 
 
 def notable_events(world: SimWorld) -> list[SimLogEntry]:
-    """What happened, without what a reader need not know."""
+    """Return the world's log without routine entries."""
     return [entry for entry in world.log if entry.code not in ROUTINE_LOG_CODES]
 
 

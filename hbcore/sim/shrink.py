@@ -1,7 +1,4 @@
-"""A long run that fails becomes a short one: faults fall away, times get round, noise and odd clocks go.
-
-Owns the search. Invariant: what it returns fails as the first one did. Must not know why.
-"""
+"""Minimize a failing plan by removing faults, noise and clock errors, and by rounding times."""
 
 from __future__ import annotations
 
@@ -16,11 +13,11 @@ from hbcore.sim.run import run_plan
 from hbcore.sim.scenario import RunPlan
 
 ROUNDING_UNITS_NS = (1000 * MS, 100 * MS, 10 * MS)
-MAX_SHRINK_RUNS = 400  # runs at most
+MAX_SHRINK_RUNS = 400
 
 
 def first_violation(plan: RunPlan) -> str:
-    """What broke first, "" = nothing."""
+    """Run the plan and return the name of the first violated invariant, or ""."""
     result = run_plan(plan, fail_fast=True)
     return result.violations[0].invariant if result.violations else ""
 
@@ -31,8 +28,12 @@ def shrink_plan(
     fails: Callable[[RunPlan], bool] | None = None,
     on_progress: Callable[[int], None] = lambda _: None,
 ) -> RunPlan:
-    """The smallest plan found that fails the same way; the plan itself where it fails no more. `told`: how many runs
-    were tried.
+    """Return the simplest plan found that fails in the same way, or `plan` itself if it does not fail.
+
+    Args:
+        plan: The failing plan.
+        fails: Tests whether a candidate still fails. By default, it must violate the same invariant first.
+        on_progress: Called before each attempt with the number of attempts so far, including that one.
     """
     if fails is None:
         invariant = first_violation(plan)
@@ -69,9 +70,13 @@ def _simpler_plans(plan: RunPlan) -> Iterator[RunPlan]:
     if plan.noise != NetworkNoise():
         yield replace(plan, noise=NetworkNoise())
     for simplified in (
-        replace(plan, ppm=(0.0, 0.0)), replace(plan, offset_ns=(0, 0)), replace(plan, boot_times_ns=(0, 0)),
-        replace(plan, supports_guard=(True, True)), replace(plan, disk_latency_ns=(MS, MS)), replace(plan, has_neighbors=False),
-    ):  # fmt: skip
+        replace(plan, ppm=(0.0, 0.0)),
+        replace(plan, offset_ns=(0, 0)),
+        replace(plan, boot_times_ns=(0, 0)),
+        replace(plan, supports_guard=(True, True)),
+        replace(plan, disk_latency_ns=(MS, MS)),
+        replace(plan, has_neighbors=False),
+    ):
         if simplified != plan:
             yield simplified
     for index, fault in enumerate(plan.faults):

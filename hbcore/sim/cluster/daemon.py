@@ -1,8 +1,7 @@
-"""The simulated daemon: the real Engine, its queue, and the carrying out of its effects as the manager does it:
-scripts, addresses, probes, the disk.
+"""The simulated daemon, which runs the real `Engine` and executes its effects on a simulated machine.
 
-Owns the process from its imports to its end. Invariant: all that waits is given to the engine at once; effects are done
-in order, and a crash between two of them leaves the rest undone. Must not know faults.
+As in the real daemon, all queued events go to the engine in one step, and effects are executed in order. A crash
+between two effects leaves the remaining ones unexecuted.
 """
 
 from __future__ import annotations
@@ -47,7 +46,7 @@ from hbcore.model.events import (
     Tick,
     WallClockRead,
     WatchdogStatus,
-)  # fmt: skip
+)
 from hbcore.model.heartbeat import InterfaceInfo
 from hbcore.sim.cluster.pulse import SimPulse
 
@@ -55,18 +54,25 @@ if TYPE_CHECKING:
     from hbcore.sim.cluster.machine import SimMachine
 
 UNIX_OFFSET_NS = 1_700_000_000 * SECOND
-# of a probe round: between its questions, and after the last (hbcore.host.neighbor.service)
+# The time between a probe's requests, and the extra wait after the last one (see hbcore.host.neighbor.service).
 PROBE_INTERVAL_NS, PROBE_MARGIN_NS = 30 * MS, 5 * MS
 ADDRESS_OPERATION_NS = 2 * MS
 FOREIGN_HOST_KEY, FOREIGN_MAC = "a foreign machine", b"\x02\0\0\0\0\x66"
 GATEWAY_MAC = b"\x02\0\0\0\0\xfe"
 STATUS_CHECK_NS = MS
-HOST_INSPECTION_NS = 5 * MS  # another look at the host
-POWER_OFF_DELAY_NS, POWER_ON_DELAY_NS = 800 * MS, 2 * SECOND  # what a power switch takes
+HOST_INSPECTION_NS = 5 * MS  # the time to read the interfaces again
+POWER_OFF_DELAY_NS, POWER_ON_DELAY_NS = 800 * MS, 2 * SECOND  # the delays of a fence device
 
 
 class AgentBehavior(Struct):
-    """How one resource behaves on one machine. `fails`: operations that fail; `hangs`: that end in their timeout."""
+    """The behavior of one resource agent on one machine.
+
+    Attributes:
+        start_ns: How long a start takes.
+        stop_ns: How long a stop takes.
+        failing: The operations that fail: "start", "stop" or "status".
+        hanging: The operations that run until their timeout.
+    """
 
     start_ns: int = 20 * MS
     stop_ns: int = 20 * MS
@@ -75,9 +81,12 @@ class AgentBehavior(Struct):
 
 
 class CrashPoint(Struct):
-    """A crash or a stop between two effects: after `after` effects whose tag is in `kinds`.
+    """A crash or stall that happens just before the daemon executes a matching effect.
 
-    `what`: "power" | "daemon" | "pulse" | "freeze" | "hang".
+    Attributes:
+        action: "power", "daemon", "pulse", "freeze" or "hang"; see `SimWorld.crash`.
+        effect_tags: The tags of the effects that match.
+        skip_count: How many matching effects are executed first.
     """
 
     action: str
@@ -86,7 +95,11 @@ class CrashPoint(Struct):
 
 
 class SimDaemon:
-    """`due`: when its timer goes (true time). `resumed`: the pulse above it has had a daemon before."""
+    """One daemon process, and the `EffectHandler` for its engine.
+
+    `due_ns` is when its timer fires, in world time. `resumed` means that it replaces an earlier daemon while hbcored
+    keeps running.
+    """
 
     def __init__(self, machine: SimMachine, pulse: SimPulse, *, resumed: bool) -> None:
         self.machine = machine
@@ -94,7 +107,7 @@ class SimDaemon:
         self.event_queue: deque[Event] = deque()
         self.pulse_messages: deque[PublishReport | SetLeases | ReportEvidence] = deque()
         self._command_id = 0
-        self._canceled_fences: set[str] = set()  # nodes whose fencing was cancelled
+        self._canceled_fences: set[str] = set()  # nodes whose fencing was canceled
         core = pulse.core
         self.engine = Engine(
             machine.config,
@@ -129,6 +142,7 @@ class SimDaemon:
         self.send_events(Tick())
 
     def run_command(self, command: Command) -> str:
+        """Plan and submit an operator command. Return the refusal code, or "" if it was accepted."""
         plan = self.engine.plan(self.machine.now, command)
         if not plan.refused:
             self._command_id += 1
@@ -136,7 +150,7 @@ class SimDaemon:
         return plan.refused
 
     def step(self) -> None:
-        """All that waits, then what the engine wants done."""
+        """Pass all queued events to the engine and execute the resulting effects."""
         machine = self.machine
         events = tuple(self.event_queue)
         self.event_queue.clear()
@@ -185,7 +199,10 @@ class SimDaemon:
         self.pulse_messages.append(message)
 
     def fence(self, fence: FenceNode) -> None:
-        """The machine is off after a while, and soon on again."""
+        """Power the target off after the device's delay, and on again unless `keep_off` is set.
+
+        With `status_only`, only report whether it is off.
+        """
         machine = self.machine
         (target,) = [other for other in machine.peers if other.name == fence.node]
         if fence.status_only:
@@ -220,7 +237,7 @@ class SimDaemon:
         self._canceled_fences.add(node)
 
     def announce(self, device: str, ips: Sequence[str]) -> None:
-        """What is put on is announced there; nothing else hangs on it here."""
+        """Do nothing: addresses are announced when they are added, and no simulated host needs a repeat."""
 
     def log_event(self, event: LogEvent) -> None:
         self.machine.world.log_node_event(self.machine, event)
@@ -235,10 +252,10 @@ class SimDaemon:
                 machine.pulse.execute_effects(machine.pulse.core.send_goodbye(machine.now))
         machine.schedule_in_process(MS, machine.kill_hbcored)
 
-    # -- the disk ------------------------------------------------------------------------------------------------------
+    # -- Disk ----------------------------------------------------------------------------------------------------------
 
     def persist(self, persist: PersistState) -> None:
-        """The write reaches the disk whole after a while; with the power it is lost, unless it was there already."""
+        """Write the state atomically after the disk's latency. A power failure before then loses the write."""
         machine, kernel = self.machine, self.machine.kernel
         if machine.disk_full:
             self._schedule(machine.disk_latency_ns, partial(self.send_events, StatePersisted(persist.seq, "ENOSPC")))
@@ -248,16 +265,16 @@ class SimDaemon:
             machine.world.checker.on_persisted(machine, kernel.stored, persist.stored)
             kernel.stored = persist.stored
 
-        start_ns = max(machine.world.now, machine.disk_idle_at_ns)  # writes reach the disk one after the other
+        start_ns = max(machine.world.now, machine.disk_idle_at_ns)  # writes are serialized
         machine.disk_idle_at_ns = start_ns + machine.disk_latency_ns
         duration_ns = machine.disk_idle_at_ns - machine.world.now
         machine.schedule_in_kernel(duration_ns - machine.disk_latency_ns // 10, complete_write)
         self._schedule(duration_ns, partial(self.send_events, StatePersisted(persist.seq)))
 
-    # -- agents --------------------------------------------------------------------------------------------------------
+    # -- Agents --------------------------------------------------------------------------------------------------------
 
     def run_addresses(self, runs: Sequence[RunOperation]) -> None:
-        """All of one operation, and the engine hears of all in one step."""
+        """Run the same operation on several addresses, and report all results in one engine step."""
         machine, kernel = self.machine, self.machine.kernel
         if runs[0].operation == "status":
             present = {run.op: run.resource.name for run in runs if _resource_ip(run) in kernel.addresses}
@@ -278,7 +295,7 @@ class SimDaemon:
         machine.schedule_in_process(ADDRESS_OPERATION_NS, execute, is_blocked=lambda: machine.daemon_hung)
 
     def _apply_address_operation(self, run: RunOperation, requested_ns: int) -> OperationFinished:
-        """Put it on or take it off."""
+        """Add or remove an address, unless it is a start that has missed its deadline."""
         machine, kernel, group, ip = self.machine, self.machine.kernel, run.group, _resource_ip(run)
         if run.operation == "stop":
             kernel.addresses.discard(ip)
@@ -321,7 +338,7 @@ class SimDaemon:
     ) -> None:
         self._schedule(delay_ns, partial(self.send_events, OperationFinished(run.op, outcome, "", duration_ns)))
 
-    # -- probes --------------------------------------------------------------------------------------------------------
+    # -- Probes --------------------------------------------------------------------------------------------------------
 
     def probe(self, probes: Sequence[SendProbe]) -> None:
         for probe in probes:
@@ -366,19 +383,25 @@ class SimDaemon:
         self.send_events(ProbeFinished(probe.probe, started_ns, machine.now, replies, neighbor_replied, failed))
 
     def _broadcast_arp(self, ip: str, kind: str) -> None:
-        """ARP about an address, heard by the other machines' daemons."""
+        """Report an ARP packet for a cluster address to the daemons of all machines that receive the broadcast."""
         machine, network = self.machine, self.machine.world.network
         for other in machine.peers:
             if ip in machine.world.group_of and network.can_deliver_broadcast(machine.index, other.index):
                 other.send_event(AddressObserved(network.service_interface, ip, machine.mac, kind, other.now))
 
     def _schedule(self, delay_ns: int, callback: Callable[[], None]) -> None:
-        """For this daemon alone; its queue takes it while it is stopped."""
+        """Schedule a callback that runs only if this daemon still exists.
+
+        It also runs while the daemon is stalled; the events that it sends then wait in the queue.
+        """
         self.machine.schedule_in_kernel(delay_ns, lambda: callback() if self.alive else None)
 
 
 def _find_crash_index(crash_point: CrashPoint | None, effects: Sequence[Effect]) -> int:
-    """How many effects are done before the edge; all of them where it is not reached."""
+    """Return how many effects to execute before the crash point, or `len(effects)` if it is not reached.
+
+    Matching effects count down the crash point's `skip_count`.
+    """
     if crash_point is None:
         return len(effects)
     for index, effect in enumerate(effects):

@@ -1,7 +1,7 @@
-"""What one machine's kernel really holds: addresses, the guard's gates and tickets, running services, the disk.
+"""The state of one machine's kernel: addresses, the guard's gates and tokens, running services and the disk.
 
-Owns the truth that invariants are read from. Invariant: a gate opens and closes by the kernel's own clock, whatever our
-processes do; a write not yet on the disk is lost with the power. Must not know engines or the network.
+The invariants are checked against this state. Gates expire by the machine's clock, whether or not hbcored is running. A
+write that has not reached the disk is lost when the power fails.
 """
 
 from __future__ import annotations
@@ -11,13 +11,19 @@ from msgspec import Struct, field
 from hbcore.engine.pulse.leases import RenewalResult
 from hbcore.model.effects import StoredState
 
-NO_EXPIRY_NS = 1 << 62  # an element put without a timeout, or with one of 0, does not expire
+NO_EXPIRY_NS = 1 << 62  # an nftables set element with no timeout, or a timeout of 0, never expires
 
 
 class SimKernel(Struct):
-    """Times are the machine's own (ns). `gates`, `tickets`: group -> end. `services`: running resources but addresses.
+    """The kernel and disk of a simulated machine. Times are machine time in nanoseconds.
 
-    `guard`: the rules stand; `capable`: this kernel knows such rules at all. `stored`: what is on the disk.
+    Attributes:
+        supports_guard: The kernel supports the guard's nftables rules.
+        guard_installed: The rules are currently loaded.
+        gates: By group, when its gate closes.
+        tokens: By group, when its renewal token expires.
+        services: The running resources other than addresses.
+        stored: The state on disk.
     """
 
     supports_guard: bool = True
@@ -29,17 +35,17 @@ class SimKernel(Struct):
     services: set[tuple[str, str]] = field(default_factory=set)  # (group, resource)
     stored: StoredState = field(default_factory=StoredState)
     incarnation: int = 0
-    watchdog_fed_ns: int = 0  # when the watchdog was fed last, 0 = it does not run
+    watchdog_fed_ns: int = 0  # when the watchdog was last fed; 0 if it is not armed
 
     def power_off(self) -> None:
         self.guard_installed, self.watchdog_fed_ns = False, 0
         for collection in (self.addresses, self.gated_groups, self.gates, self.tokens, self.services):
             collection.clear()
 
-    # -- the guard -----------------------------------------------------------------------------------------------------
+    # -- The guard -----------------------------------------------------------------------------------------------------
 
     def install_guard(self, groups: list[str]) -> str:
-        """Shut, where nothing is open already."""
+        """Install gates for the groups, closed unless they are already open. Return an errno name, or "" on success."""
         if not self.supports_guard:
             return "EOPNOTSUPP"
         self.guard_installed = True
@@ -47,7 +53,7 @@ class SimKernel(Struct):
         return ""
 
     def flush_ruleset(self) -> None:
-        """Somebody's `nft flush ruleset`."""
+        """Remove the guard, as `nft flush ruleset` does."""
         self.guard_installed = False
         for collection in (self.gated_groups, self.gates, self.tokens):
             collection.clear()
@@ -78,5 +84,5 @@ class SimKernel(Struct):
         return self.gates.get(group, 0) > now_ns
 
     def is_answering(self, group: str, ip: str, now_ns: int) -> bool:
-        """Whether this machine answers for the address now."""
+        """True if the address is configured on this machine and not silenced by a closed gate."""
         return ip in self.addresses and (group not in self.gated_groups or self.is_gate_open(group, now_ns))

@@ -1,8 +1,7 @@
-"""One simulated machine: its clock, its kernel, and the lives of our two processes on it.
+"""One simulated machine with its clock, its kernel and the two hbcored processes.
 
-Owns who lives when, what stops them, and the messages between the two. Invariant: what a process had under way ends
-with it, what the kernel has does not; a stopped process does nothing. Must not know which faults there are, nor what is
-right.
+The machine starts, stops and kills the processes, and passes messages between them. A process's pending work ends with
+the process, while kernel state survives it. A stopped process does nothing.
 """
 
 from __future__ import annotations
@@ -31,12 +30,12 @@ from hbcore.sim.cluster.pulse import SimPulse
 if TYPE_CHECKING:
     from hbcore.sim.cluster.world import SimWorld
 
-FIRST_KEEPALIVE_NS = 30 * MS  # from a daemon's start to its sign of life, before it imports anything
+FIRST_KEEPALIVE_NS = 30 * MS  # from the daemon's start to its first keepalive, which precedes its imports
 DAEMON_STARTUP_NS = 250 * MS
-PULSE_EXEC_NS = 150 * MS  # a daemon that turns into the next pulse
-REBOOT_NS = 3 * SECOND  # after the watchdog struck
-HOT_RESTART_NS = 20 * MS  # from a pulse to the one that goes on in its place
-STALLED_RETRY_NS = 20 * MS  # how late a stopped process takes up what was due meanwhile
+PULSE_EXEC_NS = 150 * MS  # for the daemon to re-execute itself as the new pulse
+REBOOT_NS = 3 * SECOND  # after a watchdog reset
+HOT_RESTART_NS = 20 * MS  # from the end of pulse to the start of its successor
+STALLED_RETRY_NS = 20 * MS  # how often a stopped process's overdue callbacks are retried
 
 
 class MachineSnapshot(Struct, frozen=True):
@@ -50,11 +49,16 @@ class MachineSnapshot(Struct, frozen=True):
 
 
 class SimMachine:
-    """`paused`: the whole machine, kernel and clock too; `frozen`: all of ours; `hung`: the daemon alone;
-    `still`: pulse alone.
+    """A simulated cluster node.
 
-    `returning`: a pulse that died will be replaced. `edge`: a crash that waits for its effect. `woke_ns`: when all of
-    ours last went on after D of being frozen (true time).
+    Attributes:
+        paused: The hypervisor has stopped the whole machine, including its kernel and clock.
+        frozen: Both hbcored processes are stopped.
+        daemon_hung: Only the daemon is stopped.
+        pulse_suspended: Only pulse is stopped.
+        restart_pending: Pulse has ended and is about to be replaced.
+        crash_point: A crash that is waiting for its effect.
+        thawed_ns: When hbcored last resumed from a freeze of at least one deadtime, in world time.
     """
 
     def __init__(
@@ -74,8 +78,8 @@ class SimMachine:
         self.daemon: SimDaemon | None = None
         self.crash_point: CrashPoint | None = None
         self.leaving = False
-        self.clean_exit: bool | None = None  # it left, and whether cleanly
-        self.daemon_starts = 0  # how many daemons came up
+        self.clean_exit: bool | None = None  # whether hbcored shut down cleanly; None until it has shut down
+        self.daemon_starts = 0
         self._daemon_starting = False
         self._ppm, self._offset_ns, self._paused_ns = ppm, offset_ns, 0
         self._frozen_ns = self.thawed_ns = 0
@@ -84,11 +88,11 @@ class SimMachine:
         self._daemon_died_ns = 0
         self._delivering = False
 
-    # -- time and place ------------------------------------------------------------------------------------------------
+    # -- Clock and accessors -------------------------------------------------------------------------------------------
 
     @property
     def now(self) -> int:
-        """The machine's own clock."""
+        """The time on the machine's own clock, in nanoseconds."""
         world_ns = self.world.now
         return world_ns + int((world_ns - self.world.started_ns) * self._ppm / 1e6) + self._offset_ns
 
@@ -98,7 +102,7 @@ class SimMachine:
 
     @property
     def peer(self) -> SimMachine:
-        """Of a pair."""
+        """The other machine of a two-node cluster."""
         (peer,) = self.peers
         return peer
 
@@ -116,15 +120,16 @@ class SimMachine:
 
     @property
     def awake(self) -> bool:
+        """True if the machine is powered on, not paused, and hbcored is not frozen."""
         return self.powered and not self.paused and not self.frozen
 
     def gated_groups(self) -> list[str]:
         return [group.name for group in self.config.groups if self.world.is_gated[group.name]]
 
-    # -- lives ---------------------------------------------------------------------------------------------------------
+    # -- Starting and killing processes --------------------------------------------------------------------------------
 
     def boot(self) -> None:
-        """Power on, and hbcored is started."""
+        """Power the machine on and start hbcored."""
         self.powered, self.paused, self.frozen = True, False, False
         self._boot_id += 1
         self.start_hbcored()
@@ -138,12 +143,12 @@ class SimMachine:
         self.world.checker.on_power_off(self)
 
     def start_hbcored(self, *, resumed: bool = False) -> None:
-        """hbcored begins: at boot, by its administrator, or (`resumed`) in place of a pulse that died."""
+        """Start hbcored, at boot or by hand. With `resumed`, it replaces a pulse that died, in the same incarnation."""
         self._hbcored_id += 1
         self._nonce_count += 1
         self.frozen = self.restart_pending = self.leaving = False
         self.clean_exit = None
-        self._restart_throttle = RestartThrottle()  # pulse counts them
+        self._restart_throttle = RestartThrottle()  # its state is lost with pulse
         self._daemon_died_ns = 0
         if resumed:
             self._generation += 1
@@ -155,17 +160,19 @@ class SimMachine:
         self.start_daemon(resumed=resumed)
 
     def kill_hbcored(self) -> None:
-        """All of ours is gone (killed, or left); the kernel and the services stay as they are."""
+        """End both processes, after a kill or a shutdown. Addresses and services are left as they are."""
         if self.powered and self.pulse is not None and self.kernel.watchdog_fed_ns > self.pulse.started_ns:
-            self.feed_watchdog()  # the kernel does that when the watchdog's device is closed
+            self.feed_watchdog()  # the kernel feeds it once more when the watchdog device is closed
         self._hbcored_id += 1
         self.restart_pending = self.pulse_suspended = False
         self.pulse = None
         self._discard_daemon()
 
     def hot_restart(self, config: ClusterConfig) -> str:
-        """Other files: a new pulse goes on in the place of this one (docs/decisions/0010). Code of why not, "" where it
-        does.
+        """Load a new configuration by replacing hbcored with a successor (docs/decisions/0010).
+
+        Returns:
+            The code of the refusal, or "" if the restart has begun.
         """
         pulse, engine = self.pulse, self.engine
         if pulse is None or engine is None or not self.awake or self.daemon_hung or self.pulse_suspended:
@@ -208,7 +215,7 @@ class SimMachine:
         self.kernel.stored = replace(self.kernel.stored, groups=groups)
 
     def kill_pulse(self) -> None:
-        """The daemon turns into the next pulse, which starts a daemon."""
+        """Kill pulse. The daemon re-executes itself as the new pulse, which starts a new daemon."""
         has_daemon, hung = self.daemon is not None or self._daemon_starting, self.daemon_hung
         self.kill_hbcored()
         self.daemon_hung, self.restart_pending = hung, True
@@ -217,10 +224,10 @@ class SimMachine:
                 PULSE_EXEC_NS, partial(self.start_hbcored, resumed=True), is_blocked=lambda: self.daemon_hung
             )
         else:
-            self.schedule_in_process(SECOND, self.start_hbcored)  # nobody is left but the init system
+            self.schedule_in_process(SECOND, self.start_hbcored)  # without a daemon, the init system restarts hbcored
 
     def kill_daemon(self) -> None:
-        """Pulse goes on, vouches for it, and starts the next one."""
+        """Kill the daemon. Pulse keeps reporting it as alive and starts a new one."""
         if self.daemon is None and not self._daemon_starting:
             return
         self.drop_daemon()
@@ -232,11 +239,14 @@ class SimMachine:
 
     @property
     def daemon_grace_expired(self) -> bool:
-        """No daemon for longer than pulse vouches for one: it said so, and is silent by rule (safety.md 7)."""
+        """True if the daemon has been dead for longer than pulse reports it as alive (safety.md 7).
+
+        Pulse has then announced this and is silent by design.
+        """
         return self.daemon is None and self._daemon_died_ns > 0 and self.now - self._daemon_died_ns > DAEMON_GRACE_NS
 
     def drop_daemon(self) -> None:
-        """It is dead, and for now none takes its place."""
+        """Kill the daemon without scheduling a replacement."""
         self._discard_daemon()
         if self.pulse is not None:
             self.pulse.core.on_daemon_changed(self.now)
@@ -257,7 +267,7 @@ class SimMachine:
         )
 
     def _take_over_from_predecessor(self) -> None:
-        """A daemon that comes ends the scripts of the one before (agents.orphans), and is told what pulse was told."""
+        """Kill the previous daemon's scripts, as `hbcore.agents.orphans` does, and pass on a pending shutdown."""
         self.daemon_starts += 1
         if self.leaving:
             self.send_event(ShutdownRequested())
@@ -284,7 +294,7 @@ class SimMachine:
         self.daemon = None
 
     def feed_watchdog(self) -> None:
-        """Pulse feeds the kernel's watchdog, once a second; who does not is restarted by it."""
+        """Feed the watchdog, at most once a second. It resets the machine if it is not fed for `WATCHDOG_NS`."""
         kernel = self.kernel
         if kernel.watchdog_fed_ns and self.now - kernel.watchdog_fed_ns < SECOND:
             return
@@ -298,10 +308,10 @@ class SimMachine:
 
         self.schedule_in_kernel(WATCHDOG_NS + MS, check_timeout)
 
-    # -- stops and goes ------------------------------------------------------------------------------------------------
+    # -- Stalls and snapshots ------------------------------------------------------------------------------------------
 
     def freeze(self) -> None:
-        """SIGSTOP for all of ours."""
+        """Stop both hbcored processes, as SIGSTOP does."""
         self.frozen, self._frozen_ns = True, self.world.now
 
     def thaw(self) -> None:
@@ -311,7 +321,7 @@ class SimMachine:
         self._wake_processes()
 
     def pause(self) -> None:
-        """The hypervisor stops the machine: kernel timers and clock, too."""
+        """Pause the whole machine, including its clock and kernel timers, as a hypervisor does."""
         self.paused, self._paused_ns = True, self.world.now
 
     def resume(self) -> None:
@@ -324,7 +334,10 @@ class SimMachine:
         self._wake_processes()
 
     def take_snapshot(self) -> MachineSnapshot | None:
-        """Copy the machine's disk and memory. Returns None while its daemon waits for a result, which is not copied."""
+        """Copy the machine's disk and memory.
+
+        Return None unless both processes are running and idle, because pending operations cannot be copied.
+        """
         pulse, engine = self.pulse, self.engine
         if (
             pulse is None
@@ -365,7 +378,7 @@ class SimMachine:
         self.resume()
 
     def hang_daemon(self) -> None:
-        """SIGSTOP for the daemon alone."""
+        """Stop only the daemon, as SIGSTOP does."""
         self.daemon_hung = True
 
     def resume_daemon(self) -> None:
@@ -373,7 +386,7 @@ class SimMachine:
         self.send_event(Tick())
 
     def suspend_pulse(self) -> None:
-        """SIGSTOP for pulse alone."""
+        """Stop only pulse, as SIGSTOP does."""
         self.pulse_suspended = True
 
     def resume_pulse(self) -> None:
@@ -382,7 +395,7 @@ class SimMachine:
             self.pulse.resume()
 
     def _wake_processes(self) -> None:
-        """Which of the two wakes first is chance."""
+        """Resume pulse and the daemon in random order."""
         if not self.awake:
             return
         if self.world.draw_daemon_first() and self.daemon is not None:
@@ -391,28 +404,31 @@ class SimMachine:
             self.pulse.resume()
         self.send_event(Tick())
 
-    # -- between the two -----------------------------------------------------------------------------------------------
+    # -- Messages and commands -----------------------------------------------------------------------------------------
 
     def send_event(self, event: Event) -> None:
-        """A fact for the daemon; it waits while the daemon is stopped, and is lost where there is none."""
+        """Send an event to the daemon.
+
+        The event is queued while the daemon is stopped, and lost if there is no daemon or the machine is paused.
+        """
         if self.daemon is not None and not self.paused:
             self.daemon.send_events(event)
 
     def queue_event(self, event: Event) -> None:
-        """From pulse, over the pipe."""
+        """Queue an event from pulse for the daemon, without running the daemon."""
         if self.daemon is not None:
             self.daemon.event_queue.append(event)
 
     def run_command(
         self, verb: str, node: str = "", group: str = "", scope: str = "all", *, device: bool = False
     ) -> str:
-        """An operator's order; "" where it was taken, else why it was refused."""
+        """Run an operator command on this node. Return the refusal code, or "" if it was accepted."""
         if self.daemon is None or not self.awake or self.daemon_hung:
             return "no-daemon"
         return self.daemon.run_command(Command(CommandVerb(verb), node, group, scope, device=device))
 
     def deliver_messages(self) -> None:
-        """Carry messages until nothing waits, as two processes would that are never late."""
+        """Pass messages between pulse and the daemon, without delay, until neither can make progress."""
         if self._delivering:
             return
         self._delivering = True
@@ -433,15 +449,15 @@ class SimMachine:
             self._delivering = False
 
     def request_shutdown(self) -> None:
-        """SIGTERM to pulse."""
+        """Request a clean shutdown, as SIGTERM to pulse does."""
         if self.pulse is not None:
             self.leaving = True
             self.send_event(ShutdownRequested())
 
-    # -- what the host does --------------------------------------------------------------------------------------------
+    # -- Host events ---------------------------------------------------------------------------------------------------
 
     def finish_script(self, started: bool, key: tuple[str, str], daemon_starts: int) -> None:
-        """A script came to its end, unless a daemon that came since has killed it."""
+        """Apply the result of a start or stop script, unless a newer daemon has killed the script."""
         if self.daemon_starts != daemon_starts:
             return
         if started:
@@ -451,30 +467,33 @@ class SimMachine:
             self.kernel.services.discard(key)
 
     def kill_services(self) -> None:
-        """All that scripts started here, by itself; nobody tells."""
+        """Crash all services on this machine, without notifying the daemon."""
         self.kernel.services.clear()
 
     def remove_address(self, ip: str) -> None:
-        """Not by the daemon, which is told by the kernel."""
+        """Remove an address from outside the daemon. The kernel then notifies the daemon."""
         if ip in self.kernel.addresses:
             self.kernel.addresses.discard(ip)
             self.schedule_in_kernel(MS, lambda: self.send_event(AddressRemoved(ip, self.now)))
 
     def flush_guard(self) -> None:
-        """Somebody's `nft flush ruleset`; the kernel tells pulse, if pulse can hear."""
+        """Simulate `nft flush ruleset`. The kernel notifies pulse unless pulse is stopped."""
         self.kernel.flush_ruleset()
         for group in self.config.groups:
             self.world.checker.check_single_owner(self, group.name)
         self.world.checker.ordering.on_guard_flushed(self)
-        if self.awake and not self.pulse_suspended:  # else the next renewal will find out
+        if self.awake and not self.pulse_suspended:  # otherwise the next renewal detects it
             self.schedule_in_process(MS, lambda: self.pulse.on_guard_changed() if self.pulse is not None else None)
 
-    # -- later ---------------------------------------------------------------------------------------------------------
+    # -- Scheduling ----------------------------------------------------------------------------------------------------
 
     def schedule_in_process(
         self, delay_ns: int, callback: Callable[[], None], is_blocked: Callable[[], bool] = lambda: False
     ) -> None:
-        """By a process of ours, which does nothing while it is stopped (`still`: for another reason than those)."""
+        """Schedule work of an hbcored process. It is dropped if hbcored ends or restarts first.
+
+        The callback is postponed while the machine is paused, hbcored is frozen, or `is_blocked` returns True.
+        """
         boot_id, hbcored_id = self._boot_id, self._hbcored_id
 
         def fire() -> None:
@@ -488,7 +507,7 @@ class SimMachine:
         self.world.schedule(delay_ns, fire)
 
     def schedule_in_kernel(self, delay_ns: int, callback: Callable[[], None]) -> None:
-        """By the machine, whatever our processes do."""
+        """Schedule work that is independent of hbcored. A pause postpones it, and a power failure drops it."""
         boot_id = self._boot_id
 
         def fire() -> None:

@@ -1,8 +1,7 @@
-"""Who reaches whom: wires, switches, cards and the ping node, each with its ways to fail.
+"""Reachability in the simulated network, and the faults of its interfaces, switches and ping node.
 
-Owns what is broken. A device name is a segment: every machine has one card on it, all joined by one switch, and the
-ping node and the clients are on the service segment. Invariant: nothing here delays or decides; a path is there or not.
-Must not know engines.
+Each interface name is a segment with one switch and one NIC per machine. The ping node and the clients are on the
+service segment. This module decides only whether a path exists; `SimWorld` adds delay and loss.
 """
 
 from __future__ import annotations
@@ -13,15 +12,20 @@ from hbcore.model.config import ClusterConfig
 
 
 def find_service_interface(config: ClusterConfig) -> str:
-    """The segment where a cluster is served: the first device that an address names, else the first link's."""
+    """Return the interface that clients use: the first one that an address names, or else that of the first link."""
     configured = next((address.device for group in config.groups for address in group.addresses if address.device), "")
     return configured or config.links[0].device
 
 
 class SimNetwork(Struct):
-    """`beats_cut`: (device, from, to). `cards`: (machine, device) -> "down" | "silent" | "no-tx" | "no-rx".
+    """The topology and current faults of the network. Machines are identified by index.
 
-    `pairs_cut`: devices on which the nodes do not reach each other, though both reach the switch's other ports.
+    Attributes:
+        heartbeats_cut: The (interface, source, target) paths that drop heartbeats.
+        interface_faults: By (machine, interface): "down" (no carrier), "silent" (carrier but no traffic), "no-tx" or
+            "no-rx".
+        switches_down: Segments that carry no traffic.
+        pairs_cut: Segments on which the nodes cannot reach each other, but still reach the other hosts.
     """
 
     service_interface: str
@@ -31,15 +35,16 @@ class SimNetwork(Struct):
     interface_faults: dict[tuple[int, str], str] = field(default_factory=dict)
     switches_down: set[str] = field(default_factory=set)
     pairs_cut: set[str] = field(default_factory=set)
-    lan_cut: bool = False  # questions between the nodes are lost on the service segment, heartbeats are not
+    lan_cut: bool = False  # the service segment drops ARP between the nodes, but not heartbeats
     ping_down: bool = False
-    pings_cut: set[int] = field(default_factory=set)  # these machines do not reach it, though their cards work
-    icmp_dropped: set[int] = field(default_factory=set)  # it answers their ARP requests, but not their pings
+    pings_cut: set[int] = field(default_factory=set)  # cannot reach the ping node, although their NICs work
+    icmp_dropped: set[int] = field(default_factory=set)  # the ping node answers their ARP, but not their pings
     firewalled: set[int] = field(default_factory=set)  # these machines drop all IP input; ARP still works
-    foreign_ip: str = ""  # an address that a foreign machine says it has
-    has_neighbors: bool = False  # another machine on the service segment answers, too
+    foreign_ip: str = ""  # an address that a host outside the cluster claims
+    has_neighbors: bool = False  # a host outside the cluster responds on the service segment
 
     def heal(self) -> None:
+        """Clear all network faults."""
         self.heartbeats_cut.clear()
         self.interface_faults.clear()
         self.switches_down.clear()
@@ -75,15 +80,15 @@ class SimNetwork(Struct):
         )
 
     def is_on_lan(self, machine: int) -> bool:
-        """The machine's card on the service segment works both ways: a client reaches it."""
+        """True if the machine's service interface works in both directions, so that clients can reach it."""
         return self.can_send(machine, self.service_interface) and self.can_receive(machine, self.service_interface)
 
     def can_exchange_arp(self, first: int, second: int) -> bool:
-        """A question and its answer pass between two machines on the service segment."""
+        """True if an ARP request and its reply can pass between two machines on the service segment."""
         return self.can_deliver_broadcast(first, second) and self.can_deliver_broadcast(second, first)
 
     def can_deliver_broadcast(self, source: int, target: int) -> bool:
-        """A broadcast of one is heard by the other on the service segment."""
+        """True if a broadcast from `source` reaches `target` on the service segment."""
         cut = self.lan_cut or self.service_interface in self.pairs_cut
         return (
             not cut
@@ -92,7 +97,7 @@ class SimNetwork(Struct):
         )
 
     def can_ping(self, machine: int) -> bool:
-        """The ping node is reached, and its answer comes back."""
+        """True if the machine gets ping replies from the ping node."""
         return self.gateway_answers_arp(machine) and machine not in self.icmp_dropped and machine not in self.firewalled
 
     def gateway_answers_arp(self, machine: int) -> bool:
@@ -102,17 +107,17 @@ class SimNetwork(Struct):
         return self.is_on_lan(machine) and (self.has_neighbors or self.gateway_answers_arp(machine))
 
     def has_heartbeat_path(self, source: int, target: int) -> bool:
-        """Beats from one to the other pass by at least one link."""
+        """True if at least one link carries heartbeats from `source` to `target`."""
         return any(self.can_deliver_heartbeat(device, source, target) for device in self.link_interfaces)
 
     @property
     def fully_partitioned(self) -> bool:
-        """No direct path is left, neither for beats in any direction nor for a question."""
+        """True if machines 0 and 1 cannot exchange ARP, and heartbeats are cut in both directions."""
         return (
             not self.has_heartbeat_path(0, 1) and not self.has_heartbeat_path(1, 0) and not self.can_exchange_arp(0, 1)
         )
 
     @property
     def partitioned(self) -> bool:
-        """No direct path is left in one direction or the other, neither for beats nor for a question."""
+        """True if machines 0 and 1 cannot exchange ARP, and heartbeats are cut in at least one direction."""
         return not (self.has_heartbeat_path(0, 1) and self.has_heartbeat_path(1, 0)) and not self.can_exchange_arp(0, 1)

@@ -1,7 +1,7 @@
-"""Simulated pulse: the real PulseCore, its sockets' queues, and its effects, carried out as pulse's loop does it.
+"""The simulated pulse process, which runs the real `PulseCore` and executes its effects as `hbcore.pulse.loop` does.
 
-Owns the process from its birth to its end. Invariant: while it is stopped its queues fill; on waking it goes on in the
-middle of what it did, then reads all that is queued, and only then looks at the time. Must not know faults.
+While the process is stopped, its socket queues fill. When it resumes, it finishes the interrupted work, then reads
+everything that is queued, and only then checks its timers.
 """
 
 from __future__ import annotations
@@ -42,15 +42,16 @@ from hbcore.model.heartbeat import Heartbeat
 if TYPE_CHECKING:
     from hbcore.sim.cluster.machine import SimMachine
 
-DAEMON_HANG_TIMEOUT_NS = 10 * SECOND  # pulse.loop
-MAX_QUEUED_DATAGRAMS = 4096  # datagrams a socket keeps
-MAX_REPLAYABLE_HEARTBEATS = 64  # beats taken that somebody may send again
+DAEMON_HANG_TIMEOUT_NS = 10 * SECOND  # hbcore.pulse.loop.HANG_TIMEOUT_NS
+MAX_QUEUED_DATAGRAMS = 4096  # per socket
+MAX_REPLAYABLE_HEARTBEATS = 64  # accepted heartbeats that are kept for the replay fault
 RenewalGenerator = Generator[RenewalSteps, tuple[RenewalResults, int], RenewalResults]
 
 
 class InterruptedRenewal(Struct):
-    """Renewals that were stopped between their tickets and their swaps (before their second step, whatever that is),
-    and what was to follow them.
+    """Lease renewals that were suspended before their second step, and the effects that were to follow them.
+
+    The first step adds the tokens. The second one normally updates the gates.
     """
 
     renewals: RenewalGenerator
@@ -59,7 +60,12 @@ class InterruptedRenewal(Struct):
 
 
 class SimPulse:
-    """`due`: when its timer goes (true time). `seen_ns`: when the daemon last showed life (the machine's clock)."""
+    """One pulse process.
+
+    Attributes:
+        due_ns: When its timer fires, in world time.
+        daemon_seen_ns: When the daemon last showed a sign of life, in machine time.
+    """
 
     def __init__(self, machine: SimMachine, *, nonce: int, generation: int) -> None:
         self.machine = machine
@@ -83,20 +89,20 @@ class SimPulse:
         self.due_ns = NEVER
         self.daemon_seen_ns = machine.now
         self.accepted_heartbeats: deque[tuple[str, Heartbeat]] = deque(maxlen=MAX_REPLAYABLE_HEARTBEATS)
-        self.renewal_pause_ns = 0  # the next renewal is stopped this long between its ticket and its swap
+        self.renewal_pause_ns = 0  # freezes the next renewal for this long between its token and its gate update
         self.interrupted: InterruptedRenewal | None = None
         self._heartbeat_queue: deque[tuple[str, int, Heartbeat]] = deque(maxlen=MAX_QUEUED_DATAGRAMS)
         self._ping_replies: deque[PingReplied] = deque(maxlen=MAX_QUEUED_DATAGRAMS)
 
     @property
     def alive(self) -> bool:
-        """It was not replaced or ended meanwhile."""
+        """True until this process exits or is replaced."""
         return self.machine.pulse is self
 
-    # -- what comes in -------------------------------------------------------------------------------------------------
+    # -- Input ---------------------------------------------------------------------------------------------------------
 
     def receive_heartbeat(self, link: str, heartbeat: Heartbeat) -> None:
-        """A datagram is in the socket's queue."""
+        """Put a heartbeat into the socket's queue, and process it at once unless pulse is stopped."""
         self._heartbeat_queue.append((link, self.machine.now, heartbeat))
         self._wake()
 
@@ -137,7 +143,7 @@ class SimPulse:
         machine = self.machine
         if not machine.awake or machine.pulse_suspended or self.interrupted is not None or not self.alive:
             return
-        if not self._heartbeat_queue:  # else `go_on` reads them
+        if not self._heartbeat_queue:  # otherwise resume() reads the queues
             self._drain_queues()
         now = machine.now
         self.execute_effects(self.core.on_timer(now))
@@ -151,11 +157,11 @@ class SimPulse:
         machine.deliver_messages()
 
     def drop_queued_heartbeats(self) -> None:
-        """The machine was paused: what came meanwhile is lost."""
+        """Discard the queued heartbeats, which are lost when the machine is paused."""
         self._heartbeat_queue.clear()
 
     def resume(self) -> None:
-        """After a stop."""
+        """Continue after a stop: finish any interrupted renewals, then read the queues and check the timers."""
         if self.interrupted is not None:
             interrupted, self.interrupted = self.interrupted, None
             self._finish_renewals(interrupted.renewals, interrupted.steps)
@@ -163,7 +169,7 @@ class SimPulse:
         if self.alive:
             self._wake()
 
-    # -- what it does --------------------------------------------------------------------------------------------------
+    # -- Effects -------------------------------------------------------------------------------------------------------
 
     def execute_effects(self, effects: list[PulseEffect]) -> None:
         machine = self.machine
@@ -187,7 +193,8 @@ class SimPulse:
                         )
                     )
                 case RefreshAddresses():
-                    pass  # the slow second layer is not simulated: runs must be right without it
+                    # address lifetimes are not simulated: runs must pass without this second line of defense
+                    pass
                 case CloseGates(groups):
                     for group in groups:
                         machine.kernel.close_gate(group)
@@ -198,7 +205,7 @@ class SimPulse:
                             machine.remove_address(ip)
 
     def _renew_leases(self, renewals: tuple[LeaseRenewal, ...], remaining_effects: list[PulseEffect]) -> bool:
-        """False where this process was stopped in between."""
+        """Renew the leases. Return False if the process was frozen in the middle, as `renewal_pause_ns` requests."""
         machine = self.machine
         if opening := [renewal.group for renewal in renewals if renewal.open_gate]:
             machine.kernel.install_guard(opening)
@@ -214,7 +221,7 @@ class SimPulse:
         return False
 
     def _run_renewal_steps(self, generator: RenewalGenerator, steps: RenewalSteps) -> RenewalSteps:
-        """The kernel does these; the next, {} where the renewals are over."""
+        """Execute one round of renewal steps in the kernel. Return the next round, or {} when the renewals are done."""
         machine, kernel = self.machine, self.machine.kernel
         results: RenewalResults = {}
         for renewal, step in steps.items():
@@ -242,7 +249,7 @@ class SimPulse:
         self.execute_effects(self.core.on_renewal_results(self.machine.now, results))
 
     def on_guard_changed(self) -> None:
-        """The kernel says that somebody changed its rules."""
+        """Handle the kernel's notification that the nftables ruleset has changed."""
         if not self.machine.kernel.guard_installed:
             self.execute_effects(self.core.leases.on_guard_lost(self.machine.now))
             self.machine.deliver_messages()

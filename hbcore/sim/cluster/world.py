@@ -1,8 +1,7 @@
-"""The simulated world: true time, the machines, the network between them, and what happens when.
+"""The simulator's event loop, which holds world time, the machines and the network between them.
 
-Owns the order of events. Invariant: one seed and one plan give one course, to the nanosecond; truth is kept here and in
-the machines, never taken from an engine. Must not know what is right (hbcore/sim/invariants/checker.py) nor which
-faults come (hbcore/sim/faults.py).
+The same seed and plan give the same sequence of events, to the nanosecond. The ground truth about what runs where comes
+from the simulated kernels, never from an engine.
 """
 
 from __future__ import annotations
@@ -31,16 +30,16 @@ WIRE_LATENCY_NS = 300_000
 
 
 class NetworkNoise(Struct):
-    """What the network does to frames: shares of them, and milliseconds."""
+    """Random packet loss, duplication and delay. `loss` and `duplication` are probabilities from 0 to 1."""
 
     loss: float = 0.0
     duplication: float = 0.0
     jitter_ms: float = 0.0
-    delay_ms: float = 0.0  # added to all beats while a link is slow
+    delay_ms: float = 0.0  # added to every heartbeat
 
 
 class SimLogEntry(Struct):
-    """One line of a run: code and arguments for words. `who`: a node, or "" for the world."""
+    """One log entry of a run, as a message code with arguments. `node` is "" for the simulator's own entries."""
 
     at_ns: int
     node: str
@@ -50,15 +49,37 @@ class SimLogEntry(Struct):
 
 
 class TimerQueue(Struct):
+    """A heap of (due time, sequence number, callback). The sequence number keeps equal times in scheduling order."""
+
     heap: list[tuple[int, int, Callable[[], None]]] = field(default_factory=list)
     count: int = 0
 
 
 class SimWorld:
+    """A simulated cluster. All machines are powered off until they are booted."""
+
     def __init__(
-        self, config: ClusterConfig, checker: InvariantChecker, *, seed: int = 0, configs: tuple[ClusterConfig, ...] = (),
-        ppm: tuple[float, ...] = (), offset_ns: tuple[int, ...] = (), service_interface: str = "",
-    ) -> None:  # fmt: skip
+        self,
+        config: ClusterConfig,
+        checker: InvariantChecker,
+        *,
+        seed: int = 0,
+        configs: tuple[ClusterConfig, ...] = (),
+        ppm: tuple[float, ...] = (),
+        offset_ns: tuple[int, ...] = (),
+        service_interface: str = "",
+    ) -> None:
+        """Create the machines and the network.
+
+        Args:
+            config: Defines the nodes, links and groups that exist in this world.
+            checker: Observes the run.
+            seed: Seeds network noise and the order in which processes wake up.
+            configs: Each machine's initial configuration, in order of node name; by default `config`.
+            ppm: Each machine's clock drift, in parts per million.
+            offset_ns: Each machine's clock offset from world time.
+            service_interface: The interface that clients use; by default derived from `config`.
+        """
         self.started_ns = self.now = START_TIME_NS
         self.config = config
         self.checker = checker
@@ -66,13 +87,12 @@ class SimWorld:
         self.network = SimNetwork(
             service_interface or find_service_interface(config), devices, has_ping_node=bool(config.pings)
         )
-        self.noises = [NetworkNoise()]  # the wire's own, then those of faults
+        self.noises = [NetworkNoise()]  # the baseline noise, followed by the noise of active faults
         self.ips = {group.name: frozenset(address.ip for address in group.addresses) for group in config.groups}
         self.group_of = {ip: name for name, ips in self.ips.items() for ip in ips}
         self.is_gated = {group.name: group.is_gated for group in config.groups}
-        self.can_be_gated = {
-            group.name: group.can_be_gated for group in config.groups
-        }  # light: its services alone serve nobody
+        # Such a group serves clients only through its addresses, so its services alone do not count as active.
+        self.can_be_gated = {group.name: group.can_be_gated for group in config.groups}
         count = len(config.nodes)
         per_node = zip(configs or (config,) * count, ppm or (0.0,) * count, offset_ns or (0,) * count, strict=True)
         self.machines = [
@@ -81,15 +101,15 @@ class SimWorld:
         ]
         self.fence_devices_fail = False
         self.log: list[SimLogEntry] = []
-        # By resource name, the key in `Kernel.services` of a service that is the same in whichever group names it.
+        # By resource name, the key in `SimKernel.services` of a service that is the same in any group that has it.
         self.shared_services: dict[str, tuple[str, str]] = {}
-        self.first_stored: dict[int, StoredState] = {}  # a backup of each disk, taken early
+        self.first_stored: dict[int, StoredState] = {}  # each machine's first write, used as a stale backup
         self._timers = TimerQueue()
         self._heartbeat_rng = RandomStream(seed, "beats")
         self._frame_rng = RandomStream(seed, "frames")
         checker.attach(self)
 
-    # -- time ----------------------------------------------------------------------------------------------------------
+    # -- Time ----------------------------------------------------------------------------------------------------------
 
     def schedule(self, delay_ns: int, callback: Callable[[], None]) -> None:
         timers = self._timers
@@ -97,7 +117,7 @@ class SimWorld:
         heapq.heappush(timers.heap, (self.now + delay_ns, timers.count, callback))
 
     def run(self, seconds: float) -> None:
-        """On for so long."""
+        """Advance the simulation by this many seconds."""
         self.run_until(self.now + int(seconds * SECOND))
 
     def run_until(self, end_ns: int) -> None:
@@ -105,7 +125,10 @@ class SimWorld:
             pass
 
     def advance(self, end_ns: int) -> bool:
-        """Lets the next thing happen that is due by `end`. False where nothing is, and the time is `end` then."""
+        """Run the next callback or process timer that is due by `end_ns`.
+
+        If there is none, set the time to `end_ns` and return False.
+        """
         heap = self._timers.heap
         due_ns = NEVER
         process: SimPulse | SimDaemon | None = None
@@ -128,7 +151,7 @@ class SimWorld:
         self.now = end_ns
         return False
 
-    # -- the wire ------------------------------------------------------------------------------------------------------
+    # -- Packet delivery -----------------------------------------------------------------------------------------------
 
     def send_heartbeat(self, source: SimMachine, heartbeat: Heartbeat) -> None:
         network = self.network
@@ -164,19 +187,20 @@ class SimWorld:
             pulse.receive_ping_reply(name, sent_ns)
 
     def draw_daemon_first(self) -> bool:
+        """Decide at random whether the daemon wakes up before pulse."""
         return self._frame_rng.chance(0.5)
 
     @property
     def extra_delay_ns(self) -> int:
-        """By so much every heartbeat is later than the wire makes it."""
+        """The delay that noise adds to every heartbeat, on top of the normal latency."""
         return int(sum(noise.delay_ms for noise in self.noises) * MS)
 
     def draw_frame_loss(self) -> bool:
-        """Whether noise takes this frame on the service segment."""
+        """Decide at random whether a frame on the service segment is lost."""
         loss = max(noise.loss for noise in self.noises)
         return loss > 0 and self._frame_rng.chance(loss)
 
-    # -- what is told --------------------------------------------------------------------------------------------------
+    # -- Logging and crashes -------------------------------------------------------------------------------------------
 
     def log_node_event(self, machine: SimMachine, event: LogEvent) -> None:
         self.checker.on_log_event(machine, event)
@@ -186,19 +210,24 @@ class SimWorld:
         self.log.append(SimLogEntry(self.now, node, code, args, severity))
 
     def crash(self, machine: SimMachine, action: str) -> None:
-        """In the middle of what it is doing."""
+        """Execute the action of a `CrashPoint` that the machine's daemon has reached."""
         self.checker.count("crashes at edges")
         self.log_event("", f"sim-edge-{action}", "warning", ("node", machine.name))
         {
-            "power": machine.power_off, "daemon": machine.kill_daemon, "pulse": machine.kill_pulse,
-            "freeze": machine.freeze, "hang": machine.hang_daemon,
-        }[action]()  # fmt: skip
+            "power": machine.power_off,
+            "daemon": machine.kill_daemon,
+            "pulse": machine.kill_pulse,
+            "freeze": machine.freeze,
+            "hang": machine.hang_daemon,
+        }[action]()
 
-    # -- truth ---------------------------------------------------------------------------------------------------------
+    # -- Ground truth --------------------------------------------------------------------------------------------------
 
     def is_active(self, machine: SimMachine, group: str) -> bool:
-        """The group really runs there: an address that answers; or, of a heavy group or one without an address, any
-        service.
+        """True if the group is really active on the machine, which must be powered on and not paused.
+
+        A group is active if one of its addresses responds. A group that is exclusive or has no address is also active
+        if any of its services runs.
         """
         if not machine.powered or machine.paused:
             return False
@@ -210,7 +239,7 @@ class SimWorld:
         return any(owner == group for owner, _ in kernel.services)
 
     def has_resources(self, machine: SimMachine, group: str) -> bool:
-        """Something of the group is on this machine, whether or not it answers now."""
+        """True if an address or service of the group is present on the machine, whether or not it responds."""
         kernel = machine.kernel
         return bool(kernel.addresses & set(self.ips[group])) or any(name == group for name, _ in kernel.services)
 

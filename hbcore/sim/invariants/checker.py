@@ -1,8 +1,17 @@
-"""What must hold in every run, read from the world's truth, and how often the rare things happened.
+"""Check the invariants of a two-node run against the ground truth, and count rare events for coverage.
 
-Owns the invariants S1, S2, S6, S7, S8, L1, L2, L3 and the coverage counters. Invariant: it only looks. A second owner
-is excused by a hole of safety.md 4 alone, and only while the world really is as that hole says.
-Must not know how faults are made, nor what the engine thinks of itself beyond what it did.
+    S1  A group is active on at most one node.
+    S2  A node acquires ownership only by a valid rule, and starts resources only as the owner.
+    S6  A stored epoch never decreases, and ownership is written to disk before it is used or released.
+    S7  Memory use and the number of effects per step are bounded.
+    S8  Replayed and forged heartbeats change nothing.
+    L1  A group that a healthy node could serve is served within a time limit.
+    L2  Nothing moves in a stable cluster, and failback does not happen too early.
+    L3  A live peer is not declared lost.
+    G   A gate closes with its lease, and a flushed guard is rebuilt.
+
+Only a protection gap from safety.md 4 excuses a second owner, and only while its conditions really hold or shortly
+after. The decision table's rows have similar names (S3, S5, S8), but are unrelated.
 """
 
 from __future__ import annotations
@@ -32,13 +41,13 @@ if TYPE_CHECKING:
     from hbcore.sim.cluster.machine import SimMachine
     from hbcore.sim.cluster.world import SimWorld
 
-GAP_AFTERMATH_NS = 3 * SECOND  # how long a hole may show after the world stopped being as it says
-MAX_EFFECTS_PER_STEP = 256  # of one step
+GAP_AFTERMATH_NS = 3 * SECOND  # how long a protection gap still excuses an overlap after its conditions end
+MAX_EFFECTS_PER_STEP = 256
 CLAIM_ROWS = frozenset({"S3", "S5", "S8", "F1"})
 
 
 class Violation(Struct, frozen=True):
-    """An invariant that did not hold. `hole`: the one of safety.md 4 that explains it, "" = none does."""
+    """A violated invariant. `gap` is the protection gap from safety.md 4 that explains it, or ""."""
 
     at_ns: int
     invariant: str
@@ -48,7 +57,13 @@ class Violation(Struct, frozen=True):
 
 
 class OwnerOverlap(Struct):
-    """Two owners. `until_ns` 0: still. `calm_ns`: since when they hear each other and should not be two any more."""
+    """A period in which a group was active on both nodes. Times are world time.
+
+    Attributes:
+        gap: The protection gap that excuses it, or "".
+        until_ns: When it ended, or 0 while it lasts.
+        reconnected_ns: Since when the nodes have heard each other again and should be resolving it, or 0.
+    """
 
     group: str
     from_ns: int
@@ -59,23 +74,28 @@ class OwnerOverlap(Struct):
 
 @dataclass(slots=True)
 class InvariantChecker:
-    """`broken`: outside every hole. `overlaps`: two owners, excused or not. `counts`: coverage."""
+    """The invariant checks for a two-node cluster.
+
+    Attributes:
+        violations: The violations that no protection gap excuses; at most 100 are kept.
+        overlaps: All periods with two owners, excused or not.
+        counts: Coverage counters.
+    """
 
     violations: list[Violation] = field(default_factory=list)
     overlaps: list[OwnerOverlap] = field(default_factory=list)
     counts: Counter[str] = field(default_factory=Counter)
-    check_accuracy: bool = True  # L3 is asked: no fault that may rightly make a node LOST was put in
-    stable_since_ns: int = 0  # L2 is asked from then on (0 = not)
+    check_accuracy: bool = True  # check L3; valid only if no injected fault justifies declaring a node lost
+    stable_since_ns: int = 0  # check L2 from this time on; 0 disables it
     outages: OutageTracker = field(default_factory=OutageTracker)
     aftermath_ns: int = GAP_AFTERMATH_NS
-    takeover_limit_ns: int = 0  # L1 while it runs: within so long a healthy node serves what the other cannot
+    takeover_limit_ns: int = 0  # for L1: how long a healthy node may take to serve a group that its peer cannot
     _eligible_since_ns: dict[tuple[int, str], int] = field(default_factory=dict)
     _decisions: dict[tuple[int, str], str] = field(default_factory=dict)
     _world: SimWorld | None = None
-    _gap_seen_ns: dict[tuple[str, str], int] = field(
-        default_factory=dict
-    )  # (hole, group, "" = all): when it last was so
-    _paused_ns: dict[int, int] = field(default_factory=dict)  # machine: when it was last paused
+    # When each (gap, group) last applied. The group "" means all groups.
+    _gap_seen_ns: dict[tuple[str, str], int] = field(default_factory=dict)
+    _paused_ns: dict[int, int] = field(default_factory=dict)  # by machine, when it was last seen paused
     _is_owner: dict[tuple[int, str], bool] = field(default_factory=dict)
 
     ordering: OrderingChecker = field(init=False)
@@ -99,10 +119,10 @@ class InvariantChecker:
             self.violations.append(Violation(self.world.now, invariant, group, text))
         self.world.log_event("", "sim-broken", "error", ("invariant", invariant), ("group", group), ("text", text))
 
-    # -- S1: one owner -------------------------------------------------------------------------------------------------
+    # -- S1: single owner ----------------------------------------------------------------------------------------------
 
     def check_single_owner(self, machine: SimMachine, group: str) -> None:
-        """Something of the group came to life on this machine: is it alone?"""
+        """Check S1 after a resource of the group may have become active on the machine."""
         world = self.world
         peer = world.machines[1 - machine.index]
         if not world.is_active(machine, group) or not world.is_active(peer, group):
@@ -118,20 +138,19 @@ class InvariantChecker:
             self._record_violation("S1", group, f"both run {group}")
 
     def on_gate_updated(self, machine: SimMachine, renewal: LeaseRenewal) -> None:
-        """The kernel set a gate."""
+        """Check a gate that the kernel has just opened or extended."""
         if renewal.open_gate:
             self.check_single_owner(machine, renewal.group)
         self.ordering.on_gate_updated(machine, renewal)
 
     def observe(self) -> None:
-        """Note which holes the world is in, and which overlaps are over. Called whenever the world is changed."""
+        """Record which protection gaps apply and which overlaps have ended. Call it when a fault begins or ends."""
         world = self.world
         self._end_overlaps()
         network, now = world.network, world.now
         powered = [machine for machine in world.machines if machine.powered]
-        too_slow = world.extra_delay_ns >= world.machines[0].lease.deadtime_ns and not network.can_exchange_arp(
-            0, 1
-        )  # as good as cut
+        # A delay of a deadtime or more is equivalent to a cut.
+        too_slow = world.extra_delay_ns >= world.machines[0].lease.deadtime_ns and not network.can_exchange_arp(0, 1)
         if len(powered) == 2 and (
             network.fully_partitioned
             or too_slow
@@ -162,8 +181,9 @@ class InvariantChecker:
 
     @staticmethod
     def _has_never_heard_peer(machine: SimMachine) -> bool:
-        """No beat of the other was proved in this life, nor can one be while a direction is cut: nobody's words count,
-        and the cut is a full one.
+        """True if this pulse has not accepted any heartbeat from the peer.
+
+        It cannot accept a first one while either direction is cut, so a one-way cut then acts as a full partition.
         """
         return not (machine.pulse_core and machine.pulse_core.last_heard_ns)
 
@@ -173,6 +193,7 @@ class InvariantChecker:
                 overlap.until_ns = self.world.now
 
     def _find_protection_gap(self, group: str) -> str:
+        """Return a protection gap that applied to the group within the last `aftermath_ns`, or ""."""
         world = self.world
         ungated_gaps: tuple[str, ...] = () if world.can_be_gated[group] else ("H1", "H4")
         for gap in (*ungated_gaps, "H5", "H2", "H3", "H6"):
@@ -181,7 +202,7 @@ class InvariantChecker:
                 return gap
         return ""
 
-    # -- S2, S7: what a step may do ------------------------------------------------------------------------------------
+    # -- S2, S7: engine steps ------------------------------------------------------------------------------------------
 
     def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
         for group in engine.state.groups.values():
@@ -202,7 +223,7 @@ class InvariantChecker:
             self._record_violation("S7", "", f"{len(effects)} effects of one step")
 
     def _check_acquisition(self, machine: SimMachine, engine: Engine, group: Group) -> None:
-        """A right came to be here: by a row that may give it, and the other node had it no more."""
+        """Check S2 for new ownership: a rule granted it, not too early, and any release was genuine."""
         acquired_by = group.ownership.acquired_by
         self.counts[f"right by {acquired_by}"] += 1
         world = self.world
@@ -222,19 +243,21 @@ class InvariantChecker:
             ):
                 self._record_violation("S2", group.name, f"{acquired_by} only {uptime_ns // MS} ms after boot")
             if self._time_since_pause_ns(machine) < machine.lease.deadtime_ns + machine.lease.claim_ns:
-                self._gap_seen_ns["H5", group.name] = world.now  # its clock stood, so an old silence is new to it
+                # its clock was stopped, so an old silence seems current
+                self._gap_seen_ns["H5", group.name] = world.now
         elif acquired_by == "release" and peer.engine is not None:
             peer_group = peer.engine.state.groups[group.name]
             if peer_group.is_owner and peer_group.ownership.epoch >= group.ownership.epoch:
                 if self._time_since_pause_ns(machine) < self.aftermath_ns:
-                    self._gap_seen_ns["H5", group.name] = world.now  # its clock stood, so an old word is new to it
+                    # its clock was stopped, so an old release looks new
+                    self._gap_seen_ns["H5", group.name] = world.now
                 else:
                     self._record_violation(
                         "S2", group.name, f"{machine.name} took a release that {peer.name} never gave"
                     )
 
     def _time_since_pause_ns(self, machine: SimMachine) -> int:
-        """Since the hypervisor last paused it; longer than anything that follows from that where it never did."""
+        """Return the time since the machine was last paused, or a very long time if it never was."""
         return self.world.now - self._paused_ns.get(machine.index, -self.aftermath_ns)
 
     def _check_start(self, machine: SimMachine, engine: Engine, run: RunOperation) -> None:
@@ -243,7 +266,7 @@ class InvariantChecker:
         if not group.is_owner and group.phase is not GroupPhase.STOPPING:  # a stop may follow in the same step
             self._record_violation("S2", run.group, f"{machine.name} starts {run.resource.name} without the right")
 
-    # -- S6: nothing on a disk goes back -------------------------------------------------------------------------------
+    # -- S6: stored epochs never decrease ------------------------------------------------------------------------------
 
     def on_persisted(self, machine: SimMachine, old: StoredState, new: StoredState) -> None:
         old_epochs = {old_group.name: old_group.epoch for old_group in old.groups}
@@ -254,14 +277,14 @@ class InvariantChecker:
                     "S6", group.name, f"{machine.name}: epoch {old_epochs[group.name]} -> {group.epoch}"
                 )
 
-    # -- S8: strangers change nothing ----------------------------------------------------------------------------------
+    # -- S8: replayed and forged heartbeats ----------------------------------------------------------------------------
 
     def on_replay(self, machine: SimMachine, accepted: bool) -> None:
         self.count("replays")
         if accepted:
             self._record_violation("S8", "", f"{machine.name} took a beat that was sent again or forged")
 
-    # -- what nodes say ------------------------------------------------------------------------------------------------
+    # -- L2, L3: logged events -----------------------------------------------------------------------------------------
 
     def on_log_event(self, machine: SimMachine, event: LogEvent) -> None:
         code = event.code
@@ -279,10 +302,10 @@ class InvariantChecker:
             )
 
     def _check_failback(self, machine: SimMachine, group: str) -> None:
-        """L2: home only after the home node was there for 2 D."""
+        """Check L2: a group fails back only after its preferred node has been up for two deadtimes."""
         pulse = machine.peer.pulse
         if pulse is None:
-            return  # it went a moment ago
+            return  # the peer has only just stopped
         uptime_ns = machine.peer.now - pulse.started_ns
         if uptime_ns < 2 * machine.lease.deadtime_ns * 99 // 100:
             self._record_violation("L2", group, f"failback to {machine.peer.name}, which came {uptime_ns // MS} ms ago")
@@ -294,10 +317,13 @@ class InvariantChecker:
     def on_daemon_started(self, machine: SimMachine) -> None:
         self.on_power_off(machine)
 
-    # -- L1: served while it can be ------------------------------------------------------------------------------------
+    # -- L1: availability ----------------------------------------------------------------------------------------------
 
     def check_liveness(self) -> None:
-        """Called now and then: a group that one healthy node could serve for long enough, and the other cannot."""
+        """Check L1: a healthy node takes over in time when its peer cannot serve a group. Call it periodically.
+
+        Also check that overlaps end, and that running groups respond.
+        """
         world = self.world
         self._end_overlaps()
         for overlap in self.overlaps:
@@ -321,14 +347,14 @@ class InvariantChecker:
                     )
 
     def measure_outages(self) -> None:
-        """Called often: how long each group is without an owner."""
+        """Take a sample for measuring outages and overlaps. The interval between calls is their resolution."""
         self._end_overlaps()
         self.outages.measure(self.world)
 
-    # -- at the end ----------------------------------------------------------------------------------------------------
+    # -- Final checks --------------------------------------------------------------------------------------------------
 
     def check_memory_bounds(self) -> None:
-        """S7: nothing grew beyond its bound."""
+        """Check S7: no collection in pulse or the engine has exceeded its limit."""
         for machine in self.world.machines:
             core, engine = machine.pulse_core, machine.engine
             if core is not None and (
@@ -352,7 +378,7 @@ class InvariantChecker:
         )
 
     def describe_state(self) -> list[str]:
-        """How it stands, for a person who has to find out."""
+        """Return one line per machine and group with the engine's state, for debugging a violation."""
         lines = []
         for machine in self.world.machines:
             engine = machine.engine
@@ -365,7 +391,7 @@ class InvariantChecker:
         return lines
 
     def has_converged(self) -> bool:
-        """Each group has exactly one owner, fully started, and both nodes know it."""
+        """True if all nodes are online, and each group is fully started on one node and active on no other."""
         world = self.world
         for machine in world.machines:
             if not machine.awake or machine.engine is None:
@@ -379,15 +405,17 @@ class InvariantChecker:
                 else []
             )
             running = [
-                node.index for node in world.machines
+                node.index
+                for node in world.machines
                 if node.engine is not None and node.engine.state.groups[definition.name].phase is GroupPhase.RUNNING
-            ]  # fmt: skip
+            ]
             if len(running) != 1 or owners != running:
                 return False
             complete = all(
                 (definition.name, resource.name) in world.machines[running[0]].kernel.services
-                for resource in definition.resources if resource.agent != "address"
-            )  # fmt: skip
+                for resource in definition.resources
+                if resource.agent != "address"
+            )
             if not complete:
                 return False
         return True

@@ -1,7 +1,7 @@
-"""Who could serve a group, as the world sees it: what rule L1 of the judge asks for while a run goes on.
+"""Decide which node should be serving a group, for checking invariant L1 during a run.
 
-Owns that judgement. Invariant: pure; it reads the truth of the world, and of an engine only what operator and scripts
-told it. Must not know how long is too long.
+The decision rests on the ground truth. Engines are consulted only for what cannot be observed from outside, such as
+operator commands and script results.
 """
 
 from __future__ import annotations
@@ -14,14 +14,12 @@ if TYPE_CHECKING:
     from hbcore.sim.cluster.machine import SimMachine
     from hbcore.sim.cluster.world import SimWorld
 
-STOPPING_PHASES = (
-    GroupPhase.STOPPING,
-    GroupPhase.BLOCKED,
-)  # a script takes its time, or a stop failed: then nobody may start
+# While a stop is in progress or has failed, no other node may start the group.
+STOPPING_PHASES = (GroupPhase.STOPPING, GroupPhase.BLOCKED)
 
 
 def should_serve(world: SimWorld, machine: SimMachine, group: str) -> bool:
-    """This node is well and may run it, and clients reach the other one by no means."""
+    """True if the machine is healthy and may run the group, and its peer certainly cannot serve clients."""
     network, peer, engine = world.network, machine.peer, machine.engine
     if (
         engine is None
@@ -35,16 +33,16 @@ def should_serve(world: SimWorld, machine: SimMachine, group: str) -> bool:
         return False
     local_group = engine.state.groups[group]
     if engine.state.find_local_blocker(local_group, machine.now) or local_group.phase is GroupPhase.BLOCKED:
-        return False  # an operator, or a stop that failed: only an operator knows what is left of it
+        return False  # an override applies, or a stop failed and only an operator knows what is still running
     if local_group.phase is GroupPhase.PROBING and _has_broken_status(machine, group):
-        return False  # what a status does not say is unknown, and unknown is never stopped
+        return False  # without a status result the state is unknown, which never counts as stopped
     if not world.is_gated[group] and not engine.state.peer_base_ips:
-        return False  # a machine that was never heard cannot be asked whether it is off: the operator says so
+        return False  # a peer that was never heard cannot be probed; an operator must confirm that it is off
     if not peer.powered:
         return True
     gated = world.is_gated[group] and peer.kernel.supports_guard and peer.kernel.guard_installed
     if peer.paused:
-        return gated or not network.has_ping_node  # its machine does not answer; a heavy one is taken, too (H1)
+        return gated or not network.has_ping_node  # it does not respond, so even an exclusive group is taken (H1)
     if peer.frozen or peer.pulse_suspended or (peer.pulse_core is None and not peer.restart_pending):
         return gated
     return (
@@ -56,12 +54,12 @@ def should_serve(world: SimWorld, machine: SimMachine, group: str) -> bool:
 
 
 def _has_broken_status(machine: SimMachine, group: str) -> bool:
-    """Some script of the group does not say whether it runs."""
+    """True if the status operation of one of the group's scripts fails or hangs."""
     agents = (agent for (name, _), agent in machine.agents.items() if name == group)
     return any("status" in agent.failing | agent.hanging for agent in agents)
 
 
 def _can_release(peer: SimMachine, group: str) -> bool:
-    """It lives, nobody reaches it, and nothing keeps it from handing over or from letting its lease end."""
+    """True if the peer's daemon is running, and no stop keeps it from handing over or letting its lease end."""
     engine = peer.engine
     return engine is not None and not peer.daemon_hung and engine.state.groups[group].phase not in STOPPING_PHASES

@@ -1,7 +1,7 @@
-"""What must hold in a cluster where a majority decides, read from the world's truth.
+"""Check the invariants of a cluster that decides ownership by majority.
 
-Owns these invariants: one owner for each light group at any time; a start only after a majority voted; and, once all is
-mended, one owner. Invariant: it only looks. Must not know how faults are made.
+A group is active on at most one node (S1), and starts only on a node that has won the vote (S2).
+`majority_scenario.repair_and_verify` checks that each group has an owner after the final repair (L1).
 """
 
 from __future__ import annotations
@@ -21,22 +21,31 @@ if TYPE_CHECKING:
 
 
 class MajorityChecker(InvariantChecker):
-    """`broken` as the judge's of two nodes; nothing excuses two owners here but a kernel that cannot guard."""
+    """The invariant checks for a cluster that votes. Only a recent pause excuses a second owner.
+
+    Attributes:
+        downtimes: (group, duration in nanoseconds) for each finished period in which a group was not active.
+    """
 
     def __init__(self) -> None:
         super().__init__(check_accuracy=False)
         self.ordering = NullOrderingChecker(self._record_violation)
-        self.unserved_since_ns: dict[str, int] = {}  # by group: since when nobody serves it
+        self.unserved_since_ns: dict[str, int] = {}  # by group
         self.downtimes: list[tuple[str, int]] = []
-        self._last_owner: dict[str, int] = {}  # by group: the machine that had it last
+        self._last_owner: dict[str, int] = {}  # by group, the index of its latest owner
 
     def check_single_owner(self, machine: SimMachine, group: str) -> None:
-        """The clock of a paused machine's kernel stood still: its lease goes on for the rest of its time (hole H5)."""
+        """Check S1, ignoring machines that were paused recently.
+
+        A pause stops the kernel's clock, so the lease runs for its remaining time after the machine resumes (protection
+        gap H5).
+        """
         lease = machine.lease
         owners = [
-            owner for owner in self.world.active_nodes(group)
+            owner
+            for owner in self.world.active_nodes(group)
             if self.world.now - self._paused_ns.get(owner, -SECOND) > lease.lease_ns + lease.token_ns
-        ]  # fmt: skip
+        ]
         if len(owners) > 1:
             names = ", ".join(self.world.machines[index].name for index in owners)
             self._record_violation("S1", group, f"{names} run {group}")
@@ -78,7 +87,7 @@ class MajorityChecker(InvariantChecker):
 
 
 class NullOrderingChecker(OrderingChecker):
-    """The order of disk, word and start of two nodes alone is not asked for."""
+    """An `OrderingChecker` without the disk and gate checks, which apply only to two-node mode."""
 
     def on_gate_updated(self, machine: SimMachine, renewal: LeaseRenewal) -> None:
         pass

@@ -1,8 +1,8 @@
-"""What may only come after what: the disk before the word and the start, a lease before its gate, a full D of waking
-silence before LOST.
+"""Check the order and timing of actions in a two-node cluster.
 
-Owns these invariants of the judge (S2, S6, L1, L3 of checker.py, and G: the guard's of safety.md 6). Invariant: it only
-looks, at what nodes do and at what their kernels hold. Must not know faults.
+Ownership must reach the disk before a start or an announced release, a gate must not outlive its lease, and a node must
+listen for a full deadtime before it declares its peer lost. These checks are part of the invariants S1, S2, S6, L1, L3
+and G, which `checker` lists; G covers the guard (safety.md 6).
 """
 
 from __future__ import annotations
@@ -24,30 +24,27 @@ if TYPE_CHECKING:
     from hbcore.sim.invariants.checker import OwnerOverlap
 
 GUARD_REBUILD_LIMIT_NS = 100 * MS  # safety.md 6
-MAX_UNSERVED_NS = 3 * SECOND  # so long a node that says it runs a group may be silent for clients
-MONITOR_DETECTION_NS = (
-    DEFAULT_RESOURCE_POLICY.monitor_ns + DEFAULT_RESOURCE_POLICY.status_ns
-)  # ... one that serves by a script alone, which is asked now and then
-PERSISTED_ACQUISITIONS = frozenset(
-    {"S3", "S5", "S8", "F1", "release", "bye"}
-)  # licences whose right must be on the disk first
+MAX_UNSERVED_NS = 3 * SECOND  # how long a group that is reported as running may be unreachable for clients
+# Extra time for a group without an address, whose failure only the periodic monitor detects.
+MONITOR_DETECTION_NS = DEFAULT_RESOURCE_POLICY.monitor_ns + DEFAULT_RESOURCE_POLICY.status_ns
+# Ownership acquired in these ways must be written to disk before a start.
+PERSISTED_ACQUISITIONS = frozenset({"S3", "S5", "S8", "F1", "release", "bye"})
 
 NodeGroupKey = tuple[int, str]
-OwnershipRecord = tuple[bool, int]  # mine, epoch
+OwnershipRecord = tuple[bool, int]  # a flag (assigned or released) and the epoch
 
 
 class OrderingChecker:
-    """`broken`: (invariant, group, text)."""
+    """The order and timing checks. They report violations by calling `record_violation(invariant, group, text)`."""
 
     def __init__(self, record_violation: Callable[[str, str, str], None]) -> None:
         self._record_violation = record_violation
-        self._requested_writes: dict[
-            NodeGroupKey, tuple[OwnershipRecord, int]
-        ] = {}  # what the disk was last asked to keep, and when
+        # The latest ownership that was submitted for writing, and when.
+        self._requested_writes: dict[NodeGroupKey, tuple[OwnershipRecord, int]] = {}
         self._reported: dict[NodeGroupKey, OwnershipRecord] = {}
         self._unserved_since_ns: dict[NodeGroupKey, int] = {}
 
-    # -- the disk first (safety.md 8: for 200 ms) ----------------------------------------------------------------------
+    # -- Disk writes come first, for up to 200 ms (safety.md 8) --------------------------------------------------------
 
     def on_step(self, machine: SimMachine, engine: Engine, effects: list[Effect]) -> None:
         for effect in effects:
@@ -79,14 +76,13 @@ class OrderingChecker:
         if self._reported.get(key) == reported:
             return
         self._reported[key] = reported
-        by_pulse = (
-            machine.pulse_core is not None and name in machine.pulse_core.released_epochs
-        )  # last words of a dead daemon
+        # Pulse releases groups on behalf of a dead daemon, without writing to disk.
+        by_pulse = machine.pulse_core is not None and name in machine.pulse_core.released_epochs
         if reported[0] and not by_pulse and not self._is_persisted(machine, name, False, epoch):
             self._record_violation("S6", name, f"{machine.name} says it released {name}, and its disk does not know")
 
     def _is_persisted(self, machine: SimMachine, name: str, assigned: bool, epoch: int) -> bool:
-        """On the disk, or asked of it for long enough."""
+        """True if the ownership is on disk, or its write failed on a full disk or has taken `DISK_WAIT_NS`."""
         if any(
             (stored.name, stored.assigned, stored.epoch) == (name, assigned, epoch)
             for stored in machine.kernel.stored.groups
@@ -95,10 +91,10 @@ class OrderingChecker:
         ownership, at_ns = self._requested_writes.get((machine.index, name), ((False, -1), 0))
         return ownership == (assigned, epoch) and (machine.disk_full or machine.now - at_ns >= DISK_WAIT_NS)
 
-    # -- in time -------------------------------------------------------------------------------------------------------
+    # -- Timing --------------------------------------------------------------------------------------------------------
 
     def check_start_delay(self, machine: SimMachine, run: RunOperation, requested_ns: int) -> None:
-        """A start is carried out now; it was ordered then."""
+        """Check S2: a start that is executed now was requested at most one lease time ago."""
         delay_ns = machine.now - requested_ns
         if delay_ns > machine.lease.lease_ns:
             self._record_violation(
@@ -106,7 +102,7 @@ class OrderingChecker:
             )
 
     def check_peer_lost(self, machine: SimMachine) -> None:
-        """It called its peer lost."""
+        """Check L3: a machine declares its peer lost no sooner than a deadtime after its own last long freeze."""
         awake_ns = machine.world.now - machine.thawed_ns
         if awake_ns < machine.lease.deadtime_ns * 99 // 100:
             self._record_violation(
@@ -114,7 +110,7 @@ class OrderingChecker:
             )
 
     def check_overlap_ends(self, world: SimWorld, overlap: OwnerOverlap, limit_ns: int) -> None:
-        """S1: who hears each other, by whatever hole they came to be two, is not two for long."""
+        """Check S1: an excused overlap ends within `limit_ns` once both nodes are healthy and hear each other."""
         healthy = all(
             machine.awake and machine.engine is not None and not machine.daemon_hung and not machine.pulse_suspended
             for machine in world.machines
@@ -132,10 +128,10 @@ class OrderingChecker:
             self._record_violation("S1", overlap.group, f"both run {overlap.group}, long after {overlap.gap}")
             overlap.gap = ""
 
-    # -- the guard -----------------------------------------------------------------------------------------------------
+    # -- The guard -----------------------------------------------------------------------------------------------------
 
     def on_gate_updated(self, machine: SimMachine, renewal: LeaseRenewal) -> None:
-        """A gate was set."""
+        """Check G: the updated gate closes at most one token lifetime after its lease ends."""
         excess_ns = machine.kernel.gates[renewal.group] - renewal.until_ns
         if excess_ns > machine.lease.token_ns:
             self._record_violation(
@@ -143,7 +139,7 @@ class OrderingChecker:
             )
 
     def on_guard_flushed(self, machine: SimMachine) -> None:
-        """Somebody removed the guard."""
+        """Schedule a check of G: pulse rebuilds a flushed guard within `GUARD_REBUILD_LIMIT_NS`."""
         world, pulse = machine.world, machine.pulse
         has_gated_lease = pulse is not None and any(lease.spec.gated for lease in pulse.core.leases.by_group.values())
         if not has_gated_lease or not machine.awake or not machine.kernel.supports_guard:
@@ -159,7 +155,7 @@ class OrderingChecker:
         world.schedule(GUARD_REBUILD_LIMIT_NS, check_rebuilt)
 
     def check_serving(self, machine: SimMachine) -> None:
-        """L1: who says that it runs a group is there for its clients."""
+        """Check L1: a group that the machine reports as running is really active."""
         world, engine = machine.world, machine.engine
         for group in engine.state.groups.values() if engine is not None else ():
             key = (machine.index, group.name)

@@ -1,7 +1,4 @@
-"""How long groups had no owner in a run.
-
-Owns that measure. Invariant: it only looks, and judges nothing. Must not know why nobody owned a group.
-"""
+"""Measure how long groups are not active on any node. No invariant depends on these measurements."""
 
 from __future__ import annotations
 
@@ -14,9 +11,11 @@ if TYPE_CHECKING:
 
 
 class SimOutage(Struct, frozen=True):
-    """A group that had an owner had none for so long. `unplanned`: a machine, or its network, was in trouble.
+    """A period in which a previously active group was not active on any node.
 
-    `open`: it had none yet when all was healed, so it may have lasted for ever.
+    Attributes:
+        unplanned: A machine or the network had a fault when it began.
+        unresolved: It still lasted at the final repair, so it might never have ended by itself.
     """
 
     group: str
@@ -26,14 +25,14 @@ class SimOutage(Struct, frozen=True):
 
 
 class OutageTracker(Struct):
-    """`found`: those that ended, and at the end those that did not."""
+    """A record of outages. `recorded` has those that have ended and, after `close_unresolved`, the others."""
 
     recorded: list[SimOutage] = field(default_factory=list)
-    _ongoing: dict[str, tuple[int, bool]] = field(default_factory=dict)  # group: since when, and was there trouble
+    _ongoing: dict[str, tuple[int, bool]] = field(default_factory=dict)  # by group: (start time, unplanned)
     _served: set[str] = field(default_factory=set)
 
     def measure(self, world: SimWorld) -> None:
-        """Called often."""
+        """Sample which groups are active. The interval between calls is the resolution of the measurement."""
         for group in world.config.groups:
             name = group.name
             if world.active_nodes(name):
@@ -45,7 +44,7 @@ class OutageTracker(Struct):
                 self._ongoing[name] = (world.now, _has_fault(world))
 
     def close_unresolved(self, world: SimWorld) -> None:
-        """What is not over now was not ended by the nodes."""
+        """Record the ongoing outages as unresolved. Call it just before the final repair."""
         self.recorded += [
             SimOutage(name, world.now - since_ns, unplanned, True)
             for name, (since_ns, unplanned) in self._ongoing.items()
