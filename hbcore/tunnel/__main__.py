@@ -1,6 +1,6 @@
-"""`python -m hbcore.tunnel`: the process of the channel, which a daemon starts.
+"""The entry point of the tunnel process, `python -m hbcore.tunnel`.
 
-Owns its connection to the daemon, and its end with it. Must not know connections.
+The daemon starts it with a socket as standard input, on which they exchange the messages of `protocol`.
 """
 
 from __future__ import annotations

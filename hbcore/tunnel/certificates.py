@@ -1,8 +1,7 @@
-"""The channel's certificates, which each node makes for itself from the keys in authkeys.
+"""Derive the tunnel's certificates from the keys in authkeys.
 
-Owns the way from a key to a certificate. All who have a key derive the same authority from it (HKDF, RFC 5869;
-Ed25519, RFC 8032) and sign themselves a certificate with it, so that nothing has to be announced or stored. Invariant:
-no private key touches a disk. Must not know TLS or connections.
+Every node derives the same certificate authority from a shared key (HKDF, RFC 5869; Ed25519, RFC 8032) and uses it to
+issue its own certificate. Nothing has to be distributed or stored, and no private key is ever written to disk.
 """
 
 from __future__ import annotations
@@ -20,13 +19,13 @@ from msgspec import Struct
 from hbcore.model.keys import AuthKey, Keyring
 
 HKDF_INFO = b"hbcore channel 1"
-# The clocks of nodes may be wrong: their certificates are valid at any time.
+# A node's clock may be wrong, so the certificates are valid at all times.
 _NOT_BEFORE = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 _NOT_AFTER = datetime.datetime(9999, 12, 31, tzinfo=datetime.UTC)
 
 
 class CertificateAuthority(Struct, frozen=True):
-    """`certificate`: DER, the same bytes on every node."""
+    """The authority derived from one key. `certificate` is DER-encoded and identical on every node."""
 
     name: str
     key: Ed25519PrivateKey
@@ -34,7 +33,7 @@ class CertificateAuthority(Struct, frozen=True):
 
 
 def derive_authority(key: AuthKey, cluster_id: bytes) -> CertificateAuthority:
-    """`cluster`: ClusterConfig.cluster_id, so that two clusters with one key stay apart."""
+    """Derive the authority for `key`. `cluster_id` separates clusters that use the same key."""
     seed = HKDF(SHA256(), 32, cluster_id, HKDF_INFO).derive(key.secret)
     private_key = Ed25519PrivateKey.from_private_bytes(seed)
     name = hashlib.sha256(b"name" + seed).hexdigest()[:16]  # OpenSSL finds an issuer by its name
@@ -44,8 +43,15 @@ def derive_authority(key: AuthKey, cluster_id: bytes) -> CertificateAuthority:
 
 
 def issue_certificate(node: str, cluster_id: bytes, keys: Keyring) -> tuple[bytes, tuple[bytes, ...]]:
-    """This node's new private key and certificate (PEM), and the certificates of all whom it trusts (DER). `keys` has a
-    signer that is not crc.
+    """Generate a private key and a certificate for this node.
+
+    Args:
+        node: The node's name, which becomes the certificate's common name.
+        cluster_id: `ClusterConfig.cluster_id`.
+        keys: The keys from authkeys. The signing key must not use the crc method, which has no secret.
+
+    Returns:
+        The private key and the certificate as one PEM string, and the DER certificates of all trusted authorities.
     """
     signer = derive_authority(keys.signing_key, cluster_id)
     private_key = Ed25519PrivateKey.generate()

@@ -1,7 +1,7 @@
-"""What a daemon and its channel process say to each other: one JSON message a line.
+"""The messages between the daemon and its tunnel process, one JSON object per line.
 
-Owns the shapes. The daemon sends a Setup and then Addresses, again and again; the process answers with Troubles. It
-ends with the connection. Must not know what is done with them.
+The daemon sends one `TunnelSetup`, followed by any number of `PeerAddresses`. The process sends a `TunnelProblem` when
+it has something to report, and shuts down when the daemon closes the connection.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import msgspec
 
 
 class TunnelKey(msgspec.Struct, frozen=True):
-    """A line of authkeys. `id`: its number."""
+    """One key from authkeys. `id` is its number in that file."""
 
     id: int
     method: str
@@ -20,7 +20,7 @@ class TunnelKey(msgspec.Struct, frozen=True):
 
 
 class ListenEndpoint(msgspec.Struct, frozen=True, rename={"interface": "device", "ipv6": "six"}):
-    """Where to listen: the network device of a link, and the port of its heartbeats. `six`: IPv6."""
+    """Where to accept TCP connections: a heartbeat link's interface, port number and address family."""
 
     interface: str
     port: int
@@ -33,8 +33,17 @@ class TunnelSetup(
     kw_only=True,
     rename={"peers": "others", "cluster_id": "cluster", "signing_key_id": "sign", "runtime_dir": "runtime"},
 ):
-    """`others`: names of the other nodes. `sign`: id of the key that signs. `runtime`: the folder of the control
-    socket. `role`: what the other nodes may do here, and this one there.
+    """The configuration of the tunnel process.
+
+    Attributes:
+        node: The name of this node.
+        peers: The names of the other nodes.
+        cluster_id: `ClusterConfig.cluster_id`.
+        keys: All keys from authkeys.
+        signing_key_id: The ID of the key from which this node's certificate is derived.
+        runtime_dir: The directory of the control socket.
+        role: The API role that other nodes get on this node. They share its keys, so they grant it the same role.
+        listeners: Where to accept connections.
     """
 
     node: str
@@ -48,18 +57,18 @@ class TunnelSetup(
 
 
 class PeerAddresses(msgspec.Struct, frozen=True):
-    """By node: addresses and ports where its heartbeats came from, the best first."""
+    """The addresses and ports from which each peer's heartbeats arrive, by node, best first."""
 
     addresses: dict[str, list[tuple[str, int]]]
 
 
 class TunnelProblem(msgspec.Struct, frozen=True):
-    """For people: a code of words, and its arguments."""
+    """A problem for the daemon to log, as a message code and its arguments."""
 
     code: str
     args: dict[str, str]
 
 
 def node_socket_path(runtime_dir: Path, node: str) -> Path:
-    """The local socket that leads to the control socket of `node`."""
+    """Return the path of the local socket that leads to the control socket of `node`."""
     return runtime_dir / "nodes" / node

@@ -1,9 +1,10 @@
-"""The channel between nodes: the control socket of each, reachable from all others.
+"""Forward API connections between the nodes of a cluster over TLS.
 
-Owns the TLS connections, and for each other node a local socket that leads to it (`path_to`). What is said there goes
-to that node's control socket as it is, and what comes from other nodes goes to ours. Invariants: it listens on the
-devices of heartbeats only, and speaks with nobody whose heartbeats do not come from the same address; strangers cost
-this process little, and the daemon nothing. Must not know what is said.
+A connection to a peer's local socket (`node_socket_path`) is forwarded unchanged to that peer's control socket. In the
+other direction, connections from peers are forwarded to this node's control socket.
+
+The tunnel listens only on the interfaces of heartbeat links, and accepts connections only from addresses from which a
+peer's heartbeats arrive. An unauthenticated host therefore costs this process little, and the daemon nothing.
 """
 
 from __future__ import annotations
@@ -32,12 +33,12 @@ from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from hbcore.tunnel.protocol import ListenEndpoint, TunnelProblem, TunnelSetup, node_socket_path
 from hbcore.tunnel.tls import TlsContexts, get_common_name
 
-CONNECT_TIMEOUT_S = 3.0  # to connect, or to shake hands
-RETRY_INTERVAL_S = 2.0  # a device or a port that is not there is looked for again
-MAX_CONNECTIONS_PER_NODE = 4  # connections from one node at a time; a daemon needs one
+CONNECT_TIMEOUT_S = 3.0  # for the connection and the TLS handshake
+RETRY_INTERVAL_S = 2.0  # for an interface or port that is unavailable
+MAX_CONNECTIONS_PER_NODE = 4  # concurrent inbound connections; a daemon needs only one
 LISTEN_BACKLOG = 8
-PRIVILEGED_PORT_LIMIT = 1024  # ports below it are root's, ip(7)
-DEAD_PEER_TIMEOUT_S = 10  # a connection whose other end does not answer for so long is dead
+PRIVILEGED_PORT_LIMIT = 1024  # only root can bind lower ports, ip(7)
+DEAD_PEER_TIMEOUT_S = 10  # a connection is closed if the other end does not respond for this long
 DRAIN_TIMEOUT_S = 600.0  # local clients keep their connections this long after the daemon exits; see Tunnel.drain
 _CHUNK_BYTES = 65536
 
@@ -45,7 +46,11 @@ Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 class Tunnel:
-    """`addresses`: as messages.Addresses, renewed by the caller. `told`: for people."""
+    """The listeners and forwarded connections of the tunnel process.
+
+    Attributes:
+        addresses: As in `PeerAddresses`. The caller keeps it up to date.
+    """
 
     def __init__(self, setup: TunnelSetup, on_problem: Callable[[TunnelProblem], None]) -> None:
         keys = tuple(AuthKey(key.id, AuthMethod(key.method), key.secret) for key in setup.keys)
@@ -54,13 +59,13 @@ class Tunnel:
         self._on_problem = on_problem
         self._runtime_dir = Path(setup.runtime_dir)
         self._tls = TlsContexts(setup.node, setup.cluster_id, Keyring(setup.signing_key_id, keys))
-        self._connection_counts: dict[str, int] = {}  # by node: connections from there, shaken hands or not
+        self._connection_counts: dict[str, int] = {}  # inbound, by node, including unfinished handshakes
         self._tasks: set[asyncio.Task[None]] = set()
         self._daemon_pid = os.getppid()
         self._clients: set[asyncio.Future[None]] = set()  # connections of local processes other than the daemon
 
     async def run(self) -> None:
-        """Until it is cancelled."""
+        """Accept connections from peers and from local clients until canceled."""
         node_socket_path(self._runtime_dir, "").mkdir(mode=0o700, exist_ok=True)
         async with asyncio.TaskGroup() as tasks:
             for listener in self._setup.listeners:
@@ -69,17 +74,20 @@ class Tunnel:
                 tasks.create_task(self._serve_local_socket(node))
 
     async def drain(self) -> None:
-        """Wait up to DRAIN_S for local clients to disconnect.
+        """Wait up to DRAIN_TIMEOUT_S for local clients to disconnect.
 
-        `hbctl stop` needs its connection to outlive the daemon, to ask another node where the groups went.
+        `hbctl stop` needs its connection to outlive the daemon, to query another node for the groups' new locations.
         """
         if self._clients:
             await asyncio.wait(self._clients, timeout=DRAIN_TIMEOUT_S)
 
-    # -- from other nodes ----------------------------------------------------------------------------------------------
+    # -- Inbound connections -------------------------------------------------------------------------------------------
 
     async def _accept_loop(self, listener: ListenEndpoint) -> None:
-        """Keep a listener open, also where its device or port comes later, and after the device was replaced."""
+        """Accept connections, retrying while the interface or port is unavailable.
+
+        The listener is reopened if the interface is replaced.
+        """
         reported = False
         while True:
             try:
@@ -92,7 +100,7 @@ class Tunnel:
                                 connection, address = await accept(sock)
                                 self._admit(connection, str(address[0]), int(address[1]))
             except OSError as error:
-                if not reported and _get_ifindex(listener.interface):  # that one comes late is told by the links
+                if not reported and _get_ifindex(listener.interface):  # the links report a missing interface
                     args = {
                         "device": listener.interface,
                         "port": str(listener.port),
@@ -103,7 +111,7 @@ class Tunnel:
                 await asyncio.sleep(RETRY_INTERVAL_S)
 
     def _admit(self, connection: socket.socket, address: str, port: int) -> None:
-        """Only from where a node's heartbeats come, from a port that only root has there, and not too many of them."""
+        """Serve a connection only if it is from a privileged port of a peer that is below its connection limit."""
         node = self._find_node(address) if port < PRIVILEGED_PORT_LIMIT else None
         if node is None or self._connection_counts.get(node, 0) >= MAX_CONNECTIONS_PER_NODE:
             connection.close()
@@ -120,7 +128,7 @@ class Tunnel:
         )
 
     async def _serve_peer(self, connection: socket.socket, node: str) -> None:
-        """Show a node to our control socket, and pass on what both say."""
+        """Authenticate a peer, introduce it to the control socket and relay data in both directions."""
         remote: Streams | None = None
         try:
             remote = await _accept_tls(connection, self._tls.server)
@@ -136,23 +144,23 @@ class Tunnel:
             remote[1].write(msgspec.json.encode(hello) + b"\n")
             await _relay_streams(remote, await asyncio.open_unix_connection(sock=sock))
         except OSError:
-            pass  # it went away, or has no key of ours
+            pass  # the peer disconnected, or has no trusted key
         finally:
             connection.close()
             self._connection_counts[node] -= 1
             if remote is not None:
                 remote[1].transport.abort()
 
-    # -- to other nodes ------------------------------------------------------------------------------------------------
+    # -- Outbound connections ------------------------------------------------------------------------------------------
 
     async def _serve_local_socket(self, node: str) -> None:
-        """Keep the local socket that leads to `node`."""
+        """Listen on the local socket for `node`, and forward each connection to that node."""
         path = node_socket_path(self._runtime_dir, node)
         while True:
             try:
                 sock = listen(path, ())
                 break
-            except ControlError as error:  # of a channel that is about to end
+            except ControlError as error:  # the previous tunnel process may still have the socket
                 if error.code != "control-busy":
                     raise
                 await asyncio.sleep(RETRY_INTERVAL_S)
@@ -172,16 +180,20 @@ class Tunnel:
                     writer.close()
                     await writer.wait_closed()
             except OSError:
-                pass  # one of the two sides is gone, which is how a tunnel ends
+                pass  # one side disconnected, which is how a tunnel normally ends
             finally:
                 writer.transport.abort()
 
-        # Not serve_forever(): newer Pythons close established connections when it is cancelled.
+        # Not serve_forever(): newer Pythons close established connections when it is canceled.
         with contextlib.closing(await asyncio.start_unix_server(handle_client, sock=sock)):
             await asyncio.Event().wait()
 
     async def _connect_to_node(self, node: str) -> Streams:
-        """Raises ControlError channel-unheard, channel-unreachable."""
+        """Open a TLS connection to `node`, trying each of its addresses in turn.
+
+        Raises:
+            ControlError: With the code "channel-unheard" if no address is known, or "channel-unreachable" if all fail.
+        """
         addresses = self.addresses.get(node)
         if not addresses:
             raise ControlError("channel-unheard", node=node)
@@ -204,7 +216,7 @@ class Tunnel:
 
 
 async def _connect_from_privileged_port(address: str, port: int) -> socket.socket:
-    """From a port below PRIVILEGED. Raises OSError."""
+    """Connect from a random free port below PRIVILEGED_PORT_LIMIT, or raise OSError."""
     loop = asyncio.get_running_loop()
     ((family, sock_type, _, _, sockaddr), *_) = await loop.getaddrinfo(address, port, type=socket.SOCK_STREAM)
     for source_port in random.sample(
@@ -227,7 +239,7 @@ async def _connect_from_privileged_port(address: str, port: int) -> socket.socke
 
 
 async def _accept_tls(connection: socket.socket, context: ssl.SSLContext) -> Streams:
-    """The server's side of TLS on an accepted connection. Raises OSError."""
+    """Perform the server side of the TLS handshake on an accepted connection, or raise OSError."""
     loop = asyncio.get_running_loop()
     _enable_keepalive(connection)
     reader = asyncio.StreamReader(loop=loop)
@@ -239,7 +251,7 @@ async def _accept_tls(connection: socket.socket, context: ssl.SSLContext) -> Str
 
 
 async def _relay_streams(first: Streams, second: Streams) -> None:
-    """Until either side ends."""
+    """Copy data in both directions until either side disconnects, then close both."""
     try:
         await run_until_first_done(_copy_stream(first[0], second[1]), _copy_stream(second[0], first[1]))
     finally:
@@ -254,7 +266,7 @@ async def _copy_stream(source: asyncio.StreamReader, target: asyncio.StreamWrite
 
 
 def _listen(listener: ListenEndpoint) -> socket.socket:
-    """Raises OSError."""
+    """Return a non-blocking TCP listener that is bound to the endpoint's interface, or raise OSError."""
     sock = socket.socket(
         socket.AF_INET6 if listener.ipv6 else socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK
     )
@@ -272,17 +284,19 @@ def _listen(listener: ListenEndpoint) -> socket.socket:
 
 
 def _enable_keepalive(sock: socket.socket) -> None:
-    """Let TCP notice a dead path by itself, tcp(7)."""
+    """Make TCP detect a dead path within DEAD_PEER_TIMEOUT_S; see tcp(7)."""
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for option, value in (
-        (socket.TCP_KEEPIDLE, DEAD_PEER_TIMEOUT_S // 3), (socket.TCP_KEEPINTVL, DEAD_PEER_TIMEOUT_S // 3),
-        (socket.TCP_USER_TIMEOUT, DEAD_PEER_TIMEOUT_S * 1000), (socket.TCP_NODELAY, 1),
-    ):  # fmt: skip
+        (socket.TCP_KEEPIDLE, DEAD_PEER_TIMEOUT_S // 3),
+        (socket.TCP_KEEPINTVL, DEAD_PEER_TIMEOUT_S // 3),
+        (socket.TCP_USER_TIMEOUT, DEAD_PEER_TIMEOUT_S * 1000),
+        (socket.TCP_NODELAY, 1),
+    ):
         sock.setsockopt(socket.IPPROTO_TCP, option, value)
 
 
 def _get_ifindex(interface: str) -> int:
-    """0: there is no such device."""
+    """Return the index of an interface, or 0 if it does not exist."""
     try:
         return socket.if_nametoindex(interface)
     except OSError:

@@ -1,8 +1,7 @@
-"""Who may use the channel: TLS contexts by the certificates that follow from authkeys.
+"""The tunnel's TLS contexts, which require both ends to have a certificate derived from authkeys.
 
-Owns the contexts. Invariant: who has none of the listed keys does not come through the handshake; the certificates are
-made in a process of their own, whose library would take this one 6 MB for as long as it lives. Must not know
-connections.
+A host that has none of the listed keys cannot complete the handshake. The certificates are generated in a child
+process, because importing `cryptography` would add 6 MB to this process for its whole lifetime.
 """
 
 from __future__ import annotations
@@ -18,9 +17,16 @@ from hbcore.model.keys import Keyring
 
 
 class TlsContexts:
-    """`keys` has a signer that is not crc. Raises OSError where the system has no process or no memory left."""
+    """The `server` and `client` contexts of one node."""
 
     def __init__(self, node: str, cluster_id: bytes, keys: Keyring) -> None:
+        """Issue the node's certificate and create both contexts.
+
+        The signing key in `keys` must not use the crc method.
+
+        Raises:
+            OSError: The child process could not be started or failed, for example for lack of memory.
+        """
         node_pem, trusted = _issue_in_child(node, cluster_id, keys)
         self.server, self.client = (
             _create_context(protocol, node_pem, trusted)
@@ -29,13 +35,13 @@ class TlsContexts:
 
 
 def get_common_name(certificate: Mapping[str, Any] | None) -> str:
-    """The node that a certificate names, "" for none; `certificate`: as ssl.SSLSocket.getpeercert() has it."""
+    """Return the node name in a certificate from `ssl.SSLSocket.getpeercert`, or "" if there is none."""
     subject = (certificate or {}).get("subject", ())
     return next((value for rdn in subject for name, value in rdn if name == "commonName"), "")
 
 
 def _issue_in_child(node: str, cluster_id: bytes, keys: Keyring) -> tuple[bytes, tuple[bytes, ...]]:
-    """As certificates.issued, in a child. Raises OSError."""
+    """Run `certificates.issue_certificate` in a forked child and return its result, or raise OSError."""
     read_fd, write_fd = os.pipe()
     pid = os.fork()
     if not pid:
@@ -59,7 +65,7 @@ def _issue_in_child(node: str, cluster_id: bytes, keys: Keyring) -> tuple[bytes,
 def _create_context(protocol: int, node_pem: bytes, trusted: tuple[bytes, ...]) -> ssl.SSLContext:
     context = ssl.SSLContext(protocol)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
-    context.check_hostname = False  # names of nodes are no host names: `node_of` is compared
+    context.check_hostname = False  # node names are not host names; callers compare `get_common_name` instead
     context.verify_mode = ssl.CERT_REQUIRED
     memfd = os.memfd_create("certificate")  # load_cert_chain takes only files
     try:
