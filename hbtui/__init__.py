@@ -1,1 +1,13 @@
-"""The terminal user interface (TUI). Its screens are in the `screens` package."""
+"""The terminal user interface (TUI), built on Textual.
+
+The TUI is a client of the daemon's API, locally or over SSH. `__main__` parses the command line and starts either
+`app.HbApp` or, without a terminal, `text_mode`.
+
+Data flows one way. `state.feed` writes the nodes' status updates into `state.model.AppModel`, the functions in `views`
+turn the model into rows and styled text, and the screens (in the top-level `screens` package) display these with
+`widgets`. In the other direction, `keymap` binds keys to the app's actions. An action that changes the cluster opens a
+plan, and the model sends the command once the user has confirmed it.
+
+`wizard` holds the data of the group form, `terminal` the terminal handling that Textual lacks, `settings` and `theme`
+the user's preferences, and `demo` the client of the demo lab.
+"""

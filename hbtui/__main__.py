@@ -1,10 +1,10 @@
-"""hbtui: the window's command line.
+"""The `hbtui` command: parse the arguments and start the TUI, the text output or the demo.
 
-Owns the arguments and the choice between screen, text and demo. Invariant: Textual is imported only when a screen
-will be shown, so that --help and --once answer at once; without a terminal nothing but text is written.
-Must not know what a screen shows.
+Textual is imported only when the TUI starts, so that --help and --once respond quickly. Without a terminal, the output
+is plain text.
 
-Exit status: 0 ok, 1 warning, 2 critical, no daemon or wrong use, 3 unknown; of the demo without a screen, the lab's.
+Exit status: 0 ok; 1 warning; 2 critical, daemon unreachable or usage error; 3 unknown. A non-interactive demo exits
+with the lab's status.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from hbcore import __version__, python_argv, reopen_closed_streams
 from hbcore.messages import format_message, i18n
 
 SCENARIOS = ("failover",)
-MAX_DEMO_NODES = 7  # nodes of a demo: more would only slow one another down
+MAX_DEMO_NODES = 7  # more nodes would only slow each other down
 
 
 def format_node_names(count: int) -> str:
-    """Of the demo's nodes, by commas."""
+    """Return the comma-separated names of `count` demo nodes."""
     return ",".join(f"node{number}" for number in range(1, count + 1))
 
 
@@ -42,9 +42,13 @@ def build_parser() -> argparse.ArgumentParser:
         "--engine", choices=("hbcore", "pacemaker"), default="hbcore", help=format_message("hbtui-help-engine")
     )
     parser.add_argument(
-        "--nodes", type=int, choices=range(2, MAX_DEMO_NODES + 1), default=2, metavar="N",
+        "--nodes",
+        type=int,
+        choices=range(2, MAX_DEMO_NODES + 1),
+        default=2,
+        metavar="N",
         help=format_message("hbtui-help-nodes", most=MAX_DEMO_NODES),
-    )  # fmt: skip
+    )
     output_group = parser.add_mutually_exclusive_group()
     output_group.add_argument("--once", action="store_true", help=format_message("hbtui-help-once"))
     output_group.add_argument("--json", action="store_true", help=format_message("hbtui-help-json"))
@@ -57,15 +61,15 @@ def build_parser() -> argparse.ArgumentParser:
 
 
 def _is_in_background() -> bool:
-    """The kernel would stop this process at its first look at the keyboard."""
+    """True if this is a background job, which the kernel would stop as soon as it reads from the terminal."""
     try:
         return os.tcgetpgrp(sys.stdin.fileno()) != os.getpgrp()
-    except OSError:  # a terminal, but not the one that controls us
+    except OSError:  # stdin is a terminal, but not the controlling one
         return False
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """The process's exit status."""
+    """Run hbtui and return its exit status."""
     reopen_closed_streams()
     raw_args = sys.argv[1:] if argv is None else argv
     i18n.set_language({} if "--json" in raw_args else os.environ)
@@ -97,7 +101,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     if _is_in_background():
         print(format_message("tui-background"), file=sys.stderr)
         return 2
-    logging.getLogger().addHandler(logging.NullHandler())  # a library's complaint must not land on the screen
+    logging.getLogger().addHandler(logging.NullHandler())  # keep libraries' log messages off the screen
     from hbcore.api.client.public import ControlError, parse_target
     from hbcore.api.schema import Role
     from hbtui import settings

@@ -1,8 +1,7 @@
-"""The app: keys to actions, actions to plans, and the feed to the screens.
+"""The Textual application: dispatch keys to actions, and repaint the screens when the status changes.
 
-Owns the key bindings, what is possible now, and the start and end of a session at the terminal.
-Invariant: an action that changes the cluster only opens a plan; nothing is sent before a person confirmed it there.
-SIGTERM and SIGHUP leave the terminal as it was found.
+An action that changes the cluster only opens a dialog with its plan; no command is sent until the user confirms it
+there. On SIGTERM or SIGHUP, the app restores the terminal and exits.
 """
 
 from __future__ import annotations
@@ -58,16 +57,14 @@ from screens.settings import SettingsPage
 from screens.welcome import WelcomePage
 from screens.what_if import WhatIfPage
 
-FRAME_INTERVAL_S = 0.1  # a burst of news is one paint
-IDLE_REPAINT_S = 1.5  # nodes speak once a second
-SPLIT_BRAIN_CHECK_S = 0.25  # unless it is not sure yet whether the nodes contradict each other: then once a frame
-LIVE_ONLY_KEYS = ("ui.output", "ui.servers", "ui.links", "node.whatif")  # keys that show what is so now
+FRAME_INTERVAL_S = 0.1  # coalesces a burst of updates into one repaint
+IDLE_REPAINT_S = 1.5  # nodes send their status once a second
+SPLIT_BRAIN_CHECK_S = 0.25  # FRAME_INTERVAL_S applies instead while a contradiction awaits confirmation
+LIVE_ONLY_KEYS = ("ui.output", "ui.servers", "ui.links", "node.whatif")  # disabled while viewing history
 
 
 class HbApp(TypeaheadApp):
-    """`role` lowers ours; `keys` remaps by id; `welcome`: no target was named, and there is no cluster here. Raises
-    ControlError for a target that cannot be one.
-    """
+    """The TUI application, which holds the model, the status feed and the dashboard."""
 
     CSS_PATH = "app.tcss"
     COMMANDS = App.COMMANDS | {PaletteProvider}
@@ -86,7 +83,23 @@ class HbApp(TypeaheadApp):
         welcome: bool = False,
         user_settings: TuiSettings | None = None,
     ) -> None:
-        super().__init__(ansi_color=True if no_color else None)  # True: Textual's filter for NO_COLOR drops colours
+        """Set up the app. It does not connect until it is mounted.
+
+        Args:
+            targets: The nodes to connect to, as given on the command line; "" is the local daemon.
+            keys: Remapped keys by binding ID. Ignored if `user_settings` is given.
+            glyphs: The glyph set; None selects one automatically.
+            role: A lower role to request than the one the user is entitled to.
+            demo: A demo to start and connect to instead of `targets`.
+            no_color: Use the terminal's own colors (NO_COLOR).
+            welcome: Open the welcome page, because no target was given and there is no local cluster.
+            user_settings: The contents of the settings file.
+
+        Raises:
+            ControlError: A target is invalid.
+        """
+        # With ansi_color=True, Textual's NO_COLOR filter removes colors.
+        super().__init__(ansi_color=True if no_color else None)
         self.model = AppModel(glyphs=glyphs or choose_glyphs(), keymap=dict(keys or {}))
         self.demo = demo
         self.welcome = welcome
@@ -98,15 +111,14 @@ class HbApp(TypeaheadApp):
             self.model.history_peers,
         )
         self._history_lock = asyncio.Lock()
-        self.form_data: GroupFormData | None = None  # a group's form that was left, or is open
+        self.form_data: GroupFormData | None = None  # the open or last abandoned group form
         self._repaint_pending = False
         self._painted_at = 0.0
         for custom_theme in theme.THEMES:
             self.register_theme(custom_theme)
         self.theme = theme.select_theme(no_color)
-        self.settings = user_settings or TuiSettings(
-            keys=dict(keys or {})
-        )  # as it is in force; its glyphs were chosen already
+        # The caller has already applied the glyph setting, so apply_settings() must not see it as a change.
+        self.settings = user_settings or TuiSettings(keys=dict(keys or {}))
         self.animation_level = "none"
         self.dashboard = Dashboard(self.model, demo)
 
@@ -114,24 +126,24 @@ class HbApp(TypeaheadApp):
         return self.dashboard
 
     def get_system_commands(self, screen: Screen[Any]) -> Iterable[SystemCommand]:
-        """Textual's own, as far as they make sense here."""
+        """Yield the built-in Textual commands that are useful in the command palette."""
         yield SystemCommand(_("theme"), _("choose the colours"), self.action_change_theme)
         yield SystemCommand(_("screenshot"), _("save the screen as a picture (SVG)"), self.deliver_screenshot)
 
     def action_command_palette(self) -> None:
-        """Textual's, with its question in the reader's language."""
+        """Open Textual's command palette with a translated placeholder."""
         if not isinstance(self.screen, CommandPalette):
             self.push_screen(CommandPalette(placeholder=_("Search for commands…"), id="--command-palette"))
 
-    # --- start and end ---
+    # -- Startup and shutdown ------------------------------------------------------------------------------------------
 
     def on_mount(self) -> None:
         self.apply_settings(self.settings)
         loop = asyncio.get_running_loop()
         for signum in (signal.SIGTERM, signal.SIGHUP):
-            with contextlib.suppress(ValueError, RuntimeError):  # not the main thread: somebody else's signals
+            with contextlib.suppress(ValueError, RuntimeError):  # only the main thread can handle signals
                 loop.add_signal_handler(signum, self.exit_on_signal, signum)
-        self.app_resume_signal.subscribe(self, lambda __: self.refresh(layout=True))  # the shell wrote over all of it
+        self.app_resume_signal.subscribe(self, lambda __: self.refresh(layout=True))  # the shell overwrote the screen
         if self.demo is not None:
             self.launch_demo(self.demo)
         else:
@@ -142,7 +154,7 @@ class HbApp(TypeaheadApp):
         self.set_timer(SPLIT_BRAIN_CHECK_S, self.check_split_brain)
 
     def apply_settings(self, user_settings: TuiSettings) -> None:
-        """What a person likes holds at once."""
+        """Apply the user's settings immediately, and show a notification for each error in them."""
         if user_settings.glyphs != self.settings.glyphs:
             self.set_glyphs(choose_glyphs(user_settings.glyphs))
         self.settings, self.model.keymap = user_settings, user_settings.keys
@@ -180,16 +192,16 @@ class HbApp(TypeaheadApp):
         else:
             self.notify(format_message("tui-no-shell"), markup=False)
 
-    # --- painting ---
+    # -- Painting ------------------------------------------------------------------------------------------------------
 
     def schedule_repaint(self) -> None:
-        """News arrived: paint within one frame."""
+        """Repaint within `FRAME_INTERVAL_S`, unless a repaint is already scheduled."""
         if not self._repaint_pending:
             self._repaint_pending = True
             self.set_timer(FRAME_INTERVAL_S, self.repaint)
 
     def repaint_if_idle(self) -> None:
-        """SINCE and the curves go on even where no news comes."""
+        """Repaint if no update has done so recently, so that durations and sparklines keep advancing."""
         if self.model.clock() - self._painted_at > IDLE_REPAINT_S:
             self.repaint()
 
@@ -201,8 +213,9 @@ class HbApp(TypeaheadApp):
                 screen.paint()
 
     def check_split_brain(self) -> None:
-        """Lay the nodes' own statuses side by side, more often while it is not sure yet whether they contradict each
-        other. What does stands over every screen.
+        """Compare the nodes' statuses, update the split-brain banner on every screen, and schedule the next check.
+
+        The check runs more often while a contradiction awaits confirmation.
         """
         node_views = self.model.node_views
         if node_views.update_contradictions(self.model.store, self.model.clock()) and node_views.contradictions:
@@ -219,10 +232,10 @@ class HbApp(TypeaheadApp):
             for banner in banners.results(Bar):
                 banner.show(lines)
 
-    # --- what is possible ---
+    # -- Availability of actions ---------------------------------------------------------------------------------------
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
-        """False hides the key, None greys it (Textual's convention)."""
+        """Return True to enable an action, None to gray it out, or False to hide it (Textual's convention)."""
         key = keymap.BY_ACTION.get(action)
         if key is None:
             return True
@@ -241,7 +254,7 @@ class HbApp(TypeaheadApp):
         return None if enabled and not self._applies_to_selection(key.id) else enabled
 
     def _applies_to_selection(self, key_id: str) -> bool:
-        """Whether the verb makes sense for the selection (the plan has the last word)."""
+        """True if the action makes sense for the selected object. The daemon's plan may still refuse it."""
         group, node = self.model.selected_group(), self.model.selected_node()
         match key_id:
             case "group.move":
@@ -265,6 +278,7 @@ class HbApp(TypeaheadApp):
         return node is not None
 
     def is_action_enabled(self, action: str) -> bool:
+        """True if the action can run now. `action` may include arguments, as in "pane(1)"."""
         return bool(self.check_action(action.partition("(")[0], ()))
 
     def _move_destinations(self) -> list[str]:
@@ -273,9 +287,10 @@ class HbApp(TypeaheadApp):
             return []
         return [node.name for node in status.nodes if node.name != group.node]
 
-    # --- verbs: each only opens a plan ---
+    # -- Cluster commands, each of which only opens a plan -------------------------------------------------------------
 
     def open_plan(self, action: Action) -> None:
+        """Open the plan dialog for a command, or show a notification that explains why it is not possible now."""
         blocker = self.model.read_only_reason()
         if blocker is not None:
             self.notify(format_message(blocker), severity="warning", markup=False)
@@ -293,7 +308,8 @@ class HbApp(TypeaheadApp):
             return
         if verb == "standby" and node.state == "standby":
             verb = "online"
-        unreachable = node.heard not in ("two-way", "one-way", "self")  # else a device has to switch it off
+        # A node that is still heard cannot be confirmed off; a fence device must power it off.
+        unreachable = node.heard not in ("two-way", "one-way", "self")
         self.open_plan(Action(verb=verb, node=node.name, confirm_off=verb == "fence" and unreachable))
 
     def _open_group_plan(self, verb: str) -> None:
@@ -354,6 +370,7 @@ class HbApp(TypeaheadApp):
         self.push_screen(picker, on_pick)
 
     def action_undo(self) -> None:
+        """Open the plan for the next undo step of the most recent command that can be undone."""
         entry = self.model.log.last_undoable
         if entry is None:
             self.notify(format_message("tui-undo-nothing"), markup=False)
@@ -375,7 +392,7 @@ class HbApp(TypeaheadApp):
 
         self.push_screen(dialog, on_dismiss)
 
-    # --- groups in the files ---
+    # -- Adding, editing and deleting groups ---------------------------------------------------------------------------
 
     def action_add_group(self) -> None:
         available = [candidate for candidate in templates.TEMPLATES if self.model.source.supports(candidate.requires)]
@@ -406,7 +423,7 @@ class HbApp(TypeaheadApp):
         )
 
     def open_form(self) -> None:
-        """For `left`, which stays what it is until the change is made."""
+        """Open the group form on `form_data`, which is kept until the change is applied so that editing can resume."""
         assert self.form_data is not None
 
         def on_dismiss(applied: bool | None) -> None:
@@ -423,6 +440,7 @@ class HbApp(TypeaheadApp):
             self.run_worker(self.edit_group(group.name), group="edit", exit_on_error=False)
 
     async def edit_group(self, name: str) -> None:
+        """Fetch a group's configuration and open it in the group form."""
         try:
             group_config = await self.model.get_client(self.model.source.target).get_group_config(name)
         except ControlError as error:
@@ -440,7 +458,7 @@ class HbApp(TypeaheadApp):
         self.push_screen(ReviewDialog(self.model, title, ["delete", group.name], group.display_name))
 
     def switch_cluster(self, targets: Sequence[str]) -> None:
-        """To another cluster."""
+        """Connect to another cluster in the background, canceling any switch that is still in progress."""
         self.run_worker(self.connect_to_cluster(targets), group="turn", exclusive=True, exit_on_error=False)
 
     async def connect_to_cluster(self, targets: Sequence[str]) -> None:
@@ -452,9 +470,11 @@ class HbApp(TypeaheadApp):
         self.return_to_dashboard()
         self.repaint()
 
-    # --- the past ---
+    # -- History -------------------------------------------------------------------------------------------------------
 
     def action_history(self, direction: int, problems_only: bool = False) -> None:
+        """Step to the previous (`direction` -1) or next (1) event, or only to a warning or error."""
+
         def step(at: float) -> Awaitable[HistoryPoint | None]:
             return self._history.step(at, direction, problems_only=problems_only)
 
@@ -465,10 +485,15 @@ class HbApp(TypeaheadApp):
         self.action_history(direction, True)
 
     def show_history(self, at: float) -> None:
+        """Show the cluster as it was at Unix time `at`."""
         self.run_worker(self.navigate_history(lambda __: self._history.seek(at), -1), group="past", exit_on_error=False)
 
     async def navigate_history(self, seek: Callable[[float], Awaitable[HistoryPoint | None]], direction: int) -> None:
-        """One key after the other, however fast they come. Behind the last event is the present."""
+        """Show the history point that `seek` returns for the currently displayed time.
+
+        Calls are serialized, so that rapid key presses each take one step. Stepping forward from the last event returns
+        to the live view.
+        """
         async with self._history_lock:
             self.return_to_dashboard()
             model = self.model
@@ -490,7 +515,7 @@ class HbApp(TypeaheadApp):
         self._history.reset()
         self.repaint()
 
-    # --- looking around ---
+    # -- Navigation ----------------------------------------------------------------------------------------------------
 
     def action_pane(self, number: int) -> None:
         self.return_to_dashboard()
@@ -509,7 +534,7 @@ class HbApp(TypeaheadApp):
         self.dashboard.open_filter()
 
     def open_page(self, page: BasePage) -> None:
-        """One page at a time: Esc leads back to the dashboard."""
+        """Open a page directly on top of the dashboard, so that Esc always returns there."""
         self.return_to_dashboard()
         self.push_screen(page)
 
@@ -523,6 +548,7 @@ class HbApp(TypeaheadApp):
             self.action_live()
 
     def action_events(self) -> None:
+        """Focus the events pane, and toggle between all events and those about the selected object."""
         name = self.model.selection.partition(":")[2]
         kind = self.model.selection.partition(":")[0]
         subject = name.partition("/")[0] if kind == "link" else name.rpartition("/")[2] if kind == "resource" else name
@@ -573,6 +599,7 @@ class HbApp(TypeaheadApp):
         self.open_page(AlarmsPage(self.model))
 
     def show_object(self, key: str) -> None:
+        """Return to the dashboard and select the row with this key."""
         self.return_to_dashboard()
         kind = key.partition(":")[0]
         pane = 1 if kind in ("node", "link", "ping") else 2
@@ -615,7 +642,11 @@ class HbApp(TypeaheadApp):
         copy_to_clipboard(self, self.build_clipboard_text())
 
     def build_clipboard_text(self) -> str:
-        """The hbctl line for what the selection's first key would do, as --dry-run; a row's text for the rest."""
+        """Return the text that the copy key puts on the clipboard.
+
+        For a node, group or resource, this is the hbctl command for its primary action, with --dry-run. Otherwise the
+        current screen supplies the text.
+        """
         if isinstance(self.screen, BasePage) and not self.screen.SHOWS_SELECTION:
             return self.screen.clipboard_text()
         kind, __, name = self.model.selection.partition(":")
@@ -632,7 +663,7 @@ class HbApp(TypeaheadApp):
         screen = self.screen
         return screen.clipboard_text() if isinstance(screen, Dashboard | BasePage) else shlex.join([*hbctl, "status"])
 
-    # --- the demo's keys ---
+    # -- Demo ----------------------------------------------------------------------------------------------------------
 
     def launch_demo(self, demo: Demo | None = None) -> None:
         self.demo = demo = demo or Demo()
@@ -671,10 +702,14 @@ class HbApp(TypeaheadApp):
     def action_demo_heal(self) -> None:
         self._run_demo_action("heal")
 
-    # --- questions ---
+    # -- Prompts -------------------------------------------------------------------------------------------------------
 
     async def prompt_host_key(self, host_key: UnknownHostKey) -> str:
-        """Asked from a connection's own task, which is in no screen's context: the app's loop opens the question."""
+        """Prompt the user about an unknown SSH host key and return the choice, or "abort" if there is none.
+
+        The caller is a connection's task, which has no Textual context, so the dialog is opened from the app's message
+        loop.
+        """
         decision: asyncio.Future[str] = asyncio.get_running_loop().create_future()
 
         def on_dismiss(choice: str | None) -> None:
@@ -686,11 +721,30 @@ class HbApp(TypeaheadApp):
 
 
 def run(
-    targets: Sequence[str], user_settings: TuiSettings, glyphs: Glyphs, *, demo: str, nodes: str, role: Role | None,
-    no_color: bool, welcome: bool,
-) -> int:  # fmt: skip
-    """Until the user quits; the process's exit status. `demo`: the engine to show in a lab, "" for no lab. `nodes`: the
-    names of its nodes, "" for the usual ones.
+    targets: Sequence[str],
+    user_settings: TuiSettings,
+    glyphs: Glyphs,
+    *,
+    demo: str,
+    nodes: str,
+    role: Role | None,
+    no_color: bool,
+    welcome: bool,
+) -> int:
+    """Run the TUI until the user quits, and return the exit status.
+
+    Args:
+        targets: The nodes to connect to; "" is the local daemon.
+        user_settings: The contents of the settings file.
+        glyphs: The glyph set.
+        demo: The engine to run in a demo lab, "hbcore" or "pacemaker"; "" for no demo.
+        nodes: The comma-separated node names of an hbcore demo; "" for the default ones.
+        role: A lower role to request than the one the user is entitled to.
+        no_color: Use the terminal's own colors (NO_COLOR).
+        welcome: Open the welcome page first.
+
+    Raises:
+        ControlError: A target is invalid.
     """
     lab_command = (*LAB_COMMAND, "--nodes", nodes) if nodes else LAB_COMMAND
     lab = Demo(command=PACEMAKER_LAB_COMMAND if demo == "pacemaker" else lab_command) if demo else None

@@ -1,8 +1,8 @@
-"""The demo: a lab of real nodes as a child process, and what its client sees.
+"""Run the demo lab as a child process, inject faults into it, and render the demo bar.
 
-Owns the child, its JSON lines (protocol: hbcore/lab/protocol.py, not imported) and the wording of the demo bar.
-Invariant: the lab ends with us, however we end, since it reads our pipe; its stderr never reaches the screen.
-Must not know widgets.
+The lab runs real nodes and a client that measures outages. It is controlled with the JSON lines described in
+hbcore/lab/protocol.py, which the TUI may not import. The lab exits when its stdin closes, so it never outlives the TUI,
+even after a crash. Its stderr is captured so that it cannot corrupt the screen.
 """
 
 from __future__ import annotations
@@ -27,26 +27,35 @@ from hbtui.views.rows import Cell
 from hbtui.views.sparkline import TextRun
 
 LAB_COMMAND = tuple(python_argv("hbcore.lab", "--demo"))
-COROSYNC_PORT = 5405  # the port of its heartbeats (corosync.conf(5), mcastport)
+COROSYNC_PORT = 5405  # carries Corosync's heartbeats (corosync.conf(5), mcastport)
 PACEMAKER_LAB_COMMAND = (
-    *LAB_COMMAND, "--nodes", "node1,node2,node3", "--beat-port", str(COROSYNC_PORT),
-    "--command", shlex.join(python_argv("hbcore.lab.pacemaker")),
-)  # fmt: skip
+    *LAB_COMMAND,
+    "--nodes",
+    "node1,node2,node3",
+    "--beat-port",
+    str(COROSYNC_PORT),
+    "--command",
+    shlex.join(python_argv("hbcore.lab.pacemaker")),
+)
 MAX_LINE_BYTES = 1 << 20
 REPLY_TIMEOUT_S = 15.0
-BOOT_TIMEOUT_S = 60.0  # after this the TUI connects anyway, and shows why a daemon does not answer
+BOOT_TIMEOUT_S = 60.0  # after this the TUI connects anyway, and shows why a daemon does not respond
 BOOT_POLL_S = 0.05
 CLOSE_TIMEOUT_S = 5.0
-OUTAGE_THRESHOLD_MS = 100.0  # the client asks every 2 ms: so long without an answer is an outage to show
+OUTAGE_THRESHOLD_MS = 100.0  # the client probes every 2 ms; a longer gap than this is shown as an outage
 
 
 class DemoNodeState(msgspec.Struct, frozen=True):
+    """The power, freeze and link state of one lab node."""
+
     power: str = "off"
     frozen: str | None = None
     link: str = "up"
 
 
 class DemoLabState(msgspec.Struct, frozen=True):
+    """The faults currently injected into the lab, from its "lab" event."""
+
     nodes: dict[str, DemoNodeState] = {}
     beats_cut: list[dict[str, str]] = []
     ping: bool = True
@@ -54,7 +63,7 @@ class DemoLabState(msgspec.Struct, frozen=True):
 
 
 class DemoClientStats(msgspec.Struct, frozen=True):
-    """What the client saw in the last quarter of a second; the outages count since the last fault."""
+    """The lab client's measurements over the last 250 ms. Outages are measured since the last fault."""
 
     node: str | None = None
     page: str | None = None
@@ -80,7 +89,7 @@ class LabText(msgspec.Struct, frozen=True):
 
 
 class DemoLabMessage(LabText, frozen=True):
-    """An answer (`id`) or an event (`event`)."""
+    """A line from the lab: a reply to a command (`id` is set) or an event (`event` is set)."""
 
     id: int | None = None
     ok: bool = False
@@ -90,11 +99,19 @@ class DemoLabMessage(LabText, frozen=True):
 
 
 def sanitize_text(text: str) -> str:
+    """Remove unprintable characters and truncate the text to 300 characters."""
     return "".join(char for char in text if char.isprintable())[:300]
 
 
 class Demo:
-    """Run the lab. `ready` is called with the nodes' sockets once their daemons listen, `changed` after each update."""
+    """The lab process and its last reported state.
+
+    Attributes:
+        notice: A progress or error message that replaces the client's statistics in the demo bar.
+        booted: Whether the nodes have been started.
+        on_change: Called after each update.
+        on_ready: Called with the paths of the nodes' control sockets once they exist, or after `BOOT_TIMEOUT_S`.
+    """
 
     def __init__(self, keymap: Mapping[str, str] | None = None, command: tuple[str, ...] = LAB_COMMAND) -> None:
         self.keymap = dict(keymap or {})
@@ -113,7 +130,7 @@ class Demo:
         self.on_change: Callable[[], None] = lambda: None
         self.on_ready: Callable[[list[str]], None] = lambda sockets: None
 
-    # --- the child ---
+    # -- Lab process ---------------------------------------------------------------------------------------------------
 
     async def start(self) -> None:
         pipe = asyncio.subprocess.PIPE
@@ -125,7 +142,7 @@ class Demo:
     async def _read_stdout(self) -> None:
         process = self._process
         assert process is not None and process.stdout is not None, "started"
-        with contextlib.suppress(ValueError, OSError):  # a line beyond LINE_LIMIT ends it as its end does
+        with contextlib.suppress(ValueError, OSError):  # a line over MAX_LINE_BYTES is treated like EOF
             while line := await process.stdout.readline():
                 with contextlib.suppress(msgspec.MsgspecError):
                     self._handle_message(line)
@@ -167,7 +184,7 @@ class Demo:
             async with asyncio.timeout(BOOT_TIMEOUT_S):
                 while not all(map(os.path.exists, sockets)):  # noqa: ASYNC110 - other processes create them
                     await asyncio.sleep(BOOT_POLL_S)
-        if not self._tasks[0].done():  # otherwise the lab has ended, and the note says why
+        if not self._tasks[0].done():  # otherwise the lab has exited, and the notice gives the reason
             self.booted, self.notice = True, None
             self.on_ready(sockets)
 
@@ -199,7 +216,7 @@ class Demo:
             self._pending.pop(request_id, None)
 
     async def close(self) -> None:
-        """Ends the lab and waits until it has removed what it made, at most CLOSE_S, then kills it."""
+        """Stop the lab, and kill it if it has not finished cleaning up within `CLOSE_TIMEOUT_S`."""
         self._closing = True
         process = self._process
         if process is not None:
@@ -214,11 +231,11 @@ class Demo:
         for task in self._tasks:
             task.cancel()
 
-    # --- the keys ---
+    # -- Fault injection -----------------------------------------------------------------------------------------------
 
     @property
     def owner(self) -> str:
-        """Who answers, as the client sees it; while nobody does, the first node that is on and well."""
+        """The node that responds to the client or, during an outage, the first node that is on and not frozen."""
         healthy = [name for name, node in self.lab_state.nodes.items() if node.power == "on" and not node.frozen]
         return (
             self.client_stats.node
@@ -233,7 +250,7 @@ class Demo:
         return [name for name, node in self.lab_state.nodes.items() if node.frozen]
 
     def _next_cut(self) -> tuple[str, str] | None:
-        """The direction to cut next: first to second node, then back, then none."""
+        """Return the next one-way cut as (from, to), cycling through first to second node, the reverse, and None."""
         names = list(self.lab_state.nodes)[:2]
         if len(names) < 2:
             return None
@@ -242,7 +259,7 @@ class Demo:
         return forward if not cut else reverse if cut == [forward] else None
 
     def key_labels(self, short: bool = False) -> dict[str, str]:
-        """What each key would do now; `short` for 80 columns."""
+        """Return a label for what each demo key would do now, by binding ID. `short` labels fit in 80 columns."""
         powered_off, frozen, direction = self._powered_off_nodes(), self._frozen_nodes(), self._next_cut()
         restore_label = _("Mend" if short else "Mend beats")
         direction_label = f"{direction[0]}>{direction[1]}" if direction else ""
@@ -264,6 +281,7 @@ class Demo:
         }
 
     async def run_action(self, action: str) -> None:
+        """Toggle a fault ("power", "cut", "oneway", "freeze" or "ping"), or undo all faults ("heal")."""
         powered_off, frozen, direction = self._powered_off_nodes(), self._frozen_nodes(), self._next_cut()
         match action:
             case "power":
@@ -303,10 +321,10 @@ class Demo:
         for node in self._powered_off_nodes():
             await self.send_command("power_on", node=node)
 
-    # --- the bar ---
+    # -- Demo bar ------------------------------------------------------------------------------------------------------
 
     def render_bar(self, width: int) -> list[Cell]:
-        """Two lines: what the client sees, and the keys."""
+        """Return the two lines of the demo bar: the client's statistics and the key hints."""
         stats = self.client_stats
         wide = width >= 100
         runs: list[TextRun] = [(f" {_('DEMO')} ", "badge"), (" ", "text")]

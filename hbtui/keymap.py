@@ -1,10 +1,11 @@
-"""Every key of the window: one table of actions with stable ids.
+"""The table of the TUI's global key bindings.
 
-Owns ids, default keys, labels, and which actions change the cluster. Invariant: whatever changes the cluster has
-`mutates` set and goes through one gate (model.Model.request), so a viewer cannot reach it by any key.
-Keys are remapped by id with a dict {id: "keys"}, Textual's keymap. Not used as defaults, since tmux, screen, vim or an
-input method eat them: Ctrl+A B D J K H L S Space, Alt+letters, F10, F11.
-Must not know widgets.
+Each binding has a stable ID, by which users remap it in a Textual keymap (`{id: "keys"}`). Every action that changes
+the cluster has `mutates` set and goes through `AppModel.act` or `AppModel.apply`, so a viewer cannot trigger it with
+any key.
+
+These keys are not used as defaults, because tmux, screen, vim or an input method intercepts them: Ctrl+A, B, D, J, K,
+H, L, S and Space, Alt+letter, F10 and F11.
 """
 
 from __future__ import annotations
@@ -16,8 +17,18 @@ from textual.binding import Binding
 
 
 class KeyBinding(Struct, frozen=True):
-    """`action` is the method action_<action> of the app. `footer` 0: never in the footer, else its place there.
-    `needs`: the verb, edit or answer of hbcore.api.schema.Abilities without which there is no such key.
+    """An action with its default keys and its labels.
+
+    Attributes:
+        id: The stable ID used for remapping.
+        keys: The default keys, as comma-separated Textual key names.
+        label: The short label for the footer.
+        action: A Textual action string, which calls the app's method `action_<name>`.
+        help: The description in the list of keys.
+        mutates: Whether the action changes the cluster.
+        footer_order: The position in the footer, or in the demo bar for a demo key; 0 omits it from the footer.
+        demo: Whether the binding exists only in the demo.
+        requires: The verb, edit or answer in `BackendCapabilities` without which the binding is hidden; "" for none.
     """
 
     id: str
@@ -32,38 +43,44 @@ class KeyBinding(Struct, frozen=True):
 
 
 KEYS = (
-    KeyBinding("node.standby", "s,f5", "Standby", "standby", "Node to standby, or online again; plan first", True, 1,
-        requires="standby"),
-    KeyBinding("group.takeover", "t,f6", "Takeover", "takeover", "Bring groups to the selected node; plan first", True, 2,
-        requires="takeover"),
-    KeyBinding("group.move", "m", "Move", "move", "Move the group to another node; plan first", True, 3, requires="group-move"),
-    KeyBinding("group.failback", "H", "Home", "failback", "Clear the pin, send the group home; plan first", True, 5,
-        requires="group-clear"),
+    KeyBinding("node.standby", "s,f5", "Standby", "standby",
+               "Node to standby, or online again; plan first", True, 1, requires="standby"),
+    KeyBinding("group.takeover", "t,f6", "Takeover", "takeover",
+               "Bring groups to the selected node; plan first", True, 2, requires="takeover"),
+    KeyBinding("group.move", "m", "Move", "move",
+               "Move the group to another node; plan first", True, 3, requires="group-move"),
+    KeyBinding("group.failback", "H", "Home", "failback",
+               "Clear the pin, send the group home; plan first", True, 5, requires="group-clear"),
     KeyBinding("group.start", "S", "Start", "start", "Start the group; plan first", True, requires="group-start"),
-    KeyBinding("group.stop", "X", "Stop", "stop", "Stop the group; plan first, type its name", True, requires="group-stop"),
-    KeyBinding("group.add", "a", "Add", "add_group", "Add a group: choose a template, fill in the form", True, 4, requires="add"),
+    KeyBinding("group.stop", "X", "Stop", "stop",
+               "Stop the group; plan first, type its name", True, requires="group-stop"),
+    KeyBinding("group.add", "a", "Add", "add_group",
+               "Add a group: choose a template, fill in the form", True, 4, requires="add"),
     KeyBinding("group.edit", "e", "Edit", "edit_group", "Change the group in the same form", True, 4, requires="edit"),
-    KeyBinding("group.delete", "delete", "Delete", "delete_group", "Delete the group; review first, type its name", True, 4,
-        requires="delete"),
-    KeyBinding("group.cleanup", "c", "Cleanup", "cleanup", "Forget the failures of the group or resource; plan first", True,
-        requires="cleanup"),
-    KeyBinding("node.fence", "F", "Fence", "fence", "Switch the node off, or confirm that it is; type its name", True,
-        requires="fence"),
-    KeyBinding("node.whatif", "D", "What if", "what_if", "What would follow if the node died", False, 9,
-        requires="if-off"),
-    KeyBinding("ui.links", "x", "Links", "links", "Every node to every node, each link with its latencies, from both ends"),
-    KeyBinding("ui.overrides", "r", "Overrides", "overrides", "Groups pinned or stopped, nodes in standby: by whom, why"),
+    KeyBinding("group.delete", "delete", "Delete", "delete_group",
+               "Delete the group; review first, type its name", True, 4, requires="delete"),
+    KeyBinding("group.cleanup", "c", "Cleanup", "cleanup",
+               "Forget the failures of the group or resource; plan first", True, requires="cleanup"),
+    KeyBinding("node.fence", "F", "Fence", "fence",
+               "Switch the node off, or confirm that it is; type its name", True, requires="fence"),
+    KeyBinding("node.whatif", "D", "What if", "what_if",
+               "What would follow if the node died", False, 9, requires="if-off"),
+    KeyBinding("ui.links", "x", "Links", "links",
+               "Every node to every node, each link with its latencies, from both ends"),
+    KeyBinding("ui.overrides", "r", "Overrides", "overrides",
+               "Groups pinned or stopped, nodes in standby: by whom, why"),
     KeyBinding("ui.undo", "u", "Undo", "undo", "Take back what this window did last; plan first", True, 9),
     KeyBinding("ui.ran", "at", "Log", "command_log", "The hbctl lines of what this window did, to copy"),
     KeyBinding("ui.fleet", "0", "Clusters", "clusters", "Several clusters side by side; Enter goes to one"),
     KeyBinding("ui.settings", "comma", "Settings", "settings", "Colours, glyphs and keys"),
     KeyBinding("ui.filter", "slash", "Filter", "filter", "Filter: words !word state:failed node:n moved:yes", False, 6),
-    KeyBinding("ui.command", "colon,ctrl+p", "Command", "command_palette", "All actions and objects, by typing", False, 7),
+    KeyBinding("ui.command", "colon,ctrl+p", "Command", "command_palette",
+               "All actions and objects, by typing", False, 7),
     KeyBinding("ui.events", "l", "Events", "events", "Events of the selection only; again or Esc: all", False, 8),
-    KeyBinding("ui.output", "p", "Output", "output", "What the scripts of the group or resource printed, on all nodes",
-        requires="output"),
-    KeyBinding("ui.servers", "b", "Servers", "servers", "The servers behind the load balancers: drain, add, remove one",
-        requires="directors"),
+    KeyBinding("ui.output", "p", "Output", "output",
+               "What the scripts of the group or resource printed, on all nodes", requires="output"),
+    KeyBinding("ui.servers", "b", "Servers", "servers",
+               "The servers behind the load balancers: drain, add, remove one", requires="directors"),
     KeyBinding("ui.zoom", "z,plus,underscore", "Zoom", "zoom", "Zoom the pane, and back", False, 9),
     KeyBinding("ui.help", "question_mark,f1", "Help", "help", "This list; Enter runs the line", False, 10),
     KeyBinding("ui.quit", "q,ctrl+q", "Quit", "quit", "Quit; a running plan goes on", False, 11),
@@ -71,15 +88,17 @@ KEYS = (
     KeyBinding("ui.back", "escape", "Back", "go_back", "Clear filter, then zoom, then one level up"),
     KeyBinding("ui.fold", "o", "Fold", "fold", "Show or hide the resources of the group"),
     KeyBinding("ui.copy", "y", "Copy", "copy", "Copy the hbctl line for the selection (OSC 52)"),
-    KeyBinding("past.before", "left_square_bracket", "Before", "history(-1)", "The past: one event back, all as it was then",
-        requires="past"),
-    KeyBinding("past.after", "right_square_bracket", "After", "history(1)", "The past: the next event", requires="past"),
-    KeyBinding("past.trouble", "left_curly_bracket", "Trouble", "history_problem(-1)", "The past: the warning or error before",
-        requires="past"),
+    KeyBinding("past.before", "left_square_bracket", "Before", "history(-1)",
+               "The past: one event back, all as it was then", requires="past"),
+    KeyBinding("past.after", "right_square_bracket", "After", "history(1)",
+               "The past: the next event", requires="past"),
+    KeyBinding("past.trouble", "left_curly_bracket", "Trouble", "history_problem(-1)",
+               "The past: the warning or error before", requires="past"),
     KeyBinding("past.next_trouble", "right_curly_bracket", "Next trouble", "history_problem(1)",
-        "The past: the next warning or error", requires="past"),
+               "The past: the next warning or error", requires="past"),
     KeyBinding("past.live", "L", "Live", "live", "Back to the present", requires="past"),
-    KeyBinding("ui.alarm", "exclamation_mark", "Alarms", "alarms", "All alarms, who believes what, and what you can do"),
+    KeyBinding("ui.alarm", "exclamation_mark", "Alarms", "alarms",
+               "All alarms, who believes what, and what you can do"),
     KeyBinding("pane.next", "tab,right", "Next pane", "pane_next(1)", "Next pane"),
     KeyBinding("pane.previous", "shift+tab,left", "Previous pane", "pane_next(-1)", "Previous pane"),
     KeyBinding("pane.nodes", "1", "Nodes", "pane(1)", "Pane 1: nodes, links, ping nodes"),
@@ -87,11 +106,14 @@ KEYS = (
     KeyBinding("pane.detail", "3", "Detail", "pane(3)", "Pane 3: detail of the selection"),
     KeyBinding("pane.events", "4", "Events", "pane(4)", "Pane 4: events"),
     KeyBinding("pane.protection", "5", "Protection", "pane(5)", "Pane 5: protection, holes, values chosen by us"),
-    KeyBinding("demo.power", "P,f2", "Power owner", "demo_power", "Power off the owner; again: power it on", demo=True,
-        footer_order=1),
-    KeyBinding("demo.cut", "C,f3", "Cut beats", "demo_cut", "Cut heartbeats both ways; again: mend", demo=True, footer_order=2),
-    KeyBinding("demo.oneway", "O,f4", "One way", "demo_oneway", "Cut them one way, then the other way", demo=True, footer_order=3),
-    KeyBinding("demo.freeze", "Z,f7", "Freeze owner", "demo_freeze", "Freeze all of ours on the owner", demo=True, footer_order=4),
+    KeyBinding("demo.power", "P,f2", "Power owner", "demo_power",
+               "Power off the owner; again: power it on", demo=True, footer_order=1),
+    KeyBinding("demo.cut", "C,f3", "Cut beats", "demo_cut",
+               "Cut heartbeats both ways; again: mend", demo=True, footer_order=2),
+    KeyBinding("demo.oneway", "O,f4", "One way", "demo_oneway",
+               "Cut them one way, then the other way", demo=True, footer_order=3),
+    KeyBinding("demo.freeze", "Z,f7", "Freeze owner", "demo_freeze",
+               "Freeze all of ours on the owner", demo=True, footer_order=4),
     KeyBinding("demo.ping", "N,f9", "Ping node", "demo_ping", "Ping node off; again: on", demo=True, footer_order=5),
     KeyBinding("demo.heal", "A,f12", "Heal all", "demo_heal", "Undo all of it", demo=True, footer_order=6),
 )  # fmt: skip
@@ -122,11 +144,12 @@ _KEY_LABELS = {
 
 
 def build_bindings() -> list[Binding]:
+    """Return `KEYS` as Textual bindings."""
     return [Binding(key.keys, key.action, key.label, id=key.id, show=False) for key in KEYS]
 
 
 def format_keys(key: KeyBinding, remapped: Mapping[str, str]) -> list[str]:
-    """As printed, the first one first: ["s", "F5"]."""
+    """Return the display names of a binding's keys after remapping, primary key first: ["s", "F5"]."""
     names = remapped.get(key.id, key.keys).split(",")
     return [
         _KEY_LABELS.get(name, name.upper() if name[:1] == "f" and name[1:].isdigit() else _format_ctrl_key(name))

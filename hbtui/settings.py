@@ -1,12 +1,14 @@
-"""What a person likes: colours, glyphs, keys, and the clusters that he looks after. A file of short lines.
+"""Read and write the user's settings file: theme, glyphs, key bindings and named clusters.
+
+The file has one directive per line:
 
     colours hbtui-light
     glyphs ascii
     key node.standby f5 B
     cluster shop root@hb1 root@hb2
 
-Owns the file's grammar. Invariant: what is wrong is said with its line and left out, never a reason not to start; a
-change rewrites its own line, so comments and order stay. Must not know widgets.
+An invalid line is reported with its number and ignored; it never prevents the TUI from starting. Saving a setting
+rewrites only that setting's line, so the other lines keep their comments and order.
 """
 
 from __future__ import annotations
@@ -27,7 +29,15 @@ DIRECTIVES = ("colours", "glyphs", "key", "cluster")
 
 
 class TuiSettings(Struct):
-    """`keys`: by id, as Textual's keymap has them. `clusters`: by name, their targets."""
+    """The contents of the settings file.
+
+    Attributes:
+        theme: The name of a Textual theme, or "" for the default.
+        glyphs: One of `GLYPH_MODES`.
+        keys: Comma-separated key names by binding ID, as in a Textual keymap.
+        clusters: The connection targets of each named cluster.
+        errors: A message for each invalid line.
+    """
 
     theme: str = ""
     glyphs: str = "auto"
@@ -41,6 +51,7 @@ def default_path() -> Path:
 
 
 def load(path: Path) -> TuiSettings:
+    """Parse the settings file. A missing or unreadable file gives the defaults."""
     settings = TuiSettings()
     for number, line in enumerate(_read_lines(path), 1):
         tokens = _split_line(line)
@@ -59,12 +70,12 @@ def _read_lines(path: Path) -> list[str]:
 def _split_line(line: str) -> list[str]:
     try:
         return shlex.split(line, comments=True)
-    except ValueError:  # a quote that does not end
+    except ValueError:  # unterminated quote
         return line.split()
 
 
 def _apply_directive(settings: TuiSettings, tokens: list[str]) -> str:
-    """What is wrong with the line, "" for nothing."""
+    """Apply one line to `settings` and return an error message, or "" if the line is valid."""
     match tokens:
         case ["colours", name]:
             settings.theme = name
@@ -92,7 +103,16 @@ def _find_closest_match(name: str, candidates: Sequence[str]) -> str:
 
 
 def save(path: Path, prefix: Sequence[str], values: Sequence[str]) -> None:
-    """Write the line that begins with these words anew, or remove it where there are no `values`. Raises OSError."""
+    """Replace, add or remove one directive in the settings file, atomically.
+
+    Args:
+        path: The settings file; it is created if necessary.
+        prefix: The leading words that identify the directive, such as ["key", "node.standby"].
+        values: The remaining words. If empty, the directive is removed.
+
+    Raises:
+        OSError: The file could not be written.
+    """
     lines = _read_lines(path)
     matches = [index for index, line in enumerate(lines) if _split_line(line)[: len(prefix)] == [*prefix]]
     insert_at = matches[0] if matches else len(lines)

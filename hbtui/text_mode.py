@@ -1,8 +1,7 @@
-"""`hbtui --once`, and what hbtui does without a terminal: one look at the cluster as text, or as JSON.
+"""Print the cluster status once, as text or JSON: for --once, --json, and when there is no terminal.
 
-The text is that of `hbctl status`. Owns the exit status by health: 0 ok, 1 warning, 2 critical or no daemon, 3 unknown.
-Invariant: no escape sequence ever goes to the output; Textual is not imported.
-Must not know widgets.
+The text is the same as that of `hbctl status`, and never contains escape sequences. This module does not import
+Textual.
 """
 
 from __future__ import annotations
@@ -33,7 +32,13 @@ def format_report(status: ClusterStatus, events: Sequence[ClusterEvent]) -> str:
 
 
 async def _fetch_status(targets: Sequence[str]) -> tuple[ClusterStatus, list[ClusterEvent]]:
-    """Of the first target that answers. Raises the first one's ControlError where none does."""
+    """Return the status and recent events from the first target that responds.
+
+    Each failure is printed to stderr.
+
+    Raises:
+        ControlError: No target responded. This is the first target's error.
+    """
     first_error: ControlError | None = None
     for target in targets:
         try:
@@ -48,6 +53,7 @@ async def _fetch_status(targets: Sequence[str]) -> tuple[ClusterStatus, list[Clu
 
 
 def run(targets: Sequence[str], as_json: bool) -> int:
+    """Print the status and return the exit status: 0 ok, 1 warning, 2 critical or no daemon, 3 unknown."""
     try:
         status, events = asyncio.run(_fetch_status(targets))
     except ControlError:

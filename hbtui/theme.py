@@ -1,8 +1,7 @@
-"""Themes, and the one table that gives every tone its style.
+"""The TUI's dark and light themes, and the style of each tone.
 
-Owns our two colour themes and the choice of the terminal's own colours under NO_COLOR.
-Invariant: tones use theme variables only, so that any Textual theme works; no state depends on colour alone.
-Must not know screens or statuses.
+A tone is a semantic style name such as "ok" or "muted". Styles refer to colors only through theme variables, so that
+any Textual theme works. No state is indicated by color alone.
 """
 
 from __future__ import annotations
@@ -41,7 +40,7 @@ LIGHT = Theme(
 )
 THEMES = (DARK, LIGHT)
 
-# tone -> Textual style; `$name` are theme variables. ANSI themes have no shades: muted is then "dim".
+# Textual style by tone; `$name` is a theme variable. ANSI themes have no shades, so they use "dim" for muted text.
 STYLES = {
     "text": "",
     "strong": "bold",
@@ -62,9 +61,10 @@ ANSI_CURSOR_STYLE = "reverse"
 
 
 def select_theme(no_color: bool, preferred: str = "") -> str:
-    """The theme to start with: the terminal's own colours where the user asked for none of ours."""
+    """Return the name of the theme to use. With `no_color` (NO_COLOR), it is the terminal's own palette."""
     return "ansi-dark" if no_color else preferred or DARK.name
 
 
 def get_style(tone: str, ansi: bool) -> str:
+    """Return the Textual style of a tone, or "" if the tone is unknown. `ansi` is true for an ANSI theme."""
     return (ANSI_STYLES if ansi else STYLES).get(tone, "")

@@ -1,7 +1,7 @@
-"""What this window ran: each command with its end, and what takes it back.
+"""The log of commands sent from this TUI, with their results and undo steps.
 
-Owns that log and the reading of the `hbctl` lines that planners name as `undo`. Invariant: it is only a log; to take
-something back is a new order with its own plan. Must not know widgets, nor how requests travel.
+The undo steps are parsed from the `hbctl` command lines in `ActionPlan.undo`. The log never executes them: an undo is a
+new command with its own plan.
 """
 
 from __future__ import annotations
@@ -15,13 +15,24 @@ from hbcore.api.schema import Action, ActionResponse, SettleResult
 from hbcore.messages import format_message
 
 MAX_ENTRIES = 500
-CONFIG_UNDO_ARGS = ("undo",)  # words behind `hbctl group` that take back the last change of the files
+CONFIG_UNDO_ARGS = ("undo",)  # `hbctl group` arguments that revert the last configuration change
 
-UndoStep = Action | tuple[str, ...]  # an order, or words that change the files
+UndoStep = Action | tuple[str, ...]  # a command, or the `hbctl group` arguments of a configuration change
 
 
 class CommandLogEntry(Struct):
-    """`at`: unix seconds. `target`: the node that was asked. `back`: what is left to do to take it back, in order."""
+    """One command and its outcome.
+
+    Attributes:
+        at: When it was sent, in Unix seconds.
+        target: The target that it was sent to.
+        command: The equivalent `hbctl` command line.
+        reason: The reason that the user gave.
+        refusal: Why it was refused, or "".
+        ticket: The ID by which its completion is tracked, or 0.
+        result: The latest report on its completion.
+        undo_steps: The remaining steps to undo it, in order.
+    """
 
     at: float
     target: str
@@ -38,7 +49,7 @@ class CommandLogEntry(Struct):
 
 
 class CommandLog(Struct):
-    """The newest last."""
+    """The last `MAX_ENTRIES` commands, oldest first."""
 
     entries: list[CommandLogEntry] = field(default_factory=list)
 
@@ -51,7 +62,7 @@ class CommandLog(Struct):
         )
 
     def record_config_change(self, at: float, target: str, command: str, refusal: str) -> None:
-        """A change of the files. Only the last one can be taken back."""
+        """Log a configuration change. Only the most recent successful one can be undone."""
         if not refusal:
             for entry in self.entries:
                 entry.undo_steps = [step for step in entry.undo_steps if isinstance(step, Action)]
@@ -65,17 +76,19 @@ class CommandLog(Struct):
 
     @property
     def last_undoable(self) -> CommandLogEntry | None:
-        """What would be taken back next."""
+        """The most recent entry that still has undo steps."""
         return next((entry for entry in reversed(self.entries) if entry.undo_steps), None)
 
     def clear_undo(self) -> None:
-        """Another cluster: what was done in the former one is not taken back in this one."""
+        """Drop all undo steps, so that they cannot be applied to a different cluster."""
         for entry in self.entries:
             entry.undo_steps = []
 
     def finish_undo_step(self, entry: CommandLogEntry, sent: bool) -> None:
-        """The first step of `back` was carried out, or there was nothing left of it to take back. What was `sent` for
-        that leaves nothing to take back itself: the next one is older.
+        """Remove an entry's first undo step, which was either executed or no longer applicable.
+
+        If it was executed (`sent`), the resulting log entry loses its own undo steps, so that the next undo continues
+        with older commands instead of reverting this one.
         """
         entry.undo_steps = entry.undo_steps[1:]
         if sent:
@@ -83,7 +96,7 @@ class CommandLog(Struct):
 
 
 def parse_undo(undo: str) -> list[UndoStep]:
-    """The orders that the lines of Plan.undo stand for; none where one of them is of a kind that is not known here."""
+    """Parse the `hbctl` command lines of `ActionPlan.undo`. Return no steps if any of them is unrecognized."""
     actions = [_parse_action(shlex.split(line)[1:]) for line in undo.split(" && ") if line]
     return [] if None in actions else [action for action in actions if action is not None]
 
@@ -100,7 +113,7 @@ def _parse_action(args: Sequence[str]) -> Action | None:
 
 
 def describe_result(entry: CommandLogEntry) -> tuple[str, str]:
-    """How it ended, in words, with its tone."""
+    """Return the text and tone that describe a command's outcome."""
     if entry.refusal:
         return format_message("tui-ran-refused", why=entry.refusal), "bad"
     if entry.in_progress:

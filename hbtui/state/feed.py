@@ -1,9 +1,8 @@
-"""The feed: turns the news of each target's session into the store's snapshots.
+"""Keep a session open to each target and write its updates into the store.
 
-Owns one session per target; all are kept up at once, so that the screen can go over to another node at any moment. The
-nodes to which no target leads are looked at beside (hbcore/api/client/peer_sessions.py).
-Invariant: the only writer of the store; nothing here waits for the network on the way to the screen.
-Must not know widgets.
+All sessions stay open at once, so that the display can switch to another node at any moment. Nodes that are not targets
+are polled (hbcore/api/client/peer_sessions.py). The feed is the store's only writer, and painting never waits for the
+network.
 """
 
 from __future__ import annotations
@@ -27,7 +26,7 @@ from hbtui.state.model import TOOL_NAME, AppModel
 
 
 class StatusFeed:
-    """`changed` is called on the event loop after each piece of news."""
+    """The sessions that keep a model up to date. `on_change` is called on the event loop after each update."""
 
     def __init__(
         self,
@@ -49,7 +48,11 @@ class StatusFeed:
         model.find_client = self._get_client
 
     def set_targets(self, targets: Sequence[str]) -> None:
-        """These targets, and nothing of what the store had. Raises ControlError for one that cannot be a target."""
+        """Reset the model and create a session for each target, without connecting yet.
+
+        Raises:
+            ControlError: A target is invalid. Nothing has been changed.
+        """
         self._sessions = {
             target: ClientSession(
                 target or None, tool=TOOL_NAME, role=self._role, host_key_prompt=self._prompt_host_key
@@ -65,21 +68,25 @@ class StatusFeed:
         self._tasks = [asyncio.create_task(self._read_updates(target)) for target in self._sessions]
 
     async def switch_cluster(self, targets: Sequence[str]) -> None:
-        """Another cluster. Raises ControlError as `add`, and stays with the old one then."""
+        """Connect to new targets and close the previous sessions.
+
+        Raises:
+            ControlError: A target is invalid. The previous sessions remain in use.
+        """
         sessions, tasks = self._sessions, self._tasks
         self.set_targets(targets)
         self.start()
         await self._close_sessions(sessions, tasks)
 
     async def disconnect(self, transport: str) -> None:
-        """Close all sessions. Until `turn_to`, the store has one unconnected source labelled `transport`."""
+        """Close all sessions. Until `switch_cluster`, the store has one unconnected source labeled `transport`."""
         sessions, tasks = self._sessions, self._tasks
         self.set_targets(())
         self._model.store.add_source("").transport = transport
         await self._close_sessions(sessions, tasks)
 
     def reconnect_now(self) -> None:
-        """Reconnect now: somebody pressed a key."""
+        """Retry all lost connections without waiting for their backoff."""
         for target, session in self._sessions.items():
             if self._model.store.sources[target].phase == "lost":
                 session.retry_now()
@@ -111,7 +118,7 @@ class StatusFeed:
                 source.role, source.node = update.hello.role, update.hello.node
                 source.capabilities = update.hello.abilities
                 if source.status is not None:
-                    source.phase = "connecting"  # live with the first status, not with the old one
+                    source.phase = "connecting"  # the stored status is old; wait for a new one
             case StatusUpdate():
                 source.phase = "live"
                 model.store.publish(target, update.status, update.received_at)
@@ -123,7 +130,7 @@ class StatusFeed:
                 source.retry_at = model.clock() + update.retry_in_s if update.retry_in_s is not None else float("inf")
 
     def _update_polled_peers(self) -> None:
-        """Once it is known to which nodes the targets lead, look at the others, too."""
+        """Poll the nodes that are not targets, once it is known which node each target is."""
         sources, current = self._model.store.sources.values(), self._model.source
         if any(source.phase == "connecting" and not source.node for source in sources) or current.status is None:
             return

@@ -1,8 +1,8 @@
-"""The `/` filter: which rows stay.
+"""Parse the row filter that is entered with `/`.
 
-Owns its small language: words that all must match (regular expressions, case ignored), `!word` inverts,
-`state:failed node:hb2 moved:yes` look at one field. Invariant: any text is a valid filter (a broken regular
-expression is taken literally). Must not know widgets.
+A filter is a list of terms that must all match. A term is a case-insensitive regular expression; `!term` negates it,
+and a prefix restricts it to one field, as in `state:failed node:hb2 moved:yes`. Any text is a valid filter, because an
+invalid regular expression is matched literally.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ FilterFields = Mapping[str, str]
 RowFilter = Callable[[FilterFields], bool]
 
 FIELDS = ("name", "state", "node", "home", "moved", "kind")
-_DEFAULT_FIELDS = ("name", "state", "node", "home", "kind")  # what a bare word looks at: not the yes/no fields
+_DEFAULT_FIELDS = ("name", "state", "node", "home", "kind")  # for terms without a prefix; omits yes/no fields
 
 
 def _parse_term(term: str) -> RowFilter:
@@ -34,7 +34,10 @@ def _parse_term(term: str) -> RowFilter:
 
 
 def parse(text: str) -> RowFilter | None:
-    """None for an empty filter. Text is bounded to 200 characters: it is typed by hand."""
+    """Return a predicate on a row's fields, or None for an empty filter.
+
+    The text is typed by hand, so only its first 200 characters are used.
+    """
     terms = [_parse_term(term) for term in text[:200].split()]
     if not terms:
         return None

@@ -1,7 +1,7 @@
-"""The past on the screen: one moment of it, from what the node wrote down that the window looks at.
+"""Navigate the history that the nodes have recorded, and render its timeline.
 
-Owns which moment comes before and after another one, and the lines of the timeline. Invariant: the status of a moment
-is the node's own of that second; nothing here changes what is live. Must not know widgets.
+The status at a point in time is always one that a single node recorded then. Browsing history does not affect the live
+state. Times are Unix seconds.
 """
 
 from __future__ import annotations
@@ -19,23 +19,17 @@ from hbtui.views.glyphs import EVENT_GLYPHS, SEVERITY_TONES, Glyphs
 from hbtui.views.rows import Cell
 from hbtui.views.sparkline import TextRun
 
-FIRST_STATUS_DELAY_S = 10.0  # so long after its first event a daemon writes its first status down
-STATUS_WRITE_DELAY_S = 1.5  # so long after an event its status is written down at the latest
-TIMELINE_SPANS_S = (
-    120.0,
-    600.0,
-    3600.0,
-    6 * 3600.0,
-    86400.0,
-)  # of the timeline: half of it on either side of the moment
-TIMELINE_MIN_EVENTS = 8  # events, for which a shorter time is shown
-TIMELINE_MAX_NODES = 8  # of the timeline
+FIRST_STATUS_DELAY_S = 10.0  # a daemon records its first status within this time of its first event
+STATUS_WRITE_DELAY_S = 1.5  # the status that results from an event is recorded within this time
+TIMELINE_SPANS_S = (120.0, 600.0, 3600.0, 6 * 3600.0, 86400.0)  # centered on the displayed time
+TIMELINE_MIN_EVENTS = 8  # the timeline uses the shortest span that includes this many events
+TIMELINE_MAX_NODES = 8
 SEVERITY_ORDER = ("info", "warning", "error")
 PROBLEM_SEVERITIES = SEVERITY_ORDER[1:]
 
 
 class HistoryPoint(Struct, frozen=True):
-    """`at`: unix seconds. `events`: all that are known around it, in their order."""
+    """The cluster's status at Unix time `at`, with the known events before and after it, oldest first."""
 
     at: float
     status: ClusterStatus
@@ -43,30 +37,40 @@ class HistoryPoint(Struct, frozen=True):
 
     @property
     def past_events(self) -> list[ClusterEvent]:
-        """What had happened by then."""
+        """The events up to and including `at`."""
         return [event for event in self.events if event.at <= self.at]
 
 
 class HistoryCursor:
-    """`ask`: for what a node wrote down around a second; "" is the one that the window looks at. `others`: names of
-    other nodes, which know what happened while that one was off.
-    """
+    """A reader of the nodes' recorded history, which caches one segment per node."""
 
     def __init__(
         self, fetch: Callable[[float, str], Awaitable[HistorySegment]], list_peers: Callable[[], Sequence[str]]
     ) -> None:
+        """Create a cursor with an empty cache.
+
+        Args:
+            fetch: Fetches the segment around a time from a node; the node "" is the connected one.
+            list_peers: Returns the names of other nodes, whose history covers the connected node's downtime.
+        """
         self._fetch = fetch
         self._list_peers = list_peers
         self._segments: dict[str, HistorySegment] = {}
         self._unreachable: set[str] = set()
 
     def reset(self) -> None:
-        """Back in the present: what was kept is old by the next journey."""
+        """Clear the cache, which would be outdated by the next time history is viewed."""
         self._segments.clear()
         self._unreachable.clear()
 
     async def seek(self, at: float) -> HistoryPoint | None:
-        """As the window's own node had it; while that was off, as another one did. None: nothing was written down."""
+        """Return the history point at Unix time `at`, or None if nothing was recorded.
+
+        The connected node's history is used, or a peer's if that node was down at the time.
+
+        Raises:
+            ControlError: The history could not be fetched.
+        """
         async for node, segment in self._iter_segments(at):
             status = _find_status(segment, at)
             if status is not None and await self._was_running(node, segment, at):
@@ -74,7 +78,16 @@ class HistoryCursor:
         return None
 
     async def step(self, at: float, direction: int, *, problems_only: bool = False) -> HistoryPoint | None:
-        """To the event before `at` (`way` -1) or after it; `grave`: that is a warning or an error. None: no more."""
+        """Return the history point of the adjacent event, or None if there is none.
+
+        Args:
+            at: The Unix time to start from.
+            direction: -1 for the previous event, 1 for the next.
+            problems_only: Consider only warnings and errors.
+
+        Raises:
+            ControlError: The history could not be fetched.
+        """
         times = [
             await self._find_next_event(node, segment, at, direction, problems_only=problems_only)
             async for node, segment in self._iter_segments(at)
@@ -87,7 +100,11 @@ class HistoryCursor:
         return await self.seek(nearest) if nearest is not None else None
 
     async def _iter_segments(self, at: float) -> AsyncIterator[tuple[str, HistorySegment]]:
-        """Each node that answers, with its part around `at`; the window's own first. Raises ControlError for that."""
+        """Yield each reachable node with its segment around `at`, starting with the connected node.
+
+        Raises:
+            ControlError: The request to the connected node failed. Peers that fail are skipped until `reset`.
+        """
         for node in ("", *self._list_peers()):
             if node not in self._unreachable:
                 try:
@@ -100,7 +117,7 @@ class HistoryCursor:
                     yield node, segment
 
     async def _get_segment(self, node: str, at: float) -> HistorySegment:
-        """The part around `at`, asked for once."""
+        """Return a node's segment around `at`, from the cache if possible."""
         segment = self._segments.get(node)
         if (
             segment is None
@@ -114,20 +131,26 @@ class HistoryCursor:
         self, node: str, segment: HistorySegment, at: float, direction: int, *, problems_only: bool
     ) -> float | None:
         while True:
-            earliest = (
-                segment.records[0].at - FIRST_STATUS_DELAY_S if segment.records else 0.0
-            )  # older ones were told a second time
+            # Older events in this segment are duplicates that were reported again.
+            earliest = segment.records[0].at - FIRST_STATUS_DELAY_S if segment.records else 0.0
             times = [
-                event.at for event in _extract_events(segment)
-                if earliest <= event.at and (event.at - at) * direction > 0 and (not problems_only or event.severity in PROBLEM_SEVERITIES)
-            ]  # fmt: skip
+                event.at
+                for event in _extract_events(segment)
+                if earliest <= event.at
+                and (event.at - at) * direction > 0
+                and (not problems_only or event.severity in PROBLEM_SEVERITIES)
+            ]
             boundary = segment.until if direction > 0 else segment.before
             if times or boundary is None:
                 return min(times, key=lambda event_at: abs(event_at - at), default=None)
             segment = await self._get_segment(node, boundary)
 
     async def _was_running(self, node: str, segment: HistorySegment, at: float) -> bool:
-        """Whether hbcored ran there at that moment: at rest it writes nothing down, and neither does it while off."""
+        """True if hbcored was running on the node at `at`.
+
+        An idle daemon records nothing either, so a gap counts as downtime only if the next segment begins with a daemon
+        start.
+        """
         if segment.until is None or not segment.records or at <= segment.records[-1].at + STATUS_WRITE_DELAY_S:
             return True
         next_segment = await self._fetch(segment.until, node)
@@ -150,7 +173,7 @@ def _extract_events(segment: HistorySegment) -> list[ClusterEvent]:
 
 
 def _find_status(segment: HistorySegment, at: float) -> ClusterStatus | None:
-    """With what an event at that moment did."""
+    """Return the status at `at`, including the effects of an event at that time, or None."""
     snapshots = [
         (record.at, status)
         for record, status in replay_records(segment.records)
@@ -163,7 +186,11 @@ def _find_status(segment: HistorySegment, at: float) -> ClusterStatus | None:
 
 
 def render_timeline(point: HistoryPoint, glyphs: Glyphs, width: int) -> list[Cell]:
-    """A line for each node with its links, moves and failures, the worst of each cell; `|` is the moment."""
+    """Return a timeline of events centered on `point`: a line per node, then the time axis.
+
+    Each cell shows its most severe event, and the cell of `point` is highlighted. In a large cluster, only the nodes
+    with the most events are shown.
+    """
     names = [node.name for node in point.status.nodes]
     short_names = formatting.build_short_names(names)
     label_width = max(len(name) for name in short_names.values()) + 2

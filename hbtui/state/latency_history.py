@@ -1,8 +1,4 @@
-"""Latencies of the last minutes: of each node's links and ping nodes, as that node measures them.
-
-Owns these histories. Invariant: what two nodes measured is never in one curve; there is none for what is gone.
-Must not know connections or widgets.
-"""
+"""Recent round-trip times of each node's links and ping nodes."""
 
 from __future__ import annotations
 
@@ -16,10 +12,15 @@ from hbtui.views.sparkline import LOST_SAMPLE, SampleSeries
 
 
 class LatencyHistory(Struct):
-    _series: dict[str, dict[str, SampleSeries]] = field(default_factory=dict)  # by node, by the key of a row
+    """A sample series for each link and ping node, kept separately for each node that measures it.
+
+    A series is dropped when its node, link or ping node disappears from the status.
+    """
+
+    _series: dict[str, dict[str, SampleSeries]] = field(default_factory=dict)  # by node, then by row key
 
     def record(self, status: ClusterStatus, now: float) -> None:
-        """`now`: when it came, monotonic seconds."""
+        """Add the round-trip times from a status that arrived at `now`, in monotonic seconds."""
         samples = {link_key(link): LOST_SAMPLE if link.state == "down" else link.rtt_ms for link in status.links}
         samples |= {f"ping:{ping.name}": LOST_SAMPLE if ping.state == "down" else ping.rtt_ms for ping in status.pings}
         previous = self._series.get(status.node, {})
@@ -32,4 +33,5 @@ class LatencyHistory(Struct):
         }
 
     def for_node(self, node: str) -> Mapping[str, SampleSeries]:
+        """Return the series that a node has measured, by row key."""
         return self._series.get(node, {})

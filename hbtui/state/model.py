@@ -1,8 +1,7 @@
-"""The model: what the screens share. Store, selection, filter, connections, and the one gate to change anything.
+"""The state that all screens share, and the only path by which they change the cluster.
 
-Owns the view state and `plan`/`act`. Invariant: a request that changes the cluster leaves only through `act` or
-`apply`, which refuse the role viewer whatever key, command or dialog asked; the daemon refuses it again.
-Must not know widgets.
+Every request that changes the cluster goes through `AppModel.act` or `AppModel.apply`. Both refuse the viewer role,
+whichever key, command or dialog made the request, and the daemon checks the role again.
 """
 
 from __future__ import annotations
@@ -36,11 +35,27 @@ from hbtui.views.glyphs import UNICODE, Glyphs
 from hbtui.views.rows import CachedGroupRows, Cell, ViewContext
 
 TOOL_NAME = "hbtui"
-AUTO_FOLD_THRESHOLD = 60  # resources: with more, groups start folded
+AUTO_FOLD_THRESHOLD = 60  # with more groups or resources than this, groups start folded
 
 
 class AppModel(Struct):
-    """`clock` is monotonic seconds; tests hand in their own."""
+    """The cluster's state as the TUI knows it, and the state of the display.
+
+    Attributes:
+        store: The latest status of each target, and the events.
+        node_views: The comparison of all nodes' statuses.
+        glyphs: The glyph set in use.
+        keymap: Remapped keys by binding ID.
+        clock: Returns monotonic seconds; tests replace it.
+        find_client: Returns a target's API client, or None if it is not connected. Set by the feed.
+        selection: The key of the selected row, as "kind:name", or "".
+        event_subject: The name of the object to which the events pane is restricted, if any.
+        history_point: The point in history that is displayed instead of the live status, if any.
+        filter_text: The row filter as the user typed it.
+        row_cache: The rendered rows of each group.
+        folds: Whether a group is folded, for the groups that the user has folded or unfolded.
+        log: The commands sent from this TUI.
+    """
 
     store: StatusStore = field(default_factory=StatusStore)
     node_views: NodeViewSet = field(default_factory=NodeViewSet)
@@ -50,14 +65,14 @@ class AppModel(Struct):
     find_client: Callable[[str], ApiClient | None] = lambda target: None
     selection: str = ""
     event_subject: str | None = None
-    history_point: HistoryPoint | None = None  # of the past, which is on the screen in the place of the present
+    history_point: HistoryPoint | None = None
     filter_text: str = ""
     row_cache: dict[str, CachedGroupRows] = field(default_factory=dict)
     folds: dict[str, bool] = field(default_factory=dict)
     log: CommandLog = field(default_factory=CommandLog)
 
     def reset(self) -> None:
-        """With another cluster: nothing of the former one is known, chosen, or can be taken back."""
+        """Discard the previous cluster's state, selection and undo steps before connecting to another."""
         self.store = StatusStore()
         self.node_views = NodeViewSet(polled_peers=self.node_views.polled_peers)
         self.selection, self.event_subject, self.history_point, self.filter_text = "", None, None, ""
@@ -65,11 +80,11 @@ class AppModel(Struct):
         self.folds.clear()
         self.log.clear_undo()
 
-    # --- looking ---
+    # -- Displayed state -----------------------------------------------------------------------------------------------
 
     @property
     def source(self) -> StatusSource:
-        """The source on the screen."""
+        """The displayed source. While history is being viewed, it carries the historical status."""
         if self.history_point is None:
             return self.live_source
         return msgspec.structs.replace(
@@ -78,7 +93,7 @@ class AppModel(Struct):
 
     @property
     def live_source(self) -> StatusSource:
-        """The source that is looked at, as it is now. There is at least one target, always."""
+        """The displayed source with its live status. The model always has at least one source."""
         source = self.store.select_source(self.clock())
         assert source is not None, "the model is made with a target"
         return source
@@ -96,7 +111,7 @@ class AppModel(Struct):
         return not self.source.is_fresh(self.clock())
 
     def statuses_by_node(self) -> dict[str, ClusterStatus]:
-        """By node, what it says itself; not what a node said that has fallen silent, except the one looked through."""
+        """Return each node's own status, omitting stale ones except that of the displayed node."""
         now, current_node = self.clock(), self.source.node
         views = self.node_views.by_node(self.store).values()
         return {
@@ -106,6 +121,7 @@ class AppModel(Struct):
         }
 
     def build_view(self, width: int = 76) -> ViewContext:
+        """Return the context for rendering rows that are `width` cells wide."""
         now, fold_by_default = self.clock(), self._fold_by_default
         return ViewContext(
             glyphs=self.glyphs,
@@ -131,22 +147,22 @@ class AppModel(Struct):
         return formatting.build_short_names([n.name for n in status.nodes]).get(node, node) if status else node
 
     def history_peers(self) -> list[str]:
-        """Some of them, whoever is on the screen."""
+        """Return up to two other nodes to query for history, based on the live status."""
         status = self.store.sources[self.source.target].status
         return [node.name for node in status.nodes if node.name != status.node][:2] if status is not None else []
 
     def shorten_names(self, text: str) -> str:
-        """A sentence with the nodes' short names."""
+        """Replace the node names in a message with their short forms."""
         return (
             formatting.shorten_node_names(text, formatting.build_short_names([n.name for n in self.status.nodes]))
             if self.status
             else text
         )
 
-    # --- what the nodes say of each other ---
+    # -- Alarms and split brain ----------------------------------------------------------------------------------------
 
     def list_alarms(self) -> list[AlarmEntry]:
-        """All alarms, the worst first."""
+        """Return all alarms, most severe first."""
         return self.node_views.list_alarms(self.store, self.source, self.clock())
 
     def split_brain_alarms(self) -> list[Alarm]:
@@ -158,12 +174,15 @@ class AppModel(Struct):
         )
 
     def is_responding(self, node: str) -> bool:
-        """This node itself has just said how it is, whatever the others think of it."""
+        """True if the TUI has a fresh status from the node itself, even if its peers consider it lost."""
         view = self.node_views.by_node(self.store).get(node)
         return view is not None and self.clock() - view.received_at < STALE_AFTER_S
 
     def render_banner(self, width: int, height: int) -> list[Cell]:
-        """The lines over every screen, also over the past: they say what is so now. None where the nodes agree."""
+        """Return the lines of the split-brain banner, or an empty list if there is nothing to report.
+
+        The banner always reflects the live state, even while history is being viewed.
+        """
         source, status = self.live_source, self.live_source.status
         if status is None or not any(contradiction.confirmed for contradiction in self.node_views.contradictions):
             dual_run, names = self.node_views.dual_run, [node.name for node in status.nodes] if status else []
@@ -184,10 +203,10 @@ class AppModel(Struct):
             height,
         )
 
-    # --- the selection ---
+    # -- Selection -----------------------------------------------------------------------------------------------------
 
     def selected_group(self) -> GroupStatus | None:
-        """The group under the cursor or of the resource under it; the only one where there is but one."""
+        """Return the selected group or the selected resource's group, defaulting to the cluster's only group."""
         kind, _, name = self.selection.partition(":")
         groups = self.status.groups if self.status else []
         if kind == "resource":
@@ -197,12 +216,16 @@ class AppModel(Struct):
         return groups[0] if len(groups) == 1 else None
 
     def selected_resource(self) -> str | None:
-        """Its name, where a resource is under the cursor."""
+        """Return the name of the selected resource, or None."""
         kind, _, name = self.selection.partition(":")
         return name.partition("/")[2] if kind == "resource" else None
 
     def selected_node(self) -> NodeStatus | None:
-        """The node under the cursor, or whose link is; none on a ping node; else the one we look through."""
+        """Return the node that an action applies to.
+
+        This is the selected node or the peer of the selected link. It is None if a ping node is selected, and the node
+        whose status is displayed for any other selection.
+        """
         kind, _, name = self.selection.partition(":")
         status = self.status
         if status is None or kind == "ping":
@@ -215,10 +238,10 @@ class AppModel(Struct):
     def is_pinned(self, group: str) -> bool:
         return self.status is not None and any(override.group == group for override in self.status.rules)
 
-    # --- acting ---
+    # -- Commands ------------------------------------------------------------------------------------------------------
 
     def read_only_reason(self) -> str | None:
-        """Code of the reason why nothing can be changed now, None where it can."""
+        """Return the message code of the reason why the cluster cannot be changed now, or None if it can."""
         if self.history_point is not None:
             return "tui-then-fixed"
         if self.source.phase == "live" and self.source.role == "viewer":
@@ -227,27 +250,45 @@ class AppModel(Struct):
 
     @property
     def can_act(self) -> bool | None:
-        """For keys that change something: False hides them, None greys them (Textual's convention)."""
+        """The state of keys that change the cluster, as in Textual: True enabled, None grayed out, False hidden."""
         reason = self.read_only_reason()
         return True if reason is None else False if reason == "tui-viewer" else None
 
     def get_client(self, target: str) -> ApiClient:
+        """Return the API client of a target.
+
+        Raises:
+            ControlError: The target is not connected.
+        """
         client = self.find_client(target)
         if client is None:
             raise ControlError("tui-not-connected")
         return client
 
     def _require_live(self) -> None:
-        """Nobody acts on what is not so any more. Raises ControlError."""
+        """Raise `ControlError` while history is displayed, so that the user cannot act on outdated state."""
         if self.history_point is not None:
             raise ControlError("tui-then-fixed")
 
     async def draft(self, target: str, args: Sequence[str]) -> DraftResult:
-        """What a change of the files would do: the words behind `hbctl group`. Raises ControlError."""
+        """Preview the configuration change `hbctl group ARGS` without applying it.
+
+        Raises:
+            ControlError: The target is not connected, or the request failed.
+        """
         return await self.get_client(target).draft_change(args)
 
     async def apply(self, target: str, args: Sequence[str], draft: DraftResult) -> ApplyResult:
-        """The gate for changes of the files. Raises ControlError."""
+        """Apply a configuration change and log it. All configuration changes go through this method.
+
+        Args:
+            target: The target to send the change to.
+            args: The arguments of `hbctl group`.
+            draft: The preview that the user confirmed.
+
+        Raises:
+            ControlError: History is displayed, the role is viewer, or the request failed.
+        """
         self._require_live()
         if self.store.sources[target].role == "viewer":
             raise ControlError("tui-viewer")
@@ -256,11 +297,20 @@ class AppModel(Struct):
         return result
 
     async def plan(self, target: str, action: Action) -> ActionPlan:
-        """What `action` would do, asked of `target`. Raises ControlError."""
+        """Return the target's plan for a command without executing it.
+
+        Raises:
+            ControlError: The target is not connected, or the request failed.
+        """
         return await self.get_client(target).plan_action(action)
 
     async def act(self, target: str, action: Action) -> ActionResponse:
-        """The gate: the only place that changes anything. Raises ControlError."""
+        """Execute a command and log it. All commands go through this method.
+
+        Raises:
+            ControlError: History is displayed, the role is viewer, the command would confirm a responding node as off,
+                or the request failed.
+        """
         self._require_live()
         if self.store.sources[target].role == "viewer":
             raise ControlError("tui-viewer")

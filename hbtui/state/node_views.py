@@ -1,7 +1,7 @@
-"""What all nodes say, laid side by side: the contradictions, and the alarms that follow from them.
+"""Compare the statuses of all nodes to find contradictions, and list the resulting alarms.
 
-Owns which views there are: one for each node, the newest, whichever way it came. Invariant: an alarm here stays until
-the nodes take it back; the window's being cut off from a node ends none. Must not know widgets or connections.
+An alarm from the comparison lasts until the nodes report something different. Losing the TUI's connection to a node
+does not clear it.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from hbtui.state.store import StatusSource, StatusStore, sort_alarms
 
 
 class AlarmEntry(NamedTuple):
-    """An alarm with who has acknowledged it. `ours`: no node can see it alone."""
+    """An alarm with its acknowledgment. `from_comparison` marks an alarm that no single node can detect."""
 
     alarm: Alarm
     acknowledgment: Acknowledgment | None
@@ -35,7 +35,7 @@ class AlarmEntry(NamedTuple):
 
 
 class DualRun(Struct, frozen=True):
-    """A group ran on two nodes. `since`, `until`: seconds of the reader's clock."""
+    """A period in which a group ran on two nodes. `since` and `until` are monotonic seconds on the TUI's clock."""
 
     group: GroupStatus
     nodes: tuple[str, str]
@@ -44,8 +44,12 @@ class DualRun(Struct, frozen=True):
 
 
 class NodeViewSet(Struct):
-    """`beside`: the nodes that no target leads to. `twice`: the last time that a group ran twice, until somebody has
-    read the page of alarms after it.
+    """The latest view of the cluster from each node, and the contradictions between these views.
+
+    Attributes:
+        polled_peers: The nodes that are polled because they are not targets, by name.
+        contradictions: The result of the last comparison, most severe first.
+        dual_run: The last time a group ran on two nodes; kept until the user has seen the alarms page after it ended.
     """
 
     polled_peers: Mapping[str, PeerPollState] = field(default_factory=dict)
@@ -54,7 +58,7 @@ class NodeViewSet(Struct):
     _view_cache: dict[str, NodeView] = field(default_factory=dict)  # by target
 
     def by_node(self, store: StatusStore) -> dict[str, NodeView]:
-        """By node."""
+        """Return the newest view from each node, whether it came from a target or from polling."""
         views = {node: peer.view for node, peer in self.polled_peers.items() if peer.view is not None}
         for target, source in store.sources.items():
             if source.status is None:
@@ -68,7 +72,7 @@ class NodeViewSet(Struct):
         return views
 
     def update_contradictions(self, store: StatusStore, now: float) -> bool:
-        """Judge anew; True where something became sure, or is over."""
+        """Compare the views again, and return whether the set of confirmed contradictions changed."""
         confirmed_before = {contradiction.key for contradiction in self.contradictions if contradiction.confirmed}
         views = list(self.by_node(store).values())
         self.contradictions = find_contradictions(views, self.contradictions, now)
@@ -86,12 +90,12 @@ class NodeViewSet(Struct):
         }
 
     def dismiss_dual_run(self) -> None:
-        """Somebody has read what happened."""
+        """Clear `dual_run` now that the user has seen it, unless a group is still running on two nodes."""
         if not any(contradiction.confirmed and contradiction.kind == "owners" for contradiction in self.contradictions):
             self.dual_run = None
 
     def list_alarms(self, store: StatusStore, source: StatusSource, now: float) -> list[AlarmEntry]:
-        """All there are: first what only the comparison shows, then what `source` says. The worst first."""
+        """Return the alarms from the comparison, then those that the nodes report, each most severe first."""
         if source.status is None:
             return []
         views = self.by_node(store)
@@ -112,8 +116,8 @@ class NodeViewSet(Struct):
 def _iter_peer_alarms(source: StatusSource, views: Mapping[str, NodeView], now: float) -> Iterator[Alarm]:
     """Yield the alarms of the nodes other than the source, in full where the node itself is reachable.
 
-    Otherwise the summary from its heartbeats is used. While the source is stale, only the other nodes can say which of
-    them have alarms.
+    Otherwise the summary from its heartbeats is used. While the source is stale, its list of the nodes that have alarms
+    is outdated, so every reachable node's own status is checked.
     """
     assert source.status is not None
     listed = {(alarm.code, alarm.about) for alarm in source.status.alarms}

@@ -1,8 +1,7 @@
-"""The store: what each node last told us, how old that is, and what was measured lately.
+"""The latest status from each target, the merged events, and recent latencies.
 
-Owns the snapshots by target and the merged events; everything a screen shows comes from here.
-Invariant: one writer (the feed, on the event loop); snapshots are immutable and replaced whole; memory is bounded.
-Must not know widgets or transports; time is handed in (monotonic seconds).
+The feed is the only writer, and it runs on the event loop. Statuses are immutable and replaced as a whole, and memory
+use is bounded. Callers pass in the time, in monotonic seconds.
 """
 
 from __future__ import annotations
@@ -16,14 +15,28 @@ from msgspec import Struct, field
 from hbcore.api.schema import Alarm, BackendCapabilities, ClusterEvent, ClusterStatus, Role
 from hbtui.state.latency_history import LatencyHistory
 
-STALE_AFTER_S = 3.0  # three missed seconds: the server speaks at least once a second (hbcore.api.schema)
+STALE_AFTER_S = 3.0  # three missed updates: the server sends at least one a second (hbcore.api.schema)
 MAX_EVENTS = 2000
 
-SourcePhase = Literal["connecting", "live", "lost", "past"]  # past: it shows another moment (history_cursor.py)
+SourcePhase = Literal["connecting", "live", "lost", "past"]  # "past": a historical status (history_cursor.py)
 
 
 class StatusSource(Struct):
-    """One target and what we have from it. `retry_at`: when the next try is due, monotonic seconds."""
+    """One target's connection state and latest status.
+
+    Attributes:
+        target: The target as the user gave it; "" is the local daemon.
+        phase: The state of the connection.
+        node: The name of the target's node, or "" until it is known.
+        transport: The connection type to display: "local", "ssh" or "demo".
+        role: The role that the server granted.
+        capabilities: What the backend supports, or None if unknown.
+        status: The latest status, which is kept when the connection is lost.
+        received_at: When `status` arrived, in monotonic seconds.
+        reason: Why the connection was lost.
+        retry_at: When the next connection attempt is due, in monotonic seconds; infinite if there will be none.
+        attempts: The number of failed connection attempts in a row.
+    """
 
     target: str
     phase: SourcePhase = "connecting"
@@ -41,12 +54,13 @@ class StatusSource(Struct):
         return now - self.received_at
 
     def is_fresh(self, now: float) -> bool:
+        """True if the status is live and younger than `STALE_AFTER_S`. A historical status is always fresh."""
         return self.phase == "past" or (
             self.status is not None and self.phase == "live" and self.age(now) < STALE_AFTER_S
         )
 
     def supports(self, capability: str) -> bool:
-        """Whether the engine there can do that; "" needs nothing."""
+        """True if the backend has the capability, if its capabilities are unknown, or if `capability` is ""."""
         capabilities = self.capabilities
         return (
             not capability
@@ -55,17 +69,17 @@ class StatusSource(Struct):
         )
 
     def has_option(self, option: str) -> bool:
-        """Whether a group there can have it: one of `hbctl group add`."""
+        """True if the backend supports this option of `hbctl group add`."""
         return option in (self.capabilities or BackendCapabilities(engine="", verbs=[])).options
 
     @property
     def name(self) -> str:
-        """The node once it told its name, else the target as given."""
+        """The node's name once it is known, otherwise the target."""
         return self.node or self.target
 
 
 def sort_alarms(alarms: Iterable[Alarm]) -> list[Alarm]:
-    """Critical ones before the others, the newest of each first."""
+    """Return the alarms with critical ones first, and newest first within each class."""
     return sorted(alarms, key=lambda alarm: (alarm.severity != "critical", -alarm.since))
 
 
@@ -74,9 +88,11 @@ def _event_sort_key(event: ClusterEvent) -> tuple[float, str, int]:
 
 
 class StatusStore(Struct):
+    """The sources by target, with the events and latencies received from all of them."""
+
     sources: dict[str, StatusSource] = field(default_factory=dict)
     events: list[ClusterEvent] = field(default_factory=list)
-    event_count: int = 0  # events so far
+    event_count: int = 0  # total ever added, including those since discarded
     latencies: LatencyHistory = field(default_factory=LatencyHistory)
     _current_target: str = ""
 
@@ -84,12 +100,16 @@ class StatusStore(Struct):
         return self.sources.setdefault(target, StatusSource(target))
 
     def publish(self, target: str, status: ClusterStatus, now: float) -> None:
+        """Store a status that arrived from `target` at `now`."""
         source = self.sources[target]
         source.status, source.received_at, source.node = status, now, status.node
         self.latencies.record(status, now)
 
     def add_events(self, events: Sequence[ClusterEvent]) -> int:
-        """Newest last, each once (a restarted daemon may count from 1 again); how many were new."""
+        """Merge events in chronological order, skipping duplicates, and return how many were new.
+
+        An event's identity includes its time, because a restarted daemon may number its events from 1 again.
+        """
         added = 0
         for event in events:
             key = (event.at, event.node, event.id)
@@ -102,7 +122,12 @@ class StatusStore(Struct):
         return added
 
     def select_source(self, now: float) -> StatusSource | None:
-        """The source the screen shows: the one looked at as long as it is fresh, else the freshest, else the newest."""
+        """Select and return the source to display, or None if there are no sources.
+
+        The current source is kept while it is fresh, and is otherwise replaced by the most recently updated fresh one.
+        If none is fresh, the current source is kept if it has a status; failing that, the one with the newest status is
+        used.
+        """
         current = self.sources.get(self._current_target)
         if current is not None and current.is_fresh(now):
             return current

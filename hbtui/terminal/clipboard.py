@@ -1,7 +1,4 @@
-"""Copying over SSH: OSC 52, and a word about what was copied.
-
-Owns nothing. Invariant: what is copied is one line of plain text. Must not know where the text came from.
-"""
+"""Copy text to the clipboard with OSC 52, which also works over SSH."""
 
 from __future__ import annotations
 
@@ -13,6 +10,9 @@ from hbcore.messages import format_message
 
 
 def copy_to_clipboard(app: App[Any], text: str) -> None:
-    """Into the terminal's clipboard (its permission granted; tmux: `set -g set-clipboard on`)."""
+    """Copy one line of plain text to the terminal's clipboard, and show it in a notification.
+
+    The terminal must permit OSC 52; tmux needs `set -g set-clipboard on`.
+    """
     app.copy_to_clipboard(text)
     app.notify(format_message("tui-copied", text=text), markup=False)

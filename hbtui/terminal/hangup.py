@@ -1,8 +1,7 @@
-"""Ends the program when its terminal is gone (a closed window, a killed tmux, a lost SSH session).
+"""Exit within `GRACE_S` when the terminal disappears (closed window, killed tmux, lost SSH session).
 
-Owns that one watch. Invariant: after the terminal is gone the process lives for GRACE_S at most. Textual alone goes on:
-its input thread spins on the closed terminal and its painting waits for a writer that has died.
-Must not know the app.
+Textual would keep running: its input thread spins on the closed terminal, and its output waits for a writer thread that
+has died.
 """
 
 from __future__ import annotations
@@ -12,7 +11,7 @@ import select
 import threading
 import time
 
-GRACE_S = 2.0  # SIGHUP ends the app in order, in the common case
+GRACE_S = 2.0  # time for the orderly shutdown that SIGHUP normally triggers
 
 
 def start_watcher(fd: int) -> None:
@@ -27,4 +26,4 @@ def _exit_after_hangup(fd: int) -> None:
     if any(events & select.POLLNVAL for _, events in poll.poll()):
         return  # macOS cannot poll terminal devices; SIGHUP still ends the program
     time.sleep(GRACE_S)
-    os._exit(129)  # as a shell reports a program that SIGHUP ended
+    os._exit(129)  # 128 + SIGHUP, as a shell would report it

@@ -1,7 +1,4 @@
-"""Whether a shell can take the terminal back while the window is suspended.
-
-Must not know the window.
-"""
+"""Detect whether a shell can take over the terminal while the TUI is suspended."""
 
 from __future__ import annotations
 
@@ -9,8 +6,10 @@ import os
 
 
 def can_suspend() -> bool:
-    """Whether a program of this terminal's session waits for this one. Where none does (tmux new hbtui, ssh -t HOST
-    hbtui) a process that stops itself is never continued: credentials(7), orphaned process groups.
+    """True if an ancestor in this session, but in another process group, can resume this process.
+
+    Without one (`tmux new hbtui`, `ssh -t HOST hbtui`), a process that stops itself is never continued. See
+    credentials(7) on orphaned process groups.
     """
     parent = os.getppid()
     while parent > 1:

@@ -1,9 +1,8 @@
-"""Keys reach the screens in the order in which they were typed, and only if the typist saw what they act on.
+"""Deliver keys strictly in order, and discard those typed before the user could see what they would act on.
 
-Owns the keys that wait between the terminal and the screens. Invariants: a key is handed on when the one before it has
-had its whole effect, so the letters after `/` reach the filter and nothing behind it, even if all arrive at once; and
-keys typed before the terminal had shown a question, or the end of a dialog, are dropped.
-Must not know which keys there are, nor what the screens do with them.
+A key is delivered only after the previous one has been fully handled. The letters after `/` therefore reach the filter
+and not the screen behind it, even if they all arrive at once. Keys typed before the terminal has displayed a prompt, or
+the closing of a dialog, are dropped.
 """
 
 from __future__ import annotations
@@ -21,21 +20,25 @@ from textual.dom import DOMNode
 from textual.message import Message
 from textual.worker import WorkerError
 
-# DSR 6 of ECMA-48. A terminal answers when it has painted all that came before it; the answer comes behind all that was
+# DSR 6 of ECMA-48. The terminal replies once it has processed all earlier output, and the reply is queued behind
+# everything typed until then.
 # typed until then.
 CURSOR_POSITION_QUERY = "\x1b[6n"
-TERMINAL_REPLY_TIMEOUT_S = 3.0  # a terminal that does not answer delays a key for no longer
+TERMINAL_REPLY_TIMEOUT_S = 3.0  # the longest that input is blocked if the terminal does not reply
 PALETTE_SEARCH_TIMEOUT_S = 2.0
-MAX_FOCUS_CHANGES = 8  # times that one key may move the focus
-MARKER_ROUND_TRIPS = 3  # the key goes down to the focus, up as a binding, and what the binding sent goes up
-MARKER_RETRY_S = 0.2  # a marker that did not arrive by then is sent again
+MAX_FOCUS_CHANGES = 8  # per key
+MARKER_ROUND_TRIPS = 3  # the key travels to the focused widget, bubbles up to a binding, and that posts messages
+MARKER_RETRY_S = 0.2  # a marker that has not arrived by then is sent again
 
 
 class TypeaheadApp(App[int]):
-    """Screens call `unseen` where a key that was typed before must not count for what they show from now on."""
+    """A Textual app that queues input and delivers one event at a time.
+
+    Screens call `discard_typeahead` when keys typed earlier must not apply to what they are about to show.
+    """
 
     class Marker(Message):
-        """Goes the way of a key, behind it."""
+        """A message that follows a key through the message queues, to detect when the key has been handled."""
 
         def __init__(self, seq: int) -> None:
             super().__init__()
@@ -44,23 +47,23 @@ class TypeaheadApp(App[int]):
     def __init__(self, *, ansi_color: bool | None = None) -> None:
         super().__init__(ansi_color=ansi_color)
         self._input_queue: deque[events.Event] = deque()
-        self._current_input: events.Event | None = None  # the one that is on its way
+        self._current_input: events.Event | None = None  # the event being delivered
         self._input_task: asyncio.Task[None] | None = None
         self._marker_seq = 0
-        self._marker_received = asyncio.Event()  # the last marker
-        self._display_seq = 0  # of what is shown, as far as keys depend on it
-        self._displayed_seq = 0  # the last of them that the terminal has shown
-        self._pending_queries: deque[int] = deque()  # those that it was asked for, in order
-        self._overdue_replies = 0  # answers that were not waited for: they may still come, before the others
+        self._marker_received = asyncio.Event()  # set when the latest marker arrives
+        self._display_seq = 0  # counts the display changes that invalidate type-ahead
+        self._displayed_seq = 0  # the latest of these that the terminal has displayed
+        self._pending_queries: deque[int] = deque()  # the _display_seq of each unanswered query, oldest first
+        self._overdue_replies = 0  # replies to expired queries, which may still arrive ahead of the others
 
     @property
     def is_display_pending(self) -> bool:
-        """What is shown was not on the terminal yet: what is typed is for something else."""
+        """True while input is discarded because the terminal has not yet displayed the latest change."""
         return self._displayed_seq < self._display_seq
 
     @property
     def is_input_pending(self) -> bool:
-        """A key waits, or has not had its whole effect."""
+        """True if a key is queued or still being handled."""
         return self._input_task is not None and not self._input_task.done()
 
     async def on_event(self, event: events.Event) -> None:
@@ -71,12 +74,12 @@ class TypeaheadApp(App[int]):
             await super().on_event(event)
 
     def pop_screen(self) -> AwaitComplete:
-        """What was typed for a dialog is not for the screen behind it; but for one that it `leads_on` to."""
+        """Close the top screen and discard the keys typed for it, unless it has `keeps_typeahead` set."""
         if not getattr(self.screen, "keeps_typeahead", False):
             self.discard_typeahead()
         return super().pop_screen()
 
-    # -- one after the other
+    # -- Ordered delivery ----------------------------------------------------------------------------------------------
 
     def _enqueue_input(self, event: events.Event) -> None:
         self._input_queue.append(event)
@@ -99,8 +102,9 @@ class TypeaheadApp(App[int]):
                 await self._wait_until_handled()
 
     async def _wait_until_handled(self) -> None:
-        """Waits until the focused widget has handled the key, and all handlers of the messages that it sent have run.
-        Does so again where the key moved the focus.
+        """Wait until the key, and all messages that it caused, have been handled.
+
+        If the key moved the focus, the wait is repeated for the newly focused widget.
         """
         for _ in range(MAX_FOCUS_CHANGES):
             focus = self._current_focus()
@@ -110,12 +114,12 @@ class TypeaheadApp(App[int]):
                 return
 
     async def _wait_for_palette_search(self) -> None:
-        """The palette searches beside the keys: Enter takes what was found for the letters before it."""
+        """Wait for the palette's background search, so that Enter selects a result for the complete query."""
         if isinstance(self.screen, CommandPalette):
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(PALETTE_SEARCH_TIMEOUT_S):
                     for worker in [worker for worker in self.workers if worker.node is self.screen]:
-                        with contextlib.suppress(WorkerError):  # the next letter ended it
+                        with contextlib.suppress(WorkerError):  # canceled by the next letter
                             await worker.wait()
             await self._round_trip_marker()
 
@@ -123,23 +127,26 @@ class TypeaheadApp(App[int]):
         return (self.screen, self.focused) if self.screen_stack else (None, None)
 
     async def _round_trip_marker(self) -> None:
-        """As a key goes, from the focus to the app, behind all that waits there; then behind what the app set off."""
+        """Wait until the message queues from the focused widget up to the app have handled their current contents.
+
+        The marker passes through the app's queue twice, to also cover messages that the app posted to itself.
+        """
         self._marker_received.clear()
         self._marker_seq += 1
         while not self._marker_received.is_set() and self.screen_stack and self.is_running:
             (self.focused or self.screen).post_message(self.Marker(self._marker_seq))
-            with contextlib.suppress(TimeoutError):  # a dialog that ends takes it along
+            with contextlib.suppress(TimeoutError):  # the marker is lost if its dialog closes
                 async with asyncio.timeout(MARKER_RETRY_S):
                     await self._marker_received.wait()
 
     def on_typeahead_app_marker(self, message: Marker) -> None:
-        if message.seq == self._marker_seq:  # not one that was sent again, and came after all
+        if message.seq == self._marker_seq:  # ignore a late duplicate of an earlier marker
             self.post_message(events.Callback(callback=self._marker_received.set))
 
-    # -- only what was seen
+    # -- Discarding type-ahead -----------------------------------------------------------------------------------------
 
     def discard_typeahead(self) -> None:
-        """What is typed reaches nobody until the terminal has shown what is painted next."""
+        """Discard all input until the terminal has displayed the next repaint."""
         self._display_seq += 1
         self.call_after_refresh(self._query_terminal, self._display_seq)
 
@@ -159,7 +166,7 @@ class TypeaheadApp(App[int]):
 
 
 def discard_typeahead(node: DOMNode) -> None:
-    """For screens: TypedApp.unseen."""
+    """Call `TypeaheadApp.discard_typeahead` on the app of a screen or widget."""
     app: object = node.app
     assert isinstance(app, TypeaheadApp), "the window's screens live in the window's app"
     app.discard_typeahead()

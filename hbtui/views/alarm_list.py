@@ -1,6 +1,6 @@
-"""The page of alarms: who believes what, what can be done about it, and each alarm with who has seen it.
+"""Render the alarms page: the alarms and their acknowledgments, each node's view, and the recovery options.
 
-Owns the lines. Invariant: pure; a node of which nothing is known has its reason, never a guess. Must not know widgets.
+If a node's view is unavailable, the page shows the reason and never guesses.
 """
 
 from __future__ import annotations
@@ -34,15 +34,37 @@ Lines = list[Cell]
 
 
 def list_options(views: Mapping[str, NodeView], contradictions: Sequence[Contradiction]) -> list[RecoveryOption]:
+    """Return the split-brain recovery options, in the order in which the page numbers them."""
     return list_recovery_options(list(views.values()), contradictions)
 
 
 def render_page(
-    status: ClusterStatus, entries: Sequence[AlarmEntry], views: Mapping[str, NodeView], polled_peers: Mapping[str, PeerPollState],
-    contradictions: Sequence[Contradiction], dual_run: DualRun | None, glyphs: Glyphs, now: float, lag: float,
-    *, stale: bool = False,
-) -> Lines:  # fmt: skip
-    """`now`: the reader's clock; `lag`: the age of `status`, in seconds."""
+    status: ClusterStatus,
+    entries: Sequence[AlarmEntry],
+    views: Mapping[str, NodeView],
+    polled_peers: Mapping[str, PeerPollState],
+    contradictions: Sequence[Contradiction],
+    dual_run: DualRun | None,
+    glyphs: Glyphs,
+    now: float,
+    lag: float,
+    *,
+    stale: bool = False,
+) -> Lines:
+    """Return the lines of the alarms page.
+
+    Args:
+        status: The displayed status.
+        entries: All alarms, most severe first.
+        views: Each node's own view, by node name.
+        polled_peers: The polling state by node name, which explains missing views.
+        contradictions: The current contradictions between the views.
+        dual_run: The last time a group ran on two nodes, unless it has been dismissed.
+        glyphs: The glyph set.
+        now: The TUI's clock, in monotonic seconds.
+        lag: The age of `status`, in seconds.
+        stale: Whether `status` is too old to conclude that there are no alarms.
+    """
     short_names = formatting.build_short_names([node.name for node in status.nodes])
     wall_time = status.at + lag
     lines: Lines = []
@@ -116,10 +138,14 @@ def _render_alarm(entry: AlarmEntry, now: float, short_names: Mapping[str, str],
 
 
 def render_matrix(
-    status: ClusterStatus, views: Mapping[str, NodeView], polled_peers: Mapping[str, PeerPollState], contradictions: Sequence[Contradiction],
-    short_names: Mapping[str, str], now: float,
-) -> Lines:  # fmt: skip
-    """A line for each node: what it says of each other one, what runs on it, its votes, and how old its word is."""
+    status: ClusterStatus,
+    views: Mapping[str, NodeView],
+    polled_peers: Mapping[str, PeerPollState],
+    contradictions: Sequence[Contradiction],
+    short_names: Mapping[str, str],
+    now: float,
+) -> Lines:
+    """Return a table with a line per node: its contact with each peer, its votes, its view's age and its groups."""
     names = [node.name for node in status.nodes]
     partitions = find_partitions(list(views.values()), contradictions)
     letters = {node: chr(ord("A") + number) for number, partition in enumerate(partitions) for node in partition.nodes}

@@ -1,7 +1,4 @@
-"""Several clusters side by side: a row for each, with its health and the worst that there is to say of it.
-
-Owns that row. Pure. Must not know widgets or connections.
-"""
+"""Build the rows of the clusters page, which shows the health and worst problem of each cluster."""
 
 from __future__ import annotations
 
@@ -17,7 +14,7 @@ COLUMNS = (Column("CLUSTER", 14), Column("HEALTH", 9), Column("NODES", 6), Colum
 
 
 def build_row(name: str, source: StatusSource, is_current: bool, view: ViewContext) -> Row:
-    """`name`: as the settings have it. `here`: the window shows this one."""
+    """Return a cluster's row. `name` is its name in the settings, and `is_current` marks the displayed cluster."""
     status = source.status
     title = cell(f"{'*' if is_current else ' '} {name}", "title" if is_current else "strong")
     fresh = source.is_fresh(view.now)
@@ -33,16 +30,17 @@ def build_row(name: str, source: StatusSource, is_current: bool, view: ViewConte
     return Row(
         f"cluster:{name}",
         (
-            title, cell(health_label, tone if fresh else "muted"),
+            title,
+            cell(health_label, tone if fresh else "muted"),
             cell(f"{sum(online)}/{len(online)}", "text" if all(online) else "warn"),
             cell(f"{sum(started)}/{len(started)}", "text" if all(started) else "bad"),
             cell(summary, "warn" if tone != "ok" or not fresh else "muted"),
         ),
-    )  # fmt: skip
+    )
 
 
 def describe_worst_problem(status: ClusterStatus) -> str:
-    """What a person should know first, "" where all is well."""
+    """Return the message for the cluster's most important problem, or "" if it is healthy."""
     short_names = formatting.build_short_names([node.name for node in status.nodes])
     problems = [alarm.text for alarm in sort_alarms(status.all_alarms)[:1]]
     problems += [

@@ -1,8 +1,7 @@
-"""The text of the detail pane, the detail page and the protection pane: all that is known of one object.
+"""Render the detail pane, the detail page and the protection pane.
 
-Owns the lines for a node, link, ping node, group, resource, event, alarm and for the cluster's protection.
-Invariant: pure; everything the status knows of the object is here, nothing is shortened (the widget wraps).
-Must not know widgets.
+The details of a node, link, ping node, group, resource or event include everything that the status has about it.
+Nothing is truncated; the widget wraps long lines.
 """
 
 from __future__ import annotations
@@ -59,10 +58,12 @@ LABEL_WIDTH = 11
 
 
 def labeled_line(label: str, *runs: tuple[str, str]) -> Cell:
+    """Return a line that starts with the translated `label`, padded to `LABEL_WIDTH`."""
     return ((pad(_(label), LABEL_WIDTH), "muted"), *runs)
 
 
 def message_lines(label: str, messages: Sequence[Message], tone: str = "text") -> Lines:
+    """Return a line for each message, with the label on the first only."""
     return [labeled_line(label if index == 0 else "", (message.text, tone)) for index, message in enumerate(messages)]
 
 
@@ -71,7 +72,7 @@ def heading_line(glyph: str, tone: str, name: str, *runs: tuple[str, str]) -> Ce
 
 
 def render_detail(status: ClusterStatus, events: Sequence[ClusterEvent], key: str, view: ViewContext) -> Lines:
-    """Lines for the row key `key`; of the cluster as a whole where nothing is selected."""
+    """Return the details of the object with row key `key`, or the cluster's protection if nothing is selected."""
     kind, __, name = key.partition(":")
     renderers: dict[str, Callable[[], Lines | None]] = {
         "node": lambda: next((_render_node(status, node, view) for node in status.nodes if node.name == name), None),
@@ -91,7 +92,7 @@ def render_detail(status: ClusterStatus, events: Sequence[ClusterEvent], key: st
 
 
 def render_page(status: ClusterStatus, events: Sequence[ClusterEvent], key: str, view: ViewContext) -> Lines:
-    """The detail with the object's own events below it."""
+    """Return an object's details followed by its most recent events, newest first."""
     lines = render_detail(status, events, key, view)
     name = key.partition(":")[2]
     related = [e for e in events if is_event_about(e, name.rpartition("/")[2] or name)] if name else []
@@ -107,7 +108,7 @@ def render_page(status: ClusterStatus, events: Sequence[ClusterEvent], key: str,
 
 
 def render_output(outputs: Sequence[OperationOutput], shorten: Callable[[str], str]) -> Lines:
-    """What scripts printed, the newest run first."""
+    """Return the output of resource operations, newest first. `shorten` abbreviates a node name."""
     lines: Lines = []
     for output in sorted(outputs, key=lambda run: -run.at):
         exit_text = format_message("tui-printed-exit", exit=output.exit) if output.exit is not None else ""
@@ -160,7 +161,7 @@ def _render_node(status: ClusterStatus, node: NodeStatus, view: ViewContext) -> 
 
 
 def _can_shut_down(status: ClusterStatus, node: NodeStatus) -> bool:
-    """Nothing follows from its end: it takes no group, and its vote is not needed."""
+    """True if the node is in standby and quorum does not depend on its vote."""
     quorum = status.quorum
     return node.state == "standby" and (quorum.mode != "majority" or 2 * (quorum.votes - 1) > quorum.expected)
 
@@ -360,7 +361,7 @@ def _render_gaps(protection: Protection, view: ViewContext) -> Lines:
 
 
 def render_protection(status: ClusterStatus, view: ViewContext) -> Lines:
-    """Level, every hole in words, then the values that are ours because the files do not say."""
+    """Return the protection level, each protection gap, the defaults in effect and the configured values."""
     level = status.protection.level
     lines: Lines = [
         ((format_level(level), PROTECTION_TONES.get(level, "warn")), (": " + format_message(f"level-{level}"), "muted"))

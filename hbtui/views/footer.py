@@ -1,7 +1,7 @@
-"""The footer: the keys that do something here and now.
+"""Render the key hints in the footer and the demo bar.
 
-Owns their order and what is greyed or dropped. Invariant: what a viewer may not do is not shown at all; Help and Quit
-always are. Must not know which screen it is on: what is possible it asks the screen's bindings.
+The screen's active bindings determine which hints are shown or grayed out; actions that a viewer may not use are
+omitted. Hints that do not fit are dropped, except Help and Quit.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _ALWAYS_SHOWN_ON_PAGE = ("ui.back", *_ALWAYS_SHOWN)
 
 
 def enabled_bindings(screen: Screen[None]) -> dict[str, bool]:
-    """Binding ids that are shown here -> whether they would do something now (check_action's answer)."""
+    """Return whether each of the screen's visible bindings is enabled, by binding ID (see `check_action`)."""
     return {active.binding.id: active.enabled for active in screen.active_bindings.values() if active.binding.id}
 
 
@@ -31,13 +31,20 @@ def _hint_width(key: str, label: str) -> int:
 
 
 def screen_keys(screen: Screen[None]) -> list[KeyBinding]:
-    """Those that only this screen has."""
+    """Return the footer bindings that the screen itself defines."""
     bindings = (binding for binding in screen.BINDINGS if isinstance(binding, Binding) and binding.id and binding.show)
     return [KeyBinding(binding.id or "", binding.key, binding.description, binding.action, "") for binding in bindings]
 
 
 def render_footer(screen: Screen[None], remapped: Mapping[str, str], width: int, screen_only: bool = False) -> Cell:
-    """`own`: the keys of this screen in the place of those for the dashboard's selection."""
+    """Return the footer line: the screen's own keys, followed by the global ones.
+
+    Args:
+        screen: The screen whose bindings are shown.
+        remapped: Remapped keys by binding ID.
+        width: The available width, in cells.
+        screen_only: Limit the global keys to Back, Help and Quit, omitting those for the dashboard's selection.
+    """
     enabled = enabled_bindings(screen)
     global_keys = sorted(
         (k for k in KEYS if k.footer_order and not k.demo and k.id in enabled), key=lambda k: k.footer_order

@@ -1,6 +1,6 @@
-"""Figures as people read them: durations, ages, latencies, clock times, short node names.
+"""Format durations, ages, latencies, sizes and node names for display.
 
-Owns their formats and fixed widths. Invariant: pure, never raises on a finite number. Must not know widgets.
+The formatting functions never raise for a finite number.
 """
 
 from __future__ import annotations
@@ -8,14 +8,14 @@ from __future__ import annotations
 import re
 from functools import lru_cache
 
-from hbcore.messages.short_names import build_short_names as build_short_names  # others take them from here
+from hbcore.messages.short_names import build_short_names as build_short_names  # re-exported for the views
 from hbcore.messages.short_names import shorten_node_names as shorten_node_names
 
 _UNITS_MS = {"us": 0.001, "ms": 1.0, "s": 1000.0, "m": 60_000.0, "min": 60_000.0, "h": 3_600_000.0}
 
 
 def format_duration(seconds: float | None) -> str:
-    """At most 6 cells: 8s, 2m05s, 3h07m, 3d04h, 412d; "-" where unknown."""
+    """Format a duration in at most 6 cells: 8s, 2m05s, 3h07m, 3d04h, 412d, or "-" for None."""
     if seconds is None:
         return "-"
     whole = max(0, int(seconds))
@@ -31,7 +31,7 @@ def format_duration(seconds: float | None) -> str:
 
 
 def format_latency(ms: float | None) -> str:
-    """At most 8 cells: 0.04 ms, 38.1 ms, 1.2 s; "-" where unknown."""
+    """Format a latency in at most 8 cells: 0.04 ms, 38.1 ms, 1.2 s, or "-" for None."""
     if ms is None:
         return "-"
     if ms < 0.1:
@@ -42,12 +42,12 @@ def format_latency(ms: float | None) -> str:
 
 
 def format_size(size_bytes: int) -> str:
-    """As disks are sold; "" for 0."""
+    """Format a disk size in decimal GB or TB, or return "" for 0."""
     return f"{size_bytes / 1e12:.3g} TB" if size_bytes >= 1e12 else f"{size_bytes / 1e9:.3g} GB" if size_bytes else ""
 
 
 def format_age(seconds: float) -> str:
-    """0.3 s, 14 s, then as `duration`."""
+    """Format an age as "0.3 s" or "14 s", and like `format_duration` from one minute up."""
     if seconds < 10:
         return f"{max(0.0, seconds):.1f} s"
     return f"{seconds:.0f} s" if seconds < 60 else format_duration(seconds)
@@ -55,7 +55,7 @@ def format_age(seconds: float) -> str:
 
 @lru_cache
 def parse_duration_ms(text: str) -> float | None:
-    """ "500 ms", "12s", "0.5 s", as a status value writes it; None where it is no duration."""
+    """Convert a duration from the status ("500 ms", "12s", "0.5 s") to milliseconds, or None if it is invalid."""
     match = re.fullmatch(r"\s*([0-9]+(?:\.[0-9]+)?)\s*([a-z]*)\s*", text)
     if match is None or (match[2] or "s") not in _UNITS_MS:
         return None

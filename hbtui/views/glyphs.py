@@ -1,8 +1,7 @@
-"""Glyphs, tones and state words: how a state looks.
+"""The Unicode and ASCII glyph sets, and the glyph, tone and label of each state.
 
-Owns the tables state -> (glyph, tone, word). Invariant: every glyph is one cell wide in every terminal (East-Asian
-"neutral" or ASCII; only the sparkline's blocks are "ambiguous"), and a word always stands beside it, so that nothing
-depends on colour. Must not know widgets: a tone is a name that the theme turns into a style.
+Every glyph is one cell wide in every terminal: its East Asian width is "neutral", or it is ASCII. Only the sparkline's
+blocks are "ambiguous". A state's glyph is always accompanied by a label, so that nothing depends on color.
 """
 
 from __future__ import annotations
@@ -15,11 +14,13 @@ from msgspec.structs import replace
 
 from hbcore.messages.i18n import _
 
-# Tones: ok, bad, warn, busy, calm, muted, text, strong, title, alarm. hbtui/theme.py gives each a style.
+# A semantic style name, such as "ok", "bad", "warn" or "muted". `hbtui.theme.STYLES` defines them all.
 Tone = str
 
 
 class Glyphs(Struct, frozen=True):
+    """A set of symbols, also accessible as `glyphs[name]`. The defaults are the Unicode set."""
+
     ok: str = "✔"
     bad: str = "✖"
     warn: str = "!"
@@ -73,7 +74,11 @@ ASCII = Glyphs(
 
 
 def select_glyphs(setting: str = "auto", encoding: str | None = "utf-8", env: Mapping[str, str] = os.environ) -> Glyphs:
-    """`setting` auto | unicode | ascii; auto takes ASCII where the output's encoding is not UTF-8."""
+    """Return the glyph set for `setting`, which is "auto", "unicode" or "ascii".
+
+    "auto" uses HBTUI_GLYPHS from `env` if that is set, and otherwise selects ASCII unless the output `encoding` is
+    UTF-8.
+    """
     if setting == "auto":
         setting = env.get("HBTUI_GLYPHS", "auto")
     if setting == "auto":
@@ -83,7 +88,7 @@ def select_glyphs(setting: str = "auto", encoding: str | None = "utf-8", env: Ma
 
 
 class StateStyle(Struct, frozen=True):
-    """`glyph` names a field of Glyphs."""
+    """The appearance of a state. `glyph` is the name of a field of `Glyphs`."""
 
     glyph: str
     tone: Tone
@@ -155,6 +160,6 @@ CONNECTIVITY_STYLES = {
 
 
 def get_state_style(styles: Mapping[str, StateStyle], state: str) -> StateStyle:
-    """How to show `state`. A state that this version does not know shows its own word, as unknown."""
+    """Return a state's style with its label translated. An unrecognized state gets its own name and a "?" glyph."""
     style = styles.get(state) or StateStyle("unknown", "muted", state)
     return replace(style, label=_(style.label))

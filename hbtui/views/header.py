@@ -1,7 +1,7 @@
-"""The two lines at the top and the alarms below them: which cluster, how old the data is, and its health.
+"""Render the dashboard's header: the top line, the status line and the alarm lines.
 
-Owns their wording and what is dropped first when the terminal is narrow. Invariant: the age of the data is always in
-view, in words as well as in colour. Must not know widgets; pure functions from the store to runs of text.
+In a narrow terminal, the least important parts are dropped first. The age of the data is always visible, in words as
+well as in color.
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ from hbtui.views.sparkline import TextRun
 
 _HEALTH_TONES = {"ok": "ok", "warning": "warn", "critical": "bad", "unknown": "warn"}
 SHOW_AGE_AFTER_S = 1.2
-MIN_GAP_WIDTH = 2  # cells between what stands on the left and on the right
+MIN_GAP_WIDTH = 2  # minimum cells between the left and right parts of the top line
 
 
 def describe_health(source: StatusSource, now: float, split_brain_alarms: Sequence[Alarm] = ()) -> TextRun:
-    """Return the tone and the word for a source's health. `contradictions` are alarms from comparing the nodes."""
+    """Return a source's health as (tone, label), taking into account the alarms from comparing the nodes."""
     status, state = source.status, "unknown"
     if status is not None:
         state = evaluate_health(
@@ -42,14 +42,21 @@ def line_width(runs: Cell) -> int:
 
 
 def describe_freshness(source: StatusSource, now: float) -> TextRun:
-    """ "live" | "live 1.3 s" | "stale 4.2 s" | "reconnecting in 2 s, data 4.2 s old" | "connecting", with its tone."""
+    """Return the text and tone that describe a source's connection and the age of its data.
+
+    Examples: "live", "live 1.3 s", "stale 4.2 s", "reconnecting in 2 s, data 4.2 s old", "connecting".
+    """
     text, tone = _describe_phase(source, now)
     show_age = source.status is not None and source.phase != "live"
     return text + (format_message("tui-data-age", age=formatting.format_age(source.age(now))) if show_age else ""), tone
 
 
 def _describe_phase(source: StatusSource, now: float) -> TextRun:
-    """Nodes speak once a second, so an age below that says nothing, and would repaint the line four times a second."""
+    """Return the text and tone for a source's connection state.
+
+    Ages below `SHOW_AGE_AFTER_S` are omitted. Nodes send their status once a second, so such an age carries no
+    information and would only cause constant repaints.
+    """
     if source.phase == "live" and source.status is not None:
         age = source.age(now)
         if age < STALE_AFTER_S:
@@ -75,7 +82,17 @@ def render_top_line(
     width: int,
     split_brain_alarms: Sequence[Alarm] = (),
 ) -> Cell:
-    """Cluster, role, way in, age of the data, health, clock; then how the other nodes' connections stand."""
+    """Return the top line: cluster, other connections, role, current connection, data age, health and clock.
+
+    Args:
+        sources: All sources, including the displayed one.
+        current: The displayed source. If it is historical, the result is that of `render_history_line`.
+        now: The current time, in monotonic seconds.
+        wall_time: The current time, in Unix seconds.
+        glyphs: The glyph set.
+        width: The available width, in cells.
+        split_brain_alarms: The alarms from comparing the nodes, which affect the health.
+    """
     separator: TextRun = (f" {glyphs.bar} ", "muted")
     status = current.status
     if current.phase == "past" and status is not None:
@@ -95,8 +112,11 @@ def render_top_line(
     for part in parts:
         tail += [separator, *part] if tail and part else part
     spare_width = width - line_width(tuple(runs)) - line_width(tuple(tail)) - 1
-    others = [(short_names.get(other.name, other.name), _describe_phase(other, now), other.is_fresh(now)) for other in sources
-              if other is not current]  # fmt: skip
+    others = [
+        (short_names.get(other.name, other.name), _describe_phase(other, now), other.is_fresh(now))
+        for other in sources
+        if other is not current
+    ]
     other_runs: list[TextRun] = []
     for name, (text, __), fresh in others:
         other_runs += [("  ", "text"), (f"{name} ", "muted"), (text, "muted" if fresh else "warn")]
@@ -105,7 +125,7 @@ def render_top_line(
     if line_width(tuple(other_runs)) > spare_width - MIN_GAP_WIDTH:
         other_runs = []
     runs += other_runs
-    if spare_width < 0:  # very narrow: the age stays, the rest goes
+    if spare_width < 0:  # too narrow: keep only the cluster name and the data age
         return (*runs, (" ", "text"), describe_freshness(current, now))
     return (*runs, (" " * (spare_width - line_width(tuple(other_runs))), "text"), *tail)
 
@@ -113,7 +133,7 @@ def render_top_line(
 def render_history_line(
     sources: list[StatusSource], status: ClusterStatus, now: float, wall_time: float, width: int
 ) -> Cell:
-    """All of the line says that this is not the present; and how the cluster is now."""
+    """Return the top line for the history view, fully highlighted and with the live health if it fits."""
     live_health = next(
         (describe_health(source, now)[1] for source in sources if source.is_fresh(now)),
         format_message("tui-health-unknown"),
@@ -127,7 +147,7 @@ def render_history_line(
 
 
 def render_tiny_line(source: StatusSource, now: float, split_brain_alarms: Sequence[Alarm] = ()) -> Cell:
-    """For a terminal too small for panes: the worst of it in one line."""
+    """Return a one-line summary of health and problems, for a terminal that is too small for panes."""
     status = source.status
     if status is None:
         return ((source.target, "text"), (" ", "text"), describe_freshness(source, now))
@@ -144,7 +164,10 @@ def render_tiny_line(source: StatusSource, now: float, split_brain_alarms: Seque
 
 
 def render_status_line(status: ClusterStatus, glyphs: Glyphs, width: int) -> Cell:
-    """Quorum, protection, links, ping, groups, pending: what is missing first is what matters least."""
+    """Return the summary of quorum, protection, links, ping nodes, groups and pending operations.
+
+    The parts are ordered by importance and dropped from the right until the line fits.
+    """
     separator: TextRun = (f" {glyphs.bar} ", "muted")
     quorum = status.quorum
     ok, bad = glyphs.ok, glyphs.bad
@@ -187,7 +210,7 @@ def render_status_line(status: ClusterStatus, glyphs: Glyphs, width: int) -> Cel
 
 
 def describe_protection(status: ClusterStatus) -> str:
-    """The level of protection and how many holes it has: "classic, 2 holes"."""
+    """Return the protection level, followed by the number of protection gaps if there are any."""
     gap_count, level = len(status.protection.holes), format_level(status.protection.level)
     return format_message("tui-holes", level=level, count=gap_count) if gap_count else level
 
@@ -207,22 +230,19 @@ def _render_counts(name: str, states: list[bool], glyphs: Glyphs) -> list[TextRu
 
 
 def render_alarm_lines(status: ClusterStatus, glyphs: Glyphs, lag: float, max_lines: int, width: int = 0) -> list[Cell]:
-    """Worst first, newest first; the last line says how many more there are. A critical one fills its line."""
+    """Return up to `max_lines` alarms, critical and newest first. The last line counts those omitted.
+
+    Lines are padded to `width`, so that a critical alarm's highlight fills its line. `lag` is the age of `status`, in
+    seconds.
+    """
     ranked = sort_alarms(status.all_alarms)
     lines: list[Cell] = []
     short_names = formatting.build_short_names([node.name for node in status.nodes])
     for alarm in ranked[:max_lines]:
         tone = "alarm" if alarm.severity == "critical" else "warn"
         age = formatting.format_duration(status.at + lag - alarm.since)
-        lines.append(
-            (
-                (f" {glyphs.banner} ", "bad" if tone == "alarm" else tone),
-                (
-                    f" {format_message('tui-alarm', text=formatting.shorten_node_names(alarm.text, short_names), since=age)} ",
-                    tone,
-                ),
-            )
-        )
+        text = format_message("tui-alarm", text=formatting.shorten_node_names(alarm.text, short_names), since=age)
+        lines.append(((f" {glyphs.banner} ", "bad" if tone == "alarm" else tone), (f" {text} ", tone)))
     if len(ranked) > max_lines and lines:
         lines[-1] = (
             *lines[-1],

@@ -1,7 +1,4 @@
-"""What a plan does to whom and where, as lines.
-
-Owns their look, in the plan of an order and in that of a changed group. Must not know widgets, nor how planners think.
-"""
+"""Render the planned effects of a command or configuration change."""
 
 from __future__ import annotations
 
@@ -28,7 +25,10 @@ _EFFECT_STYLES = {
 def render_effect(
     effect: PlannedEffect, model: AppModel, width: int, mark: tuple[str, str] = ("  ", "text")
 ) -> list[Cell]:
-    """What the planner says of it stands below. `mark`: how far it is."""
+    """Return a line for one planned effect, followed by the planner's explanation wrapped to `width`.
+
+    `mark` is the (text, tone) progress indicator at the start of the line.
+    """
     label, tone = _EFFECT_STYLES[effect.kind]
     if effect.kind == "move" and effect.node == effect.to:
         label = "restart"

@@ -1,7 +1,7 @@
-"""Who hears whom: a row for each node, a column for each other one, and in a cell each link from one to the other.
+"""Render the links page: a node-by-node matrix of link states, and the details of one node's links.
 
-Owns that table, and the lines of one node's links with both ends. Invariant: a row is what that node itself says; where
-it has said nothing there is a question mark, never another node's guess. Pure. Must not know widgets.
+Each row shows only what that node itself reports. Without its status, the row has question marks, never another node's
+view of the same links.
 """
 
 from __future__ import annotations
@@ -18,20 +18,24 @@ from hbtui.views.glyphs import LINK_STYLES, PING_STYLES, Glyphs, StateStyle, get
 from hbtui.views.rows import Cell, Column, Row, ViewContext, best_link, cell, get_thresholds, link_key
 from hbtui.views.sparkline import MAX_BUCKETS, render_sparkline
 
-StatusByNode = Mapping[str, ClusterStatus]  # by node, what it says itself
+StatusByNode = Mapping[str, ClusterStatus]  # each node's own status, by node name
 LATENCY_WIDTH = 8  # cells
 NAME_WIDTH = 14
 
 
 def collect_node_names(statuses: StatusByNode) -> dict[str, str]:
-    """All nodes that any of them knows, with their short names."""
+    """Return the short name of every node that appears in any status, by full name."""
     return formatting.build_short_names(
         list(dict.fromkeys(node.name for status in statuses.values() for node in status.nodes))
     )
 
 
 def build_columns(statuses: StatusByNode, width: int) -> tuple[Column, ...]:
-    """With latencies where these have room; else a mark for each link, under the last figure of the node's number."""
+    """Return the columns of the matrix for a table that is `width` cells wide.
+
+    If there is room for latencies, each node gets a column. Otherwise a single column holds all link marks, each node's
+    under the last digit of its number.
+    """
     short_names = list(collect_node_names(statuses).values())
     max_links = _max_links_per_peer(statuses)
     column_width = max_links + 1 + LATENCY_WIDTH
@@ -43,7 +47,7 @@ def build_columns(statuses: StatusByNode, width: int) -> tuple[Column, ...]:
 
 
 def _max_links_per_peer(statuses: StatusByNode) -> int:
-    """Between any two nodes."""
+    """Return the largest number of links between two nodes, checking only the first eight peers."""
     counts = [
         sum(link.peer == node.name for link in status.links)
         for status in statuses.values()
@@ -53,6 +57,7 @@ def _max_links_per_peer(statuses: StatusByNode) -> int:
 
 
 def build_rows(statuses: StatusByNode, view: ViewContext) -> list[Row]:
+    """Return a row for each node, matching the columns of `build_columns`."""
     short_names = collect_node_names(statuses)
     show_latency = len(build_columns(statuses, view.width)) > 2 or len(short_names) < 2
     rows = []
@@ -85,7 +90,7 @@ def _best_rtt_ms(links: Sequence[LinkStatus]) -> float | None:
 def _render_link_marks(
     node: str, peer: str, links: Sequence[LinkStatus], status: ClusterStatus | None, glyphs: Glyphs
 ) -> Cell:
-    """A mark for each link."""
+    """Return a state glyph for each link from `node` to `peer`."""
     if node == peer:
         return cell(glyphs.dot, "muted")
     if status is None:
@@ -96,7 +101,7 @@ def _render_link_marks(
 
 
 def render_node_links(statuses: StatusByNode, node: str, latencies: LatencyHistory, view: ViewContext) -> Lines:
-    """Each link of `node` with its latencies, and what the other end says where that is something else."""
+    """Return the state and latency of each link and ping node of `node`, noting where the peer disagrees."""
     status = statuses.get(node)
     if status is None:
         return [((format_message("tui-links-unasked", node=node), "muted"),)]

@@ -1,7 +1,6 @@
-"""Manual overrides: groups that somebody pinned, banned or stopped, nodes in standby. As rows, with what clears each.
+"""List the manual overrides: pinned, banned, stopped or unmanaged groups, and nodes in standby or maintenance.
 
-Owns that list. Invariant: what keeps a group from its home by somebody's word is in it, whoever said it and with
-whatever tool. Must not know widgets.
+The list includes every override that keeps a group off its preferred node, whichever user or tool created it.
 """
 
 from __future__ import annotations
@@ -16,11 +15,21 @@ from hbcore.messages.time_format import format_iso_datetime, parse_timestamp
 from hbtui.views import formatting
 from hbtui.views.rows import Cell, Column, Row, ViewContext, cell, note_rows
 
-UNTIL_COLUMN_MIN_WIDTH = 70  # cells: from here there is room for that column
+UNTIL_COLUMN_MIN_WIDTH = 70  # the UNTIL column needs a table at least this many cells wide
 
 
 class OverrideEntry(Struct, frozen=True):
-    """`text`: what it does. `at`, `expires`: ISO 8601, "" where they are not known. `clear`: what ends it."""
+    """An override as the overrides page lists it.
+
+    Attributes:
+        key: Its row key.
+        text: A description of its effect.
+        by: The user who created it, or "" if unknown.
+        at: When it was created, in ISO 8601, or "" if unknown.
+        expires: When it expires, in ISO 8601, or "" if no expiry is known.
+        reason: The reason that the user gave.
+        clear_action: The command that clears it.
+    """
 
     key: str
     text: str
@@ -32,7 +41,7 @@ class OverrideEntry(Struct, frozen=True):
 
 
 def list_overrides(status: ClusterStatus) -> list[OverrideEntry]:
-    """The oldest first: that is the forgotten one."""
+    """Return all overrides, oldest first, since those are the most likely to have been forgotten."""
     return sorted(
         [*_iter_location_overrides(status), *_iter_state_overrides(status)], key=lambda entry: entry.at or "~"
     )
@@ -55,7 +64,10 @@ def _group_display_name(status: ClusterStatus, override: LocationOverride) -> st
 
 
 def _iter_state_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
-    """By the state itself, which all engines tell; by whom and since when is not always known."""
+    """Yield the overrides implied by node and group states.
+
+    Every backend reports these states, but not always the user who set them or the time.
+    """
     by_subject = {(override.kind, override.subject): override for override in status.standing}
 
     def make_entry(kind: str, name: str, display_name: str, clear_action: Action) -> OverrideEntry:
@@ -81,7 +93,7 @@ def _iter_state_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
 
 
 def build_columns(width: int) -> tuple[Column, ...]:
-    """HELD: for how long already."""
+    """Return the columns for a table that is `width` cells wide. HELD is the age of the override."""
     wide = width >= UNTIL_COLUMN_MIN_WIDTH
     columns = (Column("OVERRIDE", 0), Column("BY", 12 if wide else 8), Column("HELD", 6, align_right=True))
     return (*columns, Column("UNTIL", 16)) if wide else columns

@@ -1,7 +1,6 @@
-"""The rows of the page of real servers: pure functions from what the nodes say of their load balancers.
+"""Build the rows of the real servers page from the directors' reports.
 
-Invariant: the servers are shown as the node has them that balances; where another one sees one otherwise, it is said.
-Must not know widgets.
+Each server is shown as the active director sees it, with a note if another director disagrees.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ from hbtui.views.rows import EMPTY_CELL, Cell, Column, Row, ViewContext, cell, n
 from hbtui.views.sparkline import SampleSeries, render_sparkline
 
 SPARKLINE_WIDTH = 12  # cells
-SCALE_MAX_CONNECTIONS = 1e6  # open connections at the top of the curve's scale
+SCALE_MAX_CONNECTIONS = 1e6  # open connections at the top of the sparkline's scale
 NO_WARN_THRESHOLD = float("inf")
 
 
@@ -32,14 +31,21 @@ def build_columns(width: int) -> tuple[Column, ...]:
 
 
 def server_key(service: LvsService, server: LvsServer) -> str:
-    """Of its row, and of its curve."""
+    """Return the key of a real server's row and of its sample series."""
     return f"server:{service.place} {server.place}"
 
 
 def build_rows(
     directors: Sequence[LvsDirector], view: ViewContext, series_by_key: Mapping[str, SampleSeries], now: float
 ) -> list[Row]:
-    """`now`: unix seconds, by the clock of the nodes."""
+    """Return the rows of all virtual services and their real servers.
+
+    Args:
+        directors: The reports from all nodes.
+        view: The rendering context.
+        series_by_key: Recent counts of open connections, by `server_key`.
+        now: The current time on the nodes' clock, in Unix seconds.
+    """
     return [
         row
         for director in primary_directors(directors)
@@ -48,7 +54,7 @@ def build_rows(
 
 
 def primary_directors(directors: Sequence[LvsDirector]) -> list[LvsDirector]:
-    """For each file the node that balances by it, else the one that was asked."""
+    """Return one director per configuration file: the active one, or else the first, which is the queried node."""
     by_file: dict[str, LvsDirector] = {}
     for director in directors:
         if director.file not in by_file or (director.serving and not by_file[director.file].serving):
@@ -98,7 +104,10 @@ def _server_cells(server: LvsServer, view: ViewContext, series: SampleSeries | N
 def _disagreement_rows(
     key: str, service: LvsService, server: LvsServer, peers: Sequence[LvsDirector], view: ViewContext
 ) -> Iterator[Row]:
-    """The other directors ask the servers, too: what only one of them reaches is a fault of the network."""
+    """Yield a note for each peer director whose health check of the server has the opposite result.
+
+    A server that only some directors can reach indicates a network fault.
+    """
     for peer in peers:
         servers = [
             peer_server

@@ -1,8 +1,7 @@
-"""The rows of the tables: pure functions from a `Status` to cells.
+"""Define the table types, and build the rows of the nodes, groups and events panes.
 
-Owns columns, order and wording of the rows of the nodes, groups and events panes.
-Invariant: a row's key names one object for as long as it lives; equal input gives equal rows, so that a table can tell
-what changed by comparing. Must not know widgets, colours (only tones) or where a status came from.
+A row's key identifies the same object for as long as the object exists. Equal input produces equal rows, so a table can
+find what changed by comparing them.
 """
 
 from __future__ import annotations
@@ -43,11 +42,17 @@ from hbtui.views.wrap import wrap_runs
 
 Cell = tuple[TextRun, ...]
 EMPTY_CELL: Cell = ()
-Thresholds = tuple[float, float]  # of this cluster: warntime and deadtime in ms
+Thresholds = tuple[float, float]  # the cluster's warntime and deadtime, in milliseconds
 
 
 class Row(Struct, frozen=True):
-    """`key` is "kind:name". `note` rows carry one sentence over the whole width and cannot be selected."""
+    """A table row.
+
+    Attributes:
+        key: The row's identity, as "kind:name".
+        cells: One cell per column, or a single cell for a note.
+        is_note: Whether it is a line of text that spans the table and cannot be selected.
+    """
 
     key: str
     cells: tuple[Cell, ...]
@@ -59,7 +64,7 @@ class Row(Struct, frozen=True):
 
 
 class Column(Struct, frozen=True):
-    """`width` in cells; 0 takes what the others leave."""
+    """A table column. `width` is in cells; 0 takes the remaining space."""
 
     title: str
     width: int
@@ -67,7 +72,18 @@ class Column(Struct, frozen=True):
 
 
 class ViewContext(Struct, frozen=True):
-    """What rows depend on besides the status. `now` is monotonic, `lag` the age of the status, both in seconds."""
+    """Everything besides the status that rendering depends on.
+
+    Attributes:
+        glyphs: The glyph set.
+        now: The current time, in monotonic seconds.
+        lag: The age of the status, in seconds.
+        width: The available width, in cells.
+        latencies: Recent round-trip times, by row key.
+        is_folded: Returns whether the named group's resources are hidden.
+        row_filter: The active row filter, if any.
+        row_cache: Previously built rows by group name; `group_rows` updates it.
+    """
 
     glyphs: Glyphs
     now: float = 0.0
@@ -80,11 +96,11 @@ class ViewContext(Struct, frozen=True):
 
 
 class CachedGroupRows(Struct, frozen=True):
-    """Rows of one group, and what they were made of: 2,000 resources are not made anew each second."""
+    """A group's rows and the inputs they were built from, to avoid rebuilding thousands of rows every second."""
 
     group: GroupStatus
     context: object
-    changed_at: float  # unix seconds of the latest change in it
+    changed_at: float  # the latest state change of the group or its resources, in Unix seconds
     time_bucket: int
     rows: list[Row]
 
@@ -98,7 +114,7 @@ def join_messages(messages: Sequence[Message]) -> str:
 
 
 def get_timing_ms(status: ClusterStatus, option: str, default: float) -> float:
-    """A timing of this cluster in ms, as its status tells it."""
+    """Return a timing option from the status in milliseconds, or `default` if it is missing or invalid."""
     for setting in status.values:
         if setting.option == option:
             return formatting.parse_duration_ms(setting.value) or default
@@ -110,7 +126,7 @@ def get_thresholds(status: ClusterStatus) -> Thresholds:
 
 
 def best_link(links: Iterable[LinkStatus]) -> LinkStatus | None:
-    """The fastest link that is not down: its latency stands for the node's."""
+    """Return the fastest link that is not down, or None. Its latency is shown as the node's latency."""
     usable = [link for link in links if link.state != "down"]
     return min(usable, key=lambda link: link.rtt_ms if link.rtt_ms is not None else 1e9, default=None)
 
@@ -120,14 +136,14 @@ def link_key(link: LinkStatus) -> str:
 
 
 def seconds_since(status: ClusterStatus, view: ViewContext, since: float | None) -> float | None:
-    """Seconds since `since`, both by the answering node's clock."""
+    """Return the seconds elapsed since a Unix time on the reporting node's clock, or None if `since` is None."""
     return None if since is None else max(0.0, status.at + view.lag - since)
 
 
-# --- nodes, links, ping nodes ---------------------------------------------------------------------------------------
+# -- Nodes, links and ping nodes ---------------------------------------------------------------------------------------
 
 SPARKLINE_WIDTH = 12
-WIDE_MIN_WIDTH = 74  # cells: from here rows have one column more
+WIDE_MIN_WIDTH = 74  # tables at least this many cells wide have an extra column
 
 
 def node_columns(width: int) -> tuple[Column, ...]:
@@ -142,7 +158,7 @@ def node_columns(width: int) -> tuple[Column, ...]:
 
 
 def node_rows(status: ClusterStatus, view: ViewContext) -> list[Row]:
-    """Each node followed by the links to it, then the ping nodes."""
+    """Return the rows of the nodes pane: each node followed by its links, then the ping nodes."""
     short_names = formatting.build_short_names([node.name for node in status.nodes])
     rows: list[Row] = []
     thresholds = get_thresholds(status)
@@ -169,6 +185,7 @@ def node_rows(status: ClusterStatus, view: ViewContext) -> list[Row]:
 
 
 def node_fields(node: NodeStatus) -> dict[str, str]:
+    """Return the fields of a node that the row filter matches against."""
     return {"name": node.name, "node": node.name, "state": f"{node.state} {node.heard}", "kind": "node"}
 
 
@@ -229,7 +246,10 @@ def _latency_tone(link: LinkStatus | None, thresholds: Thresholds) -> str:
 
 
 def note_rows(key: str, text: str, is_problem: bool, view: ViewContext) -> list[Row]:
-    """A sentence under a row: at most two lines, three where something is wrong; the detail has it whole."""
+    """Wrap a message into indented note rows, truncated to two lines, or three for a problem.
+
+    The detail pane shows the full text.
+    """
     if not text:
         return []
     runs: Cell = (("    ", "text"), (text, "warn" if is_problem else "muted"))
@@ -238,16 +258,16 @@ def note_rows(key: str, text: str, is_problem: bool, view: ViewContext) -> list[
 
 
 def paragraph_rows(key: str, text: str, view: ViewContext, tone: str = "muted") -> list[Row]:
-    """A sentence between rows, whole."""
+    """Wrap a message into note rows without truncating it."""
     lines = wrap_runs(((text, tone),), max(20, view.width))
     return [Row(f"{key}/{index}", (line,), is_note=True) for index, line in enumerate(lines)]
 
 
-# --- groups and resources -------------------------------------------------------------------------------------------
+# -- Groups and resources ----------------------------------------------------------------------------------------------
 
 
 def group_columns(width: int, names: Iterable[str]) -> tuple[Column, ...]:
-    """`names`: the nodes' short names; ON and HOME take what they need, within reason."""
+    """Return the columns of the groups pane. ON and HOME are sized to fit the nodes' short `names`, up to a limit."""
     node_width = min(max([5, *(len(name) for name in names)]), 16 if width >= WIDE_MIN_WIDTH else 8)
     columns = (
         Column("GROUP / RESOURCE", 20 if width >= WIDE_MIN_WIDTH else 0),
@@ -261,6 +281,7 @@ def group_columns(width: int, names: Iterable[str]) -> tuple[Column, ...]:
 
 
 def group_rows(status: ClusterStatus, view: ViewContext) -> list[Row]:
+    """Return the rows of the groups pane. Unless a filter is active, unchanged groups come from the row cache."""
     short_names = formatting.build_short_names([node.name for node in status.nodes])
     overrides = {override.group: override for override in status.rules}
     rows: list[Row] = []
@@ -285,7 +306,7 @@ def group_rows(status: ClusterStatus, view: ViewContext) -> list[Row]:
 
 
 def _time_bucket(now: float, changed_at: float) -> int:
-    """How finely SINCE is shown: seconds in the first hour, then minutes."""
+    """Return a value that changes when SINCE must be updated: every second for an hour, then every minute."""
     return int(now) if now - changed_at < 3600 else -int(now // 60)
 
 
@@ -307,16 +328,17 @@ def _build_group_rows(
 
 
 def needs_attention(group: GroupStatus) -> bool:
-    """Whether its "why" must not be overlooked: then it stands above the resources, in colour."""
+    """True if the group is in trouble or displaced, so that the reason is highlighted above its resources."""
     return group.state in ("failed", "blocked", "unknown") or is_displaced(group)
 
 
 def is_displaced(group: GroupStatus) -> bool:
-    """Away from its home node while running."""
+    """True if the group is running on a node other than its preferred node."""
     return bool(group.node and group.prefer and group.node != group.prefer[0])
 
 
 def group_fields(group: GroupStatus) -> dict[str, str]:
+    """Return the fields of a group that the row filter matches against."""
     preferred = group.prefer[0] if group.prefer else ""
     displaced = "yes" if is_displaced(group) else "no"
     fields = {
@@ -329,6 +351,7 @@ def group_fields(group: GroupStatus) -> dict[str, str]:
 
 
 def resource_fields(group: GroupStatus, resource: ResourceStatus) -> dict[str, str]:
+    """Return the fields of a resource that the row filter matches against."""
     fields = {"name": f"{resource.name} {resource.agent}", "state": resource.state, "node": resource.node or ""}
     return {**group_fields(group), **fields, "kind": "resource"}
 
@@ -414,7 +437,7 @@ def describe_override(override: LocationOverride, short_names: Mapping[str, str]
     return format_message(code, node=node, by=override.by, until=format_iso_datetime(override.expires or "")[:16])
 
 
-# --- events ---------------------------------------------------------------------------------------------------------
+# -- Events ------------------------------------------------------------------------------------------------------------
 
 
 def event_columns(width: int) -> tuple[Column, ...]:
@@ -423,7 +446,7 @@ def event_columns(width: int) -> tuple[Column, ...]:
 
 
 def actor_name(event: ClusterEvent) -> str:
-    """Who asked, in brief: name, tool and reason; "" for the cluster's own doing."""
+    """Return the user and tool that caused an event, or "" if the cluster acted on its own."""
     actor = event.actor
     if actor is None:
         return ""
@@ -453,6 +476,7 @@ def event_key(event: ClusterEvent) -> str:
 
 
 def event_fields(event: ClusterEvent) -> dict[str, str]:
+    """Return the fields of an event that the row filter matches against."""
     return {
         "name": f"{event.text} {event.about} {event.code}",
         "state": event.severity,
@@ -464,7 +488,14 @@ def event_fields(event: ClusterEvent) -> dict[str, str]:
 def event_rows(
     events: Iterable[ClusterEvent], view: ViewContext, names: Sequence[str], subject: str | None = None
 ) -> list[Row]:
-    """Newest first. `about`: only what names this node, group, link or resource."""
+    """Return a row for each event that matches the row filter, in the order given.
+
+    Args:
+        events: The events to show; the pane lists them newest first.
+        view: The rendering context.
+        names: The names of all nodes, from which short names are derived.
+        subject: If given, include only events about this node, group, link or resource.
+    """
     short_names = formatting.build_short_names(names)
     matching = (event for event in events if view.row_filter is None or view.row_filter(event_fields(event)))
     return [
@@ -473,5 +504,5 @@ def event_rows(
 
 
 def is_event_about(event: ClusterEvent, subject: str) -> bool:
-    """Whether an event is about the object of that name: said by its node, about it, or naming it."""
+    """True if `subject` is the event's reporting node or object, or appears in its text."""
     return subject in (event.node, event.about) or subject in event.text

@@ -1,8 +1,7 @@
-"""Latency sparklines on one fixed logarithmic scale, and the short history they are drawn from.
+"""Keep a short history of samples and draw it as a sparkline on a fixed logarithmic scale.
 
-Owns the samples of the last minutes: one cell is CELL_S seconds and shows the worst sample in it.
-Invariant: the scale never adapts to the data (1 ms of noise must not look like a storm); memory is bounded.
-Must not know widgets.
+Each cell covers `BUCKET_S` seconds and shows the worst sample in that time. The scale never adapts to the data, so that
+1 ms of jitter does not look like a serious problem.
 """
 
 from __future__ import annotations
@@ -16,13 +15,13 @@ from hbtui.views.glyphs import Glyphs
 BUCKET_S = 5.0
 MAX_BUCKETS = 36  # three minutes
 SCALE_MIN_MS = 0.1
-LOST_SAMPLE = math.inf  # a lost beat or a link that is down
+LOST_SAMPLE = math.inf  # a lost heartbeat or a link that is down
 
 TextRun = tuple[str, str]  # text, tone
 
 
 class SampleSeries:
-    """Worst sample per CELL_S window of one link or ping node; times are monotonic seconds."""
+    """The highest sample in each of the last `MAX_BUCKETS` time buckets. Times are monotonic seconds."""
 
     __slots__ = ("_buckets",)
 
@@ -30,7 +29,7 @@ class SampleSeries:
         self._buckets: deque[tuple[int, float]] = deque(maxlen=MAX_BUCKETS)
 
     def add(self, now: float, rtt_ms: float | None) -> None:
-        """None: the link gave no sample (nothing is drawn); LOST: it is known to be down."""
+        """Record a sample. None (no measurement) is ignored, and `LOST_SAMPLE` marks the link as down."""
         if rtt_ms is None:
             return
         slot = int(now // BUCKET_S)
@@ -40,25 +39,28 @@ class SampleSeries:
             self._buckets.append((slot, rtt_ms))
 
     def recent(self, now: float, count: int) -> tuple[float | None, ...]:
-        """The last `count` windows up to now, oldest first; None where nothing was measured."""
+        """Return the last `count` buckets up to `now`, oldest first, with None for those without a sample."""
         last = int(now // BUCKET_S)
         by_slot = dict(self._buckets)
         return tuple(by_slot.get(slot) for slot in range(last - count + 1, last + 1))
 
 
 def scale_step(rtt_ms: float, high_ms: float, steps: int) -> int:
-    """Place of `rtt_ms` on the log scale from LOW_MS to `high_ms`: 0 .. steps - 1."""
+    """Return the step, from 0 to `steps` - 1, of `rtt_ms` on the log scale from `SCALE_MIN_MS` to `high_ms`."""
     if rtt_ms <= SCALE_MIN_MS:
         return 0
     fraction = math.log(rtt_ms / SCALE_MIN_MS) / math.log(max(high_ms, SCALE_MIN_MS * 2) / SCALE_MIN_MS)
     return min(steps - 1, int(fraction * steps))
 
 
-@lru_cache(maxsize=1024)  # of a hundred links hardly one has another curve than a second ago
+@lru_cache(maxsize=1024)  # few sparklines change from one second to the next
 def render_sparkline(
     samples: tuple[float | None, ...], glyphs: Glyphs, warn_ms: float, dead_ms: float
 ) -> tuple[TextRun, ...]:
-    """Runs of equal tone; colour steps at warntime and deadtime, so that the eye needs no scale."""
+    """Return a sparkline with one cell per sample and `dead_ms` at the top of its scale.
+
+    The tone changes at `warn_ms` and `dead_ms` (warntime and deadtime), so that it can be read without an axis.
+    """
     runs: list[TextRun] = []
     for sample in samples:
         if sample is None:

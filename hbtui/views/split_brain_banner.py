@@ -1,8 +1,8 @@
-"""The band over every screen while the nodes contradict each other.
+"""Render the banner that appears on every screen while the nodes contradict each other.
 
-Owns its words: what is wrong and since when, and the key; then who runs what. Once they agree again it says that until
-somebody has read it. Invariant: it says the same on every screen, the key always fits, and an acknowledgement is added
-to it but never takes it away. Pure. Must not know widgets.
+The first line shows the problem, its duration and the key for details, which is never truncated. The second shows which
+nodes run which groups. An acknowledgment is added to the banner but never hides it. After a group has run on two nodes,
+a notice remains until the user has seen the alarms page.
 """
 
 from __future__ import annotations
@@ -19,15 +19,23 @@ from hbtui.views import formatting
 from hbtui.views.glyphs import Glyphs
 from hbtui.views.rows import Cell
 
-TWO_LINE_MIN_HEIGHT = 24  # lines of a terminal on which the band has two
-MAX_GROUP_NAMES = 3  # groups that are named for a side
+TWO_LINE_MIN_HEIGHT = 24  # the banner has a second line only in terminals at least this high
+MAX_GROUP_NAMES = 3  # per partition
 
 
 def render_active(
-    entries: Sequence[AlarmEntry], contradictions: Sequence[Contradiction], views: Sequence[NodeView], glyphs: Glyphs, now: float,
-    width: int, height: int,
-) -> list[Cell]:  # fmt: skip
-    """`now`: unix seconds by the clock of the alarms. Nothing where the nodes agree."""
+    entries: Sequence[AlarmEntry],
+    contradictions: Sequence[Contradiction],
+    views: Sequence[NodeView],
+    glyphs: Glyphs,
+    now: float,
+    width: int,
+    height: int,
+) -> list[Cell]:
+    """Return the banner for the most severe split-brain alarm, or an empty list if there is none.
+
+    `now` is in Unix seconds, on the same clock as the alarms. `width` and `height` are the size of the terminal.
+    """
     conflicts = [entry for entry in entries if entry.from_comparison]
     if not conflicts:
         return []
@@ -57,7 +65,7 @@ def render_active(
 
 
 def render_resolved(dual_run: DualRun, short_names: Mapping[str, str], glyphs: Glyphs, width: int) -> list[Cell]:
-    """Once the nodes agree again: nobody may overlook that data was written twice."""
+    """Return the notice that a group ran on two nodes, so that possible conflicting writes are not overlooked."""
     nodes = format_message("tui-both").join(short_names.get(node, node) for node in dual_run.nodes)
     duration = formatting.format_duration(dual_run.until - dual_run.since)
     text = format_message("tui-band-over", group=dual_run.group.display_name, nodes=nodes, span=duration)
@@ -74,10 +82,13 @@ def _describe_partitions(
         names = sorted({display_names[name] for active in active_per_node for name in active})
         more = f", +{len(names) - MAX_GROUP_NAMES}" if len(names) > MAX_GROUP_NAMES else ""
         yield format_message(
-            "tui-band-runs", nodes=", ".join(short_names.get(node, node) for node in partition.nodes),
-            votes=format_message("tui-band-votes", votes=partition.votes, expected=partition.expected_votes) if partition.votes else "",
+            "tui-band-runs",
+            nodes=", ".join(short_names.get(node, node) for node in partition.nodes),
+            votes=format_message("tui-band-votes", votes=partition.votes, expected=partition.expected_votes)
+            if partition.votes
+            else "",
             groups=", ".join(names[:MAX_GROUP_NAMES]) + more or format_message("tui-band-nothing"),
-        )  # fmt: skip
+        )
 
 
 def _render_line(text: str, tone: str, glyphs: Glyphs, width: int) -> Cell:

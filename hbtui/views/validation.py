@@ -1,7 +1,4 @@
-"""What the nodes say of a draft of the files, each sentence once.
-
-Owns the order, the worst first, and the names before what not all nodes say. Must not know widgets.
-"""
+"""Summarize the nodes' validation of a proposed configuration change."""
 
 from __future__ import annotations
 
@@ -9,16 +6,20 @@ from hbcore.api.schema import DraftResult
 from hbcore.messages import format_message
 from hbtui.views.glyphs import Tone
 
-FINDING_TONES: dict[str, Tone] = {"error": "bad", "warning": "warn", "note": "muted"}  # the worst first
+FINDING_TONES: dict[str, Tone] = {"error": "bad", "warning": "warn", "note": "muted"}  # most severe first
 
 
 def needs_review(draft: DraftResult) -> bool:
-    """Whether there is something to read before the change is made."""
+    """True if the draft has a refusal, error or warning that the user should read before applying it."""
     return any(tone != "muted" for _, tone in list_messages(draft))
 
 
 def list_messages(draft: DraftResult) -> list[tuple[str, Tone]]:
-    """What the change does to groups and nodes, then what the nodes found."""
+    """Return (text, tone) pairs for the change's impact on groups and nodes, then for the nodes' findings.
+
+    Findings are listed once each, most severe first. One that only some nodes report is prefixed with their names. For
+    a refused change, the only message is the refusal.
+    """
     if draft.refused is not None:
         return [(format_message("tui-plan-refused", why=draft.refused.text), "bad")]
     messages = [(format_message("review-stops", group=group), "warn") for group in draft.stops]

@@ -1,7 +1,4 @@
-"""Word wrap of toned text, with a hanging indent under the label.
-
-Owns `wrap`. Invariant: nothing is lost, and no line is wider than asked. Must not know widgets.
-"""
+"""Word wrapping for styled text."""
 
 from __future__ import annotations
 
@@ -14,7 +11,10 @@ MAX_INDENT = 12
 
 
 def wrap_runs(runs: tuple[TextRun, ...], width: int) -> list[tuple[TextRun, ...]]:
-    """`runs` on lines of at most `width` cells; later lines hang under the end of a short first run (the label)."""
+    """Wrap text runs into lines of at most `width` cells, splitting long words instead of truncating them.
+
+    A short first run is treated as a label, and continuation lines are indented by its width.
+    """
     label_width = cell_len(runs[0][0]) if runs else 0
     indent = label_width if len(runs) > 1 and label_width <= MAX_INDENT and label_width * 3 <= width else 0
     lines: list[tuple[TextRun, ...]] = []

@@ -1,8 +1,4 @@
-"""Bar: one or more fixed lines of toned text: header, alarms, demo, footer.
-
-Owns nothing but its lines. Invariant: repainted only when a line changed; text is never markup.
-Must not know what it says.
-"""
+"""A widget for fixed lines of styled text, such as the header, alarms, demo bar and footer."""
 
 from __future__ import annotations
 
@@ -16,11 +12,12 @@ from hbtui.views.rows import Cell
 
 
 def build_content(runs: Cell, ansi: bool) -> Content:
+    """Convert text runs to Textual content without parsing markup. `ansi` is true for an ANSI theme."""
     return Content.assemble(*((text, theme.get_style(tone, ansi)) for text, tone in runs))
 
 
 class Bar(Static):
-    """Hidden while it has no lines."""
+    """One or more lines of styled text; hidden while it has none."""
 
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id, markup=False)
@@ -28,9 +25,10 @@ class Bar(Static):
         self.display = False
 
     def show(self, lines: Sequence[Cell]) -> None:
+        """Replace the lines, and repaint only if they changed."""
         if list(lines) == self.lines:
             return
-        layout = len(lines) != len(self.lines) or self.styles.text_wrap == "wrap"  # then its height may differ
+        layout = len(lines) != len(self.lines) or self.styles.text_wrap == "wrap"  # the height may change
         self.lines = list(lines)
         self.display = bool(lines)
         ansi = self.app.current_theme.ansi

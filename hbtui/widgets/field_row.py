@@ -1,7 +1,4 @@
-"""A line of a form: label, field, and what is to say about its value.
-
-Owns how it looks, and keeps which resource it belongs to. Must not know what the value means.
-"""
+"""The input row of the group form."""
 
 from __future__ import annotations
 
@@ -18,7 +15,13 @@ MAX_INPUT_LENGTH = 1000
 
 
 class FieldRow(Horizontal):
-    """`number`: of the resource that it begins, "" within one. `part` None: a field of the group itself."""
+    """A label, an input and the validation result for one form field.
+
+    Attributes:
+        number: The resource's number if this is its first field, otherwise "".
+        field: The definition of the field.
+        resource: The resource that the field belongs to, or None for a field of the group itself.
+    """
 
     def __init__(self, number: str, field: FormField, value: str, resource: WizardResource | None = None) -> None:
         super().__init__(classes="row")
@@ -41,7 +44,10 @@ class FieldRow(Horizontal):
         return self.field.required and not self.value
 
     def show_validation(self, text: str, tone: Tone) -> None:
-        """`state`: what the nodes say of the value, "" while nothing is known."""
+        """Show the nodes' validation result next to the input; `text` is "" while there is none.
+
+        An empty required field is flagged instead.
+        """
         if self.is_missing:
             text, tone = _("needed"), "warn"
         list_hint = "F4 " if self.field.choices else ""

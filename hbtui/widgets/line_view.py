@@ -1,8 +1,4 @@
-"""LineView: the base of our tables and texts. It turns tones into styles, and runs of text into lines.
-
-Owns the style cache and the cutting of a line at the widget's edge. Invariant: text is painted as it is, never parsed
-as markup; a line that does not fit ends in "~", not in silence. Must not know what is shown.
-"""
+"""The base class of the table and text panes."""
 
 from __future__ import annotations
 
@@ -22,13 +18,17 @@ from hbtui.views.rows import Cell
 
 
 class PlainScrollBar(ScrollBarRender):
-    """Whole cells only: Textual's has eighths of a block, which are no ASCII."""
+    """A scrollbar drawn in whole cells, because Textual's partial blocks are not ASCII."""
 
     VERTICAL_BARS = [" "] * 8
 
 
 class LineView(ScrollView, can_focus=True):
-    """`stale`: old data, so everything is grey and the empty part hatched."""
+    """A scrollable pane that paints text runs line by line and caches the style of each tone.
+
+    Text is never parsed as markup, and a truncated line ends in "~". While `stale` is set, all text is gray and the
+    empty area is hatched.
+    """
 
     def __init__(self, title: str, glyphs: Glyphs = UNICODE, *, id: str | None = None) -> None:
         super().__init__(id=id)
@@ -36,16 +36,16 @@ class LineView(ScrollView, can_focus=True):
         self.set_title(title)
         self.glyphs = glyphs
         self.stale = False
-        self.lines_painted = 0  # lines painted so far; tests and the benchmark read it
+        self.lines_painted = 0  # read by tests and the benchmark
         self._tone_styles: dict[tuple[str, bool], RichStyle] = {}
 
     @property
     def text_width(self) -> int:
-        """Cells of a line, without the scrollbar where there is one."""
+        """The width of a line in cells, excluding any scrollbar."""
         return self.scrollable_content_region.width
 
     def set_title(self, text: str) -> None:
-        """The border's title. Textual repaints the whole widget for it and reads a str as markup: so neither."""
+        """Set the border title as plain text, and only if it changed, since Textual then repaints the whole widget."""
         if text != self._title:
             self._title = text
             self.border_title = Content(text)
@@ -64,7 +64,7 @@ class LineView(ScrollView, can_focus=True):
         super().notify_style_update()
 
     def refresh_view_line(self, line: int) -> None:
-        """Repaint one line, counted from the top of what is visible."""
+        """Repaint one line, counted from the top of the visible area."""
         if 0 <= line < self.size.height:
             self.refresh(Region(0, line, self.size.width, 1))
 
@@ -80,7 +80,7 @@ class LineView(ScrollView, can_focus=True):
         return resolved
 
     def build_strip(self, runs: Cell, width: int, cursor: bool = False) -> Strip:
-        """Paint runs of text on one line of at most `width` cells."""
+        """Return a strip of at most `width` cells for the text runs. `cursor` adds the cursor highlight."""
         segments, remaining = [], width
         for text, tone in runs:
             size = cell_len(text)

@@ -1,8 +1,6 @@
-"""LiveTable: a table that repaints only the lines that changed.
+"""A table that repaints only the lines that changed.
 
-Owns layout, cursor and scrolling of keyed rows (Textual's Line API: 0.8 kB a tick where its DataTable repaints 17 kB).
-Invariant: the cursor stays on its row's *key*, whatever is inserted, removed or reordered around it.
-Must not know what a row means.
+It uses Textual's Line API, and writes 0.8 kB to the terminal per update where Textual's DataTable writes 17 kB.
 """
 
 from __future__ import annotations
@@ -27,13 +25,17 @@ _JUMP_ROWS = 1_000_000
 
 
 def fit_columns(columns: Sequence[Column], width: int) -> list[int]:
-    """Widths in cells: fixed ones as asked, what is left to the one of width 0."""
+    """Return each column's width in cells. The column of width 0 gets the remaining space."""
     fixed = sum(column.width for column in columns) + COLUMN_GAP * (len(columns) - 1)
     return [column.width or max(4, width - fixed) for column in columns]
 
 
 class LiveTable(LineView):
-    """`follow_top`: the cursor stays on the newest row while it is there (events)."""
+    """A scrollable table of keyed rows with a cursor.
+
+    The cursor stays on its row's key when rows are inserted, removed or reordered. With `follow_top`, a cursor on the
+    first row stays on the first row instead, so that the events pane follows the newest event.
+    """
 
     BINDINGS = [
         Binding("up,k", "move(-1)", "Up", show=False, id="table.up"),
@@ -48,7 +50,7 @@ class LiveTable(LineView):
     empty_text = reactive("")  # shown while there are no rows; a change repaints the table
 
     class Highlighted(Message):
-        """The cursor is on another row, or on none ("")."""
+        """Posted when the cursor moves to another row. `key` is "" if it is on no row."""
 
         def __init__(self, table: LiveTable, key: str) -> None:
             super().__init__()
@@ -56,7 +58,7 @@ class LiveTable(LineView):
             self.key = key
 
     class Opened(Message):
-        """Enter or a double click on a row."""
+        """Posted when the user presses Enter on a row or double-clicks it."""
 
         def __init__(self, table: LiveTable, key: str) -> None:
             super().__init__()
@@ -71,13 +73,13 @@ class LiveTable(LineView):
         self.columns: tuple[Column, ...] = ()
         self.rows: list[Row] = []
         self.cursor_key = ""
-        self.header_height = 1  # lines of the head; 0 where every line counts
+        self.header_height = 1  # 0 while the header is hidden
         self._index_by_key: dict[str, int] = {}
 
-    # --- data ---
+    # -- Data ----------------------------------------------------------------------------------------------------------
 
     def show(self, columns: tuple[Column, ...], rows: list[Row]) -> None:
-        """Replace what is shown; only lines that differ are repainted."""
+        """Replace the contents. If the columns and row count are unchanged, repaint only the rows that differ."""
         old_rows, old_index = self.rows, self.cursor_index
         at_top = self.follow_top and (not old_rows or old_index == self._nearest_selectable(0, 1))
         self.rows = rows
@@ -104,7 +106,7 @@ class LiveTable(LineView):
     def _update_virtual_size(self) -> None:
         self.virtual_size = Size(0, len(self.rows) + self.header_height)
 
-    # --- cursor ---
+    # -- Cursor --------------------------------------------------------------------------------------------------------
 
     @property
     def cursor_index(self) -> int:
@@ -115,7 +117,7 @@ class LiveTable(LineView):
             self._set_cursor(self._index_by_key[key])
 
     def _nearest_selectable(self, index: int, direction: int) -> int:
-        """The nearest row from `index` on that is no note, looking in the direction `way` first; -1: there is none."""
+        """Return the index of the selectable row nearest to `index`, searching in `direction` first, or -1."""
         if not self.rows:
             return -1
         last = len(self.rows) - 1
@@ -170,7 +172,7 @@ class LiveTable(LineView):
     def on_blur(self) -> None:
         self._refresh_row(self.cursor_index)
 
-    # --- painting ---
+    # -- Painting ------------------------------------------------------------------------------------------------------
 
     def get_content_height(self, container: Size, viewport: Size, width: int) -> int:
         return len(self.rows) + self.header_height

@@ -1,8 +1,4 @@
-"""TextPane: lines of toned text, wrapped, scrollable, repainted only where they changed.
-
-Owns the pane, not the text. Invariant: nothing is lost at the right edge.
-Must not know what the text says.
-"""
+"""A scrollable pane of styled text."""
 
 from __future__ import annotations
 
@@ -18,6 +14,8 @@ from hbtui.widgets.line_view import LineView
 
 
 class TextPane(LineView):
+    """A pane that wraps long lines instead of truncating them, and repaints only the lines that changed."""
+
     BINDINGS = [
         Binding("up,k", "scroll_up", "Up", show=False, id="text.up"),
         Binding("down,j", "scroll_down", "Down", show=False, id="text.down"),

@@ -1,7 +1,4 @@
-"""What a form offers for a field, from what the nodes have.
-
-Owns the lists, in which what not every node has says so. Must not know widgets.
-"""
+"""Build the pick lists of form fields from the cluster status and the nodes' inventories."""
 
 from __future__ import annotations
 
@@ -19,7 +16,14 @@ WEB_SERVERS = ("apache", "apache2", "httpd", "nginx", "lighttpd", "caddy")
 def list_choices(
     kind: str, inventories: Sequence[NodeInventory], status: ClusterStatus | None, agents: Sequence[str]
 ) -> list[tuple[str, str]]:
-    """Each value, with its line in the list. `what`: as Field.choices."""
+    """Return the (value, label) pairs of a pick list.
+
+    Args:
+        kind: The list to build; see `FormField.choices`.
+        inventories: Each node's services and disks.
+        status: The cluster status, for the lists of nodes and groups.
+        agents: The available resource agents or fence agents.
+    """
     match kind:
         case "nodes":
             return [(node.name, node.name) for node in (status.nodes if status else ())]
@@ -44,7 +48,10 @@ def list_choices(
 
 
 def find_web_server(inventories: Sequence[NodeInventory], used: AbstractSet[str]) -> str:
-    """The first that every node has and no group uses, "" for none. `used`: names of resources."""
+    """Return the first web server that every node has and no group uses, or "".
+
+    `used` holds the names of the existing resources.
+    """
     used_names = {name.removesuffix(".service") for name in used}
     services_per_node = [{service.word for service in inventory.services} for inventory in inventories]
     for service in inventories[0].services if inventories else ():
@@ -55,7 +62,7 @@ def find_web_server(inventories: Sequence[NodeInventory], used: AbstractSet[str]
 
 
 def _merge_choices(choices_by_node: dict[str, dict[str, str]]) -> list[tuple[str, str]]:
-    """`there`: by node, what it has, with its line."""
+    """Merge the nodes' {value: label} mappings. A value that some nodes lack is labeled with those that have it."""
     labels = {value: label for choices in choices_by_node.values() for value, label in choices.items()}
     nodes_by_value = {
         value: [node for node, choices in choices_by_node.items() if value in choices] for value in labels
@@ -72,7 +79,7 @@ def _merge_choices(choices_by_node: dict[str, dict[str, str]]) -> list[tuple[str
 
 
 def _format_service(service: ServiceInfo) -> str:
-    """A service that the machine starts at boot would run there even without the group, so that is said."""
+    """Return a service's label, flagging one that starts at boot and would thus run even without the group."""
     return service.word + f"   {_('starts at boot')}" * service.at_boot
 
 

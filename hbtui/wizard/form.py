@@ -1,7 +1,4 @@
-"""What the group form holds, and the `hbctl group` line that it stands for.
-
-Owns the fields of the group itself, and the words of that line. Must not know widgets, nor what is in the files.
-"""
+"""The contents of the group form, and the `hbctl group` arguments that they translate to."""
 
 from __future__ import annotations
 
@@ -15,22 +12,47 @@ from hbcore.messages.i18n import _
 from hbtui.wizard import templates
 from hbtui.wizard.templates import FormField, GroupTemplate, WizardResource
 
-GROUP_FIELDS = (  # their keys are options of `hbctl group`
-    FormField("home", "home", "The node that runs the group while all is well.", required=False, choices="nodes",
-          hint="the node with the fewest groups"),
+GROUP_FIELDS = (  # each key is an option of `hbctl group`
+    FormField(
+        "home",
+        "home",
+        "The node that runs the group while all is well.",
+        required=False,
+        choices="nodes",
+        hint="the node with the fewest groups",
+    ),
     FormField("name", "name", "What people call the group, as in `hbctl group move web node2`.", required=False),
     FormField("note", "note", "A comment above the group, for people.", required=False),
-    FormField("starts-after", "starts after", "It starts only when these groups run, and stops before them.", required=False,
-          choices="groups"),
-    FormField("runs-with", "runs with", "It runs on the node of these groups, and nowhere else.", required=False,
-          choices="groups"),
-    FormField("never-with", "never with", "It never runs on the node of these groups.", required=False, choices="groups"),
-)  # fmt: skip
+    FormField(
+        "starts-after",
+        "starts after",
+        "It starts only when these groups run, and stops before them.",
+        required=False,
+        choices="groups",
+    ),
+    FormField(
+        "runs-with",
+        "runs with",
+        "It runs on the node of these groups, and nowhere else.",
+        required=False,
+        choices="groups",
+    ),
+    FormField(
+        "never-with", "never with", "It never runs on the node of these groups.", required=False, choices="groups"
+    ),
+)
 
 
 class GroupFormData(Struct):
-    """`about`: by key of ABOUT. `group`: the one that is changed, "" for a new one; `before`, `about_before`: as the
-    files have it.
+    """The values in the form for a new or existing group.
+
+    Attributes:
+        title: The form's heading.
+        resources: The group's resources, in start order.
+        options: The values of `GROUP_FIELDS`, by key.
+        group: The name of the group being edited, or "" for a new group.
+        original_specs: The group's resources as currently configured.
+        original_options: The group's options as currently configured.
     """
 
     title: str
@@ -42,6 +64,7 @@ class GroupFormData(Struct):
 
     @classmethod
     def from_template(cls, template: GroupTemplate) -> GroupFormData:
+        """Return the form data for a new group, with the template's resources and their defaults."""
         return cls(
             format_message("tui-form-new", what=_(template.title)),
             [templates.new_resource(kind) for kind in template.kinds],
@@ -49,7 +72,7 @@ class GroupFormData(Struct):
 
     @classmethod
     def from_config(cls, group: str, config: GroupConfigInfo) -> GroupFormData:
-        """A group that is there."""
+        """Return the form data for editing an existing group."""
         options = {"home": config.home, "name": config.title, "note": config.note, **config.relations}
         resources = [templates.parse_spec(spec) for spec in config.resources]
         title = format_message("tui-form-edit", group=config.title or group)
@@ -57,7 +80,7 @@ class GroupFormData(Struct):
 
     @property
     def args(self) -> list[str]:
-        """Those behind `hbctl group`."""
+        """The `hbctl group` arguments that add the group or apply the edits."""
         if not self.group:
             return _build_add_args(self.resources, self.options)
         changed_options = {
@@ -67,7 +90,7 @@ class GroupFormData(Struct):
 
 
 def _build_add_args(resources: Sequence[WizardResource], group_options: Mapping[str, str]) -> list[str]:
-    """The words behind `hbctl group` for a new group. `about`: by option, such as "home"."""
+    """Return the `hbctl group` arguments that add a group. `group_options` is keyed by option, such as "home"."""
     all_options = {
         **group_options,
         **{option: value for resource in resources for option, value in resource.options.items()},
@@ -79,7 +102,10 @@ def _build_add_args(resources: Sequence[WizardResource], group_options: Mapping[
 def _build_edit_args(
     group: str, original_specs: Sequence[str], resources: Sequence[WizardResource], changed_options: Mapping[str, str]
 ) -> list[str]:
-    """The words behind `hbctl group` for a changed one. `before`: its resources in the files; `about`: what is new."""
+    """Return the `hbctl group` arguments that turn `original_specs` into `resources` and set the changed options.
+
+    A resource that was moved is dropped and added again at its new position.
+    """
     moved, last_index = set(), -1
     for resource in resources:
         if resource.original_spec and original_specs.index(resource.original_spec) < last_index:

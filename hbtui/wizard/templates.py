@@ -1,7 +1,7 @@
-"""The kinds of resources that the group form knows, and the fields of each.
+"""The resource kinds and group templates of the group form.
 
-Owns the kinds of resources with fields of their own, and the templates that are lists of them. Invariant: a word that
-is read and written again is the same; one that no kind fits stands whole in a field. Must not know widgets.
+A spec is a resource as written in haresources, such as `Filesystem::/dev/sdb1::/srv/data::ext4`. Parsing a spec and
+formatting it again gives the same text; a spec that fits no specific kind is edited as a whole in a single field.
 """
 
 from __future__ import annotations
@@ -14,14 +14,23 @@ from msgspec.structs import replace
 
 from hbcore.api.schema import AgentParameter
 
-DEFAULT_MOUNT_POINT = "/srv/data"  # not /srv itself: what lies there would be covered
-LABEL_WIDTH = 19  # cells of a label
+DEFAULT_MOUNT_POINT = "/srv/data"  # mounting on /srv itself would hide its contents
+LABEL_WIDTH = 19  # cells
 AGENT_PREFIXES = ("ocf:", "lsb:")
 
 
 class FormField(Struct, frozen=True):
-    """`value`: what stands in it at first; `choices`: what the list (F4) offers: nodes, groups, services, disks, agents
-    or fence-agents.
+    """The definition of one input in the group form.
+
+    Attributes:
+        key: The key under which its value is stored.
+        label: The text in front of the input.
+        help: The explanation shown while it has the focus.
+        default: Its initial value.
+        hint: The placeholder shown while it is empty.
+        required: Whether it must have a value.
+        choices: The pick list that F4 opens: "nodes", "groups", "services", "disks", "agents", "fence-agents", or ""
+            for none.
     """
 
     key: str
@@ -34,9 +43,15 @@ class FormField(Struct, frozen=True):
 
 
 class WizardResourceKind(Struct, frozen=True):
-    """`agent`: the beginning of its word in haresources, "" where the only field has the whole word. The values stand
-    behind it by their place, or, `named`, as NAME=VALUE. `options`: keys of those fields that are options of
-    `hbctl group add` instead.
+    """A kind of resource, with its form fields and its syntax in haresources.
+
+    Attributes:
+        key: The name by which templates refer to it.
+        title: Its display name.
+        agent: The first part of its spec, or "" if its only field holds the whole spec.
+        fields: Its fields, in the order of the agent's arguments.
+        named_params: Whether arguments are written as NAME=VALUE instead of by position.
+        option_keys: The keys of fields that become options of `hbctl group add` instead of arguments.
     """
 
     key: str
@@ -48,7 +63,7 @@ class WizardResourceKind(Struct, frozen=True):
 
 
 class WizardResource(Struct):
-    """A resource in the form. `was`: its word in the files, "" for a new one."""
+    """A resource in the form. `original_spec` is its spec in the configuration, or "" if it is new."""
 
     kind: WizardResourceKind
     values: dict[str, str] = field(default_factory=dict)
@@ -60,74 +75,155 @@ class WizardResource(Struct):
 
     @property
     def options(self) -> dict[str, str]:
-        """Of `hbctl group add`, with their values."""
+        """The `hbctl group add` options that this resource sets, with their values."""
         return {key: value for key in self.kind.option_keys if (value := self.values.get(key, "").strip())}
 
 
 class GroupTemplate(Struct, frozen=True):
+    """A starting point for a new group: a list of resource kinds, given as keys of `KINDS`."""
+
     key: str
     title: str
     description: str
     kinds: tuple[str, ...]
-    requires: str = ""  # an ability of the engine (Source.able)
+    requires: str = ""  # a backend capability; see `StatusSource.supports`
 
 
-ADDRESS = WizardResourceKind("address", "address", "", (
-    FormField("address", "address", "The address that clients use. It moves with the group.", hint="192.168.100.101"),
-))  # fmt: skip
-DISK = WizardResourceKind("disk", "disk", "Filesystem", (
-    FormField("device", "disk or share", "A disk that both nodes reach, or SERVER:/PATH of NFS.", hint="/dev/sdb1",
-          choices="disks"),
-    FormField("directory", "mounted at", "The folder in which its files appear.", DEFAULT_MOUNT_POINT),
-    FormField("fstype", "file system", "ext4, xfs; nfs for a share.", "ext4"),
-    FormField("options", "options", "Of mount(8), such as noatime.", required=False),
-))  # fmt: skip
-DATABASE = WizardResourceKind("database", "database", "ocf:heartbeat:mysql", (
-    FormField("datadir", "data in", "The folder of MariaDB's or MySQL's tables, on the disk above.",
-          f"{DEFAULT_MOUNT_POINT}/mysql"),
-    FormField("log", "log", "The agent's own choice is in /var/log/mysql, which MariaDB's package does not make.",
-          "/var/log/mysql.log", required=False),
-), named_params=True)  # fmt: skip
-SERVICE = WizardResourceKind("service", "service", "", (
-    FormField("service", "service", "A script in resource.d, systemd:UNIT, or an init script. It must not start at boot.",
-          choices="services"),
-))  # fmt: skip
+ADDRESS = WizardResourceKind(
+    "address",
+    "address",
+    "",
+    (
+        FormField(
+            "address", "address", "The address that clients use. It moves with the group.", hint="192.168.100.101"
+        ),
+    ),
+)
+DISK = WizardResourceKind(
+    "disk",
+    "disk",
+    "Filesystem",
+    (
+        FormField(
+            "device",
+            "disk or share",
+            "A disk that both nodes reach, or SERVER:/PATH of NFS.",
+            hint="/dev/sdb1",
+            choices="disks",
+        ),
+        FormField("directory", "mounted at", "The folder in which its files appear.", DEFAULT_MOUNT_POINT),
+        FormField("fstype", "file system", "ext4, xfs; nfs for a share.", "ext4"),
+        FormField("options", "options", "Of mount(8), such as noatime.", required=False),
+    ),
+)
+DATABASE = WizardResourceKind(
+    "database",
+    "database",
+    "ocf:heartbeat:mysql",
+    (
+        FormField(
+            "datadir",
+            "data in",
+            "The folder of MariaDB's or MySQL's tables, on the disk above.",
+            f"{DEFAULT_MOUNT_POINT}/mysql",
+        ),
+        FormField(
+            "log",
+            "log",
+            "The agent's own choice is in /var/log/mysql, which MariaDB's package does not make.",
+            "/var/log/mysql.log",
+            required=False,
+        ),
+    ),
+    named_params=True,
+)
+SERVICE = WizardResourceKind(
+    "service",
+    "service",
+    "",
+    (
+        FormField(
+            "service",
+            "service",
+            "A script in resource.d, systemd:UNIT, or an init script. It must not start at boot.",
+            choices="services",
+        ),
+    ),
+)
 WEB_SERVER = replace(SERVICE, key="web", title="web server")
-LOAD_BALANCER = WizardResourceKind("balancer", "load balancer", "ldirectord", (
-    FormField("servers", "servers", "The machines that do the work, a port behind them if it is not 80.",
-          hint="10.0.0.11, 10.0.0.12"),
-    FormField("file", "its file", "What it works by, on all nodes.", "ldirectord.cf"),
-), option_keys=("servers",))  # fmt: skip
-OTHER = WizardResourceKind("other", "resource", "", (
-    FormField("word", "resource", "As in haresources: ocf:PROVIDER:TYPE::NAME=VALUE, or a script. F3 shows its parameters.",
-          hint="ocf:heartbeat:Dummy", choices="agents"),
-))  # fmt: skip
+LOAD_BALANCER = WizardResourceKind(
+    "balancer",
+    "load balancer",
+    "ldirectord",
+    (
+        FormField(
+            "servers",
+            "servers",
+            "The machines that do the work, a port behind them if it is not 80.",
+            hint="10.0.0.11, 10.0.0.12",
+        ),
+        FormField("file", "its file", "What it works by, on all nodes.", "ldirectord.cf"),
+    ),
+    option_keys=("servers",),
+)
+OTHER = WizardResourceKind(
+    "other",
+    "resource",
+    "",
+    (
+        FormField(
+            "word",
+            "resource",
+            "As in haresources: ocf:PROVIDER:TYPE::NAME=VALUE, or a script. F3 shows its parameters.",
+            hint="ocf:heartbeat:Dummy",
+            choices="agents",
+        ),
+    ),
+)
 
-FENCE_DEVICE = WizardResourceKind("fencing", "fencing device", "", (
-    FormField("word", "fencing device", "What switches a lost node off: stonith:AGENT. F3 shows its parameters.",
-          hint="stonith:fence_ipmilan", choices="fence-agents"),
-))  # fmt: skip
+FENCE_DEVICE = WizardResourceKind(
+    "fencing",
+    "fencing device",
+    "",
+    (
+        FormField(
+            "word",
+            "fencing device",
+            "What switches a lost node off: stonith:AGENT. F3 shows its parameters.",
+            hint="stonith:fence_ipmilan",
+            choices="fence-agents",
+        ),
+    ),
+)
 
 KINDS = {kind.key: kind for kind in (ADDRESS, DISK, DATABASE, WEB_SERVER, SERVICE, LOAD_BALANCER, OTHER, FENCE_DEVICE)}
 TEMPLATES = (
     GroupTemplate("web", "web site", "address, web server", ("address", "web")),
-    GroupTemplate("web-database", "web site with database", "address, disk, MariaDB, web server",
-             ("address", "disk", "database", "web")),
+    GroupTemplate(
+        "web-database",
+        "web site with database",
+        "address, disk, MariaDB, web server",
+        ("address", "disk", "database", "web"),
+    ),
     GroupTemplate("database", "database", "address, disk, MariaDB", ("address", "disk", "database")),
     GroupTemplate("address", "address", "an address alone", ("address",)),
-    GroupTemplate("balancer", "load balancer", "address, and the servers behind it", ("address", "balancer"), "directors"),
+    GroupTemplate(
+        "balancer", "load balancer", "address, and the servers behind it", ("address", "balancer"), "directors"
+    ),
     GroupTemplate("other", "anything else", "address, and a resource as haresources has it", ("address", "other")),
     GroupTemplate("fencing", "fencing device", "what switches a lost node off", ("fencing",), "fence-agents"),
-)  # fmt: skip
+)
 
 
 def new_resource(kind: str) -> WizardResource:
+    """Return a resource of the given kind, a key of `KINDS`, with default values."""
     return WizardResource(KINDS[kind], {form_field.key: form_field.default for form_field in KINDS[kind].fields})
 
 
 def resource_from_agent(spec: str, parameters: Sequence[AgentParameter]) -> WizardResource:
-    """A resource with a field for each parameter of its agent, those that are given first. `text`: its word, an OCF
-    agent with NAME=VALUE behind it.
+    """Return a resource with a field for each of an agent's parameters, starting with those set in `spec`.
+
+    `spec` is an OCF agent followed by any `::NAME=VALUE` arguments.
     """
     agent, *assignments = spec.split("::")
     values = dict(item.partition("=")[::2] for item in assignments)
@@ -153,8 +249,10 @@ def resource_from_agent(spec: str, parameters: Sequence[AgentParameter]) -> Wiza
 def dependent_changes(
     resources: Sequence[WizardResource], resource: WizardResource, key: str, value: str
 ) -> Iterator[tuple[WizardResource, str, str]]:
-    """What else changes when a person changes a value: a share has a file system of its own, and tables that lie on a
-    disk go where it is mounted.
+    """Yield (resource, key, value) for each field to update when the user sets `key` of `resource` to `value`.
+
+    The file system type switches between ext4 and nfs with the device, and a database's data directory follows the
+    mount point of its disk.
     """
     if key == "device" and resource.values.get("fstype") == ("ext4" if ":/" in value else "nfs"):
         yield resource, "fstype", "nfs" if ":/" in value else "ext4"
@@ -165,7 +263,7 @@ def dependent_changes(
 
 
 def format_spec(kind: WizardResourceKind, values: Mapping[str, str]) -> str:
-    """As haresources has it; empty places at the end go."""
+    """Return the haresources spec for the field values, omitting trailing empty arguments."""
     params = {
         form_field.key: values.get(form_field.key, "").strip()
         for form_field in kind.fields
@@ -178,7 +276,7 @@ def format_spec(kind: WizardResourceKind, values: Mapping[str, str]) -> str:
 
 
 def parse_spec(spec: str) -> WizardResource:
-    """The part that a word of the files is."""
+    """Return the form's resource for a haresources spec, of kind `OTHER` if no specific kind can reproduce it."""
     for kind in (ADDRESS, DISK, DATABASE, SERVICE):
         values = _parse_values(kind, spec)
         if values is not None and format_spec(kind, values) == spec:
@@ -187,7 +285,7 @@ def parse_spec(spec: str) -> WizardResource:
 
 
 def _parse_values(kind: WizardResourceKind, spec: str) -> dict[str, str] | None:
-    """The fields of a word, None where it is of another kind."""
+    """Return the field values of a spec, or None if it is not of this kind."""
     keys = [form_field.key for form_field in kind.fields]
     agent, *args = spec.split("::")
     if kind is ADDRESS:
