@@ -1,7 +1,7 @@
-"""The alarms: who believes what, the safe choices by number, and saying that one has seen them.
+"""The alarms page: active alarms, each node's view of the cluster, and numbered recovery options.
 
-Owns its keys. Invariant: a choice opens its plan, or copies its line; nothing happens here by itself. Must not know how
-nodes are reached.
+Choosing an option never changes the cluster directly: it opens the plan dialog or copies the option's command. Alarms
+can also be acknowledged here.
 """
 
 from __future__ import annotations
@@ -38,9 +38,17 @@ class AlarmsPage(InputPage, TextPage):
             return []
         now = model.clock()
         return alarm_list.render_page(
-            model.status, model.list_alarms(), node_views.by_node(model.store), node_views.polled_peers, node_views.contradictions, node_views.dual_run,
-            model.glyphs, now, max(0.0, model.source.age(now)), stale=not model.source.is_fresh(now),
-        )  # fmt: skip
+            model.status,
+            model.list_alarms(),
+            node_views.by_node(model.store),
+            node_views.polled_peers,
+            node_views.contradictions,
+            node_views.dual_run,
+            model.glyphs,
+            now,
+            max(0.0, model.source.age(now)),
+            stale=not model.source.is_fresh(now),
+        )
 
     def render_keys(self) -> Cell:
         option_count = len(
@@ -55,9 +63,10 @@ class AlarmsPage(InputPage, TextPage):
         hints = [*keys, ("Esc", format_message("tui-key-back"))]
         return tuple(run for key, text in hints for run in ((f" {key}", "key"), (f" {text} ", "muted")))
 
-    # --- the choices ---
+    # -- Recovery options ----------------------------------------------------------------------------------------------
 
     def action_choose(self, number: int) -> None:
+        """Open the plan for a recovery option, or copy its command if the TUI cannot run it."""
         options = alarm_list.list_options(
             self.model.node_views.by_node(self.model.store), self.model.node_views.contradictions
         )
@@ -77,10 +86,10 @@ class AlarmsPage(InputPage, TextPage):
             )
             return
         dialog = PlanDialog(self.model, option.action)
-        dialog.target = target  # the node that stays: the other one would not switch itself off
+        dialog.target = target  # use the surviving node, because the other one would not fence itself
         self.app.push_screen(dialog)
 
-    # --- acknowledging ---
+    # -- Acknowledgment ------------------------------------------------------------------------------------------------
 
     def action_acknowledge(self) -> None:
         if (blocker := self.model.read_only_reason()) is not None:
@@ -98,6 +107,7 @@ class AlarmsPage(InputPage, TextPage):
 
     @work(group="seen", exit_on_error=False)
     async def acknowledge(self, alarms: list[Alarm], reason: str) -> None:
+        """Acknowledge the alarms in order, stopping at the first refusal or error."""
         target = self.model.source.target
         try:
             for alarm in alarms:

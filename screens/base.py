@@ -1,11 +1,11 @@
-"""How every full screen beside the dashboard is built: the header, one pane or more, and the keys that work here.
+"""Base classes for the full-screen pages other than the dashboard.
 
-Owns that frame, and the asking of a node again and again for what the status does not have. Invariant: the age of the
-data is on every screen, and the keys at the bottom are the screen's own bindings, as they are mapped now.
-Must not know how data arrives, nor what a page shows.
+A page consists of a header, one or more panes and a footer. The header always shows the age of the data, and the footer
+shows the page's own key bindings under the current keymap.
 
-A page says what it is in `lines` (TextPage) or in `columns` and `rows` (TablePage; ChoicePage has `below`, too), and
-its keys in BINDINGS.
+A subclass declares its keys in `BINDINGS` and provides its content with `build_lines` (`TextPage`), or with
+`build_columns` and `build_rows` (`TablePage`), plus `build_detail` (`TableDetailPage`). To show data that is not part
+of the cluster status, it implements `fetch` and sets `POLL_INTERVAL_S`.
 """
 
 from __future__ import annotations
@@ -33,9 +33,12 @@ from hbtui.widgets.text_pane import TextPane
 
 
 class BasePage(Screen[None]):
-    """`STEERS`: the model's selection is what this page shows, so the dashboard's keys that change it work here.
-    `REFRESH_S`: how long after an answer `ask` begins anew, 0 for pages that need no more than the status.
-    `CHANGING`: actions of this page that change the cluster.
+    """A full-screen page with a header, a footer and optional polling.
+
+    Attributes:
+        SHOWS_SELECTION: The page shows the model's selection, so the dashboard's keys that act on it work here too.
+        POLL_INTERVAL_S: The delay between the end of one `fetch` and the start of the next; 0 disables polling.
+        MUTATING_ACTIONS: The page's actions that change the cluster. They are disabled unless the model allows changes.
     """
 
     SHOWS_SELECTION: ClassVar[bool] = False
@@ -45,7 +48,7 @@ class BasePage(Screen[None]):
     def __init__(self, model: AppModel) -> None:
         super().__init__()
         self.model = model
-        self.error = ""  # why there is no answer
+        self.error = ""  # the error of the last fetch, or ""
         self.widgets_ready = False
 
     def compose(self) -> ComposeResult:
@@ -59,7 +62,7 @@ class BasePage(Screen[None]):
 
     @property
     def main_pane(self) -> LineView:
-        """The one that has the focus at first."""
+        """The pane that has the initial focus."""
         return self.query(LineView).first()
 
     def on_mount(self) -> None:
@@ -77,11 +80,11 @@ class BasePage(Screen[None]):
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
         return self.model.can_act if action in self.MUTATING_ACTIONS else True
 
-    # --- asking ---
+    # -- Polling -------------------------------------------------------------------------------------------------------
 
     @work(exclusive=True, group="page", exit_on_error=False)
     async def start_polling(self) -> None:
-        """Called again, it asks anew at once."""
+        """Call `fetch` and repaint in a loop. Calling this again restarts the loop with an immediate fetch."""
         while True:
             try:
                 await self.fetch(self.model.get_client(self.model.source.target))
@@ -92,11 +95,12 @@ class BasePage(Screen[None]):
             await asyncio.sleep(self.POLL_INTERVAL_S)
 
     async def fetch(self, client: ApiClient) -> None:
-        """What the status does not have. Raises ControlError."""
+        """Load the page's data that is not part of the status. A `ControlError` is stored in `error`."""
 
-    # --- painting ---
+    # -- Painting ------------------------------------------------------------------------------------------------------
 
     def tick(self) -> None:
+        """Update the header, and mark the panes as stale if the data is out of date."""
         model = self.model
         sources = list(model.store.sources.values())
         line = header.render_top_line(
@@ -113,23 +117,25 @@ class BasePage(Screen[None]):
             self.footer.show([self.render_keys()])
 
     def render_keys(self) -> Cell:
-        """The line at the bottom."""
+        """Return the key hints for the footer."""
         return render_footer(self, self.model.keymap, self.size.width, screen_only=not self.SHOWS_SELECTION)
 
     def update_content(self) -> None:
         raise NotImplementedError
 
     def go_back(self) -> bool:
-        """False where there was nothing to leave."""
+        """Go back one level, by default by closing the page. Return False if there was nothing to leave."""
         self.dismiss()
         return True
 
     def clipboard_text(self) -> str:
-        """What `y` copies."""
+        """Return the text that the copy key (`y`) puts on the clipboard."""
         raise NotImplementedError
 
 
 class TextPage(BasePage):
+    """A page with a single text pane."""
+
     def __init__(self, model: AppModel, title: str) -> None:
         super().__init__(model)
         self.pane_title = title
@@ -149,7 +155,11 @@ class TextPage(BasePage):
 
 
 class TablePage(BasePage):
-    """`empty`: code of what stands there where there are no rows. Columns without any title have no line of titles."""
+    """A page with a single table.
+
+    `empty_code` is the code of the message shown when there are no rows. The header row is hidden if no column has a
+    title.
+    """
 
     COLUMNS: tuple[Column, ...] = ()
 
@@ -180,7 +190,7 @@ class TablePage(BasePage):
         raise NotImplementedError
 
     def on_live_table_highlighted(self, message: LiveTable.Highlighted) -> None:
-        """What the keys at the bottom do may depend on the row."""
+        """Refresh the bindings and the footer, which may depend on the selected row."""
         self.refresh_bindings()
         self.paint()
 
@@ -190,7 +200,7 @@ class TablePage(BasePage):
 
 
 class TableDetailPage(TablePage):
-    """A table, and below it what there is to say of the chosen row. `second`: the title of that."""
+    """A page with a table and, below it, a pane with details of the selected row."""
 
     def __init__(self, model: AppModel, title: str, empty_code: str, detail_title: str) -> None:
         super().__init__(model, title, empty_code)
@@ -210,8 +220,9 @@ class TableDetailPage(TablePage):
 
 
 class InputPage(BasePage):
-    """What a page has, too, on which one may type a line; it comes before the page's other base. `FIELD`: code of what
-    stands in the empty field.
+    """A mixin that adds a one-line input field to a page. List it before the page's other base class.
+
+    `PLACEHOLDER_CODE` is the code of the message shown in the empty field.
     """
 
     PLACEHOLDER_CODE: ClassVar[str]
@@ -242,7 +253,10 @@ class InputPage(BasePage):
 
 
 class DetailPage(TextPage):
-    """One object and its events (Enter on a row where the detail pane has no room). `key`: KIND:NAME, the row's."""
+    """A page with the details and events of one object, identified by its row key (KIND:NAME).
+
+    Enter on a dashboard row opens it when there is no room for the detail pane.
+    """
 
     SHOWS_SELECTION = True
 

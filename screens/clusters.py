@@ -1,7 +1,7 @@
-"""Several clusters side by side: a full screen. Enter goes to one, `a` adds one, Delete forgets one.
+"""The overview of saved clusters. Enter switches to a cluster, `a` adds one and Delete removes one from the list.
 
-Owns a connection to each of the others for as long as the screen is open. Invariant: it only looks, with the role of a
-viewer; an SSH host that is not known is not asked about here, but when one goes there. Must not know how they travel.
+While the page is open, it keeps a read-only connection (viewer role) to each of the other clusters. It does not prompt
+for unknown SSH host keys; that happens when the user switches to the cluster.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from screens.base import InputPage, TablePage
 
 
 class ClustersPageHost(Protocol):
-    """What it needs of the app."""
+    """The part of the app that `ClustersPage` uses."""
 
     def switch_cluster(self, targets: Sequence[str]) -> None: ...
 
@@ -53,11 +53,11 @@ class ClustersPage(InputPage, TablePage):
 
     @property
     def current_targets(self) -> list[str]:
-        """The targets of the cluster that the window shows."""
+        """The connection targets of the cluster that the TUI is showing."""
         return list(self.model.store.sources)
 
     def load_clusters(self) -> None:
-        """The clusters that are kept, and a connection to each new one."""
+        """Load the saved clusters from the settings file and connect to any new ones."""
         self.clusters = settings.load(self.path).clusters
         for name, targets in self.clusters.items():
             if name not in self.feeds and targets != self.current_targets:
@@ -70,7 +70,7 @@ class ClustersPage(InputPage, TablePage):
                 feed.start()
                 self.feeds[name] = model, feed
 
-    # --- what is shown ---
+    # -- Content -------------------------------------------------------------------------------------------------------
 
     def build_columns(self, view: ViewContext) -> tuple[Column, ...]:
         return clusters.COLUMNS
@@ -88,11 +88,11 @@ class ClustersPage(InputPage, TablePage):
     def get_source(self, name: str) -> StatusSource:
         return self.feeds[name][0].source if name in self.feeds else self.model.source
 
-    # --- going, adding, forgetting ---
+    # -- Switching, adding and removing --------------------------------------------------------------------------------
 
     @property
     def selected_cluster(self) -> str:
-        """A cluster that is kept, "" where the cursor is on another one."""
+        """The name of the cluster under the cursor, or "" if it is not a saved cluster."""
         name = self.table.cursor_key.partition(":")[2]
         return name if name in self.clusters else ""
 
@@ -116,6 +116,7 @@ class ClustersPage(InputPage, TablePage):
             self.save_cluster(self.selected_cluster, [])
 
     def save_cluster(self, name: str, targets: Sequence[str]) -> None:
+        """Save a cluster's targets in the settings file, or remove the cluster if `targets` is empty."""
         try:
             settings.save(self.path, ["cluster", name], targets)
         except OSError as error:

@@ -1,7 +1,4 @@
-"""The log of what this window ran: the `hbctl` line of each command, to copy, and how it ended.
-
-Must not know how a command is logged, nor what takes it back (hbtui.state.command_log).
-"""
+"""The log of the commands run from this TUI session, each with its equivalent `hbctl` command and its result."""
 
 from __future__ import annotations
 
@@ -22,13 +19,16 @@ class CommandLogPage(TablePage):
         super().__init__(model, format_message("tui-ran"), "tui-ran-none")
 
     async def fetch(self, client: ApiClient) -> None:
-        """How those ended whose dialog was left before their end. Each node knows its own."""
+        """Fetch the results of commands whose dialog was closed before they finished.
+
+        Only the node that received a command knows its result.
+        """
         for entry in self.model.log.entries:
             if entry.in_progress and entry.target in self.model.store.sources:
                 entry.result = await self.model.get_client(entry.target).wait_settled(entry.ticket, 0.0)
 
     def build_rows(self, view: ViewContext) -> list[Row]:
-        """The newest first."""
+        """Return the rows of the log, newest first."""
         rows: list[Row] = []
         for index, entry in reversed(list(enumerate(self.model.log.entries))):
             text, tone = command_log.describe_result(entry)
@@ -38,6 +38,6 @@ class CommandLogPage(TablePage):
         return rows
 
     def clipboard_text(self) -> str:
-        """The command alone."""
+        """Return the selected entry's command, without its time or result."""
         _, _, index = self.table.cursor_key.partition(":")
         return self.model.log.entries[int(index)].command if index else self.pane_title

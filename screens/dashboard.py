@@ -1,8 +1,8 @@
-"""The dashboard: nodes, groups, detail, protection and events on one screen.
+"""The dashboard: nodes, groups, details, protection and events on one screen.
 
-Owns the panes, which of them fit, and painting them from the model. Invariant: the header ticks by itself, so that old
-data shows its age even when nothing arrives; an alarm band cannot be scrolled or covered away.
-Must not know how data arrives, nor act: keys that act are the app's.
+It chooses the panes that fit the terminal and paints them from the model. The header updates on a timer, so that stale
+data shows its age even when no updates arrive. The alarm banner cannot be scrolled away or covered by a pane. Keys that
+change the cluster are handled by the app.
 """
 
 from __future__ import annotations
@@ -40,8 +40,8 @@ TITLES = {
     "protection": "5 Protection",
 }
 WIDE_MIN_WIDTH, TALL_MIN_HEIGHT = 110, 30
-SMALL_WIDTH, SMALL_HEIGHT = 60, 16  # below: one pane at a time
-TINY_WIDTH, TINY_HEIGHT = 40, 10  # below: one line
+SMALL_WIDTH, SMALL_HEIGHT = 60, 16  # a smaller terminal shows one pane at a time
+TINY_WIDTH, TINY_HEIGHT = 40, 10  # a smaller terminal shows a single line
 
 
 def pane_title(pane: str) -> str:
@@ -55,13 +55,13 @@ class Dashboard(Screen[None]):
         self.model = model
         self.demo = demo
         self.zoomed_pane = ""
-        self.bottom_pane = "events"  # which of detail, events, protection has the bottom where not all fit
+        self.bottom_pane = "events"  # the pane shown at the bottom when detail, events and protection do not all fit
         self.alarm_count = 0
-        self.painted_second = 0  # of the clock, when the top line was painted last
-        self.events_cache_key: tuple[object, ...] = ()  # 2,000 of them are not made anew each second
-        self.widgets_ready = False  # news may come before the widgets do
+        self.painted_second = 0  # the wall-clock second of the last tick
+        self.events_cache_key: tuple[object, ...] = ()  # avoids rebuilding 2,000 event rows every second
+        self.widgets_ready = False  # updates may arrive before the widgets are mounted
 
-    # --- building ---
+    # -- Composition ---------------------------------------------------------------------------------------------------
 
     def compose(self) -> ComposeResult:
         glyphs = self.model.glyphs
@@ -101,7 +101,7 @@ class Dashboard(Screen[None]):
     def get_pane(self, name: str) -> LineView:
         return self.tables[name] if name in self.tables else self.text_panes[name]
 
-    # --- layout ---
+    # -- Layout --------------------------------------------------------------------------------------------------------
 
     def on_resize(self) -> None:
         if self.widgets_ready:
@@ -114,7 +114,7 @@ class Dashboard(Screen[None]):
 
     @property
     def fits_all_panes(self) -> bool:
-        """Whether detail and protection have their own row."""
+        """True if there is room for a separate row with the detail and protection panes."""
         return self.is_wide and self.size.height >= TALL_MIN_HEIGHT
 
     def visible_panes(self) -> list[str]:
@@ -131,7 +131,7 @@ class Dashboard(Screen[None]):
         return ["nodes", "groups", self.bottom_pane]
 
     def update_layout(self) -> None:
-        """Show what fits; the style sheet gives sizes by the classes set here."""
+        """Show the panes that fit, and set the CSS classes by which the style sheet sizes them."""
         visible = self.visible_panes()
         for name in PANES.values():
             self.get_pane(name).display = name in visible
@@ -180,7 +180,10 @@ class Dashboard(Screen[None]):
         self.call_after_refresh(self.paint)
 
     def go_back(self) -> bool:
-        """One level back: filter, then the events' selection, then zoom. False where there was none."""
+        """Undo one level of navigation, or return False if there is none.
+
+        The order is: the filter, the events' subject, the zoom, and the choice of bottom pane.
+        """
         if self.model.filter_text or self.filter_input.display:
             self.set_filter("")
             self.close_filter()
@@ -195,7 +198,7 @@ class Dashboard(Screen[None]):
         self.paint()
         return True
 
-    # --- filter ---
+    # -- Filter --------------------------------------------------------------------------------------------------------
 
     def open_filter(self) -> None:
         field = self.filter_input
@@ -223,11 +226,11 @@ class Dashboard(Screen[None]):
         self.paint()
 
     def on_key(self, event: events.Key) -> None:
-        """A key that no binding uses. With an input method switched on, letters do not arrive as letters."""
+        """Warn about a non-ASCII key, which suggests that an input method is intercepting the letter keys."""
         if event.character and event.character.isprintable() and not event.character.isascii():
             self.notify(format_message("tui-ime"), severity="warning", markup=False)
 
-    # --- selection ---
+    # -- Selection -----------------------------------------------------------------------------------------------------
 
     def on_live_table_highlighted(self, message: LiveTable.Highlighted) -> None:
         if message.table.has_focus and message.key:
@@ -238,7 +241,7 @@ class Dashboard(Screen[None]):
         self.paint_footer()
 
     def sync_selection(self) -> None:
-        """Select what is under the cursor now; the message about it may still be on its way."""
+        """Select the row under the cursor now, because its `Highlighted` message may still be queued."""
         if isinstance(self.focused, LiveTable) and self.focused.cursor_key:
             self.select(self.focused.cursor_key)
 
@@ -249,10 +252,13 @@ class Dashboard(Screen[None]):
             self.refresh_bindings()
             self.paint_footer()
 
-    # --- painting ---
+    # -- Painting ------------------------------------------------------------------------------------------------------
 
     def tick(self) -> None:
-        """Four times a second: the age. Also what depends on time alone, once the data has stopped coming."""
+        """Update the clock and the age of the data, and the whole header if the data is missing or stale.
+
+        Runs four times a second.
+        """
         source, second = self.model.source, int(time.time())
         if self.model.status is None or self.model.stale:
             self.paint_header()
@@ -374,7 +380,10 @@ class Dashboard(Screen[None]):
             )
 
     def clipboard_text(self) -> str:
-        """What `y` copies where the selection has no command: the row as text."""
+        """Return the focused row as text, or the current time if there is none.
+
+        The copy key (`y`) uses this when the selection has no command.
+        """
         focused = self.focused
         if isinstance(focused, LiveTable) and focused.cursor_index >= 0:
             return focused.rows[focused.cursor_index].text

@@ -1,9 +1,10 @@
-"""The form of a group: a row for each thing to say, what the nodes say of it, and below it the line that would be
-written.
+"""The form for creating or editing a resource group.
 
-Owns the fields and the way through them: Enter goes to the next field that needs something, and from the last one to
-the review. Invariant: nothing is written here, and what was typed outlives the form. Must not know how files are
-changed.
+It shows one row per field with the nodes' validation results, and a preview of the resulting configuration line. Enter
+moves to the next required field that is empty, or opens the review dialog if there is none.
+
+The form itself does not change the configuration. Its input is stored in a `GroupFormData`, so it is not lost when the
+form is closed.
 """
 
 from __future__ import annotations
@@ -37,13 +38,13 @@ from hbtui.wizard.form import GROUP_FIELDS, GroupFormData
 from screens.dialogs.picker import PickerDialog
 from screens.dialogs.review_change import ReviewDialog
 
-VALIDATION_DELAY_S = 0.8  # without a key, before the nodes are asked
-MAX_MESSAGES = 2  # of theirs, below the form
+VALIDATION_DELAY_S = 0.8  # idle time after the last keystroke before the nodes validate the form
+MAX_MESSAGES = 2  # validation messages shown below the form
 PickCallback = Callable[[str | None], None] | Callable[[str | None], Awaitable[None]]
 
 
 class GroupForm(ModalScreen[bool]):
-    """Dismissed with True where the change was made."""
+    """The group form, dismissed with True if the change was applied."""
 
     BINDINGS = [
         Binding("f2", "review", "Review", id="form.review"),
@@ -64,11 +65,11 @@ class GroupForm(ModalScreen[bool]):
         self.form_data = form_data
         self.inventories: list[NodeInventory] = []
         self.inventory_task: asyncio.Task[None] | None = None
-        self.draft: DraftResult | None = None  # what the nodes said of the words as they are now
+        self.draft: DraftResult | None = None  # the validation result for the current input
         self.validation_timer: Timer | None = None
         self.validating = False  # a draft request is in flight
 
-    # --- building ---
+    # -- Composition ---------------------------------------------------------------------------------------------------
 
     def compose(self) -> ComposeResult:
         self.title_bar, self.preview_bar, self.keys_bar = Bar(id="form-title"), Bar(id="form-foot"), Bar(id="form-keys")
@@ -81,7 +82,10 @@ class GroupForm(ModalScreen[bool]):
             yield self.keys_bar
 
     def build_rows(self) -> Iterator[FieldRow]:
-        """Of each resource, numbered in the order in which they start; the group's own stand behind the first."""
+        """Yield the fields of each resource, numbered in start order.
+
+        The group's own options follow the first resource.
+        """
         for number, resource in enumerate(self.form_data.resources, 1):
             for index, field in enumerate(resource.kind.fields):
                 yield FieldRow("" if index else str(number), field, resource.values.get(field.key, ""), resource)
@@ -93,9 +97,15 @@ class GroupForm(ModalScreen[bool]):
         self.set_class(self.model.glyphs.ascii, "-ascii")
         self.title_bar.show([((f" {self.form_data.title}", "strong"),)])
         keys = (
-            ("Enter", "next"), ("F2", "review"), ("F3", "more"), ("F4", "list"), ("F5 F6", "order"), ("F7", "add"),
-            ("F8", "remove"), ("Esc", "back"),
-        )  # fmt: skip
+            ("Enter", "next"),
+            ("F2", "review"),
+            ("F3", "more"),
+            ("F4", "list"),
+            ("F5 F6", "order"),
+            ("F7", "add"),
+            ("F8", "remove"),
+            ("Esc", "back"),
+        )
         self.keys_bar.show([render_key_hints([(key, _(text)) for key, text in keys], self.app.size.width, "muted")])
         self.inventory_task = asyncio.create_task(self.load_inventories())
         rows = self.rows
@@ -108,16 +118,16 @@ class GroupForm(ModalScreen[bool]):
 
     @property
     def focused_row(self) -> FieldRow | None:
-        """The one with the focus."""
         return next((row for row in self.rows if row.input.has_focus), None)
 
     async def load_inventories(self) -> None:
-        """What the nodes have. The web server that all of them have, and no group uses, is filled in."""
+        """Fetch the nodes' inventories, then prefill the web server."""
         with contextlib.suppress(ControlError):
             self.inventories = await self.model.get_client(self.model.source.target).get_inventory()
         self.prefill_web_server()
 
     def prefill_web_server(self) -> None:
+        """Fill empty web server fields with a server that all nodes have and no group uses."""
         groups = self.model.status.groups if self.model.status else []
         resources = [resource for group in groups for resource in group.resources]
         used = {name for resource in resources for name in (resource.name, resource.agent.partition(":")[2])}
@@ -126,16 +136,16 @@ class GroupForm(ModalScreen[bool]):
             if row.resource is not None and row.resource.kind is templates.WEB_SERVER and not row.value:
                 row.input.value = web_server
 
-    # --- what it holds ---
+    # -- Values and validation -----------------------------------------------------------------------------------------
 
     def store_values(self) -> None:
-        """Copy the values of the fields into the sheet."""
+        """Copy the values of the fields into `form_data`."""
         for row in self.rows:
             values = self.form_data.options if row.resource is None else row.resource.values
             values[row.field.key] = row.value
 
     def update_preview(self) -> None:
-        """Paint what would be written, and what is to say about it."""
+        """Store the input, and repaint the validation marks, help text, configuration line and messages."""
         self.store_values()
         results = {row: self.summarize_findings(row) for row in self.rows}
         for row, (state, tone) in results.items():
@@ -153,11 +163,19 @@ class GroupForm(ModalScreen[bool]):
             (("", "text"), (line, "text")),
             *(((self.model.shorten_names(text), tone),) for text, tone in messages),
         ]
-        self.preview_bar.show([((f" {_(focused.field.help) if focused else ''}", "muted"),), (),
-                        *(((" ", "text"), *runs) for unwrapped in lines for runs in wrap_runs(unwrapped, width))])  # fmt: skip
+        self.preview_bar.show(
+            [
+                ((f" {_(focused.field.help) if focused else ''}", "muted"),),
+                (),
+                *(((" ", "text"), *runs) for unwrapped in lines for runs in wrap_runs(unwrapped, width)),
+            ]
+        )
 
     def summarize_findings(self, row: FieldRow) -> tuple[str, str]:
-        """The worst that a node says of a row's value, and which nodes do."""
+        """Return the text and tone of a row's validation mark.
+
+        The mark shows the worst severity found for the row's value, and the nodes that reported it.
+        """
         if self.draft is None or self.draft.refused is not None or not row.value or row.resource is None:
             return "", ""
         for severity in ("error", "warning"):
@@ -174,13 +192,16 @@ class GroupForm(ModalScreen[bool]):
         return self.model.glyphs.ok, "ok"
 
     def find_row(self, values: Sequence[str]) -> FieldRow | None:
-        """The field that has one of these values: the last such, since the first address also names the group."""
+        """Return the last resource row that has one of these values, or None.
+
+        The last is chosen because the first address is also the name of the group.
+        """
         return next(
             (row for row in reversed(self.rows) if row.resource and {row.value, row.resource.spec} & set(values)), None
         )
 
     def schedule_validation(self) -> None:
-        """Ask the nodes when no key comes for a moment."""
+        """Discard the last result, and validate again after `VALIDATION_DELAY_S` without input."""
         self.draft = None
         if self.validation_timer is not None:
             self.validation_timer.stop()
@@ -224,7 +245,7 @@ class GroupForm(ModalScreen[bool]):
     def on_descendant_focus(self) -> None:
         self.update_preview()
 
-    # --- moving ---
+    # -- Navigation ----------------------------------------------------------------------------------------------------
 
     def action_step(self, direction: int) -> None:
         rows = self.rows
@@ -232,7 +253,7 @@ class GroupForm(ModalScreen[bool]):
         self.set_focus(rows[(index + direction) % len(rows)].input)
 
     async def on_input_submitted(self) -> None:
-        """Enter: to the next field that needs something; where none does, to the review."""
+        """Move to the next required field that is empty, or open the review if there is none."""
         missing = self.next_missing_row()
         if (
             missing is not None
@@ -240,7 +261,7 @@ class GroupForm(ModalScreen[bool]):
             and missing.resource.kind is templates.WEB_SERVER
             and self.inventory_task
         ):
-            await self.inventory_task  # it may fill that in
+            await self.inventory_task  # it may prefill this field
             missing = self.next_missing_row()
         if missing is None:
             self.action_review()
@@ -248,7 +269,7 @@ class GroupForm(ModalScreen[bool]):
             self.set_focus(missing.input)
 
     def next_missing_row(self) -> FieldRow | None:
-        """The next field that needs something, from the present one on."""
+        """Return the next required field that is empty, starting at the focus and wrapping around."""
         rows = self.rows
         index = rows.index(self.focused_row) if self.focused_row in rows else 0
         return next((row for row in [*rows[index:], *rows[:index]] if row.is_missing), None)
@@ -261,7 +282,7 @@ class GroupForm(ModalScreen[bool]):
             return
 
         if self.validation_timer is not None:
-            self.validation_timer.stop()  # the review asks the nodes itself
+            self.validation_timer.stop()  # the review dialog runs its own validation
         self.workers.cancel_group(self, "draft")
 
         def on_dismiss(applied: bool | None) -> None:
@@ -274,9 +295,10 @@ class GroupForm(ModalScreen[bool]):
         self.store_values()
         self.dismiss(False)
 
-    # --- lists, and more or fewer resources ---
+    # -- Pickers and the resource list ---------------------------------------------------------------------------------
 
     async def action_list(self) -> None:
+        """Open a picker with the possible values of the focused field."""
         row = self.focused_row
         if row is None or not row.field.choices:
             return
@@ -299,7 +321,7 @@ class GroupForm(ModalScreen[bool]):
             self.notify(format_message("tui-form-none", what=_(row.field.label)), markup=False)
 
     def action_add(self) -> None:
-        """One more resource: an address behind the last address, anything else to the end."""
+        """Add a resource of a kind that the user picks: an address after the last address, others at the end."""
         kinds = [(kind.key, _(kind.title)) for kind in templates.KINDS.values() if kind is not templates.FENCE_DEVICE]
 
         async def on_pick(key: str | None) -> None:
@@ -315,7 +337,7 @@ class GroupForm(ModalScreen[bool]):
         self.open_picker(format_message("tui-form-add"), kinds, on_pick)
 
     async def action_more(self) -> None:
-        """All parameters of the resource's agent."""
+        """Expand the focused resource to show all parameters of its agent."""
         row = self.focused_row
         if row is None or row.resource is None:
             return
@@ -339,7 +361,10 @@ class GroupForm(ModalScreen[bool]):
         await self.rebuild_rows(index)
 
     async def action_move(self, direction: int) -> None:
-        """The resource of the present field starts earlier or later. The first one names the group, and stays."""
+        """Move the focused resource earlier (-1) or later (1) in the start order.
+
+        The first resource names the group and cannot be moved.
+        """
         row = self.focused_row
         resources = self.form_data.resources
         if row is None or row.resource is None:
@@ -351,7 +376,7 @@ class GroupForm(ModalScreen[bool]):
             await self.rebuild_rows(index + direction)
 
     async def action_remove(self) -> None:
-        """The resource of the present field, unless it is the only one."""
+        """Remove the focused resource, unless it is the only one."""
         row = self.focused_row
         if row is None or row.resource is None or len(self.form_data.resources) == 1:
             return
@@ -361,7 +386,7 @@ class GroupForm(ModalScreen[bool]):
         await self.rebuild_rows(min(index, len(self.form_data.resources) - 1))
 
     async def rebuild_rows(self, index: int) -> None:
-        """Make the rows again, with the focus on the resource at `place`."""
+        """Rebuild the rows and focus the resource at `index`."""
         await self.fields.remove_children()
         await self.fields.mount_all(self.build_rows())
         self.prefill_web_server()

@@ -1,7 +1,4 @@
-"""Who hears whom, by which link, and how fast: a full screen.
-
-Must not know what the table is made of (hbtui.views.link_matrix), nor how nodes are reached.
-"""
+"""The links page: which nodes receive heartbeats from which, over which link, and with what latency."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""What the scripts of a resource, or of a whole group, printed on all nodes: a full screen.
-
-Must not know how nodes are reached.
-"""
+"""The page that shows the script output of a resource, or of a whole group, from all nodes."""
 
 from __future__ import annotations
 

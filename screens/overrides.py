@@ -1,6 +1,6 @@
-"""The manual overrides, with who, when and why; a key clears the chosen one.
+"""The list of manual overrides, with the author, time and reason of each.
 
-Invariant: that opens the plan first. Must not know what an override is (hbtui.views.overrides).
+Clearing an override opens the plan dialog first.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from screens.dialogs.plan import PlanDialog
 
 class OverridesPage(TablePage):
     MUTATING_ACTIONS = ("clear",)
-    BINDINGS = [  # and not Delete, which deletes a group elsewhere
+    BINDINGS = [  # not Delete, which deletes a group on other screens
         Binding("c", "clear", "Clear", id="override.clear")
     ]
 

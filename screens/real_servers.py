@@ -1,7 +1,6 @@
-"""The real servers behind the load balancers: a full screen, and keys to drain, add and remove one.
+"""The page that lists the load balancers' real servers, with keys to drain, add and remove them.
 
-Owns the curves of open connections. Invariant: a key that changes something opens the review of that change.
-Must not know how nodes are reached.
+It samples each server's open connections for a sparkline. Every change opens the review dialog first.
 """
 
 from __future__ import annotations
@@ -60,11 +59,11 @@ class RealServersPage(InputPage, TablePage):
         now = self.model.status.at + view.lag if self.model.status else time.time()
         return real_servers.build_rows([] if self.error else self.directors, view, self.connection_series, now)
 
-    # --- acting ---
+    # -- Actions -------------------------------------------------------------------------------------------------------
 
     @property
     def selected_server(self) -> tuple[LvsService, LvsServer] | None:
-        """What is under the cursor."""
+        """The virtual service and real server under the cursor, or None."""
         return next(
             (
                 (service, server)
@@ -77,6 +76,7 @@ class RealServersPage(InputPage, TablePage):
         )
 
     def open_review(self, verb: str, server: str, service: LvsService, confirm_name: str = "") -> None:
+        """Open the review dialog for `hbctl lvs VERB SERVER`."""
         title = format_message(f"tui-lvs-{verb}", server=server, service=service.place)
         args = ["lvs", verb, server, "--service", service.name or service.place]
         self.app.push_screen(ReviewDialog(self.model, title, args, confirm_name))

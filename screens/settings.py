@@ -1,7 +1,6 @@
-"""Colours, glyphs and keys: a full screen, where Enter changes the line.
+"""The settings page for colors, glyphs and key bindings. Enter changes the selected setting.
 
-Owns the asking. Invariant: a change is there at once, and kept; a key that something else has is not taken from it.
-Must not know the file's grammar (hbtui.settings).
+A change is saved and takes effect immediately. A key that is already bound to another action cannot be assigned.
 """
 
 from __future__ import annotations
@@ -28,11 +27,11 @@ from hbtui.widgets.live_table import LiveTable
 from screens.base import TablePage
 from screens.dialogs.picker import PickerDialog
 
-KEY_IDS_MIN_WIDTH = 100  # cells: from here there is room for the names of keys in the file
+KEY_IDS_MIN_WIDTH = 100  # the width in cells from which the key IDs used in the settings file are shown
 
 
 class SettingsPageHost(Protocol):
-    """What it needs of the app."""
+    """The part of the app that `SettingsPage` uses."""
 
     available_themes: dict[str, Any]
     theme: str
@@ -41,7 +40,7 @@ class SettingsPageHost(Protocol):
 
 
 class KeyCaptureDialog(ModalScreen[str]):
-    """Dismissed with the next key, "" for Esc."""
+    """A dialog that is dismissed with the name of the next key pressed, or with "" for Esc."""
 
     def __init__(self, label: str) -> None:
         super().__init__()
@@ -88,7 +87,7 @@ class SettingsPage(TablePage):
             rows.append(Row(f"key:{key.id}", (cell(names, tone), description)))
         return rows
 
-    # --- changing ---
+    # -- Changing settings ---------------------------------------------------------------------------------------------
 
     def on_live_table_opened(self, message: LiveTable.Opened) -> None:
         kind, __, name = message.key.partition(":")
@@ -109,11 +108,13 @@ class SettingsPage(TablePage):
         self.app.push_screen(picker, lambda theme: self.save_setting(["colours"], [theme]) if theme else None)
 
     def rebind_key(self, key_id: str, pressed: str) -> None:
-        """Not one that is in use, nor one that moves the cursor."""
+        """Bind `pressed` to the action `key_id`, unless another action or table navigation uses it."""
         used = {
-            key: _(binding.label) for binding in KEYS if binding.id != key_id
+            key: _(binding.label)
+            for binding in KEYS
+            if binding.id != key_id
             for key in self.model.keymap.get(binding.id, binding.keys).split(",")
-        }  # fmt: skip
+        }
         table_bindings = [binding for binding in LiveTable.BINDINGS if isinstance(binding, Binding)]
         used |= {key: binding.description for binding in table_bindings for key in binding.key.split(",")}
         if pressed in used:

@@ -1,7 +1,6 @@
-"""The first start, with no cluster here: the ways to one, each with its command.
+"""The page shown when there is no local cluster: connect over SSH, start the demo, or create a cluster.
 
-Owns the offer. Invariant: it leaves by itself once a cluster answers. Must not know how connections are made: the app
-goes where it is told.
+Each option is listed with its command. The page closes by itself as soon as a cluster responds.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ INIT_COMMAND = "hbctl init"
 
 
 class WelcomePageHost(Protocol):
-    """What it needs of the app."""
+    """The part of the app that `WelcomePage` uses."""
 
     def switch_cluster(self, targets: Sequence[str]) -> None: ...
 
@@ -31,7 +30,7 @@ class WelcomePageHost(Protocol):
 
 
 class WelcomePage(InputPage, TablePage):
-    """`hosts`: those that SSH knows by name."""
+    """The welcome page. `hosts` are the host names known to SSH, which it offers as targets."""
 
     PLACEHOLDER_CODE = "tui-welcome-host"
     COLUMNS = (Column("", 26), Column("", 0))

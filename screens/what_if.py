@@ -1,6 +1,6 @@
-"""What would follow if machines died: the one under the cursor, and those marked besides.
+"""The what-if page, which forecasts the effects of a failure of the selected node and any marked nodes.
 
-Owns the choice of machines. Invariant: it only asks, so a viewer has it, too. Must not know how the planner thinks.
+It only requests plans, so it is also available to viewers.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from screens.base import TableDetailPage
 
 
 class WhatIfPage(TableDetailPage):
-    POLL_INTERVAL_S = 3.0  # the forecast follows the cluster
+    POLL_INTERVAL_S = 3.0  # keeps the forecast current as the cluster changes
     BINDINGS = [Binding("space", "mark", "This one besides", id="whatif.mark")]
     COLUMNS = (Column("IF THIS NODE DIES", 0), Column("STATE", 8), Column("RUNS NOW", 40))
 
@@ -30,10 +30,11 @@ class WhatIfPage(TableDetailPage):
         self.marked: set[str] = set()
         self.plan: ActionPlan | None = None
 
-    # --- which ---
+    # -- Node selection ------------------------------------------------------------------------------------------------
 
     @property
     def failed_nodes(self) -> list[str]:
+        """The nodes that are assumed to fail: the one under the cursor, then the marked ones."""
         selected = self.table.cursor_key.partition(":")[2] or self.initial_node
         return [selected, *sorted(self.marked - {selected})]
 
@@ -52,11 +53,11 @@ class WhatIfPage(TableDetailPage):
         node, *others = self.failed_nodes
         self.plan = await client.plan_action(Action(verb="if-off", node=node, also=others))
 
-    # --- what then ---
+    # -- Forecast ------------------------------------------------------------------------------------------------------
 
     def update_content(self) -> None:
         super().update_content()
-        if self.initial_node:  # the rows are there now
+        if self.initial_node:  # it can be selected only now that the rows exist
             self.table.select(f"node:{self.initial_node}")
             self.initial_node = ""
 
@@ -73,9 +74,10 @@ class WhatIfPage(TableDetailPage):
                 " ".join(group.display_name for group in status.groups if node.name in group.nodes) if status else ""
             )
             cells: tuple[Cell, ...] = (
-                ((f"{mark} ", "bad"), (self.model.short_name(node.name), "strong")), cell(style.label, style.tone),
+                ((f"{mark} ", "bad"), (self.model.short_name(node.name), "strong")),
+                cell(style.label, style.tone),
                 cell(groups or "-", "text" if groups else "muted"),
-            )  # fmt: skip
+            )
             rows.append(Row(f"node:{node.name}", cells[: len(self.build_columns(view))]))
         return rows
 

@@ -1,7 +1,6 @@
-"""Asks whether an unknown SSH host may be trusted.
+"""The prompt for an unknown SSH host key.
 
-Owns the modal. Invariant: nothing is trusted unless a person chose it; Cancel has the focus.
-Must not know SSH.
+A key is trusted only by an explicit choice, so Cancel has the initial focus.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from hbtui.widgets.bar import Bar
 
 
 class HostKeyDialog(ModalScreen[str]):
-    """Dismissed with "once", "save" or "abort"."""
+    """A dialog that shows a host key's fingerprint and is dismissed with "once", "save" or "abort"."""
 
     BINDINGS = [
         Binding("escape", "answer('abort')", id="hostkey.abort"),

@@ -1,7 +1,6 @@
-"""The command palette's contents: every action that is possible now, and every object by name.
+"""The entries of the command palette (`:`): all currently available actions, and all nodes and groups by name.
 
-Owns the list behind `:`. Invariant: it offers only what a key would do, through the same actions and the same gate.
-Must not know how an action works.
+Entries use the same app actions and permission checks as the key bindings.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from hbtui.state.model import AppModel
 
 
 class PaletteHost(Protocol):
-    """What the palette needs of the app."""
+    """The part of the app that the palette uses."""
 
     model: AppModel
 
@@ -43,12 +42,13 @@ PaletteEntry = tuple[str, str, Callable[[], Any]]
 
 
 def iter_commands(app: PaletteHost) -> Iterator[PaletteEntry]:
-    """(what to type, what it does, how)."""
+    """Yield the name, help text and callback of each palette entry."""
     model = app.model
     status = model.status
     for key in KEYS:
         if app.is_action_enabled(key.action):
-            label = " ".join(dict.fromkeys((_(key.label).lower(), key.label.lower())))  # whatever one types
+            # Match both the translated and the English label.
+            label = " ".join(dict.fromkeys((_(key.label).lower(), key.label.lower())))
             name = f"{label}  ({', '.join(format_keys(key, model.keymap))})"
             yield name, _(key.help), partial(app.run_action, f"app.{key.action}")
     if status is None:
@@ -86,6 +86,8 @@ def _iter_actions(status: ClusterStatus) -> Iterator[tuple[str, Action]]:
 
 
 class PaletteProvider(Provider):
+    """The Textual command provider for the palette. A query that is a time also offers the history view."""
+
     @property
     def _host(self) -> PaletteHost:
         return cast(PaletteHost, self.app)

@@ -1,7 +1,4 @@
-"""A short list to choose one line from: the node to move a group to, a key's action in the help.
-
-Owns the modal list. Invariant: Esc chooses nothing. Must not know what is chosen.
-"""
+"""A dialog for picking one item from a short list, such as the target of a move or an action in the key help."""
 
 from __future__ import annotations
 
@@ -18,13 +15,14 @@ from hbtui.widgets.live_table import LiveTable
 
 
 class PickerDialog(ModalScreen[str]):
-    """Dismissed with the chosen row's key, or ""."""
+    """A modal list, dismissed with the key of the chosen row, or with "" if it is canceled."""
 
     BINDINGS = [Binding("escape,q,question_mark,f1", "leave", "Close", id="choose.leave")]
 
     def __init__(self, title: str, columns: tuple[Column, ...], rows: list[Row], glyphs: Glyphs, hint: Cell) -> None:
         super().__init__()
-        self.keeps_typeahead = True  # TypedApp.pop_screen: what is typed after a choice is for what the choice opens
+        # Read by `TypeaheadApp.pop_screen`: keys typed after a choice are meant for the screen that it opens.
+        self.keeps_typeahead = True
         self.list_title = title
         self.columns = columns
         self.rows = rows

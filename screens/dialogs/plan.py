@@ -1,8 +1,7 @@
-"""The plan dialog: consequences first, then `y`, then progress until it has settled.
+"""The plan dialog: show the effects of a command, confirm it with `y`, and follow it until it has settled.
 
-Owns confirmation. Invariant: what is sent carries the generation of the plan on the screen, so exactly that
-plan runs or none; Enter on the dialog as it opens does nothing; a viewer never gets here.
-Must not know how requests travel or how the planner thinks.
+The request carries the generation of the displayed plan, so either exactly that plan runs or nothing does. Pressing
+Enter when the dialog opens never applies the plan. The dialog is not opened for viewers.
 """
 
 from __future__ import annotations
@@ -34,12 +33,12 @@ from hbtui.widgets.bar import Bar
 SCOPES: tuple[Scope, ...] = ("all", "local", "foreign", "failback")
 SETTLE_TIMEOUT_S = 60.0
 CONFIRM_DELAY_S = 3.0
-MAX_STATUS_AGE_S = 5.0  # a dead node is declared by what is seen now
+MAX_STATUS_AGE_S = 5.0  # confirming that a node is off requires a recent status
 MAX_REASON_LENGTH = 200
 
 
 def is_effect_done(effect: PlannedEffect, status: ClusterStatus) -> bool | None:
-    """Whether the status shows the effect: True, False (not yet), None where it cannot show."""
+    """True if the status shows the effect, False if it does not yet, and None if it cannot show it."""
     group = next((g for g in status.groups if g.name == effect.subject), None)
     if group is None:
         node = next((n for n in status.nodes if n.name == effect.subject), None)
@@ -57,7 +56,10 @@ def is_effect_done(effect: PlannedEffect, status: ClusterStatus) -> bool | None:
 
 
 class PlanDialog(ModalScreen[bool]):
-    """Dismissed with True where something was sent. `undoes`: it takes an order back, and is not taken back itself."""
+    """The confirmation dialog for an `Action`, dismissed with True if the command was sent.
+
+    `is_undo` marks an action that reverts an earlier command and cannot itself be undone.
+    """
 
     BINDINGS = [
         Binding("escape", "leave", "Cancel", id="plan.leave"),
@@ -85,7 +87,7 @@ class PlanDialog(ModalScreen[bool]):
         self.finished = False  # nothing left to wait for
         self.armed_at: float | None = None
 
-    # --- what is on the screen ---
+    # -- Content -------------------------------------------------------------------------------------------------------
 
     @property
     def title_text(self) -> str:
@@ -100,26 +102,26 @@ class PlanDialog(ModalScreen[bool]):
 
     @property
     def scopes(self) -> list[Scope]:
-        """Those that this order can have, nothing where there is no choice."""
+        """The scopes to choose from for this command; empty if there is no choice."""
         capabilities = self.model.source.capabilities
         supported = [scope for scope in SCOPES if capabilities is None or scope in capabilities.scopes]
         return supported if self.action.verb in ("standby", "takeover") and len(supported) > 1 else []
 
     @property
     def confirm_name(self) -> str:
-        """The name to type before it may be applied, "" where none is asked."""
+        """The name that must be typed to confirm the plan, or "" if none is required."""
         if self.plan is None or self.plan.level < 3:
             return ""
         return self.action.group or self.model.short_name(self.action.node or "")
 
     @property
     def name_missing(self) -> bool:
-        """A confirmation name is required and has not been typed correctly yet."""
+        """True if a confirmation name is required and has not been typed correctly yet."""
         return bool(self.confirm_name) and self.name_input.value.strip() != self.confirm_name
 
     @property
     def undoable(self) -> bool:
-        """The command has ended, and it is the one that the undo key would revert."""
+        """True if the command has ended and is the one that the undo key would revert."""
         is_last = self.log_entry is not None and self.log_entry is self.model.log.last_undoable
         return self.settle_result is not None and is_last and not self.is_undo
 
@@ -157,7 +159,7 @@ class PlanDialog(ModalScreen[bool]):
 
     @work(exclusive=True, group="plan", exit_on_error=False)
     async def fetch_plan(self, note: Cell = ()) -> None:
-        """Fetch the plan for the action as it stands now."""
+        """Fetch a new plan for the action, and show it with `note`."""
         self.plan = None
         self.note = ((format_message("tui-plan-asking", node=self.model.source.name), "muted"),)
         self.paint()
@@ -165,7 +167,7 @@ class PlanDialog(ModalScreen[bool]):
             self.plan = await self.model.plan(self.target, msgspec.structs.replace(self.action, generation=None))
             self.note = note
             if self.confirm_name:
-                self.call_after_refresh(self.name_input.focus)  # it can have the cursor only once it is shown
+                self.call_after_refresh(self.name_input.focus)  # it can take the focus only once it is visible
         except ControlError as error:
             self.note = ((format_message("tui-plan-failed", why=str(error)), "bad"),)
         self.paint()
@@ -254,7 +256,7 @@ class PlanDialog(ModalScreen[bool]):
         mark = self.progress_mark(effect) if self.running_since is not None else ("  ", "text")
         return impact.render_effect(effect, self.model, self.details_bar.size.width, mark)
 
-    # --- progress ---
+    # -- Progress ------------------------------------------------------------------------------------------------------
 
     def progress_mark(self, effect: PlannedEffect) -> tuple[str, str]:
         glyphs = self.model.glyphs
@@ -282,10 +284,14 @@ class PlanDialog(ModalScreen[bool]):
             summary = (*summary, (f"  {format_message('tui-undo-key', key=key)}", "muted"))
         return [summary, *(((f"  {message.text}", tone),) for message in result.said)]
 
-    # --- confirming ---
+    # -- Confirmation --------------------------------------------------------------------------------------------------
 
     def find_blocker(self) -> str | None:
-        """Why `y` would do nothing now, as a sentence; None where it would apply."""
+        """Return the reason why the plan cannot be applied now, or None if it can.
+
+        The reason is "" if there is nothing to apply. For a level 4 plan, this also starts the confirmation countdown
+        once the name is correct, and resets it while the name is not.
+        """
         if self.plan is None or self.plan.refused is not None or self.running_since is not None or not self.plan.level:
             return ""
         if self.plan.level >= 4 and self.model.source.age(self.model.clock()) > MAX_STATUS_AGE_S:
@@ -313,7 +319,7 @@ class PlanDialog(ModalScreen[bool]):
             self.action_apply()
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
-        """Enter only moves the focus: to the name field until the name is correct, then to Apply or Cancel."""
+        """Focus the name field until the name is correct, then Apply or Cancel. Enter never applies."""
         ready = event.input.id == "typed" and self.find_blocker() is None
         (self.name_input if self.name_missing else self.apply_button if ready else self.cancel_button).focus()
 
@@ -349,7 +355,10 @@ class PlanDialog(ModalScreen[bool]):
 
     @work(exclusive=True, group="apply", exit_on_error=False)
     async def apply_plan(self) -> None:
-        """Send exactly the plan on the screen. A stale one comes back refused: then the new one is shown, not run."""
+        """Send the displayed plan and wait for it to settle.
+
+        If the daemon refuses it as out of date, a new plan is shown for confirmation.
+        """
         assert self.plan is not None
         reason = self.reason_input.value.strip()
         action = msgspec.structs.replace(self.action, generation=self.plan.generation, reason=reason)

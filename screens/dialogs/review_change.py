@@ -1,7 +1,7 @@
-"""The review of a change to the configuration's files: what each node says of it, then `y`, then progress.
+"""The review dialog: show a configuration change and each node's findings, confirm with `y`, and show progress.
 
-Owns the question and the waiting. Invariant: what runs is what was shown, or nothing; a `y` that was typed before the
-answer came counts only where there is nothing to read. Must not know what the change is, nor how nodes make it.
+Either the displayed change is applied or nothing is. A `y` typed before the draft has arrived takes effect only if the
+draft contains nothing that needs review.
 """
 
 from __future__ import annotations
@@ -31,15 +31,16 @@ from hbtui.widgets.bar import Bar
 
 _DIFF_TONES = {"+": "ok", "-": "bad"}
 MAX_COMMAND_LINES = 4
-RESERVED_LINES_SHORT, RESERVED_LINES_TALL = (
-    8,
-    17,
-)  # of the terminal: frame, name to type, note, buttons and keys, in a short one
+# Lines taken by the frame, name field, note, buttons and key hints, in a short and in a tall terminal.
+RESERVED_LINES_SHORT, RESERVED_LINES_TALL = 8, 17
 
 
 class ReviewDialog(ModalScreen[bool]):
-    """`words`: those behind `hbctl group`. `name`: has to be typed first, "" for none. Dismissed with True where all
-    nodes have the change.
+    """The confirmation dialog for a configuration change, dismissed with True if all nodes have received it.
+
+    Attributes:
+        args: The arguments that follow `hbctl group`, or "lvs" and the arguments that follow `hbctl lvs`.
+        confirm_name: The name that must be typed to confirm the change, or "" if none is required.
     """
 
     BINDINGS = [
@@ -60,9 +61,9 @@ class ReviewDialog(ModalScreen[bool]):
         self.target = model.source.target
         self.draft: DraftResult | None = None
         self.note: Cell = ()
-        self.draft_failed = False  # the draft request failed
-        self.confirmed_early = False  # `y` came before the answer
-        self.sent_at: float | None = None  # when it was sent
+        self.draft_failed = False
+        self.confirmed_early = False  # `y` was pressed before the draft arrived
+        self.sent_at: float | None = None
         self.elapsed_s: float | None = None
         self.config_digest = ""
         self.applied = False
@@ -74,7 +75,7 @@ class ReviewDialog(ModalScreen[bool]):
 
     @property
     def name_missing(self) -> bool:
-        """A confirmation name is required and has not been typed correctly yet."""
+        """True if a confirmation name is required and has not been typed correctly yet."""
         return bool(self.confirm_name) and self.name_input.value.strip() != self.confirm_name
 
     def compose(self) -> ComposeResult:
@@ -104,7 +105,7 @@ class ReviewDialog(ModalScreen[bool]):
 
     @work(exclusive=True, group="draft", exit_on_error=False)
     async def fetch_draft(self, note: Cell = ()) -> None:
-        """What the change does, as things stand now. `note`: to be read beside it."""
+        """Fetch a draft of the change against the current configuration, and show it with `note`."""
         self.note = ((format_message("tui-change-asking"), "muted"),)
         self.draft_failed = False
         self.paint()
@@ -124,7 +125,10 @@ class ReviewDialog(ModalScreen[bool]):
         self.confirmed_early = False
 
     def find_blocker(self) -> str | None:
-        """Why `y` would do nothing now, None where it would apply."""
+        """Return the reason why the change cannot be applied now, or None if it can.
+
+        The reason is "" if there is nothing to apply.
+        """
         draft = self.draft
         if draft is None or draft.refused is not None or self.sent_at is not None or not draft.files:
             return ""
@@ -134,7 +138,7 @@ class ReviewDialog(ModalScreen[bool]):
             return format_message("tui-plan-type", name=self.confirm_name)
         return None
 
-    # --- painting ---
+    # -- Painting ------------------------------------------------------------------------------------------------------
 
     def tick(self) -> None:
         if self.sent_at is not None and self.elapsed_s is None:
@@ -145,7 +149,7 @@ class ReviewDialog(ModalScreen[bool]):
             self.paint()
 
     def check_loaded(self) -> None:
-        """Whether all nodes that are up run by the new files."""
+        """Show the result once all online nodes use the new configuration, or after a timeout."""
         status, now = self.model.status, self.model.clock()
         assert self.sent_at is not None
         if status is None or not self.config_digest:
@@ -227,10 +231,10 @@ class ReviewDialog(ModalScreen[bool]):
 
     @property
     def is_short(self) -> bool:
-        """The dialog has no room to spare."""
+        """True if the terminal is so short that the compact layout is needed."""
         return self.size.height < 30
 
-    # --- acting ---
+    # -- Actions -------------------------------------------------------------------------------------------------------
 
     def action_apply(self) -> None:
         if self.draft is None:
@@ -251,7 +255,7 @@ class ReviewDialog(ModalScreen[bool]):
         self.paint()
 
     def on_input_submitted(self) -> None:
-        """Enter leaves the field only when the name is correct, so that a typo can be fixed."""
+        """Leave the name field only if the name is correct, so that a typo can be fixed."""
         if not self.name_missing:
             (self.apply_button if self.find_blocker() is None else self.cancel_button).focus()
 
@@ -267,7 +271,7 @@ class ReviewDialog(ModalScreen[bool]):
         self.dismiss(self.applied)
 
     async def wait_until_settled(self, ticket: int) -> None:
-        """Where the engine itself knows when all runs as it should."""
+        """Wait for the backend to report that the change has settled, and show the result."""
         assert self.sent_at is not None, "it was sent"
         try:
             result = await self.model.get_client(self.target).wait_settled(ticket, RELOAD_TIMEOUT_S)
