@@ -1,7 +1,7 @@
-"""Builds the packages: `package.py deb|rpm [VERSION]` puts one into dist/, of this tree and its pinned libraries.
+"""Build a package in dist/ from this tree and its pinned libraries: `package.py deb|rpm [VERSION]`.
 
-Owns what lies where in them; scripts/package has their own files (docs/decisions/0028-packages.md says why it is so).
-Invariant: the same commit gives the same bytes. Must not know what the programs do.
+This script defines the file layout; the metadata and maintainer scripts are in scripts/package. Builds are
+reproducible: the same commit gives the same bytes. See docs/decisions/0028-packages.md for the design.
 """
 
 from __future__ import annotations
@@ -23,14 +23,10 @@ from hbcore.cli.install import service
 
 SOURCE_ROOT = Path(__file__).resolve().parents[1]
 PACKAGING_DIR = SOURCE_ROOT / "scripts/package"
-PYTHON_VERSIONS = (
-    "3.11",
-    "3.12",
-    "3.13",
-    "3.14",
-)  # one package runs on each: Debian 12 and 13, Ubuntu 24.04, Red Hat 8 to 10
-GLIBC_VERSION = "2.28"  # Red Hat's 8; libraries are taken as their authors built them for it
-ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}  # the kernel's name and Debian's
+# One package supports all of these, which covers Debian 12 and 13, Ubuntu 24.04, and RHEL 8 to 10.
+PYTHON_VERSIONS = ("3.11", "3.12", "3.13", "3.14")
+GLIBC_VERSION = "2.28"  # that of RHEL 8; the upstream wheels for it are used unmodified
+ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}  # kernel name to Debian name
 SOURCE_PACKAGES = ("hbcore", "hbtui", "screens")
 PROGRAMS = {
     "hbctl": ("bin", "hbcore.cli.hbctl"),
@@ -69,8 +65,10 @@ def main(kind: str, version: str = "") -> None:
 
 
 def prepare_libraries() -> Path:
-    """One folder for all Pythons: what is compiled for one of them has its name, and the rest is the same for all. Kept
-    as long as the lock stays as it is.
+    """Return a directory with the pinned libraries for all supported Python versions.
+
+    One directory is enough, because extension modules have the Python version in their file name and all other files
+    are identical. It is cached until requirements.lock or PYTHON_VERSIONS changes.
     """
     lock = (SOURCE_ROOT / "requirements.lock").read_text()
     cache_dir = SOURCE_ROOT / "build/libraries" / hashlib.sha256(f"{lock}{PYTHON_VERSIONS}".encode()).hexdigest()[:16]
@@ -78,7 +76,7 @@ def prepare_libraries() -> Path:
         return cache_dir
     shutil.rmtree(cache_dir.parent, ignore_errors=True)
     pins = {pin.partition("==")[0]: pin for pin in re.findall(r"^\S+==.*\n(?: .*\n)*", lock, re.MULTILINE)}
-    del pins["setuptools"]  # only installs a tree
+    del pins["setuptools"]  # only needed to install from source
     with TemporaryDirectory(dir=SOURCE_ROOT / "build") as temp_dir:
         merged = fetch_wheels(Path(temp_dir), PYTHON_VERSIONS[0], pins)
         tag = f"cp{PYTHON_VERSIONS[0].replace('.', '')}"
@@ -94,7 +92,7 @@ def prepare_libraries() -> Path:
                     sys.exit(
                         f"{path.relative_to(extra)} is another one for Python {python}: one folder cannot have both"
                     )
-        for path in merged.glob("yaml/_yaml.*.so"):  # a copy of libyaml that nobody needs: yaml does without
+        for path in merged.glob("yaml/_yaml.*.so"):  # PyYAML works without its bundled libyaml
             path.unlink()
         cache_dir.parent.mkdir()
         merged.rename(cache_dir)
@@ -102,19 +100,22 @@ def prepare_libraries() -> Path:
 
 
 def fetch_wheels(directory: Path, python: str, pins: Mapping[str, str]) -> Path:
-    """These, by their hashes, as their authors built them for that Python."""
+    """Install the pinned wheels for a Python version below `directory`, verifying their hashes, and return the path."""
     lock, target, machine = directory / "lock", directory / python, platform.machine()
     lock.write_text("".join(pins.values()))
     pip = [sys.executable, "-m", "pip", "install", "-qq", "--disable-pip-version-check", "--no-deps", "--no-compile"]
     platforms = [f"--platform={tag}_{machine}" for tag in ("manylinux_2_28", "manylinux_2_17", "manylinux2014")]
     options = ["--only-binary=:all:", f"--python-version={python}", *platforms, f"--target={target}"]
     subprocess.run([*pip, *options, "--require-hashes", "-r", str(lock)], check=True)
-    shutil.rmtree(target / "bin", ignore_errors=True)  # programs of theirs, for the Python that runs this
+    shutil.rmtree(target / "bin", ignore_errors=True)  # these scripts would use the build host's interpreter
     return target
 
 
 def create_launchers(root: Path) -> None:
-    """A virtual environment (PEP 405) of the system's Python, which needs no more than these two files."""
+    """Create the launchers, and a minimal virtual environment (PEP 405) on top of the system's Python.
+
+    The environment needs only pyvenv.cfg and a link to the interpreter. The `steps` script is installed next to them.
+    """
     write_file(root / INSTALL_DIR / "pyvenv.cfg", "home = /usr/bin\ninclude-system-site-packages = false\n")
     (root / INSTALL_DIR / "bin").mkdir()
     (root / INSTALL_DIR / "bin/python").symlink_to("../../../bin/python3")
@@ -137,7 +138,11 @@ def iter_files(directory: Path) -> Iterator[Path]:
 
 
 def read_commit_info() -> tuple[str, int]:
-    """What stands behind the version, so that a later commit is an upgrade; and when that was, in unix seconds."""
+    """Return the version suffix and the time of the latest commit, in Unix seconds.
+
+    The suffix is "+N" for N commits, so that a later commit is an upgrade. Outside a Git checkout it is "", and the
+    time is that of pyproject.toml.
+    """
     result = subprocess.run(
         ["git", "log", "--format=%ct"], cwd=SOURCE_ROOT, capture_output=True, text=True, check=False
     )
@@ -147,7 +152,7 @@ def read_commit_info() -> tuple[str, int]:
 
 
 def finalize_tree(root: Path, commit_time: int) -> None:
-    """The manual as both families want it; and all as old as the commit."""
+    """Compress the manual pages, as Debian and Red Hat expect, and set all file times to the commit time."""
     for page in iter_files(root / "usr/share/man"):
         Path(f"{page}.gz").write_bytes(gzip.compress(page.read_bytes(), mtime=0))
         page.unlink()
@@ -169,7 +174,7 @@ def build_deb(root: Path, build_dir: Path, version: str, commit_time: int) -> Pa
     architecture = ARCHITECTURES[platform.machine()]
     zsh, logrotate = root / "usr/share/zsh", root / "etc/logrotate.d/hbtui"
     (zsh / "site-functions").rename(zsh / "vendor-completions")
-    # Debian's package heartbeat names the same log files; logrotate would call that an error.
+    # Debian's heartbeat package rotates the same log files, which logrotate would report as an error.
     logrotate.write_text(logrotate.read_text().replace("    missingok\n", "    missingok\n    ignoreduplicates\n"))
     doc_dir = root / "usr/share/doc/hbtui"
     write_file(doc_dir / "copyright", (PACKAGING_DIR / "copyright").read_text())

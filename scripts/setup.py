@@ -1,8 +1,8 @@
-"""Sets up what one make target needs: `setup.py venv|demo|test|bench|test-system|test-all`. Standard library only.
+"""Install what a make target needs: `setup.py venv|demo|test|bench|test-system|test-all`.
 
-Owns `.venv`, its stamps, and the packages of `packages.apt`.
-Invariant: a set-up that is complete is left alone (milliseconds); one that failed leaves no stamp, and never a
-`policy-rc.d` behind. Must not know what the programs are used for.
+This script manages `.venv`, its stamp files, and the system packages in `packages.apt`. It uses only the standard
+library. If the setup is already complete, it returns within milliseconds. A failed run leaves neither a stamp nor the
+temporary `policy-rc.d` behind.
 """
 
 from __future__ import annotations
@@ -32,8 +32,9 @@ SEARCH_PATH = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/local/s
 POLICY_PATH = Path("/usr/sbin/policy-rc.d")
 POLICY_BACKUP_PATH = POLICY_PATH.with_name("policy-rc.d.before-hbtui")
 DENY_POLICY = "#!/bin/sh\n# hbtui's set-up: no service starts while its packages are installed\nexit 101\n"
-PROGRESS_INTERVAL_S = 5.0  # a step that takes longer shows that it goes on
+PROGRESS_INTERVAL_S = 5.0  # how often a long step prints its progress
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+# These would point pip or venv at another Python installation.
 IGNORED_ENV_VARS = (
     "PYTHONHOME",
     "PYTHONPATH",
@@ -41,7 +42,8 @@ IGNORED_ENV_VARS = (
     "PIP_USER",
     "PIP_TARGET",
     "PIP_PREFIX",
-)  # of someone else's Python
+)
+# The services that each package enables. They are disabled again so that they do not start at the next boot.
 PACKAGE_SERVICES = {
     "keepalived": ("keepalived",),
     "lighttpd": ("lighttpd",),
@@ -51,7 +53,7 @@ PACKAGE_SERVICES = {
     "pacemaker": ("pacemaker", "corosync"),
     "postgresql": ("postgresql",),
     "slapd": ("slapd",),
-}  # what a package would start at the next boot
+}
 
 
 @dataclass(frozen=True)
@@ -64,7 +66,7 @@ class AptPackage:
     purpose: str
 
     def is_installed(self) -> bool:
-        if self.program == "ensurepip":  # Debian splits it from python3; without it venv cannot put pip in
+        if self.program == "ensurepip":  # Debian packages it separately; venv needs it to install pip
             return all(importlib.util.find_spec(module) for module in ("venv", "ensurepip"))
         return all(
             any(
@@ -80,7 +82,7 @@ def fail(message: str) -> NoReturn:
 
 
 def list_packages(level: str) -> list[AptPackage]:
-    """What `level` needs, in the order of the file. Raises ValueError for a line that is not of its shape."""
+    """Return the packages in packages.apt that `level` needs, in order. Raises ValueError for a malformed line."""
     packages = []
     for line in (ROOT / "packages.apt").read_text().splitlines():
         if line and not line.startswith("#"):
@@ -91,7 +93,10 @@ def list_packages(level: str) -> list[AptPackage]:
 
 
 def ensure_apt_packages(level: str) -> None:
-    """Installs missing packages as root. Otherwise it names them, and fails unless only a user's tests need them."""
+    """Install the missing system packages if running as root on a system with apt-get.
+
+    Otherwise list them and exit with an error, unless the user is not root and only tests need them.
+    """
     missing = [p for p in list_packages(level) if not p.is_installed()]
     if not missing:
         return
@@ -127,7 +132,10 @@ def install_apt_packages(names: list[str], command_line: str) -> None:
 
 @contextmanager
 def block_stop_signals() -> Iterator[None]:
-    """A dpkg that has begun is not cut: it would leave half a package, and go on without our policy. Signals wait."""
+    """Defer stop signals while dpkg runs.
+
+    An interruption could leave a package half installed, or leave dpkg running without the temporary policy-rc.d.
+    """
     previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
     try:
         yield
@@ -137,7 +145,7 @@ def block_stop_signals() -> Iterator[None]:
 
 @contextmanager
 def lock_directory(directory: Path) -> Iterator[None]:
-    """One set-up at a time, by a lock on `directory` itself: nothing to leave behind."""
+    """Hold an exclusive lock on the directory itself, which serializes setups without leaving a lock file."""
     fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
         fcntl.flock(fd, fcntl.LOCK_EX)
@@ -148,9 +156,12 @@ def lock_directory(directory: Path) -> Iterator[None]:
 
 @contextmanager
 def inhibit_service_start() -> Iterator[None]:
-    """Debian's way to keep packages from starting services: policy-rc.d says 101. An administrator's own comes back."""
+    """Keep packages from starting services, with a temporary policy-rc.d that exits 101.
+
+    The administrator's own policy-rc.d is restored afterward.
+    """
     with lock_directory(POLICY_PATH.parent):
-        restore_policy()  # what a kill -9 left behind
+        restore_policy()  # clean up after a run that was killed
         if POLICY_PATH.exists() or POLICY_PATH.is_symlink():
             POLICY_PATH.rename(POLICY_BACKUP_PATH)
         try:
@@ -169,7 +180,7 @@ def restore_policy() -> None:
 
 
 def compute_stamp(lock: str) -> str:
-    """What a finished set-up of `lock` depends on: the pins, the project, the place, the interpreter."""
+    """Return a digest of everything a setup depends on: the lock file, pyproject.toml, the path and the interpreter."""
     digest = hashlib.sha256(str(ROOT).encode())
     for file in (ROOT / lock, ROOT / "pyproject.toml", VENV / "pyvenv.cfg"):
         digest.update(file.read_bytes() if file.exists() else b"-")
@@ -186,14 +197,17 @@ def is_up_to_date(lock: str) -> bool:
 
 
 def ensure_python_packages(lock: str) -> None:
-    """Makes .venv hold exactly pinned packages (by hash) and this tree, editable. Needs a package index once."""
+    """Install the hash-pinned packages of `lock` into .venv, and this tree in editable mode.
+
+    A package index is needed only if .venv is not up to date.
+    """
     if is_up_to_date(lock):
         return
     if not os.access(ROOT, os.W_OK):
         fail(f"cannot write {ROOT}; .venv belongs there")
-    if VENV.is_symlink():  # emptying it would empty somebody else's
+    if VENV.is_symlink():  # clearing it would destroy another tree's environment
         fail(f"{VENV} is a link to {os.readlink(VENV)}, and a set-up belongs to one tree: rm {VENV}")
-    with lock_directory(ROOT):  # two makes at once: the second finds it done
+    with lock_directory(ROOT):  # of two concurrent runs, the second finds the work done
         if is_up_to_date(lock):
             return
         env = {k: v for k, v in os.environ.items() if k not in IGNORED_ENV_VARS}
@@ -202,18 +216,18 @@ def ensure_python_packages(lock: str) -> None:
             run_step([sys.executable, "-m", "venv", "--clear", str(VENV)], env, "no virtual environment can be made")
         print(f"hbtui set-up: packages of {lock} (once)", flush=True)
         pip = [str(VENV / "bin/python"), "-m", "pip", "--disable-pip-version-check", "--no-input"]
-        # --no-deps: the lock file names all. pip would resolve the extras anew, and meet versions without a hash.
+        # --no-deps: the lock file is complete, and pip would resolve the extras again and find unhashed versions.
         pip_install = [*pip, "install", "--progress-bar=off", "--no-deps"]
         pinned = [*pip_install, "--require-hashes", "-r", str(ROOT / lock)]
         run_step(pinned, env, "the first set-up needs a package index (PyPI)")
         run_step([*pip_install, "--no-build-isolation", "-e", str(ROOT)], env, "this tree itself does not install")
         run_step([*pip, "check"], env, f"{lock} lacks what its packages need: make lock")
-        for lock_file in {lock, LOCK_FILES["venv"]}:  # the development lock holds the other, version for version
+        for lock_file in {lock, LOCK_FILES["venv"]}:  # the development lock includes the runtime lock's pins
             (VENV / f".{lock_file}.done").write_text(compute_stamp(lock_file))
 
 
 def is_venv_usable() -> bool:
-    """Whether .venv's interpreter runs, is new enough and lives here (a moved tree keeps its old paths)."""
+    """True if .venv's interpreter works, is recent enough and was set up here. A moved tree keeps its old paths."""
     code = "import pip, sys; print(sys.version_info >= (3, 11), sys.prefix)"
     try:
         result = subprocess.run([VENV / "bin/python", "-I", "-c", code], capture_output=True, text=True, check=False)
@@ -224,7 +238,7 @@ def is_venv_usable() -> bool:
 
 
 def run_step(command: list[str], env: dict[str, str], failure_hint: str) -> None:
-    """Runs one step of a set-up. If it takes long, its newest line is shown. If it fails, its last 30 lines are."""
+    """Run a command, printing its latest output line periodically. If it fails, print its last 30 lines and exit."""
     started = time.monotonic()
     with tempfile.TemporaryFile() as out:
         try:
@@ -245,7 +259,7 @@ def run_step(command: list[str], env: dict[str, str], failure_hint: str) -> None
 
 
 def wait_for_exit(process: subprocess.Popen[bytes]) -> int | None:
-    """The exit code, or None where it goes on after PROGRESS_S."""
+    """Return the exit code, or None if the process is still running after PROGRESS_INTERVAL_S."""
     try:
         return process.wait(PROGRESS_INTERVAL_S)
     except subprocess.TimeoutExpired:
@@ -253,13 +267,13 @@ def wait_for_exit(process: subprocess.Popen[bytes]) -> int | None:
 
 
 def read_output(out: IO[bytes]) -> list[str]:
-    """What a program printed, by lines, without pip's warnings: they are about the machine's package indexes."""
+    """Return the non-empty output lines so far, without pip's warnings, which concern the host's package indexes."""
     text = os.pread(out.fileno(), 1 << 20, max(0, os.fstat(out.fileno()).st_size - (1 << 20))).decode(errors="replace")
     return [line for line in text.splitlines() if line.strip() and not line.startswith("WARNING: ")]
 
 
 def exit_on_signal(signum: int, _frame: FrameType | None) -> NoReturn:
-    raise SystemExit(128 + signum)  # so that no_services() puts things back
+    raise SystemExit(128 + signum)  # unwind, so that inhibit_service_start() restores the policy
 
 
 def main(arguments: list[str]) -> None:

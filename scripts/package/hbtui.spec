@@ -1,4 +1,4 @@
-# For the Red Hat family, made by `make rpm` of the same files as the Debian package.
+# The package for the Red Hat family. `make rpm` builds it from the same files as the Debian package.
 Name: hbtui
 Version: @VERSION@
 Release: 1
@@ -50,7 +50,8 @@ cp -a @ROOT@/. %{buildroot}
 %preun
 [ $1 != 0 ] || /usr/lib/hbtui/steps removing
 
-# After each transaction that brings or takes programs: for files that come, rpm knows triggers of whole folders only.
+# Detect a change of Python. RPM's file triggers watch whole directories only, so these run after every transaction
+# that installs or removes a program.
 %transfiletriggerin -- /usr/bin
 /usr/lib/hbtui/steps python-changed
 
