@@ -1,4 +1,11 @@
-"""hbcore: the high-availability engine and everything it needs on a node."""
+"""The hbcore cluster manager: the hbcored service, its helper processes and the hbctl command.
+
+hbcored runs as two processes on each node. `pulse` exchanges heartbeats and renews leases, and `daemon` manages
+resources and serves the API. Both are I/O loops around the pure logic in `engine`, and they communicate through `ipc`.
+docs/internals/architecture.md describes all packages and their layers.
+
+This module holds the version and the utilities for starting a process. Every process imports it, so it must stay small.
+"""
 
 from __future__ import annotations
 
@@ -10,32 +17,36 @@ __version__ = "0.1.0"
 
 
 def python_argv(module: str, *arguments: str) -> list[str]:
-    """The command line of every Python program of ours that another one of ours starts.
+    """Return the command line that runs `module` in a new Python process.
 
-    -P (python(1)): with -m alone the current folder is searched first, and root would run what others put there.
+    Use this for every Python process that hbcore starts. Without -P, -m searches the current directory first
+    (python(1)), so root could run code that another user has put there.
     """
     return [sys.executable, "-P", "-m", module, *arguments]
 
 
 def low_priority_argv(module: str, *arguments: str) -> list[str]:
-    """The same for what can wait while the machine has other work, from its first import on."""
+    """Like `python_argv`, but run the process under nice(1), so that even its imports have low priority."""
     return ["nice", "-n", "10", *python_argv(module, *arguments)]
 
 
 def set_process_name(name: str) -> None:
-    """What ps and pgrep show for this process, at most 15 letters (proc_pid_comm(5)); else it is "python"."""
+    """Set the name that ps and pgrep show instead of "python", up to 15 bytes (proc_pid_comm(5))."""
     with suppress(OSError), open("/proc/self/comm", "w") as file:
         file.write(name)
 
 
 def reopen_closed_streams() -> None:
-    """Opens the standard streams that our caller closed, as some monitoring agents and start scripts do, to /dev/null:
-    else the next file or socket of ours would get the free number, and what we print would go there.
+    """Connect any closed standard stream to /dev/null.
+
+    Some monitoring agents and init scripts close these streams. The next file or socket to be opened would then get the
+    free descriptor and receive this process's output.
     """
     for fd, name in enumerate(("stdin", "stdout", "stderr")):
         try:
             os.fstat(fd)
         except OSError:
-            os.set_inheritable(os.open(os.devnull, os.O_RDWR), True)  # it gets the lowest free number: this one
+            os.set_inheritable(os.open(os.devnull, os.O_RDWR), True)  # open() returns the lowest free descriptor: fd
         if getattr(sys, name) is None:
-            setattr(sys, name, open(fd, "w" if fd else "r", closefd=False))  # noqa: SIM115 -- for good
+            # stays open until the process exits
+            setattr(sys, name, open(fd, "w" if fd else "r", closefd=False))  # noqa: SIM115
