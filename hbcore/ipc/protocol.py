@@ -46,18 +46,7 @@ SOCKET_BUFFER_BYTES = 4 << 20  # holds more than pulse sends while the daemon ha
 ALIVE_PACKET = b"\x00alive"  # the daemon sends this first, before its imports, and again after them
 
 
-class PulseHello(
-    Struct,
-    frozen=True,
-    tag="hello",
-    rename={
-        "started_ns": "born_ns",
-        "silent_since_ns": "heard_ns",
-        "ping_answered_ns": "asked_ns",
-        "released_epochs": "released",
-        "peer_silence": "heard_of",
-    },
-):
+class PulseHello(Struct, frozen=True, tag="hello"):
     """Pulse's first message, with everything that a daemon needs to start or resume.
 
     Timestamps are in nanoseconds of CLOCK_BOOTTIME.
@@ -96,7 +85,7 @@ class DaemonReady(Struct, frozen=True, tag="daemon-ready"):
     version: int
 
 
-class AddressBinding(Struct, frozen=True, rename={"arp_only": "neighbours", "valid_lifetime_s": "valid_s"}):
+class AddressBinding(Struct, frozen=True):
     """The location of a virtual IP address that pulse may have to remove.
 
     Attributes:
@@ -114,13 +103,13 @@ class AddressBinding(Struct, frozen=True, rename={"arp_only": "neighbours", "val
     valid_lifetime_s: int = 0
 
 
-class SetAddresses(Struct, frozen=True, tag="set-addresses", rename={"bindings": "places"}):
+class SetAddresses(Struct, frozen=True, tag="set-addresses"):
     """The daemon's complete list of address bindings, which replaces the previous one."""
 
     bindings: tuple[AddressBinding, ...]
 
 
-class GatesRemoved(Struct, frozen=True, tag="gates-removed", rename={"restored": "back"}):
+class GatesRemoved(Struct, frozen=True, tag="gates-removed"):
     """Notice that these addresses are no longer on the host, and that the daemon is removing their gates.
 
     If `restored` is set, the addresses are being added back under the existing ownership, and the daemon has
@@ -131,7 +120,7 @@ class GatesRemoved(Struct, frozen=True, tag="gates-removed", rename={"restored":
     restored: bool = False
 
 
-class AddPingTargets(Struct, frozen=True, tag="add-ping-targets", rename={"targets": "pings"}):
+class AddPingTargets(Struct, frozen=True, tag="add-ping-targets"):
     """Additional addresses to ping: the gateways that serve as connectivity checks for groups."""
 
     targets: tuple[str, ...]
@@ -149,13 +138,13 @@ class DaemonExiting(Struct, frozen=True, tag="daemon-exiting"):
     clean: bool
 
 
-class SignalReceived(Struct, frozen=True, tag="signal-received", rename={"action": "what"}):
+class SignalReceived(Struct, frozen=True, tag="signal-received"):
     """Notice that pulse received SIGTERM or SIGINT. The only `action` is "leave"."""
 
     action: str
 
 
-class HandoverRequest(Struct, frozen=True, tag="handover-request", rename={"successor_pid": "successor"}):
+class HandoverRequest(Struct, frozen=True, tag="handover-request"):
     """A request that the daemon exit for a hot restart, as soon as no start or stop is in progress.
 
     Attributes:
@@ -171,9 +160,7 @@ class HandoverRequest(Struct, frozen=True, tag="handover-request", rename={"succ
     digest: int
 
 
-class HandoverReply(
-    Struct, frozen=True, tag="handover-reply", rename={"refused": "lacking", "successor_pid": "successor"}
-):
+class HandoverReply(Struct, frozen=True, tag="handover-reply"):
     """The reply to a `HandoverRequest`. The daemon exits now, unless it has refused.
 
     Attributes:
@@ -200,18 +187,7 @@ class SuccessorReady(Struct, frozen=True, tag="successor-ready"):
     digest: int
 
 
-class HandoverState(
-    Struct,
-    frozen=True,
-    tag="handover-state",
-    rename={
-        "bindings": "places",
-        "installed_gates": "installed",
-        "removed_gates": "lifted",
-        "started_ns": "born_ns",
-        "service_restart": "managed",
-    },
-):
+class HandoverState(Struct, frozen=True, tag="handover-state"):
     """The state that pulse passes to its successor once the old daemon has exited.
 
     From this message on, only the successor sends heartbeats.
@@ -246,19 +222,7 @@ class KeysReloaded(Struct, frozen=True, tag="keys-reloaded"):
     keys: Keyring
 
 
-class LinkStatistics(
-    Struct,
-    frozen=True,
-    tag="link-statistics",
-    rename={
-        "link_errors": "troubles",
-        "self_links": "own",
-        "rejected": "refused",
-        "duplicate_macs": "namesake",
-        "peer_duplicate_macs": "beside",
-        "heartbeat_sources": "beats_from",
-    },
-):
+class LinkStatistics(Struct, frozen=True, tag="link-statistics"):
     """The state of the heartbeat links, which pulse sends once a second.
 
     Attributes:

@@ -61,9 +61,7 @@ class PlanStep(Struct, frozen=True):
     args: MessageArgs = ()
 
 
-class CommandPlan(
-    Struct, frozen=True, rename={"command": "order", "steps": "lines", "overrides": "sets", "expected": "expect"}
-):
+class CommandPlan(Struct, frozen=True):
     """What a command would do in the current state, or why it is refused.
 
     Attributes:

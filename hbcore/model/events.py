@@ -250,7 +250,7 @@ class CarrierChanged(Struct, frozen=True, tag="carrier-changed"):
     mac_changed: bool = False  # the interface already had a carrier, and its MAC address changed
 
 
-class CommandReceived(Struct, frozen=True, tag="command-received", rename={"command_id": "ticket"}):
+class CommandReceived(Struct, frozen=True, tag="command-received"):
     """An operator issued an authorized command. This engine has just built `plan` and did not refuse it."""
 
     command_id: int  # ID by which the client waits for completion

@@ -19,7 +19,7 @@ class TunnelKey(msgspec.Struct, frozen=True):
     secret: bytes
 
 
-class ListenEndpoint(msgspec.Struct, frozen=True, rename={"interface": "device", "ipv6": "six"}):
+class ListenEndpoint(msgspec.Struct, frozen=True):
     """Where to accept TCP connections: a heartbeat link's interface, port number and address family."""
 
     interface: str
@@ -27,12 +27,7 @@ class ListenEndpoint(msgspec.Struct, frozen=True, rename={"interface": "device",
     ipv6: bool
 
 
-class TunnelSetup(
-    msgspec.Struct,
-    frozen=True,
-    kw_only=True,
-    rename={"peers": "others", "cluster_id": "cluster", "signing_key_id": "sign", "runtime_dir": "runtime"},
-):
+class TunnelSetup(msgspec.Struct, frozen=True, kw_only=True):
     """The configuration of the tunnel process.
 
     Attributes:

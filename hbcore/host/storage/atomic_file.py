@@ -75,7 +75,7 @@ class UnreadableFileError(StateFileError):
     code = "state-unreadable"
 
 
-class QuarantinedFile(Struct, frozen=True, rename={"moved_to": "kept", "reason": "trouble"}):
+class QuarantinedFile(Struct, frozen=True):
     """A damaged file that was moved aside, with its old path, its new path and the defect."""
 
     path: str
