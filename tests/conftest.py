@@ -1,7 +1,7 @@
-"""What all tests share: marks, and the count of tests that were not run.
+"""Options, markers and hooks shared by all tests.
 
-Owns the closing lines of a run. Invariant: a test that was not run is counted with its reason, and as root fails the
-run (a known failure counts as not run). Must not know any part of the house.
+The summary at the end of a run counts the skipped tests by reason. As root every test must run, so a skip or an
+expected failure (xfail) fails the run. This module imports nothing from the product.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ from tests.support.exclusive import MachineLock
 
 IS_ROOT = os.geteuid() == 0
 
-# xdist gives its workers the size of our terminal; the windows under test have their own.
+# xdist passes the terminal size on to its workers, but the TUIs under test have their own sizes.
 for variable in ("COLUMNS", "LINES"):
     os.environ.pop(variable, None)
 
-os.environ["HBCORE_LANG"] = "en"  # whatever the locale here is; tests of other languages ask for them
+os.environ["HBCORE_LANG"] = "en"  # tests of other languages select them explicitly
 
-# A shell ignores Ctrl-C for what it runs in the background, and all that we start would inherit that.
+# A shell starts background jobs with SIGINT ignored, and every process that a test starts would inherit that.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
@@ -54,7 +54,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.fixture
 def soak(request: pytest.FixtureRequest) -> bool:
-    """Whether to run all repetitions of a test, as `make soak` does, instead of a sample."""
+    """Return True if a test should run all its repetitions, as in `make soak`, instead of a sample."""
     return bool(request.config.getoption("--soak"))
 
 
@@ -90,7 +90,7 @@ def pytest_configure(config: pytest.Config) -> None:
         config.add_cleanup(lock.close)
 
 
-@pytest.hookimpl(wrapper=True, tryfirst=True)  # outside pytest-timeout's wrapper: the wait is not the test's time
+@pytest.hookimpl(wrapper=True, tryfirst=True)  # outside pytest-timeout's wrapper, so that the wait is not timed
 def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> Generator[None, object, object]:
     """Hold the machine lock from the first test of a file to its last."""
     if (lock := item.config.stash.get(_MACHINE_LOCK, None)) is None:

@@ -1,7 +1,6 @@
-"""Where the tests look for programs: in PATH, and where Debian keeps root's, which no user's PATH names; other files
-by their whole path.
+"""Find the programs and files that tests need.
 
-Must not know pytest, nor any package: Debian's own Python loads this in the machine of tests/tools/kernel61.
+Uses only the standard library, because Debian's own Python imports it in the guest of tests/tools/kernel61.
 """
 
 from __future__ import annotations
@@ -13,7 +12,11 @@ _SEARCH_PATH = os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/local/
 
 
 def find_program(program: str) -> str | None:
-    """Its path, or None."""
+    """Return the path of a program, or None if it is missing.
+
+    Searches PATH and the sbin directories, which Debian omits from an ordinary user's PATH. An absolute path may name
+    any file, and only has to exist.
+    """
     if program.startswith("/"):
         return program if os.path.exists(program) else None
     return shutil.which(program, path=_SEARCH_PATH)

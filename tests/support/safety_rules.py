@@ -1,8 +1,11 @@
-"""Which safety rules a test guards: `@pytest.mark.rule(...)`, and a line `# Guards: ...` in stories and scenes.
+"""Track which tests cover which safety rules.
 
-A rule is a row of the engine's table (O1, S5, F1), a point of a decision (0003.40), or a subject: beats, boot, claim,
-disk, guard, heal, lease, order, probe, processes, takeover, token. `pytest --rules` lists each rule with the
-number of its tests and the name of one, and fails if a rule has no test in `make test`.
+A test declares its rules with `@pytest.mark.rule(...)`, and a story or scenario with a `# Guards: ...` line. A rule is
+a row of the two-node decision table (O1, S5, F1), a numbered point of a decision record (0003.40), or one of these
+topics: beats, boot, claim, disk, guard, heal, lease, order, probe, processes, takeover, token.
+
+`pytest --rules` lists each rule with the number of its tests and the name of one, and fails if a rule has no test in
+`make test`.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ GUARDS_LINE = re.compile(r"^# Guards: (.+)$", re.MULTILINE)
 
 
 def scenario_param(name: str, text: str) -> ParameterSet:
-    """A scenario as the only parameter of a test, with the rules that it says it guards."""
+    """Return a scenario's text as a test parameter, marked with the rules on its `# Guards:` lines."""
     return pytest.param(
         text, id=name, marks=[pytest.mark.rule(*match[1].split()) for match in GUARDS_LINE.finditer(text)]
     )
@@ -36,7 +39,7 @@ def _tests_by_rule(items: Iterable[pytest.Item]) -> list[tuple[str, list[pytest.
 
 
 def format_table(items: Iterable[pytest.Item]) -> Iterator[str]:
-    """A line for each rule: its name, how many tests guard it, and one of them."""
+    """Yield a line for each rule with its name, the number of its tests, and the ID of the first one."""
     for rule, tests in _tests_by_rule(items):
         yield f"{rule:10} {len(tests):3}  {tests[0].nodeid}"
 

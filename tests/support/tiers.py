@@ -15,8 +15,18 @@ from scripts import setup
 MARKER_BY_LEVEL = {"test-system": "system", "test-all": "slow"}
 # Every Debian system has these, so packages.apt does not list them.
 BASE_PROGRAMS = {
-    "apt-get", "df", "dpkg-deb", "fsfreeze", "getent", "ldd", "losetup", "mount", "setpriv", "timeout", "unshare",
-}  # fmt: skip
+    "apt-get",
+    "df",
+    "dpkg-deb",
+    "fsfreeze",
+    "getent",
+    "ldd",
+    "losetup",
+    "mount",
+    "setpriv",
+    "timeout",
+    "unshare",
+}
 
 
 @functools.cache
@@ -45,5 +55,5 @@ def add_tier_markers(item: pytest.Item) -> None:
 
 
 def is_in_first_tier(item: pytest.Item) -> bool:
-    """Return whether `make test` runs this test."""
+    """True if `make test` runs this test."""
     return not any(item.get_closest_marker(marker) for marker in MARKER_BY_LEVEL.values())

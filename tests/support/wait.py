@@ -1,4 +1,4 @@
-"""Wait for conditions, or move the event loop's clock. A stalled machine makes a test slower and nothing else.
+"""Wait for conditions, or advance the event loop's clock, so that a stalled machine only makes a test slower.
 
 Uses only the standard library, because emulated guests import it.
 """
@@ -19,7 +19,7 @@ def until(
     interval: float = 0.005,
     retry_on: tuple[type[Exception], ...] = (),
 ) -> T:
-    """Poll `what` and return its first true result. Times are in seconds.
+    """Poll `condition` and return its first true result. Times are in seconds.
 
     Exceptions in `retry_on` count as "not yet". Raises AssertionError on timeout.
     """
@@ -37,12 +37,12 @@ def until(
 
 async def async_until(condition: Callable[[], object], seconds: float = 60) -> None:
     async with asyncio.timeout(seconds):
-        while not condition():  # noqa: ASYNC110 - other processes and the kernel have no event for us
+        while not condition():  # noqa: ASYNC110  # there is no event to await for other processes or the kernel
             await asyncio.sleep(0.01)
 
 
 def advance_loop_clock(seconds: float) -> None:
-    """Put the clock of the running loop forward."""
+    """Advance the clock of the running event loop."""
     loop = asyncio.get_running_loop()
     now = loop.time
     loop.time = lambda: now() + seconds  # type: ignore[method-assign]

@@ -19,8 +19,16 @@ UNIT = "apache2.service"
 
 
 class FakeSystemd:
-    """`ends`: how the next jobs end, "" = when `tell` is called. `early`: the end is told before the job's name.
-    `again`: what the state is after a job, whatever the job did.
+    """A fake systemd manager whose units all share one state.
+
+    Attributes:
+        state: The unit's ActiveState.
+        job_result: The result of subsequent jobs. With "", a job stays pending until `finish_job` is called.
+        signal_before_reply: Send JobRemoved before the method reply that names the job.
+        state_after_job: If set, the unit's state after a job, regardless of the job's result.
+        own_unit_state: The state of hbcored's own unit: 0 if not loaded, 1 if it has no job, higher if it has one.
+        processes: The PIDs that GetUnitProcesses reports.
+        calls: The method calls received, each as its name and arguments separated by spaces.
     """
 
     def __init__(self, bus: MessageBus) -> None:
@@ -29,8 +37,8 @@ class FakeSystemd:
         self.job_result = "done"
         self.signal_before_reply = False
         self.state_after_job = ""
-        self.job_started = asyncio.Event()  # a job
-        self.own_unit_state = 0  # hbcored's own unit: 0 is not loaded, 1 has no job, else one
+        self.job_started = asyncio.Event()
+        self.own_unit_state = 0
         self.processes: list[int] = []
         self.calls: list[str] = []
         self._job_count = 0
@@ -91,6 +99,7 @@ def job_removed_signal(job: str, result: str) -> Message:
 
 @pytest.fixture
 def address() -> Iterator[str]:
+    """Start a private D-Bus daemon and yield its address."""
     argv = ["dbus-daemon", "--session", "--nofork", "--print-address"]
     with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as daemon:
         assert daemon.stdout is not None
@@ -102,6 +111,7 @@ def address() -> Iterator[str]:
 
 @pytest_asyncio.fixture
 async def there(address: str) -> AsyncIterator[FakeSystemd]:
+    """Yield a fake systemd that owns systemd's name on the private bus."""
     bus = await MessageBus(bus_address=address).connect()
     fake = FakeSystemd(bus)
     await bus.request_name(SYSTEMD_NAME)
@@ -111,6 +121,7 @@ async def there(address: str) -> AsyncIterator[FakeSystemd]:
 
 @pytest_asyncio.fixture
 async def units(address: str, there: FakeSystemd, tmp_path: Path) -> AsyncIterator[SystemdDriver]:
+    """Yield a driver that is connected to the fake systemd."""
     systemd = SystemdDriver(address, tmp_path)
     yield systemd
     systemd.close()

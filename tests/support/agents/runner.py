@@ -14,7 +14,7 @@ from hbcore.model.config import Resource
 
 
 class RunnerSandbox:
-    """A configuration folder with resource.d and init.d beside it, and the runner over them."""
+    """A configuration directory with resource.d and init.d, and a runner that finds its scripts there."""
 
     def __init__(self, directory: Path, netlink: NetlinkClient) -> None:
         self.directory = directory
@@ -27,7 +27,7 @@ class RunnerSandbox:
         self.runner = self.new_runner()
 
     def new_runner(self) -> ResourceRunner:
-        """One of the next daemon."""
+        """Return a new runner for the same directories, as a restarted daemon would create."""
         return ResourceRunner(
             node="node1",
             paths=AgentPaths(self.directory, self.init_d, (self.directory / "units",), self.directory / "ocf"),
@@ -38,6 +38,7 @@ class RunnerSandbox:
         )
 
     def add_script(self, kind: str, body: str, subdir: str = "resource.d") -> Resource:
+        """Install `body` as a shell script named `kind`, and return a resource that uses it."""
         path = self.directory / subdir / kind
         path.write_text(f"#!/bin/sh\n{body}\n")
         path.chmod(0o755)

@@ -25,7 +25,7 @@ NODE1, NODE2 = "node1.xiaofei.com", "node2.xiaofei.com"
 
 
 class ServerThread:
-    """A daemon's control side in a thread of its own, at `runtime`/hbcore.sock."""
+    """An API server with a `FakeBackend` that runs in its own thread and listens on `runtime`/hbcore.sock."""
 
     def __init__(self, runtime: Path) -> None:
         self.runtime = runtime
@@ -40,6 +40,7 @@ class ServerThread:
         return asyncio.run_coroutine_threadsafe(coroutine, self.loop).result(60)
 
     def publish(self, owner: str) -> None:
+        """Publish a status in which the group runs on `owner`."""
         self.cluster.current_status = sample_status(owner)
         self.loop.call_soon_threadsafe(self.server.publish_status, self.cluster.current_status)
 

@@ -1,5 +1,6 @@
-"""A small second implementation of `hbcore.api.backend.ClusterBackend`: a two-node cluster in memory, for tests of both
-ends; and a client that speaks bytes.
+"""An in-memory API backend and a raw client, for testing both ends of the API.
+
+`FakeBackend` implements `hbcore.api.backend.ClusterBackend` for a two-node cluster.
 """
 
 from __future__ import annotations
@@ -64,7 +65,13 @@ def sample_status(owner: str = "node1.xiaofei.com") -> schema.ClusterStatus:
 
 
 class FakeBackend:
-    """`acted` and `actors` keep what was accepted; `hang` makes settled wait its whole timeout."""
+    """A backend that returns canned responses.
+
+    Attributes:
+        actions: The accepted actions.
+        actors: The actor of each accepted action.
+        hang: Make `wait_settled` wait for its whole timeout and report that the command is not done.
+    """
 
     def __init__(self) -> None:
         self.current_status = sample_status()
@@ -86,9 +93,16 @@ class FakeBackend:
     async def get_output(self, params: schema.OutputParams, *, local_only: bool) -> list[schema.OperationOutput]:
         lines = ["Starting httpd", "", "port 80 is taken"]
         output = schema.OperationOutput(
-            group=params.group, resource=params.resource, operation="start", outcome="failed", exit=7, said="failed",
-            at=1000.0, took_ms=12.0, lines=lines,
-        )  # fmt: skip
+            group=params.group,
+            resource=params.resource,
+            operation="start",
+            outcome="failed",
+            exit=7,
+            said="failed",
+            at=1000.0,
+            took_ms=12.0,
+            lines=lines,
+        )
         return [output] if params.resource == "httpd" and params.operation in (None, "start") else []
 
     async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
@@ -104,7 +118,7 @@ class FakeBackend:
     async def handle_config_request(
         self, method: str, params: schema.ApiStruct
     ) -> list[schema.ConfigVersionInfo] | schema.GroupConfigInfo:
-        """What a viewer may ask."""
+        """Answer the configuration requests that the viewer role may make."""
         if method == "written":
             return schema.GroupConfigInfo(home="node1", resources=["httpd"])
         return [schema.ConfigVersionInfo(id="1", digest="1")]
@@ -122,9 +136,14 @@ class FakeBackend:
             name="slow", required=False, type="boolean", default="false", short="", about="wait long"
         )
         return schema.AgentDetails(
-            name=name, kind="ocf", path="" if problem else "/usr/lib/ocf/x", short="" if problem else "Mounts",
-            about=[], parameters=[] if problem else [device, slow], problem=problem,
-        )  # fmt: skip
+            name=name,
+            kind="ocf",
+            path="" if problem else "/usr/lib/ocf/x",
+            short="" if problem else "Mounts",
+            about=[],
+            parameters=[] if problem else [device, slow],
+            problem=problem,
+        )
 
     async def plan_action(self, action: schema.Action) -> schema.ActionPlan:
         refusal = schema.Message(code="no-such-node", text="no such node") if action.node == "nowhere" else None
@@ -161,7 +180,7 @@ class FakeBackend:
 
 
 class RawClient:
-    """A client that speaks bytes."""
+    """A client that sends arbitrary lines to the control socket and parses the responses as JSON."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.reader, self.writer = reader, writer
@@ -179,6 +198,7 @@ class RawClient:
 
 @contextlib.asynccontextmanager
 async def raw_client(path: Path) -> AsyncIterator[RawClient]:
+    """Connect to a control socket and yield a client that has already read the server's greeting."""
     reader, writer = await asyncio.open_unix_connection(path, limit=8 << 20)
     try:
         client = RawClient(reader, writer)

@@ -26,12 +26,15 @@ from tests.support.cluster.queries import until
 from tests.support.paths import ROOT
 
 USER = getpass.getuser()
-TIMEOUT_S = 60.0  # for what comes sooner or later
+TIMEOUT_S = 60.0  # generous, because only a failing test waits this long
 HBCTL = f"env PYTHONPATH={ROOT} {sys.executable} -m hbcore.cli.hbctl"
 
 
 def _reserve_port() -> socket.socket:
-    """Nobody listens on its port, and while it is open the kernel gives that to nobody else: an sshd may have it."""
+    """Return a socket that reserves a free port for sshd.
+
+    The socket is bound but does not listen. While it is open, the kernel does not allocate the port to another socket.
+    """
     sock = socket.socket()
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     sock.bind(("", 0))
@@ -44,7 +47,7 @@ def _keygen(path: Path, *extra_args: str) -> None:
 
 
 class SshNode:
-    """A node as SSH sees it: an sshd, a key that it lets in, and a daemon's control socket behind `hbctl stdio`."""
+    """A node that is reachable over SSH: an sshd, an authorized key, and a control socket for `hbctl stdio`."""
 
     def __init__(self, directory: Path) -> None:
         self.dir = directory
@@ -109,7 +112,7 @@ class SshNode:
             return sock.connect_ex(("127.0.0.1", self.port)) == 0
 
     def kill_sshd(self) -> None:
-        """sshd and all its sessions gone at once, as when the machine loses its power."""
+        """Kill sshd and all its sessions at once, as a power failure would."""
         assert self._sshd is not None
         output = subprocess.run(["ps", "-eo", "pid=,ppid="], capture_output=True, text=True, check=True).stdout
         pairs = [(int(pid), int(parent)) for pid, parent in map(str.split, output.splitlines())]
@@ -132,6 +135,7 @@ class SshNode:
 
 @pytest.fixture
 def place(monkeypatch: pytest.MonkeyPatch) -> Iterator[SshNode]:
+    """Yield an `SshNode`, with the environment set up so that API clients connect to it."""
     directory = Path(tempfile.mkdtemp(prefix="hbssh-"))
     node = SshNode(directory)
     monkeypatch.setenv("HBCORE_SSH_CONFIG", str(node.config))

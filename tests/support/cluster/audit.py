@@ -1,7 +1,8 @@
-"""What must be true of a cluster whatever was done to it, once it is at home again: nothing of ours is where it should
-not be, nothing is missing, and what was written can be read.
+"""Check that a two-node lab cluster is clean once it has recovered from a test's faults.
 
-Owns the list. Invariant: it only looks; it waits a little for what is ending. Must not know what was done.
+The checks apply after any fault: no process, address, nftables table, mount or state file is left over or missing, and
+the state files, logs and recordings can be read. The audit changes nothing, but waits briefly for processes to exit and
+for alarms to clear.
 """
 
 from __future__ import annotations
@@ -22,21 +23,30 @@ from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import HOST, alarms, group_status, has_address, until, web_pids
 
 EXPECTED_CMDLINES = (
-    b"\0-I\0-S\0-c\0",
-    b"sh\0/var/log/boot\0",
-)  # the lab's responder; who waits for hbcored (start_again)
+    b"\0-I\0-S\0-c\0",  # the lab's responder
+    b"sh\0/var/log/boot\0",  # the shell that `start_hbcored` leaves waiting for hbcored
+)
 LOG_LINE = re.compile(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d (\S+) hbcored\[\d+\]: (info|warning|error): [a-z0-9-]+: \S.*")
-MAX_LOG_LINES = 400  # lines of log that one test may write on a node
+MAX_LOG_LINES = 400  # per test and node
 KNOWN_STATE_FILES = {
-    "state.json", "incarnation.json", ".state.json.new", ".incarnation.json.new", ".state.json.old",
-    ".incarnation.json.old", quota.HISTORY_DIR, RECORDINGS_DIR
-}  # fmt: skip
+    "state.json",
+    "incarnation.json",
+    ".state.json.new",
+    ".incarnation.json.new",
+    ".state.json.old",
+    ".incarnation.json.old",
+    quota.HISTORY_DIR,
+    RECORDINGS_DIR,
+}
 EXIT_TIMEOUT_S = 15.0
-ALARM_TIMEOUT_S = 15.0  # a foreign host with the address is spoken of for 10 s after it was last heard
+ALARM_TIMEOUT_S = 15.0  # an address conflict alarm lasts 10 s after the other host was last seen
 
 
 class Auditor:
-    """Made when the cluster is well: what is mounted then is what has to be mounted later."""
+    """A repeatable audit of one cluster.
+
+    Create it while the cluster is healthy, because the mounts at that time are the baseline for later checks.
+    """
 
     def __init__(self, c: Cluster) -> None:
         self._c = c
@@ -45,7 +55,7 @@ class Auditor:
         self._replayed_at = 0.0
 
     def check(self, owner: str = "node1") -> None:
-        """AssertionError, with what is wrong."""
+        """Assert that `owner` alone runs the service, and that both nodes are clean and have no alarms."""
         until(lambda: all(not alarms(self._c, node) for node in HOST), ALARM_TIMEOUT_S)
         for node in HOST:
             assert group_status(self._c, node)["node"] == HOST[owner], group_status(self._c, node)
@@ -96,7 +106,7 @@ class Auditor:
             assert not newline or msgspec.json.decode(first_line, type=HistoryRecord).whole is not None, segment
 
     def _check_replay(self, directory: Path) -> None:
-        """What was done to the cluster can be played again, and is decided the same."""
+        """Assert that the recordings since the last audit replay with identical decisions."""
         for path in list_recordings(directory, self._replayed_at):
             result = replay_recording(path)
             assert result.is_identical, result.first or result.broke
@@ -113,13 +123,13 @@ class Auditor:
 
 
 def read_mounts(c: Cluster, node: str) -> list[str]:
-    """Without the numbers that each boot has anew."""
+    """Return the node's mounts, without the option values that vary between boots."""
     output = c.run(node, "cat", "/proc/mounts").out
     return sorted(re.sub(r"(size|nr_inodes|gid|uid)=\w+", "", line) for line in output.splitlines())
 
 
 def read_cmdline(pid: int) -> bytes:
-    """Its command line; b"" where it has ended."""
+    """Return the command line of a process, or b"" if it has exited."""
     try:
         return Path(f"/proc/{pid}/cmdline").read_bytes()
     except OSError:

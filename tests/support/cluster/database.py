@@ -54,7 +54,10 @@ MANUAL_FAILBACK = f"groups:\n  {VIP}: {{failback: manual}}\n"
 
 
 class DatabaseCluster(Cluster):
-    """With `fencing`, every server has a fence device that power-cycles it. `yaml` is appended to hbcore.yaml."""
+    """A lab cluster that runs the test database.
+
+    With `fencing`, every server has a fence device that power-cycles it. `yaml` is appended to hbcore.yaml.
+    """
 
     def __init__(self, topology: Topology, *, fencing: bool = True, yaml: str = "") -> None:
         self.servers, self.nodes = topology.servers, topology.servers + topology.witnesses
@@ -138,7 +141,7 @@ class DatabaseCluster(Cluster):
         self.wait_served(by=node, page=False)
 
     def wait_healthy(self, timeout: float = 90) -> None:
-        """Wait until `hbctl health` says OK, which means that a failover could succeed."""
+        """Wait until `hbctl health` reports OK, which means that a failover could succeed."""
         until(lambda: self.hbctl("node2", "health").code == 0, timeout, interval=2)
 
     def starts(self) -> list[str]:

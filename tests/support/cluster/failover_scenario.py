@@ -1,7 +1,7 @@
-"""A failover there and back, and keys rotated under traffic: for the tests, and for the long run of them.
+"""Failover and key rotation scenarios, shared by the cluster tests and the soak test.
 
-Owns the order of the play and its figures. Invariant: figures are the client's; never two owners, by ARP and capture.
-Must not know the engine, nor any limit.
+Outages are measured by the lab's client; the caller decides what is acceptable. The client's ARP probes and a capture
+on the switch verify that a failover never produces two owners.
 """
 
 from __future__ import annotations
@@ -19,16 +19,23 @@ from tests.support.cluster.queries import HOST, assert_no_split_brain, last_even
 OLD_KEY = "0576e27920f46d92"  # the tutorial's
 NEW_KEY = "b6f1c9d07a3e4582910fd3a6c47be825"
 ROTATION_STEPS = (
-    f"auth 2\n2 sha1 {OLD_KEY}\n3 sha256 {NEW_KEY}\n",  # everyone can verify it
-    f"auth 3\n2 sha1 {OLD_KEY}\n3 sha256 {NEW_KEY}\n",  # then it signs
-    f"auth 3\n3 sha256 {NEW_KEY}\n",  # then the old one goes
+    f"auth 2\n2 sha1 {OLD_KEY}\n3 sha256 {NEW_KEY}\n",  # accept the new key
+    f"auth 3\n2 sha1 {OLD_KEY}\n3 sha256 {NEW_KEY}\n",  # sign with the new key
+    f"auth 3\n3 sha256 {NEW_KEY}\n",  # remove the old key
 )
 HARMLESS_COUNTERS = {"accepted", "own", "repeat", "listed"}
 KEEPALIVE_S = 0.1
 
 
 class FailoverOutages(Struct, frozen=True):
-    """All in ms: outage of the address and of the page, when the power went and when the service came home."""
+    """The outages of a failover and the following failback, in milliseconds.
+
+    Attributes:
+        off: The outage of the address after the power-off.
+        off_page: The outage of the web page after the power-off.
+        back: The outage of the address during the failback.
+        back_page: The outage of the web page during the failback.
+    """
 
     off: float
     off_page: float
@@ -37,7 +44,7 @@ class FailoverOutages(Struct, frozen=True):
 
 
 def fail_over_and_back(c: Cluster) -> FailoverOutages:
-    """Power off, takeover, power on, failback. AssertionError where it did not move, or not as told."""
+    """Power node1 off and on again, assert that the service moves to node2 and back, and return the outages."""
     with assert_no_split_brain(c):
         off_at = c.power_off("node1")["at"]
         c.wait_served(by="node2")
@@ -53,7 +60,7 @@ def fail_over_and_back(c: Cluster) -> FailoverOutages:
 
 
 def rotate_keys(c: Cluster) -> None:
-    """Three steps on both nodes, one after the other, as an administrator would."""
+    """Replace the authentication key in three steps, reloading one node at a time as an administrator would."""
     for text in ROTATION_STEPS:
         for node in HOST:
             after = last_event_id(c, node)
@@ -64,14 +71,14 @@ def rotate_keys(c: Cluster) -> None:
 
 @contextmanager
 def assert_no_heartbeat_lost(c: Cluster) -> Iterator[None]:
-    """Inside: every beat that either node was sent arrived and counted, in time."""
+    """Assert that both nodes accept every heartbeat sent during the block, and that none is late."""
 
     def read_counters(node: str) -> tuple[Counter[str], int]:
         status = c.status(node)
         return Counter(status["counters"]), sum(link["late"] for link in status["links"])
 
     def sample() -> dict[str, tuple[Counter[str], int]]:
-        time.sleep(1.1)  # pulse tells its counters once a second
+        time.sleep(1.1)  # pulse reports its counters once a second
         return {node: read_counters(node) for node in HOST}
 
     before, started = sample(), time.monotonic()

@@ -1,9 +1,10 @@
-"""Everything of ours on the owner is stopped: when its address falls silent, and when the other node answers. Somebody
-removes the kernel's guard: when it is whole again.
+"""Guard scenarios, shared by the cluster tests and the soak test.
 
-Owns the plays and their figures: for the tests, and for the long run of them. Invariant: silence is judged by the
-frames on the switch and counted from before the first process was stopped; an answer is the client's. Must not know the
-engine, nor any limit.
+`freeze_and_thaw` stops all hbcore processes on the owner, and measures when its address goes silent and when the peer
+answers. `remove_guard` damages the guard and measures the time to repair it.
+
+Silence is determined from the frames on the switch, and timed from before the first process was stopped. Replies are
+measured by the lab's client. The caller decides what is acceptable.
 """
 
 from __future__ import annotations
@@ -21,8 +22,14 @@ from tests.support.cluster.queries import assert_one_owner, reset_cluster
 
 
 class FreezeResult(Struct, frozen=True):
-    """In ms after the freeze: the frozen node's last frame for the address, and the other's first answer. `outage`: the
-    longest time without an answer then; `back`: when the service went home after the thaw."""
+    """The timings of a freeze and thaw, in milliseconds.
+
+    Attributes:
+        silent: From the freeze to the frozen node's last frame for the address.
+        answered: From the freeze to the peer's first reply.
+        outage: The longest time without a reply during the failover.
+        back: The longest time without a reply during the failback after the thaw.
+    """
 
     silent: float
     answered: float
@@ -31,9 +38,11 @@ class FreezeResult(Struct, frozen=True):
 
 
 def freeze_and_thaw(c: Cluster, duration_s: float = 1.5) -> FreezeResult:
-    """Freezes node1, which owns the service, for at least so long; ends with the service at home again.
+    """Freeze node1, the owner, for at least `duration_s`, then thaw it and wait for the failback.
 
-    AssertionError where two ever spoke for the address, also one after the other, more often than it moved.
+    Raises:
+        AssertionError: Both nodes answered for the address at once, or its owners were not node1, node2 and node1
+            again.
     """
     with c.capture() as capture:
         frozen_at = c.freeze("node1")["at"]
@@ -41,7 +50,7 @@ def freeze_and_thaw(c: Cluster, duration_s: float = 1.5) -> FreezeResult:
         time.sleep(max(0.0, frozen_at + duration_s - time.monotonic()))
         failover = c.report(frozen_at)
         thawed_at = c.thaw("node1")["at"]
-        reset_cluster(c)  # by itself, but for the fourth time in ten minutes
+        reset_cluster(c)  # failback is automatic, except for the fourth one in ten minutes
     assert_one_owner(capture)
     assert_one_owner(c.report(frozen_at))
     assert [owner["node"] for owner in capture["owners"]] == ["node1", "node2", "node1"], capture["owners"]
@@ -49,13 +58,22 @@ def freeze_and_thaw(c: Cluster, duration_s: float = 1.5) -> FreezeResult:
     frame_times = [t for t in read_frame_times(c, capture["file"], "node1") if t < thawed_at]
     failback = c.report(thawed_at)
     return FreezeResult(
-        to_ms(max(frame_times, default=frozen_at) - frozen_at), to_ms(failover["echo"]["to"] - frozen_at), failover["echo"]["ms"], failback["echo"]["ms"]
-    )  # fmt: skip
+        to_ms(max(frame_times, default=frozen_at) - frozen_at),
+        to_ms(failover["echo"]["to"] - frozen_at),
+        failover["echo"]["ms"],
+        failback["echo"]["ms"],
+    )
 
 
 class GuardLossResult(Struct, frozen=True):
-    """What came of something done to the guard: ms until it was whole, of the service's longest gap, and of the longest
-    time that the machine stood still."""
+    """The effects of damage to the guard.
+
+    Attributes:
+        missing_ms: The time until the guard was intact again.
+        gap_ms: The longest outage of the service.
+        lost: The number of echo requests that were lost.
+        stalled_ms: The longest stall of the test machine or the observer.
+    """
 
     missing_ms: float
     gap_ms: float
@@ -64,7 +82,10 @@ class GuardLossResult(Struct, frozen=True):
 
 
 def remove_guard(c: Cluster, command: str) -> GuardLossResult:
-    """Runs a shell's command on node1 that does something to the guard; returns AFTER_S after it is whole again."""
+    """Run a shell command on node1 that damages the guard, and wait until the guard is repaired.
+
+    Observation continues for at least `guard_observer.OBSERVE_AFTER_S` after the command exits.
+    """
     started = time.monotonic()
     result = c.run(
         "node1", sys.executable, "-m", "tests.support.processes.guard_observer", c.ready["address"], "sh", "-c", command
@@ -80,7 +101,7 @@ def remove_guard(c: Cluster, command: str) -> GuardLossResult:
 
 
 def read_frame_times(c: Cluster, pcap: str, node: str) -> list[float]:
-    """When this node sent a frame for the address: CLOCK_MONOTONIC seconds."""
+    """Return when the node sent frames for the service address, in CLOCK_MONOTONIC seconds."""
     mac = c.ready["nodes"][node]["mac"]
     frames = address_owners.read_sightings(Path(pcap), c.ready["address"], time.monotonic() - time.time())
     return [frame.t for frame in frames if frame.mac == mac]

@@ -1,7 +1,7 @@
-"""A whole cluster for a test: the lab as a subprocess, its faults as methods, the client's figures as the verdict.
+"""Run a lab cluster for a test, inject faults, and read what the lab's client measured.
 
-Owns one `python -m hbcore.lab` and its JSON lines. Invariant: leaving the `with` leaves nothing behind, an exception
-and a kill -9 of the tests included. Must not know the engine.
+`Cluster` starts `python -m hbcore.lab` and controls it with the JSON lines of `hbcore.lab.protocol`. Nothing is left
+behind after the `with` block, even if it raises or the test process is killed with SIGKILL.
 
     with Cluster() as c:
         c.start()
@@ -41,7 +41,7 @@ BUILD_TIMEOUT_S = 20.0
 
 
 class LabError(Exception):
-    """The lab said no. `code` stands in hbcore.messages.en.lab."""
+    """An error response from the lab or a node's API. The lab's codes are in `hbcore.messages.en.lab`."""
 
     def __init__(self, code: str, text: str) -> None:
         super().__init__(f"{code}: {text}")
@@ -55,9 +55,23 @@ class RunResult(Struct, frozen=True):
 
 
 class Cluster:
-    """`command`: what each node starts at boot (None: hbcored, (): nothing). `config`: a folder for each node's
-    /etc/ha.d (None: the tutorial's files and the lab's httpd). `address`: the one that serves ("": the tutorial's).
-    `prefix`: before the lab's own command, e.g. setpriv. `interfaces`, `state_mb`: see hbcore.lab.lab.LabSpec."""
+    """A lab cluster whose nodes are powered off until `start` is called.
+
+    Fault methods return the lab's result. Its "at" field is the `time.monotonic()` value just before the fault.
+
+    Args:
+        command: What each node starts at boot; None for hbcored, () for nothing.
+        config: The directory that is copied to each node's /etc/ha.d; None for the tutorial's files and the lab's
+            httpd.
+        nodes: The host names; by default, the tutorial's two nodes.
+        disk: A directory in which the nodes' configuration, state and logs outlive the lab.
+        address: The service address; "" for the tutorial's.
+        prefix: A command that wraps the lab process, such as setpriv.
+        python: The interpreter that runs the lab.
+        source_dir: The directory from which the lab imports hbcore.
+        interfaces: The interface names of the first nodes; the others use eth0.
+        state_mb: The size of each node's state file system in MiB; 0 for no separate file system.
+    """
 
     def __init__(
         self,
@@ -86,12 +100,12 @@ class Cluster:
         self._lock = threading.Lock()
         self._pending: dict[int, queue.SimpleQueue[dict[str, Any]]] = {}
         self._ready_queue: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
-        self.client_events: deque[dict[str, Any]] = deque(maxlen=10_000)  # events "client"
-        self.lab_event: dict[str, Any] = {}  # the last event "lab"
+        self.client_events: deque[dict[str, Any]] = deque(maxlen=10_000)  # the lab's "client" events
+        self.lab_event: dict[str, Any] = {}  # the latest "lab" event
         self.ready: dict[str, Any] = {}
         self.stalls = StallMonitor()
 
-    # life
+    # -- Lifecycle -----------------------------------------------------------------------------------------------------
 
     def __enter__(self) -> Self:
         self.process = subprocess.Popen(
@@ -155,7 +169,7 @@ class Cluster:
             waiter.put(exit_reply)
 
     def call_lab(self, cmd: str, /, wait_s: float = 30.0, **arguments: Any) -> dict[str, Any]:
-        """One command of hbcore/lab/protocol.py; its result. Raises Refused."""
+        """Send one command of `hbcore.lab.protocol` and return its result. Raises LabError if it fails."""
         replies: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
         with self._lock:
             self._request_id += 1
@@ -169,7 +183,7 @@ class Cluster:
         result: dict[str, Any] = message["result"]
         return result
 
-    # faults; each returns at least {"at": time.monotonic() just before}
+    # -- Faults --------------------------------------------------------------------------------------------------------
 
     def start(self, *nodes: str) -> dict[str, Any]:
         return self.call_lab("start", nodes=list(nodes))
@@ -181,6 +195,7 @@ class Cluster:
         return self.call_lab("power_off", node=node)
 
     def freeze(self, node: str, whole: bool = False) -> dict[str, Any]:
+        """Send SIGSTOP to the node's hbcore processes. With `whole`, stop all its processes and drop its traffic."""
         return self.call_lab("freeze", node=node, whole=whole)
 
     def thaw(self, node: str) -> dict[str, Any]:
@@ -190,10 +205,11 @@ class Cluster:
         return self.call_lab("kill", node=node, kind=kind, signal=signal)
 
     def cut_heartbeats(self, source: str | None = None, target: str | None = None) -> dict[str, Any]:
-        """One direction, or without arguments all."""
+        """Drop heartbeats from `source` to `target`. An omitted end means every node."""
         return self.call_lab("cut", what="beats", **dict[str, Any]({"from": source, "to": target}))
 
     def cut_link(self, node: str, silent: bool = False) -> dict[str, Any]:
+        """Unplug the node's cable. With `silent`, drop its frames while the carrier stays up."""
         return self.call_lab("cut", what="traffic" if silent else "link", node=node)
 
     def restore_link(self, node: str) -> dict[str, Any]:
@@ -211,35 +227,41 @@ class Cluster:
     def set_foreign_host(self, on: bool) -> dict[str, Any]:
         return self.call_lab("foreign_on" if on else "foreign_off")
 
-    # what the nodes say
+    # -- Access to the nodes -------------------------------------------------------------------------------------------
 
     def run(self, node: str, *argv: str, timeout: float = 30.0, stdin: str = "") -> RunResult:
         result = self.call_lab("run", node=node, argv=list(argv), timeout=timeout, stdin=stdin, wait_s=timeout + 5)
         return RunResult(result["code"], result["stdout"], result["stderr"])
 
     def hbctl(self, node: str, *arguments: str, timeout: float = 120.0) -> RunResult:
-        """hbctl in the node, as its administrator would. Its own limits are to end it; a busy disk takes its time."""
+        """Run hbctl on the node.
+
+        The default timeout is long, so that hbctl's own timeouts expire first even if the disk is busy.
+        """
         return self.run(node, sys.executable, "-m", "hbcore.cli.hbctl", *arguments, timeout=timeout)
 
     def socket(self, node: str) -> str:
-        """The control socket, reachable from here."""
+        """Return a path at which the test process can reach the node's control socket."""
         return str(self.ready["sockets"][node])
 
     def directory(self, node: str, kind: str) -> Path:
-        """`kind`: config (/etc/ha.d), state (/var/lib/hbcore), log (/var/log): to read and write from here."""
+        """Return a path at which the test process can read and write one of the node's directories.
+
+        `kind` is "config" (/etc/ha.d), "state" (/var/lib/hbcore) or "log" (/var/log).
+        """
         return Path(self.ready["nodes"][node][kind])
 
     def status(self, node: str, timeout: float = 2.0) -> dict[str, Any]:
-        """The status as the node's control socket tells it. Raises OSError while there is none."""
+        """Return the node's status. Raises OSError while its control socket is unavailable."""
         return self.call_api(node, "status", timeout=timeout)
 
     def call_api(self, node: str, method: str, /, timeout: float = 2.0, **params: Any) -> dict[str, Any]:
-        """One request of the control API (hbcore.api.schema), spoken here without the client under test."""
+        """Call an API method (see `hbcore.api.schema`) on the node, bypassing the client under test."""
         with socket.socket(socket.AF_UNIX) as sock:
             sock.settimeout(timeout)
             sock.connect(self.socket(node))
             with sock.makefile("rwb") as stream:
-                stream.readline()  # hello
+                stream.readline()  # skip the server's greeting
                 stream.write(
                     json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).encode() + b"\n"
                 )
@@ -254,11 +276,14 @@ class Cluster:
         raise ConnectionError("no answer")
 
     def pids(self, node: str, kind: str) -> list[int]:
-        """Processes of the node by kind (pulse, daemon, ours, web, all), by their number here."""
+        """Return the PIDs of the node's processes, as seen from the test process.
+
+        `kind` is "pulse", "daemon", "ours" (all hbcore processes), "web" or "all".
+        """
         return list(self.call_lab("find", node=node, kind=kind)["pids"])
 
     def logs(self) -> str:
-        """The ends of all logs, for pytest to show beside a failure."""
+        """Return the last lines of every log file, for pytest to show with a failure."""
         lines = []
         for node, paths in self.ready.get("nodes", {}).items():
             for log in sorted(Path(paths["log"]).glob("*")):
@@ -266,41 +291,49 @@ class Cluster:
                     lines += [f"--- {node} {log.name}", *log.read_text(errors="replace").splitlines()[-40:]]
         return "\n".join(lines)
 
-    # what the client saw
+    # -- Client measurements -------------------------------------------------------------------------------------------
 
     def wait_served(
         self, by: str | None = None, timeout: float = 30.0, steady: float = 0.5, page: bool = True
     ) -> float:
-        """Returns when this node (None: any one) has answered for `steady` seconds; the time. AssertionError if not."""
+        """Wait until the service is stable on one node, and return the time. Raises AssertionError on timeout.
+
+        Args:
+            by: The node that must answer; None for any node.
+            timeout: How long to wait, in seconds.
+            steady: For how many seconds the node must have answered.
+            page: Require the web page as well as the address.
+        """
         result = self.call_lab("wait_served", wait_s=timeout + 5, by=by, timeout=timeout, steady=steady, page=page)
         assert result["served"], f"not served by {by} within {timeout} s: {result['client']}"
         return float(result["at"])
 
     def report(self, since: float, until: float | None = None) -> dict[str, Any]:
-        """Return the client's figures (see the lab protocol), once all up to `until` (default: now) is reported.
+        """Return the client's measurements from `since` to `until` (default: now), once they are complete.
 
-        Two keys are added. `machine_ms` is the longest machine stall. `undisturbed` holds one report for each part of
-        the period that no stall affected; without stalls that is a single report of the whole period.
+        The result is a REPORT of `hbcore.lab.protocol` with two more keys. `machine_ms` is the longest machine stall.
+        `undisturbed` holds one report for each part of the period that no stall affected; without stalls that is a
+        single report of the whole period.
         """
         report = self.call_lab("report", since=since, **({} if until is None else {"until": until}))
         parts = [self.call_lab("report", since=a, until=b) for a, b in self.stalls.undisturbed(since, report["until"])]
         return {**report, "machine_ms": self.stalls.longest_ms(since, report["until"]), "undisturbed": parts}
 
     def outage_ms(self, since: float, until: float | None = None, page: bool = False) -> float:
-        """The longest gap between answers of the echo (or pages)."""
+        """Return the longest gap between echo replies or, with `page`, between successful page fetches."""
         gap = self.report(since, until)["page" if page else "echo"]
         assert gap is not None, "nothing was ever answered"
         return float(gap["ms"])
 
     def watch(self, seconds: float, since: float | None = None) -> dict[str, Any]:
-        """Looks on for so long, then reports."""
+        """Sleep for `seconds`, then return the report for that period, or for the time since `since`."""
         started = time.monotonic()
         select.select([], [], [], seconds)
         return self.report(started if since is None else since)
 
     @contextmanager
     def capture(self) -> Iterator[dict[str, Any]]:
-        """Captures on the switch while inside; the dict is filled with its verdict at the end."""
+        """Capture frames on the switch. The yielded dict receives the result of `capture_stop` when the block ends."""
         result: dict[str, Any] = {}
         self.call_lab("capture_start")
         yield result

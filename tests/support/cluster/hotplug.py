@@ -12,7 +12,7 @@ BRIDGE, VETH = "br7", "hb1"
 
 
 def add_second_link(c: Cluster) -> None:
-    """A second wire between the nodes, with a device of the same name at both ends."""
+    """Connect the two nodes with a veth pair that is named `VETH` at both ends, on 10.92.0.0/24."""
     pid1, pid2 = (c.pids(node, "pulse")[0] for node in HOST)
     userns_args = [] if os.geteuid() == 0 else ["--user", "--preserve-credentials"]
     command = f"ip link add {VETH} type veth peer name {VETH} netns {pid2}"

@@ -13,7 +13,7 @@ from typing import Any
 from tests.support.cluster.harness import VIP
 
 PYTHON = os.path.realpath(sys.executable)
-# Takes the service's address and says so, as any cluster manager does.
+# A script that adds the service address and announces it by gratuitous ARP, as any cluster manager does.
 TAKE_ADDRESS = f"""
 import socket, struct, subprocess
 subprocess.run(["ip", "addr", "add", "{VIP}/24", "dev", "eth0"], check=True)
@@ -25,7 +25,7 @@ s.send(b"\\xff" * 6 + mac + struct.pack("!HHHBBH", 0x0806, 1, 0x0800, 6, 4, 1) +
 
 
 def assert_silent(power_off: dict[str, Any], report: dict[str, Any]) -> None:
-    """Nothing answered after its link was down; the client may have read the last answer a little later."""
+    """Assert that no reply came after the powered-off node's link went down, allowing for client latency."""
     late_ms = (report["echo"]["from"] - power_off["at"]) * 1000 - power_off["link_ms"]
     assert late_ms <= 20 + report["machine_ms"], (power_off, report)
 
@@ -34,7 +34,10 @@ CLEANUP_TIMEOUT_S = 30.0
 
 
 def snapshot_host(prefix: Sequence[str] = ()) -> tuple[str, str, str]:
-    """Links by name, named network namespaces, and mounts, as this machine has them, or the world of `alone`."""
+    """Return the host's interface names, named network namespaces and mounts.
+
+    `prefix` wraps each command, for example to inspect another namespace.
+    """
 
     def run(*argv: str) -> str:
         return subprocess.run([*prefix, *argv], capture_output=True, text=True, check=True).stdout
@@ -44,7 +47,7 @@ def snapshot_host(prefix: Sequence[str] = ()) -> tuple[str, str, str]:
 
 
 def read_process_table() -> dict[int, tuple[int, str, str]]:
-    """pid -> (parent, state, start time) of every process that runs."""
+    """Return (parent PID, state, start time) for every process, by PID."""
     processes = {}
     for name in filter(str.isdigit, os.listdir("/proc")):
         try:
@@ -56,7 +59,7 @@ def read_process_table() -> dict[int, tuple[int, str, str]]:
 
 
 def process_tree(root: int) -> set[tuple[int, str]]:
-    """(pid, start time) of a process and all that descend from it."""
+    """Return (PID, start time) for a process and all its descendants."""
     processes = read_process_table()
     members = {root}
     while children := {pid for pid, (parent, _, _) in processes.items() if parent in members} - members:
@@ -65,6 +68,7 @@ def process_tree(root: int) -> set[tuple[int, str]]:
 
 
 def assert_cleaned_up(members: set[tuple[int, str]], before: tuple[str, str, str], prefix: Sequence[str] = ()) -> None:
+    """Wait until the processes of a `process_tree` have exited and `snapshot_host` equals `before` again."""
     deadline = time.monotonic() + CLEANUP_TIMEOUT_S
     while True:
         processes = read_process_table()

@@ -1,6 +1,6 @@
-"""A test database that appends to one file shared by all lab nodes, so that two writers can be seen from outside.
+"""A test database that appends to one file shared by all lab nodes, so that concurrent writers can be detected.
 
-Two files in a node's log folder control it: with `db-stop-seconds` it keeps writing for that long during a stop, and
+Two files in a node's log directory control it: with `db-stop-seconds` it keeps writing for that long during a stop, and
 with `db-stop-fails` the stop fails.
 """
 
@@ -37,7 +37,7 @@ esac
 
 
 class Ledger:
-    """Installs the service `db` on `servers`, and reads what its instances wrote."""
+    """The shared file of the `db` service. Creating a ledger installs that service on `servers`."""
 
     def __init__(self, cluster: Cluster, servers: Sequence[str]) -> None:
         self._path, *links = (cluster.directory(node, "log") / "db.ledger" for node in servers)

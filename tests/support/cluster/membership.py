@@ -22,14 +22,14 @@ def write_config(c: Cluster, nodes: Sequence[str], ha_cf: str = HA_CF) -> None:
 
 
 def copy_config(c: Cluster, source: str, target: str) -> None:
-    """What --no-copy leaves to the administrator."""
+    """Copy the configuration to another node, as the administrator must after `--no-copy`."""
     for name in ("ha.cf", "haresources", "hbcore.yaml"):
         if (file := c.directory(source, "config") / name).exists():
             write_file(c.directory(target, "config") / name, file.read_text())
 
 
 def change_membership(c: Cluster, node: str, *args: str) -> None:
-    """No answer is lost while the list changes."""
+    """Run `hbctl node ARGS --yes` on the node, and assert that it succeeds without interrupting the service."""
     started = time.monotonic()
     result = c.hbctl(node, "node", *args, "--yes")
     assert result.code == 0, result
@@ -41,6 +41,6 @@ def _sees_online(c: Cluster, node: str, nodes: set[str]) -> bool:
 
 
 def wait_members(c: Cluster, *nodes: str) -> None:
-    """They are the cluster, and hear each other."""
+    """Wait until each of these nodes sees exactly these nodes online."""
     for node in nodes:
         until(partial(_sees_online, c, node, set(nodes)))

@@ -28,7 +28,7 @@ def online_nodes(c: Cluster) -> set[str]:
 
 
 def website_owner(c: Cluster) -> str:
-    """The node that runs the website, by Pacemaker's own word; "" while it is not whole."""
+    """Return the node that runs the whole website group according to Pacemaker, or "" if none does."""
     match = re.search(r'<group id="website".*?</group>', crm_mon(c), re.S)
     nodes = re.findall(r'role="Started".*?<node name="([^"]*)"', match[0], re.S) if match else []
     return str(nodes[0]) if len(nodes) == 2 and len(set(nodes)) == 1 else ""

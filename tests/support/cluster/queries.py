@@ -1,8 +1,7 @@
-"""What the tests of real clusters ask, and how they judge the answers.
+"""Queries, waits and assertions for tests of lab clusters.
 
-Owns waiting, reading a node's own words (status, alarms, events), and the verdicts "one owner" and "nothing lost".
-Invariant: who owns the service is judged by the client's ARP and the capture, never by what a node says of itself.
-Must not know the engine.
+The assertions determine the owner of the service from the client's ARP probes and from captures on the switch, never
+from a node's own status.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from tests.support import wait
 from tests.support.cluster.harness import VIP, Cluster
 
 T = TypeVar("T")
-GROUP = "192.168.100.100"  # the tutorial's one group is called by its address
+GROUP = "192.168.100.100"  # the tutorial's only group is named after its address
 HOST = {"node1": "node1.xiaofei.com", "node2": "node2.xiaofei.com"}
 HBCORED = (sys.executable, "-m", "hbcore.cli.hbcored")
 MOVE_CODES = frozenset(
@@ -28,37 +27,37 @@ MOVE_CODES = frozenset(
 
 
 def until(condition: Callable[[], T | None], timeout: float = 30.0, interval: float = 0.05) -> T:
-    """Like `wait.until`, but poll less often and retry while a node's control socket is not there."""
+    """Wait like `wait.until`, but poll less often and retry while a node's control socket is unavailable."""
     return wait.until(condition, timeout, interval, retry_on=(OSError,))
 
 
-# -- what a node says of itself ----------------------------------------------------------------------------------------
+# -- Node status and events --------------------------------------------------------------------------------------------
 
 
 def group_status(c: Cluster, node: str) -> dict[str, Any]:
-    """The tutorial's one group, as this node sees it."""
+    """Return the node's status of the cluster's only group."""
     (group,) = c.status(node)["groups"]
     return dict(group)
 
 
 def placement_reasons(c: Cluster, node: str) -> dict[str, str]:
-    """code -> sentence: why the group is where it is, or why it is not on this node."""
+    """Return the node's explanations of the group's placement, as message text by code."""
     return {reason["code"]: reason["text"] for reason in group_status(c, node)["why"]}
 
 
 def alarms(c: Cluster, node: str) -> dict[str, str]:
-    """code -> sentence of what a person must know now."""
+    """Return the node's active alarms, as message text by code."""
     return {alarm["code"]: alarm["text"] for alarm in c.status(node)["alarms"]}
 
 
 def peer_contact(c: Cluster, node: str) -> str:
-    """How this node hears the other: two-way, one-way, lost, left, never."""
+    """Return the node's state of contact with its peer: "two-way", "one-way", "lost", "left" or "never"."""
     (contact,) = (n["heard"] for n in c.status(node)["nodes"] if n["heard"] != "self")
     return str(contact)
 
 
 def events(c: Cluster, node: str, after: int = 0) -> list[dict[str, Any]]:
-    """The events of this node alone with a higher id, oldest first. A new daemon begins at 1 again."""
+    """Return the node's own events with an ID above `after`, oldest first. IDs restart at 1 with each new daemon."""
     all_events: Any = c.call_api(node, "events", limit=1000)
     name = c.status(node)["node"]
     return [event for event in all_events if event["node"] == name and event["id"] > after]
@@ -69,22 +68,22 @@ def event_codes(c: Cluster, node: str, after: int = 0) -> list[str]:
 
 
 def wait_event(c: Cluster, node: str, code: str, after: int = 0, timeout: float = 30.0) -> dict[str, Any]:
-    """The first event of this code with a higher id, waited for."""
+    """Wait for an event with this code and an ID above `after`, and return the first one."""
     return until(lambda: next((e for e in events(c, node, after) if e["code"] == code), None), timeout)
 
 
 def last_event_id(c: Cluster, node: str) -> int:
-    """The id of the newest event: what happens from now on is `events(c, node, newest)`."""
+    """Return the ID of the node's latest event, to be passed as `after` to the other event queries."""
     return max((event["id"] for event in events(c, node)), default=0)
 
 
 def read_ha_log(c: Cluster, node: str) -> str:
-    """The node's own log file: it outlives the daemon."""
+    """Return the node's log file, which survives daemon restarts."""
     return (c.directory(node, "log") / "ha-log").read_text()
 
 
 def wait_events_shared(c: Cluster) -> None:
-    """Each node was told the other's events: their daemons can ask each other."""
+    """Wait until each node lists the other's events, which shows that the daemons can query each other."""
     until(lambda: all({e["node"] for e in _all_events(c, node)} == set(HOST.values()) for node in HOST), 40)
 
 
@@ -93,12 +92,12 @@ def _all_events(c: Cluster, node: str) -> Any:
 
 
 def wait_two_way(c: Cluster, timeout: float = 30.0) -> None:
-    """Returns when each node hears the other and is heard by it."""
+    """Wait until both nodes report two-way contact."""
     until(lambda: [peer_contact(c, node) for node in HOST] == ["two-way"] * 2, timeout)
 
 
 def repair(c: Cluster) -> None:
-    """The network is whole again, and both machines are on and run."""
+    """Undo all network faults, thaw frozen nodes, and power on those that are off."""
     c.heal()
     for node, state in c.call_lab("state")["nodes"].items():
         if state["frozen"]:
@@ -108,30 +107,33 @@ def repair(c: Cluster) -> None:
 
 
 def reset_cluster(c: Cluster) -> None:
-    """Returns when the service is on node1 and both nodes hear each other: faults are mended, orders taken back."""
+    """Undo faults and overrides, and wait until the nodes have two-way contact and node1 serves again."""
     repair(c)
     wait_two_way(c)
     commands: list[tuple[str, dict[str, Any]]] = [("online", {"node": host}) for host in HOST.values()]
     commands += [(verb, {"group": GROUP}) for verb in ("group-start", "group-clear")]
     for verb, params in commands:
         for node in HOST:
-            c.call_api(node, "act", verb=verb, **params)  # refused where there is nothing to take back
+            c.call_api(node, "act", verb=verb, **params)  # refused if there is nothing to undo
     until(
         lambda: group_status(c, "node1")["state"] == "started" and group_status(c, "node1")["node"] == HOST["node1"], 30
     )
     c.wait_served(by="node1", timeout=30)
 
 
-# -- verdicts ----------------------------------------------------------------------------------------------------------
+# -- Assertions --------------------------------------------------------------------------------------------------------
 
 
 def net_outage_ms(c: Cluster, gap: Mapping[str, Any]) -> float:
-    """How long nobody answered, less what the machine itself stood still: twice, for what was under way begins anew."""
+    """Return the length of an outage, less twice the longest machine stall during it.
+
+    The stall counts twice because the work that it interrupted starts over.
+    """
     return float(gap["ms"]) - 2 * c.stalls.longest_ms(gap["from"], gap["to"])
 
 
 def assert_one_owner(report: Mapping[str, Any]) -> None:
-    """Never two at once: of a report (the client's ARP) or of a capture on the switch that lost nothing."""
+    """Assert that a client report or a capture never shows two owners at once. A capture must be complete."""
     assert not report["two_owners"], report["conflicts"]
     assert not report.get("dropped"), report
 
@@ -159,7 +161,7 @@ def assert_no_event(c: Cluster, node: str, unwanted: Collection[str], after: int
 
 @contextmanager
 def assert_no_split_brain(c: Cluster) -> Iterator[None]:
-    """All that happens inside is captured on the switch: never two owners, by the capture and by the client's ARP."""
+    """Assert that the address never has two owners during the block, using a capture and the client's ARP probes."""
     started = time.monotonic()
     with c.capture() as capture:
         yield
@@ -168,11 +170,11 @@ def assert_no_split_brain(c: Cluster) -> Iterator[None]:
     assert_one_owner(c.report(started))
 
 
-# -- what is on a node -------------------------------------------------------------------------------------------------
+# -- Processes, addresses and files on a node --------------------------------------------------------------------------
 
 
 def web_pids(c: Cluster, node: str = "node1") -> list[int]:
-    """The service's processes."""
+    """Return the PIDs of the node's web server."""
     return sorted(c.pids(node, "web"))
 
 
@@ -181,7 +183,7 @@ def has_address(c: Cluster, node: str) -> bool:
 
 
 def start_hbcored(c: Cluster, node: str) -> None:
-    """hbcored as its init system would start it again; its exit status goes to `exit` in the log folder."""
+    """Start hbcored in the background, as an init system would. Its exit status is written to /var/log/exit."""
     log = c.directory(node, "log")
     (log / "exit").unlink(missing_ok=True)
     (log / "boot").write_text(f"{shlex.join(HBCORED)} >>/var/log/hbcored.err 2>&1\necho $? >/var/log/exit\n")
@@ -189,7 +191,7 @@ def start_hbcored(c: Cluster, node: str) -> None:
 
 
 def write_file(path: Path, text: str, mode: int = 0o600) -> None:
-    """A file as an administrator's editor leaves it: whole, by renaming."""
+    """Replace a file atomically by renaming, as an editor does."""
     temporary = path.with_name(f".{path.name}.new")
     temporary.write_text(text)
     temporary.chmod(mode)

@@ -1,7 +1,6 @@
-"""One file system that both nodes can mount, as on shared storage: one image, a loop device for each node.
+"""Simulate shared storage with one ext4 image and a loop device for each node. Needs root.
 
-Owns the image, the devices, and the witness of double mounts. Each node has a device of its own, read and written past
-this machine's cache, so that the kernel does not know that they are one. Needs root. Must not know services.
+The devices use direct I/O, which bypasses the host's page cache, so the kernel treats them as unrelated disks.
 """
 
 from __future__ import annotations
@@ -29,12 +28,12 @@ def run(*argv: str) -> str:
 
 
 class SharedDisk:
-    """While inside: the image is there, and who has it mounted is looked at all the time."""
+    """A disk image that exists, and is monitored for double mounts, while the context is open."""
 
     def __init__(self, directory: Path, nodes: Sequence[str] = ("node1", "node2")) -> None:
         self.image = directory / "shared.img"
         self.devices: dict[str, str] = dict.fromkeys(nodes, "")
-        self.double_mounts: list[str] = []  # when it was mounted twice, and where
+        self.double_mounts: list[str] = []  # the time and the nodes of each double mount
         self.poll_count = 0
         self._stop = threading.Event()
         self._monitor = threading.Thread(target=self._poll_mounts, daemon=True)
@@ -58,7 +57,7 @@ class SharedDisk:
         self.image.unlink()
 
     def attach(self, c: Cluster) -> None:
-        """Each node finds its device under the same name."""
+        """Link each node's device to /etc/ha.d/disk on that node."""
         for node, device in self.devices.items():
             link = c.directory(node, "config") / DISK_LINK
             link.unlink(missing_ok=True)
@@ -66,7 +65,7 @@ class SharedDisk:
 
     @contextmanager
     def mount_locally(self) -> Iterator[Path]:
-        """Mounted here, to put something on it: where a service's own user can come."""
+        """Mount the disk on the host and yield the mount point, which service users can also access."""
         device = next(iter(self.devices.values()))
         with TemporaryDirectory(prefix="hbtui-disk-") as mount_point:
             os.chmod(mount_point, 0o755)
@@ -78,13 +77,13 @@ class SharedDisk:
                 run("umount", mount_point)
 
     def fsck(self) -> str:
-        """What fsck says; the file system must be mounted nowhere. AssertionError where it is damaged."""
+        """Assert that the file system is consistent, and return fsck's output. It must not be mounted."""
         result = subprocess.run(["fsck.ext4", "-fn", str(self.image)], check=False, capture_output=True, text=True)
         assert result.returncode == 0, result.stdout + result.stderr
         return result.stdout
 
     def mounted_on(self) -> list[str]:
-        """The devices that are mounted in any mount namespace of this machine."""
+        """Return the nodes whose devices are mounted in any mount namespace of this machine."""
         node_by_device = {f"7:{os.minor(os.stat(device).st_rdev)}": node for node, device in self.devices.items()}
         nodes, seen = set(), set()
         for pid in filter(str.isdigit, os.listdir("/proc")):

@@ -43,7 +43,7 @@ def install_filter() -> int:
 
 
 def supervise(listener: int, delay_file: str) -> None:
-    """Let the reported calls continue one at a time, as a single disk would. Ends with the node."""
+    """Delay the intercepted calls one at a time, as a single disk would. Runs until the node is powered off."""
     while select.select([listener], [], []):
         with suppress(FileNotFoundError, InterruptedError):  # the caller was interrupted or killed
             request = bytearray(NOTIF_BYTES)

@@ -1,4 +1,4 @@
-"""The code for another user: where the tests run from may be closed to him."""
+"""Copy the source for tests that run as another user, who may not have access to the checkout."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from tests.support.paths import ROOT
 
 
 def copy_source(directory: Path) -> Path:
-    """Our code and the packages it imports, where everybody may read them, and the nodes of the lab see them."""
+    """Copy hbcore and its dependencies to `directory`, which that user and the lab's nodes must be able to read."""
     directory.mkdir()
-    shutil.copytree(ROOT / "hbcore", directory / "hbcore")  # with what is compiled, which nobody may write there
+    shutil.copytree(ROOT / "hbcore", directory / "hbcore")  # including bytecode, which the other user cannot write
     for package in (msgspec, yaml, dbus_fast, cryptography):
         source = Path(str(package.__file__)).parent
         shutil.copytree(source, directory / source.name)
-    backend = importlib.util.find_spec("_cffi_backend")  # of cryptography
+    backend = importlib.util.find_spec("_cffi_backend")  # needed by cryptography
     assert backend is not None and backend.origin is not None
     shutil.copy2(backend.origin, directory)
     return directory

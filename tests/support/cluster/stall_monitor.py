@@ -1,8 +1,8 @@
-"""A witness of the machine itself: when nothing at all ran on one of its processors for a while, though it was time to.
+"""Detect stalls of the test machine, independently of the cluster under test.
 
-Owns a process for each processor that sleeps and looks at the clock, in real time where that is granted (else the
-neighbours' load counts as well): a hypervisor may stop one of them alone, and whoever runs there. Invariant: it says
-what the machine did, whatever the cluster did. Must not know the cluster.
+One process per CPU sleeps briefly and reports when it wakes up late. Each CPU needs its own, because a hypervisor can
+pause a single virtual CPU together with whatever runs on it. The processes use real-time priority if permitted;
+otherwise load from other processes also counts as a stall.
 """
 
 from __future__ import annotations
@@ -22,19 +22,18 @@ from tests.support.paths import ROOT
 POLL_INTERVAL_S = 0.005
 MIN_STALL_S = 0.02
 PRIORITY = 20  # above pulse's
-DISRUPTIVE_STALL_S = (
-    0.05  # the guard's ticket in profile standard: after such a stall the kernel rightly refuses a renewal
-)
-RECOVERY_S = 1.0  # to reopen a lapsed lease, and for the client to give up the requests that it sent meanwhile
-FAILOVER_STALL_S = 0.3  # the lease in profile standard: after such a stall the peer may rightly take over
+# The lifetime of a renewal token in the standard profile. After such a stall, the kernel rightly refuses a renewal.
+DISRUPTIVE_STALL_S = 0.05
+RECOVERY_S = 1.0  # to reopen an expired lease, and for the client to time out the requests sent meanwhile
+FAILOVER_STALL_S = 0.3  # the lease in the standard profile: after such a stall, the peer may rightly take over
 FAILOVER_RECOVERY_S = 5.0  # for that takeover and the failback
 
 
 class StallMonitor:
-    """Record machine stalls while the context is open. All times are CLOCK_MONOTONIC seconds."""
+    """A record of the machine stalls that occur while the context is open. Times are CLOCK_MONOTONIC seconds."""
 
     def __init__(self) -> None:
-        self._stalls: list[tuple[float, float]] = []  # from, to
+        self._stalls: list[tuple[float, float]] = []  # (start, end)
 
     def __enter__(self) -> Self:
         argv = [sys.executable, "-m", "tests.support.cluster.stall_monitor"]
@@ -42,7 +41,7 @@ class StallMonitor:
         assert self._process.stdout is not None
         for _ in os.sched_getaffinity(0):
             while self._process.stdout.readline() not in (b"ready\n", b""):
-                pass  # one that is ready may have stood still before the next is
+                pass  # one watcher may report a stall before the next is ready
         self._reader = threading.Thread(target=self._read, daemon=True)
         self._reader.start()
         return self
@@ -71,7 +70,7 @@ class StallMonitor:
         self._process.stdout.close()
 
     def longest_ms(self, since: float, until: float = float("inf")) -> float:
-        """The longest one that reached into this time; 0 where there was none of 20 ms."""
+        """Return the length of the longest stall that overlaps this period; 0 if none reached `MIN_STALL_S`."""
         durations = [end - start for start, end in list(self._stalls) if end > since and start < until]
         return round(max(durations, default=0.0) * 1000, 1)
 
@@ -92,12 +91,12 @@ class StallMonitor:
         return min(starts, default=float("inf"))
 
     def explains(self, moment: float) -> bool:
-        """Return whether this moment lies in a disruptive stall or the recovery from it."""
+        """True if this moment lies in a disruptive stall or the recovery from it."""
         return not self.undisturbed(moment, moment)
 
 
 def main() -> None:
-    """Until stdin ends."""
+    """Print the start and end of each stall until stdin is closed."""
     first, *others = sorted(os.sched_getaffinity(0))
     children = [child for cpu in others if (child := _fork_watcher(cpu))]
     _watch_cpu(first)
@@ -121,7 +120,7 @@ def _watch_cpu(cpu: int) -> None:
     while not select.select([sys.stdin], [], [], POLL_INTERVAL_S)[0]:
         now = time.monotonic()
         if now - last > MIN_STALL_S:
-            os.write(1, f"{last} {now}\n".encode())  # whole: several write to one pipe
+            os.write(1, f"{last} {now}\n".encode())  # a single write, because the watchers share the pipe
         last = now
 
 

@@ -1,7 +1,7 @@
-"""Planned moves of the tutorial's group and what each costs: for the tests, and for the long run of them.
+"""Measure planned moves of the tutorial's group, for the cluster tests and the soak test.
 
-Owns the orders an operator gives and the clock on the service's script. Invariant: an outage is what the client saw;
-the script's times are taken in the node, around the script, and change nothing but its 3 ms. Must not know the engine.
+Outages are measured by the lab's client. The service's script is timed on the node by a wrapper, whose only effect is
+to add about 3 ms.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from tests.support.paths import ROOT
 
 TEMPLATE = ROOT / "hbcore/lab/ha.d"
 
-# Stands before the service's script as `httpd`, and writes when each start and stop began and ended.
+# Installed as `httpd`. Calls the real script and logs when each operation began and ended.
 TIMING_WRAPPER = """#!/bin/bash
 # httpd, with a clock: "word began ended" (unix seconds) to /var/log/httpd.times
 began=$EPOCHREALTIME
@@ -30,8 +30,17 @@ exit $code
 
 
 class SwitchoverResult(Struct, frozen=True):
-    """One planned move; all in ms. Outages count whatever the client itself paused. `stop` and `start`: what the
-    service's own script took."""
+    """The timings of one planned move, in milliseconds. Outages include any stalls of the client itself.
+
+    Attributes:
+        order: The hbctl arguments.
+        to: The destination node.
+        outage: The outage of the address.
+        page: The outage of the web page.
+        stop: The run time of the service's stop operation.
+        start: The run time of its start operation.
+        settled: The time until `hbctl --wait` returned.
+    """
 
     order: str
     to: str
@@ -43,7 +52,7 @@ class SwitchoverResult(Struct, frozen=True):
 
 
 def write_timed_config(directory: Path) -> Path:
-    """A configuration as the lab's, whose script is clocked."""
+    """Copy the lab's configuration to `directory`/ha.d, wrap httpd in `TIMING_WRAPPER`, and return the path."""
     config = directory / "ha.d"
     shutil.copytree(TEMPLATE, config)
     script = config / "resource.d/httpd"
@@ -53,7 +62,7 @@ def write_timed_config(directory: Path) -> Path:
 
 
 def switchover_commands() -> Iterator[tuple[tuple[str, ...], str, str]]:
-    """(words for hbctl, on which node it is typed, where the service is afterwards), for ever, from node1 on."""
+    """Yield (hbctl arguments, node to run them on, resulting owner) endlessly. The first owner must be node1."""
     while True:
         yield ("takeover",), "node2", "node2"
         yield ("takeover",), "node1", "node1"
@@ -66,9 +75,9 @@ def switchover_commands() -> Iterator[tuple[tuple[str, ...], str, str]]:
 
 
 def switch_over(c: Cluster, args: tuple[str, ...], run_on: str, to: str) -> SwitchoverResult:
-    """Gives one order with --wait, and measures until the service is steady where it was sent."""
+    """Run `hbctl ARGS --wait` on `run_on`, and measure the move until the service is stable on `to`."""
     before = {node: len(read_script_calls(c, node)) for node in HOST}
-    started = c.call_lab("heal")["at"]  # nothing is cut: the mark only
+    started = c.call_lab("heal")["at"]  # nothing is cut; this only sets the lab's mark
     result = c.hbctl(run_on, *args, "--wait", timeout=60)
     assert result.code == 0, (args, result)
     settled_s = c.call_lab("heal")["at"] - started
@@ -80,19 +89,24 @@ def switch_over(c: Cluster, args: tuple[str, ...], run_on: str, to: str) -> Swit
     stop_ms = until(lambda: last_duration_ms(read_script_calls(c, source)[before[source] :], "stop"))
     start_ms = until(lambda: last_duration_ms(read_script_calls(c, to)[before[to] :], "start"))
     return SwitchoverResult(
-        " ".join(args), to, report["echo"]["ms"], report["page"]["ms"], round(stop_ms, 1), round(start_ms, 1),
+        " ".join(args),
+        to,
+        report["echo"]["ms"],
+        report["page"]["ms"],
+        round(stop_ms, 1),
+        round(start_ms, 1),
         round(settled_s * 1000, 1),
-    )  # fmt: skip
+    )
 
 
 def read_script_calls(c: Cluster, node: str) -> list[tuple[str, float, float]]:
-    """(word, began, ended) of all calls of the clocked script on this node."""
+    """Return (operation, start, end) for each call of the timed script on the node, in Unix seconds."""
     path = c.directory(node, "log") / "httpd.times"
     lines = path.read_text().splitlines() if path.exists() else []
     return [(operation, float(start), float(end)) for operation, start, end in map(str.split, lines)]
 
 
 def last_duration_ms(calls: list[tuple[str, float, float]], operation: str) -> float:
-    """ms of the last such call, 0 where there is none (yet)."""
+    """Return the duration of the latest call with this operation, or 0 if there is none."""
     durations = [(end - start) * 1000 for name, start, end in calls if name == operation]
     return durations[-1] if durations else 0.0

@@ -1,7 +1,6 @@
-"""The tutorial's five setups with real servers: what stands in /etc/ha.d, and what is on the shared disk.
+"""The tutorial's five setups with real servers: the contents of /etc/ha.d and of the shared disk.
 
-Owns the files of each. Invariant: `haresources` is as a user of the tutorial would write it. Must not know what is done
-to the nodes.
+Each haresources file is written as a reader of the tutorial would write it.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ from tests.support.paths import ROOT
 
 DATA_DIR = ROOT / "tests/data/setups"
 SECOND_VIP = "192.168.100.101"
-MOUNT_POINT = "/srv/data"  # not /srv: this tree may lie there, and would be covered
+MOUNT_POINT = "/srv/data"  # not /srv itself, because the mount would hide a checkout there
 LOCAL_DOCROOT = "/etc/ha.d/www"  # pages on each node's own disk
 SHARED_DOCROOT = f"{MOUNT_POINT}/www"
 VIP_RESOURCE = f"{VIP}/24/eth0/192.168.100.255"
@@ -48,7 +47,12 @@ def apache(address: str = VIP) -> str:
 
 
 class Setup(Struct, frozen=True):
-    """`groups`: lines of haresources. `sites`: address -> where its pages are."""
+    """One of the tutorial's setups.
+
+    Attributes:
+        groups: The lines of haresources.
+        sites: The document root of each Apache instance, by address.
+    """
 
     groups: tuple[str, ...]
     sites: Mapping[str, str] = field(default_factory=dict)
@@ -77,7 +81,7 @@ SETUPS = {
 
 
 def write_setup_config(setup: Setup, directory: Path) -> Path:
-    """A folder for both nodes' /etc/ha.d: the tutorial's ha.cf and authkeys, and what the setup needs."""
+    """Create and return `directory`/ha.d, with the tutorial's ha.cf and authkeys and the setup's own files."""
     config_dir = directory / "ha.d"
     shutil.copytree(TUTORIAL, config_dir)
     (config_dir / "haresources").write_text("".join(f"{line}\n" for line in setup.groups))
@@ -95,7 +99,7 @@ def write_setup_config(setup: Setup, directory: Path) -> Path:
 
 
 def copy_with_strong_key(directory: Path, source: Path) -> Path:
-    """A copy of a configuration, with a key by which nodes may change each other."""
+    """Copy a configuration to `directory`/ha.d, with a key strong enough for remote configuration changes."""
     config_dir = directory / "ha.d"
     shutil.copytree(source, config_dir)
     (config_dir / "authkeys").write_text("auth 1\n1 sha256 00112233445566778899aabbccddeeff\n")
@@ -103,7 +107,7 @@ def copy_with_strong_key(directory: Path, source: Path) -> Path:
 
 
 def populate_disk(setup: Setup, disk: SharedDisk) -> None:
-    """What the services find on the shared disk at their first start."""
+    """Put the setup's web page and database on the shared disk before the services first start."""
     with disk.mount_locally() as mount_point:
         docroot = mount_point / "www"
         docroot.mkdir()
@@ -113,12 +117,15 @@ def populate_disk(setup: Setup, disk: SharedDisk) -> None:
 
 
 def init_database(data_dir: Path) -> None:
-    """MariaDB's, with an empty one for the page."""
+    """Create a MariaDB data directory with the web site's empty database."""
     options = ["--no-defaults", f"--datadir={data_dir}", "--user=mysql", "--innodb-log-file-size=16M"]
     install = ["mariadb-install-db", *options, "--auth-root-authentication-method=normal", "--skip-test-db"]
     subprocess.run(install, check=True, capture_output=True, timeout=120)
     subprocess.run(
         ["/usr/sbin/mariadbd", *options, "--bootstrap"],
-        input=SCHEMA_SQL.encode(), check=True, capture_output=True, timeout=60,
-    )  # fmt: skip
+        input=SCHEMA_SQL.encode(),
+        check=True,
+        capture_output=True,
+        timeout=60,
+    )
     assert os.path.isdir(data_dir / "site")

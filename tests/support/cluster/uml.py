@@ -1,9 +1,10 @@
-"""Machines with a clock of their own: User Mode Linux guests on a wire that this process is.
+"""Run nodes as User Mode Linux guests, connected by a hub in the test process.
 
-A namespace shares the clock of its machine, so whoever wants to set it needs a guest. Owns the guests and the wire,
-with a ping node on it and an observer that asks for the service's address; who answers is what counts. Invariant: a
-guest sees the host's files and changes none but those in `place`; leaving the `with` leaves nothing behind. Must not
-know what runs in them.
+Namespaces share the host's clock, so a test that sets the clock needs a guest with its own kernel. The hub also acts as
+the ping node and as an observer, which sends ARP requests for the service address to determine its owner.
+
+A guest can read the host's files, but can change only those in its own `UmlCluster.directory`. Nothing is left running
+after the `with` block.
 """
 
 from __future__ import annotations
@@ -40,9 +41,9 @@ OBSERVER, OBSERVER_MAC = f"{NET}.201", b"\x02\x68\x62\0\0\xc9"
 IPV4, ECHO_PING = b"\x08\x00", socket.inet_aton(PING) + b"\x08"
 PROBE_INTERVAL_S = 0.05
 BOOT_TIMEOUT_S, RUN_TIMEOUT_S, KILL_TIMEOUT_S = 120.0, 180.0, 5.0
-FIRST_FD = 40  # of the wires, out of everybody's way
-MEMORY = "256M"  # two generations of hbcored, side by side, and a systemd; with 160M the kernel ended one of them
-# Of hbcored in the guests one and two; its log is to be read from here.
+FIRST_FD = 40  # the guests' network sockets get descriptors from here up, clear of those in use
+MEMORY = "256M"  # for systemd and two hbcored instances during a hot restart; 160M led to an OOM kill
+# For guests named "one" and "two". The log is in /run/host, so that the test can read it.
 HA_CF = f"""logfile /run/host/ha-log
 mcast vec0 225.100.0.1 694 1 0
 node one
@@ -51,7 +52,7 @@ ping {PING}
 initdead 6
 """
 
-# Scripts for `run`. The files are the host's, and belong to whoever runs the test.
+# Scripts for `UmlCluster.run`. Files in /run/host belong to the user who runs the test, hence the chown.
 COPY_CONFIG = "cp -r /run/host/ha.d /run/ && chown -R root: /run/ha.d"
 HBCORED = "python -m hbcore.cli.hbcored --config /run/ha.d --state /run/state"
 LOAD_MODULES = """mkdir -p /lib/modules && ln -sfn /usr/lib/uml/modules/$(uname -r) /lib/modules/$(uname -r)
@@ -60,7 +61,8 @@ for module in %s; do modprobe $module || exit; done
 LOAD_SOFTDOG = (LOAD_MODULES % "softdog").replace("modprobe $module", "modprobe $module nowayout=0")
 FREEZE = "for pid in $(pgrep -f hbcore); do kill -STOP $pid; done"
 
-# Its first program: the host's files below, read only, a tmpfs on top; then what is put into the folder, one at a time.
+# The guest's init. It overlays the host's read-only root with a tmpfs, and writes a command loop that runs the scripts
+# placed in /run/host one at a time.
 INIT_SCRIPT = """#!/bin/sh
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 mount -t proc proc /proc
@@ -94,9 +96,9 @@ while :; do
 done
 END
 """
-EXEC_LOOP = "exec sh /run/loop.sh\n"  # the loop is the guest's first program
+EXEC_LOOP = "exec sh /run/loop.sh\n"  # run the command loop as PID 1
 
-# Or systemd is, with a bus; the loop is one of its services.
+# Alternatively, run systemd as PID 1, with D-Bus and with the command loop as a service.
 EXEC_SYSTEMD = """mkdir -p /dev/shm /dev/pts
 rm -f /etc/hostname && echo $HOST_NAME >/etc/hostname
 cat >/etc/systemd/system/hbtui.target <<END
@@ -115,14 +117,18 @@ exec /lib/systemd/systemd --unit=hbtui.target --log-target=console --show-status
 
 
 class Hub(threading.Thread):
-    """A hub with a ping node and an observer on it. `sightings`: who answered the observer, by MAC and question."""
+    """An Ethernet hub with a built-in ping node and observer.
+
+    `sightings` records each ARP packet from the service address, with its MAC address and the observer's probe that it
+    answers (0 for none).
+    """
 
     def __init__(self, ports: Sequence[socket.socket], address: str) -> None:
         super().__init__(daemon=True)
         self.sightings: list[OwnerSighting] = []
         self._address = address
         self._ports = list(ports)
-        self.unplugged: frozenset[socket.socket] = frozenset()  # nothing comes from these, nor gets to them
+        self.unplugged: frozenset[socket.socket] = frozenset()  # ports that neither send nor receive
         self.loss = 0.0  # the share of the guests' frames that is dropped
         self.gateway_up = True
         self.ping_interval_s = 0.0  # the gateway answers at most one echo request per interval
@@ -151,7 +157,7 @@ class Hub(threading.Thread):
         self.join()
 
     def _forward(self, port: socket.socket) -> bool:
-        """One frame to all others; False where the machine is off."""
+        """Forward one frame from `port` to all other ports. Return False if the port is closed."""
         try:
             frame = port.recv(65536)
         except OSError:
@@ -163,7 +169,7 @@ class Hub(threading.Thread):
 
     def _send(self, frame: bytes, ports: Sequence[socket.socket]) -> None:
         for port in (port for port in ports if port not in self.unplugged):
-            with suppress(OSError):  # its queue is full, or it is off: lost, as on a wire
+            with suppress(OSError):  # the queue is full or the guest is off: drop the frame, as a network would
                 port.send(frame)
 
     def _handle_frame(self, frame: bytes, port: socket.socket) -> None:
@@ -187,7 +193,7 @@ class Hub(threading.Thread):
 
 
 def build_echo_reply(frame: bytes) -> bytes:
-    """The answer to an echo request."""
+    """Return the ping node's reply frame for an ICMP echo request frame."""
     icmp = bytearray(frame[34 : 14 + int.from_bytes(frame[16:18], "big")])
     icmp[0], icmp[2:4] = 0, bytes(2)
     words = struct.unpack(f"!{len(icmp) // 2}H", icmp[: len(icmp) // 2 * 2])
@@ -199,12 +205,25 @@ def build_echo_reply(frame: bytes) -> bytes:
 
 
 class UmlCluster:
-    """`names`: of the guests, the first is .1. `folder(name)` is /run/host there. `systemd`: the first program."""
+    """A set of guests that run while the context is open.
+
+    Args:
+        names: The guests' host names. Their addresses end in .1, .2 and so on.
+        directory: Holds a subdirectory for each guest, which the guest mounts as /run/host.
+        address: The service address that the observer probes.
+        environment: Additional variables for the scripts of `run`.
+        systemd: Boot with systemd as the init process.
+    """
 
     def __init__(
-        self, names: Sequence[str], directory: Path, address: str, environment: Mapping[str, str] = {},
-        *, systemd: bool = False,
-    ) -> None:  # fmt: skip
+        self,
+        names: Sequence[str],
+        directory: Path,
+        address: str,
+        environment: Mapping[str, str] = {},
+        *,
+        systemd: bool = False,
+    ) -> None:
         self._names, self._directory = list(names), directory
         self._preload_library = directory / "uml_registers.so"
         self._environment = dict(environment)
@@ -235,7 +254,7 @@ class UmlCluster:
     def __exit__(
         self, exc_type: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None
     ) -> None:
-        for name in self._names:  # shown by pytest where the test failed; a fixture does not learn that it did
+        for name in self._names:  # always print: a fixture cannot detect failure, and pytest hides it on success
             for log in ("ha-log", "hbcored.err", "console"):
                 if (path := self.directory(name) / log).exists():
                     print(f"--- {name} {log}", *path.read_text(errors="replace").splitlines()[-40:], sep="\n")
@@ -253,9 +272,8 @@ class UmlCluster:
         init = directory / "init"
         init.write_text(self._init_script)
         init.chmod(0o755)
-        fd = fcntl.fcntl(
-            self._socket_pairs[number][1], fcntl.F_DUPFD, FIRST_FD
-        )  # dup2 would close what has that number
+        # Unlike dup2, F_DUPFD never closes a descriptor that is in use.
+        fd = fcntl.fcntl(self._socket_pairs[number][1], fcntl.F_DUPFD, FIRST_FD)
         mac = next(mac for mac, owner in self.macs.items() if owner == name)
         argv = ["linux.uml", f"mem={MEMORY}", f"umid=hbtui-{os.getpid()}-{name}", f"init={init}", "ro"]
         argv += ["root=/dev/root", "rootfstype=hostfs", "rootflags=/", "panic=-1", "noreboot"]
@@ -265,9 +283,14 @@ class UmlCluster:
         argv += [f"HOST_FOLDER={directory}", f"HOST_NAME={name}", f"HOST_ADDRESS={NET}.{number + 1}"]
         with (directory / "console").open("wb") as console:
             self._guests[name] = subprocess.Popen(
-                argv, stdin=subprocess.DEVNULL, stdout=console, stderr=subprocess.STDOUT, pass_fds=(fd,),
-                env={**os.environ, "TMPDIR": "/dev/shm", "LD_PRELOAD": str(self._preload_library)}, start_new_session=True,
-            )  # fmt: skip
+                argv,
+                stdin=subprocess.DEVNULL,
+                stdout=console,
+                stderr=subprocess.STDOUT,
+                pass_fds=(fd,),
+                env={**os.environ, "TMPDIR": "/dev/shm", "LD_PRELOAD": str(self._preload_library)},
+                start_new_session=True,
+            )
         os.close(fd)
         # The pipe closes however this process ends, so an interrupted or killed test leaves no guest running.
         self._reapers[name] = subprocess.Popen(
@@ -284,7 +307,7 @@ class UmlCluster:
         return path
 
     def run(self, name: str, script: str) -> str:
-        """A shell script in the guest, what it said. It has to end."""
+        """Run a shell script in the guest, wait for it to exit, and return its stdout and stderr."""
         directory = self.directory(name)
         (directory / "done").unlink(missing_ok=True)
         exports = {"PYTHONPATH": str(ROOT), "PATH": f"{Path(sys.executable).parent}:/usr/sbin:/usr/bin:/sbin:/bin"}
@@ -294,23 +317,23 @@ class UmlCluster:
         return self._wait_for_file(name, "done", RUN_TIMEOUT_S).read_text()
 
     def power_off(self, name: str) -> None:
-        """At once, with every process in it: they are all one group of the host's."""
+        """Kill the guest and all its processes, which form one process group on the host."""
         guest = self._guests.pop(name)
         deadline = time.monotonic() + KILL_TIMEOUT_S
         with suppress(ProcessLookupError):
             while time.monotonic() < deadline:
                 os.killpg(guest.pid, signal.SIGKILL)
-                guest.poll()  # the others are reaped by whoever reaps orphans
+                guest.poll()  # init reaps the rest of the group
                 time.sleep(0.02)
         with self._reapers.pop(name) as reaper:
             reaper.kill()
 
     def has_exited(self, name: str) -> bool:
-        """It restarted itself, which a guest here does not survive."""
+        """True if the guest has exited, which is also what happens when it reboots."""
         return self._guests[name].poll() is not None
 
     def power_on(self, name: str) -> None:
-        """After `power_off`, or where it ended by itself."""
+        """Boot a guest again after it was powered off or has exited."""
         if name in self._guests:
             self.power_off(name)
         (self.directory(name) / "up").unlink()
@@ -324,16 +347,16 @@ class UmlCluster:
         self._guests[name].send_signal(signal.SIGCONT)
 
     def unplug(self, *names: str) -> None:
-        """These machines, and no others, are cut off from the wire."""
+        """Disconnect these guests from the hub, and reconnect all others."""
         self.hub.unplugged = frozenset(self._socket_pairs[self._names.index(name)][0] for name in names)
 
     def event_codes(self, name: str) -> list[str]:
-        """Of all events that hbcored wrote to its log in /run/host."""
+        """Return the codes of all events in the guest's /run/host/ha-log."""
         log = self.directory(name) / "ha-log"
         return re.findall(r"hbcored\[\d+\]: \w+: ([\w-]+):", log.read_text()) if log.exists() else []
 
     def wait_served(self, by: str, seconds: float) -> None:
-        """Returns when this one alone has answered for half a second. AssertionError."""
+        """Wait until only `by` has answered the observer for half a second. Raises AssertionError on timeout."""
 
         def is_served() -> bool:
             recent = [s for s in self.hub.sightings if s.t > time.monotonic() - 0.5 and s.probe_seq]
@@ -342,10 +365,10 @@ class UmlCluster:
         until(is_served, seconds)
 
     def owners(self, since: float) -> dict[str, object]:
-        """As the lab's verdict: who answered the observer, and whether two did at once."""
+        """Return the "owners", "two_owners" and "conflicts" fields of a lab report for the time since `since`."""
         return summarize_owners([s for s in self.hub.sightings if s.t >= since], lambda mac: self.macs.get(mac, mac))
 
     def longest_silence(self, since: float) -> float:
-        """Seconds between two answers of anybody, until now."""
+        """Return the longest time without a reply to the observer since `since`, in seconds."""
         times = [since, *(s.t for s in self.hub.sightings if s.t >= since and s.probe_seq), time.monotonic()]
         return max(b - a for a, b in itertools.pairwise(times))

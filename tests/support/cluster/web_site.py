@@ -17,13 +17,17 @@ from tests.support.cluster.tutorial_setups import SETUPS, populate_disk, write_s
 from tests.support.paths import ROOT
 
 NEEDED_PROGRAMS = ("apache2", "mariadbd", "mkfs.ext4", "losetup", "/usr/lib/ocf/resource.d/heartbeat/Filesystem")
-DATABASE_TIMEOUT_S = 60  # a database's start and stop on two busy cores
+DATABASE_TIMEOUT_S = 60  # enough to start or stop a database on two busy cores
 FAST_MONITOR = "{monitor: 1}"  # a killed service is noticed within a second, not ten
 
 
 @contextmanager
 def running_site(name: str, directory: Path, yaml: str = "") -> Iterator[tuple[Cluster, SharedDisk]]:
-    """Setup `name`, started and served by node1. At its end the disk was never mounted twice, and is whole."""
+    """Run the setup `SETUPS[name]`, and yield its cluster and disk once node1 runs the group.
+
+    `yaml` becomes the group's `resources:` section in hbcore.yaml. On exit, assert that the disk was never mounted
+    twice and passes fsck.
+    """
     setup = SETUPS[name]
     with SharedDisk(directory) as disk:
         populate_disk(setup, disk)
@@ -41,7 +45,7 @@ def running_site(name: str, directory: Path, yaml: str = "") -> Iterator[tuple[C
 
 
 def site_owner(c: Cluster) -> str:
-    """The node that says it runs the group, "" while it does not run whole."""
+    """Return the node that reports the group as started on itself, or "" if there is none."""
     for node in HOST:
         try:
             (group,) = (g for g in c.status(node)["groups"] if g["name"] == VIP)
@@ -58,7 +62,10 @@ def wait_on_node1(c: Cluster) -> None:
 
 
 class RowWriter:
-    """Writes numbered rows through the address while inside; `kept` afterwards."""
+    """A client that writes numbered rows through the service address while the context is open.
+
+    `kind` is "database" to write over SQL, or "page" to write over HTTP.
+    """
 
     def __init__(self, c: Cluster, kind: str, directory: Path) -> None:
         self._c, self._stop_file = c, directory / "stop"
@@ -81,7 +88,7 @@ class RowWriter:
         self._pool.shutdown()
 
     def finish(self) -> None:
-        """The end of it; `said` is what it came to."""
+        """Stop writing, and store the result of `database_writer.main` in `summary`."""
         self._stop_file.touch()
         assert self._future is not None
         result = self._future.result(20)
@@ -102,7 +109,7 @@ def assert_no_rows_lost(writer: RowWriter, stored: set[int]) -> None:
     acknowledged, summary = set(writer.summary["kept"]), writer.summary
     lost = sorted(acknowledged - stored)
     print(
-        f"{len(acknowledged)} rows acknowledged of {summary['tried']}, {len(lost)} lost; longest without an acknowledgement "
-        f"{summary['gap_s']} s; {summary['lost_connections']} writes failed"
+        f"{len(acknowledged)} rows acknowledged of {summary['tried']}, {len(lost)} lost; "
+        f"longest without an acknowledgement {summary['gap_s']} s; {summary['lost_connections']} writes failed"
     )
     assert lost == [] and len(acknowledged) > 100

@@ -1,8 +1,8 @@
-"""Configurations that people posted, and what is to be found in each.
+"""A corpus of configurations that users have published, with the problems expected in each.
 
-Owns tests/data/trees: NAME/{ha.cf,authkeys,haresources}, its SOURCE, and FINDINGS: one line a problem,
-`file[:line] severity code`. `python -m tests.support.config.corpus` writes FINDINGS anew: read the difference before a
-commit. Must not know how anything is read.
+Each tests/data/trees/NAME holds ha.cf, authkeys and haresources, their origin in SOURCE, and one line per problem in
+FINDINGS: `file[:line] severity code`. `python -m tests.support.config.corpus` regenerates the FINDINGS files; review
+the diff before committing it.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ CONFIG_FILES = ("ha.cf", "authkeys", "haresources")
 
 
 def copy_config(name: str, target: Path) -> Path:
-    """A copy of a tree, with the mode that authkeys needs and git does not keep."""
+    """Copy a configuration to `target`, and give authkeys the mode 0600, which git does not preserve."""
     target.mkdir()
     for file in CONFIG_FILES:
         if (CORPUS_DIR / name / file).exists():
@@ -38,7 +38,7 @@ def format_findings(problems: tuple[Problem, ...]) -> list[str]:
 
 
 def check_config(name: str, target: Path) -> list[str]:
-    """What `check` finds where the scripts and devices of this machine do not count."""
+    """Copy a configuration to `target` and return its findings, without checking this host's scripts and devices."""
     return format_findings(run_preflight(copy_config(name, target), check_host=False).problems)
 
 

@@ -1,8 +1,7 @@
-"""The mistakes people make in their files: what each looks like, and where and how it must be told.
+"""Common configuration mistakes, and the error that each must produce.
 
-Owns the table that `check` and hbcored are both judged by. Invariant: each case changes one file of a valid base
-(which must itself be accepted), and exactly one error is due, in that line, with that word in its sentence.
-Must not know how anything is read.
+Both `hbctl check` and hbcored are tested against this table. Each case changes one file of `BASE`, which must itself be
+valid, and expects exactly one error, on a given line and with a given text in its message.
 """
 
 from __future__ import annotations
@@ -41,7 +40,15 @@ SCRIPT = "#!/bin/sh\necho running\n"
 
 
 class InvalidConfig(Struct, frozen=True):
-    """`files`: the whole directory. `line` 0: the file as a whole. `word`: stands in the error's sentence."""
+    """A configuration with one mistake.
+
+    Attributes:
+        name: A description of the mistake.
+        files: The contents of all configuration files, by name.
+        file: The file in which the error must be reported.
+        line: The line on which it must be reported; 0 for the file as a whole.
+        expected_text: Text that the error message must contain.
+    """
 
     name: str
     files: dict[str, str]
@@ -51,7 +58,7 @@ class InvalidConfig(Struct, frozen=True):
 
 
 def write_config(directory: Path, files: dict[str, str]) -> Path:
-    """A configuration directory with these files, their modes, and the scripts the base needs."""
+    """Write these files to `directory` with the proper modes, and add the scripts that `BASE` needs."""
     scripts = directory / "resource.d"
     scripts.mkdir(parents=True)
     for name in SCRIPTS:
@@ -65,7 +72,7 @@ def write_config(directory: Path, files: dict[str, str]) -> Path:
 
 
 def _replace_cases(file: str, line: int, expected_text: str, *cases: tuple[str, str]) -> list[InvalidConfig]:
-    """Cases that put another text in the place of one line (which may become several)."""
+    """Return a case for each (name, text) pair, in which the text, possibly multiline, replaces one line."""
     configs = []
     for name, text in cases:
         lines = BASE[file].splitlines()
@@ -77,13 +84,13 @@ def _replace_cases(file: str, line: int, expected_text: str, *cases: tuple[str, 
 def _replace(
     file: str, line: int, text: str, expected_text: str, name: str, at_line: int | None = None
 ) -> InvalidConfig:
-    """A case that replaces one line; `told`: where the problem is due, if not there."""
+    """Return a case that replaces one line. The error is expected on that line, unless `at_line` is given."""
     (case,) = _replace_cases(file, line, expected_text, (name, text))
     return case if at_line is None else InvalidConfig(name, case.files, file, at_line, expected_text)
 
 
 def _append(file: str, text: str, expected_text: str, name: str, at_line: int | None = None) -> InvalidConfig:
-    """A case that adds a line (or several) at the end."""
+    """Return a case that appends text. The error is expected on its first line, unless `at_line` is given."""
     line = len(BASE[file].splitlines()) + 1
     return InvalidConfig(
         name, {**BASE, file: BASE[file] + text + "\n"}, file, line if at_line is None else at_line, expected_text
@@ -121,13 +128,14 @@ HA_CF = [
     _replace("ha.cf", 2, "keepalive 300ms", "750ms", "keepalive too long for deadtime", at_line=3),
     _replace("ha.cf", 4, "initdead 400ms", "500ms", "initdead under deadtime"),
     _append("ha.cf", "deadping 100ms", "201ms", "deadping under twice keepalive"),
-    # media
+    # links
     _replace("ha.cf", 5, "bcast 192.168.100.255", "device", "broadcast to an address"),
     _replace("ha.cf", 5, "bcast eth0:0", "label", "broadcast on a label"),
     _replace("ha.cf", 5, "bcast eth0 eth1 eth0", "line 5", "broadcast twice on a device"),
     _replace("ha.cf", 5, "bcast", "bcast eth0", "broadcast half finished"),
     _replace("ha.cf", 5, "bcast eth0\nudpport 695", "above", "udpport after broadcast", at_line=6),
-    _replace("ha.cf", 5, "serial /dev/ttyS0", "keepalive 110ms and deadtime 550ms, or baud 38400", "serial line too slow"),
+    _replace("ha.cf", 5, "serial /dev/ttyS0", "keepalive 110ms and deadtime 550ms, or baud 38400",
+         "serial line too slow"),
     _replace("ha.cf", 5, "baud 9600\nserial /dev/ttyS0", "keepalive 210ms and deadtime 1050ms, or baud 38400",
          "serial line far too slow", at_line=6),
     _replace("ha.cf", 5, "baud 19201\nserial /dev/ttyS0", "9600, 19200", "no baud rate"),
@@ -197,12 +205,13 @@ HA_CF = [
     _replace("ha.cf", 9, "ping_group 192.168.100.253 192.168.100.254", "ping_group routers 192.168.100.253",
          "a ping group without a name"),
     _replace("ha.cf", 9, "ping_group node1 192.168.100.254", "third machine", "a ping group named as a node"),
-    _replace("ha.cf", 9, "ping_group routers 192.168.100.254 gateway", "name service", "a ping group with a name in it"),
+    _replace("ha.cf", 9, "ping_group routers 192.168.100.254 gateway", "name service",
+         "a ping group with a name in it"),
     _replace("ha.cf", 9, "ping_group routers 192.168.100.254\nping_group routers 192.168.100.253", "another name",
          "two ping groups of one name", at_line=10),
     _replace("ha.cf", 5, "ucast eth0 192.168.100.250\nping_group r 192.168.100.250", "third machine",
          "a ping group with the peer in it", at_line=6),
-    # words
+    # directives and their values
     _replace("ha.cf", 2, "keepalvie 100ms", "keepalive", "a misspelt word"),
     _replace("ha.cf", 2, "Keepalive 100ms", "keepalive", "a capital letter"),
     _replace("ha.cf", 6, "auto-failback on", "auto_failback", "a dash for an underscore"),
@@ -217,7 +226,7 @@ HA_CF = [
     _append("ha.cf", "compression_threshold 2(K)", "does not belong to one: write `compression_threshold 2`",
          "a number with a remark"),
     _append("ha.cf", "debug 300", "255", "debug out of range"),
-    # what would be dangerous to ignore
+    # unsupported directives that would be dangerous to ignore
     _append("ha.cf", "stonith baytech /etc/ha.d/conf/stonith.baytech", "fence agent", "stonith"),
     _append("ha.cf", "stonith_host * baytech 10.0.0.3 mylogin mysecretpassword", "fence agent", "stonith_host"),
     _append("ha.cf", "watchdog watchdog", "whole path", "watchdog"),
@@ -225,7 +234,8 @@ HA_CF = [
     _append("ha.cf", "pacemaker respawn", "Pacemaker", "pacemaker"),
     _append("ha.cf", "autojoin any", "autojoin none", "autojoin"),
     _append("ha.cf", "failfast root /usr/bin/thing", "reboot", "failfast"),
-    _append("ha.cf", "respawn root /usr/local/bin/mydaemon -x", "/usr/local/bin/mydaemon", "a program that is not there"),
+    _append("ha.cf", "respawn root /usr/local/bin/mydaemon -x", "/usr/local/bin/mydaemon",
+         "a program that is not there"),
     _append("ha.cf", "respawn hacluster", "whole path", "respawn half finished"),
     # pasted text
     _replace("ha.cf", 1, "\\# the log\nlogfile /var/log/ha-log", "a comment begins with # alone: "
@@ -243,7 +253,8 @@ HA_CF = [
          "column 10 (fullwidth digit five, U+FF15) comes from pasted text: "
          "write `deadtime 500ms`", "full-width digits"),
     _replace("ha.cf", 1, "\uff03 the log\nlogfile /var/log/ha-log", "write `# the log`", "a full-width number sign"),
-    _replace("ha.cf", 1, "logfile \u201c/var/log/ha-log\u201d", "column 9 (left double quotation mark, U+201C) comes from "
+    _replace("ha.cf", 1, "logfile \u201c/var/log/ha-log\u201d",
+         "column 9 (left double quotation mark, U+201C) comes from "
          "pasted text: write `logfile /var/log/ha-log`", "curly quotes"),
     _replace("ha.cf", 8, "node node\u20132", "column 10 (en dash, U+2013) comes from pasted text: write `node node-2`",
          "a dash of typographers"),
@@ -256,9 +267,11 @@ HA_CF = [
          "a byte order mark in the middle"),
     _replace("ha.cf", 3, "deadtime 500ms\u2026", "column 15 (horizontal ellipsis, U+2026) comes from pasted text: "
          "write `deadtime 500ms...`", "an ellipsis"),
-    _replace("ha.cf", 6, "auto\\_failback on", "column 5 comes from Markdown, and _ needs none: write `auto_failback on`",
+    _replace("ha.cf", 6, "auto\\_failback on",
+         "column 5 comes from Markdown, and _ needs none: write `auto_failback on`",
          "an escaped underscore"),
-    _replace("ha.cf", 6, "auto_failback on \\\\ go home", "\\\\ in column 18 does not begin a comment here, but # does: "
+    _replace("ha.cf", 6, "auto_failback on \\\\ go home",
+         "\\\\ in column 18 does not begin a comment here, but # does: "
          "write `auto_failback on # go home`", "a comment behind two backslashes"),
     _replace("ha.cf", 7, "node node1 <== the master", "<== in column 12", "a comment behind an arrow"),
     _replace("ha.cf", 7, "node&nbsp;node1", "&nbsp; in column 5 comes from HTML: write `node node1`", "an HTML entity"),
@@ -313,7 +326,8 @@ HARESOURCES = [
     # continuation and comments
     _replace("haresources", 1, "node1 192.168.100.100/24\n      Filesystem::/dev/sdb1::/mnt::ext4 httpd", "backslash",
          "no backslash before a continuation", at_line=2),
-    _replace("haresources", 1, "node1 192.168.100.100/24\n   httpd", "backslash", "no backslash before a word", at_line=2),
+    _replace("haresources", 1, "node1 192.168.100.100/24\n   httpd", "backslash",
+         "no backslash before a word", at_line=2),
     _replace("haresources", 1, "node1 192.168.100.100/24 http\\\nd", "a blank before the backslash", "a word in two"),
     _replace("haresources", 1, "node1 192.168.100.100/24 \\ \n   httpd", "blank", "a blank behind the backslash"),
     _replace("haresources", 1, "node1 192.168.100.100/24 \\ # the address\n   httpd", "comment",
@@ -340,7 +354,8 @@ HARESOURCES = [
     _replace("haresources", 1, "node1 192.168.100.100/24/192.168.100.255/eth0 httpd", "ADDRESS/MASK/DEVICE/BROADCAST",
          "broadcast before device"),
     _replace("haresources", 1, "node1 192.168.100.100/24//192.168.100.255 httpd", "empty part", "an empty part"),
-    _replace("haresources", 1, "node1 192.168.100.100/24/eth0/10.0.0.255 httpd", "192.168.100.255", "another broadcast"),
+    _replace("haresources", 1, "node1 192.168.100.100/24/eth0/10.0.0.255 httpd", "192.168.100.255",
+         "another broadcast"),
     _replace("haresources", 1, "node1 192.168.100.100/24/eth0:0 httpd", "label", "a label for the device"),
     _replace("haresources", 1, "node1 192.168.100.255/24 httpd", "broadcast", "the subnet's broadcast address"),
     _replace("haresources", 1, "node1 192.168.100.0/24 httpd", "subnet", "the subnet itself"),
@@ -352,8 +367,10 @@ HARESOURCES = [
     _replace("haresources", 1, "node1 IPv6addr::fe80::1%eth0/64 httpd", "fe80::1/64/eth0", "a zone for the device"),
     _replace("haresources", 1, "node1 [2001:db8::5]/64 httpd", "write 2001:db8::5", "brackets as in a URL"),
     _replace("haresources", 1, "node1 IPv6addr httpd", "IPv6addr::2001:db8::5/64", "IPv6addr without an address"),
-    _replace("haresources", 1, "node1 IPv6addr:2001:db8::5/64", "IPv6addr::2001:db8::5/64", "one colon behind IPv6addr"),
-    _replace("haresources", 1, "node1 ipv6addr::2001:db8::5/64", "IPv6addr::2001:db8::5/64", "IPv6addr in small letters"),
+    _replace("haresources", 1, "node1 IPv6addr:2001:db8::5/64", "IPv6addr::2001:db8::5/64",
+         "one colon behind IPv6addr"),
+    _replace("haresources", 1, "node1 ipv6addr::2001:db8::5/64", "IPv6addr::2001:db8::5/64",
+         "IPv6addr in small letters"),
     _replace("haresources", 1, "node1 IPv6addr\uff1a\uff1a2001:db8::5/64", "write `node1 IPv6addr::2001:db8::5/64`",
          "full-width colons"),
     _replace("haresources", 1, "node1 IPv6addr::192.168.100.7/24", "IPaddr2::192.168.100.7/24", "IPv4 for IPv6addr"),
@@ -394,7 +411,8 @@ HARESOURCES = [
     _replace("haresources", 1, "node1 ocf:heartbeat:Filesystem::/dev/sdb1", "needs one: write it like", "no name"),
     _replace("haresources", 1, "node1 192.168.100.100/24 systemd::apache2", "write systemd:apache2", "a unit with ::"),
     _replace("haresources", 1, "node1 192.168.100.100/24 systemd:apache2::fast", "takes none", "a unit with arguments"),
-    _replace("haresources", 1, "node1 192.168.100.100/24 service:apache2", "write systemd:apache2", "Pacemaker's class"),
+    _replace("haresources", 1, "node1 192.168.100.100/24 service:apache2", "write systemd:apache2",
+         "Pacemaker's class"),
     _replace("haresources", 1, "node1 192.168.100.100/24 /etc/init.d/httpd", "by its name", "a script by its path"),
     _replace("haresources", 1, "node1 192.168.100.100/24 httpd,named", "blanks", "resources with a comma"),
     _replace("haresources", 1, 'node1 192.168.100.100/24 "httpd"', "quotes", "a quoted resource"),
@@ -434,7 +452,8 @@ HBCORE_YAML = [
          "a guard for a heavy group", at_line=4),
     _file("hbcore.yaml", "schema: 1\nguard: required\n" + GROUPS + "  192.168.100.101: {weight: heavy}\n",
            "nothing to guard", "a guard where all is heavy", at_line=2),
-    _append("hbcore.yaml", "groups:\n  192.168.100.100: {gaurd: off}", "guard", "a misspelt word of a group", at_line=4),
+    _append("hbcore.yaml", "groups:\n  192.168.100.100: {gaurd: off}", "guard",
+         "a misspelt word of a group", at_line=4),
     _append("hbcore.yaml", "groups:\n  192.168.100.100: {guard: none}", "auto, required, off", "no guard", at_line=4),
     # groups
     _append("hbcore.yaml", "groups:\n  192.168.100.100: {weight: medium}", "light", "a weight not known", at_line=4),

@@ -7,12 +7,18 @@ from hbcore.config.cluster import ParsedFiles, assemble
 from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
 from hbcore.model.config import ClusterConfig, Problem, Severity
 
-HA_CF = "node node1 node2\nmcast eth0 225.0.0.1 694 1 0\nping 10.0.0.254\n"  # times begin in line 4
+HA_CF = "node node1 node2\nmcast eth0 225.0.0.1 694 1 0\nping 10.0.0.254\n"
 HARESOURCES = "node1 10.0.0.1 httpd\n"
 
 
 def parse_config(timing: str, yaml: str, groups: str = HARESOURCES) -> tuple[ClusterConfig | None, tuple[Problem, ...]]:
-    """`yaml`: what follows the schema, from line 2 on."""
+    """Parse a two-node configuration, and return it (or None) with its problems.
+
+    Args:
+        timing: Appended to `HA_CF`, so it starts on line 4.
+        yaml: The text of hbcore.yaml after the schema line, so it starts on line 2.
+        groups: The text of haresources.
+    """
     parsed_ha_cf, ha_problems = ha_cf.parse(HA_CF + timing)
     lines, res_problems = haresources.parse(groups)
     parsed_yaml, yaml_problems = hbcore_yaml.parse("schema: 1\n" + yaml)

@@ -9,7 +9,7 @@ from hbcore.api.schema import Alarm, ClusterStatus
 
 
 class IncidentCollector:
-    """Calls `judge` once a second, as the daemon does."""
+    """A driver that calls `update_incidents` once per simulated second, as the daemon does."""
 
     def __init__(self, planned: Sequence[str] = ()) -> None:
         self.state: IncidentTable = {}
@@ -19,7 +19,7 @@ class IncidentCollector:
     def observe(
         self, status: ClusterStatus, seconds: int, new_alarms: Sequence[Alarm] = ()
     ) -> list[tuple[int, Incident]]:
-        """What is told in that time, and after how many seconds."""
+        """Hold `status` for `seconds`, and return (seconds elapsed, incident) for each incident reported."""
         reported = []
         for second in range(1, seconds + 1):
             self.now += 1

@@ -1,7 +1,8 @@
-"""One node of two as a real hbcored, in the network namespace of the calling test (links_net.in_namespace).
+"""Run a real hbcored as node1 of a two-node cluster whose peer is absent.
 
-Owns its folders, its card and its processes, all gone at the end. Invariant: it runs the installed command, as an
-administrator does. Must not know what is tested.
+Use this from a test decorated with `tests.support.net.netns.in_namespace`. The installed `hbcored` command is started,
+as an administrator would start it. Its directories and processes are removed on exit, and its interface disappears with
+the namespace.
 """
 
 from __future__ import annotations
@@ -28,21 +29,21 @@ from tests.support.wait import until
 HBCORED = str(Path(sys.executable).with_name("hbcored"))
 HA_CF = "initdead 1\nmcast eth0 225.0.0.1 694 1 0\nnode node1\nnode node2\n"
 AUTHKEYS = "auth 1\n1 sha256 6b1f0c9a7e2d4f58b3a1c0d9e8f70615\n"
-START_TIMEOUT_S = 40.0  # a machine that is busy starts an interpreter in seconds
+START_TIMEOUT_S = 40.0  # starting an interpreter can take seconds on a busy machine
 
 
 class RealNode(Struct, frozen=True):
-    """`place` holds ha.d, state and run."""
+    """A node whose ha.d, state and run directories are in `directory`."""
 
     directory: Path
 
     def call_api(self, method: str, **params: Any) -> Any:
-        """One request of the control API. Raises OSError while nobody answers."""
+        """Call an API method and return its result. Raises OSError while the daemon is unavailable."""
         with socket.socket(socket.AF_UNIX) as sock:
             sock.settimeout(1.0)
             sock.connect(str(self.directory / "run/hbcore.sock"))
             with sock.makefile("rwb") as stream:
-                stream.readline()  # hello
+                stream.readline()  # skip the server's greeting
                 request = {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}
                 stream.write(json.dumps(request).encode() + b"\n")
                 stream.flush()
@@ -52,21 +53,21 @@ class RealNode(Struct, frozen=True):
         raise ConnectionError
 
     def has_event(self, code: str) -> bool:
-        """Whether the daemon that answers now has an event of that code."""
+        """True if the current daemon responds and has an event with this code."""
         with contextlib.suppress(OSError):
             return any(event["code"] == code for event in self.call_api("events", limit=1000))
         return False
 
     def pulse_pid(self) -> int:
-        """The number of the process that is pulse now; 0: none."""
+        """Return the PID of the current pulse process, or 0 if there is none."""
         return instance_lock.find_holder(self.directory / "run")
 
     def daemon_pid(self) -> int:
-        """The number of pulse's daemon."""
+        """Return the PID of pulse's daemon, or 0 if it has none."""
         return next((pid for pid in _child_pids(self.pulse_pid()) if b"hbcore.daemon" in _read_cmdline(pid)), 0)
 
     def pids(self) -> list[int]:
-        """All that were told of its place."""
+        """Return the PIDs of all processes whose command line mentions the node's directory."""
         marker = os.fsencode(self.directory)
         return [int(path.name) for path in Path("/proc").glob("[0-9]*") if marker in _read_cmdline(int(path.name))]
 
@@ -83,7 +84,10 @@ def _read_cmdline(pid: int) -> bytes:
 
 @contextmanager
 def prepared_node(extra_ha_cf: str = "") -> Iterator[RealNode]:
-    """Its card and its files. `more`: lines for ha.cf, with {place}."""
+    """Create a node's interface and configuration without starting hbcored.
+
+    `extra_ha_cf` is appended to ha.cf, with `{place}` replaced by the node's directory.
+    """
     ip("link add eth0 type veth peer name eth1")
     ip("address add 192.168.100.1/24 dev eth0")
     ip("link set eth0 up")
@@ -103,7 +107,13 @@ def prepared_node(extra_ha_cf: str = "") -> Iterator[RealNode]:
 def running_node(
     extra_ha_cf: str = "", prepare: Callable[[Path], None] = lambda directory: None, **popen_args: Any
 ) -> Iterator[RealNode]:
-    """A node that answers. `more`: as prepared's. `prepare`: before its start. `how`: for Popen."""
+    """Start hbcored, and yield the node once its API responds.
+
+    Args:
+        extra_ha_cf: See `prepared_node`.
+        prepare: Called with the node's directory before the start.
+        **popen_args: Passed to `subprocess.Popen`.
+    """
     with prepared_node(extra_ha_cf) as node:
         prepare(node.directory)
         argv = [HBCORED, "--node", "node1", "--config", str(node.directory / "ha.d")]

@@ -1,7 +1,6 @@
-"""Two nodes of the simulator that are both active: `web` is at home on node1, `ftp` on node2.
+"""A simulated active/active pair: `web` prefers node1, and `ftp` prefers node2.
 
-Owns the names of the tests that ask, as heartbeat's specification does, for local, foreign and all. Must not know the
-engine's insides.
+It serves the tests of heartbeat's "local", "foreign" and "all" scopes.
 """
 
 from __future__ import annotations
@@ -27,7 +26,7 @@ PREFERRED_PLACEMENT = ({"web"}, {"ftp"})
 def active_active_config(
     weight: Weight = Weight.LIGHT, *, failback: bool = True, policy: ResourcePolicy = DEFAULT_RESOURCE_POLICY
 ) -> ClusterConfig:
-    """Each group is an address and a script, which is looked after so."""
+    """Return a configuration in which each group has an address, and a script with this resource policy."""
     base = two_node_config(weight, failback=failback)
     (web,) = base.groups
     vip = Resource(SECOND_VIP, "address", SECOND_VIP, (), Address(SECOND_VIP, 24, "eth0"))
@@ -37,33 +36,34 @@ def active_active_config(
 
 
 def started_groups(sim: TwoNodeSim) -> tuple[set[str], set[str]]:
-    """The groups that are whole on each machine: its address is there and its script runs."""
+    """Return, for each node, the groups whose addresses and scripts are all active on it."""
     by_node: list[set[str]] = []
     for machine in sim.world.machines:
         kernel = machine.kernel
         started = {
-            g.name for g in sim.config.groups
+            g.name
+            for g in sim.config.groups
             if all(a.ip in kernel.addresses for a in g.addresses)
             and all((g.name, r.name) in kernel.services for r in g.resources if r.agent != "address")
-        }  # fmt: skip
+        }
         by_node.append(started if machine.powered else set())
     return by_node[0], by_node[1]
 
 
 def wait_placement(sim: TwoNodeSim, on_node1: set[str], on_node2: set[str], seconds: float = 10) -> float:
-    """Run until the groups are so; the seconds it took."""
+    """Run until exactly these groups are started on each node, and return the elapsed seconds."""
     return sim.until(lambda: started_groups(sim) == (on_node1, on_node2), seconds)
 
 
 def assert_stays(sim: TwoNodeSim, on_node1: set[str], on_node2: set[str], seconds: float = 5) -> None:
-    """They are so now, and for so long."""
+    """Assert that exactly these groups are started on each node, now and for the next `seconds`."""
     for _ in range(int(seconds * 20)):
         assert started_groups(sim) == (on_node1, on_node2), started_groups(sim)
         sim.run(0.05)
 
 
 def boot_active_active(configuration: ClusterConfig | None = None) -> TwoNodeSim:
-    """Both are there, each has what is its own, and that has been so for a while."""
+    """Boot both nodes, and return the simulation once each group has settled on its preferred node."""
     sim = TwoNodeSim(configuration or active_active_config())
     sim.boot(0)
     sim.boot(1)
@@ -73,6 +73,6 @@ def boot_active_active(configuration: ClusterConfig | None = None) -> TwoNodeSim
 
 
 def assert_no_overlap(sim: TwoNodeSim) -> None:
-    """No group ever ran on both."""
+    """Assert that no group has ever run on both nodes at once."""
     sim.checker.observe()
     assert sim.checker.overlaps == [], sim.checker.overlaps

@@ -1,6 +1,6 @@
-"""What the engine says to a person: each code with its severity, its kind and its arguments.
+"""The expected severity, kind and arguments of each event that the engine logs.
 
-Owns that table; `assert_fit` holds every note of the stories against it. Must not know when a note is due.
+The `single_node` and `two_nodes` helpers pass every logged event to `assert_valid_event`.
 """
 
 from __future__ import annotations
@@ -85,12 +85,12 @@ asked-cleanup       info     other    verb about scope
 EVENT_SPECS = {
     code: (severity, kind, names) for code, severity, kind, *names in map(str.split, EVENT_TABLE.split("\n")[1:-1])
 }
-MAY_BE_EMPTY = {"detail", "node"}  # who started it is the node that says so
+MAY_BE_EMPTY = {"detail", "node"}  # an empty "node" means the node that logs the event
 NUMBER, MAC, IP = r"\d+", r"([0-9a-f]{2}:){5}[0-9a-f]{2}", r"[0-9a-f.:]+(, [0-9a-f.:]+)*"
 
 
 def assert_valid_event(event: LogEvent, node_name: str, config: ClusterConfig) -> None:
-    """Raises AssertionError."""
+    """Assert that an event of a two-node cluster matches `EVENT_TABLE`, the configuration and the message catalog."""
     severity, kind, names = EVENT_SPECS[event.code]
     args = dict(event.args)
     assert (event.severity, event.kind, list(args)) == (severity, kind, names), event
@@ -98,12 +98,18 @@ def assert_valid_event(event: LogEvent, node_name: str, config: ClusterConfig) -
     devices = {link.device for link in config.links} | {"eth0", "eth1"}
     peer = next(node for node in config.nodes if node != node_name)
     allowed = {
-        "group": groups, "node": {peer, ""}, "to": {peer}, "peer": {peer}, "device": devices,
-        "row": {row.name for row in (*OWNER_ROWS, *NON_OWNER_ROWS)}, "verb": {event.code.removeprefix("asked-")},
-        "scope": {"all", "foreign", "local", "failback", ""}, "about": {*groups, *config.nodes},
+        "group": groups,
+        "node": {peer, ""},
+        "to": {peer},
+        "peer": {peer},
+        "device": devices,
+        "row": {row.name for row in (*OWNER_ROWS, *NON_OWNER_ROWS)},
+        "verb": {event.code.removeprefix("asked-")},
+        "scope": {"all", "foreign", "local", "failback", ""},
+        "about": {*groups, *config.nodes},
         "resource": {resource.name for group in config.groups for resource in group.resources},
         "why": {code.removeprefix("cause-") for code in CATALOG if code.startswith("cause-")},
-    }  # fmt: skip
+    }
     for name, value in args.items():
         assert isinstance(value, str) and (value or name in MAY_BE_EMPTY), event
         assert value in allowed.get(name, {value}), (name, event)

@@ -18,7 +18,10 @@ DB, PROXY = ("mysqld0", "mysqld"), ("mysqld0", "proxy")
 
 
 class MajoritySim:
-    """All nodes are on, and have settled."""
+    """A simulated cluster whose nodes have booted and settled. Nodes are numbered from 1.
+
+    `prepare` is called before the nodes boot.
+    """
 
     def __init__(self, config: ClusterConfig, prepare: Callable[[MajoritySim], object] = lambda _: None) -> None:
         self.checker = MajorityChecker()
@@ -45,7 +48,7 @@ class MajoritySim:
         return [m.engine.state.groups[group].election.vote if m.engine else "off" for m in self.world.machines]
 
     def partition(self, *side: int) -> None:
-        """These nodes and the others do not hear each other."""
+        """Cut the heartbeats between these nodes and all others, in both directions."""
         indexes = {number - 1 for number in side}
         machines = self.world.machines
         self.world.network.heartbeats_cut |= {

@@ -14,7 +14,11 @@ A, B = NAMES
 
 
 def two_groups(preferred: str = B) -> TwoNodeSim:
-    """web (an address and a script) at home on node1, job (a script that may not run twice) on `home`. Both up."""
+    """Return a running pair with two groups.
+
+    `web` has an address and a script, and prefers node1. `job` is an exclusive group with one script, and prefers
+    `preferred`.
+    """
     other = A if preferred == B else B
     job = GroupDef("job", (preferred, other), (Resource("cron", "script", "cron"),), Weight.HEAVY)
     web = two_node_config()
@@ -27,7 +31,7 @@ def two_groups(preferred: str = B) -> TwoNodeSim:
 
 
 def running_groups(sim: TwoNodeSim) -> tuple[set[str], set[str]]:
-    """The groups with something running, of each node."""
+    """Return, for each node, the groups that have a script running on it."""
     on_node1, on_node2 = ({g for g, _ in m.kernel.services} if m.powered else set() for m in sim.world.machines)
     return on_node1, on_node2
 
@@ -37,6 +41,8 @@ def do_nothing(sim: TwoNodeSim) -> None:
 
 
 def run_commands(*commands: tuple[str, ...]) -> Callable[[TwoNodeSim], None]:
+    """Return a step that runs these commands on node1. Each is a tuple of (verb, node, group) or a prefix of it."""
+
     def apply(sim: TwoNodeSim) -> None:
         for verb, *args in commands:
             assert not sim.command(0, verb, *args).refused
@@ -56,13 +62,13 @@ def cut_heartbeats(sim: TwoNodeSim) -> None:
 
 
 def stop_web_from_node2(sim: TwoNodeSim) -> None:
-    """node1 runs web and does not hear of it."""
+    """Stop `web` from node2. With the heartbeats cut, node1 misses the command and keeps running the group."""
     sim.command(1, "group-stop", "", "web")
     sim.run(1)
 
 
 def fail_web_on_node1(sim: TwoNodeSim) -> None:
-    """node1 cannot start web any more: it is on node2."""
+    """Make `web` fail to start on node1, so that it moves to node2."""
     sim.nodes[0].fails = {"start httpd"}
     sim.command(0, "group-stop", "", "web")
     sim.run(3)
@@ -71,7 +77,7 @@ def fail_web_on_node1(sim: TwoNodeSim) -> None:
 
 
 def fail_web_on_both(sim: TwoNodeSim) -> None:
-    """And what was in its way is put right since."""
+    """Make `web` fail to start on both nodes, then remove the cause of the failures."""
     sim.nodes[1].fails = {"start httpd"}
     fail_web_on_node1(sim)
     sim.nodes[0].fails = sim.nodes[1].fails = set()
@@ -104,12 +110,38 @@ STATES: dict[str, Callable[[TwoNodeSim], None]] = {
     "node1 in standby and off": in_sequence(run_commands(("standby", A)), power_off_node1),
 }
 COMMANDS = (
-    "standby node1", "standby node2", "standby", "standby node1 local", "standby node1 foreign",
-    "standby node2 failback", "online node1", "online node2", "online", "takeover node1", "takeover node2",
-    "takeover", "takeover node1 local", "takeover node1 foreign", "takeover node2 failback", "move web",
-    "move web node1", "move web node2", "move job", "move job node1", "move lost", "start web", "stop web",
-    "stop job", "stop lost", "clear web", "clear job", "cleanup web", "fence node1", "fence node2", "fence node3",
-)  # fmt: skip
+    "standby node1",
+    "standby node2",
+    "standby",
+    "standby node1 local",
+    "standby node1 foreign",
+    "standby node2 failback",
+    "online node1",
+    "online node2",
+    "online",
+    "takeover node1",
+    "takeover node2",
+    "takeover",
+    "takeover node1 local",
+    "takeover node1 foreign",
+    "takeover node2 failback",
+    "move web",
+    "move web node1",
+    "move web node2",
+    "move job",
+    "move job node1",
+    "move lost",
+    "start web",
+    "stop web",
+    "stop job",
+    "stop lost",
+    "clear web",
+    "clear job",
+    "cleanup web",
+    "fence node1",
+    "fence node2",
+    "fence node3",
+)
 
 
 def parse_command(text: str) -> Command:
@@ -130,7 +162,7 @@ def sim_in_state(state: str) -> TwoNodeSim:
 
 
 def plan_all_commands(sim: TwoNodeSim, number: int) -> dict[str, CommandPlan]:
-    """What node `number` answers to each of ASKED."""
+    """Return the plan for each of `COMMANDS` on the node with the index `number`."""
     machine = sim.world.machines[number]
     assert machine.engine is not None
     by_command = {text: machine.engine.plan(machine.now, parse_command(text)) for text in COMMANDS}

@@ -1,6 +1,6 @@
-"""One engine and a peer made of single beats, so that it can be in any state.
+"""Drive one engine with handcrafted heartbeats, so that its peer can appear to be in any state.
 
-Owns the names these tests use. Scripts and the disk answer at once, unless told not to. Must not decide anything.
+Resource operations and state writes complete immediately unless `slow` is set.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ from hbcore.model.events import (
     ReceiveQueueDrained,
     StatePersisted,
     WallClockRead,
-)  # fmt: skip
+)
 from hbcore.model.heartbeat import (
     Connectivity,
     GroupReport,
@@ -59,17 +59,43 @@ KNOWN_PEER = StoredState(peer_macs=(PEER_MAC,), peer_base_ips=(PEER_IP,))
 
 
 class SingleNode:
-    """`control`: the ping node answers; `vip`, `machine`, `neighbour`: what a probe finds; `holder`: who has the VIP.
+    """One engine of a two-node cluster with the group `web`, and its simulated environment.
 
-    `status`, `start`, `stop`: what comes of these; what was started says that it runs. `slow`: Run and Persist stay
-    unanswered. `asked_ms`: so long ago the ping node was last asked and answered. `more`: what the group has besides.
+    Args:
+        weight: Whether the group is exclusive.
+        stored: The persistent state at startup.
+        index: This node's position in the node list.
+        slow: Leave `RunOperation` and `PersistState` effects for the test to complete.
+        status: The initial `status_outcome`.
+        no_address: Omit the group's address.
+        ping_age_ms: How long before startup the last answered ping was sent; None if there was none.
+        extra_resources: Appended to the group.
+        resumed: Only the daemon has restarted, while pulse kept running.
+
+    Attributes:
+        ping_answers: The ping node replies.
+        vip_answers: The service address replies to probes, from `vip_mac`.
+        peer_answers: The peer's base address replies to probes.
+        neighbor_answers: Some neighbor replies to probes.
+        status_outcome: The outcome of status operations. If it is STOPPED, started resources report RUNNING instead.
+        start_outcome: The outcome of start operations.
+        stop_outcome: The outcome of stop operations.
+        effects: All effects so far.
     """
 
     def __init__(
-        self, weight: Weight = Weight.LIGHT, stored: StoredState = KNOWN_PEER, index: int = 0, *, slow: bool = False,
-        status: OperationOutcome = OperationOutcome.STOPPED, no_address: bool = False, ping_age_ms: int | None = None,
-        extra_resources: tuple[Resource, ...] = (), resumed: bool = False,
-    ) -> None:  # fmt: skip
+        self,
+        weight: Weight = Weight.LIGHT,
+        stored: StoredState = KNOWN_PEER,
+        index: int = 0,
+        *,
+        slow: bool = False,
+        status: OperationOutcome = OperationOutcome.STOPPED,
+        no_address: bool = False,
+        ping_age_ms: int | None = None,
+        extra_resources: tuple[Resource, ...] = (),
+        resumed: bool = False,
+    ) -> None:
         self.config = two_node_config(weight, no_address=no_address)
         (group,) = self.config.groups
         self.config = replace(self.config, groups=(replace(group, resources=group.resources + extra_resources),))
@@ -83,9 +109,9 @@ class SingleNode:
         )
         self.vip_mac = PEER_MAC
         self.status_outcome, self.start_outcome, self.stop_outcome = status, OperationOutcome.OK, OperationOutcome.OK
-        self.started: set[str] = set()  # resources that were started
+        self.started: set[str] = set()
         self.failing: set[str] = set()  # resources whose start and stop fail
-        self.status_reliable = True  # their status answers by exit code
+        self.status_reliable = True  # outcomes come from exit codes, not from parsing the output
         self.effects: list[Effect] = []
         self._seq = 0
         self._peer_index = 1 - index
@@ -109,19 +135,19 @@ class SingleNode:
         return [e.code for e in self.effects if isinstance(e, LogEvent)]
 
     def resources_run(self, operation: str) -> list[str]:
-        """The resources on which it was begun, in order."""
+        """Return the resources for which the engine has requested this operation, in order."""
         return [e.resource.name for e in self.effects if isinstance(e, RunOperation) and e.operation == operation]
 
     def last_report(self) -> GroupReport:
-        """What the newest beat says."""
+        """Return the group's entry in the latest published node report."""
         return [e for e in self.effects if isinstance(e, PublishReport)][-1].report.groups[0]
 
     def snapshot(self) -> node_report.GroupSnapshot:
-        """What others would be told of the group now."""
+        """Return a current snapshot of the group, as it would be reported to other nodes."""
         return node_report.snapshot_group(self.engine.state, self.group, self.now)
 
     def step(self, *events: Event) -> list[Effect]:
-        """And what scripts and the disk answer to it."""
+        """Step the engine and return the effects. Unless `slow` is set, also complete its operations and writes."""
         effects = self.engine.step(self.now, *events)
         self.effects += effects
         for effect in effects:
@@ -169,6 +195,7 @@ class SingleNode:
         digest: int | None = None,
         failed: bool = False,
     ) -> HeartbeatReceived:
+        """Return an event for the peer's next heartbeat, without passing it to the engine."""
         self._seq += 1
         group_report = GroupReport(
             self.group.wire_id,
@@ -189,7 +216,7 @@ class SingleNode:
         )
 
     def run(self, ms: int, heartbeat: HeartbeatReceived | None = None) -> None:
-        """Time passes; the same words are heard every 100 ms, the ping node answers, probes come back."""
+        """Advance the time by `ms`, completing probes and delivering a ping reply and `heartbeat` every 100 ms."""
         for n in range(ms // 20):
             self.now += 20 * MS
             events: list[Event] = [ReceiveQueueDrained(self.now)]
@@ -204,7 +231,7 @@ class SingleNode:
             self.step(*events)
 
     def run_until_claiming(self) -> SingleNode:
-        """Time passes in silence until it claims."""
+        """Advance the time without heartbeats until the node claims the group."""
         for _ in range(1000):
             if self.group.phase is GroupPhase.CLAIMING:
                 return self
@@ -224,7 +251,7 @@ def owner_node(
     no_address: bool = False,
     extra_resources: tuple[Resource, ...] = (),
 ) -> SingleNode:
-    """It took the group from a peer that left it to it, and runs it with epoch 4."""
+    """Return a node that runs the group at epoch 4, after its peer released it."""
     node = SingleNode(weight, index=index, no_address=no_address, extra_resources=extra_resources)
     node.run(200, node.heartbeat(OwnershipState.RELEASED, 4))
     node.run(2000, node.heartbeat(epoch=4))
@@ -233,7 +260,7 @@ def owner_node(
 
 
 def stopped_owner() -> SingleNode:
-    """It has the right, and the operator stopped the group."""
+    """Return a node that owns the group, which the operator has stopped."""
     node = owner_node()
     node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
     node.run(500, node.heartbeat(epoch=4))
@@ -242,7 +269,7 @@ def stopped_owner() -> SingleNode:
 
 
 def non_owner_node(weight: Weight = Weight.LIGHT, index: int = 1) -> SingleNode:
-    """The peer runs it with epoch 4."""
+    """Return a node whose peer runs the group at epoch 4."""
     node = SingleNode(weight, index=index)
     node.run(2000, node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
     assert not node.group.is_owner and node.group.phase is GroupPhase.IDLE
@@ -250,7 +277,7 @@ def non_owner_node(weight: Weight = Weight.LIGHT, index: int = 1) -> SingleNode:
 
 
 def restarted_owner(ping_age_ms: int | None = None) -> SingleNode:
-    """A new daemon finds the group running; the ping node does not answer."""
+    """Return a restarted daemon that finds the group running and gets no replies from the ping node."""
     node = SingleNode(
         stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),)),
         status=OperationOutcome.RUNNING,

@@ -1,7 +1,7 @@
-"""Two nodes of the simulator without noise, by hand: for tests that read like stories and look inside.
+"""A two-node simulation without random faults, for tests that script each step and inspect the engines.
 
-Owns the names these tests use. Invariant: everything that happens is the simulator's and the engine's; nothing is
-decided here. The kernels do not guard addresses: what is asked here is what the table does by itself.
+These helpers add no behavior to the simulator and the engine. The guard is disabled, so that tests see what the
+decision table achieves on its own. Nodes are numbered 0 and 1.
 """
 
 from __future__ import annotations
@@ -39,8 +39,8 @@ PING = "192.168.100.254"
 
 def two_node_config(
     weight: Weight = Weight.LIGHT, *, pings: tuple[str, ...] = (PING,), failback: bool = True, no_address: bool = False
-) -> ClusterConfig:  # fmt: skip
-    """The tutorial's cluster, by hand. `bare`: its group has no address."""
+) -> ClusterConfig:
+    """Return the tutorial's cluster: one group, `web`, with an address (unless `no_address`) and httpd."""
     vip = Resource(VIP, "address", VIP, (), Address(VIP, 24, "eth0"))
     web = Resource("httpd", "script", "httpd")
     group = GroupDef("web", NAMES, (web,) if no_address else (vip, web), weight)
@@ -49,7 +49,7 @@ def two_node_config(
 
 
 class LoggingChecker(InvariantChecker):
-    """Keeps what the nodes say, and holds it against the table of what may be said."""
+    """An invariant checker that also validates and collects each node's log events."""
 
     def on_log_event(self, machine: SimMachine, event: LogEvent) -> None:
         super().on_log_event(machine, event)
@@ -62,7 +62,7 @@ class LoggingChecker(InvariantChecker):
 
 
 class RunningResources:
-    """What runs on a machine: addresses and scripts by name."""
+    """A live view of the addresses and scripts that are active on a machine, by name."""
 
     def __init__(self, machine: SimMachine) -> None:
         self._machine = machine
@@ -84,7 +84,14 @@ class RunningResources:
 
 
 class NodeHandle:
-    """One machine. `fails`, `hangs` (ends in its timeout): "start httpd", "status httpd"."""
+    """A test's view of one simulated node.
+
+    Attributes:
+        fails: The operations that fail, such as "start httpd" or "status httpd".
+        hangs: The operations that run into their timeout, in the same form.
+        start_ns: How long a script takes to start.
+        stop_ns: How long a script takes to stop.
+    """
 
     def __init__(self, sim: TwoNodeSim, number: int) -> None:
         self.machine = sim.world.machines[number]
@@ -131,7 +138,7 @@ class NodeHandle:
         return [n.code for n in self.log_events]
 
     def apply_settings(self) -> None:
-        """Tell the simulator how this machine's scripts behave now."""
+        """Copy the current script behavior to the simulated machine."""
         for group in self.machine.config.groups:
             for resource in group.resources:
                 fails, hangs = (
@@ -144,7 +151,16 @@ class NodeHandle:
 
 
 class TwoNodeSim:
-    """`control[a]`: a reaches the ping node. `lan`: ARP passes between. `configs`: what each node's files say."""
+    """A simulated two-node cluster whose nodes are powered off until they are booted.
+
+    Attributes:
+        configs: The configuration that each node loads at its next boot.
+        ping_reachable: Whether each node can reach the ping node.
+        lan_up: ARP packets pass between the nodes.
+        foreign_host: A host outside the cluster has the service address.
+        neighbors: Other hosts on the LAN reply to probes.
+        owner_history: (time in nanoseconds, nodes with the service address) for each change.
+    """
 
     def __init__(self, configuration: ClusterConfig | None = None) -> None:
         self.config = configuration or two_node_config()
@@ -162,9 +178,10 @@ class TwoNodeSim:
     def now(self) -> int:
         return self.world.now
 
-    # -- machines ------------------------------------------------------------------------------------------------------
+    # -- Nodes and network ---------------------------------------------------------------------------------------------
 
     def boot(self, number: int, *, running: set[str] | None = None) -> None:
+        """Boot a node on which the first group's scripts named in `running` are already active."""
         machine = self.world.machines[number]
         machine.config = self.configs[number]
         group = self.config.groups[0].name
@@ -172,7 +189,7 @@ class TwoNodeSim:
         machine.boot()
 
     def lose_daemon(self, number: int) -> None:
-        """It dies, and no other comes up."""
+        """Kill the node's daemon without restarting it."""
         self.world.machines[number].drop_daemon()
 
     def restart_daemon(self, number: int) -> None:
@@ -182,13 +199,14 @@ class TwoNodeSim:
         self.world.machines[number].power_off()
 
     def freeze(self, number: int) -> None:
-        """All of ours stops; the kernel goes on."""
+        """Suspend the node's hbcore processes. Its kernel keeps running."""
         self.world.machines[number].freeze()
 
     def thaw(self, number: int) -> None:
         self.world.machines[number].thaw()
 
     def cut(self, *directions: tuple[int, int]) -> None:
+        """Drop heartbeats in these (source, target) directions; by default, in both."""
         for source, target in directions or ((0, 1), (1, 0)):
             self.world.network.heartbeats_cut.add(("eth0", source, target))
 
@@ -197,9 +215,10 @@ class TwoNodeSim:
         self.ping_reachable = {0: True, 1: True}
         self.lan_up = True
 
-    # -- operators -----------------------------------------------------------------------------------------------------
+    # -- Commands and events -------------------------------------------------------------------------------------------
 
     def command(self, number: int, verb: str, node: str = "", group: str = "", scope: str = "all") -> CommandPlan:
+        """Plan an operator command on a node, submit it unless it is refused, and return the plan."""
         self._apply_settings()
         machine = self.world.machines[number]
         assert machine.engine is not None
@@ -214,10 +233,10 @@ class TwoNodeSim:
     def step(self, number: int, event: Event) -> None:
         self.world.machines[number].send_event(event)
 
-    # -- time ----------------------------------------------------------------------------------------------------------
+    # -- Time ----------------------------------------------------------------------------------------------------------
 
     def _apply_settings(self) -> None:
-        """What the tests set becomes the simulator's."""
+        """Copy the attributes that tests set to the simulator."""
         network = self.world.network
         network.pings_cut = {number for number, reachable in self.ping_reachable.items() if not reachable}
         network.lan_cut = not self.lan_up
@@ -233,7 +252,7 @@ class TwoNodeSim:
             self._record_owners()
 
     def until(self, condition: Callable[[], bool], seconds: float = 30) -> float:
-        """Run until `truth()`; the seconds it took. Fails after `seconds`."""
+        """Run until `condition()` is true and return the elapsed seconds. Fail after `seconds`."""
         self._apply_settings()
         started_ns, end = self.now, self.now + int(seconds * SECOND)
         while not condition():
@@ -242,21 +261,21 @@ class TwoNodeSim:
         return (self.now - started_ns) / SECOND
 
     def _record_owners(self) -> None:
-        """Note who has the address, where that changed."""
+        """Append the owners of the service address to `owner_history` if they have changed."""
         owners = self.vip_owners()
         if owners != (self.owner_history[-1][1] if self.owner_history else ()):
             self.owner_history.append((self.now, owners))
 
     def vip_owners(self) -> tuple[int, ...]:
-        """Who has the address now."""
+        """Return the nodes that have the service address now."""
         return tuple(m.index for m in self.world.machines if m.powered and VIP in m.kernel.addresses)
 
     def had_two_owners(self) -> bool:
-        """Whether the address was ever on both."""
+        """True if both nodes ever had the service address at the same time."""
         return any(len(owners) > 1 for _, owners in self.owner_history)
 
     def longest_outage_s(self, since_ns: int) -> float:
-        """The longest time without the address since then, in seconds."""
+        """Return the longest time since `since_ns` in which no node had the service address."""
         longest_ns, down_since_ns = 0, None
         for at_ns, owners in [*self.owner_history, (self.now, ())]:
             if down_since_ns is not None:
@@ -266,7 +285,7 @@ class TwoNodeSim:
 
 
 def boot_both(sim: TwoNodeSim | None = None) -> TwoNodeSim:
-    """Both boot; the preferred one serves."""
+    """Boot both nodes, and return the simulation once the service has settled on node1."""
     sim = sim or TwoNodeSim()
     sim.boot(0)
     sim.boot(1)

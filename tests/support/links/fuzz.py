@@ -67,7 +67,7 @@ def random_heartbeat(rng: random.Random) -> Heartbeat:
 
 
 def corrupt_bytes(data: bytes, rng: random.Random) -> bytes:
-    """Bytes flipped, lost, added, repeated or cut, in one to four places."""
+    """Return `data` with one to four random changes: bytes modified, deleted, inserted, repeated or truncated."""
     out = bytearray(data)
     for _ in range(rng.choice([1, 1, 2, 4])):
         offset = rng.randrange(len(out) + 1)
@@ -88,7 +88,7 @@ def corrupt_bytes(data: bytes, rng: random.Random) -> bytes:
 
 
 def corrupt_fields(payload: bytes, rng: random.Random) -> bytes:
-    """A well-formed array with one to three of its fields replaced, dropped or added."""
+    """Return a well-formed MessagePack array with one to three fields of `payload` replaced, dropped or added."""
     values: list[object] = [
         0,
         -1,
@@ -129,7 +129,7 @@ def corrupt_fields(payload: bytes, rng: random.Random) -> bytes:
 
 
 def unauthenticated_datagram(data: bytes, key: AuthKey, rng: random.Random) -> bytes:
-    """What someone without the key can send."""
+    """Return random bytes or a variant of `data`, such as an attacker without the key could send."""
     match rng.randrange(8):
         case 0:
             return rng.randbytes(rng.randrange(200))

@@ -28,11 +28,11 @@ def mcast(device: str = "eth0", group: str = GROUP, loop: bool = False) -> LinkC
     return LinkConfig(f"{device}@{group}", Media.MCAST, device, group, PORT, 1, loop)
 
 
-UCAST_BOTH = (ucast("10.0.0.1"), ucast("10.0.0.2"))  # as an ha.cf that is the same on both nodes
+UCAST_BOTH = (ucast("10.0.0.1"), ucast("10.0.0.2"))  # as in an ha.cf that both nodes share
 
 
 class NamespacedLinks(UdpLinks):
-    """The links of a process that lives in `net`, as pulse lives on its node: what it opens, it opens there."""
+    """UDP links that open their sockets in the namespace `net`, as if the process ran there."""
 
     def __init__(
         self,
@@ -65,7 +65,7 @@ def open_links(
 
 
 def receive_datagrams(udp: UdpLinks, count: int = 1) -> list[Datagram]:
-    """The next `count` datagrams and what else is there by then."""
+    """Wait for at least `count` datagrams, and return all that have arrived."""
     received: list[Datagram] = []
 
     def has_enough() -> bool:
@@ -82,7 +82,7 @@ def stays_silent(udp: UdpLinks, seconds: float = 0.1) -> bool:
 
 
 def send_datagram(net: NetNamespace, data: bytes, target: str, device: str | None = None, port: int = PORT) -> None:
-    """Anyone's datagram."""
+    """Send a datagram from an ordinary socket in `net`, as any host could."""
     with net, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
         if device:
@@ -95,7 +95,7 @@ BCAST = LinkConfig("all", Media.BCAST, "eth0", "", PORT)
 
 
 def add_ipv6(net: NetNamespace, host: int, device: str = "eth0") -> str:
-    """Gives the device fd00::HOST and returns its link-local address, both usable at once."""
+    """Add fd00::HOST and fe80::HOST without duplicate address detection, and return the link-local address."""
     with net:
         ip(f"address add fd00::{host}/64 dev {device} nodad")
         ip(f"address add fe80::{host}/64 dev {device} nodad")

@@ -13,7 +13,7 @@ from hbcore.messages import CATALOG, format_message
 
 
 def make_check(text: str, port: int = 0, timeout: int = 60) -> HealthCheck:
-    """That of the first server, which has to be told without a problem."""
+    """Return the health check of a real server on 127.0.0.1. `text` holds valid options for its virtual service."""
     director, problems = parse(f"virtual=10.0.0.100:{port or 80}\n real=127.0.0.1:{port or 80} masq\n {text}\n")
     assert not has_errors(problems), format_problems(problems)
     (virtual,) = director.services
@@ -21,6 +21,7 @@ def make_check(text: str, port: int = 0, timeout: int = 60) -> HealthCheck:
 
 
 async def run_check(check: HealthCheck) -> CheckResult:
+    """Run a check, and assert that its result has a message that does not reveal the password "hunter2"."""
     async with CheckRunner() as runner:
         result = await runner.run(check)
     assert result.code in CATALOG

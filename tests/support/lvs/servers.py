@@ -1,4 +1,4 @@
-"""Servers of the tests, each on a port of its own: such as answer line by line, and such as do not behave."""
+"""Loopback servers for health check tests, with scripted or misbehaving connection handlers."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ ConnectionHandler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Await
 
 @contextmanager
 def reserved_port() -> Iterator[int]:
-    """A port on which a server of the test may listen as soon as it likes (SO_REUSEADDR), and nobody else gets it."""
+    """Yield a port that the kernel will not allocate elsewhere. A test server can bind it with SO_REUSEADDR."""
     with socket.socket() as sock:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         sock.bind(("127.0.0.1", 0))
@@ -64,7 +64,11 @@ async def listening(handler: ConnectionHandler, tls: ssl.SSLContext | None = Non
 
 
 def scripted_handler(greeting: str, replies: Mapping[str, str], received: list[str] | None = None) -> ConnectionHandler:
-    """Each line gets the reply of the first beginning that fits; one that nothing fits ends the connection."""
+    """Return a handler that sends `greeting` and then replies line by line.
+
+    Each line gets the reply for the first matching prefix in `replies`; a line without a match closes the connection.
+    The lines are appended to `received`, if given.
+    """
 
     async def handle(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(greeting.encode())
@@ -80,17 +84,17 @@ def scripted_handler(greeting: str, replies: Mapping[str, str], received: list[s
 
 
 async def closing_handler(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """Takes the connection, and ends it."""
+    """Close the connection immediately."""
 
 
 async def silent_handler(reader: asyncio.StreamReader, _: asyncio.StreamWriter) -> None:
-    """Reads all, and says nothing."""
+    """Read everything and never reply."""
     while await reader.read(4096):
         pass
 
 
 def flooding_handler(data: bytes) -> ConnectionHandler:
-    """Says it for ever."""
+    """Return a handler that sends `data` endlessly."""
 
     async def flood(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while True:
@@ -101,7 +105,7 @@ def flooding_handler(data: bytes) -> ConnectionHandler:
 
 
 def fixed_reply_handler(data: bytes) -> ConnectionHandler:
-    """Says that, whatever it is told, and ends the connection."""
+    """Return a handler that answers any request with `data` and closes the connection."""
 
     async def reply(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.read(1)

@@ -6,7 +6,7 @@ import struct
 
 
 def run_filter(program: bytes, frame: bytes) -> int:
-    """A classic BPF machine of the instructions we use."""
+    """Run a filter on a frame and return its result. Only the instructions that hbcore uses are supported."""
     pc, accumulator = 0, 0
     instructions = list(struct.iter_unpack("=HBBI", program))
     while True:

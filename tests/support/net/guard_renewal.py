@@ -1,4 +1,4 @@
-"""Create the guard renewal of pulse and renew a lease through it."""
+"""Create pulse's `GuardRenewer` and renew a lease through it."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from hbcore.model.config import Address, GroupDef, Resource, Weight
 from hbcore.pulse.guard_renewal import GuardRenewer
 from tests.support.net.guard_testbed import OTHER4, V4
 
-TOKEN_NS = 60_000 * MS  # where a busy machine may not spoil a renewal
+TOKEN_NS = 60_000 * MS  # long enough not to expire on a busy machine
 WEB = GroupDef("web", ("a", "b"), (Resource(V4, "address", "IPaddr2", (), Address(V4, 24)),), Weight.LIGHT)
 
 

@@ -1,8 +1,7 @@
-"""A node with a guard, a client, and a switch between them, for the tests of the guard: real packets only.
+"""Test the guard with real packets between a node and a client, connected by a switch.
 
-Owns three network namespaces of the test's own process. Invariant: the client has fixed neighbour entries for the
-virtual addresses, so that packets and the questions of ARP and NDP are judged apart.
-Must not know the guard's tables.
+All three are network namespaces of the test process. The client has permanent neighbor entries for the virtual
+addresses, so that IP traffic can be tested independently of ARP and NDP.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ V4, V6 = "10.9.0.100", "fd09::100"
 OTHER4 = "10.9.0.101"
 NODE4, CLIENT4, NODE6, CLIENT6 = "10.9.0.1", "10.9.0.2", "fd09::1", "fd09::2"
 PORT = 7
-REPLY_TIMEOUT_S = 0.25  # for an answer that comes in 0.1 ms; `exactly` waits longer for what is to come
+REPLY_TIMEOUT_S = 0.25  # replies take about 0.1 ms; `assert_observed` retries for those that are late
 TIMEOUT_S = 60
 _ETH_ALL = 3
 _OUTGOING = 4
@@ -73,7 +72,7 @@ def begin_renewal(guard: Guard, ips: Sequence[str], ns: int) -> RenewalResult:
 
 
 def commit_renewal(guard: Guard, ips: Sequence[str], ns: int, *, fresh: bool) -> RenewalResult:
-    """Of these addresses as one lease."""
+    """Commit a renewal of these addresses as one lease."""
     return guard.commit_renewal({tuple(ips): GateUpdate(ns, fresh)})[tuple(ips)]
 
 
@@ -83,7 +82,7 @@ def close_gates(guard: Guard, ips: Sequence[str]) -> RenewalResult:
 
 @contextlib.contextmanager
 def foreign_guard_table() -> Iterator[None]:
-    """Somebody's table under our name that nobody else may change: the kernel refuses every guard until it is gone."""
+    """Let another process own a table with the guard's name, so that no guard can be installed in the block."""
     with subprocess.Popen([NFT, "-i"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, text=True) as owner:
         assert owner.stdin is not None
         owner.stdin.write("add table inet hbcore_guard { flags owner; }\n")
@@ -95,12 +94,15 @@ def foreign_guard_table() -> Iterator[None]:
 
 
 def all_probes(*ips: str) -> set[tuple[str, str]]:
-    """As `World.asked` has it where all is answered."""
+    """Return the result of `GuardTestbed.answered_probes` if these addresses answer every probe."""
     return {(ip, probe) for ip in ips for probe in ("neighbour", "icmp", "tcp", "udp", "itself")}
 
 
 def assert_observed(expected: set[T], observe: Callable[[], set[T]]) -> None:
-    """All of it is seen, at the first look or, on a busy machine, at a later one; and nothing else ever."""
+    """Assert that `observe` returns everything in `expected` and nothing else.
+
+    The results of repeated calls are combined, because a single call can miss replies on a busy machine.
+    """
     deadline = time.monotonic() + TIMEOUT_S
     seen = observe()
     while not seen >= expected and time.monotonic() < deadline:
@@ -109,7 +111,10 @@ def assert_observed(expected: set[T], observe: Callable[[], set[T]]) -> None:
 
 
 class GuardTestbed:
-    """`node` holds the virtual addresses as soon as `configure` was called, and answers UDP and TCP on PORT."""
+    """The namespaces `node`, `client` and `switch`.
+
+    The node serves UDP and TCP on `PORT`. It has no virtual addresses until `add_addresses` is called.
+    """
 
     def __init__(self) -> None:
         self.node, self.client, self.switch = NetNamespace(), NetNamespace(), NetNamespace()
@@ -146,7 +151,7 @@ class GuardTestbed:
             for address in addresses:
                 ip(f"address del {address}/{'64' if ':' in address else '24'} dev eth0")
 
-    # -- the client asks; True where something answers -----------------------------------------------------------------
+    # -- Probes, which return True if they are answered ----------------------------------------------------------------
 
     def neighbour(self, address: str) -> bool:
         return self.ndp(address) if ":" in address else self.arp(address)
@@ -195,11 +200,14 @@ class GuardTestbed:
         return _probe_udp(self.client, address)
 
     def itself(self, address: str) -> bool:
-        """The node asks, over its own loopback."""
+        """True if the node can reach the address over its own loopback interface."""
         return _probe_udp(self.node, address) or _probe_tcp(self.node, address)
 
     def answered_probes(self, *addresses: str) -> set[tuple[str, str]]:
-        """(address, question) of all that is answered; all are asked at once, of both addresses unless named."""
+        """Send all probes concurrently, and return (address, probe name) for those answered.
+
+        The default addresses are `V4` and `V6`.
+        """
         probes: list[Callable[[str], bool]] = [self.neighbour, self.icmp, self.tcp, self.udp, self.itself]
         pairs = [(address, probe) for address in addresses or (V4, V6) for probe in probes]
         with ThreadPoolExecutor(len(pairs)) as pool:
@@ -208,10 +216,14 @@ class GuardTestbed:
             (address, probe.__name__) for (address, probe), answered in zip(pairs, results, strict=True) if answered
         }
 
-    # -- the node itself -----------------------------------------------------------------------------------------------
+    # -- Traffic from the node -----------------------------------------------------------------------------------------
 
     def send_from(self, address: str) -> None:
-        """The node says all it can in that name: UDP to the client, ARP or NDP to find a stranger, an advertisement."""
+        """Make the node send every kind of packet that reveals this address.
+
+        These are UDP to the client, an ARP request or neighbor solicitation for an absent host and, for IPv6, a
+        neighbor advertisement.
+        """
         is_ipv6 = ":" in address
         with self.node:
             udp_sock = socket.socket(socket.AF_INET6 if is_ipv6 else socket.AF_INET, socket.SOCK_DGRAM)
@@ -220,7 +232,7 @@ class GuardTestbed:
         with udp_sock:
             udp_sock.bind((address, 0))
             for destination in (CLIENT6, "fd09::77") if is_ipv6 else (CLIENT4, "10.9.0.77"):
-                with contextlib.suppress(PermissionError):  # dropped on its way out
+                with contextlib.suppress(PermissionError):  # dropped by the guard on output
                     udp_sock.sendto(b"x", (destination, 9))
         if icmp_sock is not None:
             with icmp_sock:
@@ -238,7 +250,7 @@ class GuardTestbed:
 
 @dataclass
 class Sniffer:
-    """What the client's card gets of the node that says that `address` is there."""
+    """A capture, on the client's interface, of the node's packets that reveal a virtual address."""
 
     mac: bytes
     sock: socket.socket = field(init=False)
@@ -248,7 +260,7 @@ class Sniffer:
         self.sock.bind(("eth0", _ETH_ALL))
 
     def read_packets(self) -> set[tuple[str, str]]:
-        """(virtual address, kind of packet), since the last call."""
+        """Return (virtual address, kind of packet) for the packets received since the last call."""
         packets: set[tuple[str, str]] = set()
         for frame in _receive(self.sock):
             if frame[6:12] == self.mac:
@@ -274,9 +286,14 @@ def _classify_frame(frame: bytes, address: str) -> str:
 
 
 class PingStream:
-    """The client pings `address` once a millisecond while in `with`. Answered by the kernel: no process can be late.
+    """A ping from the client to `address` once per millisecond, while the context is open.
 
-    `sent`: `tick_ns` before each request; `gone`: `time.monotonic_ns` after it; `answered`: the numbers that came back.
+    The kernel sends the replies, so process scheduling cannot delay them.
+
+    Attributes:
+        sent: `tick_ns()` before each request, indexed by sequence number.
+        sent_after: `time.monotonic_ns()` after each request.
+        answered: The sequence numbers of the replies.
     """
 
     def __init__(self, testbed: GuardTestbed, address: str) -> None:
@@ -324,14 +341,14 @@ def _open_icmp_socket(address: str) -> socket.socket:
 
 
 def _build_echo_request(address: str, seq: int) -> bytes:
-    """A request without a payload; of ICMPv6 the kernel makes the checksum."""
+    """Return an echo request without a payload. For ICMPv6, the kernel fills in the checksum."""
     if ":" in address:
         return struct.pack("!BBHHH", 128, 0, 0, 0, seq)
     return struct.pack("!BBHHH", 8, 0, 0xFFFF - 0x0800 - seq, 0, seq)
 
 
 def _parse_echo_reply(address: str, packet: bytes) -> int:
-    """The number of the request that this answers; -1: it is something else."""
+    """Return the sequence number of an echo reply, or -1 for any other packet."""
     icmp = packet if ":" in address else packet[20:]
     return int.from_bytes(icmp[6:8], "big") if icmp[:1] == (b"\x81" if ":" in address else b"\0") else -1
 
@@ -354,9 +371,9 @@ def _open_listener(kind: socket.SocketKind) -> socket.socket:
 
 def _serve(sock: socket.socket) -> None:
     if sock.type is socket.SOCK_DGRAM:
-        while True:  # answers from the address that was asked, as IP_PKTINFO says
+        while True:  # IPV6_PKTINFO makes the reply come from the address that the request was sent to
             data, ancillary, _, sender = sock.recvmsg(2048, 256)
-            with contextlib.suppress(PermissionError):  # dropped on its way out
+            with contextlib.suppress(PermissionError):  # dropped by the guard on output
                 sock.sendmsg([data], ancillary, 0, sender)
     while True:
         sock.accept()[0].close()
@@ -387,16 +404,16 @@ def _probe_tcp(net: NetNamespace, address: str) -> bool:
 
 
 def _receive(sock: socket.socket) -> Iterator[bytes]:
-    """What comes within WAIT_S, and all that is there by then."""
+    """Yield the packets that arrive within `REPLY_TIMEOUT_S`, and any that are still queued then."""
     deadline = time.monotonic() + REPLY_TIMEOUT_S
     while select.select([sock], [], [], max(0, deadline - time.monotonic()))[0]:
         try:
             yield sock.recv(2048)
-        except OSError:  # of connect: nobody is there
+        except OSError:  # an ICMP error on a connected socket: nothing is listening
             return
 
 
-LONG_NS = 60_000 * MS  # where a busy machine may not spoil it
+LONG_NS = 60_000 * MS  # long enough not to expire on a busy machine
 
 
 def install_guard(testbed: GuardTestbed, *gates: Gate) -> Guard:

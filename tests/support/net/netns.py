@@ -1,7 +1,7 @@
-"""Real network namespaces for the tests of links: `@in_namespace` runs a test in a process with a network of its own.
+"""Network namespaces for tests.
 
-Owns no state outside that process: its namespaces and devices end with it. Works as root, and for an ordinary user as
-root of a user namespace. Must not know what is tested.
+`@in_namespace` runs a test in a child process with its own network, so all namespaces and interfaces that the test
+creates disappear with that process. Without root, it also creates a user namespace.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def _check_errno(result: int) -> None:
 
 
 class NetNamespace:
-    """A network namespace: what happens within `with net:` happens there, in this thread and its child processes."""
+    """A new network namespace. Within `with net:`, the current thread and the processes it starts use it."""
 
     def __init__(self) -> None:
         self._original_fd = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
@@ -79,7 +79,7 @@ def ip(line: str) -> None:
 
 
 def connect_veth(a: NetNamespace, b: NetNamespace, device: str, subnet: str) -> None:
-    """A veth pair, `device` on both sides, with addresses SUBNET.1 and SUBNET.2."""
+    """Join two namespaces with a veth pair named `device`, at SUBNET.1 and SUBNET.2, and wait until it works."""
     with a:
         ip(f"link add {device} type veth peer name {device} netns {b.path}")
     for net, host in ((a, 1), (b, 2)):
@@ -97,13 +97,13 @@ def connect_veth(a: NetNamespace, b: NetNamespace, device: str, subnet: str) -> 
 
 
 def _send_test_packet(sender: socket.socket, receiver: socket.socket) -> bool:
-    """Whether a packet passes: after "up" a device loses them for a moment."""
+    """Send a packet and return True if it arrives. An interface drops packets briefly after coming up."""
     sender.sendto(b"", receiver.getsockname())
     return bool(select.select([receiver], [], [], 0.01)[0])
 
 
 def namespace_pair(devices: int = 1) -> tuple[NetNamespace, NetNamespace]:
-    """Two namespaces joined by eth0 (10.0.0.1, 10.0.0.2), eth1 (10.0.1.1, 10.0.1.2) ..."""
+    """Return two namespaces joined by eth0 (10.0.0.1, 10.0.0.2), eth1 (10.0.1.1, 10.0.1.2) and so on."""
     a, b = NetNamespace(), NetNamespace()
     for n in range(devices):
         connect_veth(a, b, f"eth{n}", f"10.0.{n}")
@@ -111,6 +111,6 @@ def namespace_pair(devices: int = 1) -> tuple[NetNamespace, NetNamespace]:
 
 
 def drop_capabilities() -> None:
-    """For good, of this thread: root without a right."""
-    header = (ctypes.c_uint32 * 2)(0x20080522, 0)  # _LINUX_CAPABILITY_VERSION_3, myself
+    """Drop all capabilities of the current thread permanently. Its user ID does not change."""
+    header = (ctypes.c_uint32 * 2)(0x20080522, 0)  # _LINUX_CAPABILITY_VERSION_3; PID 0 is the calling thread
     _check_errno(_libc.capset(header, (ctypes.c_uint32 * 6)()))

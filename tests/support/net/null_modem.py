@@ -1,7 +1,7 @@
-"""A null modem cable: two pseudo terminals, between which bytes pass as fast as a baud rate lets them and no faster.
+"""Simulate a null modem cable between two pseudo terminals.
 
-Owns that process and its two names (symbolic links, so that a cable plugged in again is found under the same). For
-tests: pseudo terminals alone know no speed. Must not know what passes.
+Pseudo terminals ignore the baud rate, so a separate process relays the bytes at that rate. The two ends are symbolic
+links, so that their paths stay the same when the cable is plugged in again.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ from typing import Self
 from tests.support.cluster.stall_monitor import PRIORITY
 from tests.support.paths import ROOT
 
-QUEUE_BYTES = 4096  # bytes a sender's driver holds
+QUEUE_BYTES = 4096  # the size of a serial driver's transmit buffer
 STEP_S = 0.002
-NOISE_INTERVAL_BYTES = 250  # noise damages one place in so many bytes of each direction, however busy this machine is
+NOISE_INTERVAL_BYTES = 250  # per direction; counted in bytes so that the error rate does not depend on machine load
 
 
 class NullModem:
-    """`a`, `b`: the two ends, at any path. Leaving the `with` ends the process."""
+    """A cable whose ends are at the paths `a` and `b`. Its process runs while the context is open."""
 
     def __init__(self, a: Path, b: Path, baud: int) -> None:
         self._argv = [sys.executable, "-m", "tests.support.net.null_modem", str(a), str(b), str(baud)]
@@ -47,8 +47,16 @@ class NullModem:
         self._process.communicate()
 
     def send_command(self, command: str) -> list[int]:
-        """ "cut", "join", "unplug", "plug", "noise", "quiet", "stick" (takes nothing), or "count": bytes sent by a and
-        by b so far."""
+        """Send a command to the cable, and return how many bytes `a` and `b` have each sent so far.
+
+        The commands are:
+
+        - "cut" and "join": discard the bytes in transit, or deliver them again.
+        - "unplug" and "plug": remove the terminals, or create new ones.
+        - "noise" and "quiet": start or stop corrupting bytes.
+        - "stick": stop reading from the terminals.
+        - "count": change nothing.
+        """
         assert self._process.stdin is not None
         self._process.stdin.write(f"{command}\n".encode())
         self._process.stdin.flush()
@@ -62,12 +70,12 @@ class NullModem:
 
 
 class _Endpoint:
-    """One end: `name` leads to the terminal whose other side we hold."""
+    """One end of the cable. `path` links to the slave side of a pseudo terminal, whose master side is held here."""
 
     def __init__(self, path: Path, byte_s: float) -> None:
         self.path = path
         self.byte_s = byte_s
-        self.in_flight: deque[tuple[float, int]] = deque()  # what it sent, each byte with the time it arrives
+        self.in_flight: deque[tuple[float, int]] = deque()  # (arrival time, byte) for the bytes sent from this end
         self.sent = 0
         self.until_noise = NOISE_INTERVAL_BYTES
         self.master = self.slave = -1
@@ -79,7 +87,8 @@ class _Endpoint:
         temporary = self.path.with_name(self.path.name + ".new")
         temporary.symlink_to(os.ttyname(self.slave))
         temporary.rename(self.path)
-        # this side stays open, so that a node that closes its own hangs nobody up; raw, so that nothing is echoed
+        # The slave side stays open here, so that a node closing it causes no hangup. Raw mode without echo passes the
+        # bytes unchanged.
         subprocess.run(["stty", "-F", os.ttyname(self.slave), "raw", "-echo"], check=True)
 
     def unplug(self) -> None:
@@ -105,7 +114,7 @@ class _Endpoint:
         return bytes(out)
 
     def add_noise(self, data: bytes, rng: random.Random) -> bytes:
-        """`data` with noise in it: a changed byte here, 30 bytes that nobody sent there."""
+        """Return `data` with a bit flipped, or 30 random bytes inserted, every `NOISE_INTERVAL_BYTES`."""
         out = bytearray()
         for byte in data:
             self.until_noise -= 1
@@ -126,7 +135,7 @@ def main(a: Path, b: Path, baud: int) -> None:
     ends = (_Endpoint(a, 10 / baud), _Endpoint(b, 10 / baud))
     connected, noisy, stuck = True, False, False
     rng = random.Random(baud)
-    with contextlib.suppress(OSError):  # no program of this machine holds up a cable
+    with contextlib.suppress(OSError):  # real-time priority, because CPU load does not slow down a real cable
         os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(PRIORITY))
     print(flush=True)
     while True:

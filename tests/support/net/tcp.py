@@ -8,7 +8,7 @@ import subprocess
 from hbcore.model.tcp_flows import Flow
 
 SERVER4, OTHER4, CLIENT4 = "10.1.1.1", "10.1.1.3", "10.1.1.2"
-TCP_REPAIR = 19  # linux/tcp.h: a socket in it is closed in silence
+TCP_REPAIR = 19  # linux/tcp.h; a socket in repair mode closes without sending FIN or RST
 SERVER6, CLIENT6 = "fd00::1", "fd00::2"
 
 
@@ -23,13 +23,14 @@ def add_loopback_addresses(*addresses: str) -> None:
 
 
 class TcpServer:
-    """Listens in both families on one socket. `pairs`: (client's, its own) sockets."""
+    """A TCP server that listens for IPv4 and IPv6 on one socket."""
 
     def __init__(self) -> None:
         self.socket = socket.create_server(("::", 0), family=socket.AF_INET6, dualstack_ipv6=True)
         self.port = self.socket.getsockname()[1]
 
     def connect(self, address: str, client: str) -> tuple[socket.socket, socket.socket]:
+        """Connect from the address `client` to `address`, and return the client's and the server's sockets."""
         client_sock = socket.create_connection((address, self.port), 30, (client, 0))
         return client_sock, self.socket.accept()[0]
 

@@ -45,7 +45,7 @@ FOREIGN_MAC = "02:00:00:00:de:ad"
 PROBE_MARK = b"lab-42"
 SO_RCVBUFFORCE, SO_TIMESTAMPNS = 33, 35  # asm-generic/socket.h
 RCVBUF_BYTES = 8 << 20
-Frame = dict[str, Any]  # what `listen` prints
+Frame = dict[str, Any]  # one line of the output of `print_frames`
 Case = Callable[[], Coroutine[None, None, None]]
 
 
@@ -62,7 +62,7 @@ def ip_batch(lines: str, prefix: Sequence[str] = ()) -> None:
 
 
 class PeerHost:
-    """The machine at the other end of the wire. `plays`: the file that is its programs."""
+    """The host at the other end of eth0. `script` is the source file that `spawn` runs there."""
 
     def __init__(self, script: str = __file__) -> None:
         self._script = script
@@ -81,7 +81,7 @@ class PeerHost:
         return subprocess.run([*self.nsenter, "ip", *args], capture_output=True, text=True, check=True).stdout
 
     def add_second_link(self) -> None:
-        """Another card of ours, eth1, on the same network: the peer becomes the switch between the two."""
+        """Add a second local interface, eth1, on the same network. The peer bridges the two."""
         ip("link", "add", "eth1", "type", "veth", "peer", "name", "p1", "netns", str(self._holder.pid))
         self.ip("link", "add", "br0", "type", "bridge")
         for port in ("p0", "p1"):
@@ -100,7 +100,7 @@ class PeerHost:
 
     @asynccontextmanager
     async def spawn(self, *args: str) -> AsyncIterator[asyncio.subprocess.Process]:
-        """The file in another role on the peer; it says a line when it is ready."""
+        """Run the peer's script with these arguments, and yield its process once it has printed its first line."""
         command = [*self.nsenter, sys.executable, "-m", module_name(self._script), *args]
         process = await asyncio.create_subprocess_exec(*command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         assert process.stdout is not None
@@ -112,8 +112,10 @@ class PeerHost:
             await process.wait()
 
     def close(self) -> None:
-        """The wire goes at once: the kernel takes its time over a network whose last process has ended, and the next
-        one of this case has a card of the same name.
+        """Remove the link and the peer's namespace.
+
+        The link is deleted explicitly, because the kernel cleans up namespaces asynchronously and the next peer needs
+        the same interface name.
         """
         subprocess.run(["ip", "link", "del", "eth0"], check=False)
         self._holder.kill()
@@ -121,7 +123,7 @@ class PeerHost:
 
 
 class LocalHost:
-    """Our machine: what the daemon would make of the host's rooms."""
+    """The local host and its peer, with the address and neighbor services connected as in the daemon."""
 
     def __init__(self, vips: Sequence[str] = (VIP, OTHER_VIP), script: str = __file__) -> None:
         self.peer = PeerHost(script)
@@ -152,6 +154,7 @@ class LocalHost:
         )
 
     async def run_operation(self, address: Address, operation: str = "up") -> tuple[str, str]:
+        """Add ("up"), remove ("down") or query ("look") an address, and return (outcome, message code)."""
         if operation == "up":
             result = await self.up(address)
         else:
@@ -164,7 +167,7 @@ class LocalHost:
 
     @staticmethod
     def list_addresses(device: str = "eth0") -> dict[str, str]:
-        """Addresses of a device with their labels, as `ip` sees them."""
+        """Return the label of each IPv4 address on the interface, by "address/prefix", according to `ip`."""
         (link,) = json.loads(ip("-4", "-j", "addr", "show", "dev", device)) or [{"addr_info": []}]
         return {f"{a['local']}/{a['prefixlen']}": a.get("label", "") for a in link.get("addr_info", ())}
 
@@ -179,8 +182,10 @@ async def local_host(vips: Sequence[str] = (VIP, OTHER_VIP), script: str = __fil
 
 
 async def assert_probe_within(limit_ms: float, probe: Callable[[], Awaitable[ProbeResult]]) -> None:
-    """Every play has to be right, and one of ten as quick as this: whoever else is busy on this machine holds up some,
-    and a fault of ours holds up each.
+    """Assert that at least one of up to ten probes finishes within `limit_ms`.
+
+    Machine load delays only some attempts, whereas a bug delays all of them. Any assertions in `probe` must hold on
+    every attempt.
     """
     durations: list[float] = []
     while len(durations) < 10 and min(durations, default=limit_ms + 1) > limit_ms:
@@ -190,7 +195,10 @@ async def assert_probe_within(limit_ms: float, probe: Callable[[], Awaitable[Pro
 
 
 def assert_fast_removal(address: rtnetlink.InterfaceAddress, *ip_args: str) -> None:
-    """As pulse does it: the shortest of five times is judged, for a busy machine makes any of them longer."""
+    """Assert that removing an address the way pulse does takes less than 50 ms.
+
+    The best of five attempts counts, because a busy machine can delay any of them.
+    """
     durations = []
     with rtnetlink.open_socket() as sock:
         for _ in range(5):
@@ -203,7 +211,7 @@ def assert_fast_removal(address: rtnetlink.InterfaceAddress, *ip_args: str) -> N
 
 @asynccontextmanager
 async def capture_frames(host: LocalHost) -> AsyncIterator[list[Frame]]:
-    """What the peer's card hears of ARP (or Neighbour Discovery) meanwhile: the list grows, and is whole at the end."""
+    """Capture the ARP or NDP frames that the peer receives. The yielded list is complete when the block ends."""
     frames: list[Frame] = []
 
     async def read(lines: asyncio.StreamReader) -> None:
@@ -219,13 +227,14 @@ async def capture_frames(host: LocalHost) -> AsyncIterator[list[Frame]]:
 
 
 def frames_from(frames: list[Frame], address: str, since: float = 0) -> list[Frame]:
-    """What was said in its name after this time."""
+    """Return the frames with this sender address that arrived after the Unix time `since`."""
     return [frame for frame in frames if frame["sender"] == address and frame["at"] > since]
 
 
 async def assert_announce_schedule(host: LocalHost, address: str) -> list[Frame]:
-    """What is said of it for two seconds after it came: at its moments, and as much later at most as this process had
-    no turn.
+    """Add an address, assert that it is announced on schedule for two seconds, and return the announcements.
+
+    The tolerance grows by the longest stall of this process.
     """
     async with capture_frames(host) as frames:
         started = last = time.time()
@@ -247,13 +256,13 @@ async def assert_announce_schedule(host: LocalHost, address: str) -> list[Frame]
 
 
 def peer_lladdr(host: LocalHost, address: str) -> str:
-    """Where the peer believes an address to be."""
+    """Return the MAC address that the peer's neighbor cache holds for an address."""
     (neighbor,) = json.loads(host.peer.ip("-j", "neigh", "show", address))
     return str(neighbor.get("lladdr"))
 
 
 async def assert_peer_cache_updated(host: LocalHost, address: str) -> None:
-    """The first announcement is enough, for no other follows."""
+    """Assert that the first announcement alone replaces an outdated entry in the peer's neighbor cache."""
     host.peer.ip("neigh", "replace", address, "lladdr", FOREIGN_MAC, "dev", "p0", "nud", "reachable")
     assert await host.run_operation(Address(address)) == ("ok", "address-up")
     host.arp.stop_announcing([address])
@@ -264,24 +273,27 @@ async def assert_peer_cache_updated(host: LocalHost, address: str) -> None:
 async def assert_silent_after_removal(
     host: LocalHost, address: str, remove: Callable[[], Awaitable[None]]
 ) -> list[Frame]:
-    """Announced, removed, and not one more frame; what was heard."""
+    """Add an address, assert that its announcements end after `remove`, and return those that were sent."""
     async with capture_frames(host) as frames:
         await host.run_operation(Address(address))
         await remove()
         removed_at = time.time()
         await asyncio.sleep(1.1)
     assert frames_from(frames, address), "the first announcement"
-    grace_s = 0.1  # one that was under way; the next ones would come 0.2 and 1 s after the address did
+    grace_s = 0.1  # for a frame in flight; the next ones would be due 0.2 s and 1 s after the address was added
     assert frames_from(frames, address, removed_at + grace_s) == []
     return frames_from(frames, address)
 
 
 async def assert_reports_rate_limited(host: LocalHost, address: str) -> None:
-    """Of twenty announcements in a row; then nothing of them is left."""
+    """Assert that a burst of 20 foreign announcements is reported at most once per 100 ms.
+
+    Clears `host.observed` afterward.
+    """
     started_ns = clock.now_ns()
     async with host.peer.spawn("say", address, FOREIGN_MAC, "20") as sender:
         assert sender.stdout is not None
-        await sender.stdout.readline()  # all were sent
+        await sender.stdout.readline()  # wait until all have been sent
         await async_until(lambda: bool(host.observed))
     await asyncio.sleep(0.11)
     foreign_mac = bytes.fromhex(FOREIGN_MAC.replace(":", ""))
@@ -293,7 +305,10 @@ async def assert_reports_rate_limited(host: LocalHost, address: str) -> None:
 
 
 def run_case(file: str, name: str) -> None:
-    """A case of a file, in a world of its own. It has time: all networks of a machine share a lock of the kernel."""
+    """Run the case `name` of a test file in new network and mount namespaces.
+
+    The timeout is long because all network namespaces of a machine contend for one kernel lock.
+    """
     unshare = ["unshare", *([] if os.geteuid() == 0 else ["-Ur"]), "-n", "-m", "--fork", "--kill-child"]
     result = subprocess.run(
         [*unshare, sys.executable, "-m", module_name(file), name],
@@ -308,7 +323,7 @@ def run_case(file: str, name: str) -> None:
 
 
 async def probe_forever(target: str, source: str, mark: str) -> None:
-    """As another node of a cluster does."""
+    """Probe `target` continuously, as another cluster node would."""
 
     async def filter_present(ips: Mapping[str, str]) -> set[str]:
         return set()
@@ -320,7 +335,7 @@ async def probe_forever(target: str, source: str, mark: str) -> None:
 
 
 def open_packet_socket(ethertype: int) -> socket.socket:
-    """The peer's card, which tells when the kernel had a frame, and has room for many. Says that it is ready."""
+    """Open a packet socket on the peer, with kernel timestamps and a large buffer, and print "ready"."""
     sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(ethertype))
     sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RCVBUF_BYTES)
@@ -332,7 +347,7 @@ def open_packet_socket(ethertype: int) -> socket.socket:
 
 
 def print_frames(sock: socket.socket, parse: Callable[[bytes], arp_frames.NeighborPacket | None]) -> None:
-    """Prints what others say, with its time (unix seconds), until stdin ends and all was read."""
+    """Print each incoming frame as JSON, timed in Unix seconds, until stdin is closed and the queue is empty."""
     while sock in select.select([sock, sys.stdin], [], [])[0]:
         frame, ancillary, _, sender = sock.recvmsg(128, 64)
         packet = parse(frame)
@@ -344,7 +359,14 @@ def print_frames(sock: socket.socket, parse: Callable[[bytes], arp_frames.Neighb
 
 
 def run_peer_role(role: str, *args: str) -> None:
-    """What the machine at the other end does: ask, listen, say, flood, suppress."""
+    """Act as the peer in one of these roles.
+
+    - `ask TARGET SOURCE MARK`: probe an address continuously.
+    - `listen`: print the ARP frames that arrive.
+    - `say IP MAC COUNT`: announce an address repeatedly.
+    - `flood IP COUNT`: announce an address, each time from a different MAC address.
+    - `suppress IP MAC`: answer only broadcast requests for an address, like a switch with ARP suppression.
+    """
     if role == "ask":
         asyncio.run(probe_forever(*args))
     sock = open_packet_socket(arp_frames.ETHERTYPE)

@@ -1,7 +1,9 @@
-"""`alert_receiver.py FILE MAIL_PORT HOOK_PORT STOP`: a mail server and a webhook. What arrives is written to FILE, a
-JSON line each: {"by", "at", "title", "text"}. Ends when there is a file STOP.
+"""A minimal mail server (RFC 5321) and webhook receiver (HTTP/1.1) that record the alerts they receive.
 
-Owns the two dialogues (RFC 5321, HTTP/1.1), as far as a client needs them. `at`: CLOCK_MONOTONIC seconds, as the lab's.
+    python alert_receiver.py FILE MAIL_PORT HOOK_PORT STOP_FILE
+
+Each alert is appended to FILE as a JSON line with the keys "by" ("mail" or "hook"), "at" (CLOCK_MONOTONIC seconds, as
+in the lab), "title" and "text". The process exits when STOP_FILE exists.
 """
 
 from __future__ import annotations
@@ -24,7 +26,7 @@ class AlertReceiver:
         self._file = file
 
     async def serve(self, host: str, mail_port: int, hook_port: int) -> tuple[int, int]:
-        """Both ports; 0 takes any."""
+        """Start both servers and return their ports. Port 0 selects a free port."""
         servers = [
             await asyncio.start_server(self._handle_smtp, host, mail_port),
             await asyncio.start_server(self._handle_webhook, host, hook_port),
@@ -63,7 +65,7 @@ class AlertReceiver:
 
 
 def read_alerts(file: Path) -> list[dict[str, str]]:
-    """What has arrived."""
+    """Return the alerts recorded in `file` so far."""
     return [json.loads(line) for line in file.read_text().splitlines()] if file.exists() else []
 
 

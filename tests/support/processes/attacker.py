@@ -1,14 +1,13 @@
-"""A machine on the heartbeats' network that means harm: floods, records, replays and forges.
+"""Attack the heartbeat network by flooding, recording, replaying and forging datagrams.
 
-Run on a third node of the lab as `python -m tests.support.processes.attacker WORD ...`; it reads the cluster's own
-files there, so it has the right keys; one JSON object on stdout says what it sent, and as what each node must have
-counted it. Invariant: what is due is worked out here from `read` alone; the daemons are asked nothing. Must not know
-the lab.
+Run `python -m tests.support.processes.attacker COMMAND ...` on a third lab node. It reads the cluster's configuration
+there, so it has valid keys. It prints a JSON object with the number of datagrams ("sent") and the counters that each
+node should show for them ("counted"). These are computed with `decode_datagram` alone, without querying the daemons.
 
-  fuzz COUNT SEED RATE      damaged datagrams, half of them damaged before they were signed with the right key
-  record SECONDS FILE       what was heard, one hex line each
-  replay FILE TIMES RATE    that again
-  forge SECONDS RATE SEED   well-formed beats of either node with the right key and the nonce the other one listens to
+  fuzz COUNT SEED RATE      send corrupt datagrams, half of them signed with a valid key after the corruption
+  record SECONDS FILE       save the received datagrams, one hex line each
+  replay FILE TIMES RATE    send saved datagrams again
+  forge SECONDS RATE SEED   send well-formed, validly signed heartbeats as either node, echoing the other's nonce
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ from tests.support.links.tcp_flows import sample_flows
 CONFIG_DIR = Path("/etc/ha.d")
 BURST_S = 0.004
 FOREIGN_CLUSTER = b"another1"
-CountsByNode = dict[str, Counter[str]]  # node -> class -> how many
+CountsByNode = dict[str, Counter[str]]  # the count of each datagram class, by node
 
 
 class MulticastLink:
@@ -57,7 +56,7 @@ class MulticastLink:
         self.socket.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, membership)
 
     def send(self, datagrams: Iterable[bytes], rate: float) -> Iterator[bytes]:
-        """Sends them evenly, `rate` a second; yields each once it is sent."""
+        """Send the datagrams evenly at `rate` per second, and yield each one after it is sent."""
         started = time.monotonic()
         for sent, data in enumerate(datagrams):
             if sent % max(1, int(rate * BURST_S)) == 0:
@@ -76,7 +75,7 @@ class MulticastLink:
 
 
 def expected_counts(datagrams: Iterable[bytes], config: ClusterConfig, keys: Keyring) -> tuple[int, CountsByNode]:
-    """How many, and as what each node has to count them while they echo none of its nonces."""
+    """Return the number of datagrams and each node's expected counters, assuming that none echoes its nonce."""
     nodes = sorted(config.nodes)
     counts: CountsByNode = {node: Counter() for node in nodes}
     total = 0
@@ -85,7 +84,7 @@ def expected_counts(datagrams: Iterable[bytes], config: ClusterConfig, keys: Key
         decoded = decode_datagram(data, keys, config.cluster_id, len(nodes))
         for index, node in enumerate(nodes):
             if isinstance(decoded, Heartbeat):
-                own_class = "namesake" if decoded.report.interfaces else "own"  # no card that is drawn is the node's
+                own_class = "namesake" if decoded.report.interfaces else "own"  # random MACs are never the node's
                 counts[node][own_class if decoded.header.node == index else "unproven"] += 1
             elif isinstance(decoded, FlowPage):
                 counts[node]["own" if decoded.node == index else "unproven"] += 1
@@ -95,7 +94,7 @@ def expected_counts(datagrams: Iterable[bytes], config: ClusterConfig, keys: Key
 
 
 def fuzz_datagrams(count: int, seed: int, config: ClusterConfig, keys: Keyring) -> Iterator[bytes]:
-    """As the unit tests' fuzzer makes them, but for this cluster and by its keys."""
+    """Yield corrupt datagrams like those of the unit tests' fuzzer, but with this cluster's ID and keys."""
     rng = random.Random(seed)
     pool = []
     for key in keys.keys:
@@ -125,8 +124,10 @@ def fuzz_datagrams(count: int, seed: int, config: ClusterConfig, keys: Keyring) 
 def forge_heartbeats(
     seconds: float, seed: int, link: MulticastLink, config: ClusterConfig, keys: Keyring
 ) -> Iterator[bytes]:
-    """Beats in the name of either node, newer than its own, that echo what the other one wants to see; whatever they
-    say is within the bounds and about the group that there is."""
+    """Yield heartbeats that impersonate either node, with a newer incarnation and a valid echo of the other node.
+
+    Their reports are random, but stay within valid ranges and refer to the cluster's real groups.
+    """
     rng = random.Random(seed)
     latest: dict[int, Heartbeat] = {}
     deadline = time.monotonic() + seconds

@@ -1,10 +1,9 @@
-"""A client that writes numbered rows through the virtual address, one after the other, whatever happens to the servers.
+"""Write numbered rows through the service address, one at a time, retrying through failovers.
 
-Runs in the lab's client with Debian's own `mariadb` program on one connection that it keeps as long as it can, or over
-the page. A row is acknowledged when the server has said so. Prints one JSON line at the end. Must not know
-the cluster.
+    python database_writer.py database|page ADDRESS STOP_FILE
 
-    python hbtui/views/rows.py database|page ADDRESS STOP_FILE
+Runs on the lab's client. "database" uses Debian's `mariadb` client and keeps its connection for as long as possible;
+"page" writes through the web page. A row counts as acknowledged once the server has confirmed it.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ import sys
 import time
 import urllib.request
 
-TIMEOUT_S = 2.0  # for one answer; then the connection is given up
+TIMEOUT_S = 2.0  # for each reply; after that, the connection is abandoned
 PAUSE_S = 0.01
 
 
@@ -69,7 +68,11 @@ WRITERS: dict[str, type[SqlWriter | HttpWriter]] = {"database": SqlWriter, "page
 
 
 def main(kind: str, address: str, stop_file: str) -> None:
-    """`kept`: numbers acknowledged; `gap_s`: longest time between two of them; `lost_connections`."""
+    """Write rows until `stop_file` exists, then print a summary as one JSON line.
+
+    Its keys are "kept" (the acknowledged row numbers), "tried" (the number of attempts), "gap_s" (the longest time
+    between acknowledgments) and "lost_connections" (the number of failed writes).
+    """
     acknowledged: list[int] = []
     number = failures = 0
     gap = 0.0

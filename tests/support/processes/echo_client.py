@@ -1,7 +1,8 @@
-"""Run in the client's network: asks the echo of each address every EVERY_S until a file appears; prints by address how
-many questions stayed without an answer, and how many there were.
+"""Count lost UDP echo requests for several addresses, from the lab's client.
 
-    python echo_client.py STOP ADDRESS...
+    python echo_client.py STOP_FILE ADDRESS...
+
+Sends a request to each address every `INTERVAL_S` until STOP_FILE exists, then prints {address: [lost, sent]} as JSON.
 """
 
 from __future__ import annotations
@@ -14,9 +15,9 @@ import sys
 import time
 from contextlib import suppress
 
-PORT = 7007  # hbcore.lab.machines.node
+PORT = 7007  # `hbcore.lab.machines.node.ECHO_PORT`
 INTERVAL_S = 0.005
-DRAIN_S = 0.5  # for the last answers
+DRAIN_S = 0.5  # how long to wait for the last replies
 
 
 def main(stop_file: str, addresses: list[str]) -> None:

@@ -1,9 +1,15 @@
-"""Does something to the kernel's guard in a node, and looks on: `python -m tests.support.processes.guard_observer IP
-COMMAND...`, there.
+"""Run a command that damages the guard, and measure how long the repair takes.
 
-Owns the looking, in a tight loop of the kernel's own answers. Prints one JSON line: `away_ms` from the last look that
-found all of it in its place to the first that did so again (or the longest time between two looks, where none found
-anything amiss), `blind_ms` that longest time, `blind` the periods in which this observer itself was stalled.
+    python -m tests.support.processes.guard_observer IP COMMAND...
+
+Runs on a lab node, where it verifies the guard against the kernel in a tight loop. It prints a JSON line with these
+keys:
+
+- "code": the command's exit status.
+- "stands": whether the guard was intact at the end.
+- "away_ms": the longest time between two samples that found it intact. Without visible damage, this equals "blind_ms".
+- "blind_ms": the longest time between any two samples.
+- "blind": the periods in which this observer itself was stalled.
 """
 
 from __future__ import annotations
@@ -20,13 +26,13 @@ from hbcore.host.firewall.guard import Gate, Guard
 from tests.support.cluster.stall_monitor import MIN_STALL_S
 
 TIMEOUT_S = 5.0
-OBSERVE_AFTER_S = 0.4  # so long it goes on looking
-PRIORITY, PAUSE_S = 5, 0.0005  # below pulse's: who looks must not be in the way
+OBSERVE_AFTER_S = 0.4  # the minimum time to keep sampling after the command exits
+PRIORITY, PAUSE_S = 5, 0.0005  # below pulse's priority, so that the observer does not delay the repair
 
 
 def main(ip: str, command: list[str]) -> None:
     guard = Guard()
-    assert guard.install_gates([Gate(ip)]) == "", guard.error  # it stands already: this only says what to look for
+    assert guard.install_gates([Gate(ip)]) == "", guard.error  # already installed; this only sets what to verify
     assert guard.verify()
     with subprocess.Popen(command) as process:
         with suppress(OSError):

@@ -1,7 +1,7 @@
-"""A server that says who it is and then nothing, and a client of it that only waits: to see what becomes of it.
+"""A server and a client that hold an idle TCP connection, to observe how it ends.
 
-Runs in the lab's machines. The client prints one JSON line: how its connection ended, and when (time.monotonic, which
-all machines of the lab share). Must not know the cluster.
+Both run on lab machines. The server sends its host name and nothing more. The client prints one JSON line that shows
+how and when its connection ended. The time is from time.monotonic, which all lab machines share.
 
     python idle_connection.py serve PORT
     python idle_connection.py wait ADDRESS PORT SOURCE_PORT SECONDS
@@ -17,7 +17,7 @@ import time
 
 
 def serve(port: int) -> None:
-    """Of both families on one socket, as many servers do it."""
+    """Accept connections forever, for IPv4 and IPv6 on one socket as many servers do."""
     connections = []
     server = socket.create_server(("::", port), family=socket.AF_INET6, dualstack_ipv6=True)
     while True:
@@ -27,7 +27,11 @@ def serve(port: int) -> None:
 
 
 def wait_for_close(address: str, port: int, source_port: int, seconds: float) -> dict[str, object]:
-    """`ended`: the name of an errno, "closed", or "" where it still waited in the end."""
+    """Connect, wait up to `seconds` for the connection to end, and return the result.
+
+    Its "ended" field is an errno name, "closed", "more" if further data arrived, or "" if the connection was still
+    idle.
+    """
     with socket.create_connection((address, port), 5, ("", source_port)) as sock:
         server = sock.recv(100).decode().strip()
         print(server, file=sys.stderr, flush=True)

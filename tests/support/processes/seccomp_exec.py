@@ -1,9 +1,10 @@
-"""Runs a module behind a filter of system calls: `python -m tests.support.processes.seccomp_exec [--without-nftables]
-MODULE ...`.
+"""Run a Python module under a seccomp filter that restricts its sockets.
 
-Owns the seccomp filters. Invariant: the filter is for the whole process and all it becomes, whoever calls, Python or C;
-every other call is untouched. Either the kernel kills it (SIGSYS) the moment it opens a socket to any network, or it
-just has no netlink socket for nf_tables, as on a kernel without it (EPROTONOSUPPORT). Must not know what it runs.
+    python -m tests.support.processes.seccomp_exec [--without-nftables] MODULE ...
+
+By default, the kernel kills the process with SIGSYS as soon as it opens a network socket. With `--without-nftables`,
+opening a netfilter netlink socket fails with EPROTONOSUPPORT instead, as on a kernel without nf_tables. The filter
+covers both Python and C code, and is inherited across fork and exec. Other system calls are unaffected.
 """
 
 from __future__ import annotations
@@ -15,12 +16,13 @@ import runpy
 import struct
 import sys
 
-# (AUDIT_ARCH, socket, socketpair) of linux/audit.h and asm/unistd.h
+# (AUDIT_ARCH, socket, socketpair), from linux/audit.h and asm/unistd.h
 ARCHITECTURES = {"x86_64": (0xC000003E, 41, 53), "aarch64": (0xC00000B7, 198, 199)}
 PR_SET_NO_NEW_PRIVS, PR_SET_SECCOMP, SECCOMP_MODE_FILTER = 38, 22, 2
 ALLOW, KILL_PROCESS, REFUSE = 0x7FFF0000, 0x80000000, 0x00050000 | errno.EPROTONOSUPPORT
 LOAD, JUMP_IF_EQUAL, RETURN = 0x20, 0x15, 0x06  # BPF_LD|W|ABS, BPF_JMP|JEQ|K, BPF_RET|K
-SYSCALL_NR, ARCH, ARG0, ARG2 = 0, 4, 16, 32  # of struct seccomp_data; of an argument the lower half (little-endian)
+# Offsets in struct seccomp_data. For arguments, these select the low 32 bits on a little-endian machine.
+SYSCALL_NR, ARCH, ARG0, ARG2 = 0, 4, 16, 32
 AF_UNIX, AF_NETLINK, NETLINK_NETFILTER = 1, 16, 12
 Instruction = tuple[int, int, int, int]
 
@@ -30,6 +32,7 @@ class SockFprog(ctypes.Structure):
 
 
 def deny_sockets_filter() -> list[Instruction]:
+    """Return a filter that kills the process on socketpair(2), and on socket(2) for any family but AF_UNIX."""
     arch, *calls = ARCHITECTURES[platform.machine()]
     return [
         (LOAD, 0, 0, ARCH),
@@ -38,9 +41,9 @@ def deny_sockets_filter() -> list[Instruction]:
         (JUMP_IF_EQUAL, 1, 0, calls[0]),
         (JUMP_IF_EQUAL, 3, 2, calls[1]),
         (LOAD, 0, 0, ARG0),
-        (JUMP_IF_EQUAL, 0, 1, AF_UNIX),  # libc asks by one whether a device is there (if_nametoindex)
+        (JUMP_IF_EQUAL, 0, 1, AF_UNIX),  # libc's if_nametoindex needs a Unix socket
         (RETURN, 0, 0, ALLOW),
-        (RETURN, 0, 0, KILL_PROCESS),  # also the calls of a foreign architecture
+        (RETURN, 0, 0, KILL_PROCESS),  # also for system calls of another architecture
     ]
 
 
@@ -62,7 +65,7 @@ def deny_nftables_filter() -> list[Instruction]:
 
 
 def install_filter(instructions: list[Instruction]) -> None:
-    """From now on, in this process and all it becomes. Raises OSError where the kernel cannot."""
+    """Install a filter for this process and its future children. Raises OSError if the kernel refuses it."""
     code = b"".join(struct.pack("=HBBI", *instruction) for instruction in instructions)
     libc = ctypes.CDLL(None, use_errno=True)
     program = SockFprog(len(instructions), code)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 
 def descendant_pids(pid: int) -> set[int]:
-    """All descendants of `pid`."""
+    """Return the PIDs of all descendants of a process."""
     descendants: set[int] = set()
     pending = [pid]
     while pending:
@@ -21,12 +21,12 @@ def descendant_pids(pid: int) -> set[int]:
 
 
 def running_pids(pids: set[int]) -> set[int]:
-    """Those that still run; one that only waits to be reaped has no command line any more."""
+    """Return the PIDs that are still running. Zombies are excluded, because their command line is empty."""
 
     def is_running(pid: int) -> bool:
         try:
             return bool(Path(f"/proc/{pid}/cmdline").read_bytes())
-        except OSError:  # it may end between open and read
+        except OSError:  # the process may exit between open and read
             return False
 
     return {pid for pid in pids if is_running(pid)}

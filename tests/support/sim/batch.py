@@ -1,7 +1,7 @@
-"""Many simulated runs on all processors: for the tests, and for the long run of them.
+"""Run many seeded simulations on all CPUs, for the simulator tests and the soak test.
 
-Owns the spreading, the sum, and the floors below which a sum means nothing: a cluster that starts nothing is safe.
-Invariant: a batch is a pure function of its seeds, but for the seconds. Must not know how results are kept.
+Apart from its timings, a batch's result depends only on its seeds. A cluster that never starts anything violates no
+safety rule, so a batch is meaningful only if it also reaches `MIN_COUNTS`.
 """
 
 from __future__ import annotations
@@ -19,22 +19,65 @@ from hbcore.sim.run import run_plan
 from hbcore.sim.scenario import RUN_DURATION_NS, draw_plan
 
 RUN_S = RUN_DURATION_NS // SECOND
-# how often in 1000 runs each has to have happened, at least: far less than what is usual
+# The minimum number of occurrences per 1000 runs. Typical counts are far higher.
 MIN_COUNTS = {
-    "starts": 2000, "takeovers": 200, "claims": 200, "claims dropped": 20, "handovers": 100, "lapses": 80,
-    "lapses by the kernel": 10, "reopened": 10, "heals": 10, "losses": 400, "rejoins": 1000, "isolations": 20,
-    "crashes at edges": 30, "guards lost": 50, "adopted": 60, "yields": 20, "abandoned": 1, "replays": 2000,
-    "renewals refused": 20, "stalls": 60, "starts failed": 4, "stops failed": 4, "services failed": 10,
+    "starts": 2000,
+    "takeovers": 200,
+    "claims": 200,
+    "claims dropped": 20,
+    "handovers": 100,
+    "lapses": 80,
+    "lapses by the kernel": 10,
+    "reopened": 10,
+    "heals": 10,
+    "losses": 400,
+    "rejoins": 1000,
+    "isolations": 20,
+    "crashes at edges": 30,
+    "guards lost": 50,
+    "adopted": 60,
+    "yields": 20,
+    "abandoned": 1,
+    "replays": 2000,
+    "renewals refused": 20,
+    "stalls": 60,
+    "starts failed": 4,
+    "stops failed": 4,
+    "services failed": 10,
     "rights passed": 10,
-    "row O1": 300, "row O3": 10, "row O4": 200, "row O5": 3, "row O6": 50, "row O7": 20, "row O8": 6,
-    "row S0": 20, "row S1": 300, "row S3": 60, "row S4": 50, "row S5": 200, "row S6": 60, "row S7": 30,
-    "row S8": 3, "row S9": 5, "row F1": 2,
-    "right by release": 100, "right by bye": 2, "right by found": 20, "right by stored": 3,
-}  # fmt: skip
+    "row O1": 300,
+    "row O3": 10,
+    "row O4": 200,
+    "row O5": 3,
+    "row O6": 50,
+    "row O7": 20,
+    "row O8": 6,
+    "row S0": 20,
+    "row S1": 300,
+    "row S3": 60,
+    "row S4": 50,
+    "row S5": 200,
+    "row S6": 60,
+    "row S7": 30,
+    "row S8": 3,
+    "row S9": 5,
+    "row F1": 2,
+    "right by release": 100,
+    "right by bye": 2,
+    "right by found": 20,
+    "right by stored": 3,
+}
 
 
 class Batch(Struct):
-    """`broken`: (seed, invariant, text) of what held no more. `cpu_s`: of all processors; `wall_s`: of the clock."""
+    """The combined results of several runs.
+
+    Attributes:
+        counts: How often each kind of occurrence was seen.
+        violations: (seed, invariant, description) for the first violation of each failed run.
+        cpu_s: The CPU time of all workers together.
+        wall_s: The elapsed time.
+    """
 
     runs: int = 0
     counts: Counter[str] = field(default_factory=Counter)
@@ -48,7 +91,7 @@ class Batch(Struct):
 
     @property
     def speed(self) -> float:
-        """Simulated seconds in one of the clock, on all processors."""
+        """Simulated seconds per elapsed second, for all workers together."""
         return self.runs * RUN_S / max(self.wall_s, 0.001)
 
     @property
@@ -56,7 +99,7 @@ class Batch(Struct):
         return self.runs * RUN_S / max(self.cpu_s, 0.001)
 
     def below_minimum(self) -> dict[str, tuple[int, int]]:
-        """What happened too rarely: name -> (how often, its floor)."""
+        """Return (actual count, minimum) by name for everything that occurred too rarely."""
         minimums = {name: minimum * self.runs // 1000 for name, minimum in MIN_COUNTS.items()}
         return {name: (self.counts[name], minimum) for name, minimum in minimums.items() if self.counts[name] < minimum}
 
@@ -70,7 +113,7 @@ def run_batch(seeds: Iterable[int], processes: int = os.cpu_count() or 1) -> Bat
             batch.counts += counts
             batch.violations += violations
             batch.cpu_s += cpu_s
-        pool.close()  # its workers end by themselves; who is told to end says so at length
+        pool.close()  # let the workers exit on their own, because terminating them prints noise
         pool.join()
     batch.wall_s = time.monotonic() - started
     return batch

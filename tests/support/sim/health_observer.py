@@ -29,9 +29,10 @@ def _status_inputs(machine: SimMachine) -> StatusInputs:
 
 
 class HealthObserver:
-    """Check that no node says OK for longer than the detection time while a wanted group is down or duplicated.
+    """A check that no node reports OK for longer than the detection time while a group is down or duplicated.
 
-    It also passes each node's alarm summary to its engine, as the daemon does, so it can change the course of a run.
+    Only groups that should be running count. The observer also passes each node's alarm summary to its engine, as the
+    daemon does, so it can change the course of a run.
 
     Attributes:
         violations: A description of each violation.
@@ -39,7 +40,10 @@ class HealthObserver:
     """
 
     def __init__(self, world: SimWorld, detection_ns: int = 0) -> None:
-        """By default, `detection_ns` covers one monitor interval, a silent daemon and the loss of its node."""
+        """Start sampling the cluster.
+
+        By default, `detection_ns` covers one monitor interval, a silent daemon and the loss of its node.
+        """
         self.violations: list[str] = []
         self.counts = Counter[str]()
         self._world = world

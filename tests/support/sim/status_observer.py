@@ -1,7 +1,7 @@
-"""A window that looks at a simulated cluster: each daemon's status as it would come there, and what is made of them.
+"""Run the TUI's split-brain detection on a simulated cluster.
 
-Owns the way of a status: when a daemon publishes one, how long it travels, and who says nothing. It reads the engines
-only. Must not know what is right.
+The observer models when each daemon publishes its status, how long the status takes to arrive, and which daemons are
+silent. It only reads the engines' state.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.rng import RandomStream
 
 POLL_INTERVAL_NS = 50 * MS
-COALESCE_NS = 100 * MS  # hbcored publishes changes that are closer together once
-MAX_DELAY_NS = 250 * MS  # at most, on the way to the window
+COALESCE_NS = 100 * MS  # hbcored combines changes within this time into one update
+MAX_DELAY_NS = 250 * MS  # from the daemon to the TUI
 
 
 class PublisherState(Struct):
-    """What is known of one daemon's output."""
+    """The state of one daemon's status publishing."""
 
     inputs: StatusInputs = field(default_factory=StatusInputs)
     generation: int = -1
@@ -29,7 +29,13 @@ class PublisherState(Struct):
 
 
 class StatusObserver:
-    """`sure`: each contradiction that ever was, with when it was sure first; `seen`: all that were seen at all."""
+    """A simulated client that receives each node's status and looks for contradictions between them.
+
+    Attributes:
+        contradictions: The current contradictions.
+        confirmed: When each contradiction was first confirmed, in nanoseconds, by its key.
+        seen_count: How many contradictions have appeared, confirmed or not.
+    """
 
     def __init__(self, world: SimWorld, seed: int = 0) -> None:
         self.views: dict[str, NodeView] = {}

@@ -9,7 +9,8 @@ SECOND_VIP, THIRD_VIP = "192.168.100.101", "192.168.100.102"
 DISK = "/run/sdb1"
 ADD_GROUP_KEYS = ("a", "Down", "Down", "Down", "Enter", *SECOND_VIP, "Enter", "y")
 ADD_SITE_KEYS = ("a", "Down", "Enter", *VIP, "Enter", *DISK, "Enter", "y")
-MAKE_APACHE_DIRS = "mkdir -p /var/log/apache2 /var/www/html"  # by Apache's package; a node of the lab has its own /var
+# Apache's package creates these directories, but a lab node has its own /var.
+MAKE_APACHE_DIRS = "mkdir -p /var/log/apache2 /var/www/html"
 
 
 def open_templates(tmux: Tmux) -> None:
@@ -18,7 +19,7 @@ def open_templates(tmux: Tmux) -> None:
 
 
 def open_last_group(tmux: Tmux, key: str, title: str) -> None:
-    """With the last group selected; again where the window still dropped the keys that select it."""
+    """Select the last group and press `key` to open `title`. Retry if the TUI dropped the selection keys."""
     verb = title.partition(" ")[0]
 
     def is_open(screen: str) -> bool:

@@ -1,7 +1,7 @@
-"""A small cluster in memory behind a real control server: what the window's tests look at and steer.
+"""An in-memory cluster behind a real API server, for TUI tests.
 
-It moves groups when told to, in steps that take time, and publishes as the daemon does: at each change and once a
-second. It decides nothing cleverly; it is there to give the window something true to show.
+It moves groups on command, in steps that take time, and publishes its status as the daemon does: after each change and
+once a second. Its placement logic is only as detailed as needed to give the TUI consistent data.
 """
 
 from __future__ import annotations
@@ -66,6 +66,7 @@ LEVEL_BY_VERB = {"online": 1, "group-clear": 2, "group-start": 1, "group-stop": 
 def make_group(
     name: str, owner: str | None, prefer: list[str], since: float, *resource_specs: tuple[str, str, str]
 ) -> GroupStatus:
+    """Return a group's status. Each resource is given as (name, agent, detail); without an owner, it is stopped."""
     state = "started" if owner else "stopped"
     resources = [
         ResourceStatus(name=n, agent=a, state=state, node=owner, failcount=0, detail=d, since=since)
@@ -88,7 +89,7 @@ def make_group(
 
 
 def healthy_status(at: float | None = None) -> ClusterStatus:
-    """The tutorial's cluster, healthy, as node1 sees it."""
+    """Return node1's status of the tutorial's cluster in a healthy state."""
     at = time.time() if at is None else at
     resource_specs = (
         ("192.168.100.100", "address", "192.168.100.100/24 eth0:0"),
@@ -126,7 +127,7 @@ def healthy_status(at: float | None = None) -> ClusterStatus:
 
 
 def large_status(nodes: int, groups: int, per_group: int) -> ClusterStatus:
-    """A big cluster: `groups` groups of `each` resources on `nodes` nodes."""
+    """Return the status of a cluster with this many nodes, groups, and resources per group."""
     names = [f"n{number:02}.example.org" for number in range(1, nodes + 1)]
     base = healthy_status(time.time())
     group_statuses = []
@@ -154,7 +155,7 @@ def large_status(nodes: int, groups: int, per_group: int) -> ClusterStatus:
 
 
 class FakeCluster:
-    """A `hbcore.api.backend.ClusterBackend`. `step_s`: how long a stop and a start take each."""
+    """A `hbcore.api.backend.ClusterBackend` in which stopping or starting a group takes `step_s`."""
 
     def __init__(self, status: ClusterStatus, step_s: float = 0.15, abilities: BackendCapabilities = ABILITIES) -> None:
         self.current_status = status
@@ -169,7 +170,7 @@ class FakeCluster:
         self._tasks: dict[int, asyncio.Task[None]] = {}
         self.emit_event("node", f"{status.node} joined the cluster", about=status.node)
 
-    # --- what the server asks ---
+    # -- Backend interface ---------------------------------------------------------------------------------------------
 
     def get_status(self) -> ClusterStatus:
         return msgspec.structs.replace(self.current_status, at=time.time(), pending=self._count_pending())
@@ -178,7 +179,7 @@ class FakeCluster:
         return [event for event in self.log if since is None or event.at >= since][-limit:]
 
     async def get_output(self, params: OutputParams, *, local_only: bool) -> list[OperationOutput]:
-        return []  # nothing was started since this daemon began
+        return []  # as for a daemon that has not run any operation yet
 
     async def get_directors(self, *, local_only: bool) -> list[LvsDirector]:
         return self.lvs_directors
@@ -221,7 +222,7 @@ class FakeCluster:
         return ActionResponse(accepted=True, plan=plan, ticket=command_id)
 
     async def get_history(self, params: HistoryParams) -> HistorySegment:
-        """`written`: what was written down, all of it in one part."""
+        """Return all of `records` as one segment."""
         return HistorySegment(node=params.node or self.current_status.node, records=self.records)
 
     async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
@@ -231,7 +232,7 @@ class FakeCluster:
         messages = [] if done else [Message(code="waiting", text="httpd is still stopping")]
         return SettleResult(done=bool(done), ok=bool(done), said=messages, elapsed_ms=elapsed)
 
-    # --- the little world ---
+    # -- Cluster simulation --------------------------------------------------------------------------------------------
 
     def plan_effects(self, action: Action) -> list[PlannedEffect]:
         effects = (
@@ -352,20 +353,46 @@ class FakeCluster:
 
 
 def degraded_status(at: float | None = None) -> ClusterStatus:
-    """The same cluster after a takeover with a pin, a link that is one-way and an alarm."""
+    """Return the tutorial's cluster with its group pinned to node2, a one-way link and an alarm."""
     base = healthy_status(at)
     moved = make_group("192.168.100.100", NODE2, [NODE1, NODE2], base.at - 42, *_resource_specs(base))
     moved = msgspec.structs.replace(moved, why=[Message(code="why-pinned", text=f"pinned to {NODE2}")])
     return msgspec.structs.replace(
         base,
         groups=[moved],
-        rules=[LocationOverride(group=moved.name, node=NODE2, kind="pin", by="root", at="2026-11-22T09:00:00Z",
-                    expires="2026-11-22T17:00:00Z", reason="kernel update")],
-        links=[LinkStatus(name="eth0", peer=NODE2, state="one-way", rtt_ms=None, reason="node2 does not hear us", media="mcast",
-                    age_ms=90.0, late=12)],
-        alarms=[Alarm(code="one-way", text="node2.xiaofei.com is heard one-way on every link", since=base.at - 40,
-                      about=NODE2, severity="critical")],
-    )  # fmt: skip
+        rules=[
+            LocationOverride(
+                group=moved.name,
+                node=NODE2,
+                kind="pin",
+                by="root",
+                at="2026-11-22T09:00:00Z",
+                expires="2026-11-22T17:00:00Z",
+                reason="kernel update",
+            )
+        ],
+        links=[
+            LinkStatus(
+                name="eth0",
+                peer=NODE2,
+                state="one-way",
+                rtt_ms=None,
+                reason="node2 does not hear us",
+                media="mcast",
+                age_ms=90.0,
+                late=12,
+            )
+        ],
+        alarms=[
+            Alarm(
+                code="one-way",
+                text="node2.xiaofei.com is heard one-way on every link",
+                since=base.at - 40,
+                about=NODE2,
+                severity="critical",
+            )
+        ],
+    )
 
 
 def _resource_specs(status: ClusterStatus) -> list[tuple[str, str, str]]:
@@ -374,7 +401,7 @@ def _resource_specs(status: ClusterStatus) -> list[tuple[str, str, str]]:
 
 @contextlib.asynccontextmanager
 async def serving(cluster: FakeCluster, path: Path) -> AsyncIterator[ApiServer]:
-    """`cluster` behind a real control server at `path`, publishing once a second."""
+    """Serve `cluster` on a control socket at `path`, and publish its status once a second."""
     server = ApiServer(cluster, path)
     await server.start()
     cluster.server = server

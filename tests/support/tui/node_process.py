@@ -1,4 +1,7 @@
-"""A node as a process of its own: `python -m tests.support.tui.node_process SOCKET [healthy|troubled|hostile|big]`."""
+"""Serve a fake cluster from a separate process.
+
+python -m tests.support.tui.node_process SOCKET [healthy|troubled|hostile|big]
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ from tests.support.tui.untrusted_status import hostile_status
 
 
 class ChurningCluster(FakeCluster):
-    """Each status has new latencies, and a group that failed a moment ago: what a big cluster tells in a second."""
+    """A cluster with the churn of a large one: each status has new latencies and another group failure."""
 
     def get_status(self) -> ClusterStatus:
         links = [replace(entry, rtt_ms=random.uniform(0.2, 0.6)) for entry in self.current_status.links]

@@ -1,4 +1,4 @@
-"""What the window's tests drive it with: an app on a real control server, its screen as text, and waiting."""
+"""Drive the TUI in-process with Textual's pilot, against a fake cluster behind a real API server."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from hbtui.views.glyphs import Glyphs
 from tests.support.tui.memory_cluster import FakeCluster, healthy_status, serving
 
 WIDE, NARROW = (120, 36), (80, 24)
-TIMEOUT_S = 60.0  # with what fails only; a busy machine takes long
+TIMEOUT_S = 60.0  # generous for busy machines; only a failing test waits this long
 
 
 class TuiDriver(Struct):
@@ -31,7 +31,7 @@ class TuiDriver(Struct):
 
     @property
     def lines(self) -> list[str]:
-        """The top screen as a grid of text, a line each."""
+        """The text of the top screen, one string per row."""
         strips = self.app.screen._compositor.render_strips()
         return ["".join(segment.text for segment in strip) for strip in strips]
 
@@ -40,7 +40,7 @@ class TuiDriver(Struct):
         return "\n".join(self.lines)
 
     async def press(self, *keys: str) -> None:
-        """As a person does who looks first, and reads a plan before the answer to it."""
+        """Press keys one at a time, waiting before each until the display is current and no plan is loading."""
         for key in keys:
             await self.until(lambda: not self.app.is_display_pending and not self._is_plan_pending)
             await self.pilot.press(key)
@@ -50,7 +50,7 @@ class TuiDriver(Struct):
         return any(worker.group == "plan" and not worker.is_finished for worker in self.app.workers)
 
     def type(self, *keys: str) -> None:
-        """All at once, as a slow line delivers them: `enter`, `escape`, or characters."""
+        """Send keys in one burst, as a slow connection delivers them. Each is "enter", "escape", "tab" or text."""
         driver = self.app._driver
         assert driver is not None
         for key in keys:
@@ -59,7 +59,7 @@ class TuiDriver(Struct):
                 driver.send_message(events.Key(_character_to_key(name) if character else name, character))
 
     async def until(self, condition: Callable[[], bool], seconds: float = TIMEOUT_S) -> float:
-        """Seconds it took; fails with the screen where it never came."""
+        """Wait for a condition and return the elapsed seconds. On timeout, fail with the screen's contents."""
         start = time.monotonic()
         while time.monotonic() - start < seconds:
             await self.pilot.pause()
@@ -85,7 +85,7 @@ async def running_tui(
     glyphs: Glyphs | None = None,
     step_s: float = 0.1,
 ) -> AsyncIterator[TuiDriver]:
-    """An app on a served cluster, after its first status."""
+    """Run the TUI against a `FakeCluster`, and yield a driver once the first status is displayed."""
     with tempfile.TemporaryDirectory() as directory:
         socket = Path(directory) / "hbcore.sock"
         cluster = FakeCluster(status or healthy_status(), step_s)

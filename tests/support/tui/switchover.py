@@ -5,11 +5,14 @@ from __future__ import annotations
 from tests.support.cluster.harness import Cluster
 from tests.support.tui.tmux import Tmux
 
-MOVE_TIMEOUT_S = 15.0  # from the key to the page's own answer, on a busy machine
+MOVE_TIMEOUT_S = 15.0  # from the key press until the new owner serves the page, on a busy machine
 
 
 def assert_switchover(c: Cluster, tmux: Tmux, to: str, plan: tuple[str, str, str], expected_text: str) -> None:
-    """The plan `plan` (pane, key, title), read and confirmed, brings the page to `to`; the plan named it before."""
+    """Confirm a plan in the TUI, and assert that the service moves to the node `to`.
+
+    `plan` is (pane, key, title) for `Tmux.open_plan`. The dialog must show `expected_text` before the confirmation.
+    """
     dialog = tmux.open_plan(*plan)
     assert expected_text in dialog, f"not in the plan: {expected_text}\n{dialog}"
     confirmed_at = tmux.confirm()

@@ -24,6 +24,7 @@ HBTUI = [sys.executable, "-m", "hbtui"]
 
 @contextlib.contextmanager
 def fake_node(scenario: str = "healthy") -> Iterator[tuple[Path, subprocess.Popen[str]]]:
+    """Start `node_process` with one of its scenarios, and yield its control socket and its process."""
     with tempfile.TemporaryDirectory() as directory:
         socket = Path(directory) / "hbcore.sock"
         command = [sys.executable, "-m", "tests.support.tui.node_process", str(socket), scenario]
@@ -37,7 +38,7 @@ def fake_node(scenario: str = "healthy") -> Iterator[tuple[Path, subprocess.Pope
 
 
 class Terminal:
-    """A program on a pty of its own, with everything it wrote."""
+    """A program, by default hbtui, in its own pseudo terminal. `out` accumulates its output."""
 
     def __init__(
         self, *arguments: str, size: tuple[int, int] = (80, 24), program: Sequence[str] = HBTUI, **env: str
@@ -68,6 +69,7 @@ class Terminal:
                 self.out += os.read(self.master, 1 << 16)
 
     def until(self, text: bytes | re.Pattern[bytes], seconds: float = 60.0, after: int = 0) -> float:
+        """Wait until `text` appears in `out` from the offset `after`, and return the elapsed seconds."""
         start = time.monotonic()
         pattern = re.compile(re.escape(text)) if isinstance(text, bytes) else text
         while not pattern.search(self.out, after):
@@ -76,7 +78,7 @@ class Terminal:
         return time.monotonic() - start
 
     def wait_exit(self, seconds: float = 60.0) -> int:
-        """Its exit status; all it wrote is in `out` then."""
+        """Wait for the program to exit, read its remaining output into `out`, and return its exit status."""
         start = time.monotonic()
         while self.process.poll() is None:
             assert time.monotonic() - start < seconds, "it does not end"
@@ -92,7 +94,7 @@ class Terminal:
         os.write(self.master, text.encode())
 
     def answer_cursor_queries(self) -> None:
-        """Where the cursor is, as often as it was asked: a terminal does so when it has painted what came before."""
+        """Answer all pending cursor position queries, as a terminal does after drawing the preceding output."""
         queries = self.out.count(CURSOR_QUERY)
         self.type("\x1b[1;1R" * (queries - self.queries_answered))
         self.queries_answered = queries

@@ -1,7 +1,7 @@
-"""hbtui inside a tmux of its own: keys go in, the screen comes out as a person would read it.
+"""Run hbtui in a private tmux server, send it keys, and read its screen as text.
 
-Owns one private tmux server with one session. Invariant: the server ends with the `with`, and by itself soon after a
-kill -9 of the tests, since its only command has a time limit. Must not know hbtui's insides.
+The server is stopped when the `with` block ends. Its only command has a time limit, so it also exits on its own if the
+test process is killed with SIGKILL.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from tests.support.tui.pilot import NARROW, WIDE
 
 __all__ = ["NARROW", "WIDE", "Header", "Tmux", "parse_header"]
 
-MAX_RUNTIME_S = 240  # of the window's process, should nobody be left to end it
-KEY_PAUSE_S, KEY_RETRY_S = 0.3, 1.5  # a person's pace, and when a person presses the same key again
+MAX_RUNTIME_S = 240  # ends the TUI if the test process is no longer there to do so
+KEY_PAUSE_S, KEY_RETRY_S = 0.3, 1.5  # the pause after pressing keys, and the initial wait before a retry
 TIMEOUT_S = 60.0
 POLL_S = 0.03
 DIALOG_CORNER = "┏"
@@ -30,7 +30,13 @@ _HEADER = re.compile(r"(?:local|ssh) (?P<node>\S+) │ (?P<phase>live|stale)(?: 
 
 
 class Header:
-    """What the top line says of the data: whose, whether live, how old in seconds: 0 where it does not say."""
+    """The data source shown in the TUI's top line.
+
+    Attributes:
+        node: The node that the status comes from.
+        phase: "live" or "stale".
+        age: The age of the status in seconds; 0 if none is shown.
+    """
 
     def __init__(self, node: str, phase: str, age: float) -> None:
         self.node, self.phase, self.age = node, phase, age
@@ -42,8 +48,15 @@ def parse_header(screen: str) -> Header | None:
 
 
 class Tmux:
-    """`targets`: arguments of hbtui. `python`: which interpreter runs it. `language`: of the window, as HBCORE_LANG.
-    `program`: the command to run instead of `python -m hbtui`. `life_s`: its time limit in seconds.
+    """A tmux session that runs hbtui while the context is open.
+
+    Args:
+        targets: The arguments for hbtui.
+        size: The terminal size as (columns, rows).
+        python: The interpreter that runs hbtui.
+        language: The value of HBCORE_LANG.
+        program: A command to run instead of `python -m hbtui`.
+        max_runtime_s: The time after which the command is terminated.
     """
 
     def __init__(
@@ -58,7 +71,7 @@ class Tmux:
         self.command = ["timeout", "--foreground", str(max_runtime_s), *(program or (python, "-m", "hbtui")), *targets]
         self.size = size
         self.language = language
-        self.key_count = 0  # that were pressed, also those that had to be pressed again
+        self.key_count = 0  # including retries
         self.started = time.monotonic()
 
     def __enter__(self) -> Self:
@@ -98,13 +111,13 @@ class Tmux:
         """Send keys once, by tmux's names: s, Escape, Down.
 
         The TUI drops keys until the terminal has acknowledged a new plan or the closing of a dialog or page, which is
-        some time after the change is visible. Send the first key after such a change with `insist`.
+        some time after the change is visible. Send the first key after such a change with `press_until`.
         """
         self.key_count += len(keys)
         self._tmux("send-keys", *keys)
 
     def until(self, condition: Callable[[str], bool], seconds: float = TIMEOUT_S) -> float:
-        """Seconds it took; fails with the screen where it never came."""
+        """Wait for a condition on the screen's text and return the elapsed seconds. On timeout, fail with that text."""
         started = time.monotonic()
         while True:
             screen = self.screen()
@@ -119,12 +132,12 @@ class Tmux:
     def hides(self, text: str, seconds: float = TIMEOUT_S) -> float:
         return self.until(lambda screen: text not in screen, seconds)
 
-    # the window's dialogs
+    # -- Dialogs -------------------------------------------------------------------------------------------------------
 
     def open_plan(self, pane: str, key: str, title: str, rows: int = 8) -> str:
-        """Opens the plan called `title` with `key`, walking down `pane` as a person would; the dialog.
+        """Press `key` on successive rows of `pane` until the plan named `title` opens, and return the screen.
 
-        Twice, where need be: the way to a row may have begun while the window still dropped keys.
+        The rows are tried twice, because the TUI may still have been dropping keys during the first pass.
         """
         for row in [*range(rows)] * 2:
             self.press_until((pane, "g", *["Down"] * row, key), lambda screen: DIALOG_CORNER in screen)
@@ -144,7 +157,7 @@ class Tmux:
         self.hides(" Enter next ")
 
     def confirm(self, seconds: float = TIMEOUT_S) -> float:
-        """Applies the plan on the screen and waits until it settled; the time `y` was pressed."""
+        """Apply the displayed plan, wait until it is done, close the dialog, and return when `y` was pressed."""
         self.shows("y Apply")
         pressed_at = time.monotonic()
         self.press_until("y", lambda screen: "y Apply" not in screen)
@@ -158,7 +171,7 @@ class Tmux:
     def press_until(
         self, keys: str | tuple[str, ...], condition: Callable[[str], bool], seconds: float = TIMEOUT_S
     ) -> None:
-        """Press the keys until `done(screen)`: the TUI drops keys that are typed while a dialog opens or closes.
+        """Repeat the keys until `condition(screen)` is true. The TUI drops keys while a dialog opens or closes.
 
         The pause doubles after each attempt, so that keys do not pile up in a TUI that is short of CPU time.
         """

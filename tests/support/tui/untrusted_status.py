@@ -9,12 +9,12 @@ import msgspec
 from hbcore.api.schema import ClusterStatus
 from tests.support.tui.memory_cluster import degraded_status
 
-# Words of the protocol: another word here is another state, tried on its own below.
+# Protocol identifiers, whose meaning a prefix would change.
 PROTOCOL_FIELDS = {"api", "code"}
 
 
 def prefix_strings(value: Any, text: str) -> Any:
-    """`value` with `text` put in front of every string of it."""
+    """Return `value` with `text` prepended to every string in it, except in protocol and enum fields."""
     if isinstance(value, str):
         return text + value
     if isinstance(value, list):
@@ -27,11 +27,12 @@ def prefix_strings(value: Any, text: str) -> Any:
     return value
 
 
-# Closed sets of the schema: a server cannot send others, the decoder refuses them.
+# Enumerations in the schema. The decoder rejects any other value.
 ENUM_FIELDS = {"level", "kind", "severity", "weight", "wanted", "source", "takeover"}
 
 
 def hostile_status(text: str) -> ClusterStatus:
+    """Return `degraded_status()` with `text` prepended to its free-text fields."""
     plain = msgspec.to_builtins(degraded_status())
     prefixed = prefix_strings(plain, text)
     for kind in ("nodes", "links", "groups", "pings"):
