@@ -1,7 +1,4 @@
-"""Fixtures of the tests with a lab.
-
-Invariant: every lab ends with its test. Must not know the engine.
-"""
+"""Fixtures for tests that run a cluster in the lab. Each fixture shuts down the lab that it starts."""
 
 from __future__ import annotations
 
@@ -21,20 +18,20 @@ from tests.support.cluster.queries import reset_cluster
 def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[Any]
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """A cluster that many tests share lives on after a failure: what its nodes said is shown with it."""
+    """Attach the nodes' logs to a failure report, because a shared cluster stays up and does not print them."""
     report = yield
     if report.failed and call.when == "call":
-        given = getattr(item, "funcargs", {}).values()
-        for one in [part for value in given for part in (value if isinstance(value, tuple) else (value,))]:
-            if isinstance(one, Cluster):
-                report.sections.append(("what the nodes said", one.logs()))
+        fixtures = getattr(item, "funcargs", {}).values()
+        for candidate in [part for value in fixtures for part in (value if isinstance(value, tuple) else (value,))]:
+            if isinstance(candidate, Cluster):
+                report.sections.append(("what the nodes said", candidate.logs()))
                 break
     return report
 
 
 @pytest.fixture
 def for_all() -> Iterator[Path]:
-    """A folder that every user can reach; pytest's own are for whoever runs it."""
+    """A temporary directory that every user can access, unlike pytest's `tmp_path`."""
     with TemporaryDirectory(prefix="hbtui-") as name:
         Path(name).chmod(0o755)
         yield Path(name)
@@ -42,7 +39,7 @@ def for_all() -> Iterator[Path]:
 
 @pytest.fixture
 def lab() -> Iterator[Cluster]:
-    """Two nodes powered on that run nothing of ours: to try the lab itself."""
+    """Two running nodes without hbcored, for testing the lab itself."""
     with Cluster(command=()) as cluster:
         cluster.start()
         yield cluster
@@ -50,7 +47,7 @@ def lab() -> Iterator[Cluster]:
 
 @pytest.fixture
 def cluster() -> Iterator[Cluster]:
-    """The tutorial's cluster, freshly started, served by node1."""
+    """A newly started tutorial cluster with the service on node1."""
     with Cluster() as cluster:
         cluster.start()
         cluster.wait_served(by="node1", timeout=40)
@@ -59,7 +56,7 @@ def cluster() -> Iterator[Cluster]:
 
 @pytest.fixture(scope="module")
 def shared() -> Iterator[tuple[Cluster, Auditor]]:
-    """One tutorial's cluster for all tests of a file, and what it was like at rest."""
+    """One tutorial cluster for the whole module, and an auditor that has recorded its healthy state."""
     with Cluster() as c:
         c.start()
         reset_cluster(c)

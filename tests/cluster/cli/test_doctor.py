@@ -1,5 +1,7 @@
-"""hbctl doctor in a cluster that runs: nothing to say where all is well; then several things are wrong on
-one node, and it names each, from there and from the other node over a real SSH.
+"""`hbctl doctor` on a running cluster, judged by its exit code and JSON findings.
+
+A healthy cluster has no findings. Several faults are then injected on node2, and each must be reported both locally and
+from node1 over SSH. The tests share one cluster and depend on their order.
 """
 
 from __future__ import annotations
@@ -27,7 +29,7 @@ pytestmark = pytest.mark.system
 
 KEY = "auth 1\n1 sha256 6b1f0c9a7e2d4f58b3a1c0d9e8f706156b1f0c9a7e2d4f58b3a1c0d9e8f70615\n"
 HBCTL = f"env PYTHONPATH={ROOT} {sys.executable} -m hbcore.cli.hbctl"
-QUIET = "cd /etc && rm -f rc[2-5].d && mkdir rc2.d rc3.d rc4.d rc5.d"  # whatever this machine starts at boot
+DISABLE_BOOT_SERVICES = "cd /etc && rm -f rc[2-5].d && mkdir rc2.d rc3.d rc4.d rc5.d"
 SSHD = """Port 22
 PidFile none
 HostKey /var/log/ssh/host
@@ -49,17 +51,17 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     shutil.copytree(TEMPLATE_DIR, config)
     (config / "authkeys").write_text(KEY)
     (config / "authkeys").chmod(0o600)
-    with Cluster(config=config) as made:
-        made.start()
-        reset_cluster(made)
+    with Cluster(config=config) as cluster:
+        cluster.start()
+        reset_cluster(cluster)
         for node in HOST:
-            done = made.run(node, "sh", "-ec", QUIET)
-            assert done.code == 0, done.err
-        yield made
+            result = cluster.run(node, "sh", "-ec", DISABLE_BOOT_SERVICES)
+            assert result.code == 0, result.err
+        yield cluster
 
 
-NAMESAKE = {"alarm-namesake", "alarm-refused"}
-WRONG = """
+DUPLICATE_NAME_ALARMS = {"alarm-namesake", "alarm-refused"}
+INJECT_FAULTS = """
 cd /etc
 sed 's/^\\(www-data:[^:]*\\):[0-9]*/\\1:4242/' passwd >passwd.new && mv passwd.new passwd
 echo "127.0.1.1 $(uname -n)" >hosts
@@ -77,101 +79,106 @@ nft add rule inet wall input udp dport 694 drop
 
 @pytest.fixture(scope="module")
 def broken(c: Cluster) -> Cluster:
-    """The same, and from then on all that is wrong on node2, which has noticed that it hears nothing."""
-    done = c.run("node2", "sh", "-ec", WRONG)
-    assert done.code == 0, done.err
+    """The shared cluster after node2 has been misconfigured for good and has lost contact with node1."""
+    result = c.run("node2", "sh", "-ec", INJECT_FAULTS)
+    assert result.code == 0, result.err
     until(lambda: peer_contact(c, "node2") == "lost")
     return c
 
 
-def doctor(c: Cluster, node: str, *words: str) -> tuple[int, dict[tuple[str, str], dict[str, Any]]]:
-    """Exit code, and what it found by node and code."""
+def doctor(c: Cluster, node: str, *args: str) -> tuple[int, dict[tuple[str, str], dict[str, Any]]]:
+    """Run `hbctl doctor` and return its exit code and its findings by (node, code)."""
     env = ["env", "HBCORE_SSH=ssh", "HBCORE_SSH_CONFIG=/var/log/ssh/ssh_config", f"HBCORE_REMOTE={HBCTL}"]
-    done = c.run(node, *env, *shlex.split(HBCTL.removeprefix("env ")), "doctor", "--json", *words, timeout=40)
-    assert done.err == "", done.err
-    return done.code, {(one["node"], one["code"]): one for one in json.loads(done.out)}
+    result = c.run(node, *env, *shlex.split(HBCTL.removeprefix("env ")), "doctor", "--json", *args, timeout=40)
+    assert result.err == "", result.err
+    return result.code, {(finding["node"], finding["code"]): finding for finding in json.loads(result.out)}
 
 
-def let_in(c: Cluster, folder: Path) -> None:
-    """sshd on node2, and a key of node1 that it takes."""
+def set_up_ssh(c: Cluster, folder: Path) -> None:
+    """Start sshd on node2 and authorize a key for node1."""
     for name in ("host", "key"):
         argv = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "test", "-f", str(folder / name)]
         subprocess.run(argv, check=True, stdin=subprocess.DEVNULL)
-    here, there = (
-        c.directory(node, "log") / "ssh" for node in HOST
-    )  # a folder: what lies beside it is shown on failure
-    for place in (here, there):
-        place.mkdir()
-    (there / "sshd_config").write_text(SSHD)
+    # Use a subdirectory, because the files in the log directory are printed on failure.
+    client_dir, server_dir = (c.directory(node, "log") / "ssh" for node in HOST)
+    for directory in (client_dir, server_dir):
+        directory.mkdir()
+    (server_dir / "sshd_config").write_text(SSHD)
     for name in ("host", "key.pub"):
-        shutil.copy(folder / name, there)
-    (here / "ssh_config").write_text(SSH)
-    shutil.copy(folder / "key", here)
-    (here / "known").write_text(f"{HOST['node2']} {(folder / 'host.pub').read_text()}")
+        shutil.copy(folder / name, server_dir)
+    (client_dir / "ssh_config").write_text(SSH)
+    shutil.copy(folder / "key", client_dir)
+    (client_dir / "known").write_text(f"{HOST['node2']} {(folder / 'host.pub').read_text()}")
     sshd = programs.find_program("sshd")
-    done = c.run("node2", "sh", "-ec", f"mkdir -p -m 755 /run/sshd && {sshd} -f /var/log/ssh/sshd_config")
-    assert done.code == 0, done.err
+    result = c.run("node2", "sh", "-ec", f"mkdir -p -m 755 /run/sshd && {sshd} -f /var/log/ssh/sshd_config")
+    assert result.code == 0, result.err
 
 
-def test_where_all_is_well_there_is_nothing_to_say(c: Cluster) -> None:
+def test_healthy_cluster_has_no_findings(c: Cluster) -> None:
     for node in HOST:
         assert doctor(c, node) == (0, {}), node
 
 
 @pytest.mark.needs("nft", "getent")
-def test_what_is_wrong_on_a_node_is_named_there(broken: Cluster) -> None:
-    there = HOST["node2"]
-    code, found = doctor(broken, "node2")
+def test_local_faults_are_reported_with_fixes(broken: Cluster) -> None:
+    host = HOST["node2"]
+    code, findings = doctor(broken, "node2")
     assert code == 1
     fixes = {
-        "loopback": there,
+        "loopback": host,
         "enabled": "update-rc.d httpd disable",
         "runs": "stop apache2",
         "manager-runs": "systemctl disable --now keepalived",
         "port-shut": "hbctl firewall",
     }
-    reported = {key for key in found if key[1].startswith(("alarm-", "why-"))}
-    assert reported, "what hbcored says itself"
-    found = {key: one for key, one in found.items() if key not in reported}
-    assert {key for key in found if not key[1].startswith("script-missing")} == {(there, name) for name in fixes}
+    reported = {key for key in findings if key[1].startswith(("alarm-", "why-"))}
+    assert reported, "hbcored's own alarms must be included"
+    findings = {key: finding for key, finding in findings.items() if key not in reported}
+    assert {key for key in findings if not key[1].startswith("script-missing")} == {(host, name) for name in fixes}
     for name, fix in fixes.items():
-        assert fix in found[there, name]["fix"], found
-    assert len(found) == len(fixes) + 1, "and the script"
-    assert "inet wall input" in found[there, "port-shut"]["text"]
+        assert fix in findings[host, name]["fix"], findings
+    assert len(findings) == len(fixes) + 1, "expected one more finding, for the missing script"
+    assert "inet wall input" in findings[host, "port-shut"]["text"]
 
 
 @pytest.mark.needs("nft", "sshd", "ssh", "ssh-keygen")
 @pytest.mark.skipif(os.geteuid() != 0, reason="sshd in a user namespace cannot change its groups")
-def test_the_other_node_is_looked_at_over_ssh(broken: Cluster, tmp_path: Path) -> None:
+def test_peer_option_reports_remote_faults_over_ssh(broken: Cluster, tmp_path: Path) -> None:
     c = broken
-    let_in(c, tmp_path)
+    set_up_ssh(c, tmp_path)
     until(lambda: [link["state"] for link in c.status("node2")["links"]] == ["down"], 20)
-    here, there = HOST["node1"], HOST["node2"]
-    code, found = doctor(c, "node1", "--peer")
+    local, remote = HOST["node1"], HOST["node2"]
+    code, findings = doctor(c, "node1", "--peer")
     assert code == 1
-    assert {name for node, name in found if node == there} >= {
-        "loopback", "enabled", "runs", "manager-runs", "port-shut", "user", "link",
-    }  # fmt: skip
-    assert {name for node, name in found if node == here} <= {"link", "alarm-one-way"}
-    (script,) = [one for (node, name), one in found.items() if name.startswith("script-missing")]
-    assert script["node"] == there and f"{here} has it" in script["fix"]
-    assert "4242" in found[there, "user"]["text"] and "usermod -u 33 www-data" in found[there, "user"]["fix"]
+    assert {name for node, name in findings if node == remote} >= {
+        "loopback",
+        "enabled",
+        "runs",
+        "manager-runs",
+        "port-shut",
+        "user",
+        "link",
+    }
+    assert {name for node, name in findings if node == local} <= {"link", "alarm-one-way"}
+    (script,) = [finding for (node, name), finding in findings.items() if name.startswith("script-missing")]
+    assert script["node"] == remote and f"{local} has it" in script["fix"]
+    assert "4242" in findings[remote, "user"]["text"] and "usermod -u 33 www-data" in findings[remote, "user"]["fix"]
 
 
-def test_without_a_way_to_the_other_node_that_is_said(c: Cluster) -> None:
-    code, found = doctor(c, "node1", "--peer", "root@192.168.100.99")
+def test_unreachable_peer_is_reported(c: Cluster) -> None:
+    code, findings = doctor(c, "node1", "--peer", "root@192.168.100.99")
     assert code == 1
-    (unseen,) = [one for (_, name), one in found.items() if name == "peer-unseen"]
-    assert "192.168.100.99" in unseen["text"] and "ssh" in unseen["fix"]
+    (unreachable,) = [finding for (_, name), finding in findings.items() if name == "peer-unseen"]
+    assert "192.168.100.99" in unreachable["text"] and "ssh" in unreachable["fix"]
 
 
-def named(c: Cluster, node: str) -> str:
-    """What it says of a machine of its own name that has told which cards it has."""
-    return next((text for code, text in alarms(c, node).items() if code in NAMESAKE and ":" in text), "")
+def duplicate_name_alarm(c: Cluster, node: str) -> str:
+    """Return the node's duplicate name alarm once it includes a MAC address, or "" until then."""
+    return next((text for code, text in alarms(c, node).items() if code in DUPLICATE_NAME_ALARMS and ":" in text), "")
 
 
-def test_two_live_machines_of_one_name_both_say_so_with_the_other_ones_card(c: Cluster) -> None:
-    """node2's hbcored is started again, but told that it is node1."""
+def test_duplicate_node_name_is_reported_on_both_hosts_with_the_other_mac(c: Cluster) -> None:
+    """On node2, hbcored is restarted under node1's name."""
     c.run("node2", "nft", "delete", "table", "inet", "wall")
     shutil.copy(TEMPLATE_DIR / "resource.d/httpd", c.directory("node2", "config") / "resource.d")
     c.kill("node2", "pulse", "TERM")
@@ -181,9 +188,9 @@ def test_two_live_machines_of_one_name_both_say_so_with_the_other_ones_card(c: C
     assert c.run("node2", "sh", "-c", start).code == 0
     for node, other in (("node1", "node2"), ("node2", "node1")):
         mac = c.run(other, "cat", "/sys/class/net/eth0/address").out.strip()
-        said = until(partial(named, c, node), 20)
-        assert mac in said
-        code, found = doctor(c, node)
-        heard = [one for (_, code), one in found.items() if code in NAMESAKE]
-        assert code == 1 and mac in heard[0]["text"] and "hostnamectl" in heard[0]["fix"]
-        assert NAMESAKE & set(event_codes(c, node))
+        alarm = until(partial(duplicate_name_alarm, c, node), 20)
+        assert mac in alarm
+        code, findings = doctor(c, node)
+        duplicates = [finding for (_, code), finding in findings.items() if code in DUPLICATE_NAME_ALARMS]
+        assert code == 1 and mac in duplicates[0]["text"] and "hostnamectl" in duplicates[0]["fix"]
+        assert DUPLICATE_NAME_ALARMS & set(event_codes(c, node))

@@ -1,4 +1,4 @@
-"""What real daemons decided is played again, and is decided the same."""
+"""Recordings from real daemons: replaying them must produce the same engine decisions."""
 
 from __future__ import annotations
 
@@ -13,19 +13,19 @@ from tests.tools.record_incidents import INCIDENTS, record_incident, replay_reco
 pytestmark = pytest.mark.system
 
 
-def test_a_takeover_is_told_and_played_where_it_happened(cluster: Cluster) -> None:
+def test_replay_explains_and_reproduces_a_takeover(cluster: Cluster) -> None:
     cluster.power_off("node1")
     cluster.wait_served(by="node2")
     until(lambda: "takes it over, since" in cluster.hbctl("node2", "replay").out)
-    done = cluster.hbctl("node2", "replay", "--since", "10m")
-    assert done.code == 0 and done.out.rstrip().endswith("the same"), done
+    result = cluster.hbctl("node2", "replay", "--since", "10m")
+    assert result.code == 0 and result.out.rstrip().endswith("the same"), result
     files = list((cluster.directory("node2", "state") / "recordings").iterdir())
     assert {oct(path.stat().st_mode & 0o777) for path in files} == {"0o600"}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", INCIDENTS)
-def test_each_incident_is_decided_the_same(name: str, tmp_path: Path) -> None:
+def test_recorded_incident_replays_identically(name: str, tmp_path: Path) -> None:
     record_incident(name, tmp_path / name)
-    for path, one in replay_recordings(tmp_path / name).items():
-        assert one.is_identical, f"{path}: {one.first or one.broke}"
+    for path, result in replay_recordings(tmp_path / name).items():
+        assert result.is_identical, f"{path}: {result.first or result.broke}"

@@ -1,6 +1,6 @@
-"""Three faults in a row, told by `hbctl report` on one page: a cable, a database, and the power of its machine.
+"""`hbctl report` after three consecutive faults: a heartbeat link, a database and a power loss.
 
-Owns the proof that the page names each fault with its reason, what it did to the services, and what is to be done.
+The report must give each fault's cause, its effect on the services and the recommended action.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ groups:
 
 @pytest.fixture
 def pair(tmp_path: Path) -> Iterator[Cluster]:
-    """With a website, a database, and two ways for the heartbeats."""
+    """Two nodes with a website, a database and two heartbeat links."""
     config = copy_with_strong_key(tmp_path, TEMPLATE_DIR)
     with (config / "ha.cf").open("a") as file:
         file.write(f"mcast {VETH} 225.100.0.2 694 1 0\n")
@@ -54,58 +54,75 @@ def pair(tmp_path: Path) -> Iterator[Cluster]:
         add_second_link(cluster)
         wait_events_shared(cluster)
         for node in HOST:
-            until(lambda node=node: all(one["state"] == "up" for one in cluster.status(node)["links"]))  # type: ignore[misc]
+            until(lambda node=node: all(link["state"] == "up" for link in cluster.status(node)["links"]))  # type: ignore[misc]
         yield cluster
 
 
-def in_order(page: str, *parts: str) -> None:
-    at = 0
+def assert_in_order(page: str, *parts: str) -> None:
+    offset = 0
     for part in parts:
-        found = page.find(part, at)
-        assert found >= 0, f"{part!r} is not behind the part before it:\n{page}"
-        at = found + len(part)
+        index = page.find(part, offset)
+        assert index >= 0, f"{part!r} is missing or out of order:\n{page}"
+        offset = index + len(part)
 
 
 @pytest.mark.slow
 @pytest.mark.needs("ip", "nsenter")
-def test_three_faults_in_a_row_are_one_story(pair: Cluster) -> None:
+def test_report_lists_three_faults_in_order_with_cause_impact_and_action(pair: Cluster) -> None:
     assert pair.run("node1", "ip", "link", "set", VETH, "down").code == 0
     wait_event(pair, "node2", "link-lost")
     until(lambda: "has no carrier" in pair.hbctl("node2", "report").out)
     assert pair.run("node1", "sh", "-c", "touch /etc/ha.d/full; kill $(cat /run/database.pid)").code == 0
     wait_event(pair, "node1", "start-failed")
-    until(lambda: {one["state"] for one in pair.status("node2")["groups"]} == {"started"})
+    until(lambda: {entry["state"] for entry in pair.status("node2")["groups"]} == {"started"})
     pair.power_off("node1")
     pair.wait_served(by="node2")
 
     page = " ".join(pair.hbctl("node2", "report", "--since", "10m").out.split())
-    in_order(
+    assert_in_order(
         page,
-        "All services run. But something is still broken", "3 faults, the first one first",
-        "1. ", f"Heartbeats no longer came by {VETH}", f"node2 says: {VETH} has no carrier",
+        "All services run. But something is still broken",
+        "3 faults, the first one first",
+        "1. ",
+        f"Heartbeats no longer came by {VETH}",
+        f"node2 says: {VETH} has no carrier",
         "No service was interrupted",
-        "2. ", "database failed on node1, and did not start there again", "Disk is full", "until node2 had started it",
-        "3. ", "node1 was lost", "website could not be used from", "until node2 had started it",
-        "WHAT WAS LOST", "database could not be used for", "website could not be used for",
-        "website (192.168.100.100) runs on node2", "database (192.168.100.101) runs on node2",
-        "WHAT TO DO 1. Look at node1: has it power", "made database fail on node1", f"switch of {VETH}",
-        "EVIDENCE", "What node1 wrote down is missing here",
-    )  # fmt: skip
+        "2. ",
+        "database failed on node1, and did not start there again",
+        "Disk is full",
+        "until node2 had started it",
+        "3. ",
+        "node1 was lost",
+        "website could not be used from",
+        "until node2 had started it",
+        "WHAT WAS LOST",
+        "database could not be used for",
+        "website could not be used for",
+        "website (192.168.100.100) runs on node2",
+        "database (192.168.100.101) runs on node2",
+        "WHAT TO DO 1. Look at node1: has it power",
+        "made database fail on node1",
+        f"switch of {VETH}",
+        "EVIDENCE",
+        "What node1 wrote down is missing here",
+    )
     assert "wordofsecrecy" not in page
 
-    pair.power_on("node1")  # now it can be asked itself
+    pair.power_on("node1")  # its history can now be queried
     until(lambda: pair.status("node2")["nodes"][0]["heard"] == "two-way", 30)
     until(lambda: "missing here" not in pair.hbctl("node2", "report").out, 30)
     page = " ".join(pair.hbctl("node2", "report").out.split())
-    in_order(
+    assert_in_order(
         page, "3 faults", f"node1 says: {VETH} is switched off", "The machine node1 stopped, and was started again"
     )
     text = pair.hbctl("node1", "report", "--json").out
     assert "wordofsecrecy" not in text
-    found = json.loads(text)
-    assert [(one["kind"], one["fate"]) for one in found["faults"]] == [
-        ("link", ""), ("service", "unstartable"), ("node", "booted"),
-    ]  # fmt: skip
-    said = pair.hbctl("node1", "events", "--since", "10m").out
-    assert "Disk is full" in said, "node1 had forgotten it, and its disk had not"
-    assert not found["missing"] and not found["twice"]
+    report = json.loads(text)
+    assert [(entry["kind"], entry["fate"]) for entry in report["faults"]] == [
+        ("link", ""),
+        ("service", "unstartable"),
+        ("node", "booted"),
+    ]
+    event_log = pair.hbctl("node1", "events", "--since", "10m").out
+    assert "Disk is full" in event_log, "events from before the reboot must be read from disk"
+    assert not report["missing"] and not report["twice"]

@@ -19,7 +19,7 @@ THREE = ("node1", "node2", "node3")
 
 
 @contextmanager
-def running(nodes: tuple[str, ...], settings: str = "", resource: str = "httpd") -> Iterator[Cluster]:
+def running_cluster(nodes: tuple[str, ...], settings: str = "", resource: str = "httpd") -> Iterator[Cluster]:
     """Start a cluster and wait until node1 runs its only group and could hand it over."""
     with Cluster(nodes=nodes) as c:
         for node in nodes:
@@ -44,22 +44,22 @@ def running(nodes: tuple[str, ...], settings: str = "", resource: str = "httpd")
         yield c
 
 
-def owner(c: Cluster, asked: str) -> str | None:
-    (group,) = c.status(asked, 30)["groups"]
+def owner(c: Cluster, node: str) -> str | None:
+    (group,) = c.status(node, 30)["groups"]
     return str(group["node"]) if group["state"] == "started" else None
 
 
 def stop(c: Cluster, node: str, *options: str, code: int = 0) -> Any:
     """Stop hbcored and return what the command reports about the group."""
-    ran = c.hbctl(node, "stop", "--json", *options)
-    assert ran.code == code, ran
+    result = c.hbctl(node, "stop", "--json", *options)
+    assert result.code == code, result
     until(lambda: not c.pids(node, "ours"))
-    return json.loads(ran.out)["groups"][VIP]
+    return json.loads(result.out)["groups"][VIP]
 
 
 def assert_refused(c: Cluster, node: str, reason: str) -> None:
-    ran = c.hbctl(node, "stop", "--json")
-    assert ran.code == 1 and json.loads(ran.out)["error"]["code"] == "stop-refused", ran
+    result = c.hbctl(node, "stop", "--json")
+    assert result.code == 1 and json.loads(result.out)["error"]["code"] == "stop-refused", result
     preview = c.hbctl(node, "stop", "--dry-run", "--json")
     assert preview.code == 1 and json.loads(preview.out)["refused"]["code"] == reason, preview
     assert owner(c, node) is not None
@@ -69,16 +69,18 @@ def assert_refused(c: Cluster, node: str, reason: str) -> None:
     ("nodes", "settings"), [(THREE[:2], ""), (THREE, "witness: [node3]\n")], ids=["two", "witness"]
 )
 def test_stop_is_refused_while_the_other_server_is_in_standby(nodes: tuple[str, ...], settings: str) -> None:
-    with running(nodes, settings) as c:
+    with running_cluster(nodes, settings) as c:
         assert c.hbctl("node1", "standby", "node2").code == 0
         assert_refused(c, "node1", "no-other-node")
         assert stop(c, "node1", "--force") == {"state": "stopped", "node": None}
 
 
 def test_stop_reports_the_new_owner_and_protects_quorum() -> None:
-    with running(THREE) as c:
+    with running_cluster(THREE) as c:
         preview = json.loads(c.hbctl("node1", "stop", "--dry-run", "--json").out)
-        assert [(one["subject"], one["to"]) for one in preview["effects"] if one["kind"] == "move"] == [(VIP, "node2")]
+        assert [(effect["subject"], effect["to"]) for effect in preview["effects"] if effect["kind"] == "move"] == [
+            (VIP, "node2")
+        ]
         assert stop(c, "node1") == {"state": "started", "node": "node2"}
         c.wait_served(by="node2")
 
@@ -90,12 +92,12 @@ def test_stop_reports_the_new_owner_and_protects_quorum() -> None:
 
 
 def test_stop_fails_if_the_group_does_not_start_elsewhere() -> None:
-    with running(THREE[:2], resource="only-node1") as c:
+    with running_cluster(THREE[:2], resource="only-node1") as c:
         assert stop(c, "node1", "--timeout", "8", code=1)["state"] in ("stopped", "failed")
 
 
 def test_stop_fails_if_the_takeover_is_not_confirmed_in_time() -> None:
-    with running(THREE[:2], resource="only-node1") as c:
+    with running_cluster(THREE[:2], resource="only-node1") as c:
         script = "#!/bin/sh\n[ $1 != start ] || exec sleep 600\necho stopped\n"
         write_file(c.directory("node2", "config") / "resource.d/only-node1", script, 0o755)
         assert stop(c, "node1", "--timeout", "8", code=1)["state"] == "starting"

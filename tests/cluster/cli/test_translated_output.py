@@ -1,4 +1,4 @@
-"""hbctl translates what real daemons send."""
+"""hbctl translates messages from real daemons: its Chinese output must contain no common English words."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ def test_failover_is_shown_in_chinese(cluster: Cluster) -> None:
     wait_event(cluster, "node2", "group-started")
     hbctl = "env", "HBCORE_LANG=zh", sys.executable, "-m", "hbcore.cli.hbctl"
     for command in (["status"], ["events"], ["standby", "--dry-run"], ["report"]):
-        done = cluster.run("node2", *hbctl, *command)
-        shown = done.out + done.err
-        assert done.code != 2 and not shown.isascii() and not ENGLISH.search(shown), shown
+        result = cluster.run("node2", *hbctl, *command)
+        output = result.out + result.err
+        assert result.code != 2 and not output.isascii() and not ENGLISH.search(output), output
     # The results of operations pass through the engine with their codes, and must still be recorded.
     until(lambda: "takes it over, since" in cluster.hbctl("node2", "replay").out)
     assert cluster.hbctl("node2", "replay").out.rstrip().endswith("the same")

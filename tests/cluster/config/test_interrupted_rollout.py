@@ -1,8 +1,8 @@
-"""Power loss and kill -9 in the middle of a change of the files: the nodes never keep two versions that both count.
+"""Power loss or SIGKILL during a configuration change: the nodes must converge on one version.
 
-Invariant: what hbctl called done is in the files afterwards. Each round
-draws its moment from a random generator whose seed is the number of the round. Every single
-step of writing is tried in tests/integration/host/storage/test_config_versions.py.
+A change that hbctl reported as successful must be in the files afterward. Each round picks its fault time at random,
+seeded with the round number. tests/integration/host/storage/test_config_versions.py interrupts each individual write
+step.
 """
 
 from __future__ import annotations
@@ -19,60 +19,60 @@ from tests.support.cluster.harness import Cluster, LabError, RunResult
 from tests.support.cluster.queries import HOST, start_hbcored, until, wait_events_shared
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
 
-LONGEST_S = 5.0  # of a change on this machine
+MAX_CHANGE_S = 5.0  # how long a change can take on the test host
 GROUP = "192.168.100.101"
 
 
-def _change(c: Cluster, words: list[str]) -> RunResult:
+def _change(c: Cluster, args: list[str]) -> RunResult:
     try:
-        return c.hbctl("node1", "group", *words)
-    except LabError as error:  # its node is off
+        return c.hbctl("node1", "group", *args)
+    except LabError as error:  # node1 is powered off
         return RunResult(1, "", str(error))
 
 
-def _texts(c: Cluster) -> list[str]:
+def _read_haresources(c: Cluster) -> list[str]:
     return [(c.directory(node, "config") / "haresources").read_text() for node in HOST]
 
 
-def _agree(c: Cluster) -> bool:
-    """Both have the same files, and run by them."""
-    one, two = (c.status(node)["nodes"] for node in HOST)
-    running = {node["definition"] for node in [*one, *two]}
-    return len(set(_texts(c))) == 1 and len(running) == 1 and running != {""}
+def _is_converged(c: Cluster) -> bool:
+    """True if both nodes have the same haresources and have loaded the same configuration."""
+    node1_view, node2_view = (c.status(node)["nodes"] for node in HOST)
+    digests = {node["definition"] for node in [*node1_view, *node2_view]}
+    return len(set(_read_haresources(c))) == 1 and len(digests) == 1 and digests != {""}
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
-def test_a_change_that_is_cut_off_is_whole_or_never_was(tmp_path: Path, soak: bool) -> None:
+def test_interrupted_change_is_applied_on_both_nodes_or_neither(tmp_path: Path, soak: bool) -> None:
     config = copy_with_strong_key(tmp_path, TEMPLATE_DIR)
-    done, rounds = 0, 20 if soak else 10
+    applied, rounds = 0, 20 if soak else 10
     with Cluster(config=config) as c, ThreadPoolExecutor(1) as pool:
         c.start()
         for number in range(rounds):
             wait_events_shared(c)
-            until(lambda: _agree(c), 60)
-            before = GROUP in _texts(c)[0]
-            draw = random.Random(number)
-            victim, power, wait_s = draw.choice(list(HOST)), draw.random() < 0.5, draw.uniform(0, LONGEST_S)
-            asked = pool.submit(_change, c, ["delete" if before else "add", GROUP])
+            until(lambda: _is_converged(c), 60)
+            before = GROUP in _read_haresources(c)[0]
+            rng = random.Random(number)
+            victim, power, wait_s = rng.choice(list(HOST)), rng.random() < 0.5, rng.uniform(0, MAX_CHANGE_S)
+            future = pool.submit(_change, c, ["delete" if before else "add", GROUP])
             time.sleep(wait_s)
             if power:
                 c.power_off(victim)
             else:
                 c.kill(victim, "ours")
-            ran = asked.result()
+            result = future.result()
             if power:
                 c.power_on(victim)
             else:
                 start_hbcored(c, victim)
-            until(lambda: _agree(c), 90)
-            after = GROUP in _texts(c)[0]
-            if ran.code == 0:
-                assert after is not before, f"round {number}: {ran}"
+            until(lambda: _is_converged(c), 90)
+            after = GROUP in _read_haresources(c)[0]
+            if result.code == 0:
+                assert after is not before, f"round {number}: {result}"
             if after is not before:
-                done += 1
+                applied += 1
                 newest = c.call_api("node2", "versions", 20)[0]  # type: ignore[index]
                 assert GROUP in newest["what"] and newest["by"] == "root", newest
-            how = f"{victim} {'off' if power else 'killed'} after {wait_s:.1f} s"
-            print(f"{number}: {how}, exit {ran.code}, in the files: {after}")
-    assert 0 < done < rounds, "some were cut off early, some late"
+            fault = f"{victim} {'off' if power else 'killed'} after {wait_s:.1f} s"
+            print(f"{number}: {fault}, exit {result.code}, in the files: {after}")
+    assert 0 < applied < rounds, "expected both early and late interruptions"

@@ -1,4 +1,4 @@
-"""`hbctl key renew` over a real sshd between two nodes: another key, and no heartbeat missed."""
+"""`hbctl key renew` over real SSH: both nodes get a new key, neither loses its peer, and the key is never logged."""
 
 from __future__ import annotations
 
@@ -28,33 +28,33 @@ $(command -v sshd || echo /usr/sbin/sshd) -f {DIR}/sshd_config
 """
 
 
-def _log_in(c: Cluster) -> None:
-    """root of node1 may run commands on node2."""
-    one, two = (c.directory(node, "config") for node in HOST)
+def _set_up_ssh(c: Cluster) -> None:
+    """Allow root on node1 to run commands on node2."""
+    client_dir, server_dir = (c.directory(node, "config") for node in HOST)
     assert c.run("node1", "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", f"{DIR}/id").code == 0
-    (two / "authorized_keys").write_text((one / "id.pub").read_text())
-    done = c.run("node2", "sh", "-c", PREPARE)
-    assert done.code == 0, done
-    host = (two / "host.pub").read_text()
-    (one / "known_hosts").write_text(f"{HOST['node2']} {host}")
-    (one / "ssh_config").write_text(
+    (server_dir / "authorized_keys").write_text((client_dir / "id.pub").read_text())
+    result = c.run("node2", "sh", "-c", PREPARE)
+    assert result.code == 0, result
+    host = (server_dir / "host.pub").read_text()
+    (client_dir / "known_hosts").write_text(f"{HOST['node2']} {host}")
+    (client_dir / "ssh_config").write_text(
         f"Host *\n  User root\n  IdentityFile {DIR}/id\n  IdentitiesOnly yes\n  UserKnownHostsFile {DIR}/known_hosts\n"
     )
 
 
-def test_a_weak_key_is_replaced_on_both_nodes_while_they_beat() -> None:
+def test_key_renew_replaces_weak_key_on_both_nodes_without_peer_loss() -> None:
     with Cluster() as c:
         c.start()
         c.wait_served(by="node1")
-        _log_in(c)
+        _set_up_ssh(c)
         remote = f"env PYTHONPATH={ROOT} {sys.executable} -m hbcore.cli.hbctl"
         settings = [f"HBCORE_SSH_CONFIG={DIR}/ssh_config", f"HBCORE_REMOTE={remote}"]
-        done = c.run("node1", "env", *settings, sys.executable, "-m", "hbcore.cli.hbctl", "key", "renew", timeout=60)
-        assert done.code == 0 and len(done.out.splitlines()) == 3, done
+        result = c.run("node1", "env", *settings, sys.executable, "-m", "hbcore.cli.hbctl", "key", "renew", timeout=60)
+        assert result.code == 0 and len(result.out.splitlines()) == 3, result
         texts = {(c.directory(node, "config") / "authkeys").read_text() for node in HOST}
         (text,) = texts
         assert text.startswith("auth 1\n1 sha256 ") and len(text.split()[-1]) == 64 and len(text.splitlines()) == 2
         for node in HOST:
             assert event_codes(c, node).count("keys-taken") == 3
             assert_no_event(c, node, {"peer-lost"})
-            assert text.split()[-1] not in read_ha_log(c, node) + done.out + done.err
+            assert text.split()[-1] not in read_ha_log(c, node) + result.out + result.err

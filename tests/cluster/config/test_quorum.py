@@ -1,4 +1,4 @@
-"""Configuration changes need quorum, with real daemons."""
+"""Configuration changes require quorum. Tested with real daemons, through hbctl and the API."""
 
 from __future__ import annotations
 
@@ -25,16 +25,16 @@ def start(c: Cluster, nodes: tuple[str, ...]) -> None:
 
 def power_off(c: Cluster, node: str) -> None:
     c.power_off(node)
-    until(lambda: any(one["name"] == node and one["state"] == "offline" for one in c.status("node1")["nodes"]))
+    until(lambda: any(entry["name"] == node and entry["state"] == "offline" for entry in c.status("node1")["nodes"]))
 
 
-def assert_refused(c: Cluster, code: str, *words: str) -> None:
-    """Both hbctl and the API that the TUI uses refuse the change, and nothing is written."""
+def assert_refused(c: Cluster, code: str, *args: str) -> None:
+    """Assert that hbctl and the TUI's API both refuse the change, and that nothing is written."""
     haresources = c.directory("node1", "config") / "haresources"
     before = haresources.read_text()
-    ran = c.hbctl("node1", "group", *words, "--json")
-    assert (ran.code, json.loads(ran.out).get("error", {}).get("code")) == (1, code), ran
-    assert c.call_api("node1", "draft", 20, words=list(words))["refused"]["code"] == code
+    result = c.hbctl("node1", "group", *args, "--json")
+    assert (result.code, json.loads(result.out).get("error", {}).get("code")) == (1, code), result
+    assert c.call_api("node1", "draft", 20, words=list(args))["refused"]["code"] == code
     assert haresources.read_text() == before
 
 

@@ -1,6 +1,6 @@
-"""The files of a running cluster are changed by one command on one node: both have them, both run by them.
+"""Configuration changes on a running cluster: one command on one node updates and reloads both nodes.
 
-Invariant: real daemons; who serves an address is judged by the client. Must not know how files travel.
+Judged by each node's files and status. The client checks that running addresses keep answering.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from tests.support.cluster.queries import HOST, until, wait_events_shared
 from tests.support.cluster.tutorial_setups import copy_with_strong_key
 from tests.support.paths import ROOT
 
-ASKERS = ROOT / "tests/support/processes/echo_client.py"
+ECHO_CLIENT = ROOT / "tests/support/processes/echo_client.py"
 ADDED = "192.168.100.110"
 SECOND, THIRD = "192.168.100.101", "192.168.100.102"
 
@@ -37,57 +37,58 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield cluster
 
 
-def _where(c: Cluster, asked: str, group: str) -> str:
-    """Where `group` runs, as the node that is asked sees it; "" where it does not or is not known."""
-    return next((g["node"] or "" for g in c.status(asked)["groups"] if g["name"] == group), "")
+def _owner(c: Cluster, node: str, group: str) -> str:
+    """Return the owner of `group` as reported by `node`, or "" if it is stopped or unknown."""
+    return next((g["node"] or "" for g in c.status(node)["groups"] if g["name"] == group), "")
 
 
 def _haresources(c: Cluster) -> set[str]:
     return {(c.directory(node, "config") / "haresources").read_text() for node in HOST}
 
 
-def _deleted(c: Cluster, group: str) -> None:
-    """Which is another change on all nodes."""
-    done = c.hbctl("node1", "group", "delete", group)
-    assert done.code == 0, done
-    until(lambda: _where(c, "node1", group) == _where(c, "node2", group) == "" and len(_haresources(c)) == 1)
+def _delete_group(c: Cluster, group: str) -> None:
+    """Delete the group and wait until both nodes have applied the change."""
+    result = c.hbctl("node1", "group", "delete", group)
+    assert result.code == 0, result
+    until(lambda: _owner(c, "node1", group) == _owner(c, "node2", group) == "" and len(_haresources(c)) == 1)
 
 
 @pytest.mark.system
-def test_a_new_group_is_on_both_nodes_and_runs(c: Cluster) -> None:
+def test_added_group_reaches_both_nodes_and_can_be_moved_and_undone(c: Cluster) -> None:
     before = _haresources(c)
-    done = c.hbctl("node1", "group", "add", SECOND, "--home", HOST["node2"], "--note", "mail", "--name", "mail")
-    assert done.code == 0, done
-    until(lambda: _where(c, "node1", SECOND) == _where(c, "node2", SECOND) == HOST["node2"])
+    result = c.hbctl("node1", "group", "add", SECOND, "--home", HOST["node2"], "--note", "mail", "--name", "mail")
+    assert result.code == 0, result
+    until(lambda: _owner(c, "node1", SECOND) == _owner(c, "node2", SECOND) == HOST["node2"])
     assert " mail " in c.hbctl("node2", "status").out
     assert c.hbctl("node1", "group", "move", "mail", "node1", "--wait").code == 0
-    assert _where(c, "node1", SECOND) == HOST["node1"]
+    assert _owner(c, "node1", SECOND) == HOST["node1"]
     (text,) = _haresources(c)
     assert text.endswith(f"# mail\n{HOST['node2']} {SECOND}\n")
-    done = c.hbctl("node2", "group", "undo")
-    assert done.code == 0, done
+    result = c.hbctl("node2", "group", "undo")
+    assert result.code == 0, result
     assert _haresources(c) == before
 
 
 @pytest.mark.slow
-def test_a_group_that_was_stopped_stays_so_under_another_name(c: Cluster) -> None:
-    """A group is called by its first address. What runs by the old name stops first."""
+def test_stopped_group_stays_stopped_when_renamed(c: Cluster) -> None:
+    """A group is named after its first address. Renaming stops whatever runs under the old name first."""
     assert c.hbctl("node1", "group", "add", SECOND, "--name", "mail").code == 0
-    until(lambda: _where(c, "node1", SECOND) != "")
-    assert c.hbctl("node1", "group", "stop", "mail", "--no-wait").code == 0  # which may take its time
-    done = c.hbctl("node1", "group", "edit", "mail", "--set", SECOND, THIRD)
-    assert done.code == 0, done
-    (found,) = (g for g in c.status("node1")["groups"] if g["name"] == THIRD)
-    assert (found["wanted"], found["node"], found["title"]) == ("stopped", None, "mail")
+    until(lambda: _owner(c, "node1", SECOND) != "")
+    # the stop may still be in progress during the edit
+    assert c.hbctl("node1", "group", "stop", "mail", "--no-wait").code == 0
+    result = c.hbctl("node1", "group", "edit", "mail", "--set", SECOND, THIRD)
+    assert result.code == 0, result
+    (group,) = (g for g in c.status("node1")["groups"] if g["name"] == THIRD)
+    assert (group["wanted"], group["node"], group["title"]) == ("stopped", None, "mail")
     assert c.hbctl("node1", "group", "start", "mail", "--wait").code == 0
-    done = c.hbctl("node1", "group", "edit", "mail", "--set", THIRD, SECOND)
-    assert done.code == 0, done
-    until(lambda: _where(c, "node1", SECOND) == _where(c, "node2", SECOND) != "")
-    _deleted(c, SECOND)
+    result = c.hbctl("node1", "group", "edit", "mail", "--set", THIRD, SECOND)
+    assert result.code == 0, result
+    until(lambda: _owner(c, "node1", SECOND) == _owner(c, "node2", SECOND) != "")
+    _delete_group(c, SECOND)
 
 
 @pytest.mark.slow
-def test_a_group_that_did_not_start_can_be_deleted(c: Cluster) -> None:
+def test_group_that_failed_to_start_can_be_deleted(c: Cluster) -> None:
     for node in HOST:
         script = c.directory(node, "config") / "resource.d/bad"
         script.write_text("#!/bin/sh\n[ $1 != start ] || exit 1\n[ $1 != status ] || exit 3\n")
@@ -95,90 +96,90 @@ def test_a_group_that_did_not_start_can_be_deleted(c: Cluster) -> None:
     added = c.hbctl("node1", "group", "add", SECOND, "bad", "--json")
     assert (added.code, json.loads(added.out)["error"]["code"]) == (1, "group-not-started")
     until(lambda: [g["state"] for g in c.status("node1")["groups"] if g["name"] == SECOND] == ["failed"])
-    _deleted(c, SECOND)
+    _delete_group(c, SECOND)
 
 
 @pytest.mark.slow
-def test_a_node_that_was_down_takes_the_change_on_its_return(c: Cluster) -> None:
+def test_node_that_was_down_receives_the_change_when_it_rejoins(c: Cluster) -> None:
     c.power_off("node2")
     until(lambda: c.status("node1")["nodes"][1]["state"] == "offline")
     assert c.hbctl("node1", "fence", HOST["node2"], "--confirm-off").code == 0
-    done = c.hbctl("node1", "group", "add", SECOND)
-    assert done.code == 0 and f"{HOST['node2']} is down" in done.out, done
-    until(lambda: _where(c, "node1", SECOND) == HOST["node1"])
+    result = c.hbctl("node1", "group", "add", SECOND)
+    assert result.code == 0 and f"{HOST['node2']} is down" in result.out, result
+    until(lambda: _owner(c, "node1", SECOND) == HOST["node1"])
     c.power_on("node2")
     until(lambda: c.status("node1")["nodes"][1]["state"] == "online", 20)
-    back = time.monotonic()
-    until(lambda: _where(c, "node2", SECOND) == HOST["node1"], 20)
-    print(f"the group is there {time.monotonic() - back:.1f} s after the node is back")
+    rejoined_at = time.monotonic()
+    until(lambda: _owner(c, "node2", SECOND) == HOST["node1"], 20)
+    print(f"the group is there {time.monotonic() - rejoined_at:.1f} s after the node is back")
     assert len(_haresources(c)) == 1
-    _deleted(c, SECOND)
+    _delete_group(c, SECOND)
 
 
 @pytest.mark.slow
-def test_a_change_that_died_on_its_way_reaches_the_other_node_all_the_same(c: Cluster) -> None:
+def test_change_committed_on_only_one_node_propagates_to_the_other(c: Cluster) -> None:
     (text,) = _haresources(c)
     base = c.call_api("node1", "draft", 20, words=["add", SECOND])["base"]
     files = {"haresources": b64encode(f"{text}{HOST['node1']} {SECOND}\n".encode()).decode()}
     version = {"id": "made by a test", "digest": "", "what": "hbctl", "by": "root", "files": files}
     assert c.call_api("node1", "take", 20, version=version, onto=base)["refused"] is None
     until(lambda: len(_haresources(c)) == 1 and (_haresources(c) != {text}), 40)
-    _deleted(c, SECOND)
+    _delete_group(c, SECOND)
 
 
 @pytest.mark.slow
-def test_of_two_administrators_at_once_one_wins_and_the_other_is_told_by_whom(c: Cluster) -> None:
+def test_one_of_two_concurrent_changes_is_rejected_naming_the_other_author(c: Cluster) -> None:
     with ThreadPoolExecutor(2) as pool:
-        one, two = pool.map(lambda n, ip: c.hbctl(n, "group", "add", ip), ("node1", "node2"), (SECOND, THIRD))
-    assert sorted((one.code, two.code)) == [0, 1], (one, two)
-    won, lost = (SECOND, two) if one.code == 0 else (THIRD, one)
-    assert "Nothing was written" in lost.err and "by root" in lost.err, lost
+        first, second = pool.map(lambda n, ip: c.hbctl(n, "group", "add", ip), ("node1", "node2"), (SECOND, THIRD))
+    assert sorted((first.code, second.code)) == [0, 1], (first, second)
+    added, rejected = (SECOND, second) if first.code == 0 else (THIRD, first)
+    assert "Nothing was written" in rejected.err and "by root" in rejected.err, rejected
     (text,) = _haresources(c)
-    assert text.count("node") == 2 and won in text
-    until(lambda: _where(c, "node1", won) == _where(c, "node2", won) != "")
-    _deleted(c, won)
+    assert text.count("node") == 2 and added in text
+    until(lambda: _owner(c, "node1", added) == _owner(c, "node2", added) != "")
+    _delete_group(c, added)
 
 
 @pytest.mark.system
-def test_a_window_sees_what_a_change_does_and_makes_exactly_that(c: Cluster) -> None:
-    words = ["add", SECOND, "--home", HOST["node2"]]
-    drafted = c.call_api("node1", "draft", 20, words=words)
+def test_api_applies_the_reviewed_change_and_rejects_a_stale_base(c: Cluster) -> None:
+    args = ["add", SECOND, "--home", HOST["node2"]]
+    drafted = c.call_api("node1", "draft", 20, words=args)
     assert drafted["files"]["haresources"][-1] == f"+{HOST['node2']} {SECOND}"
     assert set(drafted["found"]) == set(HOST.values())
-    applied = c.call_api("node1", "apply", 60, words=words, base=drafted["base"], reason="ticket 7")
+    applied = c.call_api("node1", "apply", 60, words=args, base=drafted["base"], reason="ticket 7")
     assert applied["refused"] is None and applied["version"] > 1
     until(lambda: {n["definition"] for n in c.status("node1")["nodes"]} == {applied["definition"]}, 20)
-    until(lambda: _where(c, "node1", SECOND) == HOST["node2"])
+    until(lambda: _owner(c, "node1", SECOND) == HOST["node2"])
     assert c.call_api("node2", "written", 20, group=SECOND)["resources"] == [SECOND]
-    listed: Any = c.call_api("node2", "versions", 20)
-    assert listed[0]["reason"] == "ticket 7"
-    late = c.call_api("node1", "apply", 60, words=["delete", SECOND], base=drafted["base"])
-    assert late["refused"]["code"] == "review-changed", "it was made from other files"
+    versions: Any = c.call_api("node2", "versions", 20)
+    assert versions[0]["reason"] == "ticket 7"
+    stale = c.call_api("node1", "apply", 60, words=["delete", SECOND], base=drafted["base"])
+    assert stale["refused"]["code"] == "review-changed", "the draft is based on an older configuration"
     assert c.call_api("node1", "draft", 20, words=["add", "--nonsense"])["refused"]["code"] == "draft-words"
 
 
 @pytest.mark.slow
-def test_one_group_changes_while_five_others_run(tmp_path: Path) -> None:
-    """It gets a second address: no answer of any of them is lost, its own first one included."""
+def test_adding_an_address_to_one_of_six_groups_loses_no_requests(tmp_path: Path) -> None:
+    """This includes requests to the edited group's existing address."""
     addresses = [f"192.168.100.{number}" for number in range(100, 106)]
     config = copy_with_strong_key(tmp_path, TEMPLATE_DIR)
-    lines = [f"{HOST[f'node{place % 2 + 1}']} {address}\n" for place, address in enumerate(addresses)]
+    lines = [f"{HOST[f'node{index % 2 + 1}']} {address}\n" for index, address in enumerate(addresses)]
     (config / "haresources").write_text("".join(lines))
     stop = tmp_path / "stop"
     with Cluster(config=config) as c, ThreadPoolExecutor(1) as pool:
         c.start()
         wait_events_shared(c)
         until(lambda: all(g["state"] == "started" for g in c.status("node1")["groups"]), 30)
-        asking = pool.submit(c.run, "client", sys.executable, str(ASKERS), str(stop), *addresses, timeout=150)
+        client = pool.submit(c.run, "client", sys.executable, str(ECHO_CLIENT), str(stop), *addresses, timeout=150)
         time.sleep(0.5)
-        done = c.hbctl("node1", "group", "edit", addresses[0], "--add", ADDED)
-        assert done.code == 0, done
-        until(lambda: _serving(c, addresses[0]) == [addresses[0], ADDED])
+        result = c.hbctl("node1", "group", "edit", addresses[0], "--add", ADDED)
+        assert result.code == 0, result
+        until(lambda: _started_resources(c, addresses[0]) == [addresses[0], ADDED])
         stop.touch()
-        said = json.loads(asking.result().out)
-        assert all(lost == 0 and asked > 100 for lost, asked in said.values()), said
+        counts = json.loads(client.result().out)
+        assert all(lost == 0 and sent > 100 for lost, sent in counts.values()), counts
 
 
-def _serving(c: Cluster, group: str) -> list[str]:
-    (found,) = (g for g in c.status("node1")["groups"] if g["name"] == group)
-    return [r["name"] for r in found["resources"] if r["state"] == "started"]
+def _started_resources(c: Cluster, group: str) -> list[str]:
+    (status,) = (g for g in c.status("node1")["groups"] if g["name"] == group)
+    return [r["name"] for r in status["resources"] if r["state"] == "started"]

@@ -1,6 +1,7 @@
-"""The main job: the owner loses its power, the other takes over; it comes back, and so does the service.
+"""Basic failover: the peer takes over when the owner loses power, and the service fails back when it returns.
 
-Limits here are loose, for a busy machine must not fail a correct cluster; `make soak` judges by the promised ones.
+Judged by the client and by a capture on the switch. Time limits are loose so that a busy host cannot fail a correct
+cluster; `make soak` checks the documented limits.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ from tests.support.cluster.queries import (
 )
 
 
-def test_power_loss_moves_the_service_and_power_brings_it_home(cluster: Cluster) -> None:
+def test_owner_power_loss_causes_failover_and_failback(cluster: Cluster) -> None:
     assert group_status(cluster, "node2")["node"] == HOST["node1"]
     fail_over_and_back(cluster)
     until(lambda: group_status(cluster, "node2")["node"] == HOST["node1"])
@@ -46,44 +47,43 @@ def test_power_loss_moves_the_service_and_power_brings_it_home(cluster: Cluster)
 
 
 @pytest.mark.slow
-def test_the_other_way_round_nothing_moves(cluster: Cluster) -> None:
-    """The node that does not own it loses its power: nobody outside notices."""
+def test_peer_power_loss_does_not_affect_the_service(cluster: Cluster) -> None:
     with assert_no_split_brain(cluster):
-        off = cluster.power_off("node2")["at"]
+        powered_off_at = cluster.power_off("node2")["at"]
         until(lambda: "alarm-lost" in alarms(cluster, "node1"))
         cluster.power_on("node2")
         reset_cluster(cluster)
-    assert_nothing_lost(cluster.report(off))
+    assert_nothing_lost(cluster.report(powered_off_at))
 
 
 @pytest.mark.slow
-def test_keys_are_rotated_under_traffic_and_no_beat_is_lost(cluster: Cluster) -> None:
+def test_key_rotation_under_traffic_loses_no_heartbeat(cluster: Cluster) -> None:
     with assert_no_split_brain(cluster):
-        begun = time.monotonic()
+        started_at = time.monotonic()
         with assert_no_heartbeat_lost(cluster):
             rotate_keys(cluster)
             time.sleep(1)
-        taken = [e["text"] for e in events(cluster, "node1") if e["code"] == "keys-taken"]
-        assert len(taken) == 3 and "sha1" in taken[0] and "sha256" in taken[1]
+        reloads = [e["text"] for e in events(cluster, "node1") if e["code"] == "keys-taken"]
+        assert len(reloads) == 3 and "sha1" in reloads[0] and "sha256" in reloads[1]
 
-        for node in HOST:  # the second line is no key: nothing of it counts
+        for node in HOST:  # line 2 is invalid, so the whole file must be ignored
             after = last_event_id(cluster, node)
             write_file(cluster.directory(node, "config") / "authkeys", f"auth 4\n4 sha512 {NEW_KEY}\n")
             with assert_no_heartbeat_lost(cluster):
                 cluster.kill(node, "pulse", "HUP")
-                kept = wait_event(cluster, node, "keys-kept", after)
-            assert "authkeys:2" in kept["text"] and kept["severity"] == "error"
-            assert NEW_KEY not in kept["text"]
+                event = wait_event(cluster, node, "keys-kept", after)
+            assert "authkeys:2" in event["text"] and event["severity"] == "error"
+            assert NEW_KEY not in event["text"]
             write_file(cluster.directory(node, "config") / "authkeys", ROTATION_STEPS[-1])
-        report = cluster.report(begun)
+        report = cluster.report(started_at)
         assert [owner["node"] for owner in report["owners"]] == ["node1"]
-    fail_over_and_back(cluster)  # and node1 boots with the new key
+    fail_over_and_back(cluster)  # node1 boots with the new key
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(240)
-def test_the_fourth_failback_in_ten_minutes_stays_and_says_why(cluster: Cluster) -> None:
-    begun = time.monotonic()
+def test_fourth_failback_in_ten_minutes_is_suppressed_with_a_reason(cluster: Cluster) -> None:
+    started_at = time.monotonic()
     for _ in range(3):
         fail_over_and_back(cluster)
         wait_two_way(cluster)
@@ -91,33 +91,33 @@ def test_the_fourth_failback_in_ten_minutes_stays_and_says_why(cluster: Cluster)
         cluster.power_off("node1")
         cluster.wait_served(by="node2")
         cluster.power_on("node1")
-        said = until(lambda: placement_reasons(cluster, "node2").get("why-failback-damped"), 20)
-        assert "hbctl group clear" in said
+        reason = until(lambda: placement_reasons(cluster, "node2").get("why-failback-damped"), 20)
+        assert "hbctl group clear" in reason
         assert "why-failback-damped" in alarms(cluster, "node2")
         assert group_status(cluster, "node2")["failback"] == "manual"
-        stayed = cluster.watch(5)
-        assert {owner["node"] for owner in stayed["owners"]} == {"node2"}
-        shown = cluster.hbctl("node2", "status")
-        assert shown.code == 0 and said in " ".join(shown.out.split())
-        assert time.monotonic() - begun < 600
+        report = cluster.watch(5)
+        assert {owner["node"] for owner in report["owners"]} == {"node2"}
+        status = cluster.hbctl("node2", "status")
+        assert status.code == 0 and reason in " ".join(status.out.split())
+        assert time.monotonic() - started_at < 600
 
-        done = cluster.hbctl("node1", "group", "clear", GROUP, "--wait", timeout=40)
-        assert done.code == 0, done
+        result = cluster.hbctl("node1", "group", "clear", GROUP, "--wait", timeout=40)
+        assert result.code == 0, result
         cluster.wait_served(by="node1")
-    assert_one_owner(cluster.report(begun))
+    assert_one_owner(cluster.report(started_at))
     assert "why-failback-damped" not in alarms(cluster, "node2")
 
 
 @pytest.mark.slow
-def test_a_node_that_is_alone_at_boot_waits_for_initdead(cluster: Cluster) -> None:
-    """Both lose their power and only the less preferred comes back: it must not wait for ever, nor start at once."""
+def test_node_that_boots_alone_starts_the_group_after_initdead(cluster: Cluster) -> None:
+    """Only the non-preferred node returns from a power failure. It must neither start at once nor wait forever."""
     for node in HOST:
         cluster.power_off(node)
-    on = cluster.power_on("node2")["at"]
-    said = until(lambda: placement_reasons(cluster, "node2").get("why-initdead"))
-    assert "initdead" in said and "node1" in said
+    powered_on_at = cluster.power_on("node2")["at"]
+    reason = until(lambda: placement_reasons(cluster, "node2").get("why-initdead"))
+    assert "initdead" in reason and "node1" in reason
     cluster.wait_served(by="node2", timeout=30)
-    assert 11 < cluster.report(on)["echo"]["to"] - on < 18
+    assert 11 < cluster.report(powered_on_at)["echo"]["to"] - powered_on_at < 18
     cluster.power_on("node1")
     cluster.wait_served(by="node1", timeout=30)
-    assert_one_owner(cluster.report(on))
+    assert_one_owner(cluster.report(powered_on_at))

@@ -1,6 +1,6 @@
-"""The main job with an address of IPv6: it moves with its node's power and comes home, and is asked for before.
+"""Failover, failback, address probes and the guard with an IPv6 virtual IP.
 
-The client echoes and fetches over IPv6 only; the heartbeats and the ping node are those of every test. Limits in time
+Judged by the client, which uses only IPv6. Heartbeats and the ping node use IPv4, as in the other tests. Time limits
 are loose.
 """
 
@@ -49,7 +49,7 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 @pytest.mark.system
-def test_power_loss_moves_the_address_and_power_brings_it_home(c: Cluster) -> None:
+def test_owner_power_loss_causes_ipv6_failover_and_failback(c: Cluster) -> None:
     fail_over_and_back(c)
     until(lambda: group_status(c, "node2")["node"] == HOST["node1"])
     assert "taken-over" in event_codes(c, "node2")
@@ -59,41 +59,43 @@ def test_power_loss_moves_the_address_and_power_brings_it_home(c: Cluster) -> No
 
 
 @pytest.mark.slow
-def test_it_is_shown_as_it_is(c: Cluster) -> None:
-    seen = group_status(c, "node1")
-    assert (seen["name"], seen["weight"], seen["state"]) == (VIP, "light", "started")
-    address, web = seen["resources"]
+def test_status_shows_normalized_ipv6_address(c: Cluster) -> None:
+    group = group_status(c, "node1")
+    assert (group["name"], group["weight"], group["state"]) == (VIP, "light", "started")
+    address, web = group["resources"]
     assert (address["name"], address["agent"], address["detail"]) == (VIP, "address", f"{VIP}/64 eth0")
-    shown = c.hbctl("node1", "status").out
-    assert VIP in shown and web["name"] in shown
-    assert {hole["code"] for hole in seen["protection"]["holes"]}.isdisjoint({"H3", "blind"})
+    output = c.hbctl("node1", "status").out
+    assert VIP in output and web["name"] in output
+    assert {gap["code"] for gap in group["protection"]["holes"]}.isdisjoint({"H3", "blind"})
     (ping,) = c.status("node1")["pings"]
-    assert (ping["name"], ping["state"]) == ("192.168.100.254", "up"), "the control, over IPv4 on the same wire"
+    assert (ping["name"], ping["state"]) == ("192.168.100.254", "up"), (
+        "the IPv4 ping node on the same link must be used"
+    )
 
 
 @pytest.mark.slow
-def test_a_living_owner_answers_and_nothing_moves(c: Cluster) -> None:
-    """All heartbeats are cut: what vetoes is the answer to the other node's solicitation."""
+def test_owner_that_answers_neighbor_solicitations_blocks_takeover(c: Cluster) -> None:
+    """All heartbeats are cut, so only the address probe shows that the owner is alive."""
     after = {node: last_event_id(c, node) for node in HOST}
     with assert_no_split_brain(c):
-        cut = c.cut_heartbeats()["at"]
-        said = until(lambda: placement_reasons(c, "node2").get("why-vip-answers"))
-        assert VIP in said
+        cut_at = c.cut_heartbeats()["at"]
+        reason = until(lambda: placement_reasons(c, "node2").get("why-vip-answers"))
+        assert VIP in reason
         time.sleep(5)
         assert "why-vip-answers" in placement_reasons(c, "node2")
-        assert_nothing_lost(c.report(cut))
+        assert_nothing_lost(c.report(cut_at))
         c.heal()
         wait_two_way(c)
         time.sleep(1.5)
-        assert_nothing_lost(c.report(cut))
+        assert_nothing_lost(c.report(cut_at))
     for node in HOST:
         assert not MOVE_CODES & set(event_codes(c, node, after[node])), event_codes(c, node)
 
 
 @pytest.mark.slow
 @pytest.mark.needs("nft")
-def test_a_frozen_owner_falls_silent_before_the_other_answers(c: Cluster) -> None:
-    """The kernel's gate covers IPv6 and its Neighbour Discovery as well."""
+def test_guard_silences_frozen_ipv6_owner_before_takeover(c: Cluster) -> None:
+    """The gate must also block Neighbor Discovery."""
     with assert_no_split_brain(c):
         c.freeze("node1")
         c.wait_served(by="node2")
@@ -103,7 +105,7 @@ def test_a_frozen_owner_falls_silent_before_the_other_answers(c: Cluster) -> Non
 
 
 @pytest.mark.slow
-def test_one_that_takes_it_off_by_hand_is_undone(c: Cluster) -> None:
+def test_manually_removed_ipv6_address_is_restored(c: Cluster) -> None:
     after = last_event_id(c, "node1")
     assert c.run("node1", "ip", "addr", "del", f"{VIP}/64", "dev", "eth0").code == 0
     assert VIP in wait_event(c, "node1", "address-gone", after)["text"]
@@ -111,7 +113,7 @@ def test_one_that_takes_it_off_by_hand_is_undone(c: Cluster) -> None:
 
 
 @pytest.mark.slow
-def test_a_foreign_host_with_the_address_is_named(c: Cluster) -> None:
+def test_ipv6_address_conflict_is_reported_with_the_foreign_mac(c: Cluster) -> None:
     after = last_event_id(c, "node1")
     c.set_foreign_host(True)
     event = wait_event(c, "node1", "vip-conflict", after)

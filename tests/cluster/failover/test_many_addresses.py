@@ -1,4 +1,4 @@
-"""Many addresses start together on one node, while other work keeps the machine busy: all come up, none wanders."""
+"""Starting many addresses on one node under CPU load: status and events must show that all start and none moves."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ ADDRESSES = [f"192.168.100.{number}" for number in range(110, 150)]
 
 @pytest.mark.slow
 @pytest.mark.parametrize("lines", [40, 1])
-def test_all_come_up_and_stay(lines: int, tmp_path: Path) -> None:
+def test_forty_addresses_start_under_cpu_load_without_moving(lines: int, tmp_path: Path) -> None:
     config = copy_with_strong_key(tmp_path, TUTORIAL)
-    each = len(ADDRESSES) // lines
-    groups = [ADDRESSES[at : at + each] for at in range(0, len(ADDRESSES), each)]
+    per_group = len(ADDRESSES) // lines
+    groups = [ADDRESSES[start : start + per_group] for start in range(0, len(ADDRESSES), per_group)]
     (config / "haresources").write_text("".join(f"{HOST['node1']} {' '.join(group)}\n" for group in groups))
     with cpu_load(2), Cluster(config=config) as c:
         c.start()
-        until(lambda: _up(c) == len(ADDRESSES), 100, interval=0.2)
+        until(lambda: _count_started(c) == len(ADDRESSES), 100, interval=0.2)
         assert not {"group-stopped", "moving", "start-failed"} & {*event_codes(c, "node1"), *event_codes(c, "node2")}
 
 
@@ -48,9 +48,13 @@ def test_fifty_groups_start_on_a_starved_daemon(tmp_path: Path) -> None:
                 os.sched_setaffinity(loop, core)
             c.start("node2")
             until(lambda: read_ha_log(c, "node1").count("group-started") >= len(groups), 50, interval=0.5)
-        until(lambda: _up(c) == 500 and os.sched_getscheduler(daemon) & ~os.SCHED_RESET_ON_FORK == os.SCHED_OTHER)
+        until(
+            lambda: (
+                _count_started(c) == 500 and os.sched_getscheduler(daemon) & ~os.SCHED_RESET_ON_FORK == os.SCHED_OTHER
+            )
+        )
 
 
-def _up(c: Cluster) -> int:
+def _count_started(c: Cluster) -> int:
     groups = c.status("node1", timeout=10)["groups"]
     return sum(resource["state"] == "started" for group in groups for resource in group["resources"])

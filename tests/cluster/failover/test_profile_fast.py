@@ -1,6 +1,6 @@
-"""Profile fast with real daemons: served and taken over in its own time, or refused where real time is not granted.
+"""The `fast` profile with real daemons: it fails over in time, or refuses to start without real-time scheduling.
 
-Limits are loose, for a busy machine must not fail a correct cluster. Must not know the engine.
+Judged by the client. Time limits are loose so that a busy host cannot fail a correct cluster.
 """
 
 from __future__ import annotations
@@ -15,18 +15,18 @@ from hbcore.lab.lab import TEMPLATE_DIR
 from tests.support.cluster.harness import Cluster
 from tests.support.cluster.queries import assert_one_owner, event_codes, until
 
-MAY = "import os; os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(10))"
+TRY_REALTIME = "import os; os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(10))"
 OUTAGE_MS = 1500.0
 
 
 @pytest.mark.slow
-def test_it_serves_and_takes_over_or_says_what_it_lacks(tmp_path: Path) -> None:
+def test_fast_profile_fails_over_or_reports_missing_realtime_scheduling(tmp_path: Path) -> None:
     config = tmp_path / "ha.d"
     shutil.copytree(TEMPLATE_DIR, config)
     (config / "hbcore.yaml").write_text("schema: 1\nprofile: fast\n")
     with Cluster(config=config) as c:
         c.start()
-        if c.run("node1", sys.executable, "-c", MAY).code != 0:
+        if c.run("node1", sys.executable, "-c", TRY_REALTIME).code != 0:
             log = c.directory("node1", "log") / "hbcored.err"
             until(lambda: "profile fast needs real-time scheduling" in log.read_text())
             assert until(lambda: not c.pids("node1", "ours")) and "not started" in log.read_text()
@@ -35,9 +35,9 @@ def test_it_serves_and_takes_over_or_says_what_it_lacks(tmp_path: Path) -> None:
         values = {value["option"]: value for value in c.status("node1")["values"]}
         assert (values["deadtime"]["value"], values["deadtime"]["profile"]) == ("100 ms", "fast")
         until(lambda: c.status("node1")["nodes"][1]["state"] == "online")
-        off = c.power_off("node1")["at"]
+        powered_off_at = c.power_off("node1")["at"]
         c.wait_served(by="node2")
-        report = c.report(off)
+        report = c.report(powered_off_at)
         assert_one_owner(report)
         assert report["echo"]["ms"] <= OUTAGE_MS, report["echo"]
         assert "taken-over" in event_codes(c, "node2")

@@ -1,6 +1,7 @@
-"""Planned moves: takeover, standby, online, move, clear; and stopping and starting the group where it is.
+"""Planned moves (takeover, standby, online, move, clear), and stopping and starting a group in place.
 
-Limits are loose here; `make soak` judges a hundred moves by the promised one (p99 of the outage <= 100 ms).
+Judged by the client and the nodes' status. Time limits are loose; `make soak` checks the documented one over 100 moves
+(p99 outage <= 100 ms).
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ TURNS = 10
 
 @pytest.fixture(scope="module")
 def moved(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """One cluster for all tests here, whose script is clocked."""
+    """One cluster for the whole module, with a resource script that records its run times."""
     with Cluster(config=write_timed_config(tmp_path_factory.mktemp("moves"))) as c:
         c.start()
         reset_cluster(c)
@@ -52,15 +53,15 @@ def c(moved: Cluster) -> Cluster:
 
 
 @pytest.mark.slow
-def test_ten_moves_by_every_order(c: Cluster) -> None:
+def test_ten_switchovers_by_each_command_stay_within_the_outage_limit(c: Cluster) -> None:
     with assert_no_split_brain(c):
-        done = [switch_over(c, *order) for order in itertools.islice(switchover_commands(), TURNS)]
-    print(*done, sep="\n")
-    assert all(one.outage <= OUTAGE_MS for one in done), done
+        moves = [switch_over(c, *command) for command in itertools.islice(switchover_commands(), TURNS)]
+    print(*moves, sep="\n")
+    assert all(move.outage <= OUTAGE_MS for move in moves), moves
     assert not [code for node in HOST for code in event_codes(c, node) if code in ("yielded", "both-hold", "lapsed")]
 
 
-def rules(c: Cluster, node: str) -> list[dict[str, Any]]:
+def overrides(c: Cluster, node: str) -> list[dict[str, Any]]:
     return list(c.status(node)["rules"])
 
 
@@ -68,68 +69,68 @@ def states(c: Cluster, node: str) -> dict[str, str]:
     return {n["name"]: n["state"] for n in c.status(node)["nodes"]}
 
 
-def test_a_pin_is_shown_and_goes_with_clear(c: Cluster) -> None:
+def test_pin_is_shown_on_both_nodes_until_cleared(c: Cluster) -> None:
     switch_over(c, ("takeover", "--reason", "new kernel"), "node2", "node2")
-    until(lambda: all(rules(c, node) for node in HOST))
+    until(lambda: all(overrides(c, node) for node in HOST))
     for node in HOST:
-        (rule,) = rules(c, node)
-        assert rule["group"] == GROUP and rule["node"] == HOST["node2"] and rule["kind"] == "pin"
-        assert rule["reason"] == "new kernel" and rule["expires"]
+        (override,) = overrides(c, node)
+        assert override["group"] == GROUP and override["node"] == HOST["node2"] and override["kind"] == "pin"
+        assert override["reason"] == "new kernel" and override["expires"]
     assert "why-pinned" in placement_reasons(c, "node2")
     switch_over(c, ("group", "clear", GROUP), "node2", "node1")
-    until(lambda: [rules(c, node) for node in HOST] == [[], []])
+    until(lambda: [overrides(c, node) for node in HOST] == [[], []])
 
 
 @pytest.mark.slow
-def test_standby_is_known_on_both_and_survives_power(c: Cluster) -> None:
+def test_standby_is_shown_on_both_nodes_and_survives_a_power_cycle(c: Cluster) -> None:
     switch_over(c, ("standby",), "node1", "node2")
     until(lambda: all(states(c, node)[HOST["node1"]] == "standby" for node in HOST))
     c.power_off("node1")
     c.power_on("node1")
     until(lambda: states(c, "node1") == {HOST["node1"]: "standby", HOST["node2"]: "online"}, 20)
-    stayed = c.watch(2.5)
-    assert {owner["node"] for owner in stayed["owners"]} == {"node2"}
+    report = c.watch(2.5)
+    assert {owner["node"] for owner in report["owners"]} == {"node2"}
     switch_over(c, ("online",), "node1", "node1")
 
 
-def test_stop_and_start_of_the_group(c: Cluster) -> None:
+def test_stopped_group_runs_nowhere_until_started(c: Cluster) -> None:
     after = last_event_id(c, "node1")
-    done = c.hbctl("node2", "group", "stop", GROUP, "--wait", "--reason", "backup")
-    assert done.code == 0, done
+    result = c.hbctl("node2", "group", "stop", GROUP, "--wait", "--reason", "backup")
+    assert result.code == 0, result
     assert group_status(c, "node1")["state"] == "stopped" and group_status(c, "node1")["wanted"] == "stopped"
-    c.report(time.monotonic())  # the client has told all that was answered before
-    silent = c.watch(2)
-    assert silent["answered"] == 0 and silent["owners"] == [], "a stopped group is started by nobody"
+    c.report(time.monotonic())  # wait until the client has reported all earlier replies
+    report = c.watch(2)
+    assert report["answered"] == 0 and report["owners"] == [], "no node may start a stopped group"
     assert "why-stopped-by-operator" in placement_reasons(c, "node1")
     assert c.hbctl("node2", "group", "start", GROUP, "--wait").code == 0
     c.wait_served(by="node1")
-    told = event_codes(c, "node1", after)
-    assert told.index("group-stopped") < told.index("group-started")
+    codes = event_codes(c, "node1", after)
+    assert codes.index("group-stopped") < codes.index("group-started")
 
 
-def test_a_dry_run_says_it_and_does_nothing(c: Cluster) -> None:
+def test_dry_run_shows_the_plan_and_changes_nothing(c: Cluster) -> None:
     after = last_event_id(c, "node1")
-    done = c.hbctl("node1", "standby", "--dry-run", "--json")
-    assert done.code == 0, done
-    plan = json.loads(done.out)
+    result = c.hbctl("node1", "standby", "--dry-run", "--json")
+    assert result.code == 0, result
+    plan = json.loads(result.out)
     assert any(e["kind"] == "move" and e["to"] == HOST["node2"] for e in plan["effects"]), plan
     report = c.watch(1)
     assert {owner["node"] for owner in report["owners"]} == {"node1"}
-    assert not MOVE_CODES & set(event_codes(c, "node1", after)) and rules(c, "node1") == []
+    assert not MOVE_CODES & set(event_codes(c, "node1", after)) and overrides(c, "node1") == []
 
 
-def test_what_cannot_be_is_refused_with_a_sentence(c: Cluster) -> None:
-    for words, sentence in (
+def test_impossible_commands_are_refused_with_a_reason(c: Cluster) -> None:
+    for args, message in (
         (("standby", "node9"), "there is no node node9"),
         (("group", "move", "nonsense", HOST["node2"]), "there is no group nonsense"),
         (("group", "move", GROUP, HOST["node1"]), "is on node1.xiaofei.com already"),
         (("fence", HOST["node2"], "--confirm-off"), "is not off: its heartbeats arrive"),
         (("online",), "is not in standby"),
     ):
-        done = c.hbctl("node1", *words)
-        assert done.code == 1 and sentence in (done.out + done.err).lower(), done
+        result = c.hbctl("node1", *args)
+        assert result.code == 1 and message in (result.out + result.err).lower(), result
     c.power_off("node2")
     until(lambda: peer_contact(c, "node1") == "lost")
-    done = c.hbctl("node1", "standby")
-    assert done.code == 1 and "could not go to node2" in done.out + done.err, done
+    result = c.hbctl("node1", "standby")
+    assert result.code == 1 and "could not go to node2" in result.out + result.err, result
     assert_nothing_lost(c.watch(0.5))

@@ -1,7 +1,7 @@
-"""Clients that only wait for an answer when their server's address goes to the other node: they are told.
+"""Tickle ACKs: idle TCP clients are reset promptly when their server's address moves to the other node.
 
-In each test one client more waits, whom nobody tells: a rule on the new owner drops what would make it ask. It has to
-hang, or the others would have learned of it by something else.
+Each test has one extra client whose tickle ACKs a rule on the new owner drops. That client must keep hanging, which
+proves that nothing else resets the others.
 """
 
 from __future__ import annotations
@@ -26,15 +26,15 @@ from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
 
-SIX, PORT = "fd00:100::100", 5432
+VIP6, PORT = "fd00:100::100", 5432
 PROGRAM = str(ROOT / "tests/support/processes/idle_connection.py")
-SOON_S = 1.0  # after the new owner said that it told them
-HANGS_S = 2.0  # after that; the last time that they are told comes 5 s after the first
+MAX_RESET_DELAY_S = 1.0  # after the new owner logs that it has sent the tickle ACKs
+HANG_S = 2.0  # from the same moment; the last tickle ACK is sent 5 s after the first
 
 
 @contextmanager
-def untold(c: Cluster, node: str, port: int) -> Iterator[None]:
-    """While inside, no bare ACK from the address on this node reaches the client with this port."""
+def block_tickles(c: Cluster, node: str, port: int) -> Iterator[None]:
+    """Drop bare ACKs from the node to the client's `port` during the block."""
     bare = "tcp flags & (fin | syn | rst | psh | ack) == ack"
     rules = f"table ip untold {{ chain out {{ type filter hook output priority 0; tcp dport {port} {bare} drop; }}; }}"
     assert c.run(node, "nft", rules).code == 0
@@ -42,19 +42,19 @@ def untold(c: Cluster, node: str, port: int) -> Iterator[None]:
     assert c.run(node, "nft", "delete table ip untold").code == 0
 
 
-# -- a planned move ----------------------------------------------------------------------------------------------------
+# -- planned move ------------------------------------------------------------------------------------------------------
 
 
 @pytest.fixture
 def c(tmp_path: Path) -> Iterator[Cluster]:
-    """Two addresses and nothing else, before a server that runs on both nodes all the time."""
+    """A cluster with a group of two addresses, in front of a server that always runs on both nodes."""
     config = tmp_path / "ha.d"
     config.mkdir()
     for name in ("ha.cf", "authkeys"):
         text = (ROOT / "hbcore/lab/ha.d" / name).read_text()
         (config / name).write_text(text)
         (config / name).chmod(0o600)
-    (config / "haresources").write_text(f"{HOST['node1']} {VIP}/24/eth0 IPv6addr::{SIX}/64/eth0\n")
+    (config / "haresources").write_text(f"{HOST['node1']} {VIP}/24/eth0 IPv6addr::{VIP6}/64/eth0\n")
     with Cluster(config=config) as cluster:
         cluster.start()
         cluster.wait_served(by="node1", timeout=40, page=False)
@@ -66,61 +66,64 @@ def c(tmp_path: Path) -> Iterator[Cluster]:
         yield cluster
 
 
-def wait(c: Cluster, address: str, source_port: int, seconds: float = 60) -> dict[str, Any]:
-    words = ("wait", address, PORT, source_port, seconds)
-    done = c.run("client", sys.executable, PROGRAM, *map(str, words), timeout=seconds + 10)
-    assert done.code == 0, done.err
-    return dict(json.loads(done.out))
+def run_idle_client(c: Cluster, address: str, source_port: int, seconds: float = 60) -> dict[str, Any]:
+    args = ("wait", address, PORT, source_port, seconds)
+    result = c.run("client", sys.executable, PROGRAM, *map(str, args), timeout=seconds + 10)
+    assert result.code == 0, result.err
+    return dict(json.loads(result.out))
 
 
 @pytest.mark.needs("nft", "ss")
-def test_clients_that_wait_are_reset_after_a_planned_move(c: Cluster) -> None:
-    """Also those that connected just before it, over IPv4 and IPv6; and one that cannot be reached at first, later."""
+def test_idle_clients_are_reset_after_a_planned_move(c: Cluster) -> None:
+    """Covers new IPv4 and IPv6 connections, and a client that only a repeated tickle ACK reaches."""
     after = last_event_id(c, "node2")
-    # no port that the kernel gives to the lab's own client
-    clients = {20001: VIP, 20002: VIP, 20003: SIX}
+    # These ports are below the ephemeral range that the lab's own client uses.
+    clients = {20001: VIP, 20002: VIP, 20003: VIP6}
     with ThreadPoolExecutor(3) as pool:
-        with untold(c, "node2", 20002):
-            waits = {port: pool.submit(wait, c, ip, port) for port, ip in clients.items()}
+        with block_tickles(c, "node2", 20002):
+            waits = {port: pool.submit(run_idle_client, c, ip, port) for port, ip in clients.items()}
             until(lambda: len(connections(c)) == 3)
-            begun = time.monotonic()
+            started_at = time.monotonic()
             c.call_api("node1", "act", verb="group-move", group=VIP, node=HOST["node2"])
             ends = {port: waits[port].result() for port in (20001, 20003)}
-            over = max(until(partial(clients_told, c, after))) - time.time() + time.monotonic()
-            time.sleep(max(0.0, over + HANGS_S - time.monotonic()))
-            assert not waits[20002].done(), "nothing else tells it"
+            tickled_at = max(until(partial(tickle_times, c, after))) - time.time() + time.monotonic()
+            time.sleep(max(0.0, tickled_at + HANG_S - time.monotonic()))
+            assert not waits[20002].done(), "the client was reset without a tickle ACK"
         late = waits[20002].result()
-    took = {port: round((end["at"] - begun) * 1000) for port, end in {**ends, 20002: late}.items()}
-    print(f"planned move: reset after {took} ms")
+    delays_ms = {port: round((end["at"] - started_at) * 1000) for port, end in {**ends, 20002: late}.items()}
+    print(f"planned move: reset after {delays_ms} ms")
     assert all((end["server"], end["ended"]) == (HOST["node1"], "ECONNRESET") for end in (*ends.values(), late))
-    assert max(end["at"] for end in ends.values()) - over < SOON_S + c.stalls.longest_ms(begun) / 1000
+    assert (
+        max(end["at"] for end in ends.values()) - tickled_at
+        < MAX_RESET_DELAY_S + c.stalls.longest_ms(started_at) / 1000
+    )
     for port, ip in clients.items():
-        assert wait(c, ip, port + 10, 0.1) | {"at": 0} == {"server": HOST["node2"], "ended": "", "at": 0}
+        assert run_idle_client(c, ip, port + 10, 0.1) | {"at": 0} == {"server": HOST["node2"], "ended": "", "at": 0}
     assert group_status(c, "node2")["node"] == HOST["node2"]
-    assert len(clients_told(c, after)) == 2, "once for each address"
+    assert len(tickle_times(c, after)) == 2, "once for each address"
 
 
-def clients_told(c: Cluster, after: int) -> list[float]:
-    """When node2 did so; [] until it did for both addresses."""
-    found = [event["at"] for event in events(c, "node2", after) if event["code"] == "clients-told"]
-    return found if len(found) >= 2 else []
+def tickle_times(c: Cluster, after: int) -> list[float]:
+    """Return the times at which node2 logged tickle ACKs, or [] until it has done so for both addresses."""
+    times = [event["at"] for event in events(c, "node2", after) if event["code"] == "clients-told"]
+    return times if len(times) >= 2 else []
 
 
 def connections(c: Cluster) -> list[str]:
     return c.run("node1", "ss", "-Htn", "state", "established", f"( sport = :{PORT} )").out.splitlines()
 
 
-# -- a server without power --------------------------------------------------------------------------------------------
+# -- power loss --------------------------------------------------------------------------------------------------------
 
 
-def ask_for_long(c: Cluster) -> tuple[RunResult, float]:
-    """A statement that takes 300 s; when it ended."""
-    done = c.run("client", "mariadb", "-h", VIP, "-u", "app", "site", "-e", "SELECT SLEEP(300)", timeout=100)
-    return done, time.monotonic()
+def run_long_query(c: Cluster) -> tuple[RunResult, float]:
+    """Run a query that takes 300 s, and return its result and the time at which it ended."""
+    result = c.run("client", "mariadb", "-h", VIP, "-u", "app", "site", "-e", "SELECT SLEEP(300)", timeout=100)
+    return result, time.monotonic()
 
 
-def statements(c: Cluster) -> set[int]:
-    """The client's ports."""
+def client_ports(c: Cluster) -> set[int]:
+    """Return the client ports of the database connections on node1."""
     lines = c.run("node1", "ss", "-Htn", "state", "established", "( sport = :3306 )").out.splitlines()
     return {int(line.split()[3].rpartition(":")[2]) for line in lines}
 
@@ -140,27 +143,29 @@ def wait_for_connection_list(c: Cluster) -> None:
 @pytest.mark.needs(*NEEDED_PROGRAMS, "nft", "ss")
 @pytest.mark.timeout(200)
 @pytest.mark.skipif(os.geteuid() != 0, reason="a loop device and its file system are root's to mount")
-def test_a_database_client_whose_server_lost_power_gets_its_error(tmp_path: Path) -> None:
+def test_waiting_database_client_gets_an_error_after_server_power_loss(tmp_path: Path) -> None:
     with running_site("c", tmp_path) as (c, _), ThreadPoolExecutor(2) as pool:
         runs: list[Future[tuple[RunResult, float]]] = []
         ports: list[int] = []
         for _ in range(2):
-            runs.append(pool.submit(ask_for_long, c))
-            ports += until(lambda: statements(c) - set(ports))  # noqa: B023
+            runs.append(pool.submit(run_long_query, c))
+            ports += until(lambda: client_ports(c) - set(ports))  # noqa: B023
         wait_for_connection_list(c)
         after = last_event_id(c, "node2")
-        with untold(c, "node2", ports[1]):
-            off = c.power_off("node1")["at"]
-            over = wait_event(c, "node2", "clients-told", after)["at"] - time.time() + time.monotonic()
-            done, ended = runs[0].result(10)
-            time.sleep(HANGS_S)
-            assert not runs[1].done(), "nothing else tells it"
-            print(f"power off: the waiting client's error after {(ended - off) * 1000:.0f} ms; one that is not told "
-                  f"still hangs after {time.monotonic() - off:.1f} s")  # fmt: skip
-        assert done.code == 1 and "ERROR 2013" in done.err, done
-        assert ended - over < SOON_S
+        with block_tickles(c, "node2", ports[1]):
+            powered_off_at = c.power_off("node1")["at"]
+            tickled_at = wait_event(c, "node2", "clients-told", after)["at"] - time.time() + time.monotonic()
+            result, ended_at = runs[0].result(10)
+            time.sleep(HANG_S)
+            assert not runs[1].done(), "the client was reset without a tickle ACK"
+            print(
+                f"power off: the waiting client's error after {(ended_at - powered_off_at) * 1000:.0f} ms; "
+                f"one that is not told still hangs after {time.monotonic() - powered_off_at:.1f} s"
+            )
+        assert result.code == 1 and "ERROR 2013" in result.err, result
+        assert ended_at - tickled_at < MAX_RESET_DELAY_S
         late, _ = runs[1].result(10)
         assert "ERROR 2013" in late.err
         until(lambda: site_owner(c) == "node2", DATABASE_TIMEOUT_S)
-        one = c.run("client", "mariadb", "-h", VIP, "-u", "app", "-N", "-B", "site", "-e", "SELECT 1 + 1")
-        assert one.out.strip() == "2"
+        query = c.run("client", "mariadb", "-h", VIP, "-u", "app", "-N", "-B", "site", "-e", "SELECT 1 + 1")
+        assert query.out.strip() == "2"

@@ -1,33 +1,32 @@
-"""Chaos: what else can happen to two nodes, and an audit (audit.py) after each of it. Two owners never, by the
-capture and by ARP; one at the end; nothing left behind.
+"""Chaos scenarios on two nodes, each followed by an audit (tests/support/cluster/audit.py).
 
-What is asked of chaos, and where it is played with the same audit (* elsewhere, without):
+The capture and the client's ARP probes must never show two owners. At the end there must be one owner and no leftovers.
 
-    power off                    here, test_failover *
+Where each fault is tested (* without the audit):
+
+    power loss                   here, test_failover *
     flapping link                here
-    freeze of ours               test_guard, test_process_failures
-    freeze of the node           test_process_failures
-    freeze of both nodes         here
-    pulse alone stands still     test_process_failures, here (both)
-    daemon kill                  test_process_failures, here
-    pulse kill                   test_process_failures, here (both)
-    all of ours killed           test_process_failures, here (both)
+    hbcored frozen               test_guard, test_process_failures
+    node frozen                  test_process_failures
+    both nodes frozen            here
+    only pulse stalled           test_process_failures, here (both nodes)
+    daemon killed                test_process_failures, here
+    pulse killed                 test_process_failures, here (both nodes)
+    all of hbcored killed        test_process_failures, here (both nodes)
     full disk                    here, test_process_failures
     clock jump                   test_clock_jumps *
-    one-way and full cuts        test_partitions
-    a cable out, frames vanish   test_partitions
-    the ping node gone           test_partitions, here (flapping)
-    a foreign host with the VIP  test_partitions
-    nft flush ruleset            test_guard, here (storm)
-    VIP removed by hand          test_process_failures, here (storm)
+    one-way and full partitions  test_partitions
+    link down, frames dropped    test_partitions
+    ping node down               test_partitions, here (flapping)
+    foreign host with the VIP    test_partitions
+    nft flush ruleset            test_guard, here (repeatedly)
+    VIP removed manually         test_process_failures, here (repeatedly)
     hanging or failing scripts   here
-    both booted at once          here
-    boot alone                   here, test_failover *
-    restart storms               here, test_process_failures
+    simultaneous boot            here
+    boot without the peer        here, test_failover *
+    repeated restarts            here, test_process_failures
     no nf_tables, guard off      test_without_guard *
-    CPU and memory hogs          here, make soak
-
-Must not know the engine.
+    CPU and memory pressure      here, make soak
 """
 
 from __future__ import annotations
@@ -66,8 +65,8 @@ INITDEAD_S = 4
 Scenario = Callable[[Cluster], None]
 SCENARIOS: dict[str, Scenario] = {}
 
-# Stands before a script and does what /etc/ha.d/faults says of it, in lines of NAME WORD FAULT.
-FAULTY = """#!/bin/bash
+# Wraps a resource script and injects the faults listed in /etc/ha.d/faults, one "SCRIPT ACTION FAULT" per line.
+FAULT_WRAPPER = """#!/bin/bash
 name=${0##*/} fault=
 while read -r who word what; do [ "$who $word" != "$name $1" ] || fault=$what; done </etc/ha.d/faults
 case $fault in
@@ -76,7 +75,7 @@ hang) exec -a "$name-$1-hangs" sleep 300 ;;
 esac
 exec "/etc/ha.d/resource.d/real/$name" "$@"
 """
-TOY = """#!/bin/sh
+DUMMY_SCRIPT = """#!/bin/sh
 # A service that is a file: heavy on nobody, there until it is stopped.
 file=/run/${0##*/}.runs
 case $1 in
@@ -92,17 +91,17 @@ def scenario(function: Scenario) -> Scenario:
     return function
 
 
-def faulty(folder: Path, haresources: str = "", toys: tuple[str, ...] = ()) -> Path:
-    """The lab's configuration with scripts that can be told to fail."""
+def write_faulty_config(folder: Path, haresources: str = "", dummies: tuple[str, ...] = ()) -> Path:
+    """Write the lab's configuration with scripts that fail or hang on demand, and return its directory."""
     config = folder / "ha.d"
     shutil.copytree(TEMPLATE, config)
     scripts = config / "resource.d"
     (scripts / "real").mkdir()
     (scripts / "httpd").rename(scripts / "real/httpd")
-    for name in ("httpd", *toys):
-        (scripts / name).write_text(FAULTY)
-        if name in toys:
-            (scripts / "real" / name).write_text(TOY)
+    for name in ("httpd", *dummies):
+        (scripts / name).write_text(FAULT_WRAPPER)
+        if name in dummies:
+            (scripts / "real" / name).write_text(DUMMY_SCRIPT)
         (scripts / "real" / name).chmod(0o755)
     (config / "faults").write_text("")
     with (config / "ha.cf").open("a") as file:
@@ -112,13 +111,13 @@ def faulty(folder: Path, haresources: str = "", toys: tuple[str, ...] = ()) -> P
     return config
 
 
-def faults(c: Cluster, node: str, *lines: str) -> None:
+def set_faults(c: Cluster, node: str, *lines: str) -> None:
     (c.directory(node, "config") / "faults").write_text("".join(f"{line}\n" for line in lines))
 
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, Auditor]]:
-    with Cluster(config=faulty(tmp_path_factory.mktemp("chaos"))) as c:
+    with Cluster(config=write_faulty_config(tmp_path_factory.mktemp("chaos"))) as c:
         c.start()
         reset_cluster(c)
         yield c, Auditor(c)
@@ -127,13 +126,13 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, 
 @pytest.mark.slow
 @pytest.mark.needs("nft")
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_chaos(shared: tuple[Cluster, Auditor], name: str) -> None:
+def test_cluster_recovers_from_fault_without_split_brain(shared: tuple[Cluster, Auditor], name: str) -> None:
     c, auditor = shared
     reset_cluster(c)
     with assert_no_split_brain(c):
         SCENARIOS[name](c)
         for node in HOST:
-            faults(c, node)
+            set_faults(c, node)
         reset_cluster(c)
     auditor.check()
 
@@ -143,15 +142,15 @@ def test_chaos(shared: tuple[Cluster, Auditor], name: str) -> None:
 
 @scenario
 def power_of_the_other_fails_while_it_takes_over(c: Cluster) -> None:
-    """First the owner, then, at its first moment as the new owner, the other; then both come back."""
-    off = c.power_off("node1")["at"]
-    time.sleep(max(0.0, off + 0.62 - time.monotonic()))
+    """The owner loses power, then its peer does just as it takes over. Both nodes then boot again."""
+    powered_off_at = c.power_off("node1")["at"]
+    time.sleep(max(0.0, powered_off_at + 0.62 - time.monotonic()))
     c.power_off("node2")
     c.start()
     c.wait_served(by="node1", timeout=15)
 
 
-def both_off(c: Cluster) -> None:
+def power_off_both(c: Cluster) -> None:
     c.power_off("node2")
     c.power_off("node1")
     time.sleep(0.4)  # long enough for the client to see it
@@ -159,19 +158,19 @@ def both_off(c: Cluster) -> None:
 
 @scenario
 def both_booted_at_once(c: Cluster) -> None:
-    """Nobody waits for initdead, since each hears the other."""
-    both_off(c)
+    """Neither node waits for initdead, because each hears the other."""
+    power_off_both(c)
     c.start()
     c.wait_served(by="node1", timeout=15)
-    assert "claiming" not in event_codes(c, "node1"), "they heard each other"
+    assert "claiming" not in event_codes(c, "node1"), "no claim is needed when the nodes hear each other"
 
 
 @scenario
 def boot_alone(c: Cluster) -> None:
-    both_off(c)
-    on = c.power_on("node1")["at"]
+    power_off_both(c)
+    powered_on_at = c.power_on("node1")["at"]
     c.wait_served(by="node1", timeout=20)
-    assert c.report(on)["echo"]["to"] - on > INITDEAD_S and "claiming" in event_codes(c, "node1")
+    assert c.report(powered_on_at)["echo"]["to"] - powered_on_at > INITDEAD_S and "claiming" in event_codes(c, "node1")
     c.power_on("node2")
     wait_two_way(c)
 
@@ -181,8 +180,8 @@ def power_fails_in_the_middle_of_the_failback(c: Cluster) -> None:
     c.power_off("node1")
     c.wait_served(by="node2")
     c.power_on("node1")
-    told_moving = last_event_id(c, "node2")
-    wait_event(c, "node2", "moving", told_moving, timeout=20)
+    after = last_event_id(c, "node2")
+    wait_event(c, "node2", "moving", after, timeout=20)
     c.power_off("node1")
     c.wait_served(by="node2", timeout=15)
 
@@ -192,7 +191,7 @@ def power_fails_in_the_middle_of_the_failback(c: Cluster) -> None:
 
 @scenario
 def both_nodes_frozen(c: Cluster) -> None:
-    """Nobody answers while it lasts; then one does."""
+    """The service is down while both nodes are frozen, and returns on one of them."""
     frozen = c.freeze("node1")["at"]
     c.freeze("node2")
     time.sleep(1.5)
@@ -214,7 +213,7 @@ def both_heartbeat_processes_stand_still(c: Cluster) -> None:
 
 @scenario
 def frozen_for_a_moment_again_and_again(c: Cluster) -> None:
-    """Around the lease: 100 to 600 ms stopped, 300 ms awake."""
+    """Freeze for 100 to 600 ms, which brackets the lease time, with 300 ms between freezes."""
     for length in (0.1, 0.25, 0.3, 0.35, 0.45, 0.6):
         c.freeze("node1")
         time.sleep(length)
@@ -240,21 +239,21 @@ def both_heartbeat_processes_killed(c: Cluster) -> None:
 
 @scenario
 def all_of_ours_killed_on_both(c: Cluster) -> None:
-    """Nobody is left who could tell whose it is, but what runs: it is adopted once they hear each other."""
-    served = web_pids(c)
+    """Only the running resources show who the owner was. They are adopted once the nodes hear each other."""
+    service_pids = web_pids(c)
     for node in HOST:
         c.kill(node, "ours")
     time.sleep(0.5)
     for node in HOST:
         start_hbcored(c, node)
     c.wait_served(by="node1", timeout=15)
-    assert web_pids(c) == served
+    assert web_pids(c) == service_pids
 
 
 @scenario
 def daemons_killed_again_and_again(c: Cluster) -> None:
-    """Within the ten lives a minute: the service does not notice."""
-    begun = time.monotonic()
+    """The service is unaffected as long as the daemon stays within its limit of ten starts per minute."""
+    started_at = time.monotonic()
     for _ in range(3):
         for node in HOST:
             old = c.pids(node, "daemon")
@@ -262,12 +261,12 @@ def daemons_killed_again_and_again(c: Cluster) -> None:
             until(lambda: c.pids(node, "daemon") not in ([], old))  # noqa: B023
             wait_event(c, node, "daemon-resumed")
     until(lambda: group_status(c, "node1")["state"] == "started")
-    assert_nothing_lost(c.report(begun))
+    assert_nothing_lost(c.report(started_at))
 
 
 @scenario
 def restarted_ten_times(c: Cluster) -> None:
-    """As by an impatient administrator: stopped and started, whatever it was doing."""
+    """Stop and start hbcored at different stages of its startup, as an impatient administrator would."""
     for turn in range(10):
         c.kill("node1", "pulse", "TERM")
         until(lambda: not c.pids("node1", "ours"), 15)
@@ -293,7 +292,7 @@ def flapping_link(c: Cluster) -> None:
 @scenario
 def flapping_heartbeats_and_ping_node(c: Cluster) -> None:
     """The group stays as long as its lease holds. It may not hold: an outage that costs two pings lasts one lease."""
-    begun = time.monotonic()
+    started_at = time.monotonic()
     after = last_event_id(c, "node1")
     for length in (0.1, 0.4, 0.6, 0.3):
         c.cut_heartbeats("node1", "node2")
@@ -306,7 +305,7 @@ def flapping_heartbeats_and_ping_node(c: Cluster) -> None:
         time.sleep(length)
         c.heal()
         time.sleep(0.2)
-    if {owner["node"] for owner in c.report(begun)["owners"]} != {"node1"}:
+    if {owner["node"] for owner in c.report(started_at)["owners"]} != {"node1"}:
         assert {"lapsed", "lapsed-late"} & set(event_codes(c, "node1", after)), "it moved although its lease held"
 
 
@@ -316,11 +315,11 @@ def flapping_heartbeats_and_ping_node(c: Cluster) -> None:
 @scenario
 def flushed_again_and_again_by_somebody(c: Cluster) -> None:
     flush = "for n in 1 2 3 4 5 6 7 8 9 10 11 12; do nft flush ruleset; sleep 0.0$n; done"
-    begun = time.monotonic()
+    started_at = time.monotonic()
     after = last_event_id(c, "node1")
     assert c.run("node1", "sh", "-c", flush).code == 0
     time.sleep(0.3)
-    assert {owner["node"] for owner in c.report(begun)["owners"]} == {"node1"}
+    assert {owner["node"] for owner in c.report(started_at)["owners"]} == {"node1"}
     assert {"guard-lost", "guard-restored"} <= set(event_codes(c, "node1", after))
 
 
@@ -333,21 +332,24 @@ def address_removed_again_and_again(c: Cluster) -> None:
 
 @scenario
 def address_put_on_the_other_node_by_hand(c: Cluster) -> None:
-    """On the loopback, as a real server behind LVS has it: it counts as nobody's, and nothing moves. Such a server must
-    not speak for the address either (arp_announce): what it repeats to an old client would.
+    """An address on the loopback interface, as on an LVS real server, is not ownership and causes no move.
+
+    Such a server also needs `arp_announce`. Otherwise, retransmissions to an old client would announce the address.
     """
-    set_to = "for it in ignore:{} announce:{}; do echo ${{it#*:}} >/proc/sys/net/ipv4/conf/all/arp_${{it%:*}}; done"
-    begun = time.monotonic()
-    assert c.run("node2", "sh", "-c", f"{set_to.format(1, 2)}; ip addr add {VIP}/32 dev lo").code == 0
+    set_arp_sysctls = (
+        "for it in ignore:{} announce:{}; do echo ${{it#*:}} >/proc/sys/net/ipv4/conf/all/arp_${{it%:*}}; done"
+    )
+    started_at = time.monotonic()
+    assert c.run("node2", "sh", "-c", f"{set_arp_sysctls.format(1, 2)}; ip addr add {VIP}/32 dev lo").code == 0
     time.sleep(1.5)
     assert group_status(c, "node2")["node"] == HOST["node1"]
-    assert c.run("node2", "sh", "-c", f"ip addr del {VIP}/32 dev lo; {set_to.format(0, 0)}").code == 0
-    assert_nothing_lost(c.report(begun))
+    assert c.run("node2", "sh", "-c", f"ip addr del {VIP}/32 dev lo; {set_arp_sysctls.format(0, 0)}").code == 0
+    assert_nothing_lost(c.report(started_at))
 
 
 @scenario
 def full_disks(c: Cluster) -> None:
-    """Neither can write its state: the daemons die, the owner is frozen, and it is taken over and comes home."""
+    """Failover and failback work after a daemon crash and a freeze, although neither node can write its state."""
     fill = "mount -t tmpfs -o size=128k full /var/lib/hbcore && head -c 1M /dev/zero >/var/lib/hbcore/fill; true"
     for node in HOST:
         assert c.run(node, "sh", "-c", fill).code == 0
@@ -363,9 +365,8 @@ def full_disks(c: Cluster) -> None:
     until(lambda: all("alarm-disk" not in alarms(c, node) for node in HOST), 20)
     for node in HOST:
         assert c.run(node, "umount", "/var/lib/hbcore").code == 0
-        after = c.call_api(
-            node, "act", verb="standby", node=HOST["node2"]
-        )  # something to write where the disk is again
+        # Force a state write now that the real disk is back.
+        after = c.call_api(node, "act", verb="standby", node=HOST["node2"])
         assert after is not None
         c.call_api(node, "act", verb="online", node=HOST["node2"])
 
@@ -375,55 +376,55 @@ def full_disks(c: Cluster) -> None:
 
 @scenario
 def a_start_that_fails_at_home(c: Cluster) -> None:
-    """It goes to the other node, says why it stays there, and comes home when the operator says so."""
-    faults(c, "node1", "httpd start fail")
+    """The group stays on the other node, which reports why, until the administrator clears the failure."""
+    set_faults(c, "node1", "httpd start fail")
     c.power_off("node1")
     c.wait_served(by="node2")
     c.power_on("node1")
-    # At first it knows only that the start failed; the reason comes with node1's events.
+    # At first node2 knows only that the start failed. The cause arrives with node1's events.
     until(lambda: "httpd did not start" in placement_reasons(c, "node2").get("why-start-failed-peer", ""), 20)
     c.wait_served(by="node2", timeout=15)
     assert "start-failed" in event_codes(c, "node1")
-    faults(c, "node1")
+    set_faults(c, "node1")
 
 
 @scenario
 def a_stop_that_fails_for_a_while(c: Cluster) -> None:
-    """It is asked what is true and tried again, and the move goes on."""
-    faults(c, "node1", "httpd stop fail")
-    order = c.call_api("node1", "act", verb="group-move", group=GROUP, node=HOST["node2"])
-    assert order["accepted"], order
+    """The resource's status is checked and the stop is retried. The move then completes."""
+    set_faults(c, "node1", "httpd stop fail")
+    outcome = c.call_api("node1", "act", verb="group-move", group=GROUP, node=HOST["node2"])
+    assert outcome["accepted"], outcome
     wait_event(c, "node1", "stop-failed")
     time.sleep(0.5)
-    assert group_status(c, "node2")["state"] != "started", "not while it runs there"
-    faults(c, "node1")
+    assert group_status(c, "node2")["state"] != "started", "the group must not start while it still runs on node1"
+    set_faults(c, "node1")
     c.wait_served(by="node2", timeout=20)
 
 
-# -- hogs --------------------------------------------------------------------------------------------------------------
+# -- resource pressure -------------------------------------------------------------------------------------------------
 
 
 @scenario
 def processors_and_memory_are_hogged(c: Cluster) -> None:
-    """Four busy processes a processor and a few hundred megabytes that come and go, in the nodes themselves."""
+    """Each node runs four busy loops and repeatedly allocates 256 MB."""
     busy = "import time; end = time.monotonic() + 4\nwhile time.monotonic() < end: pass"
-    eat = "import time\nfor n in range(6): x = bytearray(256 << 20); x[::4096] = x[::4096]; time.sleep(0.3); del x"
+    allocate = "import time\nfor n in range(6): x = bytearray(256 << 20); x[::4096] = x[::4096]; time.sleep(0.3); del x"
     hogs = 'for n in 1 2 3 4; do "$0" -S -c "$1" & done; "$0" -S -c "$2"; wait'
-    with ThreadPoolExecutor() as both:
-        ended = both.map(lambda node: c.run(node, "sh", "-c", hogs, sys.executable, busy, eat, timeout=60), HOST)
-        assert [done.code for done in ended] == [0, 0]
+    with ThreadPoolExecutor() as pool:
+        results = pool.map(lambda node: c.run(node, "sh", "-c", hogs, sys.executable, busy, allocate, timeout=60), HOST)
+        assert [result.code for result in results] == [0, 0]
 
 
 GROUPS = ("192.168.100.101", "192.168.100.102", "192.168.100.103", "192.168.100.104")
-TOYS = ("nginx", "haproxy", "squid", "varnish")
-HANGING = f"""node1.xiaofei.com {VIP}/24/eth0 httpd
+DUMMIES = ("nginx", "haproxy", "squid", "varnish")
+HARESOURCES = f"""node1.xiaofei.com {VIP}/24/eth0 httpd
 node1.xiaofei.com {GROUPS[0]}/24/eth0 nginx
 node1.xiaofei.com {GROUPS[1]}/24/eth0 haproxy
 node2.xiaofei.com {GROUPS[2]}/24/eth0 squid
 node2.xiaofei.com {GROUPS[3]}/24/eth0 varnish
 """
-# Asks an address for so many seconds, every 3 ms; the longest time without an answer, in ms.
-ASK = """import socket, sys, time
+# Sends echo requests to an address every 3 ms and prints the longest gap between replies in ms. argv: ADDRESS SECONDS
+MEASURE_OUTAGE = """import socket, sys, time
 s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); s.settimeout(0.02)
 last = time.monotonic(); end = last + float(sys.argv[2]); worst = 0
 while time.monotonic() < end:
@@ -437,61 +438,67 @@ print(round(max(worst, time.monotonic() - last) * 1000))
 
 
 def groups(c: Cluster, node: str) -> dict[str, tuple[str, str | None]]:
-    """Group -> (state, node) as this node sees it."""
+    """Return each group's (state, owner) as reported by `node`."""
     return {g["name"]: (g["state"], g["node"]) for g in c.status(node)["groups"]}
 
 
-def hangs(c: Cluster, node: str) -> set[str]:
-    """Scripts that hang there now, by name and word."""
+def hung_scripts(c: Cluster, node: str) -> set[str]:
+    """Return the scripts that are hanging on the node, as "SCRIPT-ACTION"."""
     lines = [read_cmdline(pid) for pid in c.pids(node, "all")]
     return {line.partition(b"-hangs")[0].decode() for line in lines if b"-hangs\0" in line}
 
 
-def toys(c: Cluster, node: str) -> set[str]:
-    return {name for name in TOYS if c.run(node, "test", "-e", f"/run/{name}.runs").code == 0}
+def running_dummies(c: Cluster, node: str) -> set[str]:
+    return {name for name in DUMMIES if c.run(node, "test", "-e", f"/run/{name}.runs").code == 0}
 
 
 @pytest.mark.slow
 @pytest.mark.needs("nft")
 @pytest.mark.timeout(200)
-def test_scripts_that_hang(tmp_path: Path) -> None:
-    """A start, a stop and a status at once, each in a group of its own: killed with all it started when its time is
-    over (60, 60 and 20 s), and nothing else is held up. A start is tried on the other node, a stop and a status again.
+def test_hung_scripts_time_out_without_blocking_other_groups(tmp_path: Path) -> None:
+    """A start, a stop and a status hang at the same time, each in its own group.
+
+    Each script is killed with its children at its timeout (60, 60 and 20 s). The start is retried on the other node,
+    the stop and the status on the same node.
     """
-    with Cluster(config=faulty(tmp_path, HANGING, TOYS)) as c, ThreadPoolExecutor(1) as pool:
-        faults(c, "node1", "nginx start hang")
+    with Cluster(config=write_faulty_config(tmp_path, HARESOURCES, DUMMIES)) as c, ThreadPoolExecutor(1) as pool:
+        set_faults(c, "node1", "nginx start hang")
         c.start()
         c.wait_served(by="node1", timeout=20)
         until(lambda: [groups(c, "node2")[g][0] for g in (VIP, *GROUPS[1:])] == ["started"] * 4, 20)
         wait_two_way(c)
-        begun = time.monotonic()
+        started_at = time.monotonic()
         with assert_no_split_brain(c):
-            faults(c, "node1", "nginx start hang", "haproxy stop hang")
+            set_faults(c, "node1", "nginx start hang", "haproxy stop hang")
             c.call_api("node1", "act", verb="group-move", group=GROUPS[1], node=HOST["node2"])
-            faults(c, "node2", "squid status hang")
-            asked = pool.submit(c.run, "node1", sys.executable, "-c", ASK, GROUPS[2], "15")
+            set_faults(c, "node2", "squid status hang")
+            probe = pool.submit(c.run, "node1", sys.executable, "-c", MEASURE_OUTAGE, GROUPS[2], "15")
             c.kill("node2", "daemon")
             wait_event(c, "node2", "daemon-resumed")
             for node in HOST:
                 until(lambda: groups(c, node)[GROUPS[2]] == ("unknown", None))  # noqa: B023
-            assert hangs(c, "node1") == {"nginx-start", "haproxy-stop"} and hangs(c, "node2") == {"squid-status"}
-            gap = int(asked.result().out)
+            assert hung_scripts(c, "node1") == {"nginx-start", "haproxy-stop"} and hung_scripts(c, "node2") == {
+                "squid-status"
+            }
+            gap = int(probe.result().out)
             print(f"the address whose state nobody knows: longest gap {gap} ms")
-            assert gap < 100 + c.stalls.longest_ms(begun), "it runs, and pulse keeps its lease"
+            assert gap < 100 + c.stalls.longest_ms(started_at), (
+                "pulse must keep renewing the lease of the running address"
+            )
 
-            said = wait_event(c, "node2", "status-unknown", timeout=40)
-            assert time.monotonic() - begun > 19 and "squid" in said["text"]
-            faults(c, "node2")
+            event = wait_event(c, "node2", "status-unknown", timeout=40)
+            assert time.monotonic() - started_at > 19 and "squid" in event["text"]
+            set_faults(c, "node2")
             until(lambda: groups(c, "node1")[GROUPS[2]] == ("started", HOST["node2"]), 20)
 
             failed = wait_event(c, "node1", "start-failed", timeout=60)
-            assert "nginx" in failed["text"] and time.monotonic() - begun > 45
+            assert "nginx" in failed["text"] and time.monotonic() - started_at > 45
             until(lambda: groups(c, "node2")[GROUPS[0]] == ("started", HOST["node2"]), 10)
             assert "haproxy" in wait_event(c, "node1", "stop-failed", timeout=30)["text"]
-            faults(c, "node1")
+            set_faults(c, "node1")
             until(lambda: groups(c, "node2")[GROUPS[1]] == ("started", HOST["node2"]), 15)
-        until(lambda: not hangs(c, "node1") and not hangs(c, "node2"))
-        assert_nothing_lost(c.report(begun))
-        assert (toys(c, "node1"), toys(c, "node2")) == (set(), set(TOYS))
+        until(lambda: not hung_scripts(c, "node1") and not hung_scripts(c, "node2"))
+        assert_nothing_lost(c.report(started_at))
+        assert (running_dummies(c, "node1"), running_dummies(c, "node2")) == (set(), set(DUMMIES))
         for node in HOST:
             assert "Traceback" not in (c.directory(node, "log") / "hbcored.err").read_text()

@@ -1,8 +1,8 @@
-"""The clock of one machine is set forward a day and back two: nothing lapses, nobody is lost, nothing moves; and a node
-that starts again in its own past is heard as before.
+"""Wall clock jumps of +1 and -2 days must cause no lease expiry, peer loss or move.
 
-In User Mode Linux, for namespaces share this machine's clock; with profile vm, for such machines are slow. Judged by
-who answers for the address on the wire. Must not know the engine.
+A node that restarts with its clock set back must still be accepted by its peer. The tests use User Mode Linux, because
+namespaces share the host's clock, and the `vm` profile, because the guests are slow. Judged by which node answers for
+the address on the network.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from tests.support.cluster.uml import COPY_CONFIG, HA_CF, HBCORED, UmlCluster
 
 VIP = "192.168.100.100"
 START = f"{COPY_CONFIG}\nsetsid {HBCORED} >>/run/host/hbcored.err 2>&1 &\necho $! >/run/host/pid\n"
-BAD = {*MOVE_CODES, "peer-lost", "lapsed", "lapsed-late", "stalled", "peer-one-way"}
+UNEXPECTED_CODES = {*MOVE_CODES, "peer-lost", "lapsed", "lapsed-late", "stalled", "peer-one-way"}
 JUMPS = ("+1 day", "-2 days")
-STAYS_S = 3.2  # the deadtime is 3 s
+OBSERVE_S = 3.2  # the deadtime is 3 s
 
 
 @pytest.fixture
@@ -41,33 +41,33 @@ def two(tmp_path: Path) -> Iterator[UmlCluster]:
 
 @pytest.mark.slow
 @pytest.mark.needs("linux.uml", "cc")
-def test_a_clock_that_jumps_moves_nothing(two: UmlCluster) -> None:
-    begun = time.monotonic()
+def test_clock_jumps_cause_no_failover(two: UmlCluster) -> None:
+    started_at = time.monotonic()
     for name in ("one", "two"):
         two.run(name, START)
     two.wait_served("one", 40)
     until(lambda: all("peer-two-way" in two.event_codes(name) for name in ("one", "two")))
-    seen = {name: len(two.event_codes(name)) for name in ("one", "two")}
-    calm = time.monotonic()
+    event_counts = {name: len(two.event_codes(name)) for name in ("one", "two")}
+    steady_at = time.monotonic()
     for name in ("one", "two"):
         for jump in JUMPS:
             before = int(two.run(name, "date +%s"))
             after = int(two.run(name, f"date -s '{jump}' >/dev/null; date +%s"))
-            assert abs(after - before) > 1, "it is the guest's own"
-            time.sleep(STAYS_S)
+            assert abs(after - before) > 1, "the guest's clock did not change"
+            time.sleep(OBSERVE_S)
     for name in ("one", "two"):
-        assert not BAD & set(two.event_codes(name)[seen[name] :]), two.event_codes(name)
-    silence = two.longest_silence(calm)
+        assert not UNEXPECTED_CODES & set(two.event_codes(name)[event_counts[name] :]), two.event_codes(name)
+    silence = two.longest_silence(steady_at)
     print(f"longest silence while it jumped: {silence * 1000:.0f} ms")
-    assert silence < 2.5, "shorter than a takeover"
+    assert silence < 2.5, "the outage was as long as a takeover"
 
-    two.run("one", "date -s '-3 days'; kill $(cat /run/host/pid)")  # and starts in its own past
+    two.run("one", "date -s '-3 days'; kill $(cat /run/host/pid)")  # node one restarts with an earlier clock
     two.wait_served("two", 30)
     two.run("one", START)
     two.wait_served("one", 60)
     two.run("two", "date -s '+4 days'")
     two.power_off("one")
     two.wait_served("two", 30)
-    judged = two.owners(begun)
-    assert not judged["two_owners"], judged["conflicts"]
+    ownership = two.owners(started_at)
+    assert not ownership["two_owners"], ownership["conflicts"]
     assert "Traceback" not in "".join((two.directory(name) / "hbcored.err").read_text() for name in ("one", "two"))

@@ -1,6 +1,6 @@
-"""A node whose state was damaged while it was off: it joins as one that knows nothing, and the service stays as it is.
+"""Corrupt state files: the node rejoins with empty state and does not disturb the service.
 
-Who serves is judged by the client and by a capture. Must not know what the state holds.
+Judged by the client and by a capture on the switch.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ pytestmark = pytest.mark.system
 
 @pytest.mark.slow
 @pytest.mark.parametrize("damage", [b"", b"\x00" * 300, b'{"format":1,"checksum":"00","payload":{}}'])
-def test_the_other_node_comes_back_with_damaged_files(cluster: Cluster, damage: bytes) -> None:
+def test_peer_with_corrupt_state_rejoins_with_an_alarm_and_no_move(cluster: Cluster, damage: bytes) -> None:
     c = cluster
     reset_cluster(c)
     c.power_off("node2")
@@ -43,23 +43,23 @@ def test_the_other_node_comes_back_with_damaged_files(cluster: Cluster, damage: 
     until(lambda: "alarm-lost" in alarms(c, "node1"))
     after = last_event_id(c, "node1")
     with assert_no_split_brain(c):
-        on = c.power_on("node2")["at"]
+        powered_on_at = c.power_on("node2")["at"]
         wait_two_way(c)
         until(lambda: group_status(c, "node2")["node"] == HOST["node1"])
-        assert_nothing_lost(c.report(on))
+        assert_nothing_lost(c.report(powered_on_at))
     assert not MOVE_CODES & set(event_codes(c, "node1", after)) and not MOVE_CODES & set(event_codes(c, "node2"))
     for name in ("state.json", "incarnation.json"):
-        (kept,) = state.glob(f"{name}.damaged-*")
-        assert kept.read_bytes() == damage
+        (backup,) = state.glob(f"{name}.damaged-*")
+        assert backup.read_bytes() == damage
         code = f"{name.removesuffix('.json')}-damaged"
-        where = f"/var/lib/hbcore/{kept.name}"
-        assert where in alarms(c, "node2")[code]
+        backup_path = f"/var/lib/hbcore/{backup.name}"
+        assert backup_path in alarms(c, "node2")[code]
         (event,) = [e for e in events(c, "node2") if e["code"] == code]
-        assert event["severity"] == "warning" and where in event["text"]
-        assert json.loads((state / name).read_text())["format"] == 1  # written anew
+        assert event["severity"] == "warning" and backup_path in event["text"]
+        assert json.loads((state / name).read_text())["format"] == 1  # rewritten
         assert code not in alarms(c, "node1")
     assert (c.directory("node2", "log") / "hbcored.err").read_text().count("forgotten which groups it may run") >= 1
-    # it is told as long as this node lives, also by a new daemon, and no longer
+    # The alarm survives a daemon restart, but not a reboot.
     old = c.pids("node2", "daemon")
     c.kill("node2", "daemon")
     until(lambda: [pid for pid in c.pids("node2", "daemon") if pid not in old])
@@ -72,10 +72,9 @@ def test_the_other_node_comes_back_with_damaged_files(cluster: Cluster, damage: 
 
 
 @pytest.mark.slow
-def test_the_owner_comes_back_with_damaged_state_and_claims_nothing_by_it(
+def test_former_owner_with_corrupt_state_regains_the_group_only_by_failback(
     cluster: Cluster,
 ) -> None:
-    """Its service was taken over meanwhile; it goes home by failback, as after any loss of power."""
     c = cluster
     reset_cluster(c)
     c.power_off("node1")
@@ -89,7 +88,7 @@ def test_the_owner_comes_back_with_damaged_state_and_claims_nothing_by_it(
     assert group_status(c, "node1")["name"] == GROUP
 
 
-def test_a_daemon_that_finds_its_state_damaged_adopts_what_runs(cluster: Cluster) -> None:
+def test_restarted_daemon_with_corrupt_state_adopts_running_resources(cluster: Cluster) -> None:
     c = cluster
     reset_cluster(c)
     state = c.directory("node1", "state")

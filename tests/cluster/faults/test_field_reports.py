@@ -1,7 +1,7 @@
-"""What administrators of keepalived and Pacemaker reported of real machines, rebuilt on the tutorial's cluster.
+"""Faults that keepalived and Pacemaker users have reported, reproduced on the tutorial cluster.
 
-Each case is a small script on a node; afterwards the service is where it belongs without anybody's help, and was away
-for no longer than a takeover takes. docs/reference/heartbeat-cases.md names the reports. Must not know the engine.
+After each one, the client must be served by the preferred node again, with an outage no longer than a takeover.
+docs/reference/heartbeat-cases.md cites the reports.
 """
 
 from __future__ import annotations
@@ -17,33 +17,33 @@ from tests.support.cluster.queries import GROUP, assert_one_owner, net_outage_ms
 
 pytestmark = pytest.mark.system
 
-OWN = {"node1": "192.168.100.1", "node2": "192.168.100.2"}
+NODE_ADDRESSES = {"node1": "192.168.100.1", "node2": "192.168.100.2"}
 ROUTE = "ip route replace default via 192.168.100.254"
-AWAY_MS = 2000.0
+MAX_OUTAGE_MS = 2000.0
 
 
 def sh(c: Cluster, node: str, script: str) -> None:
-    done = c.run(node, "sh", "-ec", script)
-    assert done.code == 0, done
+    result = c.run(node, "sh", "-ec", script)
+    assert result.code == 0, result
 
 
-def flush(c: Cluster, node: str, then: str = "sleep 1") -> None:
-    """systemd-networkd and NetworkManager do so when they start anew: the addresses that they do not know are gone."""
-    sh(c, node, f"ip addr flush dev eth0; {then}; ip addr add {OWN[node]}/24 brd + dev eth0; {ROUTE}")
+def flush_addresses(c: Cluster, node: str, then: str = "sleep 1") -> None:
+    """Flush eth0 and restore only the node's own address, like a restart of systemd-networkd or NetworkManager."""
+    sh(c, node, f"ip addr flush dev eth0; {then}; ip addr add {NODE_ADDRESSES[node]}/24 brd + dev eth0; {ROUTE}")
 
 
 def addresses_are_flushed(c: Cluster) -> None:
-    flush(c, "node1")
+    flush_addresses(c, "node1")
 
 
 def and_on_the_other_node_first(c: Cluster) -> None:
-    flush(c, "node2")
+    flush_addresses(c, "node2")
     time.sleep(1)
-    flush(c, "node1")
+    flush_addresses(c, "node1")
 
 
 def card_down_and_up_then_the_other_node_leaves(c: Cluster) -> None:
-    flush(c, "node1", "ip link set eth0 down; sleep 3; ip link set eth0 up")
+    flush_addresses(c, "node1", "ip link set eth0 down; sleep 3; ip link set eth0 up")
     time.sleep(3)
     c.kill("node2", "pulse", "TERM")
     c.wait_served(by="node1")
@@ -62,9 +62,17 @@ def address_put_on_by_hand_before_the_start(c: Cluster) -> None:
 
 
 def dhcp_gives_another_address(c: Cluster) -> None:
-    sh(c, "node1", f"ip addr add 192.168.100.31/24 brd + dev eth0; ip addr del {OWN['node1']}/24 dev eth0; {ROUTE}")
+    sh(
+        c,
+        "node1",
+        f"ip addr add 192.168.100.31/24 brd + dev eth0; ip addr del {NODE_ADDRESSES['node1']}/24 dev eth0; {ROUTE}",
+    )
     time.sleep(3)
-    sh(c, "node1", f"ip addr add {OWN['node1']}/24 brd + dev eth0; ip addr del 192.168.100.31/24 dev eth0; {ROUTE}")
+    sh(
+        c,
+        "node1",
+        f"ip addr add {NODE_ADDRESSES['node1']}/24 brd + dev eth0; ip addr del 192.168.100.31/24 dev eth0; {ROUTE}",
+    )
 
 
 def default_route_goes_for_a_while(c: Cluster) -> None:
@@ -92,16 +100,23 @@ def second_card_in_the_same_subnet(c: Cluster) -> None:
 
 
 CASES: tuple[Callable[[Cluster], None], ...] = (
-    addresses_are_flushed, and_on_the_other_node_first, card_down_and_up_then_the_other_node_leaves,
-    address_put_on_the_other_node_by_hand, address_put_on_by_hand_before_the_start, dhcp_gives_another_address,
-    default_route_goes_for_a_while, machine_is_paused_for_a_snapshot, card_is_down_when_the_node_starts,
+    addresses_are_flushed,
+    and_on_the_other_node_first,
+    card_down_and_up_then_the_other_node_leaves,
+    address_put_on_the_other_node_by_hand,
+    address_put_on_by_hand_before_the_start,
+    dhcp_gives_another_address,
+    default_route_goes_for_a_while,
+    machine_is_paused_for_a_snapshot,
+    card_is_down_when_the_node_starts,
     second_card_in_the_same_subnet,
-)  # fmt: skip
+)
 QUICK = (addresses_are_flushed, card_is_down_when_the_node_starts)
-STOPPED = (address_put_on_by_hand_before_the_start,)  # by the operator, for as long as that took
-TWO_ANSWER = (  # for a moment, and from one machine
-    address_put_on_the_other_node_by_hand, second_card_in_the_same_subnet,
-)  # fmt: skip
+STOPPED = (address_put_on_by_hand_before_the_start,)  # the group is stopped on purpose, so the outage is not limited
+DUPLICATE_REPLIES = (  # two hosts answer briefly, or one host answers on two interfaces
+    address_put_on_the_other_node_by_hand,
+    second_card_in_the_same_subnet,
+)
 
 
 @pytest.fixture
@@ -114,16 +129,16 @@ def c(shared: tuple[Cluster, Auditor]) -> Iterator[Cluster]:
 
 
 @pytest.mark.parametrize(
-    "case", [pytest.param(one, marks=() if one in QUICK else pytest.mark.slow, id=one.__name__) for one in CASES]
+    "case", [pytest.param(case, marks=() if case in QUICK else pytest.mark.slow, id=case.__name__) for case in CASES]
 )
-def test_report(c: Cluster, case: Callable[[Cluster], None]) -> None:
-    begun = time.monotonic()
+def test_service_recovers_from_reported_fault(c: Cluster, case: Callable[[Cluster], None]) -> None:
+    started_at = time.monotonic()
     case(c)
     reset_cluster(c)
-    report = c.report(begun)
-    if case not in TWO_ANSWER:
+    report = c.report(started_at)
+    if case not in DUPLICATE_REPLIES:
         assert_one_owner(report)
     gap = report["echo"]
     assert gap is not None, report
     if case not in STOPPED:
-        assert net_outage_ms(c, gap) < AWAY_MS, gap
+        assert net_outage_ms(c, gap) < MAX_OUTAGE_MS, gap

@@ -1,7 +1,7 @@
-"""Our own processes killed, frozen, stopped and told to leave; the address taken away; the disk full.
+"""hbcored's processes are killed, frozen or terminated; the address is removed; the disk fills up.
 
-Judged by the client's ARP and by a capture on the switch. Limits in time are loose, but for those the design gives.
-Without the guard it is another story: test_without_guard.py.
+Judged by the client's ARP probes and by a capture on the switch. Time limits are loose unless the design specifies
+them. tests/cluster/fencing/test_without_guard.py covers such faults without the guard.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ from tests.support.cluster.queries import (
     web_pids,
 )
 
-SILENT_MS = 1000  # the kernel's gate shuts, the other node takes over
+MAX_OUTAGE_MS = 1000  # time for the gate to close and the peer to take over
 
 
 @pytest.fixture
@@ -52,7 +52,7 @@ def c(shared: tuple[Cluster, Auditor]) -> Iterator[Cluster]:
     yield c
     for node, state in c.call_lab("state")["nodes"].items():
         if state["power"] == "on" and not c.pids(node, "pulse"):
-            c.power_off(node)  # what ran there is gone; a fresh boot
+            c.power_off(node)  # `reset_cluster` boots it again without leftovers
     reset_cluster(c)
     auditor.check()
 
@@ -60,8 +60,8 @@ def c(shared: tuple[Cluster, Auditor]) -> Iterator[Cluster]:
 # -- killed ------------------------------------------------------------------------------------------------------------
 
 
-def test_a_killed_daemon_is_replaced_and_nobody_outside_notices(c: Cluster) -> None:
-    pulse, daemon, served = c.pids("node1", "pulse"), c.pids("node1", "daemon"), web_pids(c)
+def test_killed_daemon_is_replaced_without_an_outage(c: Cluster) -> None:
+    pulse, daemon, service_pids = c.pids("node1", "pulse"), c.pids("node1", "daemon"), web_pids(c)
     after = last_event_id(c, "node2")
     with assert_no_split_brain(c):
         killed = c.kill("node1", "daemon")["at"]
@@ -70,31 +70,31 @@ def test_a_killed_daemon_is_replaced_and_nobody_outside_notices(c: Cluster) -> N
         until(lambda: group_status(c, "node1")["state"] == "started")
         time.sleep(1.5)
         assert_nothing_lost(c.report(killed))
-    assert len(new) == 1 and c.pids("node1", "pulse") == pulse and web_pids(c) == served
+    assert len(new) == 1 and c.pids("node1", "pulse") == pulse and web_pids(c) == service_pids
     assert not MOVE_CODES & set(event_codes(c, "node2", after))
     assert "group-found" in event_codes(c, "node1") and "group-stopped" not in event_codes(c, "node1")
 
 
 @pytest.mark.slow
 def test_replacement_daemon_that_is_starved_of_cpu_keeps_the_groups(c: Cluster) -> None:
-    served, daemon, after = web_pids(c), c.pids("node1", "daemon"), last_event_id(c, "node2")
+    service_pids, daemon, after = web_pids(c), c.pids("node1", "daemon"), last_event_id(c, "node2")
     with assert_no_split_brain(c):
         killed = c.kill("node1", "daemon")["at"]
         (new,) = until(lambda: [p for p in c.pids("node1", "daemon") if p not in daemon], interval=0.005)
         until(lambda: "_asyncio" in Path(f"/proc/{new}/maps").read_text(), interval=0.001)  # the imports have begun
-        while time.monotonic() < killed + 8:  # longer than pulse waits for a life sign
+        while time.monotonic() < killed + 8:  # longer than pulse's liveness timeout for the daemon
             c.kill("node1", "daemon", "STOP")
             time.sleep(1)
             c.kill("node1", "daemon", "CONT")
             time.sleep(0.01)
         until(lambda: group_status(c, "node1")["state"] == "started")
         assert_nothing_lost(c.report(killed))
-    assert web_pids(c) == served and not MOVE_CODES & set(event_codes(c, "node2", after))
+    assert web_pids(c) == service_pids and not MOVE_CODES & set(event_codes(c, "node2", after))
 
 
 @pytest.mark.slow
-def test_both_daemons_killed_at_once(c: Cluster) -> None:
-    served = web_pids(c)
+def test_killing_both_daemons_causes_no_outage(c: Cluster) -> None:
+    service_pids = web_pids(c)
     with assert_no_split_brain(c):
         killed = c.kill("node1", "daemon")["at"]
         c.kill("node2", "daemon")
@@ -103,86 +103,87 @@ def test_both_daemons_killed_at_once(c: Cluster) -> None:
         wait_two_way(c)
         time.sleep(1)
         assert_nothing_lost(c.report(killed))
-    assert web_pids(c) == served and group_status(c, "node1")["node"] == HOST["node1"]
+    assert web_pids(c) == service_pids and group_status(c, "node1")["node"] == HOST["node1"]
 
 
 @pytest.mark.system
-def test_a_killed_pulse_is_replaced(c: Cluster) -> None:
-    """The address is silent until the next one is heard, or until the other node has it, whichever is first."""
-    pulse, daemon, served = c.pids("node1", "pulse"), c.pids("node1", "daemon"), web_pids(c)
+def test_killed_pulse_is_replaced_after_a_short_outage(c: Cluster) -> None:
+    """The address is silent until the peer hears the new pulse or takes over, whichever happens first."""
+    pulse, daemon, service_pids = c.pids("node1", "pulse"), c.pids("node1", "daemon"), web_pids(c)
     after = last_event_id(c, "node2")
     with assert_no_split_brain(c):
         killed = c.kill("node1", "pulse")["at"]
         until(lambda: c.pids("node1", "pulse") not in ([], pulse))
         wait_two_way(c)
-        took = time.monotonic() - killed
+        elapsed = time.monotonic() - killed
         reset_cluster(c)
         gap = c.report(killed)["echo"]
-        assert net_outage_ms(c, gap) < SILENT_MS, gap
-    print(f"whole again after {took:.2f} s, silent for {gap['ms']} ms")
+        assert net_outage_ms(c, gap) < MAX_OUTAGE_MS, gap
+    print(f"whole again after {elapsed:.2f} s, silent for {gap['ms']} ms")
     assert c.pids("node1", "daemon") not in ([], daemon)
-    assert web_pids(c) == served or "taken-over" in event_codes(c, "node2", after)
+    assert web_pids(c) == service_pids or "taken-over" in event_codes(c, "node2", after)
     assert "pulse-died" in read_ha_log(c, "node1")
 
 
 @pytest.mark.slow
-def test_all_of_ours_killed_loses_the_service_and_a_new_start_gets_it_back(c: Cluster) -> None:
-    """The web server goes on there, silent behind the kernel's gate; whoever starts again finds it, and yields."""
-    served = web_pids(c)
+def test_killing_all_processes_causes_failover_and_restart_causes_failback(c: Cluster) -> None:
+    """The web server keeps running behind the closed gate. The restarted hbcored finds it and yields to the peer."""
+    service_pids = web_pids(c)
     with assert_no_split_brain(c):
         killed = c.kill("node1", "ours")["at"]
         c.wait_served(by="node2")
         gap = c.report(killed)["echo"]
-        assert net_outage_ms(c, gap) < SILENT_MS, gap
-        assert "alarm-lost" in alarms(c, "node2") and web_pids(c) == served
+        assert net_outage_ms(c, gap) < MAX_OUTAGE_MS, gap
+        assert "alarm-lost" in alarms(c, "node2") and web_pids(c) == service_pids
         start_hbcored(c, "node1")
-        # The address, too, unless the kernel took it off by now: that is 5 s after the last refresh.
+        # The event also lists the address, unless it has expired by now (5 s after the last refresh).
         assert wait_event(c, "node1", "group-found", timeout=15)["text"].endswith("httpd")
         wait_event(c, "node1", "yielded")
         wait_two_way(c)
         c.wait_served(by="node1")
-    assert web_pids(c) not in ([], served)
+    assert web_pids(c) not in ([], service_pids)
     until(lambda: not alarms(c, "node2"))
 
 
 @pytest.mark.slow
-def test_a_daemon_that_dies_in_the_middle_of_a_takeover(c: Cluster) -> None:
+def test_takeover_completes_when_the_daemon_is_killed_during_it(c: Cluster) -> None:
     for delay in (0.45, 0.6, 0.68):
         with assert_no_split_brain(c):
-            off = c.power_off("node1")["at"]
-            time.sleep(max(0.0, off + delay - time.monotonic()))
+            powered_off_at = c.power_off("node1")["at"]
+            time.sleep(max(0.0, powered_off_at + delay - time.monotonic()))
             c.kill("node2", "daemon")
             c.wait_served(by="node2", timeout=15)
-            print(delay, c.report(off)["echo"]["ms"])
+            print(delay, c.report(powered_off_at)["echo"]["ms"])
             reset_cluster(c)
 
 
 @pytest.mark.system
-def test_a_daemon_that_dies_as_the_address_comes_leaves_no_neighbour_behind(c: Cluster) -> None:
-    """The first announcement is often ignored (Linux keeps a young entry for a second), and nobody sent the next ones:
-    clients went on asking the dead node for half a minute.
+def test_gratuitous_arp_resumes_when_daemon_dies_after_adding_the_address(c: Cluster) -> None:
+    """Linux often ignores the first announcement, because it does not replace a neighbor entry younger than 1 s.
+
+    Without the repeats, clients kept sending to the dead node for 30 s.
     """
     (pulse,), (daemon,) = c.pids("node2", "pulse"), c.pids("node2", "daemon")
-    addresses = Path(f"/proc/{pulse}/net/fib_trie")  # of that node
+    addresses = Path(f"/proc/{pulse}/net/fib_trie")  # in node2's network namespace
     with assert_no_split_brain(c):
-        off = c.power_off("node1")["at"]
+        powered_off_at = c.power_off("node1")["at"]
         until(lambda: VIP in addresses.read_text(), 10, interval=0.0002)
         os.kill(daemon, 9)
         wait_event(c, "node2", "daemon-resumed")
         until(lambda: group_status(c, "node2")["state"] == "started")
         c.wait_served(by="node2", timeout=15)
-        print(c.report(off)["echo"]["ms"])
+        print(c.report(powered_off_at)["echo"]["ms"])
 
 
 @pytest.mark.slow
-def test_a_daemon_that_dies_again_and_again_loses_the_service(c: Cluster) -> None:
-    """Ten lives a minute: then nobody manages the group here, and the other node takes it."""
+def test_daemon_crash_loop_hands_the_group_to_the_peer(c: Cluster) -> None:
+    """After ten starts in a minute, no daemon manages the group on this node."""
     after = last_event_id(c, "node2")
     try:
         with assert_no_split_brain(c):
-            begun = last_kill = time.monotonic()
+            started_at = last_kill = time.monotonic()
             while group_status(c, "node2")["node"] != HOST["node2"]:
-                assert time.monotonic() - begun < 60
+                assert time.monotonic() - started_at < 60
                 for pid in c.pids("node1", "daemon"):
                     os.kill(pid, 9)
                     last_kill = time.monotonic()
@@ -190,26 +191,27 @@ def test_a_daemon_that_dies_again_and_again_loses_the_service(c: Cluster) -> Non
             c.wait_served(by="node2")
             assert not has_address(c, "node1")
             assert_no_event(c, "node2", {"taken-over"}, after)  # node1 released it: no takeover after deadtime
-            # Only a daemon reopens a lease that lapsed in a machine stall, so nothing is judged after the first one.
-            assert_nothing_lost(c.report(begun, min(last_kill, c.stalls.first_disruption(begun))))
+            # Only a daemon can reopen a lease that expired in a machine stall, so the check ends at the first stall.
+            assert_nothing_lost(c.report(started_at, min(last_kill, c.stalls.first_disruption(started_at))))
     finally:
-        c.power_off("node1")  # otherwise its next daemon is a minute away
+        c.power_off("node1")  # otherwise the next daemon starts only after a minute
 
 
 # -- frozen ------------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.slow
-def test_all_of_ours_frozen_for_eight_seconds(c: Cluster) -> None:
-    """The other node has it within a second; after five the kernel takes the silent address off. See
-    tests/cluster/fencing/test_guard.py.
+def test_hbcored_frozen_for_eight_seconds_fails_over_and_back(c: Cluster) -> None:
+    """The peer takes over within 1 s, and the kernel removes the silenced address after 5 s.
+
+    See also tests/cluster/fencing/test_guard.py.
     """
     with assert_no_split_brain(c):
         frozen = c.freeze("node1")["at"]
         c.wait_served(by="node2")
         gap = c.report(frozen)["echo"]
-        assert net_outage_ms(c, gap) < SILENT_MS, gap
-        assert has_address(c, "node1"), "gated, not gone"
+        assert net_outage_ms(c, gap) < MAX_OUTAGE_MS, gap
+        assert has_address(c, "node1"), "the address must be blocked but still configured"
         until(lambda: not has_address(c, "node1"), 7)
         time.sleep(max(0.0, 8 - (time.monotonic() - frozen)))
         thawed = c.thaw("node1")["at"]
@@ -218,27 +220,29 @@ def test_all_of_ours_frozen_for_eight_seconds(c: Cluster) -> None:
         report = c.report(thawed)
         assert report["echo"]["ms"] < 1000, report
         print(f"after the thaw: {report['echo']['ms']} ms, page {report['page']['ms']} ms")
-    assert {"lapsed", "lapsed-late", "yielded"} & set(event_codes(c, "node1")), "whichever of its processes woke first"
+    assert {"lapsed", "lapsed-late", "yielded"} & set(event_codes(c, "node1")), (
+        "expected one of these, depending on which process resumed first"
+    )
 
 
 @pytest.mark.slow
-def test_pulse_alone_stands_still(c: Cluster) -> None:
-    """Its daemon goes on, and does not get in the other's way: no question for the address, no judgement, no start."""
+def test_stalled_pulse_fails_over_without_interference_from_its_daemon(c: Cluster) -> None:
+    """The daemon keeps running, but must not probe the address, declare the peer lost or start the group."""
     after = last_event_id(c, "node1")
     with assert_no_split_brain(c):
-        still = c.kill("node1", "pulse", "STOP")["at"]
+        stopped_at = c.kill("node1", "pulse", "STOP")["at"]
         c.wait_served(by="node2")
-        gap = c.report(still)["echo"]
-        assert net_outage_ms(c, gap) < SILENT_MS, gap
-        time.sleep(max(0.0, 6 - (time.monotonic() - still)))
+        gap = c.report(stopped_at)["echo"]
+        assert net_outage_ms(c, gap) < MAX_OUTAGE_MS, gap
+        time.sleep(max(0.0, 6 - (time.monotonic() - stopped_at)))
         assert not {"peer-lost", "group-started"} & set(event_codes(c, "node1", after)), event_codes(c, "node1", after)
         c.kill("node1", "pulse", "CONT")
         c.wait_served(by="node1", timeout=30)
 
 
 @pytest.mark.slow
-def test_a_whole_node_frozen_then_thawed_gives_way(c: Cluster) -> None:
-    """A paused machine goes on from where it was, until it has heard: hole H5, and how long that is."""
+def test_resumed_node_yields_to_the_new_owner_within_500_ms(c: Cluster) -> None:
+    """A paused host acts as the owner until it receives a heartbeat. This measures that protection gap, H5."""
     frozen = c.freeze("node1", whole=True)["at"]
     c.wait_served(by="node2")
     assert_one_owner(c.report(frozen))
@@ -248,20 +252,20 @@ def test_a_whole_node_frozen_then_thawed_gives_way(c: Cluster) -> None:
     reset_cluster(c)  # earlier tests on this cluster may have used up the automatic failbacks
     report = c.report(thawed)
     assert [owner["node"] for owner in report["owners"]][-2:] == ["node2", "node1"], report
-    both = [conflict["t"] - thawed for conflict in report["conflicts"]]
-    print(f"two owners seen until {max(both, default=0) * 1000:.0f} ms after the thaw; {report['echo']}")
-    assert max(both, default=0) < 0.5, "the first beats it hears end it"
+    conflict_times = [conflict["t"] - thawed for conflict in report["conflicts"]]
+    print(f"two owners seen until {max(conflict_times, default=0) * 1000:.0f} ms after the thaw; {report['echo']}")
+    assert max(conflict_times, default=0) < 0.5, "the first heartbeats must end the conflict"
     time.sleep(1)
     assert_one_owner(c.watch(2))
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("thawed_after", [8, None], ids=["thawed", "killed-by-pulse"])
-def test_a_hung_daemon_is_abandoned_after_five_seconds(c: Cluster, thawed_after: int | None) -> None:
-    served = web_pids(c)
+def test_hung_daemon_causes_failover_after_five_seconds(c: Cluster, thawed_after: int | None) -> None:
+    service_pids = web_pids(c)
     with assert_no_split_brain(c):
         hung = c.kill("node1", "daemon", "STOP")["at"]
-        time.sleep(3)  # its last sign of life may have been a second old already (safety.md 7)
+        time.sleep(3)  # its last liveness signal may already be 1 s old (safety.md 7)
         assert_nothing_lost(c.report(hung))
         c.wait_served(by="node2", timeout=15)
         report = c.report(hung)
@@ -272,34 +276,34 @@ def test_a_hung_daemon_is_abandoned_after_five_seconds(c: Cluster, thawed_after:
             c.kill("node1", "daemon", "CONT")
         c.wait_served(by="node1", timeout=30)
         until(lambda: group_status(c, "node1")["state"] == "started")
-    assert web_pids(c) != served, "it was stopped there before it came home"
+    assert web_pids(c) != service_pids, "the old web server must be stopped before the failback"
     assert "hbcored was silent for too long" in read_ha_log(c, "node1")
 
 
 @pytest.mark.slow
-def test_a_daemon_that_needs_long_to_begin_is_let_do_so(c: Cluster) -> None:
-    """On a busy machine each one was ended after ten seconds, and none ever began."""
+def test_slowly_starting_daemon_is_not_killed(c: Cluster) -> None:
+    """On a busy host, every new daemon used to be killed after 10 s, before it had finished starting."""
     old = c.pids("node1", "daemon")
     c.kill("node1", "daemon")
-    begun = until(lambda: [pid for pid in c.pids("node1", "daemon") if pid not in old], interval=0.002)
+    new = until(lambda: [pid for pid in c.pids("node1", "daemon") if pid not in old], interval=0.002)
     c.kill("node1", "daemon", "STOP")
     time.sleep(15)
-    assert c.pids("node1", "daemon") == begun
+    assert c.pids("node1", "daemon") == new
     c.kill("node1", "daemon", "CONT")
     until(lambda: group_status(c, "node1")["state"] == "started", 30)
-    until(lambda: c.pids("node1", "daemon") == begun)  # beside it is, for a moment, what becomes a script
+    until(lambda: c.pids("node1", "daemon") == new)  # a child briefly looks like the daemon between fork and exec
 
 
-# -- told to leave -----------------------------------------------------------------------------------------------------
+# -- terminated --------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.system
 @pytest.mark.parametrize("kind", ["pulse", pytest.param("ours", marks=pytest.mark.slow)])
 def test_sigterm_hands_over_and_exits_0(c: Cluster, kind: str) -> None:
-    """To hbcored alone, or to all its processes as systemd and a terminal do."""
+    """The signal goes to pulse only, or to all processes, as it does from systemd or a terminal."""
     with assert_no_split_brain(c):
-        ended = c.hbctl("node1", "stop")
-        assert ended.code == 0 and "has ended" in ended.out and not c.pids("node1", "ours"), ended
+        result = c.hbctl("node1", "stop")
+        assert result.code == 0 and "has ended" in result.out and not c.pids("node1", "ours"), result
         c.wait_served(by="node2")
         start_hbcored(c, "node1")
         c.wait_served(by="node1", timeout=30)
@@ -311,14 +315,14 @@ def test_sigterm_hands_over_and_exits_0(c: Cluster, kind: str) -> None:
         until(lambda: not c.pids("node1", "ours"))
         assert not has_address(c, "node1") and not web_pids(c)
         until(lambda: peer_contact(c, "node2") == "left")
-        assert not alarms(c, "node2"), "who leaves is not lost"
+        assert not alarms(c, "node2"), "a clean shutdown must not raise an alarm"
     status = until((c.directory("node1", "log") / "exit").read_text)
     assert status == "0\n"
     assert "Traceback" not in (c.directory("node1", "log") / "hbcored.err").read_text()
 
 
 @pytest.mark.slow
-def test_sigterm_to_both_leaves_nothing_behind(c: Cluster) -> None:
+def test_sigterm_on_both_nodes_stops_all_resources(c: Cluster) -> None:
     with assert_no_split_brain(c):
         c.kill("node2", "pulse", "TERM")
         until(lambda: peer_contact(c, "node1") == "left")
@@ -331,56 +335,58 @@ def test_sigterm_to_both_leaves_nothing_behind(c: Cluster) -> None:
 # -- the address -------------------------------------------------------------------------------------------------------
 
 
-def announced(pcap: Path, since: float) -> float:
-    """Seconds (unix) of the first gratuitous ARP for the address after `since`, in a capture of microseconds."""
+def first_gratuitous_arp(pcap: Path, since: float) -> float:
+    """Return the Unix time of the first gratuitous ARP for the address since `since`, or infinity.
+
+    The capture must have microsecond timestamps.
+    """
     data = pcap.read_bytes()
-    wanted = bytes(map(int, VIP.split(".")))
-    at = 24
-    while at + 16 <= len(data):
-        seconds, micros, length, _ = struct.unpack_from("<IIII", data, at)
-        frame, t = data[at + 16 : at + 16 + length], seconds + micros / 1e6
-        at += 16 + length
-        if frame[12:14] == b"\x08\x06" and frame[28:32] == frame[38:42] == wanted and t >= since:
+    packed_ip = bytes(map(int, VIP.split(".")))
+    offset = 24
+    while offset + 16 <= len(data):
+        seconds, micros, length, _ = struct.unpack_from("<IIII", data, offset)
+        frame, t = data[offset + 16 : offset + 16 + length], seconds + micros / 1e6
+        offset += 16 + length
+        if frame[12:14] == b"\x08\x06" and frame[28:32] == frame[38:42] == packed_ip and t >= since:
             return float(t)
     return float("inf")
 
 
 @pytest.mark.system
-def test_an_address_removed_by_hand_is_back_with_arp_within_200_ms(c: Cluster) -> None:
-    served = web_pids(c)
+def test_manually_removed_address_is_restored_and_announced_within_200_ms(c: Cluster) -> None:
+    service_pids = web_pids(c)
     script = f"date +%s.%N; ip addr del {VIP}/24 dev eth0"
-    took: list[float] = []
+    delays_ms: list[float] = []
     for _ in range(5):
         after = last_event_id(c, "node1")
-        begun = time.monotonic()
+        started_at = time.monotonic()
         file = c.call_lab("capture_start")["file"]
         removed = c.run("node1", "sh", "-c", script)
         assert removed.code == 0, removed
         wait_event(c, "node1", "address-gone", after)
         time.sleep(0.3)
         c.wait_served(by="node1", steady=0.2)
-        c.call_lab("capture_stop")  # writes what is left of it
-        arp = announced(Path(file), float(removed.out)) - float(removed.out)
-        took.append(round(arp * 1000, 1))
-        report = c.report(begun)
+        c.call_lab("capture_stop")  # flushes the capture file
+        arp = first_gratuitous_arp(Path(file), float(removed.out)) - float(removed.out)
+        delays_ms.append(round(arp * 1000, 1))
+        report = c.report(started_at)
         assert {owner["node"] for owner in report["owners"]} == {"node1"}
-    assert min(took) <= 200, took  # load can only slow a round down
-    assert web_pids(c) == served
+    assert min(delays_ms) <= 200, delays_ms  # load can only slow a round down
+    assert web_pids(c) == service_pids
 
 
 @pytest.mark.slow
-def test_an_address_of_somebody_else_is_left_alone(c: Cluster) -> None:
-    """What an administrator puts on the same interface stays through a move away and back."""
+def test_unmanaged_address_on_the_same_interface_survives_switchovers(c: Cluster) -> None:
     other = "192.168.100.77"
     assert c.run("node1", "ip", "addr", "add", f"{other}/24", "dev", "eth0").code == 0
     assert c.run("node1", "sh", "-c", "echo 0 >/proc/sys/net/ipv4/conf/eth0/promote_secondaries").code == 0
     with assert_no_split_brain(c):
-        for order in ("takeover", "clear"):
-            words = ("takeover",) if order == "takeover" else ("group", "clear", GROUP)
-            assert c.hbctl("node2", *words, "--wait").code == 0
-            c.wait_served(by="node2" if order == "takeover" else "node1")
-            shown = c.run("node1", "ip", "-o", "addr", "show", "eth0").out
-            assert f" {other}/24" in shown and " 192.168.100.1/24" in shown, shown
+        for command in ("takeover", "clear"):
+            args = ("takeover",) if command == "takeover" else ("group", "clear", GROUP)
+            assert c.hbctl("node2", *args, "--wait").code == 0
+            c.wait_served(by="node2" if command == "takeover" else "node1")
+            addresses = c.run("node1", "ip", "-o", "addr", "show", "eth0").out
+            assert f" {other}/24" in addresses and " 192.168.100.1/24" in addresses, addresses
     assert c.run("node1", "ip", "addr", "del", f"{other}/24", "dev", "eth0").code == 0
 
 
@@ -388,8 +394,8 @@ def test_an_address_of_somebody_else_is_left_alone(c: Cluster) -> None:
 
 
 @pytest.mark.slow
-def test_a_full_disk_does_not_keep_the_service_down(c: Cluster) -> None:
-    """node2 cannot write its state: it takes over all the same, and says so; with room again it is quiet."""
+def test_node_with_full_disk_takes_over_and_raises_an_alarm(c: Cluster) -> None:
+    """The alarm clears once the state can be written again."""
     mount = "mount -t tmpfs -o size=128k full /var/lib/hbcore"
     fill = f"{mount} && head -c 1M /dev/zero >/var/lib/hbcore/fill; df /var/lib/hbcore"
     full = c.run("node2", "sh", "-c", fill)
@@ -397,13 +403,13 @@ def test_a_full_disk_does_not_keep_the_service_down(c: Cluster) -> None:
     wait_events_shared(c)  # the tunnel process starts a little after the daemon
     pids = c.pids("node2", "ours")
     with assert_no_split_brain(c):
-        off = c.power_off("node1")["at"]
+        powered_off_at = c.power_off("node1")["at"]
         c.wait_served(by="node2")
-        report = c.report(off)
+        report = c.report(powered_off_at)
         assert report["echo"]["ms"] < 3000, report
         print(f"taken over with a full disk: {report['echo']['ms']} ms")
-        said = until(lambda: alarms(c, "node2").get("alarm-disk"))
-        assert "No space left" in said
+        alarm = until(lambda: alarms(c, "node2").get("alarm-disk"))
+        assert "No space left" in alarm
         assert c.run("node2", "rm", "/var/lib/hbcore/fill").code == 0
         reset_cluster(c)
         until(lambda: "alarm-disk" not in alarms(c, "node2"), 20)
@@ -412,11 +418,11 @@ def test_a_full_disk_does_not_keep_the_service_down(c: Cluster) -> None:
 
 
 @pytest.mark.slow
-def test_a_log_that_cannot_be_written_stops_nothing(c: Cluster) -> None:
+def test_read_only_log_directory_does_not_affect_the_service(c: Cluster) -> None:
     assert c.run("node1", "mount", "-t", "tmpfs", "-o", "size=4k,ro", "none", "/var/log").code == 0
-    begun: Any = time.monotonic()
-    assert c.run("node1", "ip", "addr", "del", f"{VIP}/24", "dev", "eth0").code == 0  # something to write down
+    started_at: Any = time.monotonic()
+    assert c.run("node1", "ip", "addr", "del", f"{VIP}/24", "dev", "eth0").code == 0  # causes a log entry
     c.wait_served(by="node1", steady=1.0)
-    assert c.report(begun)["echo"]["ms"] < 1000
+    assert c.report(started_at)["echo"]["ms"] < 1000
     assert "address-gone" in event_codes(c, "node1")
     assert c.run("node1", "umount", "/var/log").code == 0

@@ -64,8 +64,8 @@ def blackout(c: DatabaseCluster, owner: str) -> None:
 
 
 def packet_loss(c: DatabaseCluster, owner: str) -> None:
-    begun = c.impair(loss_percent=20)["at"]
-    assert c.watch(LONG_FAULT_S, since=begun)["lost"] > 0
+    started_at = c.impair(loss_percent=20)["at"]
+    assert c.watch(LONG_FAULT_S, since=started_at)["lost"] > 0
 
 
 def gateway_reboots(c: DatabaseCluster, owner: str) -> None:
@@ -83,7 +83,7 @@ def gateway_limits_pings(c: DatabaseCluster, owner: str) -> None:
     "fault",
     [owner_paused, standby_paused, owner_unplugged, blackout, packet_loss, gateway_reboots, gateway_limits_pings],
 )
-def test_database_is_not_disturbed(
+def test_short_fault_causes_no_fencing_or_database_restart(
     c: DatabaseCluster, owner: str, fault: Callable[[DatabaseCluster, str], None]
 ) -> None:
     before = c.starts(), c.fence_count()

@@ -1,7 +1,7 @@
-"""The kernel's guard in a running cluster: a frozen owner is silent within its lease, and whatever is done to the
-guard's rules, they are back before anybody could need them.
+"""The nftables guard on a running cluster.
 
-Judged by the frames on the switch. The limits are the promised ones, extended by measured machine stalls.
+A frozen owner must go silent when its lease expires, and deleted guard rules must be restored before they are needed.
+Judged by a capture on the switch. The time limits are the documented ones, extended by measured machine stalls.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from tests.support.cluster.queries import (
 SILENT_MS = 400.0  # L + W + 50 ms, profile standard
 RESTORED_MS = 120.0  # the next renewal, and 1 to 16 ms for the kernel
 
-HURTS = {
+REMOVAL_COMMANDS = {
     "flush": "nft flush ruleset",
     "table": "nft delete table inet hbcore_guard",
     "chain": "nft delete chain inet hbcore_guard prerouting",
@@ -49,38 +49,39 @@ def c(shared: tuple[Cluster, Auditor]) -> Iterator[Cluster]:
     auditor.check()
 
 
-def frozen_in_time(c: Cluster) -> None:
-    """The kernel silences a frozen owner within its lease. The speed of the takeover is left to the benchmarks."""
-    begun = time.monotonic()
-    took = freeze_and_thaw(c)
-    stalled = c.stalls.longest_ms(begun)
-    assert took.silent <= SILENT_MS + stalled, took
+def assert_freeze_silences_owner(c: Cluster) -> None:
+    """Assert that the kernel silences a frozen owner within its lease. The benchmarks measure the takeover time."""
+    started_at = time.monotonic()
+    timing = freeze_and_thaw(c)
+    stalled = c.stalls.longest_ms(started_at)
+    assert timing.silent <= SILENT_MS + stalled, timing
 
 
 @pytest.mark.parametrize("turn", [1, *(pytest.param(turn, marks=pytest.mark.system) for turn in (2, 3))])
-def test_a_frozen_owner_falls_silent_and_the_other_answers(c: Cluster, turn: int) -> None:
-    frozen_in_time(c)
+def test_frozen_owner_is_silenced_before_the_peer_takes_over(c: Cluster, turn: int) -> None:
+    assert_freeze_silences_owner(c)
 
 
 @pytest.mark.system
-def test_a_daemon_that_goes_on_without_pulse_announces_nothing(c: Cluster) -> None:
-    """It still has the address, and its round of announcements was not over: frames that no gate of nf_tables stops."""
-    assert c.run("node1", "ip", "addr", "del", f"{VIP}/24", "dev", "eth0").code == 0  # a new round begins
+def test_daemon_sends_no_gratuitous_arp_while_pulse_is_frozen(c: Cluster) -> None:
+    """The daemon still has the address and pending announcements, and no nftables gate can block those frames."""
+    # starts a new series of announcements
+    assert c.run("node1", "ip", "addr", "del", f"{VIP}/24", "dev", "eth0").code == 0
     wait_event(c, "node1", "address-gone")
     c.wait_served(by="node1", steady=0.2)
-    with c.capture() as seen:
+    with c.capture() as capture:
         frozen = c.freeze("node1")["at"]
         c.wait_served(by="node2")
         c.kill("node1", "daemon", "CONT")
         time.sleep(max(0.0, frozen + 3 - time.monotonic()))
-        alone = time.monotonic()
+        thawed_at = time.monotonic()
         c.thaw("node1")
         c.wait_served(by="node1", timeout=30)
         wait_two_way(c)
-    assert_one_owner(seen)
-    mine = [round(t - frozen, 3) for t in read_frame_times(c, seen["file"], "node1") if t < alone]
-    assert max(mine) < (SILENT_MS + 100 + c.stalls.longest_ms(frozen)) / 1000, mine[-10:]
-    assert [owner["node"] for owner in seen["owners"]] == ["node1", "node2", "node1"]
+    assert_one_owner(capture)
+    frame_times = [round(t - frozen, 3) for t in read_frame_times(c, capture["file"], "node1") if t < thawed_at]
+    assert max(frame_times) < (SILENT_MS + 100 + c.stalls.longest_ms(frozen)) / 1000, frame_times[-10:]
+    assert [owner["node"] for owner in capture["owners"]] == ["node1", "node2", "node1"]
 
 
 LEASE_MS = 300  # profile standard
@@ -88,49 +89,51 @@ LEASE_MS = 300  # profile standard
 
 @pytest.mark.system
 @pytest.mark.needs("nft")
-@pytest.mark.parametrize("kind", ["rule", "gate", *(pytest.param(k, marks=pytest.mark.slow) for k in list(HURTS)[:3])])
-def test_a_guard_that_somebody_removes_is_back_at_once(c: Cluster, kind: str) -> None:
-    """And a freeze one second later still ends silent."""
+@pytest.mark.parametrize(
+    "kind", ["rule", "gate", *(pytest.param(k, marks=pytest.mark.slow) for k in list(REMOVAL_COMMANDS)[:3])]
+)
+def test_deleted_guard_is_restored_immediately(c: Cluster, kind: str) -> None:
+    """A freeze one second later must still silence the owner."""
     after = last_event_id(c, "node1")
-    begun = time.monotonic()
+    started_at = time.monotonic()
     with assert_no_split_brain(c):
-        took = remove_guard(c, HURTS[kind])
+        timing = remove_guard(c, REMOVAL_COMMANDS[kind])
     # The 120 ms are promised with real-time scheduling only. Without it, pulse waits for a CPU after each netlink call.
     limit_ms = LEASE_MS if "realtime-refused" in read_ha_log(c, "node1") else RESTORED_MS
-    assert took.missing_ms <= limit_ms + took.stalled_ms, took
-    gap = c.report(begun)["echo"]  # 30 ms on an idle machine
+    assert timing.missing_ms <= limit_ms + timing.stalled_ms, timing
+    gap = c.report(started_at)["echo"]  # 30 ms on an idle machine
     assert sum(b - a for a, b in c.stalls.undisturbed(gap["from"], gap["to"])) <= LEASE_MS / 1000, gap
     for code, severity in (("guard-lost", "error"), ("guard-restored", "info")):
         assert wait_event(c, "node1", code, after)["severity"] == severity
     assert_no_event(c, "node1", {"lapsed", "lapsed-late"}, after)
-    time.sleep(0.6)  # one second after it was hurt
-    frozen_in_time(c)
+    time.sleep(0.6)  # one second after the deletion
+    assert_freeze_silences_owner(c)
 
 
 @pytest.mark.slow
 @pytest.mark.needs("nft")
-def test_a_guard_that_cannot_be_rebuilt_is_tried_until_it_stands(c: Cluster) -> None:
-    """Somebody's table under our name that nobody else may change, for two seconds."""
+def test_guard_restore_is_retried_until_it_succeeds(c: Cluster) -> None:
+    """For two seconds, another process owns a table with the guard's name, so nothing else can change it."""
     after = last_event_id(c, "node1")
     foreign = "(echo 'flush ruleset'; echo 'add table inet hbcore_guard { flags owner; }'; sleep 2) | nft -i"
     with assert_no_split_brain(c):
         assert c.run("node1", "sh", "-c", foreign).code == 0
         wait_event(c, "node1", "guard-restored", after)
         c.wait_served(by="node1")
-    assert event_codes(c, "node1", after).count("guard-none") == 1, "told once"
+    assert event_codes(c, "node1", after).count("guard-none") == 1, "the failure must be logged once"
     assert VIP in c.run("node1", "nft", "list", "set", "inet", "hbcore_guard", "gated4").out
     reset_cluster(c)
-    frozen_in_time(c)
+    assert_freeze_silences_owner(c)
 
 
 @pytest.mark.slow
 @pytest.mark.needs("nft")
-def test_a_gate_that_somebody_shuts_is_a_lapse_and_opens_by_proof(c: Cluster) -> None:
-    """The kernel refuses the renewal, as after a pause: the address goes, and comes back once the other is heard."""
+def test_externally_closed_gate_expires_the_lease_and_reopens_on_peer_contact(c: Cluster) -> None:
+    """The kernel rejects the renewal, as after a pause. The address is removed until the peer is heard again."""
     after = last_event_id(c, "node1")
     with assert_no_split_brain(c):
-        took = remove_guard(c, f"nft delete element inet hbcore_guard open4 '{{ {VIP} }}'")
-        print(took)
+        timing = remove_guard(c, f"nft delete element inet hbcore_guard open4 '{{ {VIP} }}'")
+        print(timing)
         wait_event(c, "node1", "lapse-reopened", after)
         c.wait_served(by="node1")
     assert "lapsed-late" in event_codes(c, "node1", after)
@@ -138,19 +141,19 @@ def test_a_gate_that_somebody_shuts_is_a_lapse_and_opens_by_proof(c: Cluster) ->
 
 @pytest.mark.slow
 @pytest.mark.needs("nft")
-def test_a_foreign_load_beside_a_running_owner_never_makes_two(c: Cluster) -> None:
-    """200,000 elements hold the kernel's rules while renewals wait: the owner may lapse, the other may take it over."""
-    many = 200_000 if os.geteuid() == 0 else 2_000  # an ordinary user's nft may not have a larger socket buffer
-    elements = ",".join(f"10.{n >> 16}.{n >> 8 & 255}.{n & 255}" for n in range(many))
+def test_loading_a_large_ruleset_on_the_owner_causes_no_split_brain(c: Cluster) -> None:
+    """Loading 200,000 elements locks nftables and delays renewals. Lease expiry and takeover are allowed."""
+    count = 200_000 if os.geteuid() == 0 else 2_000  # unprivileged nft cannot enlarge its socket buffer
+    elements = ",".join(f"10.{n >> 16}.{n >> 8 & 255}.{n & 255}" for n in range(count))
     text = f"table ip foreign {{\nset many {{\ntype ipv4_addr;\nelements = {{ {elements} }}\n}}\n}}\n"
     (c.directory("node1", "config") / "many.nft").write_text(text)
-    begun = time.monotonic()
+    started_at = time.monotonic()
     with assert_no_split_brain(c):
         for command in ("nft -f /etc/ha.d/many.nft", "nft delete table ip foreign"):
             assert c.run("node1", "sh", "-c", command, timeout=60).code == 0
             time.sleep(1)
             reset_cluster(c)
-    gap = c.report(begun)["echo"]
-    print(f"longest gap {gap['ms']} ms; the machine stood still for {c.stalls.longest_ms(begun)} ms")
-    assert gap["ms"] < 3000 + 2 * c.stalls.longest_ms(begun), gap
-    frozen_in_time(c)
+    gap = c.report(started_at)["echo"]
+    print(f"longest gap {gap['ms']} ms; the machine stood still for {c.stalls.longest_ms(started_at)} ms")
+    assert gap["ms"] < 3000 + 2 * c.stalls.longest_ms(started_at), gap
+    assert_freeze_silences_owner(c)

@@ -1,5 +1,8 @@
-"""A machine that fell silent is switched off before its database starts elsewhere: real daemons, a real power
-switch."""
+"""Power fencing with real daemons and the lab's power switch.
+
+An unresponsive owner must be powered off before its exclusive group starts elsewhere. Judged by the client, a capture
+on the switch and, for the database, by its rows and mounts.
+"""
 
 from __future__ import annotations
 
@@ -34,24 +37,24 @@ fencing:
   node1: {{agent: fence_lab, port: {port}, action: off}}
   node2: {{agent: fence_lab}}
 """
-AGENT = (sys.executable, "-c", "from hbcore.lab.pacemaker import install_fence_agent; install_fence_agent()")
+INSTALL_AGENT = (sys.executable, "-c", "from hbcore.lab.pacemaker import install_fence_agent; install_fence_agent()")
 
 
-def begun(c: Cluster, nodes: Sequence[str], port: str = "node1") -> None:
-    """The agent is installed, and everybody runs by the files that name it."""
+def start_with_fencing(c: Cluster, nodes: Sequence[str], port: str = "node1") -> None:
+    """Start the nodes with fencing configured and the agent installed, and wait until node1 serves."""
     for node in nodes:
         write_file(c.directory(node, "config") / "ha.cf", HA_CF.format(nodes=" ".join(nodes)))
         write_file(c.directory(node, "config") / "haresources", WEB)
         write_file(c.directory(node, "config") / "hbcore.yaml", YAML.format(port=port))
     c.start()
     for node in nodes:
-        assert c.run(node, *AGENT).code == 0
+        assert c.run(node, *INSTALL_AGENT).code == 0
     c.wait_served(by="node1")
-    until(lambda: all(acquainted(c, node) for node in nodes))
+    until(lambda: all(has_joined(c, node) for node in nodes))
 
 
-def acquainted(c: Cluster, node: str) -> bool:
-    """It hears every other node, is heard, and knows who runs the group."""
+def has_joined(c: Cluster, node: str) -> bool:
+    """True if the node has two-way contact with every peer and sees the group as started."""
     status = c.status(node)
     (group,) = status["groups"]
     return {n["heard"] for n in status["nodes"]} <= {"self", "two-way"} and group["state"] == "started"
@@ -63,9 +66,9 @@ def c(request: pytest.FixtureRequest) -> Iterator[Cluster]:
         yield cluster
 
 
-def test_a_frozen_owner_is_switched_off_and_its_database_starts_elsewhere(c: Cluster) -> None:
+def test_frozen_owner_is_fenced_and_its_exclusive_group_fails_over(c: Cluster) -> None:
     nodes = list(c.ready["nodes"])
-    begun(c, nodes)
+    start_with_fencing(c, nodes)
     with assert_no_split_brain(c):
         frozen = c.freeze("node1")["at"]
         c.wait_served(by="node2")
@@ -76,7 +79,7 @@ def test_a_frozen_owner_is_switched_off_and_its_database_starts_elsewhere(c: Clu
 
 @pytest.mark.system
 def test_owner_that_drops_all_input_is_fenced(c: Cluster) -> None:
-    begun(c, list(c.ready["nodes"]))
+    start_with_fencing(c, list(c.ready["nodes"]))
     firewall = "add table inet oops; add chain inet oops input { type filter hook input priority 0; policy drop; }"
     with assert_no_split_brain(c):
         assert c.run("node1", "nft", firewall).code == 0
@@ -85,24 +88,24 @@ def test_owner_that_drops_all_input_is_fenced(c: Cluster) -> None:
 
 
 @pytest.mark.system
-def test_a_person_asks_what_would_follow_and_then_has_a_machine_switched_off() -> None:
+def test_whatif_predicts_the_failover_that_manual_fencing_causes() -> None:
     nodes = ("node1", "node2", "node3")
     with Cluster(nodes=nodes) as c:
-        begun(c, nodes)
-        told = c.hbctl("node2", "whatif", "node1")
-        assert told.code == 0 and "node1 -> node2" in told.out and "2 of 3 votes are left" in told.out
+        start_with_fencing(c, nodes)
+        forecast = c.hbctl("node2", "whatif", "node1")
+        assert forecast.code == 0 and "node1 -> node2" in forecast.out and "2 of 3 votes are left" in forecast.out
         refused = c.hbctl("node2", "fence", "node3", "--yes")
         assert refused.code == 1 and "no device switches node3 off" in refused.err
         with assert_no_split_brain(c):
-            done = c.hbctl("node2", "fence", "node1", "--yes", "--wait")
-            assert done.code == 0 and "done in" in done.out
+            result = c.hbctl("node2", "fence", "node1", "--yes", "--wait")
+            assert result.code == 0 and "done in" in result.out
             c.wait_served(by="node2")
 
 
 @pytest.mark.system
-def test_one_that_cannot_be_switched_off_waits_for_a_person() -> None:
+def test_failed_fencing_raises_an_alarm_and_waits_for_confirm_off() -> None:
     with Cluster(nodes=("node1", "node2")) as c:
-        begun(c, ("node1", "node2"), port="nobody")
+        start_with_fencing(c, ("node1", "node2"), port="nobody")
         c.cut_link("node1")
         until(lambda: "alarm-fence-failed" in alarms(c, "node2"))
         assert c.status("node2")["power"][0]["error"]
@@ -113,7 +116,9 @@ def test_one_that_cannot_be_switched_off_waits_for_a_person() -> None:
 
 # -- a database on a shared disk ---------------------------------------------------------------------------------------
 
-SWITCHES = "fencing:\n" + "".join(f"  {HOST[node]}: {{agent: fence_lab, port: {node}, action: off}}\n" for node in HOST)
+FENCING_YAML = "fencing:\n" + "".join(
+    f"  {HOST[node]}: {{agent: fence_lab, port: {node}, action: off}}\n" for node in HOST
+)
 FAULTS: dict[str, Callable[[Cluster], object]] = {
     "no power": lambda c: c.power_off("node1"),
     "frozen": lambda c: c.freeze("node1", whole=True),
@@ -126,27 +131,27 @@ FAULTS: dict[str, Callable[[Cluster], object]] = {
 @pytest.mark.skipif(os.geteuid() != 0, reason="a loop device and its file system are root's to mount")
 @pytest.mark.slow
 @pytest.mark.parametrize("rounds", [4])
-def test_a_database_on_a_shared_disk_loses_no_row_and_is_never_mounted_twice(rounds: int, tmp_path: Path) -> None:
-    """`site` looks at the mounts all the while."""
+def test_fenced_database_loses_no_rows_and_its_disk_is_never_mounted_twice(rounds: int, tmp_path: Path) -> None:
+    """`running_site` monitors the mounts throughout the test."""
     with (
-        running_site("c", tmp_path, f"      mysql: {FAST_MONITOR}\n{SWITCHES}") as (c, _),
+        running_site("c", tmp_path, f"      mysql: {FAST_MONITOR}\n{FENCING_YAML}") as (c, _),
         RowWriter(c, "database", tmp_path) as writer,
     ):
         for node in HOST:
-            assert c.run(node, *AGENT).code == 0
+            assert c.run(node, *INSTALL_AGENT).code == 0
         for number in range(rounds):
-            for name, strike in FAULTS.items():
-                begun = time.monotonic()
-                strike(c)
+            for name, inject in FAULTS.items():
+                started_at = time.monotonic()
+                inject(c)
                 until(lambda: site_owner(c) == "node2", DATABASE_TIMEOUT_S)
-                took = time.monotonic() - begun
+                elapsed = time.monotonic() - started_at
                 c.heal()
                 c.power_on("node1")
                 c.hbctl("node2", "group", "clear", "192.168.100.100", "--no-wait")  # resets failback damping
                 until(lambda: site_owner(c) == "node1", DATABASE_TIMEOUT_S)
-                print(f"{number} {name}: on node2 after {took:.1f} s")
+                print(f"{number} {name}: on node2 after {elapsed:.1f} s")
                 time.sleep(1)
         assert event_codes(c, "node2").count("fenced") == rounds * len(FAULTS)
         writer.finish()
-        found = read_rows(c)
-    assert_no_rows_lost(writer, found)
+        rows = read_rows(c)
+    assert_no_rows_lost(writer, rows)

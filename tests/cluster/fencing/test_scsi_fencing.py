@@ -1,5 +1,7 @@
-"""A node that is lost is locked out of the shared disk, then its file system is mounted elsewhere; the locked machine
-restarts itself. Real reservations (SPC-4) on a real iSCSI disk, in User Mode Linux.
+"""Storage fencing with SPC-4 reservations or SBD on a real iSCSI disk, in User Mode Linux.
+
+A lost node must be fenced before its file system is mounted elsewhere, and must reset itself. Judged by a file on the
+shared disk and by which node answers for the address.
 """
 
 from __future__ import annotations
@@ -18,7 +20,7 @@ from tests.support.cluster.uml import FREEZE, HA_CF, HBCORED, LOAD_MODULES, LOAD
 VIP = f"{NET}.100"
 NAMES = ("one", "two", "disk")
 TARGET = "iqn.2026-12.lab"
-SERVE = (
+START_TARGET = (
     LOAD_MODULES % "configfs target_core_mod target_core_file iscsi_target_mod"
     + f"""mount -t configfs none /sys/kernel/config
 cores=/sys/kernel/config/target/core
@@ -37,7 +39,7 @@ done
 echo 1 >$portal/enable && cat $portal/enable
 """
 )
-JOIN = (
+ATTACH_DISKS = (
     LOAD_MODULES % "sd_mod iscsi_tcp"
     + f"""iscsistart -i {TARGET}:$(hostname) -t {TARGET}:disks -g 1 -a {NET}.3 >/dev/null
 mkdir -p /srv/data && cp -r /run/host/ha.d /run/ && chown -R root: /run/ha.d
@@ -49,9 +51,9 @@ START = f"setsid {HBCORED} >>/run/host/hbcored.err 2>&1 &\n"
 SBD = """sbd -d /dev/sdb dump >/dev/null 2>&1 || sbd -d /dev/sdb create >/dev/null 2>&1
 setsid sbd -d /dev/sdb -n $(hostname) -w /dev/watchdog1 watch >/run/host/sbd.log 2>&1 &
 """
-DEAF = "for way in INPUT OUTPUT; do iptables-legacy -A $way -p udp --dport 694 -j DROP || exit; done"
+BLOCK_HEARTBEATS = "for way in INPUT OUTPUT; do iptables-legacy -A $way -p udp --dport 694 -j DROP || exit; done"
 WRITE = "date +%s >>/srv/data/log && sync /srv/data/log && wc -l </srv/data/log"
-DATA = """#!/bin/sh
+MOUNT_SCRIPT = """#!/bin/sh
 case $1 in
 start) mount /dev/sda /srv/data ;;
 stop) ! grep -q /srv/data /proc/mounts || umount /srv/data ;;
@@ -61,7 +63,14 @@ esac
 
 
 class Case(NamedTuple):
-    """`device`: of `fencing`, on both nodes. `ha_cf`: more lines. `first`: run before hbcored."""
+    """A fault and the fencing setup that must handle it.
+
+    Attributes:
+        fault: The shell command that is run on the owner.
+        device: Both nodes' entry under `fencing` in hbcore.yaml.
+        ha_cf: Additional lines for ha.cf.
+        first: A shell script to run before hbcored starts.
+    """
 
     fault: str
     device: str
@@ -69,11 +78,11 @@ class Case(NamedTuple):
     first: str = ""
 
 
-LOCK = "{agent: fence_scsi, devices: /dev/sda}"
+SCSI_DEVICE = "{agent: fence_scsi, devices: /dev/sda}"
 CASES = {
-    "locked out, its heartbeats cut off": Case(DEAF, LOCK),
-    "locked out, hbcored frozen": Case(FREEZE, LOCK, "watchdog /dev/watchdog1\n"),  # the first one is UML's own
-    "told by sbd to restart": Case(DEAF, "{agent: fence_sbd, devices: /dev/sdb}", first=SBD),
+    "locked out, its heartbeats cut off": Case(BLOCK_HEARTBEATS, SCSI_DEVICE),
+    "locked out, hbcored frozen": Case(FREEZE, SCSI_DEVICE, "watchdog /dev/watchdog1\n"),  # /dev/watchdog0 is UML's own
+    "told by sbd to restart": Case(BLOCK_HEARTBEATS, "{agent: fence_sbd, devices: /dev/sdb}", first=SBD),
 }
 
 
@@ -82,12 +91,12 @@ CASES = {
 @pytest.mark.timeout(400)
 @pytest.mark.needs("linux.uml", "cc", "iscsistart", "fence_scsi", "sg_persist", "sbd", "iptables-legacy")
 @pytest.mark.parametrize("name", CASES)
-def test_a_lost_node_cannot_write_any_more_and_comes_back_by_itself(tmp_path: Path, name: str) -> None:
+def test_storage_fencing_resets_the_lost_node_and_preserves_the_data(tmp_path: Path, name: str) -> None:
     case = CASES[name]
     for node in NAMES[:2]:
         config = tmp_path / node / "ha.d"
         (config / "resource.d").mkdir(parents=True)
-        (config / "resource.d/data").write_text(DATA)
+        (config / "resource.d/data").write_text(MOUNT_SCRIPT)
         (config / "resource.d/data").chmod(0o755)
         (config / "ha.cf").write_text(HA_CF + case.ha_cf)
         (config / "haresources").write_text(f"one {VIP}/24/vec0 data\n")
@@ -96,23 +105,23 @@ def test_a_lost_node_cannot_write_any_more_and_comes_back_by_itself(tmp_path: Pa
         )
         shutil.copy(TUTORIAL / "authkeys", config)
         (config / "authkeys").chmod(0o600)
-    start = LOAD_SOFTDOG + JOIN + case.first + START
+    start = LOAD_SOFTDOG + ATTACH_DISKS + case.first + START
     with UmlCluster(NAMES, tmp_path, VIP) as machines:
-        assert machines.run("disk", SERVE).strip() == "1"
+        assert machines.run("disk", START_TARGET).strip() == "1"
         for node in NAMES[:2]:
             machines.run(node, start)
         machines.wait_served("one", 60)
         until(lambda: all("peer-two-way" in machines.event_codes(node) for node in NAMES[:2]), 30)
         until(lambda: machines.run("one", WRITE).strip() == "1", 30)
-        begun = time.monotonic()
+        started_at = time.monotonic()
         assert machines.run("one", case.fault) == ""
         machines.wait_served("two", 60)
-        print(f"{name}: served by two after {time.monotonic() - begun:.1f} s")
+        print(f"{name}: served by two after {time.monotonic() - started_at:.1f} s")
         until(lambda: machines.run("two", WRITE).strip() == "2", 30)
         assert machines.has_exited("one")
         machines.power_on("one")
         machines.run("one", start)
         machines.wait_served("one", 60)
         until(lambda: machines.run("one", WRITE).strip() == "3", 30)
-        judged = machines.owners(begun)
-        assert not judged["two_owners"], judged["conflicts"]
+        ownership = machines.owners(started_at)
+        assert not ownership["two_owners"], ownership["conflicts"]

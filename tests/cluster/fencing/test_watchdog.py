@@ -1,4 +1,7 @@
-"""The kernel's own softdog in User Mode Linux: it resets a machine whose hbcored is frozen, and nothing else."""
+"""The kernel's softdog in User Mode Linux: it resets a node whose hbcored is frozen, but not after short faults.
+
+Judged by which node answers for the address and by the database's ledger.
+"""
 
 from __future__ import annotations
 
@@ -21,22 +24,22 @@ TAKEOVER_S = 30  # deadtime, grace period and the wait for the watchdog
 pytestmark = [pytest.mark.slow, pytest.mark.needs("linux.uml", "cc")]
 
 
-def configure(place: Path, resources: str, yaml: str) -> None:
+def configure(directory: Path, resources: str, yaml: str) -> None:
     for name in NAMES:
-        config = place / name / "ha.d"
+        config = directory / name / "ha.d"
         (config / "resource.d").mkdir(parents=True)
         write_file(config / "resource.d/db", SERVICE_SCRIPT, 0o755)
-        (config / "ha.cf").write_text(HA_CF + "node three\nwatchdog /dev/watchdog1\n")  # the first one is UML's own
+        (config / "ha.cf").write_text(HA_CF + "node three\nwatchdog /dev/watchdog1\n")  # /dev/watchdog0 is UML's own
         (config / "haresources").write_text(f"one {resources}\n")
         (config / "hbcore.yaml").write_text(f"schema: 1\n{yaml}")
         shutil.copy(TUTORIAL / "authkeys", config)
         (config / "authkeys").chmod(0o600)
 
 
-def test_a_frozen_owner_restarts_itself_and_the_others_take_its_database(tmp_path: Path) -> None:
+def test_exclusive_group_of_frozen_owner_fails_over_after_the_watchdog_timeout(tmp_path: Path) -> None:
     configure(tmp_path, f"{VIP}/24/vec0", f"profile: vm\ngroups: {{{VIP}: {{weight: heavy}}}}\n")
     with UmlCluster(NAMES, tmp_path, VIP) as machines:
-        begun = time.monotonic()
+        started_at = time.monotonic()
         for name in NAMES:
             machines.run(name, START)
         machines.wait_served("one", 60)
@@ -45,11 +48,11 @@ def test_a_frozen_owner_restarts_itself_and_the_others_take_its_database(tmp_pat
         frozen = time.monotonic()
         machines.run("one", FREEZE)
         machines.wait_served("two", 60)
-        took = time.monotonic() - frozen
-        print(f"served by two {took:.1f} s after one was frozen")
-        assert took > 10, "not before its watchdog struck"
-        judged = machines.owners(begun)
-        assert not judged["two_owners"], judged["conflicts"]
+        elapsed = time.monotonic() - frozen
+        print(f"served by two {elapsed:.1f} s after one was frozen")
+        assert elapsed > 10, "the takeover must wait for the watchdog"
+        ownership = machines.owners(started_at)
+        assert not ownership["two_owners"], ownership["conflicts"]
 
 
 @pytest.mark.exclusive  # three guests at default timing
@@ -67,7 +70,7 @@ def test_short_faults_cause_no_reset_and_no_database_restart(tmp_path: Path) -> 
         until(lambda: sum(starts()), 120)
         until(lambda: all(machines.event_codes(name).count("peer-two-way") >= 2 for name in NAMES), 60)
         time.sleep(5)
-        before, begun, wire = starts(), time.monotonic(), machines.hub
+        before, started_at, hub = starts(), time.monotonic(), machines.hub
         owner = NAMES[before.index(1)]
         assert "watchdog-runs" in machines.event_codes(owner)
 
@@ -79,10 +82,10 @@ def test_short_faults_cause_no_reset_and_no_database_restart(tmp_path: Path) -> 
             ("ping_interval_s", 1 / 3, 20),
         ):
             time.sleep(3)
-            normal = getattr(wire, setting)
-            setattr(wire, setting, value)
+            normal = getattr(hub, setting)
+            setattr(hub, setting, value)
             time.sleep(seconds)
-            setattr(wire, setting, normal)
+            setattr(hub, setting, normal)
         time.sleep(TAKEOVER_S)
         assert starts() == before
         machines.wait_served(owner, 10)
@@ -96,4 +99,4 @@ def test_short_faults_cause_no_reset_and_no_database_restart(tmp_path: Path) -> 
         time.sleep(TAKEOVER_S)
         (running,) = (name for name in NAMES if machines.run(name, "/run/ha.d/resource.d/db status") == "running\n")
         machines.wait_served(running, 10)
-        assert not machines.owners(begun)["two_owners"]
+        assert not machines.owners(started_at)["two_owners"]

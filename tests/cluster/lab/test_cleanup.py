@@ -1,6 +1,7 @@
-"""What the lab leaves behind: nothing, also after kill -9; and it is built by an ordinary user as well.
+"""The lab cleans up after itself, even after SIGKILL, and also works for an unprivileged user.
 
-Invariant: compared with what was there before: links, named network namespaces, mounts, and every process it had.
+The host's links, named network namespaces and mounts are compared with a snapshot from before the test, and every
+process of the lab must have exited.
 """
 
 from __future__ import annotations
@@ -33,21 +34,23 @@ pytestmark = pytest.mark.system
 
 @pytest.fixture
 def alone() -> Iterator[list[str]]:
-    """What stands before a command that runs where nobody else mounts anything or makes a link, as tests of root do
-    beside these. What other users do an ordinary one does not see.
+    """A command prefix that enters private mount and network namespaces, or [] for an unprivileged user.
+
+    Concurrent tests that run as root create mounts and links, which would change the snapshots. Unprivileged tests do
+    not.
     """
     if os.geteuid() != 0:
         yield []
         return
-    with subprocess.Popen(["unshare", "-n", "-m", "sh", "-c", "echo; exec cat"], stdin=-1, stdout=-1) as world:
-        assert world.stdin is not None and world.stdout is not None
-        world.stdout.readline()
-        yield ["nsenter", "-t", str(world.pid), "-n", "-m"]
-        world.stdin.close()
+    with subprocess.Popen(["unshare", "-n", "-m", "sh", "-c", "echo; exec cat"], stdin=-1, stdout=-1) as holder:
+        assert holder.stdin is not None and holder.stdout is not None
+        holder.stdout.readline()
+        yield ["nsenter", "-t", str(holder.pid), "-n", "-m"]
+        holder.stdin.close()
 
 
 @pytest.mark.slow
-def test_a_kill_9_at_any_moment_leaves_nothing(alone: list[str]) -> None:
+def test_sigkill_at_any_startup_stage_leaves_nothing_behind(alone: list[str]) -> None:
     """Kill the lab at each stage of its start, measured by its number of processes. With 13, the nodes are on."""
     before = snapshot_host(alone)
     for size in range(1, 14):
@@ -62,7 +65,7 @@ def test_a_kill_9_at_any_moment_leaves_nothing(alone: list[str]) -> None:
         child.stdin.write(b'{"cmd": "start"}\n{"cmd": "capture_start"}\n')
         child.stdin.flush()
         try:
-            members = until(lambda: found if len(found := process_tree(child.pid)) >= size else None, interval=0.005)  # noqa: B023
+            members = until(lambda: tree if len(tree := process_tree(child.pid)) >= size else None, interval=0.005)  # noqa: B023
         finally:
             child.kill()
             child.wait()
@@ -70,8 +73,8 @@ def test_a_kill_9_at_any_moment_leaves_nothing(alone: list[str]) -> None:
         child.stdin.close()
 
 
-def test_it_ends_with_whoever_started_it(alone: list[str]) -> None:
-    """As when `hbtui --demo` gets a kill -9: the lab's stdin ends, or its parent is gone."""
+def test_lab_exits_when_its_parent_is_killed(alone: list[str]) -> None:
+    """As when `hbtui --demo` gets SIGKILL: the lab must notice that its stdin is closed or its parent is gone."""
     before = snapshot_host(alone)
     for arguments in ([], ["--once"]):
         script = (
@@ -87,7 +90,7 @@ def test_it_ends_with_whoever_started_it(alone: list[str]) -> None:
         )
         assert parent.stdout is not None
         lab = int(parent.stdout.readline())
-        members = until(lambda: found if len(found := process_tree(parent.pid)) > 5 else None)  # noqa: B023
+        members = until(lambda: tree if len(tree := process_tree(parent.pid)) > 5 else None)  # noqa: B023
         assert lab in {pid for pid, _ in members}
         parent.kill()
         parent.wait()
@@ -95,7 +98,7 @@ def test_it_ends_with_whoever_started_it(alone: list[str]) -> None:
         assert_cleaned_up(members, before, alone)
 
 
-def test_a_clean_end_is_complete_when_it_returns(alone: list[str]) -> None:
+def test_cleanup_is_complete_when_shutdown_returns(alone: list[str]) -> None:
     before = snapshot_host(alone)
     with Cluster(command=(), prefix=alone) as c:
         c.start()
@@ -105,14 +108,14 @@ def test_a_clean_end_is_complete_when_it_returns(alone: list[str]) -> None:
     assert snapshot_host(alone) == before
 
 
-def test_an_ordinary_user_gets_the_same_lab(for_all: Path) -> None:
-    """In one user namespace. As root this runs a copy of the lab as user 65534; as someone else, simply the lab."""
+def test_lab_works_for_an_unprivileged_user(for_all: Path) -> None:
+    """The lab then runs in one user namespace. Root tests this by running a copy of the source as UID 65534."""
     prefix: list[str] = []
     python, code = sys.executable, ROOT
     if os.geteuid() == 0:
         prefix = ["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"]
         code = copy_source(for_all / "copy")
-        (code / "hbcore/lab/ha.d/authkeys").chmod(0o644)  # the lab gives its nodes 600
+        (code / "hbcore/lab/ha.d/authkeys").chmod(0o644)  # the lab sets mode 600 on the nodes
         python = "/usr/bin/python3"
     with Cluster(command=(), prefix=prefix, python=python, source_dir=code) as c:
         c.start()
@@ -120,25 +123,26 @@ def test_an_ordinary_user_gets_the_same_lab(for_all: Path) -> None:
         script = "ip addr add 192.168.100.100/24 dev eth0 && /etc/ha.d/resource.d/httpd start"
         assert c.run("node1", "sh", "-c", script).code == 0
         c.wait_served("node1")
-        for low in ("udp 694", "raw icmp"):
-            kind = "SOCK_DGRAM" if low == "udp 694" else "SOCK_RAW, socket.IPPROTO_ICMP"
-            ask = f"import socket; socket.socket(socket.AF_INET, socket.{kind}).bind(('', 694))"
-            assert c.run("node1", "/usr/bin/python3", "-c", ask).code == 0, low
+        for protocol in ("udp 694", "raw icmp"):
+            kind = "SOCK_DGRAM" if protocol == "udp 694" else "SOCK_RAW, socket.IPPROTO_ICMP"
+            bind = f"import socket; socket.socket(socket.AF_INET, socket.{kind}).bind(('', 694))"
+            assert c.run("node1", "/usr/bin/python3", "-c", bind).code == 0, protocol
         c.cut_heartbeats("node1", "node2")
         assert c.lab_event["beats_cut"] == [{"from": "node1", "to": "node2"}]
         os.listdir(c.directory("node1", "log"))
-        with c.capture() as seen:
-            begun = time.monotonic()
-            until(lambda: c.report(begun)["answered"])  # or it may go before the client asked once
-            off = c.power_off("node1")
-        assert seen["owners"][0]["node"] == "node1" and seen["dropped"] == 0
-        assert_silent(off, c.watch(0.5, since=off["at"]))
+        with c.capture() as capture:
+            started_at = time.monotonic()
+            # otherwise the node may be off before the client's first request
+            until(lambda: c.report(started_at)["answered"])
+            power_off = c.power_off("node1")
+        assert capture["owners"][0]["node"] == "node1" and capture["dropped"] == 0
+        assert_silent(power_off, c.watch(0.5, since=power_off["at"]))
 
 
-def test_without_namespaces_it_says_what_to_allow() -> None:
-    """Inside a user namespace that may have no more of them, as where an administrator forbids them."""
+def test_forbidden_namespaces_are_reported_with_the_sysctl_to_change() -> None:
+    """A limit of zero inside a user namespace simulates a host that forbids network namespaces."""
     script = 'echo 0 >/proc/sys/user/max_net_namespaces; exec "$0" -m hbcore.lab </dev/null'
-    done = subprocess.run(
+    result = subprocess.run(
         ["unshare", "--user", "--map-root-user", "sh", "-c", script, sys.executable],
         cwd=ROOT,
         env={**os.environ, "PYTHONPATH": str(ROOT)},
@@ -147,12 +151,12 @@ def test_without_namespaces_it_says_what_to_allow() -> None:
         timeout=20,
         check=False,
     )
-    assert done.returncode == 1
-    message = json.loads(done.stdout)
+    assert result.returncode == 1
+    message = json.loads(result.stdout)
     assert message["code"] == "lab-no-namespaces" and "max_user_namespaces" in message["text"]
 
 
-def test_the_end_of_a_signal_is_clean(alone: list[str]) -> None:
+def test_sigterm_exits_0_and_leaves_nothing_behind(alone: list[str]) -> None:
     before = snapshot_host(alone)
     with Cluster(command=(), prefix=alone) as c:
         members = process_tree(c.process.pid)

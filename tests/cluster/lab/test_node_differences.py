@@ -1,4 +1,4 @@
-"""The differences and disk faults that the lifecycle tests and `make chaos` rely on take effect."""
+"""Check from inside the nodes that the differences and disk faults for the lifecycle tests and `make chaos` work."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ def test_nodes_differ_in_interfaces_and_disks() -> None:
             assert set(c.run(node, "ls", "/sys/class/net").out.split()) & set(INTERFACES) == {interface}
 
         c.configure("node2", "fsync-ms", 500)
-        begun = time.monotonic()
+        started_at = time.monotonic()
         assert c.run("node2", "sh", "-c", f"{SLOW_DISK} dd if=/dev/zero of={STATE_DIR}/a count=1 conv=fsync").code == 0
-        assert time.monotonic() - begun > 0.5
+        assert time.monotonic() - started_at > 0.5
 
         c.save_state("node2")
         c.fill_disk("node2")

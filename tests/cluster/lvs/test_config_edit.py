@@ -1,6 +1,6 @@
-"""The real servers of a load balancer are changed on one node, and counted alike by both.
+"""Real servers are changed on one node, with hbctl or the TUI, and both nodes must then report the same states.
 
-The kernel of the lab may have no IPVS: the servers are checked without it. Must not know how files travel.
+The lab's kernel may lack IPVS; the health checks run without it.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from tests.support.tui.tmux import NARROW, Tmux
 
 pytestmark = pytest.mark.system
 
-ONE, TWO = "10.9.0.1:80", "10.9.0.2:80"
+SERVER1, SERVER2 = "10.9.0.1:80", "10.9.0.2:80"
 FILE = f"""virtual=192.168.100.101:80
-    real={ONE} gate 5
-    real={TWO} gate
+    real={SERVER1} gate 5
+    real={SERVER2} gate
     checktype=on
 """
 
@@ -38,61 +38,67 @@ def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield cluster
 
 
-def states(pair: Cluster) -> dict[str, dict[str, str]]:
-    """Of the servers, by node."""
-    found = json.loads(pair.hbctl("node2", "lvs", "status", "--json").out or "[]")
+def server_states(pair: Cluster) -> dict[str, dict[str, str]]:
+    """Return each real server's state, by node and server address."""
+    directors = json.loads(pair.hbctl("node2", "lvs", "status", "--json").out or "[]")
     return {
-        one["node"]: {server["place"]: server["state"] for service in one["services"] for server in service["servers"]}
-        for one in found
+        director["node"]: {
+            server["place"]: server["state"] for service in director["services"] for server in service["servers"]
+        }
+        for director in directors
     }
 
 
-def both(pair: Cluster, one: str, two: str) -> None:
-    """Returns when both nodes have them so."""
-    until(lambda: states(pair) == {node: {ONE: one, TWO: two} for node in HOST.values()}, 30)
+def wait_states(pair: Cluster, state1: str, state2: str) -> None:
+    """Wait until both nodes report these states for the two real servers."""
+    until(lambda: server_states(pair) == {node: {SERVER1: state1, SERVER2: state2} for node in HOST.values()}, 30)
 
 
-def test_a_server_is_drained_and_comes_back_on_both_nodes(pair: Cluster) -> None:
-    both(pair, "up", "up")
-    done = pair.hbctl("node1", "lvs", "drain", "10.9.0.1")
-    assert done.code == 0 and f"real={ONE} gate 0  # drained, weight 5 before" in done.out, done
-    assert states(pair) == {node: {ONE: "drained", TWO: "up"} for node in HOST.values()}, "applied before hbctl exits"
-    told = [line for line in pair.hbctl("node1", "metrics").out.splitlines() if line.startswith("hbcore_real_server")]
-    told = [line.partition("server=")[2] for line in told if ONE in line]
-    place = f'"{ONE}",service="192.168.100.101:80"}}'
-    assert told == [f"{place} 1.0", f"{place} 0.0"], "it passes its checks, and has no weight"
+def test_drain_and_restore_apply_on_both_nodes(pair: Cluster) -> None:
+    wait_states(pair, "up", "up")
+    result = pair.hbctl("node1", "lvs", "drain", "10.9.0.1")
+    assert result.code == 0 and f"real={SERVER1} gate 0  # drained, weight 5 before" in result.out, result
+    assert server_states(pair) == {node: {SERVER1: "drained", SERVER2: "up"} for node in HOST.values()}, (
+        "applied before hbctl exits"
+    )
+    metrics = [
+        line for line in pair.hbctl("node1", "metrics").out.splitlines() if line.startswith("hbcore_real_server")
+    ]
+    metrics = [line.partition("server=")[2] for line in metrics if SERVER1 in line]
+    labels = f'"{SERVER1}",service="192.168.100.101:80"}}'
+    assert metrics == [f"{labels} 1.0", f"{labels} 0.0"], "a drained server must be healthy and have weight 0"
     assert pair.hbctl("node2", "lvs", "restore", "10.9.0.1").code == 0
-    both(pair, "up", "up")
+    wait_states(pair, "up", "up")
     assert {(pair.directory(node, "config") / "ldirectord.cf").read_text() for node in ("node1", "node2")} == {FILE}
-    done = pair.hbctl("node2", "lvs", "drain", "10.9.0.7")
-    assert done.code == 1 and "it has 10.9.0.1, 10.9.0.2" in done.err, done
+    result = pair.hbctl("node2", "lvs", "drain", "10.9.0.7")
+    assert result.code == 1 and "it has 10.9.0.1, 10.9.0.2" in result.err, result
 
 
 @pytest.mark.needs("tmux")
-def test_the_window_does_the_same_by_keys(pair: Cluster) -> None:
-    both(pair, "up", "up")
+def test_tui_drains_restores_and_adds_real_servers(pair: Cluster) -> None:
+    wait_states(pair, "up", "up")
     with Tmux([pair.socket("node1")], NARROW) as tmux:
         tmux.until(lambda screen: "live" in screen)
-        tmux.press_until("b", lambda screen: ONE in screen and TWO in screen)
+        tmux.press_until("b", lambda screen: SERVER1 in screen and SERVER2 in screen)
         tmux.press_until("d", lambda screen: "drained, weight 5 before" in screen)
         tmux.press("y")
-        both(pair, "drained", "up")
+        wait_states(pair, "drained", "up")
         tmux.close_dialog()
-        tmux.until(lambda screen: any(ONE in line and " drained " in line for line in screen.splitlines()))
-        tmux.press_until("d", lambda screen: f"Put {ONE} back" in screen and "y Apply" in screen)
+        tmux.until(lambda screen: any(SERVER1 in line and " drained " in line for line in screen.splitlines()))
+        tmux.press_until("d", lambda screen: f"Put {SERVER1} back" in screen and "y Apply" in screen)
         tmux.press("y")
-        both(pair, "up", "up")
+        wait_states(pair, "up", "up")
         tmux.close_dialog()
         tmux.press_until("a", lambda screen: "address of the new server" in screen)
         tmux.press("C-u", *"10.9.0.3", "Enter")  # a repeated "a" may have reached the field
         tmux.shows("+    real=10.9.0.3:80 gate")
 
 
-def test_a_process_that_stands_still_is_replaced(pair: Cluster) -> None:
-    """Else the node could not balance when the other one dies."""
-    both(pair, "up", "up")
+def test_hung_load_balancer_process_is_replaced(pair: Cluster) -> None:
+    """Otherwise the node could not balance after a failover."""
+    wait_states(pair, "up", "up")
     process = ("pgrep", "-o", "-f", "hbcore.lvs")
     old = pair.run("node2", *process).out.strip()
     assert pair.run("node2", "kill", "-STOP", old).code == 0
     until(lambda: pair.run("node2", *process).out.strip() not in (old, ""), 60)
-    both(pair, "up", "up")
+    wait_states(pair, "up", "up")

@@ -1,6 +1,6 @@
-"""The tutorial's LVS pair: two directors, two web servers with the address on lo, and a client, each a machine.
+"""The tutorial's LVS setup: two directors, two web servers with the virtual IP on lo, and a client.
 
-In User Mode Linux, whose kernel has IPVS. Must not know the engine, nor how servers are checked.
+Each is a User Mode Linux guest, whose kernel has IPVS. Judged by the pages that the client receives.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ virtual={VIP}:80
     receive="Test Page"
     scheduler=rr
 """
-SERVE = f"""mkdir -p /srv/www && echo "Test Page $(hostname)" >/srv/www/index.html
+SET_UP_REAL_SERVER = f"""mkdir -p /srv/www && echo "Test Page $(hostname)" >/srv/www/index.html
 dd if=/dev/zero of=/srv/www/large bs=1M count=20 2>/dev/null
 echo 1 >/proc/sys/net/ipv4/conf/all/arp_ignore; echo 2 >/proc/sys/net/ipv4/conf/all/arp_announce
 ip addr add {VIP}/32 dev lo
@@ -45,11 +45,11 @@ server.pid-file = "/run/www.pid"
 connection.kbytes-per-second = 1000
 END
 """
-SORRY = "mkdir -p /srv/www && echo Sorry >/srv/www/index.html\n"
-JOIN = f"""{LOAD_MODULES % "ip_vs ip_vs_rr ip_vs_wrr"}{COPY_CONFIG}
+WRITE_FALLBACK_PAGE = "mkdir -p /srv/www && echo Sorry >/srv/www/index.html\n"
+START_HBCORED = f"""{LOAD_MODULES % "ip_vs ip_vs_rr ip_vs_wrr"}{COPY_CONFIG}
 setsid {HBCORED} >>/run/host/hbcored.err 2>&1 &
 """
-ASK = f"for n in 1 2 3 4 5 6 7 8 9 10; do wget -q -T 1 -t 1 -O - http://{VIP}/index.html || echo none; done"
+FETCH_PAGES = f"for n in 1 2 3 4 5 6 7 8 9 10; do wget -q -T 1 -t 1 -O - http://{VIP}/index.html || echo none; done"
 
 
 @pytest.fixture
@@ -67,17 +67,17 @@ def pair(tmp_path: Path) -> Iterator[UmlCluster]:
         (files / "ldirectord.cf").write_text(DIRECTOR)
     with machines:
         for name in ("web1", "web2"):
-            machines.run(name, SERVE + WEB + START)
+            machines.run(name, SET_UP_REAL_SERVER + WEB + START)
         for name in ("one", "two"):
-            machines.run(name, SORRY + WEB + START + JOIN)
+            machines.run(name, WRITE_FALLBACK_PAGE + WEB + START + START_HBCORED)
         yield machines
 
 
 def pages(machines: UmlCluster) -> set[str]:
-    return set(machines.run("client", ASK).split("\n")) - {""}
+    return set(machines.run("client", FETCH_PAGES).split("\n")) - {""}
 
 
-def test_the_pair_balances_and_a_download_survives_the_loss_of_a_director(pair: UmlCluster) -> None:
+def test_directors_balance_requests_and_a_download_survives_failover(pair: UmlCluster) -> None:
     until(lambda: pages(pair) == {"Test Page web1", "Test Page web2"}, 150)
     pair.run("web1", STOP)
     until(lambda: pages(pair) == {"Test Page web2"}, 30)
@@ -89,11 +89,11 @@ def test_the_pair_balances_and_a_download_survives_the_loss_of_a_director(pair: 
     pair.run("client", f"(wget -qT 60 -t 1 -O /run/large http://{VIP}/large; echo $? >/run/ended) >/dev/null 2>&1 &")
     socket = re.compile(rf":(\d+) +{VIP}:80")
     port = until(lambda: socket.search(pair.run("client", f"ss -Htn state established dst {VIP}")))[1]
-    known = f"C0A86405 {int(port):04X} .* ESTABLISHED"  # 192.168.100.5, as the kernel writes it
-    until(lambda: re.search(known, pair.run("two", "cat /proc/net/ip_vs_conn")), 30)  # copied after 3 s at the latest
-    lost = time.monotonic()
+    connection = f"C0A86405 {int(port):04X} .* ESTABLISHED"  # 192.168.100.5 in the kernel's notation
+    until(lambda: re.search(connection, pair.run("two", "cat /proc/net/ip_vs_conn")), 30)  # synced within 3 s
+    powered_off_at = time.monotonic()
     pair.power_off("one")
     pair.wait_served("two", 30)
-    print(f"silent for {pair.longest_silence(lost):.2f} s")
+    print(f"silent for {pair.longest_silence(powered_off_at):.2f} s")
     assert pages(pair) == {"Test Page web1", "Test Page web2"}
     until(lambda: pair.run("client", "cat /run/ended; stat -c %s /run/large").split() == ["0", str(20 << 20)], 60)

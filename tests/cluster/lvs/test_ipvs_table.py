@@ -1,6 +1,6 @@
-"""A director alone, in a machine whose kernel has IPVS: the kernel's table follows its file and its servers.
+"""A single director in User Mode Linux: /proc/net/ip_vs must follow the configuration and the servers' health.
 
-The packets are followed in test_director_failover.py. Must not know the engine.
+test_director_failover.py tests the traffic itself.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ from tests.support.cluster.uml import LOAD_MODULES, UmlCluster
 pytestmark = [pytest.mark.needs("linux.uml", "cc", "lighttpd"), pytest.mark.timeout(900)]
 WAIT_S = 300.0  # on a busy host the director needs more than a minute to start in the guest
 POLL_S = 2.0  # each poll starts processes in the guest, which has one CPU
-OURS, THEIRS = "0A090064:0050", "0A0900C8:0050"  # 10.9.0.100:80 and 10.9.0.200:80, as /proc/net/ip_vs has them
-ONE, TWO, FALLBACK = "7F000002:0050", "7F000003:0050", "7F000001:0050"
+MANAGED, UNMANAGED = "0A090064:0050", "0A0900C8:0050"  # 10.9.0.100:80 and 10.9.0.200:80 in /proc/net/ip_vs
+SERVER1, SERVER2, FALLBACK = "7F000002:0050", "7F000003:0050", "7F000001:0050"
 FILE = """checkinterval=1
 failurecount=1
 fallback=127.0.0.1:80
@@ -36,7 +36,7 @@ serve() {
     lighttpd -f /run/$1.conf
 }
 """
-BEGIN = f"""{LOAD_MODULES % "ip_vs ip_vs_rr ip_vs_wrr"}{WEB}
+START_DIRECTOR = f"""{LOAD_MODULES % "ip_vs ip_vs_rr ip_vs_wrr"}{WEB}
 serve 127.0.0.2; serve 127.0.0.3
 python - <<END
 from hbcore.host.netlink.ipvs import IpvsClient, IpvsServiceKey, IpvsServiceOptions
@@ -52,45 +52,45 @@ def machine(tmp_path: Path) -> Iterator[UmlCluster]:
         yield machines
 
 
-def table(machine: UmlCluster) -> dict[str, dict[str, int]]:
-    """Servers with their weight, by service."""
-    found: dict[str, dict[str, int]] = {}
+def ipvs_table(machine: UmlCluster) -> dict[str, dict[str, int]]:
+    """Return the weight of each real server, by virtual service."""
+    services: dict[str, dict[str, int]] = {}
     for line in machine.run("one", "cat /proc/net/ip_vs").splitlines():
         if service := re.match(r"TCP +(\S+)", line):
-            servers = found[service[1]] = {}
+            servers = services[service[1]] = {}
         elif server := re.match(r" +-> (\S+:\S+) +Route +(\d+)", line):
             servers[server[1]] = int(server[2])
-    return found
+    return services
 
 
-def test_the_kernels_table_follows_the_file_and_the_servers(machine: UmlCluster) -> None:
-    file, said = machine.directory("one") / "ldirectord.cf", machine.directory("one") / "director.err"
+def test_ipvs_table_follows_configuration_and_server_health(machine: UmlCluster) -> None:
+    file, log = machine.directory("one") / "ldirectord.cf", machine.directory("one") / "director.err"
 
-    def becomes(servers: dict[str, int]) -> None:
-        until(lambda: table(machine) == {THEIRS: {}, OURS: servers}, WAIT_S, POLL_S)
+    def wait_servers(servers: dict[str, int]) -> None:
+        until(lambda: ipvs_table(machine) == {UNMANAGED: {}, MANAGED: servers}, WAIT_S, POLL_S)
 
     def write(text: str) -> None:
         file.with_suffix(".new").write_text(text)
         file.with_suffix(".new").rename(file)
 
-    def told(what: Callable[[str], bool]) -> None:
-        until(lambda: what(said.read_text()), WAIT_S)
+    def wait_log(predicate: Callable[[str], bool]) -> None:
+        until(lambda: predicate(log.read_text()), WAIT_S)
 
     write(FILE)
-    machine.run("one", BEGIN)
-    becomes({ONE: 1, TWO: 1})
+    machine.run("one", START_DIRECTOR)
+    wait_servers({SERVER1: 1, SERVER2: 1})
     machine.run("one", "kill $(cat /run/127.0.0.2)")
-    becomes({TWO: 1})
-    write(FILE.replace("scheduler=rr", "sheduler=rr"))  # ldirectord 4.12 looked after no server any more
-    told(lambda text: "did you mean scheduler?" in text)
+    wait_servers({SERVER2: 1})
+    write(FILE.replace("scheduler=rr", "sheduler=rr"))  # this typo made ldirectord 4.12 stop all health checks
+    wait_log(lambda text: "did you mean scheduler?" in text)
     machine.run("one", "kill $(cat /run/127.0.0.3)")
-    becomes({FALLBACK: 1})
+    wait_servers({FALLBACK: 1})
     machine.run("one", WEB + "serve 127.0.0.2")
-    becomes({ONE: 1})
-    write(FILE.replace("127.0.0.2:80 gate", "127.0.0.2:80 gate 0"))  # drained: its connections go on
-    becomes({ONE: 0, FALLBACK: 1})
-    write("-A -t 10.9.0.100:80 -s rr\n-a -t 10.9.0.100:80 -r 127.0.0.3:80 -g -w 7\n")  # as ipvsadm-save does
-    becomes({TWO: 7})
+    wait_servers({SERVER1: 1})
+    write(FILE.replace("127.0.0.2:80 gate", "127.0.0.2:80 gate 0"))  # drained: existing connections continue
+    wait_servers({SERVER1: 0, FALLBACK: 1})
+    write("-A -t 10.9.0.100:80 -s rr\n-a -t 10.9.0.100:80 -r 127.0.0.3:80 -g -w 7\n")  # ipvsadm-save format
+    wait_servers({SERVER2: 7})
     assert machine.run("one", "cat /proc/sys/net/ipv4/vs/expire_*").split() == ["1", "1"]
     machine.run("one", "kill $(pgrep -f hbcore.lvs)")
-    until(lambda: table(machine) == {THEIRS: {}}, WAIT_S, POLL_S)
+    until(lambda: ipvs_table(machine) == {UNMANAGED: {}}, WAIT_S, POLL_S)

@@ -1,7 +1,6 @@
-"""Who is woken by what: a real mail server and a real webhook beside a cluster that fails.
+"""Alert delivery from a failing cluster to a real mail server and a real webhook.
 
-Owns the proof that of one incident one message comes, with its cause, and one when it is over; and none of planned
-work.
+Each incident must produce one notification with its cause and one when it is resolved. Planned work must produce none.
 """
 
 from __future__ import annotations
@@ -41,88 +40,88 @@ DELIVERY_TIMEOUT_S = 120
 
 
 @contextmanager
-def told_by_letter(folder: Path) -> Iterator[tuple[Cluster, Path]]:
-    """A pair that runs, and the file in which its messages arrive."""
-    config, box = copy_with_strong_key(folder, TEMPLATE_DIR), folder / "letters"
+def cluster_with_receiver(folder: Path) -> Iterator[tuple[Cluster, Path]]:
+    """Run a two-node cluster and an alert receiver. Yield the cluster and the file that collects the alerts."""
+    config, inbox = copy_with_strong_key(folder, TEMPLATE_DIR), folder / "letters"
     (config / "hbcore.yaml").write_text(YAML)
     (config / "alerts.secret").write_text(HOOK)
     (config / "alerts.secret").chmod(0o600)
     program, stop = str(ROOT / "tests/support/processes/alert_receiver.py"), folder / "stop"
     with Cluster(config=config) as cluster, ThreadPoolExecutor(1) as pool:
-        words = (str(box), "2525", "8080", str(stop))
-        serving = pool.submit(cluster.run, "client", sys.executable, program, *words, timeout=RECEIVER_TIMEOUT_S)
+        args = (str(inbox), "2525", "8080", str(stop))
+        receiver = pool.submit(cluster.run, "client", sys.executable, program, *args, timeout=RECEIVER_TIMEOUT_S)
         try:
             cluster.start()
             cluster.wait_served(by="node1")
-            yield cluster, box
+            yield cluster, inbox
         finally:
             stop.touch()
-        assert serving.result().code == 0, serving.result()
+        assert receiver.result().code == 0, receiver.result()
 
 
 @pytest.fixture
 def told(tmp_path: Path) -> Iterator[tuple[Cluster, Path]]:
-    with told_by_letter(tmp_path) as both:
-        yield both
+    with cluster_with_receiver(tmp_path) as cluster_and_inbox:
+        yield cluster_and_inbox
 
 
-def titles(box: Path, word: str) -> list[list[str]]:
-    """Of the messages with this word that came by mail, and by the webhook, in order."""
-    said = [(one["by"], one["title"]) for one in read_alerts(box) if word in one["title"]]
-    return [[title for by, title in said if by == way] for way in ("mail", "hook")]
+def titles(inbox: Path, word: str) -> list[list[str]]:
+    """Return the alert titles that contain `word`, in order of arrival: one list for mail and one for the webhook."""
+    received = [(alert["by"], alert["title"]) for alert in read_alerts(inbox) if word in alert["title"]]
+    return [[title for by, title in received if by == channel] for channel in ("mail", "hook")]
 
 
-def test_a_person_is_told_once_of_a_fault_and_of_its_end_and_never_of_planned_work(told: tuple[Cluster, Path]) -> None:
-    pair, box = told
-    said = pair.hbctl("node1", "alert", "test")
-    assert said.code == 0 and said.out.count(": sent") == 2, said
-    assert [len(each) for each in titles(box, "Test")] == [1, 1]
+def test_fault_and_recovery_each_alert_once_and_planned_work_does_not(told: tuple[Cluster, Path]) -> None:
+    pair, inbox = told
+    result = pair.hbctl("node1", "alert", "test")
+    assert result.code == 0 and result.out.count(": sent") == 2, result
+    assert [len(received) for received in titles(inbox, "Test")] == [1, 1]
 
-    # planned: the owner is out of service, and loses its power for so long that another fault is told meanwhile
+    # Planned: node1 is in standby, and stays powered off until the alert for an unrelated fault has been delivered.
     assert pair.hbctl("node1", "standby", "--wait").code == 0
     pair.power_off("node1")
     until(lambda: "alarm-lost" in alarms(pair, "node2"))
     pair.set_foreign_host(True)
-    until(lambda: all(titles(box, "conflict")), DELIVERY_TIMEOUT_S)
+    until(lambda: all(titles(inbox, "conflict")), DELIVERY_TIMEOUT_S)
     pair.set_foreign_host(False)
     pair.power_on("node1")
     until(lambda: peer_contact(pair, "node2") == "two-way", 30)
-    assert titles(box, "lost") == [[], []]
+    assert titles(inbox, "lost") == [[], []]
     assert pair.hbctl("node1", "online", "--wait").code == 0
     pair.wait_served(by="node1")
 
-    # not planned
-    off = pair.power_off("node1")["at"]
+    # Unplanned.
+    powered_off_at = pair.power_off("node1")["at"]
     pair.wait_served(by="node2")
-    until(lambda: titles(box, "lost") == [[LOST], [LOST]], DELIVERY_TIMEOUT_S)
-    letter = next(one for one in read_alerts(box) if one["title"] == LOST)
-    print(f"{float(letter['at']) - off:.1f} s after the loss of power:\n{letter['title']}\n{letter['text']}")
-    assert f"{VIP} runs on {HOST['node2']}." in letter["text"] and "hbctl status" in letter["text"]
+    until(lambda: titles(inbox, "lost") == [[LOST], [LOST]], DELIVERY_TIMEOUT_S)
+    alert = next(entry for entry in read_alerts(inbox) if entry["title"] == LOST)
+    print(f"{float(alert['at']) - powered_off_at:.1f} s after the loss of power:\n{alert['title']}\n{alert['text']}")
+    assert f"{VIP} runs on {HOST['node2']}." in alert["text"] and "hbctl status" in alert["text"]
 
     pair.power_on("node1")
-    until(lambda: [len(each) for each in titles(box, "lost")] == [2, 2], DELIVERY_TIMEOUT_S)
-    assert all(each[0] == LOST and "over after" in each[1] for each in titles(box, "lost"))
+    until(lambda: [len(received) for received in titles(inbox, "lost")] == [2, 2], DELIVERY_TIMEOUT_S)
+    assert all(received[0] == LOST and "over after" in received[1] for received in titles(inbox, "lost"))
     assert "wordofsecrecy" not in pair.logs()
 
 
 @pytest.mark.slow
 @pytest.mark.exclusive  # it measures the speed of a process that runs at nice 10
 @pytest.mark.timeout(900)
-def test_power_is_lost_at_any_moment_and_one_message_comes_within_five_seconds(tmp_path: Path, soak: bool) -> None:
-    """Of the takeover; without the time for which this machine itself stood still."""
-    took = []
+def test_power_loss_alert_arrives_within_five_seconds_of_the_takeover(tmp_path: Path, soak: bool) -> None:
+    """Power is cut at a random time. Measured machine stalls are subtracted from the delay."""
+    delays = []
     for number in range(20 if soak else 4):
         folder = tmp_path / str(number)
         folder.mkdir()
-        with told_by_letter(folder) as (pair, box):
+        with cluster_with_receiver(folder) as (pair, inbox):
             until(lambda: peer_contact(pair, "node2") == "two-way", 30)
             time.sleep(random.uniform(0, 3))
-            off = pair.power_off("node1")["at"]
-            until(lambda: len(read_alerts(box)) == 2, 30)
-            taken = next(e["at"] for e in events(pair, "node2") if e["code"] == "taken-over")
-            taken += time.monotonic() - time.time()
-            stood_s = pair.report(since=off)["machine_ms"] / 1000
-            took += [float(letter["at"]) - taken - stood_s for letter in read_alerts(box)]
-            assert titles(box, "") == [[LOST], [LOST]]
-    print(f"after the takeover: {min(took):.1f} to {max(took):.1f} s")
-    assert max(took) <= 5
+            powered_off_at = pair.power_off("node1")["at"]
+            until(lambda: len(read_alerts(inbox)) == 2, 30)
+            takeover_at = next(e["at"] for e in events(pair, "node2") if e["code"] == "taken-over")
+            takeover_at += time.monotonic() - time.time()
+            stalled_s = pair.report(since=powered_off_at)["machine_ms"] / 1000
+            delays += [float(alert["at"]) - takeover_at - stalled_s for alert in read_alerts(inbox)]
+            assert titles(inbox, "") == [[LOST], [LOST]]
+    print(f"after the takeover: {min(delays):.1f} to {max(delays):.1f} s")
+    assert max(delays) <= 5

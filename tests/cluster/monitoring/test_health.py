@@ -1,4 +1,4 @@
-"""Health of real daemons: two servers and a witness, connected by unicast."""
+"""Health checks and alarms of real daemons, mainly on two servers and a witness that are connected by unicast."""
 
 from __future__ import annotations
 
@@ -62,8 +62,10 @@ def wait_health(c: Cluster, state: str) -> None:
 
 def disk_alarms(c: Cluster, node: str) -> list[str]:
     status = c.status(node)
-    every = [*status["alarms"], *(alarm for peer in status["nodes"] for alarm in peer["alarms"])]
-    return [alarm["about"] for alarm in every if alarm["code"] == "alarm-disk" and "read-only" in alarm["text"].lower()]
+    all_alarms = [*status["alarms"], *(alarm for peer in status["nodes"] for alarm in peer["alarms"])]
+    return [
+        alarm["about"] for alarm in all_alarms if alarm["code"] == "alarm-disk" and "read-only" in alarm["text"].lower()
+    ]
 
 
 def test_read_only_disk_is_reported_everywhere_and_full_disks_still_vote(c: Cluster) -> None:

@@ -1,4 +1,4 @@
-"""What other monitoring is told of real nodes: by metrics and a check, and through a real Prometheus."""
+"""`hbctl metrics` and `hbctl health` on real nodes, and the Grafana dashboard's queries on a real Prometheus."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
 
-HERE = re.compile(r"^hbcore_group_here\{.*\} ([01])\.0$", re.M)
+GROUP_HERE = re.compile(r"^hbcore_group_here\{.*\} ([01])\.0$", re.M)
 FILES = ROOT / "hbcore/cli/files"
 DASHBOARD = json.loads((FILES / "grafana-dashboard.json").read_text())
 NODES = ("192.168.100.1:9694", "192.168.100.2:9694")
@@ -35,12 +35,12 @@ BALANCER = """virtual=192.168.100.101:80
 """
 
 
-def test_metrics_and_check_follow_a_takeover() -> None:
+def test_metrics_and_health_reflect_a_takeover() -> None:
     with Cluster() as c:
         c.start()
         c.wait_served(by="node1")
-        for node, here in (("node1", "1"), ("node2", "0")):
-            until(lambda: HERE.findall(c.hbctl(node, "metrics").out) == [here], 30, 0.5)  # noqa: B023
+        for node, expected in (("node1", "1"), ("node2", "0")):
+            until(lambda: GROUP_HERE.findall(c.hbctl(node, "metrics").out) == [expected], 30, 0.5)  # noqa: B023
         until(lambda: c.hbctl("node2", "health").code == 0, 30, 0.5)
 
         c.power_off("node1")
@@ -48,18 +48,20 @@ def test_metrics_and_check_follow_a_takeover() -> None:
         until(lambda: group_status(c, "node2")["state"] == "started")
         check = c.hbctl("node2", "health")
         assert check.code == 1 and "node1.xiaofei.com is lost" in check.out.partition(" | ")[0], check
-        now = c.hbctl("node2", "metrics").out
-        assert HERE.findall(now) == ["1"]
-        assert re.search(r'^hbcore_alarm\{about="node1\.xiaofei\.com".*severity="critical".*\} 1\.0$', now, re.M), now
+        metrics = c.hbctl("node2", "metrics").out
+        assert GROUP_HERE.findall(metrics) == ["1"]
+        assert re.search(r'^hbcore_alarm\{about="node1\.xiaofei\.com".*severity="critical".*\} 1\.0$', metrics, re.M), (
+            metrics
+        )
 
         assert c.hbctl("node2", "stop", "--force").code == 0
-        gone = c.hbctl("node2", "metrics")
-        assert gone.code == 0 and "\nhbcore_up 0.0\n" in gone.out and "hbcore_group" not in gone.out
+        after_stop = c.hbctl("node2", "metrics")
+        assert after_stop.code == 0 and "\nhbcore_up 0.0\n" in after_stop.out and "hbcore_group" not in after_stop.out
 
 
 @pytest.fixture
 def watched(tmp_path: Path) -> Iterator[Cluster]:
-    """A cluster with a load balancer, and on node1 a Prometheus that reads both nodes and has our alerting rules."""
+    """A cluster with a load balancer, scraped by a Prometheus on node1 that has the shipped alerting rules."""
     config = tmp_path / "ha.d"
     shutil.copytree(TEMPLATE_DIR, config)
     (config / "ldirectord.cf").write_text(BALANCER)
@@ -68,45 +70,45 @@ def watched(tmp_path: Path) -> Iterator[Cluster]:
     with Cluster(config=config) as c:
         c.start()
         wait_events_shared(c)
-        for node, place in zip(HOST, NODES, strict=True):
-            background(c, node, sys.executable, "-m", "hbcore.cli.hbctl", "metrics", "--listen", place)
+        for node, endpoint in zip(HOST, NODES, strict=True):
+            start_in_background(c, node, sys.executable, "-m", "hbcore.cli.hbctl", "metrics", "--listen", endpoint)
         logs = c.directory("node1", "log")
         shutil.copy(FILES / "prometheus-rules.yml", logs)
         (logs / "prometheus.yml").write_text(CONFIG)
         options = ("--config.file=/var/log/prometheus.yml", "--storage.tsdb.path=/run/prometheus")
-        background(c, "node1", "prometheus", *options, f"--web.listen-address={PROMETHEUS}")
+        start_in_background(c, "node1", "prometheus", *options, f"--web.listen-address={PROMETHEUS}")
         until(lambda: c.run("node1", *QUERY, "hbcore_up").code == 0, 20)
         yield c
 
 
-def background(c: Cluster, node: str, *argv: str) -> None:
+def start_in_background(c: Cluster, node: str, *argv: str) -> None:
     start = f"setsid {shlex.join(argv)} </dev/null >>/var/log/{Path(argv[0]).name}.err 2>&1 &"
     assert c.run(node, "sh", "-c", start).code == 0
 
 
-def series(c: Cluster, expression: str) -> list[tuple[set[str], float]]:
-    """What Prometheus answers now: of each series the names of its labels, and its value."""
-    done = c.run("node1", *QUERY, expression)
-    assert done.code == 0, (expression, done)
-    found = re.findall(r"^(.*) => (\S+) @", done.out, re.M)
-    return [(set(re.findall(r'(\w+)="', labels)), float(value)) for labels, value in found]
+def query_series(c: Cluster, expression: str) -> list[tuple[set[str], float]]:
+    """Run an instant query and return the label names and the value of each series."""
+    result = c.run("node1", *QUERY, expression)
+    assert result.code == 0, (expression, result)
+    samples = re.findall(r"^(.*) => (\S+) @", result.out, re.M)
+    return [(set(re.findall(r'(\w+)="', labels)), float(value)) for labels, value in samples]
 
 
 @pytest.mark.slow
 @pytest.mark.needs("prometheus", "promtool")
-def test_each_panel_of_the_dashboard_has_data_from_a_real_prometheus(watched: Cluster) -> None:
-    """Grafana itself is in no registry that we may use: its part here is to write the cluster's name for $cluster."""
-    watched.kill("node1", "web")  # a failure
-    watched.set_ping_node(False)  # an alarm
-    until(lambda: len(series(watched, f'hbcore_info{{cluster="{HOST["node1"]}"}}')) == 2, 20)
+def test_every_dashboard_panel_gets_data_from_prometheus(watched: Cluster) -> None:
+    """Grafana is not available as a package here, so the test substitutes `$cluster` itself."""
+    watched.kill("node1", "web")  # causes a resource failure
+    watched.set_ping_node(False)  # causes an alarm
+    until(lambda: len(query_series(watched, f'hbcore_info{{cluster="{HOST["node1"]}"}}')) == 2, 20)
     for panel in DASHBOARD["panels"]:
         for target in panel["targets"]:
-            asked = target["expr"].replace("$cluster", HOST["node1"])
-            found = until(lambda: series(watched, asked), 20)  # noqa: B023
-            shown = set(re.findall(r"{{(\w+)}}", target.get("legendFormat", "")))
-            assert all(shown <= labels for labels, _ in found), panel["title"]
+            query = target["expr"].replace("$cluster", HOST["node1"])
+            series = until(lambda: query_series(watched, query), 20)  # noqa: B023
+            legend_labels = set(re.findall(r"{{(\w+)}}", target.get("legendFormat", "")))
+            assert all(legend_labels <= labels for labels, _ in series), panel["title"]
             if panel["type"] == "stat":
-                until(lambda: series(watched, asked)[0][1] >= 0, 20)  # noqa: B023
-                silent = series(watched, target["expr"].replace("$cluster", "silent"))
-                assert silent == [(set(), -1)], "of a silent cluster no panel may look well"
-    until(lambda: series(watched, 'ALERTS{alertname="HbtuiAlarm"}'), 20)
+                until(lambda: query_series(watched, query)[0][1] >= 0, 20)  # noqa: B023
+                silent = query_series(watched, target["expr"].replace("$cluster", "silent"))
+                assert silent == [(set(), -1)], "no panel may look healthy when the cluster sends no data"
+    until(lambda: query_series(watched, 'ALERTS{alertname="HbtuiAlarm"}'), 20)

@@ -1,4 +1,4 @@
-"""Carrier tracking with real daemons and interfaces."""
+"""Carrier tracking with real daemons and interfaces, judged by which node serves the client."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from tests.support.cluster.queries import until, write_file
 
 
 def ip(c: Cluster, node: str, line: str) -> None:
-    done = c.run(node, "ip", *line.split())
-    assert done.code == 0, done
+    result = c.run(node, "ip", *line.split())
+    assert result.code == 0, result
 
 
 @pytest.mark.system

@@ -1,8 +1,9 @@
-"""Hostile datagrams against running nodes, from a third machine on their network: each counted in one class, and what
-is not proven changes nothing.
+"""Hostile datagrams sent to running nodes from a third host on their network.
 
-What is due is worked out by the attacker (attacker.py); what was counted is what the nodes' own status says; what the
-kernel had no room for is counted too. The same fuzzer, without a network: tests/unit/links/codec/test_fuzz.py.
+Each datagram must be counted in exactly one class, and unauthenticated or replayed ones must change nothing. The
+attacker (tests/support/processes/attacker.py) computes the expected counts. They are compared with the counters in each
+node's status, allowing for datagrams that the kernel dropped. tests/unit/links/codec/test_fuzz.py runs the same fuzzer
+without a network.
 """
 
 from __future__ import annotations
@@ -35,19 +36,19 @@ from tests.support.cluster.queries import (
 )
 from tests.support.cluster.switchover_scenario import TEMPLATE
 
-DATAGRAMS, RATE = 20_000, 400  # a second; of a flood (hbcore.links.flood_filter) most would not be read
+DATAGRAMS, RATE = 20_000, 400  # per second; at flood rates, `hbcore.links.flood_filter` would drop most unread
 NODES = (*HOST.values(), "node3.xiaofei.com")
 GROUP_PORT = "016464E1:02B6"  # 225.100.0.1:694 in /proc/net/udp
 KEEPALIVE_S = 0.1
-OF_PEERS = {"accepted", "unproven"}  # what the nodes' own beats may be counted as
-LISTS = "listed"  # what the owner tells of its clients, once a second or less: no beats
+PEER_CLASSES = {"accepted", "unproven"}  # classes in which real heartbeats may be counted
+FLOW_LIST_COUNTER = "listed"  # the owner's connection lists, sent at most once a second
 
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """node3 is no node of the cluster: its hbcored refuses to start, and the machine is the attacker's."""
-    of_two = shutil.copytree(TEMPLATE, tmp_path_factory.mktemp("datagrams") / "ha.d")
-    with Cluster(nodes=NODES, config=of_two) as c:
+    """A two-node cluster and the attacker's host, node3, where hbcored refuses to start because it is not a member."""
+    config = shutil.copytree(TEMPLATE, tmp_path_factory.mktemp("datagrams") / "ha.d")
+    with Cluster(nodes=NODES, config=config) as c:
         c.start()
         reset_cluster(c)
         yield c
@@ -59,168 +60,203 @@ def c(shared: Cluster) -> Cluster:
     return shared
 
 
-def attack(c: Cluster, *words: object, timeout: float = 110) -> dict[str, Any]:
-    done = c.run("node3", sys.executable, "-m", "tests.support.processes.attacker", *map(str, words), timeout=timeout)
-    assert done.code == 0, done
-    return dict(json.loads(done.out))
+def attack(c: Cluster, *args: object, timeout: float = 110) -> dict[str, Any]:
+    result = c.run("node3", sys.executable, "-m", "tests.support.processes.attacker", *map(str, args), timeout=timeout)
+    assert result.code == 0, result
+    return dict(json.loads(result.out))
 
 
 def counters(c: Cluster, node: str) -> Counter[str]:
-    """Without the lists of the owner, which the other node counts: how many come, the service's clients say."""
-    found = Counter(c.status(node)["counters"])
-    del found[LISTS]
-    return found
+    """Return the node's datagram counters, except for connection lists, whose number depends on the clients."""
+    counts = Counter(c.status(node)["counters"])
+    del counts[FLOW_LIST_COUNTER]
+    return counts
 
 
 def dropped(c: Cluster, node: str) -> int:
-    """Datagrams the kernel had no room for on the heartbeats' socket."""
+    """Return how many datagrams the kernel has dropped because the heartbeat socket's buffer was full."""
     lines = [line.split() for line in c.run(node, "cat", "/proc/net/udp").out.splitlines()]
     return sum(int(line[-1]) for line in lines if line[1] == GROUP_PORT)
 
 
-class Seen(Struct):
-    """What each node counted meanwhile, what its kernel dropped, and for how long."""
+class TrafficCounts(Struct):
+    """The increase in each node's counters and kernel drops during a period, and the length of the period."""
 
     counted: dict[str, Counter[str]] = field(default_factory=dict)
     dropped: dict[str, int] = field(default_factory=dict)
     seconds: float = 0.0
 
-    def assert_each_in_one_class(self, said: Mapping[str, Any]) -> None:
-        """All that was sent was counted, as what it is; nothing else but the peer's own beats was. Of those some count
-        as unproven, for a node that is addressed by a stranger answers it in every other beat."""
+    def assert_each_in_one_class(self, attack_report: Mapping[str, Any]) -> None:
+        """Assert that every datagram was counted in its expected class, and that only peer heartbeats were added.
+
+        Some of these count as unproven, because a node under attack answers the attacker in every other heartbeat.
+        """
         for node, host in HOST.items():
-            got, lost, due = Counter(self.counted[node]), self.dropped[node], Counter(said["counted"][host])
-            for one in (got, due):  # the first beat of a life in a node's own name counts as replayed
-                one["namesake"] += one.pop("replayed", 0)
-            assert due.total() == said["sent"]
-            of_peer = got.total() + lost - said["sent"]
-            usual = self.seconds / KEEPALIVE_S
-            assert abs(of_peer - usual) < 20 + usual / 10, (node, of_peer, usual)  # they follow each other's rhythm
+            actual, lost, expected = (
+                Counter(self.counted[node]),
+                self.dropped[node],
+                Counter(attack_report["counted"][host]),
+            )
+            for counts in (
+                actual,
+                expected,
+            ):  # an incarnation's first heartbeat in the node's own name counts as replayed
+                counts["namesake"] += counts.pop("replayed", 0)
+            assert expected.total() == attack_report["sent"]
+            from_peer = actual.total() + lost - attack_report["sent"]
+            nominal = self.seconds / KEEPALIVE_S
+            # the nodes adapt to each other's heartbeat timing
+            assert abs(from_peer - nominal) < 20 + nominal / 10, (node, from_peer, nominal)
             # Each datagram that the kernel dropped explains one missing count, or one replay counted as an original.
-            assert (due - got).total() <= lost, (node, due - got, lost)
-            surplus = got - due
-            assert sum(surplus[kind] for kind in surplus if kind not in OF_PEERS) <= lost, (node, surplus, lost)
+            assert (expected - actual).total() <= lost, (node, expected - actual, lost)
+            surplus = actual - expected
+            assert sum(surplus[kind] for kind in surplus if kind not in PEER_CLASSES) <= lost, (node, surplus, lost)
 
 
 @contextmanager
-def counting(c: Cluster) -> Iterator[Seen]:
-    def look() -> dict[str, tuple[Counter[str], int]]:
-        time.sleep(1.2)  # pulse tells its counters once a second
+def counting(c: Cluster) -> Iterator[TrafficCounts]:
+    def sample() -> dict[str, tuple[Counter[str], int]]:
+        time.sleep(1.2)  # pulse reports its counters once a second
         return {node: (counters(c, node), dropped(c, node)) for node in HOST}
 
-    seen, before, begun = Seen(), look(), time.monotonic()
-    yield seen
-    after = look()
-    seen.seconds = time.monotonic() - begun
+    traffic, before, started_at = TrafficCounts(), sample(), time.monotonic()
+    yield traffic
+    after = sample()
+    traffic.seconds = time.monotonic() - started_at
     for node, (now, lost) in after.items():
-        seen.counted[node] = now - before[node][0]
-        seen.dropped[node] = lost - before[node][1]
+        traffic.counted[node] = now - before[node][0]
+        traffic.dropped[node] = lost - before[node][1]
 
 
-NAMESAKES = {"alarm-namesake", "alarm-beside"}
-TOLD = {"stalled", "said-again", *NAMESAKES}  # a busy machine is no attack; what is told changes nothing
+DUPLICATE_NAME_ALARMS = {"alarm-namesake", "alarm-beside"}
+HARMLESS_CODES = {"stalled", "said-again", *DUPLICATE_NAME_ALARMS}  # caused by a busy host, or purely informational
 
 
-def standing(c: Cluster, node: str) -> tuple[Any, ...]:
-    """What no unproven datagram may change. That somebody with the key beats in a node's name is told, and nothing
-    is begun meanwhile, so the status has a new generation; no more."""
+def snapshot_state(c: Cluster, node: str) -> tuple[Any, ...]:
+    """Return the state that no unproven datagram may change.
+
+    Validly signed heartbeats in a node's own name raise a duplicate name alarm and hold back new actions. That alarm
+    and the status generation are therefore left out.
+    """
     status = c.status(node)
-    shown = [alarm for alarm in status["alarms"] if alarm["code"] not in NAMESAKES]
+    other_alarms = [alarm for alarm in status["alarms"] if alarm["code"] not in DUPLICATE_NAME_ALARMS]
     (g,) = status["groups"]
     return (
-        g["node"], g["state"], g["epoch"], g["wanted"], status["rules"], shown,
-        [(n["name"], n["state"], n["heard"], n["incarnation"]) for n in status["nodes"]], peer_contact(c, node),
-        c.pids(node, "pulse"), sorted(c.pids(node, "web")),
+        g["node"],
+        g["state"],
+        g["epoch"],
+        g["wanted"],
+        status["rules"],
+        other_alarms,
+        [(n["name"], n["state"], n["heard"], n["incarnation"]) for n in status["nodes"]],
+        peer_contact(c, node),
+        c.pids(node, "pulse"),
+        sorted(c.pids(node, "web")),
         min(c.pids(node, "daemon")),  # a child looks like the daemon between fork and exec
-    )  # fmt: skip
+    )
 
 
 @contextmanager
-def nothing_changes(c: Cluster) -> Iterator[None]:
-    """Status, epochs, rules, processes and events of both nodes; and every echo is answered."""
-    before = {node: (standing(c, node), last_event_id(c, node)) for node in HOST}
+def assert_nothing_changes(c: Cluster) -> Iterator[None]:
+    """Assert that no request is lost and that status, epochs, overrides, processes and events stay the same."""
+    before = {node: (snapshot_state(c, node), last_event_id(c, node)) for node in HOST}
     with assert_no_split_brain(c):
-        begun = c.call_lab("heal")["at"]
+        started_at = c.call_lab("heal")["at"]
         yield
-        assert_nothing_lost(c.report(begun))
-    for node, (stood, after) in before.items():
-        told = [e for e in events(c, node, after) if e["code"] not in TOLD]
-        assert not told, told
-        assert standing(c, node) == stood
+        assert_nothing_lost(c.report(started_at))
+    for node, (state, after) in before.items():
+        new_events = [e for e in events(c, node, after) if e["code"] not in HARMLESS_CODES]
+        assert not new_events, new_events
+        assert snapshot_state(c, node) == state
 
 
 @pytest.mark.slow
-def test_thousands_of_damaged_datagrams(c: Cluster) -> None:
-    with nothing_changes(c), counting(c) as seen:
-        begun = time.monotonic()
-        said = attack(c, "fuzz", DATAGRAMS, 694, RATE)
-        took = time.monotonic() - begun
-    assert said["sent"] == DATAGRAMS
-    seen.assert_each_in_one_class(said)
+def test_fuzzed_datagrams_are_classified_and_change_nothing(c: Cluster) -> None:
+    with assert_nothing_changes(c), counting(c) as traffic:
+        started_at = time.monotonic()
+        attack_report = attack(c, "fuzz", DATAGRAMS, 694, RATE)
+        elapsed = time.monotonic() - started_at
+    assert attack_report["sent"] == DATAGRAMS
+    traffic.assert_each_in_one_class(attack_report)
     for node in HOST:
-        print(node, f"{took:.0f} s, dropped {seen.dropped[node]}:", dict(sorted(seen.counted[node].items())))
-        assert seen.dropped[node] < DATAGRAMS // 100, "too few of them were read"
-        assert min(seen.counted[node][kind] for kind in (
-            "truncated", "oversized", "foreign-cluster", "old-heartbeat", "bad-signature", "malformed", "unknown-node",
-            "unknown-key", "version", "not-ours", "unproven", "own", "replayed",
-        )) > 100  # fmt: skip
-        assert seen.counted[node]["namesake"], "only the first beat of a life counts as replayed"
+        print(node, f"{elapsed:.0f} s, dropped {traffic.dropped[node]}:", dict(sorted(traffic.counted[node].items())))
+        assert traffic.dropped[node] < DATAGRAMS // 100, "too few of them were read"
+        assert (
+            min(
+                traffic.counted[node][kind]
+                for kind in (
+                    "truncated",
+                    "oversized",
+                    "foreign-cluster",
+                    "old-heartbeat",
+                    "bad-signature",
+                    "malformed",
+                    "unknown-node",
+                    "unknown-key",
+                    "version",
+                    "not-ours",
+                    "unproven",
+                    "own",
+                    "replayed",
+                )
+            )
+            > 100
+        )
+        assert traffic.counted[node]["namesake"], "only an incarnation's first heartbeat counts as replayed"
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("restart", [False, True], ids=["at-once", "after-a-restart"])
-def test_what_was_recorded_is_replayed(c: Cluster, restart: bool) -> None:
-    """These beats were heard already; or, for a node that was off meanwhile, they echo nothing that it ever said."""
+def test_replayed_heartbeats_are_rejected(c: Cluster, restart: bool) -> None:
+    """They are duplicates or, for a node that has rebooted since, they echo nothing from its current incarnation."""
     attack(c, "record", 3, "/tmp/kept")
     if restart:
         c.power_off("node1")
         c.wait_served(by="node2")
         c.power_on("node1")
         reset_cluster(c)
-    with nothing_changes(c), counting(c) as seen:
-        said = attack(c, "replay", "/tmp/kept", 20, RATE)
+    with assert_nothing_changes(c), counting(c) as traffic:
+        attack_report = attack(c, "replay", "/tmp/kept", 20, RATE)
     for node in HOST:
-        got = seen.counted[node]
+        counts = traffic.counted[node]
         kind = "unproven" if restart and node == "node1" else "replayed"
-        print(node, dict(got))
-        assert set(got) <= {"own", "accepted", kind}, got
-        assert got["own"] + got[kind] + seen.dropped[node] >= said["sent"] and got[kind] > 100
-        assert abs(got.total() + seen.dropped[node] - said["sent"] - seen.seconds / KEEPALIVE_S) < 20
+        print(node, dict(counts))
+        assert set(counts) <= {"own", "accepted", kind}, counts
+        assert counts["own"] + counts[kind] + traffic.dropped[node] >= attack_report["sent"] and counts[kind] > 100
+        assert abs(counts.total() + traffic.dropped[node] - attack_report["sent"] - traffic.seconds / KEEPALIVE_S) < 20
 
 
 @pytest.mark.slow
-def test_a_dead_owner_cannot_be_replayed_alive(c: Cluster) -> None:
-    """Beats of the owner from before its power was lost: it is taken over all the same, and comes back all the same."""
+def test_replayed_heartbeats_of_dead_owner_block_neither_failover_nor_failback(c: Cluster) -> None:
     attack(c, "record", 3, "/tmp/kept")
     line = f"{sys.executable} -m tests.support.processes.attacker replay /tmp/kept 60 300"
     assert c.run("node3", "sh", "-c", f"setsid {line} >/tmp/replayed 2>&1 &").code == 0
     with assert_no_split_brain(c):
-        off = c.power_off("node1")["at"]
+        powered_off_at = c.power_off("node1")["at"]
         c.wait_served(by="node2")
-        assert c.report(off)["echo"]["ms"] < 2000
+        assert c.report(powered_off_at)["echo"]["ms"] < 2000
         assert peer_contact(c, "node2") == "lost"
-        on = c.power_on("node1")["at"]
+        powered_on_at = c.power_on("node1")["at"]
         c.wait_served(by="node1", timeout=20)
-        print(f"home after {time.monotonic() - on:.1f} s under replay")
+        print(f"home after {time.monotonic() - powered_on_at:.1f} s under replay")
     assert counters(c, "node1")["unproven"] > 100
     until(lambda: c.run("node3", "cat", "/tmp/replayed").out, 40)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
-def test_who_has_the_key_and_hears_the_nonce_kills_nobody(c: Cluster, seed: int) -> None:
-    """Whoever has the key can say what a node can say, and be believed until that node starts anew; but no daemon dies
-    of it or breaks its own rules."""
+def test_forged_heartbeats_with_valid_key_and_nonce_crash_no_process(c: Cluster, seed: int) -> None:
+    """An attacker with the key can impersonate a node until it restarts, but must not break a daemon's invariants."""
     before = {node: [c.pids(node, "pulse"), c.pids(node, "daemon")] for node in HOST}
-    with counting(c) as seen:
-        said = attack(c, "forge", 5, 60, seed)
-    print(said["sent"], {node: dict(seen.counted[node]) for node in HOST})
+    with counting(c) as traffic:
+        attack_report = attack(c, "forge", 5, 60, seed)
+    print(attack_report["sent"], {node: dict(traffic.counted[node]) for node in HOST})
     for node in HOST:
-        assert seen.counted[node]["accepted"] > 50, "it was believed"
+        assert traffic.counted[node]["accepted"] > 50, "the forged heartbeats must be accepted"
         assert c.status(node)["node"] == HOST[node]
     time.sleep(2)
     assert {node: [c.pids(node, "pulse"), c.pids(node, "daemon")] for node in HOST} == before, (
-        "neither daemon nor pulse died of it"
+        "the daemon or pulse was restarted"
     )
     c.power_off("node2")
     c.power_on("node2")

@@ -1,6 +1,6 @@
-"""Network devices that are made after hbcored started, vanish and come again: a heartbeat path, and an address's place.
+"""Interfaces that appear, disappear or join a bridge after hbcored has started.
 
-Must not know how a device is waited for.
+Covers heartbeat links and service interfaces, judged by the nodes' status, alarms and events.
 """
 
 from __future__ import annotations
@@ -18,82 +18,83 @@ from tests.support.cluster.queries import HOST, event_codes, until
 
 pytestmark = pytest.mark.system
 
-LATE = "10.91.0.100"
+HOTPLUG_VIP = "10.91.0.100"
 
 
-def bridge(c: Cluster, node: str) -> None:
+def add_bridge(c: Cluster, node: str) -> None:
     for line in (f"link add {BRIDGE} type bridge", f"link set {BRIDGE} up"):
-        done = c.run(node, "ip", *line.split())
-        assert done.code == 0, done
+        result = c.run(node, "ip", *line.split())
+        assert result.code == 0, result
 
 
-def late(c: Cluster, node: str) -> dict[str, Any]:
-    return next(group for group in c.status(node)["groups"] if group["name"] == LATE)
+def hotplug_group(c: Cluster, node: str) -> dict[str, Any]:
+    return next(group for group in c.status(node)["groups"] if group["name"] == HOTPLUG_VIP)
 
 
-def runs(c: Cluster, node: str) -> bool:
-    found = late(c, node)
-    return (found["state"], found["node"]) == ("started", HOST[node])
+def runs_group(c: Cluster, node: str) -> bool:
+    group = hotplug_group(c, node)
+    return (group["state"], group["node"]) == ("started", HOST[node])
 
 
-def awaited(c: Cluster, node: str) -> set[str]:
+def missing_interfaces(c: Cluster, node: str) -> set[str]:
     return {alarm["about"] for alarm in c.status(node)["alarms"] if alarm["code"] == "alarm-device"}
 
 
 @pytest.mark.needs("ip", "nsenter")
-def test_a_device_is_used_as_soon_as_it_appears(tmp_path: Path) -> None:
+def test_interface_is_used_as_soon_as_it_appears(tmp_path: Path) -> None:
     config = tmp_path / "ha.d"
     shutil.copytree(TEMPLATE_DIR, config)
     with (config / "ha.cf").open("a") as file:
         file.write(f"mcast {VETH} 225.100.0.2 694 1 0\n")
     with (config / "haresources").open("a") as file:
-        file.write(f"{HOST['node1']} {LATE}/24/{BRIDGE}\n")
+        file.write(f"{HOST['node1']} {HOTPLUG_VIP}/24/{BRIDGE}\n")
     with Cluster(config=config) as c:
         c.start()
-        c.wait_served(by="node1")  # all else is served
+        c.wait_served(by="node1")  # the other group is unaffected
         for node in HOST:
-            until(lambda node=node: awaited(c, node) == {BRIDGE, VETH})  # type: ignore[misc]
-            said = (c.directory(node, "log") / "hbcored.err").read_text()
-            assert f"device-awaited: there is no network device {BRIDGE}" in said
-        assert late(c, "node1")["state"] == "stopped"
+            until(lambda node=node: missing_interfaces(c, node) == {BRIDGE, VETH})  # type: ignore[misc]
+            stderr = (c.directory(node, "log") / "hbcored.err").read_text()
+            assert f"device-awaited: there is no network device {BRIDGE}" in stderr
+        assert hotplug_group(c, "node1")["state"] == "stopped"
 
-        bridge(c, "node2")
-        until(lambda: runs(c, "node2"))  # node1 would have it, and cannot
+        add_bridge(c, "node2")
+        until(lambda: runs_group(c, "node2"))  # node1 is preferred, but lacks the interface
         add_second_link(c)
         for node in HOST:
-            until(lambda node=node: {k["name"]: k["state"] for k in c.status(node)["links"]}[VETH] == "up")  # type: ignore[misc]
-        bridge(c, "node1")
-        until(lambda: runs(c, "node1"))
-        until(lambda: not awaited(c, "node1") | awaited(c, "node2"))
+            until(lambda node=node: {link["name"]: link["state"] for link in c.status(node)["links"]}[VETH] == "up")  # type: ignore[misc]
+        add_bridge(c, "node1")
+        until(lambda: runs_group(c, "node1"))
+        until(lambda: not missing_interfaces(c, "node1") | missing_interfaces(c, "node2"))
 
         c.power_off("node2")
         assert c.run("node1", "ip", "link", "del", BRIDGE).code == 0
-        until(lambda: late(c, "node1")["state"] == "stopped")
-        bridge(c, "node1")  # of the same name, with another index
-        until(lambda: runs(c, "node1"))
+        until(lambda: hotplug_group(c, "node1")["state"] == "stopped")
+        add_bridge(c, "node1")  # same name, new interface index
+        until(lambda: runs_group(c, "node1"))
         assert not {"start-failed", "stop-failed"} & set(event_codes(c, "node1"))
 
 
 @pytest.mark.needs("ip")
-def test_a_card_that_becomes_a_port_of_a_bridge_is_named_and_causes_no_takeover() -> None:
-    """All that arrives on it goes to the bridge: no heartbeat, and no answer for the address."""
+def test_interface_that_becomes_a_bridge_port_is_reported_and_causes_no_takeover() -> None:
+    """The bridge then receives all of the interface's traffic, including heartbeats and replies to address probes."""
     with Cluster() as c:
         c.start()
         c.wait_served(by="node1")
         for number, node in ((2, "node2"), (1, "node1")):
-            bridge(c, node)
+            add_bridge(c, node)
             for line in (
-                f"link set eth0 master {BRIDGE}", f"addr del 192.168.100.{number}/24 dev eth0",
+                f"link set eth0 master {BRIDGE}",
+                f"addr del 192.168.100.{number}/24 dev eth0",
                 f"addr add 192.168.100.{number}/24 brd + dev {BRIDGE}",
-            ):  # fmt: skip
+            ):
                 assert c.run(node, "ip", *line.split()).code == 0
 
-        def told() -> bool:
+        def is_reported() -> bool:
             alarms = {alarm["code"]: alarm["text"] for alarm in c.status("node2")["alarms"]}
             return (
                 "alarm-lost" in alarms and "why-address-on-port" in alarms and BRIDGE in alarms.get("alarm-unheard", "")
             )
 
-        until(told)
+        until(is_reported)
         assert "eth0 is a port of br7" in c.hbctl("node2", "check").out
         assert not {"claiming", "taken-over"} & set(event_codes(c, "node2"))

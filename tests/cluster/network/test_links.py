@@ -1,6 +1,6 @@
-"""Links of every kind at once on one port, a group of ping nodes, and why a link is silent: real daemons.
+"""All kinds of UDP link on one port, a ping group, and the diagnosis of silent links, with real daemons.
 
-What each node says of its links is compared with what was done to them.
+The link states and reasons that each node reports are compared with the injected fault.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from tests.support.cluster.queries import (
 
 pytestmark = pytest.mark.system
 
-FILE = """\
+HA_CF = """\
 logfile /var/log/ha-log
 mcast eth0 225.100.0.1 694 1 0
 bcast eth0
@@ -38,8 +38,8 @@ node node1.xiaofei.com
 node node2.xiaofei.com
 ping_group routers 192.168.100.254 fd00:100::254
 """
-GOOD = ("eth0", "eth0.2", "eth0.3")  # and one of ucast6
-ASTRAY = "eth0.6"
+WORKING_LINKS = ("eth0", "eth0.2", "eth0.3")  # plus one ucast6 link
+UNROUTABLE_LINK = "eth0.6"
 KEYS = "auth 2\n2 sha1 {}\n"
 
 
@@ -47,7 +47,7 @@ KEYS = "auth 2\n2 sha1 {}\n"
 def joined(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     config = tmp_path_factory.mktemp("links") / "ha.d"
     shutil.copytree(TEMPLATE_DIR, config)
-    (config / "ha.cf").write_text(FILE)
+    (config / "ha.cf").write_text(HA_CF)
     with Cluster(config=config) as c:
         c.start()
         c.wait_served(by="node1", timeout=40)
@@ -57,7 +57,7 @@ def joined(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 @pytest.fixture
 def c(joined: Cluster) -> Cluster:
     reset_cluster(joined)
-    until(lambda: all(up(joined, node) for node in HOST))
+    until(lambda: all(links_are_up(joined, node) for node in HOST))
     return joined
 
 
@@ -65,46 +65,48 @@ def links(c: Cluster, node: str) -> dict[str, dict[str, object]]:
     return {str(link["name"]): link for link in c.status(node)["links"]}
 
 
-def up(c: Cluster, node: str) -> bool:
-    found = links(c, node)
-    return all(found[name]["state"] == "up" for name in (*GOOD, *other(node)))
+def links_are_up(c: Cluster, node: str) -> bool:
+    by_name = links(c, node)
+    return all(by_name[name]["state"] == "up" for name in (*WORKING_LINKS, *peer_ucast6_link(node)))
 
 
-def other(node: str) -> tuple[str]:
-    """The ucast6 line that is not this node's own."""
+def peer_ucast6_link(node: str) -> tuple[str]:
+    """Return the name of the ucast6 link that points at the node's peer."""
     return ("eth0.5",) if node == "node1" else ("eth0.4",)
 
 
 def reasons(c: Cluster, node: str) -> set[str]:
-    """What is said of all links that once worked, unless one is up again."""
-    found = links(c, node)
-    return {str(found[name]["reason"]) for name in (*GOOD, *other(node))}
+    """Return the failure reasons of the normally working links. A link that is up contributes "None"."""
+    by_name = links(c, node)
+    return {str(by_name[name]["reason"]) for name in (*WORKING_LINKS, *peer_ucast6_link(node))}
 
 
-def said(c: Cluster, node: str, *words: str) -> None:
-    """Each link of the node says this, and nothing else."""
-    until(lambda: all(all(word in reason for word in words) for reason in reasons(c, node)))
-    until(lambda: all(word in " ".join(c.hbctl(node, "status").out.split()) for word in words))
+def wait_diagnosis(c: Cluster, node: str, *phrases: str) -> None:
+    """Wait until every link's reason, and `hbctl status`, contain all the phrases."""
+    until(lambda: all(all(phrase in reason for phrase in phrases) for reason in reasons(c, node)))
+    until(lambda: all(phrase in " ".join(c.hbctl(node, "status").out.split()) for phrase in phrases))
 
 
-def astray(c: Cluster, node: str) -> str:
-    """What is said of the line that leads nowhere, once that was found out."""
-    reason = str(links(c, node)[ASTRAY]["reason"])
+def unroutable_reason(c: Cluster, node: str) -> str:
+    """Return the reason for the unroutable link, or "" until it has been diagnosed."""
+    reason = str(links(c, node)[UNROUTABLE_LINK]["reason"])
     return reason if "no subnet" in reason else ""
 
 
-def test_every_kind_is_up_and_one_that_leads_nowhere_says_so(c: Cluster) -> None:
+def test_all_link_types_come_up_and_an_unroutable_link_is_diagnosed(c: Cluster) -> None:
     for node in HOST:
-        assert set(links(c, node)) == {*GOOD, *other(node), ASTRAY}
-        reason = until(lambda node=node: astray(c, node))  # type: ignore[misc]
+        assert set(links(c, node)) == {*WORKING_LINKS, *peer_ucast6_link(node), UNROUTABLE_LINK}
+        reason = until(lambda node=node: unroutable_reason(c, node))  # type: ignore[misc]
         assert "10.9.9.9" in reason and "192.168.100.0/24" in reason
         assert reasons(c, node) == {"None"}
 
 
-def test_a_group_of_ping_nodes_is_one_control(c: Cluster) -> None:
-    """Both members stand on the wire that the address is on, one of them by IPv6."""
+def test_ping_group_is_a_single_connectivity_check(c: Cluster) -> None:
+    """Both members are on the same link as the virtual IP, and one of them uses IPv6."""
     for node in HOST:
-        assert [ping["name"] for ping in c.status(node)["pings"]] == ["routers"], "the gateway is not asked beside it"
+        assert [ping["name"] for ping in c.status(node)["pings"]] == ["routers"], (
+            "the gateway must not be checked as well"
+        )
     until(lambda: all(c.status(node)["pings"][0]["state"] == "up" for node in HOST))
     c.set_ping_node(False)
     until(lambda: all("alarm-control" in alarms(c, node) for node in HOST))
@@ -114,10 +116,10 @@ def test_a_group_of_ping_nodes_is_one_control(c: Cluster) -> None:
     assert group_status(c, "node1")["state"] == "started"
 
 
-def test_a_rule_of_this_machine_is_named(c: Cluster) -> None:
+def test_local_nftables_rule_that_drops_heartbeats_is_identified(c: Cluster) -> None:
     chain = "chain input { type filter hook input priority 0; policy accept;\nudp dport 694 drop\n}\n"
     assert c.run("node2", "nft", "-f", "-", stdin=f"table inet fw {{\n{chain}}}\n").code == 0
-    said(c, "node2", "`inet fw input`", "UDP port 694")
+    wait_diagnosis(c, "node2", "`inet fw input`", "UDP port 694")
     until(lambda: all("ours do not arrive" in reason for reason in reasons(c, "node1")))
     assert c.run("node2", "nft", "delete", "table", "inet", "fw").code == 0
     wait_two_way(c)
@@ -126,35 +128,35 @@ def test_a_rule_of_this_machine_is_named(c: Cluster) -> None:
 @pytest.mark.slow
 @pytest.mark.needs("iptables-legacy")
 @pytest.mark.skipif(os.geteuid() != 0, reason="which tables of the old iptables there are is told to root only")
-def test_a_rule_of_the_old_iptables_is_named_too(c: Cluster) -> None:
-    """Which nft does not show."""
+def test_legacy_iptables_rule_that_drops_heartbeats_is_identified(c: Cluster) -> None:
+    """Such rules do not appear in nft's output."""
     rule = ("INPUT", "-p", "udp", "--dport", "694", "-j", "DROP")
     for family in ("ip", "ip6"):
         assert c.run("node2", f"{family}tables-legacy", "-A", *rule).code == 0
-    said(c, "node2", "tables-legacy -t filter INPUT`", "UDP port 694")
+    wait_diagnosis(c, "node2", "tables-legacy -t filter INPUT`", "UDP port 694")
     for family in ("ip", "ip6"):
         assert c.run("node2", f"{family}tables-legacy", "-D", *rule).code == 0
     wait_two_way(c)
 
 
-def test_what_is_lost_on_the_way_is_not_blamed_on_this_machine(c: Cluster) -> None:
+def test_loss_in_the_network_is_not_blamed_on_the_local_firewall(c: Cluster) -> None:
     c.cut_heartbeats()
-    said(c, "node1", "The firewall here does not drop them")
+    wait_diagnosis(c, "node1", "The firewall here does not drop them")
 
 
-def test_a_cable_that_is_out(c: Cluster) -> None:
+def test_unplugged_cable_is_diagnosed_as_no_carrier(c: Cluster) -> None:
     c.cut_link("node2")
-    said(c, "node2", "eth0 has no carrier")
-    said(c, "node1", "none arrives")
+    wait_diagnosis(c, "node2", "eth0 has no carrier")
+    wait_diagnosis(c, "node1", "none arrives")
 
 
-def test_another_key(c: Cluster) -> None:
+def test_key_mismatch_is_diagnosed(c: Cluster) -> None:
     keys = c.directory("node2", "config") / "authkeys"
     old = keys.read_text()
     write_file(keys, KEYS.format("anotherkeyanotherkey"))
     c.kill("node2", "pulse", "HUP")
     until(lambda: peer_contact(c, "node1") == "lost")
-    said(c, "node1", "signed with a key 2 that differs")
+    wait_diagnosis(c, "node1", "signed with a key 2 that differs")
     write_file(keys, old)
     c.kill("node2", "pulse", "HUP")
     wait_two_way(c)

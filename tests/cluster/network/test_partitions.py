@@ -1,6 +1,6 @@
-"""Cuts: heartbeats in both directions and in each alone, the ping node, a whole cable, a foreign host with the address.
+"""Network faults on two nodes: heartbeat cuts, a failed ping node, an isolated node and an address conflict.
 
-Judged by the client's ARP and by a capture on the switch. Limits in time are loose.
+Judged by the client's ARP probes and by a capture on the switch. Time limits are loose.
 """
 
 from __future__ import annotations
@@ -57,22 +57,22 @@ def c(shared: tuple[Cluster, Auditor]) -> Iterator[Cluster]:
     ],
     ids=["both", "owner-to-other", "other-to-owner"],
 )
-def test_beats_are_cut_and_nothing_moves(
+def test_heartbeat_cut_is_reported_and_causes_no_takeover(
     c: Cluster, source: str | None, target: str | None, owner_hears: str, other_hears: str, reason: str
 ) -> None:
     after = {node: last_event_id(c, node) for node in HOST}
     with assert_no_split_brain(c):
-        cut = c.cut_heartbeats(source, target)["at"]
+        cut_at = c.cut_heartbeats(source, target)["at"]
         until(lambda: reason in placement_reasons(c, "node2"))
-        said = placement_reasons(c, "node2")[reason]
-        assert said.startswith("not taken over: node1.xiaofei.com is")
+        text = placement_reasons(c, "node2")[reason]
+        assert text.startswith("not taken over: node1.xiaofei.com is")
         assert reason in alarms(c, "node2")
         until(lambda: [peer_contact(c, node) for node in HOST] == [owner_hears, other_hears])
-        assert said in c.hbctl("node2", "status").out
-        while time.monotonic() < cut + CUT_S:
-            assert reason in placement_reasons(c, "node2"), "it is said as long as it lasts"
+        assert text in c.hbctl("node2", "status").out
+        while time.monotonic() < cut_at + CUT_S:
+            assert reason in placement_reasons(c, "node2"), "the reason must be shown for as long as the cut lasts"
             time.sleep(0.5)
-        assert_nothing_lost(c.report(cut))
+        assert_nothing_lost(c.report(cut_at))
         healed = c.heal()["at"]
         wait_two_way(c)
         time.sleep(1.5)
@@ -82,54 +82,54 @@ def test_beats_are_cut_and_nothing_moves(
         assert not MOVE_CODES & set(event_codes(c, node, after[node])), event_codes(c, node)
 
 
-def holes(c: Cluster, node: str) -> set[str]:
-    return {hole["code"] for hole in group_status(c, node)["protection"]["holes"]}
+def protection_gaps(c: Cluster, node: str) -> set[str]:
+    return {gap["code"] for gap in group_status(c, node)["protection"]["holes"]}
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(150)
-def test_a_silent_ping_node_stops_and_moves_nothing(c: Cluster) -> None:
-    """With both links up; and after a deadtime of it the veto is suspended, which is said."""
+def test_ping_node_failure_neither_stops_nor_moves_the_group(c: Cluster) -> None:
+    """The nodes still hear each other. After one deadtime they suspend the connectivity check and report that."""
     after = {node: last_event_id(c, node) for node in HOST}
     with assert_no_split_brain(c):
-        off = c.set_ping_node(False)["at"]
+        failed_at = c.set_ping_node(False)["at"]
         until(lambda: all("alarm-control" in alarms(c, node) for node in HOST))
-        until(lambda: "suspended" in holes(c, "node1"))
-        time.sleep(PING_OFF_S - (time.monotonic() - off))
-        assert_nothing_lost(c.report(off))
+        until(lambda: "suspended" in protection_gaps(c, "node1"))
+        time.sleep(PING_OFF_S - (time.monotonic() - failed_at))
+        assert_nothing_lost(c.report(failed_at))
         c.set_ping_node(True)
         until(lambda: not alarms(c, "node1") and not alarms(c, "node2"))
-        time.sleep(2)  # the two may hear it again at different times
-        assert_nothing_lost(c.report(off))
+        time.sleep(2)  # the nodes may see the ping node return at different times
+        assert_nothing_lost(c.report(failed_at))
     for node in HOST:
         assert not MOVE_CODES & set(event_codes(c, node, after[node])), event_codes(c, node)
-    assert "suspended" not in holes(c, "node1")
+    assert "suspended" not in protection_gaps(c, "node1")
 
 
 @pytest.mark.slow
-def test_a_foreign_host_with_the_address_is_named(c: Cluster) -> None:
+def test_address_conflict_is_reported_with_the_foreign_mac(c: Cluster) -> None:
     after = last_event_id(c, "node1")
     c.set_foreign_host(True)
     event = wait_event(c, "node1", "vip-conflict", after)
     assert FOREIGN_MAC in event["text"] and "192.168.100.100" in event["text"]
     assert FOREIGN_MAC in until(lambda: alarms(c, "node1").get("vip-conflict"))
     assert FOREIGN_MAC in c.hbctl("node1", "status").out
-    assert group_status(c, "node1")["state"] == "started", "the owner keeps it"
+    assert group_status(c, "node1")["state"] == "started", "the owner must keep the group"
     c.set_foreign_host(False)
     until(lambda: "vip-conflict" not in alarms(c, "node1"), 30)
 
 
 @pytest.mark.slow
-def test_a_foreign_host_delays_a_takeover_and_is_named(c: Cluster) -> None:
-    """S9: three rounds in three seconds, then it is taken all the same, with an alarm."""
+def test_address_conflict_delays_takeover_and_raises_an_alarm(c: Cluster) -> None:
+    """Row S9: the node probes three times in three seconds, then takes over anyway."""
     c.set_foreign_host(True)
-    off = c.power_off("node1")["at"]
-    said = until(
+    powered_off_at = c.power_off("node1")["at"]
+    reason = until(
         lambda: placement_reasons(c, "node2").get("why-vip-foreign") or alarms(c, "node2").get("why-vip-foreign")
     )
-    assert FOREIGN_MAC in said
+    assert FOREIGN_MAC in reason
     until(lambda: group_status(c, "node2")["node"] == HOST["node2"], 15)
-    assert 2.5 < time.monotonic() - off < 12
+    assert 2.5 < time.monotonic() - powered_off_at < 12
     assert FOREIGN_MAC in until(lambda: alarms(c, "node2").get("vip-conflict"), 15)
     c.set_foreign_host(False)
     c.wait_served(by="node2")
@@ -137,8 +137,8 @@ def test_a_foreign_host_delays_a_takeover_and_is_named(c: Cluster) -> None:
 
 
 @pytest.mark.parametrize("silent", [pytest.param(False, marks=pytest.mark.system), True], ids=["unplugged", "silent"])
-def test_an_owner_that_is_cut_off_lets_go_and_the_other_takes_it(c: Cluster, silent: bool) -> None:
-    """Its cable is out, or a switch eats every frame: it must be out of it before it can be heard again."""
+def test_isolated_owner_releases_the_group_and_the_peer_takes_over(c: Cluster, silent: bool) -> None:
+    """The cable is unplugged, or the switch drops all frames. The owner must release before contact returns."""
     with assert_no_split_brain(c):
         c.cut_link("node1", silent)
         c.wait_served(by="node2")
@@ -149,29 +149,30 @@ def test_an_owner_that_is_cut_off_lets_go_and_the_other_takes_it(c: Cluster, sil
 
 
 @pytest.mark.slow
-def test_the_other_node_that_is_cut_off_takes_nothing(c: Cluster) -> None:
-    """It hears nobody and does not reach the ping node: the fault may be its own, and it says so."""
+def test_isolated_peer_does_not_take_over(c: Cluster) -> None:
+    """It reaches neither the owner nor the ping node, so it reports that the fault may be local."""
     with assert_no_split_brain(c):
-        cut = c.cut_link("node2", silent=True)["at"]
-        said = until(lambda: placement_reasons(c, "node2").get("why-control-lost"))
-        assert "it may itself be cut off" in said
+        cut_at = c.cut_link("node2", silent=True)["at"]
+        reason = until(lambda: placement_reasons(c, "node2").get("why-control-lost"))
+        assert "it may itself be cut off" in reason
         time.sleep(2)
         assert "192.168.100.100" not in c.run("node2", "ip", "-o", "addr", "show", "eth0").out
         c.heal()
         until(lambda: peer_contact(c, "node2") == "two-way")
         time.sleep(1)
-        assert_nothing_lost(c.report(cut))
+        assert_nothing_lost(c.report(cut_at))
 
 
 @pytest.mark.slow
-def test_a_takeover_goes_on_without_the_ping_node(c: Cluster) -> None:
-    """It fell silent for both while they heard each other: the fault is not one's own, so it vetoes nothing more, as
-    long as a neighbour answers: one that the kernel heard of before.
+def test_takeover_succeeds_while_the_connectivity_check_is_suspended(c: Cluster) -> None:
+    """The ping node failed for both nodes while they were in contact, so the fault is not local.
+
+    The check then blocks no takeover, provided that a host from the kernel's neighbor table still answers.
     """
     assert c.run("node2", "bash", "-c", f"echo >/dev/udp/{CLIENT}/9").code == 0
     c.set_ping_node(False)
-    until(lambda: all("suspended" in holes(c, node) for node in HOST))
+    until(lambda: all("suspended" in protection_gaps(c, node) for node in HOST))
     with assert_no_split_brain(c):
-        off = c.power_off("node1")["at"]
+        powered_off_at = c.power_off("node1")["at"]
         c.wait_served(by="node2")
-        assert c.report(off)["echo"]["ms"] < 3000
+        assert c.report(powered_off_at)["echo"]["ms"] < 3000

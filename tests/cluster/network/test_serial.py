@@ -1,6 +1,6 @@
-"""A serial line beside the network: real daemons on a null modem cable that is as slow as its baud rate.
+"""A serial link in addition to the network: real daemons on an emulated null modem cable at its true baud rate.
 
-Judged by the client's ARP and by a capture on the switch, as every cut is.
+Judged by the client's ARP probes and by a capture on the switch.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from tests.support.net.null_modem import NullModem
 pytestmark = pytest.mark.system
 
 BAUD = 38400
-LINE = "/etc/ha.d/line"  # as a node sees its end of the cable
+LINE = "/etc/ha.d/line"  # each node's end of the cable
 CUT_S = 8.0
 
 
@@ -53,7 +53,7 @@ def joined(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, 
 @pytest.fixture
 def c(joined: tuple[Cluster, NullModem]) -> Cluster:
     reset_cluster(joined[0])
-    wait_events_shared(joined[0])  # the process of the channel has started: the emulated line gets its processor again
+    wait_events_shared(joined[0])  # wait for the tunnel process, whose startup takes CPU time from the emulator
     until(lambda: all(links(joined[0], node)["line"]["state"] == "up" for node in HOST))
     return joined[0]
 
@@ -67,8 +67,8 @@ def links(c: Cluster, node: str) -> dict[str, dict[str, object]]:
     return {str(link["name"]): link for link in c.status(node)["links"]}
 
 
-def stays_whole(c: Cluster, seconds: float = CUT_S) -> None:
-    """All the time both hear each other two-way, by the line alone."""
+def assert_contact_over_serial(c: Cluster, seconds: float = CUT_S) -> None:
+    """Assert that the nodes keep two-way contact for `seconds`, over the serial link alone."""
     end = time.monotonic() + seconds
     while time.monotonic() < end:
         assert [peer_contact(c, node) for node in HOST] == ["two-way"] * 2
@@ -78,26 +78,26 @@ def stays_whole(c: Cluster, seconds: float = CUT_S) -> None:
 
 
 @pytest.mark.slow
-def test_heartbeats_on_the_network_are_cut_and_nobody_minds(c: Cluster) -> None:
+def test_serial_link_prevents_failover_when_network_heartbeats_are_cut(c: Cluster) -> None:
     after = {node: last_event_id(c, node) for node in HOST}
     with assert_no_split_brain(c):
-        cut = c.cut_heartbeats()["at"]
+        cut_at = c.cut_heartbeats()["at"]
         until(lambda: all(links(c, node)["eth0"]["state"] == "down" for node in HOST))
-        stays_whole(c)
-        assert_nothing_lost(c.report(cut))
+        assert_contact_over_serial(c)
+        assert_nothing_lost(c.report(cut_at))
     for node in HOST:
         assert not MOVE_CODES & set(event_codes(c, node, after[node])), event_codes(c, node)
-        assert alarms(c, node).keys() == {"alarm-link"}, "only one way is left"
+        assert alarms(c, node).keys() == {"alarm-link"}, "expected only the alarm for the failed link"
 
 
-def test_every_network_link_is_cut_and_the_cluster_stays_whole(c: Cluster) -> None:
-    """Neither reaches the ping node: nothing moves, and nothing has moved when the cables are back."""
+def test_serial_link_prevents_failover_when_both_nodes_are_unplugged(c: Cluster) -> None:
+    """Neither node reaches the ping node. The group must not move, during the fault or after it."""
     after = {node: last_event_id(c, node) for node in HOST}
     with assert_no_split_brain(c):
         for node in HOST:
             c.cut_link(node)
         until(lambda: all(links(c, node)["eth0"]["state"] == "down" for node in HOST))
-        stays_whole(c)
+        assert_contact_over_serial(c)
         c.heal()
         c.wait_served(by="node1", timeout=10)
         wait_two_way(c)
@@ -106,18 +106,18 @@ def test_every_network_link_is_cut_and_the_cluster_stays_whole(c: Cluster) -> No
 
 
 @pytest.mark.slow
-def test_the_owners_cable_is_out_and_it_hands_over(c: Cluster) -> None:
-    """By the line it is told that the other node reaches the ping node: a planned move, no deadtime to wait for."""
+def test_unplugged_owner_hands_over_through_the_serial_link(c: Cluster) -> None:
+    """The owner learns that its peer reaches the ping node, so this is a planned move with no deadtime."""
     with assert_no_split_brain(c):
-        cut = c.cut_link("node1")["at"]
+        cut_at = c.cut_link("node1")["at"]
         c.wait_served(by="node2")
         assert [peer_contact(c, node) for node in HOST] == ["two-way"] * 2
-        assert c.report(cut)["echo"]["ms"] < 3000
+        assert c.report(cut_at)["echo"]["ms"] < 3000
         c.heal()
         c.wait_served(by="node1", timeout=30)
 
 
-def test_orders_go_over_the_line(c: Cluster) -> None:
+def test_commands_reach_the_peer_over_the_serial_link(c: Cluster) -> None:
     c.cut_heartbeats()
     assert c.hbctl("node2", "standby", "node1", "--wait").code == 0
     c.wait_served(by="node2")
@@ -126,7 +126,7 @@ def test_orders_go_over_the_line(c: Cluster) -> None:
 
 
 @pytest.mark.slow
-def test_the_cable_is_unplugged_and_plugged_in(c: Cluster, cable: NullModem) -> None:
+def test_serial_link_recovers_after_the_device_is_unplugged(c: Cluster, cable: NullModem) -> None:
     cable.send_command("unplug")
     until(lambda: links(c, "node1")["line"]["state"] == "down")
     until(lambda: f"there is no {LINE}" in str(links(c, "node1")["line"]["reason"]))

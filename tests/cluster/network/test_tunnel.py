@@ -1,7 +1,4 @@
-"""The channel between daemons: what one node knows is known on the other, and nobody else gets in.
-
-Must not know how the channel works inside.
-"""
+"""The TLS tunnel between daemons: events and script output reach the peer, and unauthenticated clients get no data."""
 
 from __future__ import annotations
 
@@ -17,8 +14,8 @@ from tests.support.cluster.queries import HOST, until
 
 pytestmark = pytest.mark.system
 
-STRONG = "auth 1\n1 sha256 00112233445566778899aabbccddeeff\n"
-# What a stranger gets who connects, and says hello as TLS does. A local address may be given.
+STRONG_KEY = "auth 1\n1 sha256 00112233445566778899aabbccddeeff\n"
+# Attempts a TLS handshake without the key and prints the outcome. argv: ADDRESS SOURCE_PORT [SOURCE_ADDRESS]
 CONNECT = """
 import socket, ssl, sys
 address, port, *own = sys.argv[1:]
@@ -31,8 +28,8 @@ try:
 except OSError as error:
     print("closed", type(error).__name__)
 """
-# The hello and one answer of the other node's daemon, by this node's way to it.
-ASK = """
+# Sends one request to a peer's daemon through the tunnel, and prints the greeting and the reply. argv: NODE REQUEST
+CALL_PEER = """
 import socket, sys
 sock = socket.socket(socket.AF_UNIX)
 sock.connect("/run/hbcore/nodes/" + sys.argv[1])
@@ -45,21 +42,21 @@ print(lines.readline().decode())
 ONLINE = '{"jsonrpc": "2.0", "id": 1, "method": "act", "params": {"verb": "online"}}'
 
 
-def _codes(c: Cluster, asked: str, of: str) -> list[str]:
-    found: Any = c.call_api(asked, "events", limit=1000)
-    return [event["code"] for event in found if event["node"] == HOST[of]]
+def _codes(c: Cluster, node: str, origin: str) -> list[str]:
+    events: Any = c.call_api(node, "events", limit=1000)
+    return [event["code"] for event in events if event["node"] == HOST[origin]]
 
 
-def _asked(c: Cluster) -> tuple[str, str] | None:
-    """The role that node2 has on node1, and whether it may give an order there. None while there is no connection."""
-    done = c.run("node2", sys.executable, "-c", ASK, HOST["node1"], ONLINE)
-    said = [json.loads(line) for line in done.out.splitlines() if line]
-    if len(said) < 2:
+def _try_peer_command(c: Cluster) -> tuple[str, str] | None:
+    """Return node2's role on node1 and the outcome of a command there, or None while there is no connection."""
+    result = c.run("node2", sys.executable, "-c", CALL_PEER, HOST["node1"], ONLINE)
+    replies = [json.loads(line) for line in result.out.splitlines() if line]
+    if len(replies) < 2:
         return None
-    return said[0]["role"], said[1].get("error", {}).get("data", "done")
+    return replies[0]["role"], replies[1].get("error", {}).get("data", "done")
 
 
-def test_each_node_knows_what_happened_on_the_other_and_strangers_learn_nothing() -> None:
+def test_tunnel_shares_events_with_the_peer_and_rejects_unauthenticated_clients() -> None:
     with Cluster() as c:
         c.start()
         c.wait_served(by="node1")
@@ -67,19 +64,24 @@ def test_each_node_knows_what_happened_on_the_other_and_strangers_learn_nothing(
         until(lambda: "daemon-started" in _codes(c, "node1", "node2"))
         c.hbctl("node1", "standby", "--wait")
         until(lambda: _codes(c, "node2", "node1") == _codes(c, "node1", "node1"))
-        printed = c.hbctl("node2", "output", "httpd").out
-        assert re.search(r"stop of httpd on node1\S+ ok", printed) and re.search(r"start of httpd on node2", printed)
+        output = c.hbctl("node2", "output", "httpd").out
+        assert re.search(r"stop of httpd on node1\S+ ok", output) and re.search(r"start of httpd on node2", output)
 
-        assert until(lambda: _asked(c)) == ("viewer", "role-too-low"), "the lab's key has 64 bits"
-        own = next(a for a in c.run("node2", "hostname", "-I").out.split() if a != VIP)
-        there = next(a for a in c.run("node1", "hostname", "-I").out.split() if a != VIP)
+        assert until(lambda: _try_peer_command(c)) == ("viewer", "role-too-low"), "the lab's key has 64 bits"
+        source = next(a for a in c.run("node2", "hostname", "-I").out.split() if a != VIP)
+        target = next(a for a in c.run("node1", "hostname", "-I").out.split() if a != VIP)
         before_tls = [f"closed {error}\n" for error in ("ConnectionResetError", "SSLEOFError", "SSLZeroReturnError")]
-        assert c.run("client", sys.executable, "-c", CONNECT, there, "1000").out in before_tls
-        assert c.run("node2", sys.executable, "-c", CONNECT, there, "0", own).out in before_tls, "any user may be there"
-        assert c.run("node2", sys.executable, "-c", CONNECT, there, "1000", own).out in ("tls 0\n", "closed SSLError\n")
+        assert c.run("client", sys.executable, "-c", CONNECT, target, "1000").out in before_tls
+        assert c.run("node2", sys.executable, "-c", CONNECT, target, "0", source).out in before_tls, (
+            "an unprivileged source port must be rejected"
+        )
+        assert c.run("node2", sys.executable, "-c", CONNECT, target, "1000", source).out in (
+            "tls 0\n",
+            "closed SSLError\n",
+        )
 
         for node in HOST:
-            (c.directory(node, "config") / "authkeys").write_text(STRONG)
+            (c.directory(node, "config") / "authkeys").write_text(STRONG_KEY)
         for node in HOST:
             c.kill(node, "pulse", "HUP")
-        until(lambda: _asked(c) == ("admin", "done"))
+        until(lambda: _try_peer_command(c) == ("admin", "done"))

@@ -1,6 +1,6 @@
-"""hbctl on a real Pacemaker cluster of three nodes: it finds the engine, shows all of it, and gives orders.
+"""hbctl on a real three-node Pacemaker cluster: backend detection, status and commands.
 
-What Pacemaker did is judged by its own tools. Must not know how a status is made.
+Results are verified with Pacemaker's own tools.
 """
 
 from __future__ import annotations
@@ -33,22 +33,23 @@ def website(c: Cluster) -> dict[str, Any]:
     return next(group for group in status(c)["groups"] if group["name"] == "website")
 
 
-def test_all_that_is_there_is_shown(c: Cluster) -> None:
-    found = status(c)
+def test_status_shows_nodes_quorum_links_and_groups(c: Cluster) -> None:
+    current = status(c)
     version = c.run("node1", "crm_mon", "--version").out.splitlines()[0]
-    assert (found["cluster"], found["node"], found["version"]) == ("demo", "node1", version)
-    assert {node["name"]: node["state"] for node in found["nodes"]} == dict.fromkeys(NODES, "online")
-    assert found["quorum"] == {"quorate": True, "votes": 3, "expected": 3, "mode": "stop", "forced": False}
-    assert {(link["peer"], link["state"]) for link in found["links"]} == {("node2", "up"), ("node3", "up")}
+    assert (current["cluster"], current["node"], current["version"]) == ("demo", "node1", version)
+    assert {node["name"]: node["state"] for node in current["nodes"]} == dict.fromkeys(NODES, "online")
+    assert current["quorum"] == {"quorate": True, "votes": 3, "expected": 3, "mode": "stop", "forced": False}
+    assert {(link["peer"], link["state"]) for link in current["links"]} == {("node2", "up"), ("node3", "up")}
     group = website(c)
     assert (group["kind"], group["state"], group["node"]) == ("group", "started", website_owner(c))
-    assert [(one["name"], one["state"]) for one in group["resources"]] == [
-        ("website-ip", "started"), ("website-httpd", "started")
-    ]  # fmt: skip
-    assert found["protection"] == {"level": "full", "holes": []}
+    assert [(resource["name"], resource["state"]) for resource in group["resources"]] == [
+        ("website-ip", "started"),
+        ("website-httpd", "started"),
+    ]
+    assert current["protection"] == {"level": "full", "holes": []}
 
 
-def test_other_monitoring_is_told_the_same(c: Cluster) -> None:
+def test_metrics_and_health_match_the_cluster_state(c: Cluster) -> None:
     lines = c.hbctl("node2", "metrics").out.splitlines()
     assert 'hbcore_group_state{cluster="demo",group="website",state="started"} 1.0' in lines
     assert (
@@ -59,43 +60,43 @@ def test_other_monitoring_is_told_the_same(c: Cluster) -> None:
     assert check.code == 0 and check.out.startswith("HBTUI OK - 3 of 3 nodes online"), check
 
 
-def test_a_window_on_three_nodes_shows_each_event_once(c: Cluster) -> None:
-    """It knows an event by its time, node and number, whoever tells it."""
+def test_all_nodes_report_the_same_event_identities(c: Cluster) -> None:
+    """A TUI that is connected to several nodes deduplicates events by time, node and ID."""
 
-    def done(node: str) -> frozenset[tuple[float, str, str, int]]:
+    def operations(node: str) -> frozenset[tuple[float, str, str, int]]:
         events = map(json.loads, c.hbctl(node, "events", "--json").out.splitlines())
         return frozenset(
-            (one["at"], one["text"], one["node"], one["id"]) for one in events if one["code"] == "pcmk-done"
+            (event["at"], event["text"], event["node"], event["id"]) for event in events if event["code"] == "pcmk-done"
         )
 
-    # one more may come between the questions
-    until(lambda: len(told := {done(node) for node in NODES}) == 1 and told != {frozenset()}, START_TIMEOUT_S)
+    # A new event may arrive between the queries.
+    until(lambda: len(views := {operations(node) for node in NODES}) == 1 and views != {frozenset()}, START_TIMEOUT_S)
 
 
-def test_a_group_is_moved_and_sent_home(c: Cluster) -> None:
-    """ClusterLabs/pcs#697: a move left a rule behind for ever, and nothing told of it."""
-    to = next(node for node in NODES if node != website_owner(c))
-    plan = c.hbctl("node1", "group", "move", "website", to, "--dry-run").out
-    assert f"-> {to}" in plan and "crm_resource --resource website --move" in plan
-    assert c.hbctl("node1", "group", "move", "website", to, "--yes", "--wait").code == 0
-    assert website_owner(c) == to
-    (rule,) = status(c)["rules"]
-    assert (rule["kind"], rule["node"]) == ("pin", to) and rule["expires"]
+def test_move_creates_an_expiring_pin_that_clear_removes(c: Cluster) -> None:
+    """ClusterLabs/pcs#697: a move silently left a permanent constraint behind."""
+    target = next(node for node in NODES if node != website_owner(c))
+    plan = c.hbctl("node1", "group", "move", "website", target, "--dry-run").out
+    assert f"-> {target}" in plan and "crm_resource --resource website --move" in plan
+    assert c.hbctl("node1", "group", "move", "website", target, "--yes", "--wait").code == 0
+    assert website_owner(c) == target
+    (override,) = status(c)["rules"]
+    assert (override["kind"], override["node"]) == ("pin", target) and override["expires"]
     assert c.hbctl("node1", "group", "clear", "website", "--yes", "--wait").code == 0
     assert status(c)["rules"] == []
 
 
-def test_a_node_is_put_to_standby_and_back(c: Cluster) -> None:
+def test_standby_moves_the_group_and_online_restores_the_node(c: Cluster) -> None:
     node = website_owner(c)
     assert c.hbctl("node1", "standby", node, "--yes", "--wait").code == 0
     assert website_owner(c) not in ("", node)
-    assert next(one["state"] for one in status(c)["nodes"] if one["name"] == node) == "standby"
+    assert next(entry["state"] for entry in status(c)["nodes"] if entry["name"] == node) == "standby"
     assert c.hbctl("node1", "online", node, "--yes", "--wait").code == 0
     assert online_nodes(c) == set(NODES)
 
 
-def test_a_group_is_stopped_and_the_reason_is_said(c: Cluster) -> None:
-    """ClusterLabs/pcs#107: told to wait, the tool ended with an error although the resource had stopped."""
+def test_group_stop_succeeds_and_status_shows_the_reason(c: Cluster) -> None:
+    """ClusterLabs/pcs#107: with `--wait`, the command failed although the resource had stopped."""
     assert c.hbctl("node1", "group", "stop", "website", "--yes", "--wait").code == 0
     group = website(c)
     assert (group["state"], group["wanted"]) == ("stopped", "stopped")
@@ -104,14 +105,14 @@ def test_a_group_is_stopped_and_the_reason_is_said(c: Cluster) -> None:
     assert website_owner(c)
 
 
-def test_a_restart_a_ban_and_maintenance(c: Cluster) -> None:
-    here, began = website_owner(c), website(c)["since"]
+def test_restart_ban_maintenance_and_unmanage_take_effect(c: Cluster) -> None:
+    owner, since = website_owner(c), website(c)["since"]
     time.sleep(1)  # Pacemaker counts in seconds
     assert c.hbctl("node1", "group", "restart", "website", "--yes", "--wait").code == 0
-    assert website_owner(c) == here and website(c)["since"] > began
+    assert website_owner(c) == owner and website(c)["since"] > since
     assert "Name the node" in c.hbctl("node1", "group", "ban", "website", "--yes").err
-    assert c.hbctl("node1", "group", "ban", "website", here, "--yes", "--wait").code == 0
-    assert website_owner(c) not in ("", here)
+    assert c.hbctl("node1", "group", "ban", "website", owner, "--yes", "--wait").code == 0
+    assert website_owner(c) not in ("", owner)
     assert c.hbctl("node1", "group", "clear", "website", "--yes", "--wait").code == 0
     assert c.hbctl("node1", "maintenance", "on", "--yes", "--wait").code == 0
     assert "The cluster is in maintenance mode" in status(c)["alarms"][0]["text"]
@@ -121,32 +122,39 @@ def test_a_restart_a_ban_and_maintenance(c: Cluster) -> None:
     assert c.hbctl("node1", "group", "manage", "website", "--yes", "--wait").code == 0
 
 
-def test_what_if_a_machine_dies_is_answered_and_changes_nothing(c: Cluster) -> None:
+def test_whatif_predicts_node_loss_and_changes_nothing(c: Cluster) -> None:
     before = website_owner(c)
-    said = c.hbctl("node1", "whatif", before).out
-    assert f"move  website  {before} -> " in said and "A majority remains: 2 votes of the 2" in said, said
+    forecast = c.hbctl("node1", "whatif", before).out
+    assert f"move  website  {before} -> " in forecast and "A majority remains: 2 votes of the 2" in forecast, forecast
     other = next(node for node in NODES if node not in (before, "node1")) if before != "node1" else "node2"
-    said = c.hbctl("node1", "whatif", before, other).out
-    assert "No majority remains: 1 vote, and it takes 2" in said and "no quorum" in said, said
+    forecast = c.hbctl("node1", "whatif", before, other).out
+    assert "No majority remains: 1 vote, and it takes 2" in forecast and "no quorum" in forecast, forecast
     assert (website_owner(c), online_nodes(c)) == (before, set(NODES))
 
 
-def test_what_runs_nowhere_says_why_for_each_node(c: Cluster) -> None:
-    """ClusterLabs/pcs#18: it was told to start, nothing happened, and nothing said why. Here each node has a reason."""
-    here = website_owner(c)
-    one, two = (node for node in NODES if node != here)
-    ban = f"crm_resource --ban -r website -N {two} --lifetime=PT1H"
-    for line in (f"crm_attribute -t nodes -N {one} -n maintenance -v true", ban, f"crm_standby -N {here} -v on"):
+def test_unplaceable_group_shows_a_reason_for_each_node(c: Cluster) -> None:
+    """ClusterLabs/pcs#18: a start had no effect, and no reason was given."""
+    owner = website_owner(c)
+    in_maintenance, banned = (node for node in NODES if node != owner)
+    ban = f"crm_resource --ban -r website -N {banned} --lifetime=PT1H"
+    for line in (
+        f"crm_attribute -t nodes -N {in_maintenance} -n maintenance -v true",
+        ban,
+        f"crm_standby -N {owner} -v on",
+    ):
         assert c.run("node1", *line.split()).code == 0
-    parts = (f"{one} is in maintenance", f"keeps it off {two} until", f"{here} is in standby")
+    parts = (f"{in_maintenance} is in maintenance", f"keeps it off {banned} until", f"{owner} is in standby")
     until(lambda: (why := website(c)["why"]) and all(part in why[0]["text"] for part in parts), START_TIMEOUT_S, 0.3)
-    for line in (f"crm_standby -N {here} -D", "crm_resource --clear -r website",
-                 f"crm_attribute -t nodes -N {one} -n maintenance -D"):  # fmt: skip
+    for line in (
+        f"crm_standby -N {owner} -D",
+        "crm_resource --clear -r website",
+        f"crm_attribute -t nodes -N {in_maintenance} -n maintenance -D",
+    ):
         assert c.run("node1", *line.split()).code == 0
     until(lambda: website_owner(c), START_TIMEOUT_S, 0.3)
 
 
-FOLLOW = """
+EXECUTE_STALE_PLAN = """
 import asyncio, sys
 from hbcore.api.client.public import StatusUpdate, connect
 from hbcore.api.schema import Action
@@ -164,14 +172,14 @@ asyncio.run(main())
 """
 
 
-def test_a_change_made_elsewhere_is_seen_and_an_older_plan_refused(c: Cluster) -> None:
-    done = c.run("node1", sys.executable, "-c", FOLLOW, timeout=90)
-    assert done.out.split() == ["False", "state-changed"], done
+def test_external_change_is_detected_and_invalidates_an_older_plan(c: Cluster) -> None:
+    result = c.run("node1", sys.executable, "-c", EXECUTE_STALE_PLAN, timeout=90)
+    assert result.out.split() == ["False", "state-changed"], result
     assert c.run("node1", *["crm_standby", "-N", "node3", "-D"]).code == 0
     until(lambda: online_nodes(c) == set(NODES) and website_owner(c), START_TIMEOUT_S, 0.3)
 
 
-TOGETHER = """
+CONCURRENT_WRITERS = """
 import asyncio, itertools, time
 from hbcore.api.client.public import connect
 from hbcore.api.schema import Action
@@ -210,13 +218,13 @@ asyncio.run(main())
 
 @pytest.mark.slow
 @pytest.mark.timeout(420)
-def test_two_people_at_once_lose_no_change_of_each_other(c: Cluster) -> None:
-    """ClusterLabs/crmsh#1201 and #63: a change by one tool undid another's, or failed whenever the cluster was busy."""
-    ran = c.run("node1", sys.executable, "-c", TOGETHER, timeout=400)
-    assert ran.code == 0, ran.err
-    done, refused, written = map(int, ran.out.split())
-    print(f"{done} orders carried out and {refused} refused beside {written} changes of the other one")
-    assert done == 50 and written > 25
+def test_concurrent_writers_lose_no_changes(c: Cluster) -> None:
+    """ClusterLabs/crmsh#1201 and #63: one tool's change undid another's, or failed whenever the cluster was busy."""
+    result = c.run("node1", sys.executable, "-c", CONCURRENT_WRITERS, timeout=400)
+    assert result.code == 0, result.err
+    accepted, refused, written = map(int, result.out.split())
+    print(f"{accepted} orders carried out and {refused} refused beside {written} changes of the other one")
+    assert accepted == 50 and written > 25
 
 
 AS_NOBODY = """
@@ -231,30 +239,32 @@ except ControlError as error:
 """
 
 
-def test_who_may_not_look_is_told_so(c: Cluster) -> None:
-    done = c.run("node1", sys.executable, "-c", AS_NOBODY)
-    assert done.out.startswith("Only root and members of the group haclient"), done
+def test_unprivileged_user_gets_a_permission_message(c: Cluster) -> None:
+    result = c.run("node1", sys.executable, "-c", AS_NOBODY)
+    assert result.out.startswith("Only root and members of the group haclient"), result
 
 
-ODD = """$(touch /run/odd) `touch /run/odd` '"; touch /run/odd #"""
+SHELL_INJECTION = """$(touch /run/odd) `touch /run/odd` '"; touch /run/odd #"""
 
 
-def test_no_shell_reads_what_stands_in_the_configuration(c: Cluster) -> None:
-    """ClusterLabs/hawk#4: with such a value in it, every change ended in a syntax error."""
+def test_shell_metacharacters_in_the_cib_are_not_evaluated(c: Cluster) -> None:
+    """ClusterLabs/hawk#4: with such a value in the CIB, every change failed with a syntax error."""
     note = "crm_attribute", "--type", "crm_config", "--name", "odd"
-    assert c.run("node1", *note, "--update", ODD).code == 0
+    assert c.run("node1", *note, "--update", SHELL_INJECTION).code == 0
     assert [c.hbctl("node1", verb, "node3", "--no-wait").code for verb in ("standby", "online")] == [0, 0]
-    assert c.run("node1", *note, "--query", "--quiet").out.strip() == ODD
+    assert c.run("node1", *note, "--query", "--quiet").out.strip() == SHELL_INJECTION
     assert c.run("node1", "ls", "/run/odd").code
 
 
-def test_a_part_without_a_majority_says_so(c: Cluster) -> None:
-    """ClusterLabs/hawk#194: the cluster was split, and each part showed another picture without a word about it."""
+def test_minority_partition_reports_loss_of_quorum(c: Cluster) -> None:
+    """ClusterLabs/hawk#194: each partition showed a different state, with no warning about the split."""
     fencing = "crm_attribute", "--type", "crm_config", "--name", "stonith-enabled", "--update"
-    assert c.run("node1", *fencing, "false").code == 0  # else it is off before it can say anything
+    assert c.run("node1", *fencing, "false").code == 0  # otherwise node3 is fenced before it can report
     c.cut_link("node3")
     until(
-        lambda: any(one["code"] == "pcmk-why-no-quorum" for one in status(c, "node3")["alarms"]), START_TIMEOUT_S, 0.3
+        lambda: any(alarm["code"] == "pcmk-why-no-quorum" for alarm in status(c, "node3")["alarms"]),
+        START_TIMEOUT_S,
+        0.3,
     )
     assert status(c)["quorum"]["quorate"] and not status(c, "node3")["quorum"]["quorate"]
     c.heal()
@@ -263,11 +273,11 @@ def test_a_part_without_a_majority_says_so(c: Cluster) -> None:
 
 
 @pytest.mark.slow
-def test_a_frozen_machine_holds_up_no_answer(c: Cluster) -> None:
-    """ClusterLabs/pcs#52: the status hung for minutes, since it asked a machine that hung."""
+def test_frozen_node_does_not_block_status(c: Cluster) -> None:
+    """ClusterLabs/pcs#52: the status command hung for minutes because it queried a hung node."""
     c.freeze("node3", whole=True)
     until(
-        lambda: next(one for one in status(c)["nodes"] if one["name"] == "node3")["state"] == "offline",
+        lambda: next(node for node in status(c)["nodes"] if node["name"] == "node3")["state"] == "offline",
         START_TIMEOUT_S,
         0.3,
     )
@@ -275,7 +285,7 @@ def test_a_frozen_machine_holds_up_no_answer(c: Cluster) -> None:
     until(lambda: online_nodes(c) == set(NODES) and website_owner(c), START_TIMEOUT_S, 0.5)
 
 
-def test_a_machine_is_switched_off_by_its_device_and_its_group_starts_elsewhere(c: Cluster) -> None:
+def test_fence_powers_off_the_node_and_its_group_starts_elsewhere(c: Cluster) -> None:
     node = next(node for node in ("node2", "node3") if node != website_owner(c))
     assert c.hbctl("node1", "group", "move", "website", node, "--yes", "--wait").code == 0
     plan = c.hbctl("node1", "fence", node, "--dry-run").out
@@ -286,32 +296,32 @@ def test_a_machine_is_switched_off_by_its_device_and_its_group_starts_elsewhere(
     c.power_on(node)
     until(lambda: online_nodes(c) == set(NODES), START_TIMEOUT_S, 0.5)
     assert c.hbctl("node1", "group", "clear", "website", "--yes", "--wait").code == 0
-    done = c.hbctl("node1", "fence", "node1", "--yes")
-    assert done.code and "node1 is this node" in done.err, done
+    result = c.hbctl("node1", "fence", "node1", "--yes")
+    assert result.code and "node1 is this node" in result.err, result
 
 
 def events(c: Cluster) -> list[str]:
     return [json.loads(line)["text"] for line in c.hbctl("node1", "events", "--json").out.splitlines()]
 
 
-DEAF = "stonith:fence_legacy::plugin=none"
+BROKEN_FENCE_AGENT = "stonith:fence_legacy::plugin=none"
 
 
-def test_a_machine_whose_switch_does_not_answer_is_confirmed_off_by_hand(c: Cluster) -> None:
+def test_confirm_off_allows_failover_when_the_fence_device_fails(c: Cluster) -> None:
     assert c.hbctl("node1", "group", "delete", "power", "--yes").code == 0
-    c.hbctl("node1", "group", "add", DEAF, "--name", "deaf", "--yes")
+    c.hbctl("node1", "group", "add", BROKEN_FENCE_AGENT, "--name", "deaf", "--yes")
     if website_owner(c) != "node2":
         assert c.hbctl("node1", "group", "move", "website", "node2", "--yes", "--wait").code == 0
-    done = c.hbctl("node1", "fence", "node2", "--confirm-off")
-    assert done.code and "Nothing waits for node2" in done.err, done
+    result = c.hbctl("node1", "fence", "node2", "--confirm-off")
+    assert result.code and "Nothing waits for node2" in result.err, result
     c.power_off("node2")
     until(
         lambda: any("hbctl fence node2 --confirm-off" in alarm["text"] for alarm in status(c)["alarms"]), interval=0.3
     )
     time.sleep(3)
-    assert website_owner(c) == "node2"  # as far as anyone knows
-    done = c.hbctl("node1", "fence", "node2", "--confirm-off", "--no-wait")
-    assert done.code == 0, done
+    assert website_owner(c) == "node2"  # Pacemaker does not know yet that node2 is off
+    result = c.hbctl("node1", "fence", "node2", "--confirm-off", "--no-wait")
+    assert result.code == 0, result
     until(lambda: website_owner(c) in ("node1", "node3"), START_TIMEOUT_S, 0.3)
     assert c.hbctl("node1", "group", "delete", "deaf", "--yes").code == 0
     assert c.hbctl("node1", "group", "add", "stonith:fence_lab", "--name", "power", "--yes").code == 0
@@ -319,30 +329,33 @@ def test_a_machine_whose_switch_does_not_answer_is_confirmed_off_by_hand(c: Clus
     until(lambda: online_nodes(c) == set(NODES), START_TIMEOUT_S, 0.5)
 
 
-def test_a_lost_machine_is_seen_on_the_links_before_pacemaker_knows_it(c: Cluster) -> None:
-    gone = next(node for node in ("node2", "node3") if node != website_owner(c))
-    living = [node for node in NODES if node != gone]
-    for node in living:  # Pacemaker learns of it a second later; here only when it may
+def test_link_state_shows_a_lost_node_before_pacemaker_does(c: Cluster) -> None:
+    victim = next(node for node in ("node2", "node3") if node != website_owner(c))
+    survivors = [node for node in NODES if node != victim]
+    for node in survivors:  # pause the controllers, which would notice the loss a second later
         assert c.run(node, "pkill", "-STOP", "-x", "pacemaker-contr").code == 0
-    c.power_off(gone)
+    c.power_off(victim)
     until(lambda: any(link["state"] == "down" for link in status(c)["links"]), interval=0.1)
-    assert gone in online_nodes(c)
-    for node in living:
+    assert victim in online_nodes(c)
+    for node in survivors:
         assert c.run(node, "pkill", "-CONT", "-x", "pacemaker-contr").code == 0
     until(
-        lambda: next(one for one in status(c)["nodes"] if one["name"] == gone)["state"] == "offline",
+        lambda: next(entry for entry in status(c)["nodes"] if entry["name"] == victim)["state"] == "offline",
         START_TIMEOUT_S,
         0.3,
     )
 
 
-def test_where_pacemaker_does_not_run_one_sentence_says_so(c: Cluster) -> None:
-    """ClusterLabs/crmsh#1042: the answer was a number and connection errors. The last test: it ends node1's cluster."""
+def test_stopped_pacemaker_is_reported_in_one_line(c: Cluster) -> None:
+    """ClusterLabs/crmsh#1042: the output was an error number and connection errors.
+
+    This must be the last test in the module, because it stops the cluster on node1.
+    """
     for program in ("pacemakerd", "corosync"):
         assert c.run("node1", "pkill", "-x", program).code == 0
         until(lambda program=program: c.run("node1", "pgrep", "-x", program).code, 60, 0.3)  # type: ignore[misc]
         time.sleep(0.1)
-    # what is asked at the very moment only loses its connection
-    done = until(lambda: "start pacemaker" in (run := c.hbctl("node1", "status")).err and run, START_TIMEOUT_S, 0.5)
-    assert isinstance(done, RunResult) and done.code, done
-    assert len(done.err.strip().splitlines()) == 1, done
+    # A request during the shutdown only reports a lost connection.
+    result = until(lambda: "start pacemaker" in (run := c.hbctl("node1", "status")).err and run, START_TIMEOUT_S, 0.5)
+    assert isinstance(result, RunResult) and result.code, result
+    assert len(result.err.strip().splitlines()) == 1, result

@@ -1,4 +1,7 @@
-"""A new hbcored in the place of the old one, as by an upgrade: nobody misses a beat, an answer or a service."""
+"""Hot restart, as in an upgrade: a new hbcored replaces the old one without losing a heartbeat, request or service.
+
+Judged by the client, the nodes' events and an audit of the shared cluster after each test.
+"""
 
 from __future__ import annotations
 
@@ -47,8 +50,8 @@ def c(shared: tuple[Cluster, Auditor]) -> Iterator[Cluster]:
     auditor.check()
 
 
-def succeed(c: Cluster, node: str) -> None:
-    """Returns when the new pulse and its daemon serve."""
+def hot_restart(c: Cluster, node: str) -> None:
+    """Trigger a hot restart and wait until the new pulse and its daemon are running."""
     (old,), daemon = c.pids(node, "pulse"), c.pids(node, "daemon")
     c.kill(node, "pulse", "USR2")
     until(lambda: len(c.pids(node, "pulse")) == 1 and old not in c.pids(node, "pulse"))
@@ -57,22 +60,22 @@ def succeed(c: Cluster, node: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(600)  # two Pythons begin each time: 40 s alone, minutes beside busy neighbours
-def test_twenty_restarts_lose_no_answer(c: Cluster) -> None:
-    """On both nodes in turn: the page stays up, no address changes its owner, no group moves, no beat comes late."""
+@pytest.mark.timeout(600)  # each restart starts two interpreters: 40 s in total, or minutes on a busy host
+def test_twenty_hot_restarts_lose_no_requests(c: Cluster) -> None:
+    """The nodes restart in turn. No group may move, and neither node may lose contact with its peer."""
     peers = {node: next(n for n in HOST if n != node) for node in HOST}
-    begun = time.monotonic()
+    started_at = time.monotonic()
     with assert_no_split_brain(c):
         for turn in range(TURNS):
             node = ("node1", "node2")[turn % 2]
             after = last_event_id(c, peers[node])
-            succeed(c, node)
-            seen = {e["code"] for e in events(c, peers[node], after)}
-            assert not seen & {"peer-lost", "peer-one-way", "peer-restarted", "taken-over"}, seen
-    report = c.report(begun)
-    took = time.monotonic() - begun
+            hot_restart(c, node)
+            codes = {e["code"] for e in events(c, peers[node], after)}
+            assert not codes & {"peer-lost", "peer-one-way", "peer-restarted", "taken-over"}, codes
+    report = c.report(started_at)
+    elapsed = time.monotonic() - started_at
     print(
-        f"{TURNS} restarts in {took:.0f} s: {report['lost']} of {report['sent']} answers lost, longest gap "
+        f"{TURNS} restarts in {elapsed:.0f} s: {report['lost']} of {report['sent']} answers lost, longest gap "
         f"{report['echo']['ms']} ms; {report['pages_lost']} of {report['fetches']} pages lost"
     )
     assert_nothing_lost(report)
@@ -81,129 +84,131 @@ def test_twenty_restarts_lose_no_answer(c: Cluster) -> None:
 
 
 @pytest.mark.system
-def test_new_files_are_taken_and_bad_ones_change_nothing(c: Cluster) -> None:
+def test_hot_restart_loads_a_valid_configuration_and_rejects_an_invalid_one(c: Cluster) -> None:
     ha_cf = c.directory("node2", "config") / "ha.cf"
-    good = ha_cf.read_text()
+    original = ha_cf.read_text()
     before = last_event_id(c, "node1")
     try:
-        write_file(ha_cf, good + "keepalive 200ms\n")
-        succeed(c, "node2")
+        write_file(ha_cf, original + "keepalive 200ms\n")
+        hot_restart(c, "node2")
         wait_event(c, "node1", "config-differs-now", before)
-        write_file(ha_cf, good + "keepalve 200ms\n")
+        write_file(ha_cf, original + "keepalve 200ms\n")
         (pulse,) = c.pids("node2", "pulse")
         after = last_event_id(c, "node2")
         c.kill("node2", "pulse", "USR2")
         wait_event(c, "node2", "successor-failed", after)
         assert c.pids("node2", "pulse") == [pulse]
     finally:
-        write_file(ha_cf, good)
-        succeed(c, "node2")
+        write_file(ha_cf, original)
+        hot_restart(c, "node2")
     wait_two_way(c)
 
 
 @pytest.mark.system
-def test_what_runs_is_never_left_to_nobody(c: Cluster) -> None:
-    """A service of a group is gone from the files: it runs on until the group's next start. The group itself is gone: a
-    restart is refused, and what to do is said.
+def test_hot_restart_never_orphans_running_resources(c: Cluster) -> None:
+    """A resource that is removed from its group keeps running until the group's next start.
+
+    If the whole group is removed, the restart is refused with instructions.
     """
     haresources = c.directory("node1", "config") / "haresources"
-    good, home = haresources.read_text(), HOST["node1"]
-    begun = time.monotonic()
+    original, preferred = haresources.read_text(), HOST["node1"]
+    started_at = time.monotonic()
     try:
-        write_file(haresources, good.replace(" httpd", ""), 0o644)
-        served = web_pids(c)
+        write_file(haresources, original.replace(" httpd", ""), 0o644)
+        service_pids = web_pids(c)
         assert c.hbctl("node1", "restart").code == 0
         until(lambda: group_status(c, "node1")["state"] == "started")
-        assert served and web_pids(c) == served and len(group_status(c, "node1")["resources"]) == 2
+        assert service_pids and web_pids(c) == service_pids and len(group_status(c, "node1")["resources"]) == 2
         assert "takes effect at its next start" in read_ha_log(c, "node1")
 
-        write_file(haresources, good.replace(VIP, "192.168.100.123"), 0o644)
+        write_file(haresources, original.replace(VIP, "192.168.100.123"), 0o644)
         (pulse,), after = c.pids("node1", "pulse"), last_event_id(c, "node1")
-        done = c.hbctl("node1", "restart")
-        assert done.code == 1 and "they no longer have" in done.err
-        said = wait_event(c, "node1", "successor-orphans", after)["text"]
-        assert f"no longer have {VIP}, httpd in group {GROUP}" in said and f"hbctl group stop {GROUP}" in said
-        assert c.pids("node1", "pulse") == [pulse] and group_status(c, "node1")["node"] == home
-        assert_nothing_lost(c.report(begun))
-        # the last of the two files, as it was told
+        result = c.hbctl("node1", "restart")
+        assert result.code == 1 and "they no longer have" in result.err
+        message = wait_event(c, "node1", "successor-orphans", after)["text"]
+        assert f"no longer have {VIP}, httpd in group {GROUP}" in message and f"hbctl group stop {GROUP}" in message
+        assert c.pids("node1", "pulse") == [pulse] and group_status(c, "node1")["node"] == preferred
+        assert_nothing_lost(c.report(started_at))
+        # Follow the instructions in the message to load the second configuration.
         assert c.hbctl("node1", "group", "stop", GROUP, "--wait").code == 0
         assert c.hbctl("node1", "restart").code == 0
         until(lambda: group_status(c, "node1")["name"] == "192.168.100.123", 20)
         assert not web_pids(c) and not has_address(c, "node1")
     finally:
-        write_file(haresources, good, 0o644)
-        until(lambda: len(c.pids("node1", "pulse")) == 1)  # the former pulse ends last
-        succeed(c, "node1")
+        write_file(haresources, original, 0o644)
+        until(lambda: len(c.pids("node1", "pulse")) == 1)  # the old pulse exits last
+        hot_restart(c, "node1")
 
 
-def rests(c: Cluster, without: set[int]) -> bool:
-    """Whether all of ours on node1 but these only wait: none uses the processor for half a second, or would like to."""
+def is_idle(c: Cluster, excluded: set[int]) -> bool:
+    """True if node1's pulse and daemon processes, except `excluded`, are neither running nor runnable for 0.5 s."""
 
-    def used() -> dict[int, list[str]]:
-        pids = {*c.pids("node1", "pulse"), *c.pids("node1", "daemon")} - without
+    def sample() -> dict[int, list[str]]:
+        pids = {*c.pids("node1", "pulse"), *c.pids("node1", "daemon")} - excluded
         stats = {pid: Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split() for pid in pids}
         return {pid: [stat[0], *stat[11:13]] for pid, stat in stats.items()}
 
-    before = used()
+    before = sample()
     time.sleep(0.5)
-    return used() == before and {state for state, *_ in before.values()} <= {"S", "T"}
+    return sample() == before and {state for state, *_ in before.values()} <= {"S", "T"}
 
 
-def stop_daemon_beside_successor(c: Cluster, pulse: int, daemon: int) -> int:
-    """A successor is ready, and the daemon was stopped before it could hear of that. The successor's number.
+def stop_daemon_with_successor_ready(c: Cluster, pulse: int, daemon: int) -> int:
+    """Start a successor, suspend the old daemon before it learns that the successor is ready, and return the new PID.
 
-    A daemon that is stopped is vouched for five seconds: the successor loads its own one before that, however long it
-    takes here."""
+    Pulse reports a suspended daemon as alive for only 5 s. The successor's daemon is therefore allowed to finish
+    loading first, however long that takes.
+    """
     c.kill("node1", "pulse", "USR2")
     until(lambda: len(c.pids("node1", "daemon")) == 2, interval=0.005)
     (successor,) = set(c.pids("node1", "pulse")) - {pulse}
     os.kill(successor, signal.SIGSTOP)
-    until(lambda: rests(c, {pulse, daemon}), 60)
+    until(lambda: is_idle(c, {pulse, daemon}), 60)
     os.kill(daemon, signal.SIGSTOP)
     os.kill(successor, signal.SIGCONT)
-    until(lambda: rests(c, {pulse}), 60)
+    until(lambda: is_idle(c, {pulse}), 60)
     return successor
 
 
 @pytest.mark.system
-def test_a_daemon_that_dies_beside_a_successor_ends_the_succession(c: Cluster) -> None:
-    """The successor is ready and its files lack what runs; the daemon is killed before it could say so."""
+def test_daemon_crash_cancels_a_pending_hot_restart(c: Cluster) -> None:
+    """The successor is ready, but its configuration lacks a running resource. The daemon dies before it can object."""
     haresources = c.directory("node1", "config") / "haresources"
-    good, begun = haresources.read_text(), time.monotonic()
+    original, started_at = haresources.read_text(), time.monotonic()
     try:
-        write_file(haresources, good.replace(" httpd", ""), 0o644)
+        write_file(haresources, original.replace(" httpd", ""), 0o644)
         (pulse,) = c.pids("node1", "pulse")
         (daemon,) = c.pids("node1", "daemon")
-        stop_daemon_beside_successor(c, pulse, daemon)
+        stop_daemon_with_successor_ready(c, pulse, daemon)
         os.kill(daemon, signal.SIGKILL)
         assert "70 MB" in wait_event(c, "node1", "successor-dropped")["text"], (
-            "the next daemon, whose events begin anew"
+            "the replacement daemon must log the cancellation"
         )
         until(lambda: c.pids("node1", "pulse") == [pulse])
-        assert_nothing_lost(c.report(begun))
+        assert_nothing_lost(c.report(started_at))
     finally:
-        write_file(haresources, good, 0o644)
+        write_file(haresources, original, 0o644)
 
 
 @pytest.mark.system
-def test_hbctl_restart_says_who_goes_on_or_that_nobody_came(c: Cluster) -> None:
-    done = c.hbctl("node1", "restart", "--json")
-    said = json.loads(done.out)
-    assert done.code == 0 and c.run("node1", "cat", "/run/hbcore/hbcored.lock").out.strip() == str(said["new"])
+def test_hbctl_restart_reports_the_new_pid_or_the_failure(c: Cluster) -> None:
+    result = c.hbctl("node1", "restart", "--json")
+    reply = json.loads(result.out)
+    assert result.code == 0 and c.run("node1", "cat", "/run/hbcore/hbcored.lock").out.strip() == str(reply["new"])
     wait_event(c, "node1", "daemon-resumed")
     ha_cf = c.directory("node1", "config") / "ha.cf"
-    good = ha_cf.read_text()
+    original = ha_cf.read_text()
     try:
-        write_file(ha_cf, good + "keepalve 200ms\n")
-        done = c.hbctl("node1", "restart")
-        assert done.code == 1 and "hbcored was not replaced" in done.err
+        write_file(ha_cf, original + "keepalve 200ms\n")
+        result = c.hbctl("node1", "restart")
+        assert result.code == 1 and "hbcored was not replaced" in result.err
     finally:
-        write_file(ha_cf, good)
+        write_file(ha_cf, original)
 
 
 @pytest.mark.slow
-def test_a_successor_that_is_killed_changes_nothing(c: Cluster) -> None:
-    begun = time.monotonic()
+def test_killed_successor_leaves_the_old_hbcored_running(c: Cluster) -> None:
+    started_at = time.monotonic()
     (pulse,) = c.pids("node1", "pulse")
     after = last_event_id(c, "node1")
     c.kill("node1", "pulse", "USR2")
@@ -211,15 +216,15 @@ def test_a_successor_that_is_killed_changes_nothing(c: Cluster) -> None:
     os.kill(successor, 9)
     wait_event(c, "node1", "successor-failed", after)
     assert c.pids("node1", "pulse") == [pulse]
-    assert_nothing_lost(c.watch(0.5, since=begun))
+    assert_nothing_lost(c.watch(0.5, since=started_at))
 
 
 @pytest.mark.slow
-def test_what_was_agreed_with_a_successor_that_died_gives_the_next_one_nothing(c: Cluster) -> None:
-    """That one has not read its files yet. It had the place, and when it ended there was nobody."""
-    begun = time.monotonic()
+def test_approval_for_a_dead_successor_does_not_apply_to_the_next_one(c: Cluster) -> None:
+    """The second successor has not read its configuration. If it took over and died, no hbcored would remain."""
+    started_at = time.monotonic()
     (pulse,), (daemon,) = c.pids("node1", "pulse"), c.pids("node1", "daemon")
-    os.kill(stop_daemon_beside_successor(c, pulse, daemon), signal.SIGKILL)
+    os.kill(stop_daemon_with_successor_ready(c, pulse, daemon), signal.SIGKILL)
     until(lambda: c.pids("node1", "pulse") == [pulse], interval=0.005)
     c.kill("node1", "pulse", "USR2")
     (second,) = until(lambda: set(c.pids("node1", "pulse")) - {pulse}, interval=0.005)
@@ -230,20 +235,20 @@ def test_what_was_agreed_with_a_successor_that_died_gives_the_next_one_nothing(c
     os.kill(second, signal.SIGKILL)
     until(lambda: c.pids("node1", "pulse") == [pulse])
     wait_event(c, "node1", "successor-dropped")
-    assert_nothing_lost(c.report(begun))
+    assert_nothing_lost(c.report(started_at))
 
 
 @pytest.mark.slow
-def test_an_order_to_load_ends_nobody_however_often_it_comes() -> None:
-    """Also while the successor has the place already and takes no signals yet."""
-    often = "for i in $(seq 100); do kill -USR2 $(cat /run/hbcore/hbcored.lock); sleep 0.02; done"
+def test_repeated_sigusr2_never_terminates_hbcored() -> None:
+    """Signals also arrive after a successor has taken over but before it handles them."""
+    signal_loop = "for i in $(seq 100); do kill -USR2 $(cat /run/hbcore/hbcored.lock); sleep 0.02; done"
     with Cluster() as c:
         c.start()
         c.wait_served(by="node1")
-        begun = time.monotonic()
-        c.run("node1", "sh", "-c", often)
+        started_at = time.monotonic()
+        c.run("node1", "sh", "-c", signal_loop)
         until(lambda: peer_contact(c, "node1") == "two-way", 30)
         until(lambda: "daemon-resumed" in event_codes(c, "node1"))
-        assert_one_owner(c.report(begun))
+        assert_one_owner(c.report(started_at))
         until(lambda: group_status(c, "node1")["node"] == HOST["node1"])
         assert "taken-over" not in event_codes(c, "node2")

@@ -1,4 +1,7 @@
-"""Rolling upgrades and downgrades between the latest tag (HEAD until there is one) and the working tree."""
+"""Rolling upgrades and downgrades between the latest tag (HEAD until there is one) and the working tree.
+
+Judged by the client and by a capture on the switch.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +38,7 @@ ALARMING = {"peer-lost", "peer-one-way", "peer-restarted", "taken-over", "moving
 
 
 class Releases:
-    """`installed`: by node a link to the release whose files its daemons import, as a package manager replaces them."""
+    """Per-node symbolic links to the release that hbcored imports. Switching one simulates a package upgrade."""
 
     def __init__(self, folder: Path, former: str, hosts: Iterable[str]) -> None:
         self._former = folder / "former"
@@ -53,15 +56,15 @@ class Releases:
 
     @property
     def command(self) -> tuple[str, ...]:
-        """What each node starts at boot."""
+        """The command that each node runs at boot."""
         run = f"PYTHONPATH={self._folder}/$(hostname) exec {sys.executable} -P -m hbcore.cli.hbcored"
         return "sh", "-c", run
 
 
 def git(*arguments: str) -> str:
     """Run git in this repository and return its output, or "" if it fails."""
-    done = subprocess.run(["git", *arguments], cwd=ROOT, capture_output=True, text=True, check=False)
-    return "" if done.returncode else done.stdout.strip()
+    result = subprocess.run(["git", *arguments], cwd=ROOT, capture_output=True, text=True, check=False)
+    return "" if result.returncode else result.stdout.strip()
 
 
 @contextmanager
@@ -77,8 +80,8 @@ def installed(hosts: Iterable[str]) -> Iterator[Releases]:
 
 @pytest.fixture
 def releases() -> Iterator[Releases]:
-    with installed(HOST.values()) as found:
-        yield found
+    with installed(HOST.values()) as installed_releases:
+        yield installed_releases
 
 
 def replace_pulse(c: Cluster, node: str) -> None:
@@ -92,36 +95,36 @@ def replace_pulse(c: Cluster, node: str) -> None:
     assert_no_event(c, other, ALARMING, after)
 
 
-def test_an_upgrade_and_the_way_back_cost_no_answer(releases: Releases) -> None:
+def test_upgrade_and_downgrade_lose_no_requests(releases: Releases) -> None:
     with Cluster(command=releases.command) as c:
         c.start()
         reset_cluster(c)
-        begun = time.monotonic()
+        started_at = time.monotonic()
         with assert_no_split_brain(c):
             for former in (False, True):
                 for node in ("node2", "node1"):
                     releases.install(HOST[node], former=former)
                     replace_pulse(c, node)
-        assert_nothing_lost(c.report(begun))
+        assert_nothing_lost(c.report(started_at))
 
 
-def test_a_node_that_boots_with_the_former_release_hears_this_one(releases: Releases) -> None:
+def test_node_booted_with_the_previous_release_joins_the_current_one(releases: Releases) -> None:
     for host in HOST.values():
         releases.install(host, former=False)
     with Cluster(command=releases.command) as c:
         c.start()
         reset_cluster(c)
-        begun = time.monotonic()
+        started_at = time.monotonic()
         with assert_no_split_brain(c):
             c.power_off("node2")
             releases.install(HOST["node2"], former=True)
             c.power_on("node2")
             wait_two_way(c)
-        assert_nothing_lost(c.report(begun))
+        assert_nothing_lost(c.report(started_at))
 
 
-def test_three_nodes_are_upgraded_one_after_the_other() -> None:
-    """No answer is lost, and in the middle of it a node may lose its power."""
+def test_rolling_upgrade_of_three_nodes_survives_a_failover_midway() -> None:
+    """No request may be lost, except during the failover and failback."""
     with installed(THREE) as releases, Cluster(nodes=THREE, command=releases.command) as c:
         for node in THREE:
             write_file(c.directory(node, "config") / "ha.cf", HA_CF)
@@ -129,29 +132,29 @@ def test_three_nodes_are_upgraded_one_after_the_other() -> None:
         c.start()
         c.wait_served(by="node1")
         until(lambda: votes(c) == [3, 3, 3])
-        begun = time.monotonic()
+        started_at = time.monotonic()
         with assert_no_split_brain(c):
             for node in reversed(THREE):
                 releases.install(node, former=False)
                 (old,) = c.pids(node, "pulse")
                 c.kill(node, "pulse", "USR2")
                 wait_event(c, node, "daemon-resumed", timeout=20)
-                until(partial(renewed, c, node, old), 20)
-                if node == "node2":  # it and node3 are new, the owner is not
-                    assert_nothing_lost(c.report(begun))
+                until(partial(has_restarted, c, node, old), 20)
+                if node == "node2":  # node2 and node3 are upgraded, but the owner is not
+                    assert_nothing_lost(c.report(started_at))
                     c.power_off("node1")
                     c.wait_served(by="node2")
                     c.power_on("node1")
                     c.wait_served(by="node1", timeout=20)
                     until(lambda: votes(c) == [3, 3, 3])
-                    begun = time.monotonic()
-        assert_nothing_lost(c.report(begun))
+                    started_at = time.monotonic()
+        assert_nothing_lost(c.report(started_at))
 
 
-def renewed(c: Cluster, node: str, old: int) -> bool:
+def has_restarted(c: Cluster, node: str, old: int) -> bool:
     return old not in c.pids(node, "pulse") and votes(c) == [3, 3, 3]
 
 
 def votes(c: Cluster) -> list[int]:
-    """How many hear each of the three nodes, and are heard by it."""
+    """Return the number of votes that each of the three nodes sees."""
     return [c.status(node)["quorum"]["votes"] for node in THREE]

@@ -1,8 +1,8 @@
-"""hbcored as a service of a real systemd, which is the first program of two guests: its restart keeps everything, its
-stop releases, what it manages is stopped before it at shutdown.
+"""hbcored as a service of a real systemd on two guests.
 
-In User Mode Linux, since systemd is not PID 1 here; profile vm, for such machines are slow. Judged by who answers for
-the address on the wire. Must not know the engine.
+A restart must keep all resources running, a stop must release them, and the units that hbcored manages must be ordered
+to stop before it at shutdown. The test uses User Mode Linux, where systemd can be PID 1, and the `vm` profile, because
+the guests are slow. Judged by which node answers for the address on the network.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from tests.support.cluster.uml import HA_CF, UmlCluster
 
 pytestmark = [pytest.mark.needs("linux.uml", "/lib/systemd/systemd", "dbus-daemon"), pytest.mark.timeout(300)]
 VIP = "192.168.100.100"
-SERVE = """cp -r /run/host/ha.d /run/ && chown -R root: /run/ha.d && mkdir -p /run/state
+INSTALL_AND_START = """cp -r /run/host/ha.d /run/ && chown -R root: /run/ha.d && mkdir -p /run/state
 cat >/etc/systemd/system/web.service <<END
 [Service]
 ExecStart=/usr/bin/sleep infinity
@@ -34,11 +34,11 @@ END
 systemctl daemon-reload && systemctl start heartbeat && systemctl is-active hbcored
 """
 RESTARTS = 3
-ANSWERS_S = 1.0  # the observer asks every 50 ms, of a machine that is slow
+MAX_OUTAGE_S = 1.0  # the observer probes every 50 ms, and the guests are slow
 
 
-# What a service in the unit could do as anybody: have systemd watch, and at a stop end, another process.
-FORGE = """echo $$ >/sys/fs/cgroup/system.slice/hbcored.service/cgroup.procs
+# An unprivileged process in the unit's cgroup tries to make systemd track, and later kill, a different process.
+FORGE_NOTIFICATION = """echo $$ >/sys/fs/cgroup/system.slice/hbcored.service/cgroup.procs
 setpriv --reuid 65534 python -c 'import socket
 socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(b"MAINPID=1\\nSTOPPING=1", "/run/systemd/notify")'
 """
@@ -58,56 +58,58 @@ def two(tmp_path: Path) -> Iterator[UmlCluster]:
         yield machines
 
 
-def show(m: UmlCluster, name: str, what: str) -> str:
-    return m.run(name, f"systemctl show --property={what} --value hbcored").strip()
+def unit_property(cluster: UmlCluster, name: str, key: str) -> str:
+    return cluster.run(name, f"systemctl show --property={key} --value hbcored").strip()
 
 
-def watched(m: UmlCluster, name: str) -> str:
-    """The process that systemd watches, once that is pulse: the second one, which says so, has to go first."""
-    pid = show(m, name, "MainPID")
-    return pid if pid == m.run(name, "cat /run/hbcore/hbcored.lock").strip() else ""
+def tracked_pulse_pid(cluster: UmlCluster, name: str) -> str:
+    """Return the unit's MainPID if it is pulse, or "" until the second hbcored process has reported pulse's PID."""
+    pid = unit_property(cluster, name, "MainPID")
+    return pid if pid == cluster.run(name, "cat /run/hbcore/hbcored.lock").strip() else ""
 
 
 @pytest.mark.slow
 @pytest.mark.exclusive  # in a guest that lacks CPU time, systemd times out on the system bus
-def test_restart_keeps_stop_releases_and_units_end_before_us(two: UmlCluster) -> None:
+def test_systemd_restart_keeps_resources_and_stop_releases_them(two: UmlCluster) -> None:
     for name in ("one", "two"):
-        assert two.run(name, SERVE).strip() == "active"
+        assert two.run(name, INSTALL_AND_START).strip() == "active"
     two.wait_served("one", 60)
     until(lambda: "group-started" in two.event_codes("one"), 30)
     assert two.run("one", "systemctl is-active web").strip() == "active"
     web = two.run("one", "systemctl show --property=MainPID --value web")
 
     before = {name: len(two.event_codes(name)) for name in ("one", "two")}
-    begun, pid = time.monotonic(), show(two, "one", "MainPID")
+    started_at, pid = time.monotonic(), unit_property(two, "one", "MainPID")
     for turn in range(1, RESTARTS + 1):
         assert two.run("one", "systemctl restart hbcored && systemctl is-active hbcored").strip() == "active"
-        was, pid = pid, until(lambda: watched(two, "one"), 20)
-        assert pid not in (was, "0") and two.run("one", f"tr '\\0' ' ' </proc/{pid}/cmdline").count("hbcored")
+        old_pid, pid = pid, until(lambda: tracked_pulse_pid(two, "one"), 20)
+        assert pid not in (old_pid, "0") and two.run("one", f"tr '\\0' ' ' </proc/{pid}/cmdline").count("hbcored")
         until(lambda: two.event_codes("one").count("daemon-resumed") >= turn, 20)  # noqa: B023
         time.sleep(1)
-    silent = two.longest_silence(begun)
-    print(f"{RESTARTS} restarts by systemd: longest silence {silent:.3f} s")
-    assert silent < ANSWERS_S and not two.owners(begun)["two_owners"]
-    assert two.run("one", "systemctl show --property=MainPID --value web") == web, "the service was not touched"
-    assert show(two, "one", "NRestarts") == "0"
-    for name, known in before.items():
-        assert not {"lapsed", "lapsed-late", "moving", "peer-lost", "abandoned"} & set(two.event_codes(name)[known:])
-    assert "hbcored.service" in two.run("one", "systemctl show --property=Before --value web"), "stopped after us"
+    outage_s = two.longest_silence(started_at)
+    print(f"{RESTARTS} restarts by systemd: longest silence {outage_s:.3f} s")
+    assert outage_s < MAX_OUTAGE_S and not two.owners(started_at)["two_owners"]
+    assert two.run("one", "systemctl show --property=MainPID --value web") == web, "the service must not be restarted"
+    assert unit_property(two, "one", "NRestarts") == "0"
+    for name, count in before.items():
+        assert not {"lapsed", "lapsed-late", "moving", "peer-lost", "abandoned"} & set(two.event_codes(name)[count:])
+    assert "hbcored.service" in two.run("one", "systemctl show --property=Before --value web"), (
+        "web.service must be ordered before hbcored.service"
+    )
 
-    two.run("one", FORGE)
+    two.run("one", FORGE_NOTIFICATION)
     time.sleep(1)
-    assert watched(two, "one") == pid and two.run("one", "systemctl is-active hbcored").strip() == "active"
-    two.run("one", f"kill -9 {pid}")  # its daemon goes on as the next one
-    until(lambda: watched(two, "one") not in ("", pid), 40)
-    assert not two.owners(begun)["two_owners"] and "moving" not in two.event_codes("two")
+    assert tracked_pulse_pid(two, "one") == pid and two.run("one", "systemctl is-active hbcored").strip() == "active"
+    two.run("one", f"kill -9 {pid}")  # the daemon becomes the new pulse
+    until(lambda: tracked_pulse_pid(two, "one") not in ("", pid), 40)
+    assert not two.owners(started_at)["two_owners"] and "moving" not in two.event_codes("two")
 
     two.run("one", "python -m hbcore.cli.hbctl stop")
     two.wait_served("two", 60)
     time.sleep(4)  # the unit has Restart=always, RestartSec=3
     assert two.run("one", "systemctl is-active hbcored").strip() == "inactive"
     assert two.run("one", "systemctl is-active web").strip() == "inactive"
-    until(lambda: two.run("two", "systemctl is-active web").strip() == "active", 30)  # its address comes first
+    until(lambda: two.run("two", "systemctl is-active web").strip() == "active", 30)  # it starts after the address
     assert two.run("one", "pgrep -fc hbcore.daemon").strip() == "0"
     two.run("one", "systemctl start hbcored")
     two.wait_served("one", 90)

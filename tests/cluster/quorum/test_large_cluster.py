@@ -1,6 +1,6 @@
-"""Thirty-two real daemons form one cluster, and it outlives the loss of fifteen of them at once, the owner among them.
+"""A cluster of 32 real daemons keeps serving the client when 15 nodes, including the owner, lose power.
 
-They share this machine's processors, so a heartbeat comes once a second.
+The nodes share the host's CPUs, so they send only one heartbeat per second.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ ping 192.168.100.254
 @pytest.mark.slow
 @pytest.mark.exclusive  # 32 real-time processes starve every other test
 @pytest.mark.timeout(300)
-def test_seventeen_of_thirty_two_serve_when_the_others_lose_their_power() -> None:
+def test_cluster_of_32_nodes_survives_power_loss_of_15() -> None:
     with Cluster(nodes=NODES) as c:
         for node in NODES:
             write_file(c.directory(node, "config") / "ha.cf", HA_CF)
@@ -35,11 +35,14 @@ def test_seventeen_of_thirty_two_serve_when_the_others_lose_their_power() -> Non
         c.call_lab("start", nodes=[], wait_s=120)  # the first nodes slow down the boot of the others
         c.wait_served(by="node1", timeout=60)
         until(lambda: c.status("node32")["quorum"]["votes"] == len(NODES), 60, interval=1)
-        begun = time.monotonic()
+        started_at = time.monotonic()
         for node in NODES[:15]:
             c.power_off(node)
-        took = time.monotonic() - begun
+        elapsed = time.monotonic() - started_at
         c.wait_served(by="node16", timeout=60)
-        print(f"{c.outage_ms(since=begun) / 1000:.1f} s without an answer; switching 15 machines off took {took:.1f} s")
-        assert not c.report(begun)["two_owners"]
+        print(
+            f"{c.outage_ms(since=started_at) / 1000:.1f} s without an answer; "
+            f"switching 15 machines off took {elapsed:.1f} s"
+        )
+        assert not c.report(started_at)["two_owners"]
         assert c.status("node32")["quorum"]["votes"] == 17

@@ -40,8 +40,8 @@ def start(c: DatabaseCluster) -> None:
 
 
 def hbctl(c: DatabaseCluster, node: str, *arguments: str) -> None:
-    done = c.hbctl(node, *arguments, "--yes")
-    assert done.code == 0, done
+    result = c.hbctl(node, *arguments, "--yes")
+    assert result.code == 0, result
 
 
 def assert_outcome(c: DatabaseCluster, starts: list[str], fences: int) -> None:
@@ -139,8 +139,8 @@ def test_abandoned_rename_does_not_leave_the_database_stopped(topology: Topology
     with DatabaseCluster(topology, yaml=MANUAL_FAILBACK) as c:
         start(c)
         c.configure("node1", "db-stop-fails")
-        done = c.hbctl("node2", "group", "edit", VIP, "--set", f"{VIP}/24", "192.168.100.102/24", "--yes")
-        assert done.code == 1, done
+        result = c.hbctl("node2", "group", "edit", VIP, "--set", f"{VIP}/24", "192.168.100.102/24", "--yes")
+        assert result.code == 1, result
         assert_outcome(c, ["node1", "node2"], fences=1)
 
 
@@ -238,7 +238,7 @@ def test_five_nodes_survive_two_failures_and_the_removal_of_a_node() -> None:
 
 
 def test_waiting_group_made_non_exclusive_does_not_take_the_running_database() -> None:
-    """The edit that a reload refuses is made in two steps. The group whose weight changes has never run."""
+    """The edit that a reload refuses is made in two steps. The group that becomes non-exclusive has never run."""
     with DatabaseCluster(PAIR) as c:
         start(c)
         for node in c.nodes:
@@ -257,7 +257,7 @@ def test_waiting_group_made_non_exclusive_does_not_take_the_running_database() -
 
 
 def test_node_that_missed_a_move_to_a_non_exclusive_group_catches_up() -> None:
-    """node1 runs both groups by the new configuration, and nothing runs on node2."""
+    """node1 runs both groups with the new configuration, and nothing runs on node2."""
     with DatabaseCluster(PAIR, yaml=MANUAL_FAILBACK) as c:
         start(c)
         c.power_off("node2")

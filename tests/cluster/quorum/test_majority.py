@@ -1,4 +1,7 @@
-"""A majority decides, with real daemons: three nodes, and two with a witness."""
+"""Majority voting with real daemons, on three nodes and on two nodes with a witness.
+
+Judged by the client and by a capture on the switch.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ from tests.support.cluster.queries import (
 )
 
 WITNESS = "schema: 1\nwitness: [node3]\n"
-MOVE_MS = 1000.0  # loose, for a busy machine must not fail a correct cluster
+MOVE_MS = 1000.0  # loose, so that a busy host cannot fail a correct cluster
 
 
 @pytest.fixture
@@ -31,16 +34,15 @@ def c() -> Iterator[Cluster]:
         yield cluster
 
 
-def serving(c: Cluster, by: str = "node1") -> None:
+def start_cluster(c: Cluster, by: str = "node1") -> None:
     c.start()
     c.wait_served(by=by)
     until(lambda: c.status("node3")["quorum"]["votes"] == 3)
 
 
 @pytest.mark.system
-def test_three_nodes_lose_one_after_the_other(c: Cluster) -> None:
-    """The next one takes over; the last one alone runs nothing, and goes on as soon as it has a majority again."""
-    serving(c)
+def test_last_of_three_nodes_runs_nothing_until_quorum_returns(c: Cluster) -> None:
+    start_cluster(c)
     with assert_no_split_brain(c):
         c.power_off("node1")
         c.wait_served(by="node2")
@@ -55,9 +57,9 @@ def test_three_nodes_lose_one_after_the_other(c: Cluster) -> None:
 
 
 @pytest.mark.system
-def test_who_loses_the_network_of_the_clients_hands_the_group_over(c: Cluster) -> None:
-    """The heartbeats still arrive. It is home again once its network works."""
-    serving(c)
+def test_owner_that_loses_the_ping_node_hands_over_until_it_recovers(c: Cluster) -> None:
+    """Heartbeats are not affected."""
+    start_cluster(c)
     route = ("blackhole", "192.168.100.254/32")
     with assert_no_split_brain(c):
         assert c.run("node1", "ip", "route", "add", *route).code == 0
@@ -66,22 +68,22 @@ def test_who_loses_the_network_of_the_clients_hands_the_group_over(c: Cluster) -
         c.wait_served(by="node1")
 
 
-def test_who_is_cut_off_is_silent_before_the_others_start(c: Cluster) -> None:
-    """Its heartbeats are lost, and its address would go on to answer: nothing but the votes can tell it."""
-    serving(c)
+def test_owner_without_quorum_goes_silent_before_takeover(c: Cluster) -> None:
+    """Only its heartbeats are cut. Its address would keep answering, so the loss of votes alone must stop it."""
+    start_cluster(c)
     with assert_no_split_brain(c):
-        cut = c.cut_heartbeats("node1")["at"]
+        cut_at = c.cut_heartbeats("node1")["at"]
         c.wait_served(by="node2")
-        print(c.outage_ms(since=cut))
-        assert not c.report(cut)["two_owners"]
+        print(c.outage_ms(since=cut_at))
+        assert not c.report(cut_at)["two_owners"]
         c.heal()
         c.wait_served(by="node1")
-        assert not c.report(cut)["two_owners"]
+        assert not c.report(cut_at)["two_owners"]
 
 
 @pytest.mark.system
-def test_an_owner_whose_processes_are_all_frozen_is_silent_in_time(c: Cluster) -> None:
-    serving(c)
+def test_frozen_owner_goes_silent_before_the_majority_takes_over(c: Cluster) -> None:
+    start_cluster(c)
     with assert_no_split_brain(c):
         frozen = c.freeze("node1")["at"]
         c.wait_served(by="node2")
@@ -91,33 +93,33 @@ def test_an_owner_whose_processes_are_all_frozen_is_silent_in_time(c: Cluster) -
 
 
 @pytest.mark.system
-def test_a_planned_move_and_back_between_three(c: Cluster) -> None:
-    serving(c)
+def test_planned_move_and_failback_on_three_nodes_cause_only_a_short_outage(c: Cluster) -> None:
+    start_cluster(c)
     with assert_no_split_brain(c):
-        begun = time.monotonic()
+        started_at = time.monotonic()
         assert c.hbctl("node2", "group", "move", "192.168.100.100", "node3").code == 0
         c.wait_served(by="node3")
         assert c.hbctl("node1", "group", "clear", "192.168.100.100").code == 0
         c.wait_served(by="node1")
-        assert net_outage_ms(c, c.report(begun)["echo"]) <= MOVE_MS
+        assert net_outage_ms(c, c.report(started_at)["echo"]) <= MOVE_MS
 
 
 @pytest.mark.system
-def test_two_nodes_and_a_witness(c: Cluster) -> None:
-    """The wire between the two servers is cut: the witness decides. It is off itself: nothing moves."""
+def test_witness_provides_quorum_but_never_runs_a_group(c: Cluster) -> None:
+    """Neither a cut between the two servers nor the loss of the witness may move the group."""
     write_config(c, WITNESS)
-    serving(c)
+    start_cluster(c)
     with assert_no_split_brain(c):
-        cut = time.monotonic()
+        cut_at = time.monotonic()
         c.cut_heartbeats("node1", "node2")
         c.cut_heartbeats("node2", "node1")
         time.sleep(2)
-        assert_nothing_lost(c.report(cut))
+        assert_nothing_lost(c.report(cut_at))
         c.heal()
-        off = c.power_off("node3")["at"]
+        powered_off_at = c.power_off("node3")["at"]
         until(lambda: c.status("node1")["quorum"]["votes"] == 2)
         time.sleep(1)
-        assert_nothing_lost(c.report(off))
+        assert_nothing_lost(c.report(powered_off_at))
         c.power_on("node3")
         until(lambda: c.status("node1")["quorum"]["votes"] == 3)
         c.power_off("node1")
@@ -128,26 +130,25 @@ def test_two_nodes_and_a_witness(c: Cluster) -> None:
 
 
 @pytest.mark.slow
-def test_daemons_and_pulses_are_replaced_and_a_restart_loses_no_answer(c: Cluster) -> None:
-    serving(c)
+def test_daemon_crashes_and_hot_restarts_on_three_nodes_lose_no_requests(c: Cluster) -> None:
+    start_cluster(c)
     with assert_no_split_brain(c):
         for node in NODES:
-            begun = c.kill(node, "daemon")["at"]
+            started_at = c.kill(node, "daemon")["at"]
             until(partial(c.pids, node, "daemon"))
             time.sleep(1.5)
-            assert_nothing_lost(c.report(begun))
+            assert_nothing_lost(c.report(started_at))
         for node in NODES:
-            begun = time.monotonic()
+            started_at = time.monotonic()
             assert c.hbctl(node, "restart").code == 0
             time.sleep(1.5)
-            assert_nothing_lost(c.report(begun))
+            assert_nothing_lost(c.report(started_at))
 
 
 @pytest.mark.system
-def test_a_group_that_waits_for_an_order(c: Cluster) -> None:
-    """Its owner is lost: nobody takes it before a person says so, also not a daemon that was started anew."""
+def test_manual_takeover_waits_for_a_command_even_after_a_hot_restart(c: Cluster) -> None:
     write_config(c, f"{WITNESS}groups:\n  192.168.100.100: {{takeover: manual}}\n")
-    serving(c)
+    start_cluster(c)
     with assert_no_split_brain(c):
         c.power_off("node1")
         until(lambda: "why-takeover-waits" in alarms(c, "node2"))
@@ -155,7 +156,7 @@ def test_a_group_that_waits_for_an_order(c: Cluster) -> None:
         until(lambda: "why-takeover-waits" in alarms(c, "node2"))
         time.sleep(2)
         assert group_status(c, "node3")["node"] is None
-        done = c.hbctl("node3", "group", "start", "192.168.100.100")
-        assert done.code == 0, done
+        result = c.hbctl("node3", "group", "start", "192.168.100.100")
+        assert result.code == 0, result
         c.wait_served(by="node2")
         assert "why-takeover-waits" not in alarms(c, "node2")

@@ -1,4 +1,4 @@
-"""The list of nodes changes while the cluster runs, with real daemons."""
+"""Adding, removing and replacing nodes of a running cluster, judged by the nodes' status and by the client."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def c() -> Iterator[Cluster]:
         yield cluster
 
 
-def test_a_running_pair_gets_a_witness_and_then_a_third_node(c: Cluster) -> None:
+def test_running_pair_adds_a_witness_and_then_a_third_server(c: Cluster) -> None:
     c.start("node1", "node2")
     c.wait_served(by="node1")
     wait_members(c, "node1", "node2")
@@ -50,8 +50,8 @@ def test_a_running_pair_gets_a_witness_and_then_a_third_node(c: Cluster) -> None
         c.wait_served(by="node2")
 
 
-def test_a_node_goes_and_another_one_is_replaced(c: Cluster) -> None:
-    """Three nodes become two, and the one of them that lost its power gets new hardware. Heartbeats go by ucast."""
+def test_node_is_removed_and_a_dead_node_is_replaced(c: Cluster) -> None:
+    """Three nodes become two, then one of those loses power and is replaced. Heartbeats use unicast."""
     write_config(c, NODES[:3], ha_cf=UCAST)
     c.start(*NODES[:3])
     c.wait_served(by="node1")
@@ -76,7 +76,7 @@ def test_a_node_goes_and_another_one_is_replaced(c: Cluster) -> None:
 
 
 @pytest.mark.slow
-def test_a_replaced_node_that_comes_back_leaves_the_address_alone(c: Cluster) -> None:
+def test_replaced_node_that_boots_again_does_not_take_the_address(c: Cluster) -> None:
     c.start("node1", "node2")
     c.wait_served(by="node1")
     wait_members(c, "node1", "node2")
@@ -86,17 +86,17 @@ def test_a_replaced_node_that_comes_back_leaves_the_address_alone(c: Cluster) ->
     copy_config(c, "node1", "node4")
     c.start("node4")
     wait_members(c, "node1", "node4")
-    begun = c.power_on("node2")["at"]
-    time.sleep(16)  # initdead, and some more
+    started_at = c.power_on("node2")["at"]
+    time.sleep(16)  # longer than initdead
     c.power_off("node1")
     c.wait_served(by="node4")
     time.sleep(5)
-    assert not c.report(begun)["two_owners"]
+    assert not c.report(started_at)["two_owners"]
 
 
 @pytest.mark.slow
-def test_a_node_that_dies_in_the_middle_leaves_the_other_one_serving(c: Cluster) -> None:
-    """Both have to agree for a moment, and then one is gone."""
+def test_node_add_is_rolled_back_when_the_peer_dies_during_it(c: Cluster) -> None:
+    """With three nodes configured and only two running, the loss of either would leave no quorum."""
     c.start("node1", "node2")
     c.wait_served(by="node1")
     wait_members(c, "node1", "node2")

@@ -48,7 +48,7 @@ def ledger_file(c: Cluster) -> Path:
 def ledger(c: Cluster, service: str = "db") -> list[str]:
     """Return the starts and completed stops of a service in order, such as "start node1"."""
     records = (line.split(maxsplit=1) for line in ledger_file(c).read_text().splitlines())
-    return [what for name, what in records if name == service]
+    return [record for name, record in records if name == service]
 
 
 def start_at_boot(c: Cluster, node: str, service: str) -> None:
@@ -59,7 +59,7 @@ def wait_started(c: Cluster, node: str) -> None:
     until(lambda: (group_status(c, node)["node"], group_status(c, node)["state"]) == (node, "started"), 60)
 
 
-def test_witness_without_the_services_votes_and_keeps_its_own(c: Cluster) -> None:
+def test_witness_votes_without_group_scripts_and_leaves_local_services_running(c: Cluster) -> None:
     for node in NODES:
         write_file(c.directory(node, "config") / "hbcore.yaml", "schema: 1\nwitness: [node3]\n")
     (c.directory("node3", "config") / "resource.d/db").unlink()
@@ -77,14 +77,14 @@ def test_witness_without_the_services_votes_and_keeps_its_own(c: Cluster) -> Non
 
 
 @pytest.mark.system
-def test_found_database_stops_before_it_moves_and_an_edit_then_applies(c: Cluster) -> None:
+def test_database_found_at_boot_stops_before_moving_and_a_later_edit_applies(c: Cluster) -> None:
     start_at_boot(c, "node2", "db")
     c.start()
     wait_started(c, "node1")
     assert ledger(c) == ["start node2", "stop node2", "start node1"]
 
     for command in (("edit", GROUP, "--set", "db", "db2"), ("stop", GROUP, "--wait"), ("start", GROUP)):
-        done = c.hbctl("node1", "group", *command, "--yes")
-        assert done.code == 0, done
+        result = c.hbctl("node1", "group", *command, "--yes")
+        assert result.code == 0, result
     until(lambda: ledger(c, "db2"), 60)
     assert ledger(c)[3:] == ["stop node1"]

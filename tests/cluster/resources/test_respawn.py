@@ -1,6 +1,6 @@
-"""A program of a respawn line beside real daemons: one copy, whatever dies, and its end comes last.
+"""A `respawn` program under real daemons, judged by a log that the program writes.
 
-Must not know the engine.
+Only one instance may run, even if the daemon dies. At shutdown, it is stopped after the groups have been released.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ while :; do sleep 0.05; done
 """
 
 
-def test_one_copy_over_a_death_of_the_daemon_and_a_last_word_after_the_release(tmp_path: Path) -> None:
+def test_respawn_program_runs_once_across_daemon_crash_and_stops_after_release(tmp_path: Path) -> None:
     config = tmp_path / "ha.d"
     shutil.copytree(TEMPLATE_DIR, config)
     write_file(config / "child", PROGRAM, 0o755)
@@ -39,22 +39,22 @@ def test_one_copy_over_a_death_of_the_daemon_and_a_last_word_after_the_release(t
     with Cluster(config=config) as c:
         c.start()
         reset_cluster(c)
-        said = c.directory("node1", "log") / "child"
-        may_end = said.with_name("may-end")
+        log = c.directory("node1", "log") / "child"
+        may_end = log.with_name("may-end")
         may_end.touch()
 
-        def told() -> list[str]:
-            return said.read_text().splitlines() if said.exists() else []
+        def log_lines() -> list[str]:
+            return log.read_text().splitlines() if log.exists() else []
 
-        until(lambda: told() == ["begin hello"])
+        until(lambda: log_lines() == ["begin hello"])
         assert "respawn-started" in event_codes(c, "node1")
         c.kill("node1", "daemon")
-        until(lambda: told() == ["begin hello", "end 1", "begin hello"])
+        until(lambda: log_lines() == ["begin hello", "end 1", "begin hello"])
         may_end.unlink()
         c.kill("node1", "pulse", "TERM")
         c.wait_served(by="node2", steady=0.1)
-        assert len(told()) == 3  # the other does not wait for the program's end
+        assert len(log_lines()) == 3  # the peer does not wait for the program to exit
         may_end.touch()
         until(lambda: not c.pids("node1", "ours"))
-        assert told() == ["begin hello", "end 1", "begin hello", "end 0"]  # the address had gone before
+        assert log_lines() == ["begin hello", "end 1", "begin hello", "end 0"]  # the address was removed first
         assert c.run("node1", "pgrep", "-x", "child").code == 1

@@ -1,7 +1,7 @@
-"""The tutorial's five setups with Apache, MariaDB and PHP from Debian, on a file system that both nodes can mount.
+"""The tutorial's five setups with Debian's Apache, MariaDB and PHP, on a file system that both nodes can mount.
 
-A power off cuts network and disk at once: what was not written is lost, and the database recovers. What it does not
-simulate: a controller that acknowledges writes it has only in a cache, and a disk that tears a sector.
+Judged by the client, the acknowledged database rows and the mounts. A power-off cuts network and disk at once, so
+unwritten data is lost and the database must recover. Volatile controller caches and torn sectors are not simulated.
 """
 
 from __future__ import annotations
@@ -53,30 +53,30 @@ def resource(c: Cluster, node: str, name: str) -> dict[str, Any]:
 
 
 def kill(c: Cluster, node: str, programs: str) -> None:
-    done = c.run(node, "pkill", "-KILL", programs)
-    assert done.code == 0, f"no {programs} on {node}"
+    result = c.run(node, "pkill", "-KILL", programs)
+    assert result.code == 0, f"no {programs} on {node}"
 
 
 # -- web servers -------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("name", ["a", pytest.param("b", marks=pytest.mark.slow)])
-def test_a_web_server_fails_over_and_home(name: str, tmp_path: Path) -> None:
+def test_web_server_fails_over_and_back(name: str, tmp_path: Path) -> None:
     with running_site(name, tmp_path) as (c, _):
         c.wait_served(by="node1", timeout=20)
-        off = c.power_off("node1")["at"]
+        powered_off_at = c.power_off("node1")["at"]
         c.wait_served(by="node2", timeout=DATABASE_TIMEOUT_S)
-        away = c.report(off)
-        on = c.power_on("node1")["at"]
+        failover = c.report(powered_off_at)
+        powered_on_at = c.power_on("node1")["at"]
         c.wait_served(by="node1", timeout=DATABASE_TIMEOUT_S)
-        back = c.report(on)
-        print(f"{name}: power off: page away {away['page']['ms']} ms, failback: {back['page']['ms']} ms")
-        assert_one_owner(away)
-        assert_one_owner(back)
+        failback = c.report(powered_on_at)
+        print(f"{name}: power off: page away {failover['page']['ms']} ms, failback: {failback['page']['ms']} ms")
+        assert_one_owner(failover)
+        assert_one_owner(failback)
 
 
 @pytest.mark.slow
-def test_a_killed_apache_is_started_again_and_moved_when_that_does_not_help(tmp_path: Path) -> None:
+def test_killed_apache_is_restarted_three_times_and_then_moved(tmp_path: Path) -> None:
     with running_site("b", tmp_path, f"      apache: {FAST_MONITOR}\n") as (c, _):
         c.wait_served(by="node1", timeout=20)
         for count in range(1, 4):
@@ -96,25 +96,25 @@ def test_a_killed_apache_is_started_again_and_moved_when_that_does_not_help(tmp_
 
 
 @pytest.mark.slow
-def test_two_nodes_active_each_with_a_service_of_its_own(tmp_path: Path) -> None:
-    def served(address: str) -> str:
+def test_active_active_groups_fail_over_independently(tmp_path: Path) -> None:
+    def fetch_page(address: str) -> str:
         code = "import sys, urllib.request as u; print(u.urlopen(f'http://{sys.argv[1]}/', timeout=2).read().decode())"
         return c.run("client", sys.executable, "-c", code, address).out
 
     with running_site("d", tmp_path) as (c, _):
-        until(lambda: HOST["node1"] in served(VIP) and HOST["node2"] in served(SECOND_VIP), 20)
+        until(lambda: HOST["node1"] in fetch_page(VIP) and HOST["node2"] in fetch_page(SECOND_VIP), 20)
         c.power_off("node1")
-        until(lambda: HOST["node2"] in served(VIP), 20)
-        assert HOST["node2"] in served(SECOND_VIP), "it was never away"
+        until(lambda: HOST["node2"] in fetch_page(VIP), 20)
+        assert HOST["node2"] in fetch_page(SECOND_VIP), "the second group must not be affected"
         c.power_on("node1")
-        until(lambda: HOST["node1"] in served(VIP), DATABASE_TIMEOUT_S)
+        until(lambda: HOST["node1"] in fetch_page(VIP), DATABASE_TIMEOUT_S)
         c.power_off("node2")
-        until(lambda: HOST["node1"] in served(SECOND_VIP), 20)
+        until(lambda: HOST["node1"] in fetch_page(SECOND_VIP), 20)
         c.power_on("node2")
-        until(lambda: HOST["node2"] in served(SECOND_VIP), DATABASE_TIMEOUT_S)
+        until(lambda: HOST["node2"] in fetch_page(SECOND_VIP), DATABASE_TIMEOUT_S)
 
 
-# -- a stop that hangs -------------------------------------------------------------------------------------------------
+# -- hung stop ---------------------------------------------------------------------------------------------------------
 
 STUCK = """#!/bin/sh
 case $1 in
@@ -126,7 +126,7 @@ esac
 
 
 @pytest.mark.slow
-def test_a_stop_that_hangs_is_killed_and_blocks_and_nothing_is_mounted_twice(tmp_path: Path) -> None:
+def test_hung_stop_blocks_the_group_and_the_disk_is_never_mounted_twice(tmp_path: Path) -> None:
     setup = SETUPS["b"]
     with SharedDisk(tmp_path) as disk:
         populate_disk(setup, disk)
@@ -147,7 +147,7 @@ def test_a_stop_that_hangs_is_killed_and_blocks_and_nothing_is_mounted_twice(tmp
             wait_event(c, "node1", "stop-failed", timeout=20)
             wait_event(c, "node1", "stop-blocked", timeout=60)
             assert "blocked" in str(alarms(c, "node1")) and disk.mounted_on() == ["node1"]
-            assert site_owner(c) == "", "node2 does not take what node1 could not let go"
+            assert site_owner(c) == "", "node2 must not start a group that node1 could not stop"
             c.power_off("node1")
             until(lambda: site_owner(c) == "node2", DATABASE_TIMEOUT_S)
             assert disk.double_mounts == []
@@ -156,38 +156,38 @@ def test_a_stop_that_hangs_is_killed_and_blocks_and_nothing_is_mounted_twice(tmp
 # -- databases ---------------------------------------------------------------------------------------------------------
 
 
-def written(c: Cluster) -> None:
-    """Returns when the table has ROWS more."""
+def wait_for_rows(c: Cluster) -> None:
+    """Wait until `ROWS` more rows have been written."""
     before = len(read_rows(c))
     until(lambda: len(read_rows(c)) >= before + ROWS, DATABASE_TIMEOUT_S, 0.2)
 
 
-def moved(c: Cluster, to: str) -> None:
+def wait_moved(c: Cluster, to: str) -> None:
     until(lambda: site_owner(c) == to, DATABASE_TIMEOUT_S)
-    both = [node for node in HOST if c.call_lab("state")["nodes"][node]["power"] == "on"]
-    if len(both) == 2:
+    powered_on = [node for node in HOST if c.call_lab("state")["nodes"][node]["power"] == "on"]
+    if len(powered_on) == 2:
         wait_two_way(c)
 
 
-def power(c: Cluster) -> None:
+def power_cycle(c: Cluster) -> None:
     c.power_off("node1")
-    moved(c, "node2")
+    wait_moved(c, "node2")
     c.power_on("node1")
-    moved(c, "node1")
+    wait_moved(c, "node1")
 
 
 def standby(c: Cluster) -> None:
     c.call_api("node1", "act", verb="standby", node=HOST["node1"])
-    moved(c, "node2")
+    wait_moved(c, "node2")
     c.call_api("node1", "act", verb="online", node=HOST["node1"])
-    moved(c, "node1")
+    wait_moved(c, "node1")
 
 
-def by_hand(c: Cluster) -> None:
+def manual_move(c: Cluster) -> None:
     c.call_api("node1", "act", verb="group-move", group=VIP, node=HOST["node2"])
-    moved(c, "node2")
+    wait_moved(c, "node2")
     c.call_api("node2", "act", verb="group-clear", group=VIP)
-    moved(c, "node1")
+    wait_moved(c, "node1")
 
 
 def clean_stop(c: Cluster) -> None:
@@ -196,49 +196,49 @@ def clean_stop(c: Cluster) -> None:
     until(lambda: not c.pids("node1", "ours"), DATABASE_TIMEOUT_S)
     c.power_off("node1")
     c.power_on("node1")
-    moved(c, "node1")
+    wait_moved(c, "node1")
 
 
-def killed(c: Cluster) -> None:
+def kill_database(c: Cluster) -> None:
     for count in range(1, 5):
-        kill(c, "node1", "mysqld_safe|mariadbd")  # the first would start the second again by itself
+        kill(c, "node1", "mysqld_safe|mariadbd")  # mysqld_safe would restart mariadbd
         until(lambda: resource(c, "node1", "mysql")["failcount"] == count or site_owner(c) == "node2", 20)  # noqa: B023
         until(lambda: site_owner(c) != "", DATABASE_TIMEOUT_S)
-    moved(c, "node2")
+    wait_moved(c, "node2")
     c.call_api("node2", "act", verb="group-clear", group=VIP)
-    moved(c, "node1")
+    wait_moved(c, "node1")
 
 
-FAILOVERS: tuple[Callable[[Cluster], None], ...] = (power, standby, by_hand, clean_stop, killed)
+FAILOVERS: tuple[Callable[[Cluster], None], ...] = (power_cycle, standby, manual_move, clean_stop, kill_database)
 
 
 @pytest.mark.parametrize("failovers", [FAILOVERS[:1], pytest.param(FAILOVERS, marks=pytest.mark.slow)], ids=["2", "10"])
-def test_a_database_keeps_every_acknowledged_row_over_failovers(
+def test_database_keeps_every_acknowledged_row_across_failovers(
     failovers: tuple[Callable[[Cluster], None], ...], tmp_path: Path
 ) -> None:
     with (
         running_site("c", tmp_path, f"      mysql: {FAST_MONITOR}\n") as (c, _),
         RowWriter(c, "database", tmp_path) as writer,
     ):
-        begun = time.monotonic()
+        started_at = time.monotonic()
         for fail in failovers:
-            written(c)
+            wait_for_rows(c)
             fail(c)
-            print(f"{fail.__name__}: there and home, {time.monotonic() - begun:.0f} s")
-        written(c)
+            print(f"{fail.__name__}: there and home, {time.monotonic() - started_at:.0f} s")
+        wait_for_rows(c)
         writer.finish()
-        found = read_rows(c)
-    assert_no_rows_lost(writer, found)
+        rows = read_rows(c)
+    assert_no_rows_lost(writer, rows)
 
 
 @pytest.mark.slow
-def test_a_page_that_writes_to_its_database_over_failovers(tmp_path: Path) -> None:
+def test_php_page_keeps_every_acknowledged_row_across_failovers(tmp_path: Path) -> None:
     with running_site("e", tmp_path) as (c, _), RowWriter(c, "page", tmp_path) as writer:
         c.wait_served(by="node1", timeout=30)
-        for fail in (power, standby):
-            written(c)
+        for fail in (power_cycle, standby):
+            wait_for_rows(c)
             fail(c)
-        written(c)
+        wait_for_rows(c)
         writer.finish()
-        found = read_rows(c)
-    assert_no_rows_lost(writer, found)
+        rows = read_rows(c)
+    assert_no_rows_lost(writer, rows)

@@ -1,6 +1,6 @@
-"""One window for two engines: the same keys steer a cluster of hbcored and one of Pacemaker.
+"""The same TUI keys control an hbcored cluster and a Pacemaker cluster.
 
-The client of the lab judges where the page is. Must not know the window's insides.
+The lab's client verifies which node serves the page.
 """
 
 from __future__ import annotations
@@ -22,14 +22,23 @@ from tests.support.tui.switchover import assert_switchover
 from tests.support.tui.tmux import WIDE, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
-PACEMAKER = pytest.param("pacemaker", marks=[
-    pytest.mark.needs("pacemakerd", "crm_mon", "corosync"),
-    pytest.mark.skipif(os.geteuid() != 0, reason="Pacemaker's processes change their user, which takes root"),
-])  # fmt: skip
+PACEMAKER = pytest.param(
+    "pacemaker",
+    marks=[
+        pytest.mark.needs("pacemakerd", "crm_mon", "corosync"),
+        pytest.mark.skipif(os.geteuid() != 0, reason="Pacemaker's processes change their user, which takes root"),
+    ],
+)
 
 
 class Engine(Struct):
-    """`site`: its group with the page. `new`: what it calls a group that has only the address SECOND."""
+    """A running cluster of either backend.
+
+    Attributes:
+        c: The cluster.
+        site: The name of the group that serves the page.
+        new: The name that the backend gives to a group with only `SECOND_VIP`.
+    """
 
     c: Cluster
     site: str
@@ -57,24 +66,25 @@ def groups(c: Cluster) -> dict[str, str]:
     return {group["name"]: group["state"] for group in c.status("node1")["groups"]}
 
 
-def where(c: Cluster, name: str) -> str:
-    found = next(group["node"] for group in c.status("node1")["groups"] if group["name"] == name)
-    return str(found).partition(".")[0]
+def owner(c: Cluster, name: str) -> str:
+    node = next(group["node"] for group in c.status("node1")["groups"] if group["name"] == name)
+    return str(node).partition(".")[0]
 
 
-def test_the_same_keys_do_the_same(engine: Engine) -> None:
+def test_same_keys_move_stop_start_add_and_delete_groups_on_each_backend(engine: Engine) -> None:
     c, site, new = engine.c, engine.site, engine.new
-    node = where(c, site)
+    node = owner(c, site)
     other = "node2" if node == "node1" else "node1"
     with Tmux([c.socket("node1")], WIDE) as tmux:
         tmux.shows("live", "httpd")
         assert_switchover(c, tmux, other, ("1", "s", f"Standby {node}"), f"{node} > {other}")
         tmux.open_plan("1", "s", f"Online {node}")
         tmux.confirm()
-        if where(c, site) != node:  # hbcored sends it home by itself
+        if owner(c, site) != node:  # hbcored fails back automatically
             assert_switchover(c, tmux, node, ("2", "m", f"Move {site} to {node}"), f"{other} > {node}")
 
-        until(lambda: groups(c)[site] == "started", 20)  # a plan is refused where its group has gone on since
+        # a plan is refused if the group's state changes after it was made
+        until(lambda: groups(c)[site] == "started", 20)
         tmux.open_plan("2", "X", f"Stop {site}")
         tmux.type_name(site)
         tmux.press("Enter")

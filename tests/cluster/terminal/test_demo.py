@@ -1,4 +1,7 @@
-"""`hbtui --demo` on a real lab: the screen follows the service from node to node, and nothing is left behind."""
+"""`hbtui --demo`: its key labels and status bar, and a failover on a real lab that leaves no process behind.
+
+Judged by the terminal output and the rendered text. The SSH host key prompt is also tested here.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,7 @@ from tests.support.wait import async_until
 
 @pytest.mark.system
 @pytest.mark.parametrize("ending", ["quit", "kill"])
-def test_failover_by_keys_and_nothing_left(ending: str) -> None:
+def test_demo_shows_failover_and_leaves_no_process_after_quit_or_kill(ending: str) -> None:
     with Terminal("--demo", size=(120, 36)) as terminal:
         terminal.until(b"DEMO")
         terminal.until(b"answers from")
@@ -32,18 +35,18 @@ def test_failover_by_keys_and_nothing_left(ending: str) -> None:
             terminal.until(b"answers from", after=terminal.out.rindex(b"Power on node1"))
             terminal.type("P")
             terminal.until(b"Power off node1", after=mark)
-        left = descendant_pids(terminal.process.pid)
-        assert len(left) > 5, "the lab's processes hang under the window's"
+        descendants = descendant_pids(terminal.process.pid)
+        assert len(descendants) > 5, "the lab's processes must be descendants of the TUI"
         if ending == "quit":
             terminal.type("q")
             assert terminal.wait_exit() == 0
         else:
             terminal.process.kill()
             terminal.process.wait()
-    end = time.monotonic() + 60.0
-    while running_pids(left) and time.monotonic() < end:
+    deadline = time.monotonic() + 60.0
+    while running_pids(descendants) and time.monotonic() < deadline:
         time.sleep(0.05)
-    assert not running_pids(left)
+    assert not running_pids(descendants)
 
 
 def lab(**nodes: DemoNodeState) -> DemoLabState:
@@ -53,7 +56,7 @@ def lab(**nodes: DemoNodeState) -> DemoLabState:
 ON, OFF, FROZEN = DemoNodeState(power="on"), DemoNodeState(power="off"), DemoNodeState(power="on", frozen="ours")
 
 
-def test_keys_say_what_they_would_do_now() -> None:
+def test_key_labels_follow_the_lab_state() -> None:
     demo = Demo()
     demo.lab_state, demo.client_stats = lab(node1=ON, node2=ON), DemoClientStats(node="node2", silent_ms=2.0)
     assert demo.key_labels()["demo.power"] == "Power off node2"
@@ -67,13 +70,19 @@ def test_keys_say_what_they_would_do_now() -> None:
 
 
 @pytest.mark.parametrize("width", [80, 120])
-def test_the_bar_fits_and_says_silence(width: int) -> None:
+def test_demo_bar_fits_the_width_and_shows_outages(width: int) -> None:
     demo = Demo()
     demo.lab_state, demo.notice = lab(node1=ON, node2=ON), None
     demo.client_stats = DemoClientStats(
-        node="node1", page="node1", answers_per_s=495.0, pages_per_s=67.0, owners=["node1"], silent_ms=2.0,
-        outage_ms=666.0, page_outage_ms=723.0,
-    )  # fmt: skip
+        node="node1",
+        page="node1",
+        answers_per_s=495.0,
+        pages_per_s=67.0,
+        owners=["node1"],
+        silent_ms=2.0,
+        outage_ms=666.0,
+        page_outage_ms=723.0,
+    )
     lines = ["".join(text for text, _ in line) for line in demo.render_bar(width)]
     assert all(len(line) <= width for line in lines), lines
     assert "node1" in lines[0] and "666 ms" in lines[0] and "495/s" in lines[0]
@@ -81,7 +90,7 @@ def test_the_bar_fits_and_says_silence(width: int) -> None:
     assert "NO ANSWER for 312 ms" in "".join(text for text, _ in demo.render_bar(width)[0])
 
 
-async def test_a_lab_that_cannot_start_is_said() -> None:
+async def test_lab_startup_error_is_shown_without_control_characters() -> None:
     demo = Demo(command=(sys.executable, "-c", "import sys; print('no room \x1b[2J', file=sys.stderr); sys.exit(1)"))
     await demo.start()
     await async_until(lambda: demo.notice is not None and "ended" in demo.notice[0])
@@ -89,11 +98,11 @@ async def test_a_lab_that_cannot_start_is_said() -> None:
     await demo.close()
 
 
-async def test_an_unknown_host_key_is_asked_and_nothing_is_the_default() -> None:
+async def test_unknown_host_key_prompt_defaults_to_abort() -> None:
     question = UnknownHostKey(host="hb1", port=22, key_type="ssh-ed25519", fingerprint="SHA256:abc[/x]")
-    async with running_tui() as it:
+    async with running_tui() as tui:
         for keys, answer in ((["enter"], "abort"), (["escape"], "abort"), (["o"], "once"), (["w"], "save")):
-            asked = asyncio.create_task(it.app.prompt_host_key(question))
-            await it.shows("Unknown SSH host", "SHA256:abc[/x]", "[hb1]:22")
-            await it.press(*keys)
-            assert await asyncio.wait_for(asked, 60) == answer
+            prompt = asyncio.create_task(tui.app.prompt_host_key(question))
+            await tui.shows("Unknown SSH host", "SHA256:abc[/x]", "[hb1]:22")
+            await tui.press(*keys)
+            assert await asyncio.wait_for(prompt, 60) == answer

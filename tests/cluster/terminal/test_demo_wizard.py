@@ -39,18 +39,18 @@ def find_nodes(tmux: Tmux) -> dict[str, int]:
 
 
 def configured_groups(pid: int) -> list[list[str]]:
-    """The resources of each group in the node's haresources."""
+    """Return the resources of each group in the node's haresources."""
     lines = Path(f"/proc/{pid}/root/etc/ha.d/haresources").read_text().splitlines()
     return [line.split()[1:] for line in lines if line.strip() and not line.startswith("#")]
 
 
 def virtual_ips(pid: int) -> set[str]:
-    """The virtual IPs that are configured in the node's kernel."""
+    """Return the virtual IPs that are configured in the node's kernel."""
     return set(re.findall(r"(192\.168\.100\.1\d\d)\n\s+/32 host LOCAL", Path(f"/proc/{pid}/net/fib_trie").read_text()))
 
 
 def fetch(pid: int, server: str) -> str:
-    """The page at `server` (HOST:PORT), requested from the node's network namespace; empty on failure."""
+    """Request the page at `server` (HOST:PORT) from the node's network namespace. Return "" on failure."""
     user = ["-U", "--preserve-credentials"] if os.geteuid() else []
     command = ["nsenter", "-t", str(pid), *user, "-n", sys.executable, "-ISc", FETCH, server]
     return subprocess.run(command, check=False, capture_output=True, text=True, timeout=WAIT_S).stdout

@@ -1,5 +1,7 @@
-"""The story of a database whose disk is full, by keys in tmux with a real MariaDB: the alarm names the disk, and once
-there is room again one key brings the database back.
+"""A real MariaDB runs out of disk space, and the administrator recovers it from the TUI in tmux.
+
+The alarm on the screen must name the file system. Once space has been freed, clearing the failure restarts the
+database.
 """
 
 from __future__ import annotations
@@ -20,17 +22,19 @@ from tests.support.tui.tmux import WIDE, Tmux
 @pytest.mark.slow
 @pytest.mark.needs("tmux", "mariadbd", "mkfs.ext4", "losetup", "/usr/lib/ocf/resource.d/heartbeat/mysql")
 @pytest.mark.skipif(os.geteuid() != 0, reason="a loop device and its file system are root's to mount")
-def test_the_alarm_names_the_disk(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_full_disk_is_named_in_the_alarm_and_cleanup_restarts_the_database(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     with running_site("c", tmp_path) as (c, _), Tmux([c.socket(node) for node in HOST], WIDE) as tmux:
         tmux.shows("live", "mysql")
         c.run("node1", "sh", "-c", f"cat /dev/zero > {MOUNT_POINT}/backup; pkill -KILL mariadbd")
         tmux.shows(*(f"start on {node}: no room is left on {MOUNT_POINT}" for node in HOST), seconds=90)
-        tmux.key_count, begun = 0, time.monotonic()
-        done = c.run("node1", "sh", "-c", "mount /etc/ha.d/disk /mnt && rm /mnt/backup; umount /mnt")
-        assert done.code == 0, done
+        tmux.key_count, started_at = 0, time.monotonic()
+        result = c.run("node1", "sh", "-c", "mount /etc/ha.d/disk /mnt && rm /mnt/backup; umount /mnt")
+        assert result.code == 0, result
         assert f"start    {VIP}" in tmux.open_plan("2", "c", f"Forget failures of {VIP}")
         tmux.confirm(60)
         until(lambda: bool(site_owner(c)), DATABASE_TIMEOUT_S)
         tmux.shows("OK")
         with capsys.disabled():
-            print(f"\ndatabase, disk full: {tmux.key_count} keys, {time.monotonic() - begun:.0f} s")
+            print(f"\ndatabase, disk full: {tmux.key_count} keys, {time.monotonic() - started_at:.0f} s")

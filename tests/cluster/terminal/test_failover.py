@@ -1,6 +1,6 @@
-"""hbtui in tmux on a real cluster, by keys only: the page moves, a stopped daemon shows as age, and it comes back.
+"""hbtui in tmux on a real cluster: switchovers by keyboard, and the data age shown while a daemon is stopped.
 
-The client of the lab judges where the page is; the screen is judged by what tmux has on it.
+The lab's client verifies which node serves the page, and the screen is read from tmux.
 """
 
 from __future__ import annotations
@@ -16,82 +16,85 @@ from tests.support.tui.tmux import NARROW, WIDE, Header, Tmux, parse_header
 
 pytestmark = pytest.mark.needs("tmux", "timeout", "ip", "nsenter")
 
-LAG_S = 1.5  # the age on the screen is never further behind the truth: it is said from 1.2 s on
-LIVE_S = 2.0  # after SIGCONT
+LAG_S = 1.5  # maximum lag of the displayed age, which starts to count at 1.2 s
+LIVE_S = 2.0  # maximum time until the data is live again after SIGCONT
 GROUP = "192.168.100.100"
 
 
-def started(c: Cluster) -> None:
+def start_cluster(c: Cluster) -> None:
     c.start()
     c.wait_served(by="node1", timeout=40)
 
 
-def stopped(c: Cluster, tmux: Tmux, seconds: float) -> tuple[str, list[tuple[float, Header]]]:
-    """Stops the daemon the window looks at for so long; its node and what the header said, by seconds since the stop.
+def suspend_daemon(c: Cluster, tmux: Tmux, seconds: float) -> tuple[str, list[tuple[float, Header]]]:
+    """Suspend the daemon that the TUI displays, and return its node and the (elapsed seconds, header) samples.
 
-    Less than 4 s, since pulse gives the groups away after 5 s. The daemon runs again at the end.
+    `seconds` must be under 4, because pulse gives up the groups after 5 s. The daemon is resumed before returning.
     """
     tmux.until(lambda screen: parse_header(screen) is not None)
     header = parse_header(tmux.screen())
     assert header is not None
-    node, seen = header.node, list[tuple[float, Header]]()
-    at = c.kill(node, "daemon", "STOP")["at"]
+    node, samples = header.node, list[tuple[float, Header]]()
+    stopped_at = c.kill(node, "daemon", "STOP")["at"]
     try:
         elapsed = 0.0
         while elapsed < seconds:
-            elapsed = time.monotonic() - at
-            said = parse_header(tmux.screen())
-            assert said is not None, tmux.screen()
-            assert said.node == node, f"the window looks at {said.node} after {elapsed:.2f} s"
-            seen.append((elapsed, said))
+            elapsed = time.monotonic() - stopped_at
+            sample = parse_header(tmux.screen())
+            assert sample is not None, tmux.screen()
+            assert sample.node == node, f"the TUI switched to {sample.node} after {elapsed:.2f} s"
+            samples.append((elapsed, sample))
             time.sleep(0.05)
     finally:
         c.kill(node, "daemon", "CONT")
-    return node, seen
+    return node, samples
 
 
-def judge(c: Cluster, tmux: Tmux, node: str, seen: list[tuple[float, Header]]) -> None:
-    """The age was on the screen all the time, and the data is live again."""
-    back = tmux.until(lambda screen: (h := parse_header(screen)) is not None and h.phase == "live" and h.age < 1.0)
-    lag = max(elapsed - said.age for elapsed, said in seen)
-    second = next((elapsed for elapsed, said in seen if said.age >= 1.0), 99.0)
-    said = ", ".join(f"{at:.1f}: {h.phase} {h.age:.1f}" for at, h in seen[:: max(1, len(seen) // 8)])
-    print(f"{node} stopped: age behind by at most {lag:.2f} s, no longer under 1 s after {second:.2f} s; {said}")
-    print(f"{node} continued: live after {back:.2f} s")
-    stood_s = 2 * c.stalls.longest_ms(time.monotonic() - back - seen[-1][0]) / 1000  # the machine itself
-    assert lag < LAG_S + stood_s
-    assert second <= 1.0 + LAG_S + stood_s
-    assert back <= LIVE_S + stood_s
+def assert_age_tracked(c: Cluster, tmux: Tmux, node: str, samples: list[tuple[float, Header]]) -> None:
+    """Assert that the displayed age kept up with the suspension, and that the data becomes live again."""
+    recovery_s = tmux.until(
+        lambda screen: (h := parse_header(screen)) is not None and h.phase == "live" and h.age < 1.0
+    )
+    lag = max(elapsed - header.age for elapsed, header in samples)
+    first_aged_s = next((elapsed for elapsed, header in samples if header.age >= 1.0), 99.0)
+    trace = ", ".join(f"{at:.1f}: {h.phase} {h.age:.1f}" for at, h in samples[:: max(1, len(samples) // 8)])
+    print(f"{node} stopped: age behind by at most {lag:.2f} s, no longer under 1 s after {first_aged_s:.2f} s; {trace}")
+    print(f"{node} continued: live after {recovery_s:.2f} s")
+    # allowance for machine stalls
+    stalled_s = 2 * c.stalls.longest_ms(time.monotonic() - recovery_s - samples[-1][0]) / 1000
+    assert lag < LAG_S + stalled_s
+    assert first_aged_s <= 1.0 + LAG_S + stalled_s
+    assert recovery_s <= LIVE_S + stalled_s
 
 
 @pytest.mark.system
-def test_steered_by_keys_and_a_stopped_daemon() -> None:
+def test_tui_switches_over_and_shows_data_age_while_the_daemon_is_stopped() -> None:
     with Cluster() as c, Tmux([c.socket("node1"), c.socket("node2")], WIDE) as tmux:
-        started(c)
+        start_cluster(c)
         tmux.shows("ADMIN", "OK", "httpd")
         assert_switchover(c, tmux, "node2", ("1", "s", "Standby node1"), "node1 > node2")
         tmux.shows("standby by root", "WARNING")
-        # Back from standby the group goes home by itself.
+        # The group fails back automatically when node1 leaves standby.
         assert_switchover(c, tmux, "node1", ("1", "s", "Online node1"), "node1")
         assert_switchover(c, tmux, "node2", ("1", "t", "Takeover by node2"), "node1 > node2")
         tmux.shows("⇄ node1")
         assert_switchover(c, tmux, "node1", ("2", "H", f"Send {GROUP} home"), "node2 > node1")
         tmux.hides("⇄ node1")
         since = time.monotonic()
-        node, seen = stopped(c, tmux, 1.8)  # at an age of 3 s the window would turn to the other node
-        assert all(said.phase == "live" for _, said in seen), "stale begins at 3 s"
-        judge(c, tmux, node, seen)
+        node, samples = suspend_daemon(c, tmux, 1.8)  # after 3 s the TUI would switch to the other node
+        assert all(header.phase == "live" for _, header in samples), "stale begins at 3 s"
+        assert_age_tracked(c, tmux, node, samples)
         c.wait_served(by="node1")
-        assert net_outage_ms(c, c.report(since)["page"]) < 1000, "the page is not the daemon's"
+        assert net_outage_ms(c, c.report(since)["page"]) < 1000, "a stopped daemon must not interrupt the service"
 
 
 @pytest.mark.slow
-def test_small_and_attached_to_one_node_only() -> None:
+def test_narrow_tui_on_one_node_marks_data_stale_after_three_seconds() -> None:
     with Cluster() as c, Tmux([c.socket("node1")], NARROW) as tmux:
-        started(c)
+        start_cluster(c)
         tmux.shows("live", "OK", "httpd")
         assert_switchover(c, tmux, "node2", ("1", "s", "Standby node1"), "node1 > node2")
-        node, seen = stopped(c, tmux, 3.7)
+        node, samples = suspend_daemon(c, tmux, 3.7)
         assert node == "node1"
-        assert seen[-1][1].phase == "stale", "older than 3 s is stale"
-        judge(c, tmux, node, seen)
+        assert samples[-1][1].phase == "stale", "older than 3 s is stale"
+        assert_age_tracked(c, tmux, node, samples)

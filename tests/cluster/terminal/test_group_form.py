@@ -1,6 +1,6 @@
-"""Groups made, changed and deleted from the window, by keys alone, in a terminal and on a real cluster.
+"""Adding, editing and deleting groups from the TUI by keyboard, in tmux on a real cluster.
 
-Must not know the form's insides.
+Judged by the screen, both nodes' status and files, and the pages that the client receives.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ pytestmark = pytest.mark.needs("tmux", "timeout", "ip", "nsenter")
 
 
 SITE = ("a", "Enter", *VIP, "Enter", "y")
-PACE_S = 0.15  # of a quick typist
+PACE_S = 0.15  # delay between the keys of a fast typist
 
 
 @pytest.fixture
@@ -44,27 +44,25 @@ def c(tmp_path: Path) -> Iterator[Cluster]:
     with Cluster(config=config) as cluster:
         cluster.start()
         cluster.wait_served(by="node1")
-        wait_events_shared(
-            cluster
-        )  # else the review has something to read, and a `y` that came before it does not count
+        wait_events_shared(cluster)  # Otherwise the review shows a warning, and a `y` typed ahead of it is ignored.
         yield cluster
 
 
 def _groups(c: Cluster) -> dict[str, list[str]]:
-    """By name, the resources of those that are started, as both nodes have them."""
-    one, two = (
+    """Return the resources of each started group by name, or {} while the nodes disagree."""
+    node1_view, node2_view = (
         {g["name"]: [r["name"] for r in g["resources"]] for g in c.status(node)["groups"] if g["state"] == "started"}
         for node in HOST
     )
-    return one if one == two else {}
+    return node1_view if node1_view == node2_view else {}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("size", [NARROW, WIDE])
-def test_a_group_comes_changes_and_goes_by_keys_alone(c: Cluster, size: tuple[int, int]) -> None:
+def test_group_is_added_edited_and_deleted_by_keyboard(c: Cluster, size: tuple[int, int]) -> None:
     with Tmux([c.socket("node1")], size) as tmux:
         tmux.until(lambda screen: "httpd" in screen and "live" in screen)
-        tmux.press(*ADD_GROUP_KEYS)  # in one burst, as a slow line delivers them
+        tmux.press(*ADD_GROUP_KEYS)  # in one burst, as over a slow connection
         tmux.shows("run by the new files")
         until(lambda: _groups(c).get(SECOND_VIP) == [SECOND_VIP], 30)
         tmux.close_dialog()
@@ -82,13 +80,13 @@ def test_a_group_comes_changes_and_goes_by_keys_alone(c: Cluster, size: tuple[in
         open_last_group(tmux, "DC", f"Delete {SECOND_VIP}")
         tmux.type_name(SECOND_VIP)
         tmux.press("Enter")
-        good = (TEMPLATE_DIR / "haresources").read_text()
-        until(lambda: {(c.directory(node, "config") / "haresources").read_text() for node in HOST} == {good}, 30)
+        original = (TEMPLATE_DIR / "haresources").read_text()
+        until(lambda: {(c.directory(node, "config") / "haresources").read_text() for node in HOST} == {original}, 30)
         until(lambda: list(_groups(c)) == ["192.168.100.100"], 30)
 
 
 def _type(tmux: Tmux, keys: tuple[str, ...], *, burst: bool) -> None:
-    """All but the last at once, or at a person's pace; the last one, `y`, then waits for the review."""
+    """Type the keys in one burst, or at human speed with a wait for the review before the final `y`."""
     open_templates(tmux)
     if burst:
         tmux.press(*keys[1:])
@@ -109,16 +107,18 @@ def _page(c: Cluster, name: str) -> str:
 @pytest.mark.needs("apache2", "mariadbd", "mkfs.ext4", "losetup", "/usr/lib/ocf/resource.d/heartbeat/Filesystem")
 @pytest.mark.skipif(os.geteuid() != 0, reason="a loop device and its file system are root's to mount")
 @pytest.mark.parametrize(("size", "burst"), [(NARROW, True), (WIDE, False)], ids=["narrow-burst", "wide"])
-def test_the_tutorials_sites_from_nothing_in_few_keys(size: tuple[int, int], burst: bool, tmp_path: Path) -> None:
-    """A plain web site, then one with its database: Debian's own Apache and MariaDB, as they are configured there."""
+def test_tutorial_sites_are_created_within_the_keystroke_budget(
+    size: tuple[int, int], burst: bool, tmp_path: Path
+) -> None:
+    """A static site, then one with a database, using Debian's default Apache and MariaDB configuration."""
     assert len(SITE) <= 20 and len(ADD_SITE_KEYS) <= 32
     config = copy_with_strong_key(tmp_path, TUTORIAL)
     (config / "haresources").write_text("")
     for page in ("index.php", "index.html"):
         shutil.copy(DATA_DIR / page, config)
     with SharedDisk(tmp_path) as disk:
-        with disk.mount_locally() as place:
-            init_database(place / "mysql")
+        with disk.mount_locally() as mount_point:
+            init_database(mount_point / "mysql")
         with Cluster(config=config) as c:
             c.start()
             for node, device in disk.devices.items():

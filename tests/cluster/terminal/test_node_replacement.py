@@ -1,6 +1,7 @@
-"""The story of a machine that broke and is replaced by a new one, by keys in tmux beside a shell, on a real cluster.
+"""Replacing a failed node of a real cluster, with the TUI in tmux and a shell.
 
-In the window a person vouches that the old one is off, and sees the new one come; the files are changed by one command.
+The administrator confirms in the TUI that the old node is off, changes the configuration with one command, and sees the
+new node join. The client verifies that the new node can take over.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "ns
 KEY = "auth 1\n1 sha256 00112233445566778899aabbccddeeff\n"
 
 
-def test_the_new_machine_takes_over_when_it_is_needed(capsys: pytest.CaptureFixture[str]) -> None:
+def test_replacement_node_appears_in_the_tui_and_takes_over(capsys: pytest.CaptureFixture[str]) -> None:
     with Cluster(nodes=NODES) as c:
         write_config(c, NODES[:2])
         for node in NODES:
@@ -29,9 +30,9 @@ def test_the_new_machine_takes_over_when_it_is_needed(capsys: pytest.CaptureFixt
         wait_members(c, "node1", "node2")
         with Tmux([c.socket("node1")], WIDE) as tmux:
             tmux.shows("live", "OK", "httpd")
-            c.power_off("node2")  # for good
+            c.power_off("node2")  # permanently
             tmux.shows("LOST")
-            tmux.key_count, begun = 0, time.monotonic()
+            tmux.key_count, started_at = 0, time.monotonic()
 
             tmux.press_until(("1", "g", "Down", "F"), lambda screen: "Confirm that node2 is off" in screen)
             tmux.type_name("node2")
@@ -43,6 +44,8 @@ def test_the_new_machine_takes_over_when_it_is_needed(capsys: pytest.CaptureFixt
             tmux.shows("node4", "two-way", "2/2")
             tmux.until(lambda screen: not re.search("│. node2 ", screen))  # events still name it
             with capsys.disabled():
-                print(f"\na node replaced by new hardware: {tmux.key_count} keys, {time.monotonic() - begun:.0f} s")
+                print(
+                    f"\na node replaced by new hardware: {tmux.key_count} keys, {time.monotonic() - started_at:.0f} s"
+                )
         c.power_off("node1")
         c.wait_served(by="node4")

@@ -1,6 +1,6 @@
-"""The window on a real Pacemaker cluster, by keys alone: the tutorial's site comes, moves, survives, and is mended.
+"""The TUI on a real Pacemaker cluster: the tutorial's site is created, moved and recovered by keyboard.
 
-What Pacemaker did is judged by its own tools and by a client. Must not know the window's insides.
+Results are verified with Pacemaker's own tools and by the client.
 """
 
 from __future__ import annotations
@@ -25,24 +25,32 @@ from tests.support.tui.tmux import WIDE, Tmux
 
 pytestmark = [
     pytest.mark.needs(
-        "tmux", "timeout", "pacemakerd", "crm_mon", "corosync", "apache2", "mariadbd", "mkfs.ext4", "losetup",
+        "tmux",
+        "timeout",
+        "pacemakerd",
+        "crm_mon",
+        "corosync",
+        "apache2",
+        "mariadbd",
+        "mkfs.ext4",
+        "losetup",
         "/usr/lib/ocf/resource.d/heartbeat/Filesystem",
     ),
     pytest.mark.timeout(300),
     pytest.mark.skipif(os.geteuid() != 0, reason="Pacemaker's processes change their user, which takes root"),
-]  # fmt: skip
-PARTS = ["apache2-ip", "apache2-disk", "apache2-mysql", "apache2-service"]
+]
+RESOURCES = ["apache2-ip", "apache2-disk", "apache2-mysql", "apache2-service"]
 
 
 @pytest.fixture
 def c(tmp_path: Path) -> Iterator[Cluster]:
-    """Three nodes with a disk that all can mount, a database's tables on it, and no group."""
+    """Three nodes with no groups and a shared disk that holds an initialized database."""
     config = copy_with_strong_key(tmp_path, TUTORIAL)
     for page in ("index.php", "index.html"):
         shutil.copy(DATA_DIR / page, config)
     with SharedDisk(tmp_path, NODES) as disk:
-        with disk.mount_locally() as place:
-            init_database(place / "mysql")
+        with disk.mount_locally() as mount_point:
+            init_database(mount_point / "mysql")
         with Cluster(config=config, command=(sys.executable, "-m", "hbcore.lab.pacemaker"), nodes=NODES) as cluster:
             cluster.start()
             for node, device in disk.devices.items():
@@ -51,14 +59,14 @@ def c(tmp_path: Path) -> Iterator[Cluster]:
             until(lambda: len(online_nodes(cluster)) == 3, START_TIMEOUT_S, 0.5)
             assert cluster.hbctl("node1", "group", "delete", "website", "--yes").code == 0
             yield cluster
-        assert disk.double_mounts == [], "it was mounted twice"
+        assert disk.double_mounts == [], "the disk was mounted on two nodes"
 
 
-def at(c: Cluster) -> str:
-    """The node that runs all four, by Pacemaker's own word; "" while they do not all run."""
-    found = re.findall(r'<resource id="(apache2[^"]*)"[^>]*role="Started".*?<node name="([^"]*)"', crm_mon(c), re.S)
-    nodes = {node for _, node in found}
-    return nodes.pop() if [name for name, _ in found] == PARTS and len(nodes) == 1 else ""
+def site_owner(c: Cluster) -> str:
+    """Return the node that runs all four resources according to crm_mon, or "" if there is none."""
+    started = re.findall(r'<resource id="(apache2[^"]*)"[^>]*role="Started".*?<node name="([^"]*)"', crm_mon(c), re.S)
+    nodes = {node for _, node in started}
+    return nodes.pop() if [name for name, _ in started] == RESOURCES and len(nodes) == 1 else ""
 
 
 def page(c: Cluster) -> str:
@@ -67,7 +75,7 @@ def page(c: Cluster) -> str:
 
 
 @pytest.mark.slow
-def test_the_tutorials_site_comes_moves_and_is_mended_by_keys_alone(c: Cluster) -> None:
+def test_tutorial_site_is_created_moved_and_cleaned_up_by_keyboard(c: Cluster) -> None:
     with Tmux([c.socket("node1")], WIDE) as tmux:
         tmux.until(lambda screen: "live" in screen)
         for key in ADD_SITE_KEYS[:-1]:
@@ -75,24 +83,24 @@ def test_the_tutorials_site_comes_moves_and_is_mended_by_keys_alone(c: Cluster) 
             time.sleep(0.15)
         tmux.shows("y Apply")
         tmux.confirm(90)
-        first = at(c)
+        first = site_owner(c)
         assert first and "<title>0 posts</title>" in page(c)
 
         open_last_group(tmux, "m", "Move apache2 to")
         tmux.press("Enter")  # once: a second one would cancel the plan
         tmux.shows("Move apache2 to node")
         tmux.confirm(90)
-        second = at(c)
+        second = site_owner(c)
         assert second not in ("", first) and "<title>" in page(c)
 
         tmux.open_plan("1", "s", f"Standby {second}")
         tmux.confirm(90)
-        assert at(c) not in ("", second) and "<title>" in page(c)
+        assert site_owner(c) not in ("", second) and "<title>" in page(c)
         tmux.open_plan("1", "s", f"Online {second}")
         tmux.confirm(90)
 
-        assert c.run(at(c), "pkill", "-KILL", "maria|mysql").code == 0
-        until(lambda: 'fail-count="1"' in crm_mon(c) and at(c), 90, 0.5)
+        assert c.run(site_owner(c), "pkill", "-KILL", "maria|mysql").code == 0
+        until(lambda: 'fail-count="1"' in crm_mon(c) and site_owner(c), 90, 0.5)
         open_last_group(tmux, "c", "Forget failures of apache2")
         tmux.confirm()
         assert "fail-count" not in crm_mon(c) and "<title>" in page(c)

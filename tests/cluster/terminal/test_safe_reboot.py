@@ -1,5 +1,7 @@
-"""The story of a machine that has to be restarted, by keys in tmux on a real cluster: the window says when that does no
-harm, and the service is away for a planned move each way, no longer.
+"""Rebooting a node of a real cluster with the TUI in tmux.
+
+The TUI must show when the reboot is safe, and the client must see only the outage of one planned move in each
+direction.
 """
 
 from __future__ import annotations
@@ -17,12 +19,12 @@ pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "ns
 HARMLESS = "without harm"
 
 
-def test_away_and_back(capsys: pytest.CaptureFixture[str]) -> None:
+def test_standby_reboot_and_online_cause_only_planned_move_outages(capsys: pytest.CaptureFixture[str]) -> None:
     with Cluster() as c, Tmux([c.socket("node1"), c.socket("node2")], NARROW) as tmux:
         c.start()
         c.wait_served(by="node1", timeout=40)
         tmux.shows("live", "OK", "httpd")
-        tmux.key_count, begun = 0, time.monotonic()
+        tmux.key_count, started_at = 0, time.monotonic()
 
         assert "node1 > node2" in tmux.open_plan("1", "s", "Standby node1")
         tmux.confirm()
@@ -33,7 +35,7 @@ def test_away_and_back(capsys: pytest.CaptureFixture[str]) -> None:
         c.power_off("node1")
         tmux.shows("LOST")
         c.power_on("node1")
-        tmux.shows("standby by root", "two-way")  # it takes nothing yet: who restarts a machine may want to look first
+        tmux.shows("standby by root", "two-way")  # still in standby, so the administrator can check it first
         assert c.wait_served(by="node2")
 
         tmux.open_plan("1", "s", "Online node1")
@@ -41,5 +43,5 @@ def test_away_and_back(capsys: pytest.CaptureFixture[str]) -> None:
         c.wait_served(by="node1")
         tmux.shows("OK")
         with capsys.disabled():
-            print(f"\nreboot a node safely: {tmux.key_count} keys, {time.monotonic() - begun:.0f} s")
-        assert net_outage_ms(c, c.report(begun)["page"]) < 1000, "each way is a planned move"
+            print(f"\nreboot a node safely: {tmux.key_count} keys, {time.monotonic() - started_at:.0f} s")
+        assert net_outage_ms(c, c.report(started_at)["page"]) < 1000, "each way is a planned move"

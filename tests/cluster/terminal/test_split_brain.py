@@ -1,4 +1,4 @@
-"""A cut of every path between two real nodes, as their operator sees it, in a terminal of its own."""
+"""Network partitions between two real nodes, judged by what the TUI shows in tmux."""
 
 from __future__ import annotations
 
@@ -12,53 +12,53 @@ from tests.support.cluster.queries import GROUP, HOST, alarms, reset_cluster, un
 from tests.support.tui.tmux import NARROW, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter", "nft")]
-# deadtime, and what the specification leaves; tests/sim/test_split_brain.py holds it to that exactly
+# The deadtime plus the specified detection time. tests/sim/test_split_brain.py checks this bound exactly.
 BOUND_S = 0.5 + 2.0
-BUSY = 2  # a busy machine may take so many times as long
+BUSY_FACTOR = 2  # allowance for a busy host
 REASON = "the switch is dead"
 
 
-def part(c: Cluster) -> float:
-    """Neither node gets a frame of the other, while both reach all else. When that began."""
+def partition(c: Cluster) -> float:
+    """Drop all frames between the two nodes, but no other traffic. Return the time at which the partition began."""
     macs = {node: c.run(node, "cat", "/sys/class/net/eth0/address").out.strip() for node in HOST}
-    at = 0.0
+    cut_at = 0.0
     for node, other in (("node1", "node2"), ("node2", "node1")):
         chain = f'type filter hook ingress device "eth0" priority -500\nether saddr {macs[other]} drop\n'
-        at = time.monotonic()
+        cut_at = time.monotonic()
         assert c.run(node, "nft", "-f", "-", stdin=f"table netdev wall {{\nchain w {{\n{chain}}}\n}}\n").code == 0
-    return at
+    return cut_at
 
 
-def join(c: Cluster) -> None:
+def heal_partition(c: Cluster) -> None:
     for node in HOST:
         assert c.run(node, "nft", "delete", "table", "netdev", "wall").code == 0
 
 
-def test_a_cut_raises_the_band_in_time_and_says_what_to_do() -> None:
+def test_partition_shows_split_brain_banner_in_time_with_recovery_advice() -> None:
     with Cluster() as c, Tmux([c.socket("node1"), c.socket("node2")], NARROW) as tmux:
         c.start()
         reset_cluster(c)
         tmux.shows("live", "OK", "httpd")
-        cut = part(c)
+        cut_at = partition(c)
         tmux.until(lambda screen: "██ CUT" in screen or "██ SPLIT-BRAIN" in screen)
-        took = time.monotonic() - cut
-        print(f"the band came {took:.2f} s after the cut; the bound is {BOUND_S} s")
-        assert took <= BOUND_S * BUSY + 2 * c.stalls.longest_ms(cut) / 1000
+        elapsed = time.monotonic() - cut_at
+        print(f"the band came {elapsed:.2f} s after the cut; the bound is {BOUND_S} s")
+        assert elapsed <= BOUND_S * BUSY_FACTOR + 2 * c.stalls.longest_ms(cut_at) / 1000
         tmux.shows(f"SPLIT-BRAIN: {GROUP} runs on node1 AND node2")
         tmux.press_until("!", lambda screen: "node2 hears" in screen)
         tmux.shows("██ SPLIT-BRAIN", "LOST", "What you can do", "Mend the network")
         tmux.press_until("a", lambda screen: "optional" in screen)
-        tmux.press("-l", REASON)  # behind a second "a", where the window was slow to show the field
+        tmux.press("-l", REASON)  # may follow a second "a" if the TUI was slow to show the field
         tmux.press("Enter")
         tmux.shows("acknowledged by root", REASON, "██ SPLIT-BRAIN")
-        join(c)
+        heal_partition(c)
         tmux.shows(f"It is over: {GROUP} ran on node1 and node2 for", "The nodes agree again")
         tmux.press_until("Escape", lambda screen: "██" not in screen)
         for node in HOST:
-            until(lambda node=node: any(REASON in seen["reason"] for seen in c.status(node)["acknowledged"]), 30)  # type: ignore[misc]
+            until(lambda node=node: any(REASON in ack["reason"] for ack in c.status(node)["acknowledged"]), 30)  # type: ignore[misc]
 
 
-def test_from_one_node_alone_the_other_ones_view_comes_through_the_channel() -> None:
+def test_tui_on_one_node_detects_a_heartbeat_cut_through_the_tunnel() -> None:
     with Cluster() as c, Tmux([c.socket("node1")], NARROW) as tmux:
         c.start()
         reset_cluster(c)
@@ -69,6 +69,6 @@ def test_from_one_node_alone_the_other_ones_view_comes_through_the_channel() -> 
         assert f": {REASON}" in c.hbctl("node1", "status").out
         once = c.run("node1", sys.executable, "-m", "hbtui", "--once")
         assert once.code == 2 and "CUT: node1.xiaofei.com | node2.xiaofei.com are alive" in once.out
-        assert alarms(c, "node1"), "an acknowledged alarm is there as before"
+        assert alarms(c, "node1"), "an acknowledged alarm must remain active"
         c.heal()
         tmux.hides("██")

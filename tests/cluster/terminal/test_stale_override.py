@@ -1,5 +1,6 @@
-"""The story of a forgotten rule, by keys in tmux on a real cluster: a group was moved, nobody knows why it is not at
-home; the window says who moved it and when, sends it home, and takes back what it did itself.
+"""A forgotten pin keeps a group off its preferred node, on a real cluster with the TUI in tmux.
+
+The TUI must show who moved the group and why, clear the pin, and undo its own commands. The client verifies each move.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "ns
 GROUP = "192.168.100.100"
 
 
-def test_who_moved_it_and_back_again() -> None:
+def test_tui_shows_who_pinned_a_group_clears_the_pin_and_undoes_a_takeover() -> None:
     with Cluster() as c, Tmux([c.socket("node2")], NARROW) as tmux:
         c.start()
         c.wait_served(by="node1", timeout=40)
@@ -27,8 +28,8 @@ def test_who_moved_it_and_back_again() -> None:
         tmux.press("Escape")
         tmux.shows("2 Groups")
 
-        done = c.hbctl("node1", "group", "move", GROUP, "node2", "--reason", "kernel update", "--yes")
-        assert done.code == 0, done
+        result = c.hbctl("node1", "group", "move", GROUP, "node2", "--reason", "kernel update", "--yes")
+        assert result.code == 0, result
         c.wait_served(by="node2")
         tmux.press_until("r", lambda screen: "2 Groups" not in screen)
         tmux.shows(f"{GROUP} stays on node2", "root", "kernel update")
