@@ -36,17 +36,17 @@ PAST_INITDEAD_S = 14
 UNFENCED_TAKEOVER_S = 17.5
 
 
-def reload(play: MajoritySim, config: ClusterConfig, *numbers: int) -> None:
+def reload(sim: MajoritySim, config: ClusterConfig, *numbers: int) -> None:
     """Load `config` on the given nodes, or on all, one after the other. The database is the same in any group."""
-    play.world.shared_services = {"mysqld": DB}
-    for machine in map(play.node, numbers) if numbers else play.world.machines:
+    sim.world.shared_services = {"mysqld": DB}
+    for machine in map(sim.node, numbers) if numbers else sim.world.machines:
         assert machine.hot_restart(config) == ""
-        run_exclusively(play, 0.5)
+        run_exclusively(sim, 0.5)
 
 
-def command(play: MajoritySim, node: int, verb: str, target: str = "", group: str = GROUP) -> None:
-    assert play.node(node).run_command(verb, target, group) == ""
-    run_exclusively(play, 2)
+def command(sim: MajoritySim, node: int, verb: str, target: str = "", group: str = GROUP) -> None:
+    assert sim.node(node).run_command(verb, target, group) == ""
+    run_exclusively(sim, 2)
 
 
 def other_group(config: ClusterConfig) -> GroupDef:
@@ -63,96 +63,96 @@ def without_database(config: ClusterConfig) -> GroupDef:
 
 @every_topology
 def test_found_group_is_adopted_without_a_restart(nodes: int, witnesses: int) -> None:
-    play = cold_start(database_config(nodes, witnesses=witnesses))
-    play.checker.counts.clear()
-    boot(play, *range(1, nodes + 1))
-    play.node(2).kernel.services |= {DB, PROXY}
-    run_exclusively(play, 3)
-    assert play.owners(GROUP) == ["node2"]
-    assert (play.checker.counts["group-found"], play.checker.counts["group-stopped"]) == (1, 0)
+    sim = cold_start(database_config(nodes, witnesses=witnesses))
+    sim.checker.counts.clear()
+    boot(sim, *range(1, nodes + 1))
+    sim.node(2).kernel.services |= {DB, PROXY}
+    run_exclusively(sim, 3)
+    assert sim.owners(GROUP) == ["node2"]
+    assert (sim.checker.counts["group-found"], sim.checker.counts["group-stopped"]) == (1, 0)
 
 
 @every_topology
 def test_takeover_is_logged_once(nodes: int, witnesses: int) -> None:
-    play = MajoritySim(build_cluster(nodes, witnesses=witnesses))
-    play.node(1).power_off()
-    play.run(2)
-    assert (play.owners(), play.checker.counts["taken-over"]) == (["node2"], 1)
+    sim = MajoritySim(build_cluster(nodes, witnesses=witnesses))
+    sim.node(1).power_off()
+    sim.run(2)
+    assert (sim.owners(), sim.checker.counts["taken-over"]) == (["node2"], 1)
 
 
 @every_topology
 def test_planned_move_is_not_a_takeover(nodes: int, witnesses: int) -> None:
-    play = MajoritySim(database_config(nodes, witnesses=witnesses))
-    command(play, 1, "group-move", "node2")
-    assert (nodes_running(play), play.checker.counts["taken-over"]) == (["node2"], 0)
+    sim = MajoritySim(database_config(nodes, witnesses=witnesses))
+    command(sim, 1, "group-move", "node2")
+    assert (nodes_running(sim), sim.checker.counts["taken-over"]) == (["node2"], 0)
 
 
 @with_majority
 def test_move_to_a_node_with_a_slower_disk_completes(nodes: int, witnesses: int) -> None:
     """The other nodes could claim and pass on the group several times before the target's vote is on its disk."""
-    play = MajoritySim(database_config(nodes, witnesses=witnesses))
-    play.node(2).disk_latency_ns = 2 * SECOND
-    command(play, 1, "group-move", "node2")
-    run_exclusively(play, 12)
-    assert (nodes_running(play), play.checker.counts["right-passed"]) == (["node2"], 0)
+    sim = MajoritySim(database_config(nodes, witnesses=witnesses))
+    sim.node(2).disk_latency_ns = 2 * SECOND
+    command(sim, 1, "group-move", "node2")
+    run_exclusively(sim, 12)
+    assert (nodes_running(sim), sim.checker.counts["right-passed"]) == (["node2"], 0)
 
 
 @every_topology
 def test_shutdown_stops_the_database_before_it_starts_elsewhere(nodes: int, witnesses: int) -> None:
-    play = MajoritySim(database_config(nodes, witnesses=witnesses))
-    play.node(1).agents[DB] = AgentBehavior(stop_ns=2 * SECOND)
-    play.node(1).request_shutdown()
-    run_exclusively(play, 4)
-    assert (nodes_running(play), play.node(1).clean_exit) == (["node2"], True)
+    sim = MajoritySim(database_config(nodes, witnesses=witnesses))
+    sim.node(1).agents[DB] = AgentBehavior(stop_ns=2 * SECOND)
+    sim.node(1).request_shutdown()
+    run_exclusively(sim, 4)
+    assert (nodes_running(sim), sim.node(1).clean_exit) == (["node2"], True)
 
 
 @every_topology
 def test_expired_lease_resumes_without_a_restart(nodes: int, witnesses: int) -> None:
     """The owner is frozen for longer than its lease (1.8 s), but shorter than the deadtime (3 s)."""
-    play = MajoritySim(replace(with_ping_node(build_cluster(nodes, witnesses=witnesses)), timing=PROFILES["vm"]))
-    play.run(8)
-    play.checker.counts.clear()
-    play.node(1).freeze()
-    play.run(2)
-    play.node(1).thaw()
-    play.run(1)
-    assert (play.owners(), play.checker.counts["lapse-reopened"]) == (["node1"], 1)
-    play.run(5)
-    assert (play.owners(), play.checker.counts["group-stopped"]) == (["node1"], 0)
+    sim = MajoritySim(replace(with_ping_node(build_cluster(nodes, witnesses=witnesses)), timing=PROFILES["vm"]))
+    sim.run(8)
+    sim.checker.counts.clear()
+    sim.node(1).freeze()
+    sim.run(2)
+    sim.node(1).thaw()
+    sim.run(1)
+    assert (sim.owners(), sim.checker.counts["lapse-reopened"]) == (["node1"], 1)
+    sim.run(5)
+    assert (sim.owners(), sim.checker.counts["group-stopped"]) == (["node1"], 0)
 
 
 @with_majority
 def test_owner_that_cannot_send_does_not_resume(nodes: int, witnesses: int) -> None:
-    play = MajoritySim(build_cluster(nodes, witnesses=witnesses))
-    play.run(3)  # until pulse reports a steady state, in which the daemon assumes that the votes are fresh
-    play.world.network.heartbeats_cut |= {(DEVICE, 0, other) for other in (1, 2)}
-    play.run(2)
-    assert (play.owners(), play.checker.counts["lapse-reopened"]) == (["node2"], 0)
+    sim = MajoritySim(build_cluster(nodes, witnesses=witnesses))
+    sim.run(3)  # until pulse reports a steady state, in which the daemon assumes that the votes are fresh
+    sim.world.network.heartbeats_cut |= {(DEVICE, 0, other) for other in (1, 2)}
+    sim.run(2)
+    assert (sim.owners(), sim.checker.counts["lapse-reopened"]) == (["node2"], 0)
 
 
 @every_topology
 def test_edited_group_uses_its_new_definition_after_a_stop(nodes: int, witnesses: int) -> None:
     config = database_config(nodes, witnesses=witnesses)
-    play = MajoritySim(config)
-    reload(play, replace(config, groups=(without_database(config),)))
-    assert (nodes_running(play), play.checker.downtimes) == (["node1"], [])
-    command(play, 1, "group-stop")
-    command(play, 1, "group-start")
-    assert (nodes_running(play), nodes_running(play, PROXY)) == ([], ["node1"])
+    sim = MajoritySim(config)
+    reload(sim, replace(config, groups=(without_database(config),)))
+    assert (nodes_running(sim), sim.checker.downtimes) == (["node1"], [])
+    command(sim, 1, "group-stop")
+    command(sim, 1, "group-start")
+    assert (nodes_running(sim), nodes_running(sim, PROXY)) == ([], ["node1"])
 
 
 @every_topology
 def test_resource_moved_out_of_a_running_group_waits_for_that_group_to_stop(nodes: int, witnesses: int) -> None:
     config = database_config(nodes, witnesses=witnesses)
-    play = MajoritySim(config)
-    reload(play, replace(config, groups=(without_database(config), other_group(config))))
-    run_exclusively(play, 3)
-    engine = play.node(1).engine
+    sim = MajoritySim(config)
+    reload(sim, replace(config, groups=(without_database(config), other_group(config))))
+    run_exclusively(sim, 3)
+    engine = sim.node(1).engine
     assert engine is not None
-    assert nodes_running(play) == ["node1"]
+    assert nodes_running(sim) == ["node1"]
     assert not engine.state.groups["other"].is_owner, "two groups would manage the database"
-    command(play, 1, "group-stop")
-    assert nodes_running(play) == ["node2"]
+    command(sim, 1, "group-stop")
+    assert nodes_running(sim) == ["node2"]
 
 
 @pytest.mark.parametrize(
@@ -169,38 +169,38 @@ def test_node_that_missed_a_split_does_not_complete_the_old_group(reloads: bool,
     remainder = without_database(config)
     remainder = remainder if keeps_proxy else replace(remainder, resources=remainder.resources[:1])
     split = replace(config, groups=(remainder, other_group(config)))
-    play = MajoritySim(config)
-    play.node(1).power_off()
-    play.partition(1)
-    play.run(8)
-    command(play, 2, "group-stop")
-    reload(play, split, 2)
-    command(play, 2, "group-start")
-    assert nodes_running(play) == ["node2"]
-    stored = play.node(1).kernel.stored
-    play.node(1).kernel.stored = replace(stored, groups=(replace(stored.groups[0], epoch=9),))
-    play.node(1).power_off()
-    play.node(1).boot()
-    play.node(1).kernel.services.add(PROXY)
-    run_exclusively(play, 1)
+    sim = MajoritySim(config)
+    sim.node(1).power_off()
+    sim.partition(1)
+    sim.run(8)
+    command(sim, 2, "group-stop")
+    reload(sim, split, 2)
+    command(sim, 2, "group-start")
+    assert nodes_running(sim) == ["node2"]
+    stored = sim.node(1).kernel.stored
+    sim.node(1).kernel.stored = replace(stored, groups=(replace(stored.groups[0], epoch=9),))
+    sim.node(1).power_off()
+    sim.node(1).boot()
+    sim.node(1).kernel.services.add(PROXY)
+    run_exclusively(sim, 1)
     if reloads:
-        reload(play, split, 1)
+        reload(sim, split, 1)
     else:  # otherwise node2 falls back to the last shared definition, and reports an unknown state
-        engine = play.node(2).engine
+        engine = sim.node(2).engine
         assert engine is not None
         engine.state.groups[GROUP].last_shared = None
-    play.world.network.heartbeats_cut.clear()
-    run_exclusively(play, PAST_INITDEAD_S)
-    assert (nodes_running(play), nodes_running(play, PROXY)) == (["node2"], ["node1"] if keeps_proxy else [])
+    sim.world.network.heartbeats_cut.clear()
+    run_exclusively(sim, PAST_INITDEAD_S)
+    assert (nodes_running(sim), nodes_running(sim, PROXY)) == (["node2"], ["node1"] if keeps_proxy else [])
 
 
 @every_topology
 def test_renamed_group_does_not_start_while_the_owner_has_the_old_configuration(nodes: int, witnesses: int) -> None:
     config = with_fence_devices(database_config(nodes, witnesses=witnesses))
-    play = MajoritySim(config)
-    reload(play, replace(config, groups=(other_group(config),)), *range(2, nodes + 1))
-    run_exclusively(play, PAST_INITDEAD_S)
-    assert nodes_running(play) == ["node1"]
+    sim = MajoritySim(config)
+    reload(sim, replace(config, groups=(other_group(config),)), *range(2, nodes + 1))
+    run_exclusively(sim, PAST_INITDEAD_S)
+    assert nodes_running(sim) == ["node1"]
 
 
 @with_majority
@@ -210,26 +210,26 @@ def test_group_that_gained_a_resource_does_not_start_while_a_server_has_the_old_
     config = database_config(nodes, witnesses=witnesses)
     other = other_group(config)
     cache = replace(other.resources[0], name="cache", kind="cache")
-    play = MajoritySim(replace(config, groups=(*config.groups, replace(other, resources=(cache,)))))
-    command(play, 2, "group-stop", group="other")
+    sim = MajoritySim(replace(config, groups=(*config.groups, replace(other, resources=(cache,)))))
+    command(sim, 2, "group-stop", group="other")
     edited = (without_database(config), replace(other, resources=(cache, *other.resources)))
-    reload(play, replace(config, groups=edited), 2, 3)
-    play.node(2).run_command("group-start", "", "other")
-    run_exclusively(play, 3)
-    assert nodes_running(play) == ["node1"]
+    reload(sim, replace(config, groups=edited), 2, 3)
+    sim.node(2).run_command("group-start", "", "other")
+    run_exclusively(sim, 3)
+    assert nodes_running(sim) == ["node1"]
 
 
 @with_majority
 @pytest.mark.parametrize("fencing", [False, True], ids=["unfenced", "fenced"])
 def test_renamed_group_waits_until_the_lost_owner_is_off(nodes: int, witnesses: int, fencing: bool) -> None:
     config = database_config(nodes, witnesses=witnesses)
-    play = MajoritySim(config)
-    play.partition(1)
-    run_exclusively(play, 2)
+    sim = MajoritySim(config)
+    sim.partition(1)
+    run_exclusively(sim, 2)
     config = with_fence_devices(config) if fencing else config
-    reload(play, replace(config, groups=(other_group(config),)), 2, 3)
-    run_exclusively(play, PAST_INITDEAD_S)
-    assert nodes_running(play) == (["node2"] if fencing else ["node1"])
+    reload(sim, replace(config, groups=(other_group(config),)), 2, 3)
+    run_exclusively(sim, PAST_INITDEAD_S)
+    assert nodes_running(sim) == (["node2"] if fencing else ["node1"])
 
 
 @with_majority
@@ -237,100 +237,100 @@ def test_renamed_group_waits_until_the_lost_owner_is_off(nodes: int, witnesses: 
 def test_cold_start_waits_until_a_server_that_was_never_heard_is_off(nodes: int, witnesses: int, fencing: bool) -> None:
     """The state of the majority is lost or rolled back, while the owner runs on behind a partition."""
     config = database_config(nodes, witnesses=witnesses)
-    play = cold_start(with_fence_devices(config) if fencing else config)
-    play.partition(1)
-    boot(play, 1, 2, 3)
-    play.node(1).kernel.services.add(DB)
-    run_exclusively(play, PAST_INITDEAD_S + 2)
-    assert nodes_running(play) == (["node2"] if fencing else ["node1"])
+    sim = cold_start(with_fence_devices(config) if fencing else config)
+    sim.partition(1)
+    boot(sim, 1, 2, 3)
+    sim.node(1).kernel.services.add(DB)
+    run_exclusively(sim, PAST_INITDEAD_S + 2)
+    assert nodes_running(sim) == (["node2"] if fencing else ["node1"])
 
 
 def test_rebooted_server_learns_from_its_peers_that_an_absent_server_runs_nothing() -> None:
-    play = MajoritySim(database_config(5))
+    sim = MajoritySim(database_config(5))
     for number in (4, 1):
-        play.node(number).request_shutdown()
-        run_exclusively(play, 2)
-    play.node(1).power_off()
-    boot(play, 1)
-    run_exclusively(play, 2)
-    command(play, 1, "group-move", "node1")
-    assert nodes_running(play) == ["node1"]
+        sim.node(number).request_shutdown()
+        run_exclusively(sim, 2)
+    sim.node(1).power_off()
+    boot(sim, 1)
+    run_exclusively(sim, 2)
+    command(sim, 1, "group-move", "node1")
+    assert nodes_running(sim) == ["node1"]
 
 
-def test_server_that_only_one_node_hears_is_not_vouched_for() -> None:
-    play = cold_start(database_config(5))
-    play.world.network.heartbeats_cut |= {(DEVICE, *pair) for other in (2, 3, 4) for pair in ((0, other), (other, 0))}
-    boot(play, 1, 2, 3, 4, 5)
-    play.node(1).kernel.services.add(DB)
-    run_exclusively(play, 4)
-    assert nodes_running(play) == ["node1"]
+def test_server_that_only_one_node_hears_is_not_presumed_idle() -> None:
+    sim = cold_start(database_config(5))
+    sim.world.network.heartbeats_cut |= {(DEVICE, *pair) for other in (2, 3, 4) for pair in ((0, other), (other, 0))}
+    boot(sim, 1, 2, 3, 4, 5)
+    sim.node(1).kernel.services.add(DB)
+    run_exclusively(sim, 4)
+    assert nodes_running(sim) == ["node1"]
 
 
 def test_probe_result_ends_when_another_local_group_starts_the_resource() -> None:
     """node2 finds the new group stopped, and only then takes over the old group under its last shared definition."""
     config = database_config(2)
-    play = MajoritySim(config)
+    sim = MajoritySim(config)
     split = replace(config, groups=(without_database(config), replace(other_group(config), prefer=config.nodes)))
-    reload(play, split, 2)
-    play.node(1).power_off()
-    run_exclusively(play, UNFENCED_TAKEOVER_S + 1)
-    assert nodes_running(play) == ["node2"]
-    play.node(1).config = split
-    boot(play, 1)
-    run_exclusively(play, 3)
-    assert nodes_running(play) == ["node2"]
-    command(play, 2, "group-stop")
-    assert nodes_running(play) == ["node1"]
+    reload(sim, split, 2)
+    sim.node(1).power_off()
+    run_exclusively(sim, UNFENCED_TAKEOVER_S + 1)
+    assert nodes_running(sim) == ["node2"]
+    sim.node(1).config = split
+    boot(sim, 1)
+    run_exclusively(sim, 3)
+    assert nodes_running(sim) == ["node2"]
+    command(sim, 2, "group-stop")
+    assert nodes_running(sim) == ["node1"]
 
 
 def test_survivor_starts_its_resources_without_pauses_and_without_the_ping_node() -> None:
-    play = MajoritySim(with_ping_node(database_config(2)))
-    play.world.network.has_neighbors = True
-    play.node(2).agents[DB] = AgentBehavior(start_ns=3 * SECOND)
-    play.node(1).power_off()
-    run_exclusively(play, UNFENCED_TAKEOVER_S + 2)
-    play.world.network.ping_down = True
-    run_exclusively(play, 1.5)
-    assert nodes_running(play, PROXY) == ["node2"]
+    sim = MajoritySim(with_ping_node(database_config(2)))
+    sim.world.network.has_neighbors = True
+    sim.node(2).agents[DB] = AgentBehavior(start_ns=3 * SECOND)
+    sim.node(1).power_off()
+    run_exclusively(sim, UNFENCED_TAKEOVER_S + 2)
+    sim.world.network.ping_down = True
+    run_exclusively(sim, 1.5)
+    assert nodes_running(sim, PROXY) == ["node2"]
 
 
 def test_reload_and_blackout_do_not_make_a_lost_standby_block_the_group() -> None:
     config = database_config()
-    play = MajoritySim(config)
-    play.node(3).power_off()
-    run_exclusively(play, 2)
-    reload(play, config, 1, 2)
-    play.partition(1)
-    run_exclusively(play, 1)
-    play.world.network.heal()
-    run_exclusively(play, 1)
-    command(play, 1, "group-move", "node2")
-    assert nodes_running(play) == ["node2"]
+    sim = MajoritySim(config)
+    sim.node(3).power_off()
+    run_exclusively(sim, 2)
+    reload(sim, config, 1, 2)
+    sim.partition(1)
+    run_exclusively(sim, 1)
+    sim.world.network.heal()
+    run_exclusively(sim, 1)
+    command(sim, 1, "group-move", "node2")
+    assert nodes_running(sim) == ["node2"]
 
 
 def test_stored_vote_ends_when_a_newer_owner_is_heard() -> None:
-    play = MajoritySim(database_config())
-    play.node(3).power_off()
-    command(play, 1, "group-move", "node2")
-    play.node(1).request_shutdown()
-    run_exclusively(play, 1)
-    boot(play, 3)
-    run_exclusively(play, PAST_INITDEAD_S)
-    command(play, 2, "group-move", "node3")
-    assert nodes_running(play) == ["node3"]
+    sim = MajoritySim(database_config())
+    sim.node(3).power_off()
+    command(sim, 1, "group-move", "node2")
+    sim.node(1).request_shutdown()
+    run_exclusively(sim, 1)
+    boot(sim, 3)
+    run_exclusively(sim, PAST_INITDEAD_S)
+    command(sim, 2, "group-move", "node3")
+    assert nodes_running(sim) == ["node3"]
 
 
 @with_majority
 def test_start_pauses_while_the_majority_is_lost(nodes: int, witnesses: int) -> None:
-    play = MajoritySim(database_config(nodes, witnesses=witnesses))
-    play.node(2).agents[DB] = AgentBehavior(start_ns=3 * SECOND)
-    command(play, 1, "group-move", "node2")
-    play.partition(2)
-    run_exclusively(play, 3)
-    assert (nodes_running(play), nodes_running(play, PROXY)) == (["node2"], [])
-    play.world.network.heal()
-    run_exclusively(play, 1)
-    assert nodes_running(play, PROXY) == ["node2"]
+    sim = MajoritySim(database_config(nodes, witnesses=witnesses))
+    sim.node(2).agents[DB] = AgentBehavior(start_ns=3 * SECOND)
+    command(sim, 1, "group-move", "node2")
+    sim.partition(2)
+    run_exclusively(sim, 3)
+    assert (nodes_running(sim), nodes_running(sim, PROXY)) == (["node2"], [])
+    sim.world.network.heal()
+    run_exclusively(sim, 1)
+    assert nodes_running(sim, PROXY) == ["node2"]
 
 
 @every_topology
@@ -338,23 +338,23 @@ def test_failed_resource_is_restarted_by_an_owner_without_peers(nodes: int, witn
     config = database_config(nodes, witnesses=witnesses)
     (group,) = config.groups
     resources = tuple(replace(resource, policy=ResourcePolicy(monitor_ns=SECOND)) for resource in group.resources)
-    play = MajoritySim(replace(config, groups=(replace(group, resources=resources),)))
-    run_exclusively(play, 2)  # a status is trusted only after it has reported "running"
-    for machine in play.node(1).peers:
+    sim = MajoritySim(replace(config, groups=(replace(group, resources=resources),)))
+    run_exclusively(sim, 2)  # a status is trusted only after it has reported "running"
+    for machine in sim.node(1).peers:
         machine.power_off()
-    play.node(1).kill_services()
-    run_exclusively(play, 5)
-    assert nodes_running(play) == ["node1"]
+    sim.node(1).kill_services()
+    run_exclusively(sim, 5)
+    assert nodes_running(sim) == ["node1"]
 
 
 def test_stray_address_on_a_witness_is_reported_as_a_conflict() -> None:
     config = database_config(3, witnesses=1)
-    play = MajoritySim(config)
-    run_exclusively(play, 3)
-    assert play.checker.counts["vip-conflict"] == 0
-    play.node(3).kernel.addresses.add(config.groups[0].addresses[0].ip)
-    run_exclusively(play, 3)
-    assert (play.checker.counts["vip-conflict"], nodes_running(play)) == (1, ["node1"])
+    sim = MajoritySim(config)
+    run_exclusively(sim, 3)
+    assert sim.checker.counts["vip-conflict"] == 0
+    sim.node(3).kernel.addresses.add(config.groups[0].addresses[0].ip)
+    run_exclusively(sim, 3)
+    assert (sim.checker.counts["vip-conflict"], nodes_running(sim)) == (1, ["node1"])
 
 
 def monitored(group: GroupDef, seconds: int) -> GroupDef:
@@ -372,45 +372,45 @@ def test_failed_database_is_restarted_while_a_peer_has_edited_two_groups(nodes: 
     config = with_fence_devices(database_config(nodes, witnesses=witnesses))
     web = build_cluster(nodes, groups=2, witnesses=witnesses).groups[1]
     config = replace(config, groups=(monitored(config.groups[0], 1), web))
-    play = MajoritySim(config)
-    run_exclusively(play, 2)
-    assert (nodes_running(play), play.owners(web.name)) == (["node1"], ["node2"])
-    reload(play, replace(config, groups=tuple(map(extended, config.groups))), 2)
-    play.node(1).kernel.services.discard(DB)
-    run_exclusively(play, 5)
-    assert len(nodes_running(play)) == 1
+    sim = MajoritySim(config)
+    run_exclusively(sim, 2)
+    assert (nodes_running(sim), sim.owners(web.name)) == (["node1"], ["node2"])
+    reload(sim, replace(config, groups=tuple(map(extended, config.groups))), 2)
+    sim.node(1).kernel.services.discard(DB)
+    run_exclusively(sim, 5)
+    assert len(nodes_running(sim)) == 1
 
 
 @with_majority
 def test_move_to_a_node_whose_disk_rejects_writes_does_not_leave_the_group_stopped(nodes: int, witnesses: int) -> None:
-    play = MajoritySim(database_config(nodes, witnesses=witnesses))
-    play.node(2).disk_full = True
-    play.node(1).run_command("group-move", "node2", GROUP)
-    run_exclusively(play, 10)
-    assert len(nodes_running(play)) == 1
+    sim = MajoritySim(database_config(nodes, witnesses=witnesses))
+    sim.node(2).disk_full = True
+    sim.node(1).run_command("group-move", "node2", GROUP)
+    run_exclusively(sim, 10)
+    assert len(nodes_running(sim)) == 1
 
 
 @pytest.mark.parametrize("nodes", [3, 5])
 def test_group_starts_although_the_disk_of_the_preferred_node_rejects_writes(nodes: int) -> None:
     config = with_fence_devices(database_config(nodes))
-    play = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=True),)))
-    run_exclusively(play, 2)
-    command(play, 2, "group-stop")
-    play.node(1).disk_full = True
-    command(play, 2, "group-start")
-    run_exclusively(play, 10)
-    assert len(nodes_running(play)) == 1
+    sim = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=True),)))
+    run_exclusively(sim, 2)
+    command(sim, 2, "group-stop")
+    sim.node(1).disk_full = True
+    command(sim, 2, "group-start")
+    run_exclusively(sim, 10)
+    assert len(nodes_running(sim)) == 1
 
 
 def test_failover_passes_over_a_standby_whose_disk_rejects_writes() -> None:
     config = with_fence_devices(database_config(5))
-    play = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=True),)))
-    run_exclusively(play, 3)
-    play.node(2).disk_full = True
-    play.node(1).power_off()
-    play.partition(1)
-    run_exclusively(play, 20)
-    assert len(nodes_running(play)) == 1
+    sim = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=True),)))
+    run_exclusively(sim, 3)
+    sim.node(2).disk_full = True
+    sim.node(1).power_off()
+    sim.partition(1)
+    run_exclusively(sim, 20)
+    assert len(nodes_running(sim)) == 1
 
 
 @with_majority
@@ -421,22 +421,22 @@ def test_outdated_non_exclusive_group_does_not_start_a_second_database(nodes: in
     config = replace(config, groups=(old,))
     exclusive = replace(old, name="other", weight=Weight.HEAVY, resources=old.resources[1:2])
     split = replace(config, groups=(replace(old, resources=old.resources[::2]), exclusive))
-    play = MajoritySim(config)
-    play.world.shared_services = {"mysqld": DB}
-    play.node(1).request_shutdown()
-    run_exclusively(play, 3)
-    play.node(1).power_off()
-    command(play, 2, "group-stop")
-    reload(play, split, *range(2, nodes + 1))
-    run_exclusively(play, 2)
-    command(play, 2, "group-start")
-    assert nodes_running(play) == ["node2"]
-    play.node(1).boot()
-    run_exclusively(play, 3)
-    command(play, 2, "group-stop")
-    command(play, 1, "group-start")
-    run_exclusively(play, PAST_INITDEAD_S)
-    assert nodes_running(play) == ["node2"]
+    sim = MajoritySim(config)
+    sim.world.shared_services = {"mysqld": DB}
+    sim.node(1).request_shutdown()
+    run_exclusively(sim, 3)
+    sim.node(1).power_off()
+    command(sim, 2, "group-stop")
+    reload(sim, split, *range(2, nodes + 1))
+    run_exclusively(sim, 2)
+    command(sim, 2, "group-start")
+    assert nodes_running(sim) == ["node2"]
+    sim.node(1).boot()
+    run_exclusively(sim, 3)
+    command(sim, 2, "group-stop")
+    command(sim, 1, "group-start")
+    run_exclusively(sim, PAST_INITDEAD_S)
+    assert nodes_running(sim) == ["node2"]
 
 
 @with_majority
@@ -445,85 +445,85 @@ def test_waiting_group_made_non_exclusive_does_not_start_a_second_database(nodes
     config = with_fence_devices(database_config(nodes, witnesses=witnesses))
     config = replace(config, groups=(monitored(config.groups[0], 1),))
     remainder, other = without_database(config), other_group(config)
-    play = MajoritySim(config)
-    run_exclusively(play, 2)
-    reload(play, replace(config, groups=(remainder, other)))
-    run_exclusively(play, 2)
+    sim = MajoritySim(config)
+    run_exclusively(sim, 2)
+    reload(sim, replace(config, groups=(remainder, other)))
+    run_exclusively(sim, 2)
     light = replace(config, groups=(remainder, replace(other, weight=Weight.LIGHT)))
-    for machine in reversed(play.world.machines):
+    for machine in reversed(sim.world.machines):
         while (code := machine.hot_restart(light)) == "busy":
-            run_exclusively(play, 0.05)
+            run_exclusively(sim, 0.05)
         assert code == "successor-exclusive"
-        run_exclusively(play, 3)
-    run_exclusively(play, 8)
-    assert nodes_running(play) == ["node1"]
+        run_exclusively(sim, 3)
+    run_exclusively(sim, 8)
+    assert nodes_running(sim) == ["node1"]
 
 
 @with_majority
 def test_confirmation_is_refused_from_the_moment_that_initdead_expires(nodes: int, witnesses: int) -> None:
-    play = MajoritySim(database_config(nodes, witnesses=witnesses))
-    play.partition(1)
+    sim = MajoritySim(database_config(nodes, witnesses=witnesses))
+    sim.partition(1)
     for number in (2, 3):
-        play.node(number).power_off()
-        play.node(number).boot()
+        sim.node(number).power_off()
+        sim.node(number).boot()
     refusals = set()
     for _ in range(PAST_INITDEAD_S * 100):
-        run_exclusively(play, 0.01)
-        refusals.add(play.node(2).run_command("fence", "node1"))
+        run_exclusively(sim, 0.01)
+        refusals.add(sim.node(2).run_command("fence", "node1"))
     assert refusals - {"no-daemon"} == {"fence-heard", "fence-probing", "fence-answers"}
-    assert nodes_running(play) == ["node1"]
+    assert nodes_running(sim) == ["node1"]
 
 
 @with_majority
 def test_only_eligible_node_starts_the_group_once_its_disk_recovers(nodes: int, witnesses: int) -> None:
-    play = MajoritySim(database_config(nodes, witnesses=witnesses))
-    command(play, 2, "group-stop")
+    sim = MajoritySim(database_config(nodes, witnesses=witnesses))
+    command(sim, 2, "group-stop")
     for number in range(2, nodes - witnesses + 1):
-        play.node(number).run_command("standby", f"node{number}")
-    play.node(1).disk_full = True
-    command(play, 2, "group-start")
-    assert nodes_running(play) == []
-    play.node(1).disk_full = False
-    run_exclusively(play, 3)
-    assert nodes_running(play) == ["node1"]
+        sim.node(number).run_command("standby", f"node{number}")
+    sim.node(1).disk_full = True
+    command(sim, 2, "group-start")
+    assert nodes_running(sim) == []
+    sim.node(1).disk_full = False
+    run_exclusively(sim, 3)
+    assert nodes_running(sim) == ["node1"]
 
 
 def test_group_starts_although_the_disk_of_the_preferred_node_hangs() -> None:
     config = database_config(3)
-    play = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=True),)))
-    command(play, 2, "group-stop")
-    play.node(1).disk_latency_ns = 3600 * SECOND
-    command(play, 2, "group-start")
-    daemon = play.node(1).daemon
+    sim = MajoritySim(replace(config, groups=(replace(config.groups[0], failback=True),)))
+    command(sim, 2, "group-stop")
+    sim.node(1).disk_latency_ns = 3600 * SECOND
+    command(sim, 2, "group-start")
+    daemon = sim.node(1).daemon
     assert daemon is not None
     daemon.send_events(AlarmsChanged(AlarmFlag.DISK_HANGS))
-    run_exclusively(play, 3)
-    assert nodes_running(play) == ["node2"]
+    run_exclusively(sim, 3)
+    assert nodes_running(sim) == ["node2"]
 
 
 def test_updated_node_does_not_return_to_a_definition_that_has_a_non_exclusive_resource() -> None:
     """node2 loads the edit while node1 runs the group, so node1 must not run the database in it."""
     config = with_fence_devices(database_config(2))
     split = replace(config, groups=(without_database(config), replace(other_group(config), weight=Weight.LIGHT)))
-    play = MajoritySim(config)
-    command(play, 1, "group-stop")
-    reload(play, split, 1)
-    command(play, 1, "group-start")
-    reload(play, split, 2)
-    run_exclusively(play, 5)
-    assert (nodes_running(play, PROXY), nodes_running(play)) == (["node1"], ["node2"])
+    sim = MajoritySim(config)
+    command(sim, 1, "group-stop")
+    reload(sim, split, 1)
+    command(sim, 1, "group-start")
+    reload(sim, split, 2)
+    run_exclusively(sim, 5)
+    assert (nodes_running(sim, PROXY), nodes_running(sim)) == (["node1"], ["node2"])
 
 
 def test_non_exclusive_group_fails_over_while_one_node_has_not_reloaded() -> None:
     """No group is exclusive, and the edit only adds a resource to each group."""
     config = build_cluster(3, groups=3)
-    play = MajoritySim(config)
-    reload(play, replace(config, groups=tuple(map(extended, config.groups))), 1, 2)
-    play.world.run(2)
-    assert nodes_running(play, WEB) == ["node1"]
-    play.node(1).power_off()
-    play.world.run(5)
-    assert len(nodes_running(play, WEB)) == 1
+    sim = MajoritySim(config)
+    reload(sim, replace(config, groups=tuple(map(extended, config.groups))), 1, 2)
+    sim.world.run(2)
+    assert nodes_running(sim, WEB) == ["node1"]
+    sim.node(1).power_off()
+    sim.world.run(5)
+    assert len(nodes_running(sim, WEB)) == 1
 
 
 @every_topology
@@ -533,35 +533,35 @@ def test_service_is_restarted_after_a_move_between_running_groups(nodes: int, wi
     config = build_cluster(nodes, groups=2, witnesses=witnesses)
     first, second = (replace(monitored(group, 1), weight=weight) for group in config.groups)
     cache = Resource("cache", "script", "cache")
-    play = MajoritySim(replace(config, groups=(replace(first, resources=(*first.resources, cache)), second)))
-    reload(play, replace(config, groups=(first, replace(second, resources=(*second.resources, cache)))))
-    play.world.run(3)
-    assert nodes_running(play, WEB) == ["node1"]
-    play.node(1).kernel.services.discard(WEB)
-    play.world.run(5)
-    assert len(nodes_running(play, WEB)) == 1
+    sim = MajoritySim(replace(config, groups=(replace(first, resources=(*first.resources, cache)), second)))
+    reload(sim, replace(config, groups=(first, replace(second, resources=(*second.resources, cache)))))
+    sim.world.run(3)
+    assert nodes_running(sim, WEB) == ["node1"]
+    sim.node(1).kernel.services.discard(WEB)
+    sim.world.run(5)
+    assert len(nodes_running(sim, WEB)) == 1
 
 
 @with_majority
 def test_only_eligible_node_starts_the_group_on_a_very_slow_disk(nodes: int, witnesses: int) -> None:
     """Each write takes 12 s. The alarm is raised as by the daemon: while the oldest pending write is 10 s old."""
-    play = MajoritySim(database_config(nodes, witnesses=witnesses))
-    command(play, 2, "group-stop")
+    sim = MajoritySim(database_config(nodes, witnesses=witnesses))
+    command(sim, 2, "group-stop")
     for number in range(2, nodes - witnesses + 1):
-        play.node(number).run_command("standby", f"node{number}")
-    play.world.run(2)
-    machine = play.node(1)
+        sim.node(number).run_command("standby", f"node{number}")
+    sim.world.run(2)
+    machine = sim.node(1)
     machine.disk_latency_ns = 12 * SECOND
-    assert play.node(2).run_command("group-start", "", GROUP) == ""
+    assert sim.node(2).run_command("group-start", "", GROUP) == ""
     assert machine.engine is not None and machine.daemon is not None
     state, requested, hangs = machine.engine.state, dict[int, int](), False
     for tick in range(1500):
-        play.world.run(0.1)
+        sim.world.run(0.1)
         requested.setdefault(state.persist_seq, tick)
         overdue = any(seq > state.durable_seq and tick - at > 100 for seq, at in requested.items())
         if overdue != hangs:
             hangs = overdue
             machine.daemon.send_events(AlarmsChanged(AlarmFlag.DISK_HANGS if hangs else AlarmFlag(0)))
-        if nodes_running(play):
+        if nodes_running(sim):
             break
-    assert nodes_running(play) == ["node1"]
+    assert nodes_running(sim) == ["node1"]

@@ -49,35 +49,35 @@ both_policies = on({"two nodes": PAIR, "three nodes": THREE})
 
 
 def settled(config: ClusterConfig) -> MajoritySim:
-    play = MajoritySim(config)
-    assert nodes_running(play) == ["node1"]
-    play.checker.counts.clear()
-    return play
+    sim = MajoritySim(config)
+    assert nodes_running(sim) == ["node1"]
+    sim.checker.counts.clear()
+    return sim
 
 
-def resets(play: MajoritySim) -> int:
-    return play.checker.counts["switched off"] + play.checker.counts["restarted by the watchdog"]
+def resets(sim: MajoritySim) -> int:
+    return sim.checker.counts["switched off"] + sim.checker.counts["restarted by the watchdog"]
 
 
-def assert_undisturbed(play: MajoritySim) -> None:
-    assert (nodes_running(play), play.checker.counts["group-stopped"], resets(play)) == (["node1"], 0, 0)
-    assert play.owners(GROUP) == ["node1"]
+def assert_undisturbed(sim: MajoritySim) -> None:
+    assert (nodes_running(sim), sim.checker.counts["group-stopped"], resets(sim)) == (["node1"], 0, 0)
+    assert sim.owners(GROUP) == ["node1"]
 
 
-def seconds_until(play: MajoritySim, condition: Callable[[], object], limit_s: float = 30) -> float:
-    begun = play.world.now
+def seconds_until(sim: MajoritySim, condition: Callable[[], object], limit_s: float = 30) -> float:
+    start_ns = sim.world.now
     while not condition():
-        assert play.world.now - begun < limit_s * SECOND, play.checker.describe_state()
-        run_exclusively(play, 0.05)
-    return (play.world.now - begun) / SECOND
+        assert sim.world.now - start_ns < limit_s * SECOND, sim.checker.describe_state()
+        run_exclusively(sim, 0.05)
+    return (sim.world.now - start_ns) / SECOND
 
 
-def health_states(play: MajoritySim) -> set[str]:
-    return {evaluate_health(status).state for machine in play.world.machines if (status := status_of(machine))}
+def health_states(sim: MajoritySim) -> set[str]:
+    return {evaluate_health(status).state for machine in sim.world.machines if (status := status_of(machine))}
 
 
-def unplug(play: MajoritySim, *numbers: int) -> None:
-    play.world.network.interface_faults |= {(number - 1, DEVICE): "silent" for number in numbers}
+def unplug(sim: MajoritySim, *numbers: int) -> None:
+    sim.world.network.interface_faults |= {(number - 1, DEVICE): "silent" for number in numbers}
 
 
 def with_delay(config: ClusterConfig, seconds: int) -> ClusterConfig:
@@ -90,58 +90,58 @@ def with_delay(config: ClusterConfig, seconds: int) -> ClusterConfig:
 
 @every_setup
 def test_short_faults_cause_no_restart_and_no_fencing(config: ClusterConfig) -> None:
-    play = settled(config)
-    owner, network = play.node(1), play.world.network
+    sim = settled(config)
+    owner, network = sim.node(1), sim.world.network
     for begin, end in (
         (owner.freeze, owner.thaw),
         (owner.pause, owner.resume),
-        (lambda: unplug(play, 1), network.heal),
+        (lambda: unplug(sim, 1), network.heal),
         (lambda: network.switches_down.add(DEVICE), network.heal),
         (owner.kill_pulse, lambda: None),
     ):
         begin()
-        run_exclusively(play, 3)
+        run_exclusively(sim, 3)
         end()
-        run_exclusively(play, 1)
-    run_exclusively(play, PAST_EVERY_DELAY_S)
-    assert_undisturbed(play)
+        run_exclusively(sim, 1)
+    run_exclusively(sim, PAST_EVERY_DELAY_S)
+    assert_undisturbed(sim)
 
 
 @every_setup
 def test_packet_loss_causes_no_restart(config: ClusterConfig) -> None:
-    play = settled(config)
-    play.world.noises[0] = NetworkNoise(loss=0.2)
-    run_exclusively(play, PAST_EVERY_DELAY_S)
-    assert_undisturbed(play)
+    sim = settled(config)
+    sim.world.noises[0] = NetworkNoise(loss=0.2)
+    run_exclusively(sim, PAST_EVERY_DELAY_S)
+    assert_undisturbed(sim)
 
 
 @with_fencing
 @pytest.mark.parametrize("outage_s", [1.2, 12])
 def test_switch_reboot_with_a_late_port_causes_no_fencing(config: ClusterConfig, outage_s: float) -> None:
-    play = settled(config)
-    play.world.network.switches_down.add(DEVICE)
-    unplug(play, 1)
-    run_exclusively(play, outage_s)
-    play.world.network.switches_down.clear()
-    run_exclusively(play, 3)
-    play.world.network.heal()
-    run_exclusively(play, 8)
-    assert (len(nodes_running(play)), resets(play)) == (1, 0)
+    sim = settled(config)
+    sim.world.network.switches_down.add(DEVICE)
+    unplug(sim, 1)
+    run_exclusively(sim, outage_s)
+    sim.world.network.switches_down.clear()
+    run_exclusively(sim, 3)
+    sim.world.network.heal()
+    run_exclusively(sim, 8)
+    assert (len(nodes_running(sim)), resets(sim)) == (1, 0)
 
 
 @both_policies
 def test_gateway_that_drops_pings_does_not_move_the_database(config: ClusterConfig) -> None:
-    play = settled(config)
-    play.world.network.icmp_dropped.add(0)
-    run_exclusively(play, 12)
-    assert_undisturbed(play)
+    sim = settled(config)
+    sim.world.network.icmp_dropped.add(0)
+    run_exclusively(sim, 12)
+    assert_undisturbed(sim)
 
 
 @both_policies
 def test_unreachable_gateway_moves_the_database_after_the_grace_period(config: ClusterConfig) -> None:
-    play = settled(config)
-    play.world.network.pings_cut.add(0)
-    assert GRACE_S - 0.2 <= seconds_until(play, lambda: nodes_running(play) == ["node2"]) <= GRACE_S + 1
+    sim = settled(config)
+    sim.world.network.pings_cut.add(0)
+    assert GRACE_S - 0.2 <= seconds_until(sim, lambda: nodes_running(sim) == ["node2"]) <= GRACE_S + 1
 
 
 # -- Takeover ----------------------------------------------------------------------------------------------------------
@@ -149,101 +149,101 @@ def test_unreachable_gateway_moves_the_database_after_the_grace_period(config: C
 
 @with_fencing
 def test_frozen_owner_is_fenced_once_after_the_grace_period(config: ClusterConfig) -> None:
-    play = settled(config)
-    play.node(1).freeze()
-    took_s = seconds_until(play, lambda: nodes_running(play) == ["node2"]) - POWER_OFF_DELAY_NS / SECOND
+    sim = settled(config)
+    sim.node(1).freeze()
+    took_s = seconds_until(sim, lambda: nodes_running(sim) == ["node2"]) - POWER_OFF_DELAY_NS / SECOND
     assert GRACE_S - 0.2 <= took_s <= GRACE_S + 1
-    run_exclusively(play, 6)
-    assert (nodes_running(play), resets(play)) == (["node2"], 1)
+    run_exclusively(sim, 6)
+    assert (nodes_running(sim), resets(sim)) == (["node2"], 1)
 
 
 @pytest.mark.parametrize("stop_s", [0.1, 10])
 def test_unfenced_takeover_waits_for_the_isolated_owner_to_stop(stop_s: float) -> None:
-    play = settled(PAIR)
-    play.node(1).agents[DB] = AgentBehavior(stop_ns=int(stop_s * SECOND))
-    unplug(play, 1)
-    assert seconds_until(play, lambda: nodes_running(play) == ["node2"]) <= 20
+    sim = settled(PAIR)
+    sim.node(1).agents[DB] = AgentBehavior(stop_ns=int(stop_s * SECOND))
+    unplug(sim, 1)
+    assert seconds_until(sim, lambda: nodes_running(sim) == ["node2"]) <= 20
 
 
 def test_unfenced_takeover_counts_from_the_silence_of_the_machine() -> None:
     """The heartbeats fail long before the owner is isolated."""
-    play = settled(PAIR)
-    play.node(1).agents[DB] = AgentBehavior(stop_ns=10 * SECOND)
-    play.partition(1)
-    run_exclusively(play, 18)
-    unplug(play, 1)
-    seconds_until(play, lambda: nodes_running(play) == ["node2"])
+    sim = settled(PAIR)
+    sim.node(1).agents[DB] = AgentBehavior(stop_ns=10 * SECOND)
+    sim.partition(1)
+    run_exclusively(sim, 18)
+    unplug(sim, 1)
+    seconds_until(sim, lambda: nodes_running(sim) == ["node2"])
 
 
 def test_unfenced_takeover_honours_the_longer_grace_period_of_the_owner() -> None:
     patient = replace(PAIR, timing=replace(PAIR.timing, grace_ns=20 * SECOND))
-    play = MajoritySim(PAIR, lambda play: setattr(play.node(1), "config", patient))
-    unplug(play, 1)
-    seconds_until(play, lambda: nodes_running(play) == ["node2"], 40)
+    sim = MajoritySim(PAIR, lambda sim: setattr(sim.node(1), "config", patient))
+    unplug(sim, 1)
+    seconds_until(sim, lambda: nodes_running(sim) == ["node2"], 40)
 
 
 def test_stop_longer_than_the_allowance_is_reported() -> None:
-    play = settled(replace(PAIR, timing=replace(PAIR.timing, stop_allowance_ns=SECOND)))
-    play.node(1).agents[DB] = AgentBehavior(stop_ns=2 * SECOND)
-    assert play.node(1).run_command("standby", "node1") == ""
-    seconds_until(play, lambda: nodes_running(play) == ["node2"])
-    assert play.checker.counts["stop-slow"] == 1
+    sim = settled(replace(PAIR, timing=replace(PAIR.timing, stop_allowance_ns=SECOND)))
+    sim.node(1).agents[DB] = AgentBehavior(stop_ns=2 * SECOND)
+    assert sim.node(1).run_command("standby", "node1") == ""
+    seconds_until(sim, lambda: nodes_running(sim) == ["node2"])
+    assert sim.checker.counts["stop-slow"] == 1
 
 
 def test_fenced_node_that_boots_within_the_deadtime_does_not_block_the_takeover() -> None:
     config = with_fence_devices(PAIR)
     timing = replace(config.timing, keepalive_ns=SECOND, deadtime_ns=10 * SECOND, warntime_ns=5 * SECOND)
-    play = MajoritySim(replace(config, timing=timing))
-    seconds_until(play, lambda: nodes_running(play) == ["node1"])
-    run_exclusively(play, 12)
-    play.partition(1)
-    seconds_until(play, lambda: nodes_running(play) == ["node2"])
-    run_exclusively(play, PAST_EVERY_DELAY_S)
-    assert (nodes_running(play), resets(play), play.node(1).powered) == (["node2"], 1, True)
+    sim = MajoritySim(replace(config, timing=timing))
+    seconds_until(sim, lambda: nodes_running(sim) == ["node1"])
+    run_exclusively(sim, 12)
+    sim.partition(1)
+    seconds_until(sim, lambda: nodes_running(sim) == ["node2"])
+    run_exclusively(sim, PAST_EVERY_DELAY_S)
+    assert (nodes_running(sim), resets(sim), sim.node(1).powered) == (["node2"], 1, True)
 
 
 @pytest.mark.parametrize("disk_ms", [150, 1500])
 def test_slow_disks_delay_an_election_without_preventing_it(disk_ms: int) -> None:
-    play = settled(WITNESS)
-    for machine in play.world.machines:
+    sim = settled(WITNESS)
+    for machine in sim.world.machines:
         machine.disk_latency_ns = disk_ms * MS
-    assert play.node(1).run_command("standby", "node1") == ""
-    assert seconds_until(play, lambda: nodes_running(play) == ["node2"]) <= 1 + 8 * disk_ms / 1000
+    assert sim.node(1).run_command("standby", "node1") == ""
+    assert seconds_until(sim, lambda: nodes_running(sim) == ["node2"]) <= 1 + 8 * disk_ms / 1000
 
 
 @pytest.mark.parametrize("node", [2, 3], ids=["candidate", "witness"])
 def test_election_completes_as_soon_as_a_failed_disk_is_repaired(node: int) -> None:
-    play = settled(WITNESS)
-    play.node(node).disk_full = True
-    play.node(1).request_shutdown()
-    run_exclusively(play, 3)
-    assert nodes_running(play) == []
-    play.node(node).disk_full = False
-    seconds_until(play, lambda: nodes_running(play) == ["node2"], 2)
+    sim = settled(WITNESS)
+    sim.node(node).disk_full = True
+    sim.node(1).request_shutdown()
+    run_exclusively(sim, 3)
+    assert nodes_running(sim) == []
+    sim.node(node).disk_full = False
+    seconds_until(sim, lambda: nodes_running(sim) == ["node2"], 2)
 
 
 # -- Watchdog ----------------------------------------------------------------------------------------------------------
 
 
 def test_watchdog_is_no_proof_for_a_node_with_a_fence_device() -> None:
-    play = settled(with_watchdog(with_fence_devices(THREE)))
-    play.world.fence_devices_fail = True
-    play.node(1).pause()
-    run_exclusively(play, 30)
-    play.node(1).resume()
-    run_exclusively(play, 3)
-    assert_undisturbed(play)
+    sim = settled(with_watchdog(with_fence_devices(THREE)))
+    sim.world.fence_devices_fail = True
+    sim.node(1).pause()
+    run_exclusively(sim, 30)
+    sim.node(1).resume()
+    run_exclusively(sim, 3)
+    assert_undisturbed(sim)
 
 
 @pytest.mark.parametrize("restart_after_s", [14, *(pytest.param(s, marks=pytest.mark.system) for s in (3, 9))])
 def test_restarting_hbcored_does_not_postpone_the_watchdog(restart_after_s: int) -> None:
-    play = settled(with_watchdog(THREE))
-    play.node(1).agents[DB] = AgentBehavior(hanging=frozenset({"stop"}))
-    unplug(play, 1)
-    run_exclusively(play, restart_after_s)
-    play.node(1).kill_pulse()
-    seconds_until(play, lambda: nodes_running(play) == ["node2"])
-    assert resets(play) == 1
+    sim = settled(with_watchdog(THREE))
+    sim.node(1).agents[DB] = AgentBehavior(hanging=frozenset({"stop"}))
+    unplug(sim, 1)
+    run_exclusively(sim, restart_after_s)
+    sim.node(1).kill_pulse()
+    seconds_until(sim, lambda: nodes_running(sim) == ["node2"])
+    assert resets(sim) == 1
 
 
 # -- Fencing causes ----------------------------------------------------------------------------------------------------
@@ -251,199 +251,199 @@ def test_restarting_hbcored_does_not_postpone_the_watchdog(restart_after_s: int)
 
 @with_fencing
 def test_owner_that_receives_nothing_is_fenced(config: ClusterConfig) -> None:
-    play = settled(config)
-    play.world.network.firewalled.add(0)
-    assert seconds_until(play, lambda: nodes_running(play) == ["node2"]) >= GRACE_S
-    run_exclusively(play, PAST_EVERY_DELAY_S)
-    assert (nodes_running(play), resets(play)) == (["node2"], 1)
+    sim = settled(config)
+    sim.world.network.firewalled.add(0)
+    assert seconds_until(sim, lambda: nodes_running(sim) == ["node2"]) >= GRACE_S
+    run_exclusively(sim, PAST_EVERY_DELAY_S)
+    assert (nodes_running(sim), resets(sim)) == (["node2"], 1)
 
 
 def test_owner_that_receives_nothing_gives_up_a_non_exclusive_group() -> None:
-    play = MajoritySim(with_ping_node(build_cluster(2)))
-    play.world.network.firewalled.add(0)
-    play.run(10)
-    assert play.owners() == ["node2"]
+    sim = MajoritySim(with_ping_node(build_cluster(2)))
+    sim.world.network.firewalled.add(0)
+    sim.run(10)
+    assert sim.owners() == ["node2"]
 
 
 def test_lost_heartbeats_and_lost_gateway_do_not_stop_a_non_exclusive_group() -> None:
-    play = MajoritySim(with_ping_node(build_cluster(2)))
-    play.partition(1)
-    play.world.network.ping_down = True
-    play.run(10)
-    assert (play.owners(), play.checker.downtimes) == (["node1"], [])
+    sim = MajoritySim(with_ping_node(build_cluster(2)))
+    sim.partition(1)
+    sim.world.network.ping_down = True
+    sim.run(10)
+    assert (sim.owners(), sim.checker.downtimes) == (["node1"], [])
 
 
 @with_fencing
 def test_failed_stop_leads_to_fencing(config: ClusterConfig) -> None:
-    play = settled(config)
-    play.node(1).agents[DB] = AgentBehavior(failing=frozenset({"stop"}))
-    assert play.node(1).run_command("standby", "node1") == ""
-    seconds_until(play, lambda: nodes_running(play) == ["node2"], 10)
-    run_exclusively(play, 6)
-    assert (nodes_running(play), resets(play)) == (["node2"], 1)
+    sim = settled(config)
+    sim.node(1).agents[DB] = AgentBehavior(failing=frozenset({"stop"}))
+    assert sim.node(1).run_command("standby", "node1") == ""
+    seconds_until(sim, lambda: nodes_running(sim) == ["node2"], 10)
+    run_exclusively(sim, 6)
+    assert (nodes_running(sim), resets(sim)) == (["node2"], 1)
 
 
 @pytest.mark.parametrize("fault", ["standby left", "witness left"])
 def test_failed_stop_does_not_fence_an_indispensable_node(fault: str) -> None:
-    play = settled(with_fence_devices(WITNESS))
-    play.node(1).agents[DB] = AgentBehavior(failing=frozenset({"stop"}))
-    assert play.node(1).run_command("standby", "node1") == ""
-    play.node(2 if fault == "standby left" else 3).request_shutdown()
-    run_exclusively(play, 15)
-    assert (nodes_running(play), resets(play)) == (["node1"], 0)
+    sim = settled(with_fence_devices(WITNESS))
+    sim.node(1).agents[DB] = AgentBehavior(failing=frozenset({"stop"}))
+    assert sim.node(1).run_command("standby", "node1") == ""
+    sim.node(2 if fault == "standby left" else 3).request_shutdown()
+    run_exclusively(sim, 15)
+    assert (nodes_running(sim), resets(sim)) == (["node1"], 0)
 
 
 @with_fencing
 def test_unsent_fence_is_cancelled_when_contact_returns(config: ClusterConfig) -> None:
-    play = settled(with_delay(config, 4))
-    play.partition(1)
-    seconds_until(play, lambda: play.checker.counts["fencing"])
-    play.world.network.heal()
-    run_exclusively(play, 10)
-    assert_undisturbed(play)
-    assert (play.checker.counts["fencing"], play.checker.counts["fence-cancelled"]) == (1, 1)
+    sim = settled(with_delay(config, 4))
+    sim.partition(1)
+    seconds_until(sim, lambda: sim.checker.counts["fencing"])
+    sim.world.network.heal()
+    run_exclusively(sim, 10)
+    assert_undisturbed(sim)
+    assert (sim.checker.counts["fencing"], sim.checker.counts["fence-cancelled"]) == (1, 1)
 
 
 def test_unsent_fence_is_cancelled_when_the_stop_succeeds() -> None:
     (group,) = THREE.groups
     impatient = tuple(replace(resource, policy=ResourcePolicy(stop_ns=SECOND)) for resource in group.resources)
-    play = settled(with_delay(replace(THREE, groups=(replace(group, resources=impatient),)), 6))
-    play.node(1).agents[DB] = AgentBehavior(hanging=frozenset({"stop"}))
-    assert play.node(1).run_command("standby", "node1") == ""
-    seconds_until(play, lambda: play.checker.counts["fencing-stop-failed"])
-    play.node(1).kernel.services.discard(DB)
-    assert play.node(1).run_command("group-clear", "", GROUP) == ""
-    run_exclusively(play, 10)
-    assert (nodes_running(play), resets(play)) == (["node2"], 0)
+    sim = settled(with_delay(replace(THREE, groups=(replace(group, resources=impatient),)), 6))
+    sim.node(1).agents[DB] = AgentBehavior(hanging=frozenset({"stop"}))
+    assert sim.node(1).run_command("standby", "node1") == ""
+    seconds_until(sim, lambda: sim.checker.counts["fencing-stop-failed"])
+    sim.node(1).kernel.services.discard(DB)
+    assert sim.node(1).run_command("group-clear", "", GROUP) == ""
+    run_exclusively(sim, 10)
+    assert (nodes_running(sim), resets(sim)) == (["node2"], 0)
 
 
 @with_fencing
 def test_nothing_starts_on_a_node_while_its_fence_is_in_flight(config: ClusterConfig) -> None:
-    play = settled(config)
-    play.node(1).freeze()
-    seconds_until(play, lambda: play.checker.counts["fencing"])
-    play.node(1).kill_services()
-    play.node(1).thaw()
-    run_exclusively(play, 0.3)
-    play.node(1).kill_daemon()  # its successor finds the database stopped
-    while not resets(play):
-        run_exclusively(play, 0.01)
-        assert nodes_running(play) == []
-    seconds_until(play, lambda: nodes_running(play))
+    sim = settled(config)
+    sim.node(1).freeze()
+    seconds_until(sim, lambda: sim.checker.counts["fencing"])
+    sim.node(1).kill_services()
+    sim.node(1).thaw()
+    run_exclusively(sim, 0.3)
+    sim.node(1).kill_daemon()  # its successor finds the database stopped
+    while not resets(sim):
+        run_exclusively(sim, 0.01)
+        assert nodes_running(sim) == []
+    seconds_until(sim, lambda: nodes_running(sim))
 
 
 def test_unsent_fence_is_cancelled_when_the_fencer_loses_quorum() -> None:
-    play = settled(with_delay(WITNESS, 4))
-    play.partition(1)
-    seconds_until(play, lambda: play.checker.counts["fencing"])
-    play.world.network.heal()
-    play.partition(2)
-    run_exclusively(play, 6)
-    assert_undisturbed(play)
+    sim = settled(with_delay(WITNESS, 4))
+    sim.partition(1)
+    seconds_until(sim, lambda: sim.checker.counts["fencing"])
+    sim.world.network.heal()
+    sim.partition(2)
+    run_exclusively(sim, 6)
+    assert_undisturbed(sim)
 
 
 def test_two_nodes_that_have_stopped_everything_do_not_fence_each_other() -> None:
-    play = settled(with_fence_devices(PAIR))
-    play.world.network.switches_down.add(DEVICE)
-    play.partition(1)
-    run_exclusively(play, 10)
-    play.world.network.switches_down.clear()
-    seconds_until(play, lambda: nodes_running(play))
-    assert play.checker.counts["fencing"] == 1
+    sim = settled(with_fence_devices(PAIR))
+    sim.world.network.switches_down.add(DEVICE)
+    sim.partition(1)
+    run_exclusively(sim, 10)
+    sim.world.network.switches_down.clear()
+    seconds_until(sim, lambda: nodes_running(sim))
+    assert sim.checker.counts["fencing"] == 1
 
 
 def test_standby_without_carrier_does_not_fence_the_owner() -> None:
-    play = settled(with_fence_devices(database_config(2)))  # without a ping node
-    play.world.network.interface_faults[1, DEVICE] = "down"
-    report_carrier(play.node(2), DEVICE)
-    run_exclusively(play, 8)
-    assert_undisturbed(play)
+    sim = settled(with_fence_devices(database_config(2)))  # without a ping node
+    sim.world.network.interface_faults[1, DEVICE] = "down"
+    report_carrier(sim.node(2), DEVICE)
+    run_exclusively(sim, 8)
+    assert_undisturbed(sim)
 
 
 def test_gateway_that_fails_with_the_owner_does_not_prevent_the_takeover() -> None:
-    play = settled(with_fence_devices(WITNESS))
-    play.world.network.ping_down = True
-    play.node(1).power_off()
-    seconds_until(play, lambda: nodes_running(play) == ["node2"], 8)
+    sim = settled(with_fence_devices(WITNESS))
+    sim.world.network.ping_down = True
+    sim.node(1).power_off()
+    seconds_until(sim, lambda: nodes_running(sim) == ["node2"], 8)
 
 
 def test_node_fenced_under_forced_quorum_stays_off() -> None:
-    play = settled(with_fence_devices(THREE))
-    play.node(3).request_shutdown()
-    run_exclusively(play, 1)
-    unplug(play, 1)
-    run_exclusively(play, 3)
-    assert play.node(2).run_command("force-quorum") == ""
-    daemon = play.node(2).daemon
+    sim = settled(with_fence_devices(THREE))
+    sim.node(3).request_shutdown()
+    run_exclusively(sim, 1)
+    unplug(sim, 1)
+    run_exclusively(sim, 3)
+    assert sim.node(2).run_command("force-quorum") == ""
+    daemon = sim.node(2).daemon
     assert daemon is not None
     daemon.send_events(
         CommandReceived(
-            1, daemon.engine.plan(play.node(2).now, Command(CommandVerb.FENCE, "node3", device=True)), Actor()
+            1, daemon.engine.plan(sim.node(2).now, Command(CommandVerb.FENCE, "node3", device=True)), Actor()
         )
     )
-    seconds_until(play, lambda: nodes_running(play) == ["node2"])
-    run_exclusively(play, 4)
-    assert [machine.powered for machine in play.world.machines] == [False, True, False]
+    seconds_until(sim, lambda: nodes_running(sim) == ["node2"])
+    run_exclusively(sim, 4)
+    assert [machine.powered for machine in sim.world.machines] == [False, True, False]
 
 
 def test_five_nodes_choose_one_fencer() -> None:
-    play = settled(with_delay(database_config(5), 8))
-    play.node(1).freeze()
-    seconds_until(play, lambda: nodes_running(play) == ["node2"])
-    assert (play.checker.counts["fencing"], resets(play)) == (1, 1)
+    sim = settled(with_delay(database_config(5), 8))
+    sim.node(1).freeze()
+    seconds_until(sim, lambda: nodes_running(sim) == ["node2"])
+    assert (sim.checker.counts["fencing"], resets(sim)) == (1, 1)
 
 
 def test_owner_is_fenced_when_its_last_link_fails_long_after_the_others() -> None:
-    play = settled(with_fence_devices(WITNESS))
-    play.world.network.heartbeats_cut |= {(DEVICE, 0, 1), (DEVICE, 1, 0)}
-    run_exclusively(play, 8)
-    play.node(1).freeze()
-    assert seconds_until(play, lambda: nodes_running(play) == ["node2"]) >= GRACE_S
+    sim = settled(with_fence_devices(WITNESS))
+    sim.world.network.heartbeats_cut |= {(DEVICE, 0, 1), (DEVICE, 1, 0)}
+    run_exclusively(sim, 8)
+    sim.node(1).freeze()
+    assert seconds_until(sim, lambda: nodes_running(sim) == ["node2"]) >= GRACE_S
 
 
 @on({"three nodes": THREE, "two nodes": PAIR})
 def test_node_that_answers_cannot_be_confirmed_off(config: ClusterConfig) -> None:
-    play = settled(config)
-    play.partition(1)
-    run_exclusively(play, 2)
-    assert play.node(2).run_command("fence", "node1") == "fence-answers"
-    play.node(1).power_off()
-    run_exclusively(play, 2)
-    assert play.node(2).run_command("fence", "node1") == ""
-    seconds_until(play, lambda: nodes_running(play) == ["node2"], 2)
+    sim = settled(config)
+    sim.partition(1)
+    run_exclusively(sim, 2)
+    assert sim.node(2).run_command("fence", "node1") == "fence-answers"
+    sim.node(1).power_off()
+    run_exclusively(sim, 2)
+    assert sim.node(2).run_command("fence", "node1") == ""
+    seconds_until(sim, lambda: nodes_running(sim) == ["node2"], 2)
 
 
 @on({"two and a witness": WITNESS, "three nodes": THREE})
 def test_rebooted_nodes_cannot_confirm_off_an_owner_that_answers(config: ClusterConfig) -> None:
-    play = settled(config)
-    play.partition(1)
+    sim = settled(config)
+    sim.partition(1)
     for number in (2, 3):
-        play.node(number).power_off()
-        play.node(number).boot()
-    run_exclusively(play, 14)
-    assert play.node(2).run_command("fence", "node1") == "fence-answers"
-    status = status_of(play.node(2))
+        sim.node(number).power_off()
+        sim.node(number).boot()
+    run_exclusively(sim, 14)
+    assert sim.node(2).run_command("fence", "node1") == "fence-answers"
+    status = status_of(sim.node(2))
     assert status is not None
     assert (status.groups[0].state, status.groups[0].node, evaluate_health(status).state) == (
         "unknown",
         "node1",
         "critical",
     )
-    play.node(1).power_off()
-    run_exclusively(play, 3)
-    assert play.node(2).run_command("fence", "node1") == ""
-    seconds_until(play, lambda: nodes_running(play) == ["node2"], 2)
+    sim.node(1).power_off()
+    run_exclusively(sim, 3)
+    assert sim.node(2).run_command("fence", "node1") == ""
+    seconds_until(sim, lambda: nodes_running(sim) == ["node2"], 2)
 
 
 @on({"two and a witness": WITNESS, "three nodes": THREE})
 def test_rebooted_node_cannot_force_quorum_while_the_owner_answers(config: ClusterConfig) -> None:
-    play = settled(config)
-    play.partition(2)
-    play.node(2).power_off()
-    play.node(2).boot()
-    run_exclusively(play, 14)
-    assert play.node(2).run_command("force-quorum") == "force-node-answers"
-    assert play.node(2).run_command("fence", "node1") == "fence-answers"
+    sim = settled(config)
+    sim.partition(2)
+    sim.node(2).power_off()
+    sim.node(2).boot()
+    run_exclusively(sim, 14)
+    assert sim.node(2).run_command("force-quorum") == "force-node-answers"
+    assert sim.node(2).run_command("fence", "node1") == "fence-answers"
 
 
 # -- Failure expiry and failback ---------------------------------------------------------------------------------------
@@ -451,36 +451,36 @@ def test_rebooted_node_cannot_force_quorum_while_the_owner_answers(config: Clust
 
 @both_policies
 def test_failed_move_is_not_repeated(config: ClusterConfig) -> None:
-    play = settled(config)
-    play.node(2).agents[DB] = AgentBehavior(failing=frozenset({"start"}))
-    assert play.node(1).run_command("group-move", "node2", GROUP) == ""
-    run_exclusively(play, 35)  # past two backoff periods
-    assert (len(nodes_running(play)), play.checker.counts["start-failed"], play.checker.counts["moving"]) == (1, 1, 1)
+    sim = settled(config)
+    sim.node(2).agents[DB] = AgentBehavior(failing=frozenset({"start"}))
+    assert sim.node(1).run_command("group-move", "node2", GROUP) == ""
+    run_exclusively(sim, 35)  # past two backoff periods
+    assert (len(nodes_running(sim)), sim.checker.counts["start-failed"], sim.checker.counts["moving"]) == (1, 1, 1)
 
 
 @both_policies
 def test_health_warns_until_a_start_failure_expires(config: ClusterConfig) -> None:
-    play = settled(config)
-    play.node(2).agents[DB] = AgentBehavior(failing=frozenset({"start"}))
-    assert play.node(1).run_command("group-move", "node2", GROUP) == ""
-    run_exclusively(play, 15)  # past the backoff
-    assert health_states(play) == {"warning"}
-    assert play.node(1).run_command("group-clear", "", GROUP) == ""
-    run_exclusively(play, 2)
-    assert health_states(play) == {"ok"}
+    sim = settled(config)
+    sim.node(2).agents[DB] = AgentBehavior(failing=frozenset({"start"}))
+    assert sim.node(1).run_command("group-move", "node2", GROUP) == ""
+    run_exclusively(sim, 15)  # past the backoff
+    assert health_states(sim) == {"warning"}
+    assert sim.node(1).run_command("group-clear", "", GROUP) == ""
+    run_exclusively(sim, 2)
+    assert health_states(sim) == {"ok"}
 
 
 @both_policies
 def test_failed_nodes_are_retried_with_backoff(config: ClusterConfig) -> None:
-    play = settled(config)
-    for machine in play.world.machines:
+    sim = settled(config)
+    for machine in sim.world.machines:
         machine.agents[DB] = AgentBehavior(failing=frozenset({"start"}))
-    play.node(1).kill_services()
-    play.node(1).kill_daemon()
-    run_exclusively(play, 25)
-    assert play.checker.counts["start-failed"] == 2 * len(config.nodes)  # at once, and after 10 s
-    play.node(2).agents.clear()
-    seconds_until(play, lambda: nodes_running(play) == ["node2"], 15)
+    sim.node(1).kill_services()
+    sim.node(1).kill_daemon()
+    run_exclusively(sim, 25)
+    assert sim.checker.counts["start-failed"] == 2 * len(config.nodes)  # at once, and after 10 s
+    sim.node(2).agents.clear()
+    seconds_until(sim, lambda: nodes_running(sim) == ["node2"], 15)
 
 
 @both_policies
@@ -489,16 +489,16 @@ def test_node_whose_monitor_failed_once_is_used_again_as_the_last_resort(config:
     (group,) = config.groups
     policy = ResourcePolicy(monitor_ns=SECOND, on_fail=OnFail.MOVE)
     resources = tuple(replace(resource, policy=policy) for resource in group.resources)
-    play = settled(replace(config, groups=(replace(group, resources=resources),)))
-    for number, machine in enumerate(play.world.machines, 1):
-        seconds_until(play, lambda: nodes_running(play))
-        run_exclusively(play, 2)  # a status is trusted only after it has reported "running"
-        assert nodes_running(play) == [f"node{number}"]
+    sim = settled(replace(config, groups=(replace(group, resources=resources),)))
+    for number, machine in enumerate(sim.world.machines, 1):
+        seconds_until(sim, lambda: nodes_running(sim))
+        run_exclusively(sim, 2)  # a status is trusted only after it has reported "running"
+        assert nodes_running(sim) == [f"node{number}"]
         machine.kill_services()
     machine.agents[DB] = AgentBehavior(failing=frozenset({"start"}))  # the last node does not recover
-    seconds_until(play, lambda: nodes_running(play))
-    run_exclusively(play, PAST_EVERY_DELAY_S)
-    assert nodes_running(play) == ["node1"]
+    seconds_until(sim, lambda: nodes_running(sim))
+    run_exclusively(sim, PAST_EVERY_DELAY_S)
+    assert nodes_running(sim) == ["node1"]
 
 
 @both_policies
@@ -506,27 +506,25 @@ def test_failback_waits_until_the_failure_has_expired(config: ClusterConfig) -> 
     (group,) = config.groups
     resources = tuple(replace(resource, policy=ResourcePolicy(forget_ns=15 * SECOND)) for resource in group.resources)
     config = replace(config, groups=(replace(group, resources=resources, failback=True),))
-    play = MajoritySim(
-        config, lambda play: play.node(1).agents.update({DB: AgentBehavior(failing=frozenset({"start"}))})
-    )
-    seconds_until(play, lambda: nodes_running(play) == ["node2"])
-    play.node(1).agents.clear()
-    assert seconds_until(play, lambda: nodes_running(play) == ["node1"]) >= 13
+    sim = MajoritySim(config, lambda sim: sim.node(1).agents.update({DB: AgentBehavior(failing=frozenset({"start"}))}))
+    seconds_until(sim, lambda: nodes_running(sim) == ["node2"])
+    sim.node(1).agents.clear()
+    assert seconds_until(sim, lambda: nodes_running(sim) == ["node1"]) >= 13
 
 
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_failback_backs_off_and_ends_whatever_displaces_the_group(nodes: int) -> None:
-    play = MajoritySim(with_ping_node(build_cluster(nodes)))
+    sim = MajoritySim(with_ping_node(build_cluster(nodes)))
     waits_s = []
     for _ in range(3):
-        play.world.network.pings_cut.add(0)
-        seconds_until(play, lambda: play.owners() == ["node2"])
-        play.world.network.heal()
-        waits_s.append(seconds_until(play, lambda: play.owners() == ["node1"]))
-        play.run(11)
+        sim.world.network.pings_cut.add(0)
+        seconds_until(sim, lambda: sim.owners() == ["node2"])
+        sim.world.network.heal()
+        waits_s.append(seconds_until(sim, lambda: sim.owners() == ["node1"]))
+        sim.run(11)
     assert waits_s[0] + 0.5 < waits_s[1] < waits_s[2] - 1
-    play.world.network.pings_cut.add(0)
-    seconds_until(play, lambda: play.owners() == ["node2"])
-    play.world.network.heal()
-    play.run(12)
-    assert play.owners() == ["node2"]
+    sim.world.network.pings_cut.add(0)
+    seconds_until(sim, lambda: sim.owners() == ["node2"])
+    sim.world.network.heal()
+    sim.run(12)
+    assert sim.owners() == ["node2"]

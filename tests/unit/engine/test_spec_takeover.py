@@ -1,7 +1,8 @@
-"""Cases of heartbeat's specification (tests/tools/heartbeat_cases.py): E5 scripts that fail or hang, E6 and E7 the
-death of a peer, E8 starts at the same time and one after the other, E14 an end in the middle of something.
+"""Cases E5 to E8 and E14 of heartbeat's specification (tests/tools/heartbeat_cases.py).
 
-Told with two simulated nodes; what heartbeat did is in docs/reference/heartbeat-cases.md.
+E5 covers scripts that fail or hang, E6 and E7 the death of the peer, E8 the order of startup, and E14 a shutdown during
+a transition. The tests check what runs on two simulated nodes. docs/reference/heartbeat-cases.md describes heartbeat's
+behavior.
 """
 
 from __future__ import annotations
@@ -29,303 +30,302 @@ from tests.support.engine.two_nodes import VIP, NodeHandle, TwoNodeSim, two_node
 pytestmark = pytest.mark.system
 
 TAKEOVER_S = {Weight.LIGHT: 1.5, Weight.HEAVY: 19}
-WHOLE = {VIP, "httpd", "late"}
-SHORT = ResourcePolicy(start_ns=3 * SECOND, stop_ns=SECOND)  # timeouts (60 s each, where nothing is said)
-TRIES = STOP_RETRIES + 1
+ALL_RESOURCES = {VIP, "httpd", "late"}
+SHORT_TIMEOUTS = ResourcePolicy(start_ns=3 * SECOND, stop_ns=SECOND)  # the default is 60 s each
+STOP_ATTEMPTS = STOP_RETRIES + 1
 
 
-def middle() -> ClusterConfig:
-    """A group of three: the script in the middle is the one that fails."""
-    one = two_node_config()
-    (web,) = one.groups
+def three_resource_config() -> ClusterConfig:
+    """Return a group of three resources. The tests make the middle one, httpd, fail."""
+    config = two_node_config()
+    (web,) = config.groups
     vip, httpd = web.resources
-    three = (vip, replace(httpd, policy=SHORT), Resource("late", "script", "late"))
-    return replace(one, groups=(replace(web, resources=three),))
+    resources = (vip, replace(httpd, policy=SHORT_TIMEOUTS), Resource("late", "script", "late"))
+    return replace(config, groups=(replace(web, resources=resources),))
 
 
-def phase(duo: TwoNodeSim, number: int, group: str = "web") -> GroupPhase:
-    engine = duo.nodes[number].engine
+def phase(sim: TwoNodeSim, number: int, group: str = "web") -> GroupPhase:
+    engine = sim.nodes[number].engine
     assert engine is not None
     return engine.state.groups[group].phase
 
 
-def reason(duo: TwoNodeSim, number: int, group: str = "web") -> str:
-    """Why it does not run here."""
-    engine = duo.nodes[number].engine
+def not_running_reason(sim: TwoNodeSim, number: int, group: str = "web") -> str:
+    engine = sim.nodes[number].engine
     assert engine is not None
-    return explain_not_running(engine.state, engine.state.groups[group], duo.nodes[number].machine.now)
+    return explain_not_running(engine.state, engine.state.groups[group], sim.nodes[number].machine.now)
 
 
-def shown_holes(duo: TwoNodeSim, number: int, group: str = "web") -> set[str]:
-    engine = duo.nodes[number].engine
+def gap_codes(sim: TwoNodeSim, number: int, group: str = "web") -> set[str]:
+    engine = sim.nodes[number].engine
     assert engine is not None
-    found = find_protection_gaps(engine.state, engine.state.groups[group], 256, duo.nodes[number].machine.now)
-    return {code for code, _ in found}
+    gaps = find_protection_gaps(engine.state, engine.state.groups[group], 256, sim.nodes[number].machine.now)
+    return {code for code, _ in gaps}
 
 
-def ever(duo: TwoNodeSim, box: NodeHandle, name: str, seconds: float) -> bool:
-    """Whether this runs there at any moment of so long a time."""
+def ever_runs(sim: TwoNodeSim, node: NodeHandle, name: str, seconds: float) -> bool:
+    """Run for `seconds` and return whether the resource ran on the node at any time."""
     seen = False
     for _ in range(int(seconds * 100)):
-        duo.run(0.01)
-        seen = seen or name in box.running
+        sim.run(0.01)
+        seen = seen or name in node.running
     return seen
 
 
 # -- E5: scripts that fail or hang -------------------------------------------------------------------------------------
 
 
-def test_e5_a_start_that_fails_in_the_middle_is_rolled_back_and_the_other_node_gets_it() -> None:
-    """What stood before it is taken off, what would have come after it is never begun; the failure is told once."""
-    duo = TwoNodeSim(middle())
-    duo.nodes[0].fails = {"start httpd"}
-    duo.boot(0)
-    duo.boot(1)
-    assert not ever(duo, duo.nodes[0], "late", 3)
-    assert duo.nodes[0].running.names() == set() and duo.nodes[1].running.names() == WHOLE
-    assert duo.nodes[0].codes().count("start-failed") == 1
-    assert_no_overlap(duo)
+def test_e5_failed_start_is_rolled_back_and_the_group_moves_to_the_peer() -> None:
+    """Earlier resources are stopped, later ones never start, and the failure is logged once."""
+    sim = TwoNodeSim(three_resource_config())
+    sim.nodes[0].fails = {"start httpd"}
+    sim.boot(0)
+    sim.boot(1)
+    assert not ever_runs(sim, sim.nodes[0], "late", 3)
+    assert sim.nodes[0].running.names() == set() and sim.nodes[1].running.names() == ALL_RESOURCES
+    assert sim.nodes[0].codes().count("start-failed") == 1
+    assert_no_overlap(sim)
 
 
 def test_e5_a_start_that_fails_on_both_nodes_is_retried_with_backoff() -> None:
-    """heartbeat could send it back and forth for ever."""
-    duo = TwoNodeSim(middle())
-    for box in duo.nodes:
-        box.fails = {"start httpd"}
-    duo.boot(0)
-    duo.boot(1)
-    duo.run(60)
-    assert [box.codes().count("start-failed") for box in duo.nodes] == [3, 3]  # after 0, 10 and 30 s
-    assert [box.running.names() for box in duo.nodes] == [set(), set()]
-    duo.nodes[1].fails = set()
-    assert not duo.command(0, "group-clear", group="web").refused
-    duo.until(lambda: duo.nodes[1].running.names() == WHOLE, 10)
-    assert_no_overlap(duo)
+    """The original heartbeat could pass the group back and forth forever."""
+    sim = TwoNodeSim(three_resource_config())
+    for node in sim.nodes:
+        node.fails = {"start httpd"}
+    sim.boot(0)
+    sim.boot(1)
+    sim.run(60)
+    assert [node.codes().count("start-failed") for node in sim.nodes] == [3, 3]  # after 0, 10 and 30 s
+    assert [node.running.names() for node in sim.nodes] == [set(), set()]
+    sim.nodes[1].fails = set()
+    assert not sim.command(0, "group-clear", group="web").refused
+    sim.until(lambda: sim.nodes[1].running.names() == ALL_RESOURCES, 10)
+    assert_no_overlap(sim)
 
 
 @pytest.mark.parametrize("cleared", [True, False])
-def test_e5_a_node_where_a_start_failed_gets_it_back_after_a_boot_only_if_somebody_says_so(cleared: bool) -> None:
-    """Each failback would interrupt the service, to find out that it still does not start there."""
-    duo = TwoNodeSim(middle())
-    duo.nodes[0].fails = {"start httpd"}
-    duo.boot(0)
-    duo.boot(1)
-    duo.until(lambda: duo.nodes[1].running.names() == WHOLE, 10)
-    duo.power_off(0)
-    duo.run(2)
-    duo.boot(0)
-    assert not ever(duo, duo.nodes[0], VIP, 20) and duo.nodes[1].running.names() == WHOLE
-    duo.nodes[0].fails = set()
+def test_e5_start_failure_survives_a_reboot_until_cleared_or_the_peer_is_lost(cleared: bool) -> None:
+    """Otherwise each failback would interrupt the service, only to find that the start still fails."""
+    sim = TwoNodeSim(three_resource_config())
+    sim.nodes[0].fails = {"start httpd"}
+    sim.boot(0)
+    sim.boot(1)
+    sim.until(lambda: sim.nodes[1].running.names() == ALL_RESOURCES, 10)
+    sim.power_off(0)
+    sim.run(2)
+    sim.boot(0)
+    assert not ever_runs(sim, sim.nodes[0], VIP, 20) and sim.nodes[1].running.names() == ALL_RESOURCES
+    sim.nodes[0].fails = set()
     if cleared:
-        assert not duo.command(1, "group-clear", group="web").refused
+        assert not sim.command(1, "group-clear", group="web").refused
     else:
-        duo.power_off(1)  # then nobody waits for a person
-    duo.until(lambda: duo.nodes[0].running.names() == WHOLE, 10)
-    assert_no_overlap(duo)
+        sim.power_off(1)  # a takeover needs no operator
+    sim.until(lambda: sim.nodes[0].running.names() == ALL_RESOURCES, 10)
+    assert_no_overlap(sim)
 
 
-def test_e5_a_stop_that_fails_of_what_does_not_run_any_more_is_a_stop() -> None:
-    """heartbeat asked only after eleven tries; here the status is asked after the first."""
-    lone = owner_node()
-    lone.stop_outcome = OperationOutcome.FAILED
-    lone.started.clear()  # it says that it failed, and yet nothing runs
-    lone.engine.state.overrides.put("run", "web", "stopped", now_s=0)
-    lone.run(300, lone.heartbeat(epoch=4))
-    assert lone.group.phase is GroupPhase.IDLE and "stop-blocked" not in lone.codes
-    assert lone.resources_run("stop") == ["httpd", VIP]
+def test_e5_failed_stop_of_a_resource_that_is_not_running_counts_as_success() -> None:
+    """The original heartbeat checked the status only after eleven attempts; hbcore checks it after the first."""
+    node = owner_node()
+    node.stop_outcome = OperationOutcome.FAILED
+    node.started.clear()  # the stop reports a failure, but nothing runs
+    node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
+    node.run(300, node.heartbeat(epoch=4))
+    assert node.group.phase is GroupPhase.IDLE and "stop-blocked" not in node.codes
+    assert node.resources_run("stop") == ["httpd", VIP]
 
 
-def test_e5_a_start_that_hangs_is_killed_at_its_timeout_rolled_back_and_given_to_the_other() -> None:
-    duo = TwoNodeSim(middle())
-    duo.nodes[0].hangs = {"start httpd"}
-    duo.boot(0)
-    duo.boot(1)
-    took = duo.until(lambda: duo.nodes[1].running.names() == WHOLE, 10)
-    assert 3 <= took <= 4.5 and duo.nodes[0].running.names() == set()
-    assert_no_overlap(duo)
+def test_e5_hung_start_times_out_and_the_group_moves_to_the_peer() -> None:
+    sim = TwoNodeSim(three_resource_config())
+    sim.nodes[0].hangs = {"start httpd"}
+    sim.boot(0)
+    sim.boot(1)
+    elapsed_s = sim.until(lambda: sim.nodes[1].running.names() == ALL_RESOURCES, 10)
+    assert 3 <= elapsed_s <= 4.5 and sim.nodes[0].running.names() == set()
+    assert_no_overlap(sim)
 
 
-def test_e5_a_stop_that_hangs_is_never_passed_on_and_ends_in_a_blocked_group() -> None:
-    """Eleven tries, a second apart, each killed at its timeout; then a person is asked, and nothing is rebooted."""
-    duo = TwoNodeSim(middle())
-    duo.boot(0)
-    duo.boot(1)
-    duo.until(lambda: duo.nodes[0].running.names() == WHOLE, 5)
-    duo.run(2)
-    duo.nodes[0].hangs = {"stop httpd"}
-    duo.command(0, "standby", node=A)
-    took = duo.until(lambda: phase(duo, 0) is GroupPhase.BLOCKED, 30)
-    assert 2 * TRIES - 1 <= took <= 2.1 * TRIES
-    assert duo.nodes[0].codes().count("stop-failed") == TRIES
-    assert not duo.nodes[1].running and "httpd" in duo.nodes[0].running
+def test_e5_hung_stop_blocks_the_group_without_a_handover() -> None:
+    """Eleven attempts, a second apart, time out. The group then waits for the operator; the node is not rebooted."""
+    sim = TwoNodeSim(three_resource_config())
+    sim.boot(0)
+    sim.boot(1)
+    sim.until(lambda: sim.nodes[0].running.names() == ALL_RESOURCES, 5)
+    sim.run(2)
+    sim.nodes[0].hangs = {"stop httpd"}
+    sim.command(0, "standby", node=A)
+    elapsed_s = sim.until(lambda: phase(sim, 0) is GroupPhase.BLOCKED, 30)
+    assert 2 * STOP_ATTEMPTS - 1 <= elapsed_s <= 2.1 * STOP_ATTEMPTS
+    assert sim.nodes[0].codes().count("stop-failed") == STOP_ATTEMPTS
+    assert not sim.nodes[1].running and "httpd" in sim.nodes[0].running
 
 
 # -- E6: the peer dies ------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("weight", list(Weight))
-def test_e6_of_one_that_held_nothing_nothing_is_taken_and_nobody_is_asked(weight: Weight) -> None:
-    duo = boot_active_active(active_active_config(weight))
-    assert not duo.command(1, "takeover", node=A).refused
-    wait_placement(duo, {"web", "ftp"}, set())
-    duo.run(2)
-    duo.power_off(1)
-    assert_stays(duo, {"web", "ftp"}, set(), 10)
-    assert not {"claiming", "taken-over"} & set(duo.nodes[0].codes())
+def test_e6_death_of_an_idle_peer_causes_no_takeover(weight: Weight) -> None:
+    sim = boot_active_active(active_active_config(weight))
+    assert not sim.command(1, "takeover", node=A).refused
+    wait_placement(sim, {"web", "ftp"}, set())
+    sim.run(2)
+    sim.power_off(1)
+    assert_stays(sim, {"web", "ftp"}, set(), 10)
+    assert not {"claiming", "taken-over"} & set(sim.nodes[0].codes())
 
 
 @pytest.mark.parametrize("weight", list(Weight))
-def test_e6_of_one_that_held_its_own_these_are_taken(weight: Weight) -> None:
-    """A heavy group, too, on the presumption that a machine that does not answer is off: hole H1, and it is shown."""
-    duo = boot_active_active(active_active_config(weight))
-    duo.power_off(1)
-    assert wait_placement(duo, {"web", "ftp"}, set(), 20) < TAKEOVER_S[weight]
-    assert ("H1" in shown_holes(duo, 0, "ftp")) is (weight is Weight.HEAVY)
-    assert "taken-over" in duo.nodes[0].codes()
+def test_e6_dead_peers_own_group_is_taken_over(weight: Weight) -> None:
+    """An exclusive group is too, because a silent host is presumed to be off. This is reported as protection gap H1."""
+    sim = boot_active_active(active_active_config(weight))
+    sim.power_off(1)
+    assert wait_placement(sim, {"web", "ftp"}, set(), 20) < TAKEOVER_S[weight]
+    assert ("H1" in gap_codes(sim, 0, "ftp")) is (weight is Weight.HEAVY)
+    assert "taken-over" in sim.nodes[0].codes()
 
 
 @pytest.mark.parametrize("weight", list(Weight))
-def test_e6_of_one_that_held_all_all_are_taken(weight: Weight) -> None:
-    duo = boot_active_active(active_active_config(weight))
-    assert not duo.command(1, "takeover", node=A).refused
-    wait_placement(duo, {"web", "ftp"}, set())
-    duo.run(2)
-    duo.power_off(0)
-    assert wait_placement(duo, set(), {"web", "ftp"}, 20) < TAKEOVER_S[weight]
-    assert_no_overlap(duo)
+def test_e6_all_groups_are_taken_over_from_a_dead_peer_that_ran_them_all(weight: Weight) -> None:
+    sim = boot_active_active(active_active_config(weight))
+    assert not sim.command(1, "takeover", node=A).refused
+    wait_placement(sim, {"web", "ftp"}, set())
+    sim.run(2)
+    sim.power_off(0)
+    assert wait_placement(sim, set(), {"web", "ftp"}, 20) < TAKEOVER_S[weight]
+    assert_no_overlap(sim)
 
 
 @pytest.mark.parametrize("had", ["local", "all"])
-def test_e6_a_machine_that_still_answers_keeps_its_heavy_groups_until_somebody_looked(had: str) -> None:
-    """Its address is gone, so it may be dead or deaf: without fencing nobody can tell. Blocked, and said why."""
-    duo = boot_active_active(active_active_config(Weight.HEAVY))
+def test_e6_exclusive_takeover_from_a_host_that_answers_waits_for_confirmation(had: str) -> None:
+    """The service address is gone, but without fencing it is unknown whether the resources have stopped."""
+    sim = boot_active_active(active_active_config(Weight.HEAVY))
     if had == "all":
-        duo.command(1, "takeover", node=A)
-        wait_placement(duo, {"web", "ftp"}, set())
-        duo.run(2)
-    taken = {"local": {"web"}, "all": {"web", "ftp"}}[had]
-    duo.freeze(0)
-    duo.nodes[0].machine.kernel.addresses.clear()
-    duo.run(30)
-    assert started_groups(duo)[1] == {"web", "ftp"} - taken
-    for name in taken:
-        assert reason(duo, 1, name) == "machine-answers" and {"H1", "H4"} <= shown_holes(duo, 1, name)
-    duo.power_off(0)
-    assert not duo.command(1, "fence", node=A).refused
-    assert wait_placement(duo, set(), {"web", "ftp"}) < 3
+        sim.command(1, "takeover", node=A)
+        wait_placement(sim, {"web", "ftp"}, set())
+        sim.run(2)
+    blocked_groups = {"local": {"web"}, "all": {"web", "ftp"}}[had]
+    sim.freeze(0)
+    sim.nodes[0].machine.kernel.addresses.clear()
+    sim.run(30)
+    assert started_groups(sim)[1] == {"web", "ftp"} - blocked_groups
+    for name in blocked_groups:
+        assert not_running_reason(sim, 1, name) == "machine-answers" and {"H1", "H4"} <= gap_codes(sim, 1, name)
+    sim.power_off(0)
+    assert not sim.command(1, "fence", node=A).refused
+    assert wait_placement(sim, set(), {"web", "ftp"}) < 3
 
 
-def test_e6_a_light_group_is_taken_though_the_machine_answers() -> None:
-    """It may run twice for a moment, and its address was silent."""
-    duo = boot_active_active()
-    duo.freeze(0)
-    duo.nodes[0].machine.kernel.addresses.clear()
-    duo.until(lambda: "web" in started_groups(duo)[1], 3)
+def test_e6_non_exclusive_group_is_taken_over_from_a_host_that_answers() -> None:
+    """The group may briefly run on two nodes, and its address no longer answers."""
+    sim = boot_active_active()
+    sim.freeze(0)
+    sim.nodes[0].machine.kernel.addresses.clear()
+    sim.until(lambda: "web" in started_groups(sim)[1], 3)
 
 
-# -- E7: the blocked takeover ends -------------------------------------------------------------------------------------
+# -- E7: a blocked takeover ends ---------------------------------------------------------------------------------------
 
 
-def test_e7_a_blocked_takeover_is_forgotten_when_the_peer_is_heard_again() -> None:
-    """heartbeat went on trying to reset a node that had long come back."""
-    duo = boot_active_active(active_active_config(Weight.HEAVY))
-    duo.freeze(0)
-    duo.nodes[0].machine.kernel.addresses.clear()
-    duo.run(20)
-    assert reason(duo, 1) == "machine-answers"
-    duo.thaw(0)
-    duo.until(lambda: "web" in started_groups(duo)[0], 5)
-    assert_stays(duo, {"web"}, {"ftp"}, 10)
-    assert "taken-over" not in duo.nodes[1].codes()
-    assert_no_overlap(duo)
+def test_e7_blocked_takeover_is_canceled_when_the_peer_returns() -> None:
+    """The original heartbeat kept trying to reset a node that had long since returned."""
+    sim = boot_active_active(active_active_config(Weight.HEAVY))
+    sim.freeze(0)
+    sim.nodes[0].machine.kernel.addresses.clear()
+    sim.run(20)
+    assert not_running_reason(sim, 1) == "machine-answers"
+    sim.thaw(0)
+    sim.until(lambda: "web" in started_groups(sim)[0], 5)
+    assert_stays(sim, {"web"}, {"ftp"}, 10)
+    assert "taken-over" not in sim.nodes[1].codes()
+    assert_no_overlap(sim)
 
 
-# -- E8: who starts when -----------------------------------------------------------------------------------------------
+# -- E8: startup order -------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("first", [0, 1])
 @pytest.mark.parametrize("apart_ms", [0, 20, 240])
-def test_e8_both_start_at_about_the_same_time(first: int, apart_ms: int) -> None:
-    duo = TwoNodeSim(active_active_config())
-    duo.boot(first)
-    duo.run(apart_ms / 1000)
-    duo.boot(1 - first)
-    assert wait_placement(duo, {"web"}, {"ftp"}) < 1
-    assert_stays(duo, {"web"}, {"ftp"}, 2)
-    assert_no_overlap(duo)
+def test_e8_simultaneous_startup_places_each_group_on_its_preferred_node(first: int, apart_ms: int) -> None:
+    sim = TwoNodeSim(active_active_config())
+    sim.boot(first)
+    sim.run(apart_ms / 1000)
+    sim.boot(1 - first)
+    assert wait_placement(sim, {"web"}, {"ftp"}) < 1
+    assert_stays(sim, {"web"}, {"ftp"}, 2)
+    assert_no_overlap(sim)
 
 
 @pytest.mark.parametrize("first", [0, 1])
 @pytest.mark.parametrize("apart", [3.0, 12.6, 20.0])
-def test_e8_one_starts_within_initdead_of_the_other_or_after_it(first: int, apart: float) -> None:
-    """Within it neither had anything yet; after it the lone one has all, and what is not its own goes home."""
-    duo = TwoNodeSim(active_active_config())
-    duo.boot(first)
-    duo.run(apart)
-    alone = started_groups(duo)[first]
-    assert alone == set() if apart < 12 else alone == {"web", "ftp"} or apart < 14
-    duo.boot(1 - first)
-    wait_placement(duo, {"web"}, {"ftp"})
-    assert_stays(duo, {"web"}, {"ftp"}, 2)
-    assert_no_overlap(duo)
+def test_e8_staggered_startup_places_each_group_on_its_preferred_node(first: int, apart: float) -> None:
+    """Within initdead the first node starts nothing. After initdead it starts both groups, and one fails back."""
+    sim = TwoNodeSim(active_active_config())
+    sim.boot(first)
+    sim.run(apart)
+    started_alone = started_groups(sim)[first]
+    assert started_alone == set() if apart < 12 else started_alone == {"web", "ftp"} or apart < 14
+    sim.boot(1 - first)
+    wait_placement(sim, {"web"}, {"ftp"})
+    assert_stays(sim, {"web"}, {"ftp"}, 2)
+    assert_no_overlap(sim)
 
 
 @pytest.mark.parametrize("into_ms", [0, 30, 990, 1030])
-def test_e8_one_starts_while_the_other_is_shutting_down(into_ms: int) -> None:
-    """node1 alone has all and needs a second for each stop; node2 comes up meanwhile, and gets what is stopped."""
-    duo = TwoNodeSim(active_active_config())
-    duo.boot(0)
-    wait_placement(duo, {"web", "ftp"}, set(), 20)
-    duo.nodes[0].stop_ns = SECOND
-    duo.run(1)
-    duo.shut_down(0)
-    duo.run(into_ms / 1000)
-    duo.boot(1)
-    wait_placement(duo, set(), {"web", "ftp"}, 20)
-    assert duo.nodes[0].left is True
-    assert_no_overlap(duo)
+def test_e8_node_that_starts_during_the_peers_shutdown_takes_over_all_groups(into_ms: int) -> None:
+    """node1 runs both groups and needs a second for each stop. node2 starts each group once it has stopped."""
+    sim = TwoNodeSim(active_active_config())
+    sim.boot(0)
+    wait_placement(sim, {"web", "ftp"}, set(), 20)
+    sim.nodes[0].stop_ns = SECOND
+    sim.run(1)
+    sim.shut_down(0)
+    sim.run(into_ms / 1000)
+    sim.boot(1)
+    wait_placement(sim, set(), {"web", "ftp"}, 20)
+    assert sim.nodes[0].left is True
+    assert_no_overlap(sim)
 
 
-# -- E14: the end in the middle of something ---------------------------------------------------------------------------
+# -- E14: shutdown during a transition ---------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("after", [0.0, 0.3, 11.9])
-def test_e14_sigterm_before_the_other_was_ever_heard(after: float) -> None:
-    """heartbeat put it off until communication was up."""
-    duo = TwoNodeSim(active_active_config())
-    duo.boot(0)
-    duo.run(after)
-    duo.shut_down(0)
-    assert duo.until(lambda: duo.nodes[0].left is True, 3) < 1
-    assert not duo.nodes[0].running
+def test_e14_sigterm_before_the_peer_was_heard_exits_promptly(after: float) -> None:
+    """The original heartbeat deferred the shutdown until communication was up."""
+    sim = TwoNodeSim(active_active_config())
+    sim.boot(0)
+    sim.run(after)
+    sim.shut_down(0)
+    assert sim.until(lambda: sim.nodes[0].left is True, 3) < 1
+    assert not sim.nodes[0].running
 
 
 @pytest.mark.parametrize("into_ms", [1, 150, 205])
-def test_e14_sigterm_during_a_takeover(into_ms: int) -> None:
-    """While it announces, starts (its script takes a third of a second) or has just begun to serve."""
-    duo = boot_active_active()
-    duo.nodes[1].start_ns = SECOND // 3
-    duo.power_off(0)
-    duo.until(lambda: phase(duo, 1) is GroupPhase.CLAIMING, 2)
-    duo.run(into_ms / 1000)
-    duo.shut_down(1)
-    assert duo.until(lambda: duo.nodes[1].left is True, 5) < 2
-    assert not duo.nodes[1].running
-    duo.boot(0)
-    wait_placement(duo, {"web", "ftp"}, set(), 20)
+def test_e14_sigterm_during_a_takeover_stops_everything_and_exits(into_ms: int) -> None:
+    """The signal arrives during the claim, during the start (a third of a second), or just as service begins."""
+    sim = boot_active_active()
+    sim.nodes[1].start_ns = SECOND // 3
+    sim.power_off(0)
+    sim.until(lambda: phase(sim, 1) is GroupPhase.CLAIMING, 2)
+    sim.run(into_ms / 1000)
+    sim.shut_down(1)
+    assert sim.until(lambda: sim.nodes[1].left is True, 5) < 2
+    assert not sim.nodes[1].running
+    sim.boot(0)
+    wait_placement(sim, {"web", "ftp"}, set(), 20)
 
 
-def test_e14_sigterm_with_a_stop_that_hangs_ends_in_bounded_time_and_gives_away_only_what_is_stopped() -> None:
-    """The hung one is tried eleven times, then left as it is, and the other node does not start it."""
-    duo = boot_active_active(active_active_config(Weight.HEAVY, policy=SHORT))
-    duo.nodes[0].hangs = {"stop httpd"}
-    duo.command(0, "takeover", node=A)
-    wait_placement(duo, {"web", "ftp"}, set())
-    duo.run(2)
-    duo.shut_down(0)
-    wait_placement(duo, {"web"}, {"ftp"}, 5)
-    took = duo.until(lambda: duo.nodes[0].left is not None, 30)
-    assert took <= 2.1 * TRIES and duo.nodes[0].left is False
-    duo.run(15)
-    assert started_groups(duo)[1] == {"ftp"} and "httpd" in duo.nodes[0].running
-    assert_no_overlap(duo)
+def test_e14_sigterm_with_a_hung_stop_exits_in_time_and_releases_only_stopped_groups() -> None:
+    """The hung resource is left running after eleven attempts, and the peer does not start it."""
+    sim = boot_active_active(active_active_config(Weight.HEAVY, policy=SHORT_TIMEOUTS))
+    sim.nodes[0].hangs = {"stop httpd"}
+    sim.command(0, "takeover", node=A)
+    wait_placement(sim, {"web", "ftp"}, set())
+    sim.run(2)
+    sim.shut_down(0)
+    wait_placement(sim, {"web"}, {"ftp"}, 5)
+    elapsed_s = sim.until(lambda: sim.nodes[0].left is not None, 30)
+    assert elapsed_s <= 2.1 * STOP_ATTEMPTS and sim.nodes[0].left is False
+    sim.run(15)
+    assert started_groups(sim)[1] == {"ftp"} and "httpd" in sim.nodes[0].running
+    assert_no_overlap(sim)

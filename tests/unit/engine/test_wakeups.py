@@ -1,4 +1,7 @@
-"""When the engine wakes by itself, events that come together or for one group of several, and who cannot hear."""
+"""The engine's wakeup deadlines, the routing of events to groups, and its behavior when pulse falls silent.
+
+The tests feed events to one engine with a scripted peer, and check its deadlines, effects and state.
+"""
 
 from __future__ import annotations
 
@@ -24,126 +27,126 @@ from hbcore.model.heartbeat import GroupRunState, OwnershipState
 from tests.support.engine.single_node import PEER_MAC, SingleNode, non_owner_node, owner_node
 from tests.support.engine.two_nodes import PING, VIP
 
-# -- when it wakes -----------------------------------------------------------------------------------------------------
+# -- Deadlines ---------------------------------------------------------------------------------------------------------
 
 
-def test_it_wakes_when_a_second_beat_is_missing_not_a_beat_later() -> None:
-    lone = non_owner_node()
-    lone.step(lone.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
-    heard_ns = lone.now
-    lone.now += 150 * MS
-    lone.step(ReceiveQueueDrained(lone.now), PingReplied(PING, lone.now - MS, lone.now))
-    assert lone.engine.state.peer.state(lone.now) is PeerState.TWO_WAY
-    assert lone.engine.next_deadline() - heard_ns == 200 * MS
+def test_engine_wakes_when_the_second_heartbeat_is_missed() -> None:
+    node = non_owner_node()
+    node.step(node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
+    heard_ns = node.now
+    node.now += 150 * MS
+    node.step(ReceiveQueueDrained(node.now), PingReplied(PING, node.now - MS, node.now))
+    assert node.engine.state.peer.state(node.now) is PeerState.TWO_WAY
+    assert node.engine.next_deadline() - heard_ns == 200 * MS
 
 
-def test_an_owner_wakes_when_an_answer_of_its_control_is_late() -> None:
-    lone = owner_node()
-    control = lone.engine.state.connectivity[PING]
-    late_ns = control.overdue_at_ns(peer_heard=True)
-    lone.now = late_ns - 30 * MS
-    lone.step(lone.heartbeat(epoch=4), ReceiveQueueDrained(lone.now))
-    assert lone.engine.next_deadline() == late_ns
+def test_owner_wakes_when_a_ping_reply_is_overdue() -> None:
+    node = owner_node()
+    check = node.engine.state.connectivity[PING]
+    overdue_ns = check.overdue_at_ns(peer_heard=True)
+    node.now = overdue_ns - 30 * MS
+    node.step(node.heartbeat(epoch=4), ReceiveQueueDrained(node.now))
+    assert node.engine.next_deadline() == overdue_ns
 
 
-def test_a_claim_wakes_it_at_its_end_and_not_all_the_time() -> None:
-    lone = non_owner_node().run_until_claiming()
-    lone.now += 10 * MS
-    lone.step(Tick())
-    assert 10 * MS < lone.engine.next_deadline() - lone.now <= lone.engine.state.lease.claim_ns
+def test_engine_wakes_by_the_end_of_a_claim_without_busy_waiting() -> None:
+    node = non_owner_node().run_until_claiming()
+    node.now += 10 * MS
+    node.step(Tick())
+    assert 10 * MS < node.engine.next_deadline() - node.now <= node.engine.state.lease.claim_ns
 
 
-# -- several groups, several events ------------------------------------------------------------------------------------
+# -- Multiple groups and events ----------------------------------------------------------------------------------------
 
 
-def beside(lone: SingleNode) -> SingleNode:
-    """Another group before it, of which no event is."""
-    other = deepcopy(lone.group)
+def with_unrelated_group(node: SingleNode) -> SingleNode:
+    """Insert a group that no event concerns ahead of the node's own group."""
+    other = deepcopy(node.group)
     other.address_probe.ips, other.address_probe.pending_id = ("192.168.100.77",), 0
     other.lifecycle.resources.clear()
-    lone.engine.state.groups = {"aside": other, **lone.engine.state.groups}
-    return lone
+    node.engine.state.groups = {"aside": other, **node.engine.state.groups}
+    return node
 
 
-def test_what_is_of_the_second_group_reaches_it() -> None:
-    lone = beside(non_owner_node())
-    probing = lone.group.address_probe
-    probing.pending_id = 77
-    lone.step(ProbeFinished(77, lone.now, lone.now))
-    assert probing.pending_id != 77 and probing.round_end_ns == lone.now
-    lone = non_owner_node().run_until_claiming()
-    lone.step(AddressObserved("eth0", VIP, PEER_MAC, "probe", lone.now))
-    backed_off = lone.group.claim.backoff_until_ns
-    lone.group.claim.backoff_until_ns, lone.group.lifecycle.phase = 0, GroupPhase.CLAIMING
+def test_probe_events_reach_a_group_that_is_not_the_first() -> None:
+    node = with_unrelated_group(non_owner_node())
+    address_probe = node.group.address_probe
+    address_probe.pending_id = 77
+    node.step(ProbeFinished(77, node.now, node.now))
+    assert address_probe.pending_id != 77 and address_probe.round_end_ns == node.now
+    node = non_owner_node().run_until_claiming()
+    node.step(AddressObserved("eth0", VIP, PEER_MAC, "probe", node.now))
+    backoff_until_ns = node.group.claim.backoff_until_ns
+    node.group.claim.backoff_until_ns, node.group.lifecycle.phase = 0, GroupPhase.CLAIMING
     event_handlers.apply_event(
-        beside(lone).engine.state, AddressObserved("eth0", VIP, PEER_MAC, "probe", lone.now), lone.now
+        with_unrelated_group(node).engine.state, AddressObserved("eth0", VIP, PEER_MAC, "probe", node.now), node.now
     )
-    assert lone.group.claim.backoff_until_ns == backed_off
+    assert node.group.claim.backoff_until_ns == backoff_until_ns
 
 
-def test_of_events_that_come_together_each_is_news_for_its_own_groups() -> None:
-    lone = SingleNode()
-    lone.run(100, lone.heartbeat(epoch=4))
-    lone.step(lone.heartbeat(OwnershipState.RELEASED, 9), OperationFinished(10**6, OperationOutcome.OK))
-    assert lone.group.is_owner
+def test_heartbeat_takes_effect_when_batched_with_an_unrelated_event() -> None:
+    node = SingleNode()
+    node.run(100, node.heartbeat(epoch=4))
+    node.step(node.heartbeat(OwnershipState.RELEASED, 9), OperationFinished(10**6, OperationOutcome.OK))
+    assert node.group.is_owner
 
 
 @pytest.mark.parametrize("bare", [False, True])
-def test_a_result_is_news_at_once(bare: bool) -> None:
-    lone = SingleNode(slow=True, no_address=bare)
-    lone.step(lone.heartbeat(OwnershipState.RELEASED, 5))
-    assert lone.group.phase is GroupPhase.PROBING
-    for member in lone.group.lifecycle.resources:
-        lone.step(OperationFinished(member.op, OperationOutcome.STOPPED))
-    assert lone.group.is_owner
+def test_operation_result_is_evaluated_immediately(bare: bool) -> None:
+    node = SingleNode(slow=True, no_address=bare)
+    node.step(node.heartbeat(OwnershipState.RELEASED, 5))
+    assert node.group.phase is GroupPhase.PROBING
+    for resource in node.group.lifecycle.resources:
+        node.step(OperationFinished(resource.op, OperationOutcome.STOPPED))
+    assert node.group.is_owner
 
 
-def test_the_round_a_claim_waits_for_is_news_at_once() -> None:
-    lone = non_owner_node().run_until_claiming()
-    lone._probes.clear()
-    lone.run(300)
-    assert not lone.group.is_owner and lone.engine.next_deadline() > lone.now + MS, "nobody asks all the time"
-    lone.step(ProbeFinished(lone.group.address_probe.pending_id, lone.now - 90 * MS, lone.now))
-    assert lone.group.is_owner
+def test_claim_completes_as_soon_as_its_probe_round_finishes() -> None:
+    node = non_owner_node().run_until_claiming()
+    node._probes.clear()
+    node.run(300)
+    assert not node.group.is_owner and node.engine.next_deadline() > node.now + MS, "the engine must not busy-wait"
+    node.step(ProbeFinished(node.group.address_probe.pending_id, node.now - 90 * MS, node.now))
+    assert node.group.is_owner
 
 
 @pytest.mark.parametrize("first", ["mute", "asked just now"])
-def test_one_group_that_is_not_asked_for_does_not_hide_the_next(first: str) -> None:
-    lone = non_owner_node()
-    other = deepcopy(lone.group)
+def test_group_without_a_due_probe_does_not_block_the_probe_of_the_next(first: str) -> None:
+    node = non_owner_node()
+    other = deepcopy(node.group)
     if first == "mute":
-        other.ownership.hold_off_until_ns = lone.now + SECOND
+        other.ownership.hold_off_until_ns = node.now + SECOND
     else:
-        other.address_probe.pending_id, other.address_probe.round_start_ns = 0, lone.now + SECOND
-    lone.engine.state.groups = {"aside": other, **lone.engine.state.groups}
-    lone.group.address_probe.schedule_now()
-    lone.group.idle_until_ns = other.idle_until_ns = 0
-    beat = lone.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED)
-    asked = [e for e in lone.step(beat, ReceiveQueueDrained(lone.now)) if isinstance(e, SendProbe)]
-    assert [e.probe for e in asked] == [
-        lone.group.address_probe.pending_id
-    ] and other.address_probe.pending_id != lone.group.address_probe.pending_id
+        other.address_probe.pending_id, other.address_probe.round_start_ns = 0, node.now + SECOND
+    node.engine.state.groups = {"aside": other, **node.engine.state.groups}
+    node.group.address_probe.schedule_now()
+    node.group.idle_until_ns = other.idle_until_ns = 0
+    heartbeat = node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED)
+    probes = [e for e in node.step(heartbeat, ReceiveQueueDrained(node.now)) if isinstance(e, SendProbe)]
+    assert [e.probe for e in probes] == [
+        node.group.address_probe.pending_id
+    ] and other.address_probe.pending_id != node.group.address_probe.pending_id
 
 
-# -- deaf --------------------------------------------------------------------------------------------------------------
+# -- No input from pulse -----------------------------------------------------------------------------------------------
 
 
-def test_who_cannot_hear_begins_nothing_and_asks_nothing() -> None:
-    lone = owner_node()
-    lone.run(300, lone.heartbeat(epoch=4))
-    heard_ns = lone.now
-    lone.engine.state.overrides.put("run", "web", "stopped", now_s=0)
-    lone.effects.clear()
+def test_no_operation_or_probe_starts_while_pulse_is_silent() -> None:
+    node = owner_node()
+    node.run(300, node.heartbeat(epoch=4))
+    heard_ns = node.now
+    node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
+    node.effects.clear()
     for ms in (301, 400, 1000, 3000):
-        lone.now = heard_ns + ms * MS
-        lone.step(Tick())
-        assert lone.resources_run("stop") == [] and not any(isinstance(e, SendProbe) for e in lone.effects), ms
-    lone.slow = True
-    lone.run(20, lone.heartbeat(epoch=4))
-    assert lone.resources_run("stop") == ["httpd"]
-    lone.now += 301 * MS
-    httpd = lone.group.lifecycle.resources[1]
-    lone.step(OperationFinished(httpd.op, OperationOutcome.OK))
-    assert lone.resources_run("stop") == ["httpd"], "nor does it go on"
-    lone.run(20, lone.heartbeat(epoch=4))
-    assert lone.resources_run("stop") == ["httpd", VIP]
+        node.now = heard_ns + ms * MS
+        node.step(Tick())
+        assert node.resources_run("stop") == [] and not any(isinstance(e, SendProbe) for e in node.effects), ms
+    node.slow = True
+    node.run(20, node.heartbeat(epoch=4))
+    assert node.resources_run("stop") == ["httpd"]
+    node.now += 301 * MS
+    httpd = node.group.lifecycle.resources[1]
+    node.step(OperationFinished(httpd.op, OperationOutcome.OK))
+    assert node.resources_run("stop") == ["httpd"], "the stop sequence must pause too"
+    node.run(20, node.heartbeat(epoch=4))
+    assert node.resources_run("stop") == ["httpd", VIP]

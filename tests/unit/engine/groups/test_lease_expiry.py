@@ -1,4 +1,7 @@
-"""Leases that end, and what was given away without this daemon: each rule of safety.md 4 and 7 on its own."""
+"""Lease expiry, and groups that pulse released in the daemon's absence (safety.md 4 and 7).
+
+The tests feed events to one engine with a scripted peer, and check the group's phase, operations and log events.
+"""
 
 from __future__ import annotations
 
@@ -19,88 +22,92 @@ from hbcore.model.events import (
     LeaseExpired,
     OperationFinished,
     OperationOutcome,
-)  # fmt: skip
+)
 from hbcore.model.heartbeat import OwnershipState
 from tests.support.engine.single_node import SingleNode, owner_node, restarted_owner, suspended_owner
 from tests.support.engine.two_nodes import VIP
 
 
 @pytest.mark.rule("guard")
-def test_a_lapsed_owner_opens_again_only_where_the_peer_neither_holds_nor_claims() -> None:
-    for stand, opens in ((OwnershipState.HOLDS, False), (OwnershipState.CLAIMS, False), (OwnershipState.NONE, True)):
-        lone = suspended_owner()
-        lone.run(100, lone.heartbeat(stand, 3))
-        assert (lone.group.phase is not GroupPhase.SUSPENDED) is opens, stand
+def test_suspended_owner_resumes_only_if_the_peer_neither_holds_nor_claims() -> None:
+    for ownership, resumes in (
+        (OwnershipState.HOLDS, False),
+        (OwnershipState.CLAIMS, False),
+        (OwnershipState.NONE, True),
+    ):
+        node = suspended_owner()
+        node.run(100, node.heartbeat(ownership, 3))
+        assert (node.group.phase is not GroupPhase.SUSPENDED) is resumes, ownership
 
 
-def test_a_beat_from_before_the_lapse_opens_nothing() -> None:
-    lone = owner_node()
-    lone.step(lone.heartbeat(epoch=4))
-    lone.step(LeaseExpired("web", lone.now))
-    lone.run(200)
-    assert lone.engine.state.peer.state(lone.now) is PeerState.TWO_WAY and lone.group.phase is GroupPhase.SUSPENDED
+def test_heartbeat_from_before_the_expiry_does_not_resume_the_group() -> None:
+    node = owner_node()
+    node.step(node.heartbeat(epoch=4))
+    node.step(LeaseExpired("web", node.now))
+    node.run(200)
+    assert node.engine.state.peer.state(node.now) is PeerState.TWO_WAY and node.group.phase is GroupPhase.SUSPENDED
 
 
 @pytest.mark.rule("O6")
-def test_a_lapse_of_the_lease_before_this_one_shuts_nothing() -> None:
-    lone = owner_node()
+def test_expiry_of_an_earlier_lease_is_ignored() -> None:
+    node = owner_node()
     for before_ns in (1, 0):
-        lone.step(LeaseExpired("web", lone.group.lifecycle.opened_ns - before_ns))
-        assert (lone.group.phase is GroupPhase.RUNNING) is (before_ns > 0)
+        node.step(LeaseExpired("web", node.group.lifecycle.opened_ns - before_ns))
+        assert (node.group.phase is GroupPhase.RUNNING) is (before_ns > 0)
 
 
 @pytest.mark.rule("O6")
-def test_after_a_deadtime_a_lapse_is_a_release_whoever_hears_it() -> None:
-    lone = suspended_owner()
-    lone.ping_answers = False
-    lone.run(480)
-    assert lone.group.is_owner
-    lone.run(100)
-    assert lone.last_report().ownership is OwnershipState.RELEASED and not lone.group.is_owner
+def test_suspended_group_is_released_after_a_deadtime_without_peer_contact() -> None:
+    node = suspended_owner()
+    node.ping_answers = False
+    node.run(480)
+    assert node.group.is_owner
+    node.run(100)
+    assert node.last_report().ownership is OwnershipState.RELEASED and not node.group.is_owner
 
 
 @pytest.mark.parametrize(
     ("guard", "told", "phase"), [("", "found-shut", GroupPhase.FOUND), ("EPERM", "lapsed", GroupPhase.SUSPENDED)]
 )
-def test_what_runs_after_a_restart_and_lost_its_lease_is_shut_where_nothing_gates_it(
+def test_found_group_is_suspended_on_lease_expiry_only_without_a_guard(
     guard: str, told: str, phase: GroupPhase
 ) -> None:
-    lone = restarted_owner()
-    lone.step(GuardStatus(guard))
-    lone.slow = True
-    lone.step(LeaseExpired("web", lone.now))
-    assert (lone.group.phase, lone.group.lifecycle.expired_ns > 0) == (phase, phase is GroupPhase.SUSPENDED)
-    assert [code for code in lone.codes if code in ("found-shut", "lapsed", "lapsed-late")] == [told]
-    assert (lone.group.ownership.acquired_by == "found") is (phase is GroupPhase.SUSPENDED)
+    node = restarted_owner()
+    node.step(GuardStatus(guard))
+    node.slow = True
+    node.step(LeaseExpired("web", node.now))
+    assert (node.group.phase, node.group.lifecycle.expired_ns > 0) == (phase, phase is GroupPhase.SUSPENDED)
+    assert [code for code in node.codes if code in ("found-shut", "lapsed", "lapsed-late")] == [told]
+    assert (node.group.ownership.acquired_by == "found") is (phase is GroupPhase.SUSPENDED)
 
 
-def test_a_lapse_before_it_is_known_what_runs_is_taken_up_then() -> None:
-    lone = SingleNode(slow=True)
-    lone.step(LeaseExpired("web", lone.now))
-    assert lone.group.phase.value == "probing" and "lapsed" not in lone.codes
-    lone.step(
+def test_lease_expiry_during_probing_is_handled_when_the_probe_finishes() -> None:
+    node = SingleNode(slow=True)
+    node.step(LeaseExpired("web", node.now))
+    assert node.group.phase.value == "probing" and "lapsed" not in node.codes
+    node.step(
         *(
             OperationFinished(e.op, OperationOutcome.RUNNING, "", MS)
-            for e in lone.effects
+            for e in node.effects
             if isinstance(e, RunOperation)
         )
     )
-    assert lone.group.phase is GroupPhase.SUSPENDED and lone.codes.count("lapsed") == 1
+    assert node.group.phase is GroupPhase.SUSPENDED and node.codes.count("lapsed") == 1
 
 
-def test_a_lapse_while_it_stops_is_the_reason_from_then_on_and_its_addresses_go_first() -> None:
-    lone = owner_node()
-    lone.slow = True
-    lone.engine.state.overrides.put("run", "web", "stopped", now_s=0)
-    lone.run(100, lone.heartbeat(epoch=4))
-    assert (lone.group.phase, lone.group.lifecycle.stop_reason[0], lone.resources_run("stop")) == (
+def test_lease_expiry_during_a_stop_becomes_the_reason_and_removes_addresses_at_once() -> None:
+    node = owner_node()
+    node.slow = True
+    node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
+    node.run(100, node.heartbeat(epoch=4))
+    assert (node.group.phase, node.group.lifecycle.stop_reason[0], node.resources_run("stop")) == (
         GroupPhase.STOPPING,
         "stopped-by-operator",
         ["httpd"],
     )
     for _ in range(2):
-        lone.step(LeaseExpired("web", lone.now))
-    assert (lone.group.lifecycle.stop_reason[0], lone.resources_run("stop"), lone.codes.count("lapsed")) == (
+        node.step(LeaseExpired("web", node.now))
+    assert (node.group.lifecycle.stop_reason[0], node.resources_run("stop"), node.codes.count("lapsed")) == (
         "lapsed",
         ["httpd", VIP],
         1,
@@ -113,59 +120,59 @@ def test_a_lapse_while_it_stops_is_the_reason_from_then_on_and_its_addresses_go_
 SECOND_VIP = Resource("second", "address", "192.168.100.101", (), Address("192.168.100.101", 24, "eth0"))
 
 
-def test_of_two_at_work_each_has_its_own_result() -> None:
-    lone = owner_node(extra_resources=(SECOND_VIP,))
-    lone.effects.clear()
-    lone.slow = True
-    lone.step(LeaseExpired("web", lone.now))
-    _, last = [e for e in lone.effects if isinstance(e, RunOperation)]
-    lone.step(OperationFinished(last.op, OperationOutcome.OK, "", MS))
-    assert [m.state for m in lone.group.lifecycle.resources] == [
+def test_result_of_a_parallel_operation_updates_only_its_own_resource() -> None:
+    node = owner_node(extra_resources=(SECOND_VIP,))
+    node.effects.clear()
+    node.slow = True
+    node.step(LeaseExpired("web", node.now))
+    _, last = [e for e in node.effects if isinstance(e, RunOperation)]
+    node.step(OperationFinished(last.op, OperationOutcome.OK, "", MS))
+    assert [m.state for m in node.group.lifecycle.resources] == [
         ResourcePhase.STOPPING,
         ResourcePhase.STARTED,
         ResourcePhase.STOPPED,
     ]
 
 
-def test_two_addresses_go_at_once_and_each_is_asked_after_a_stop_that_failed() -> None:
-    lone = owner_node(extra_resources=(SECOND_VIP,))
-    lone.effects.clear()
-    lone.slow = True
-    lone.step(LeaseExpired("web", lone.now))
-    lone.step(
-        *(OperationFinished(e.op, OperationOutcome.FAILED, "", MS) for e in lone.effects if isinstance(e, RunOperation))
+def test_addresses_stop_in_parallel_and_each_is_probed_after_a_failed_stop() -> None:
+    node = owner_node(extra_resources=(SECOND_VIP,))
+    node.effects.clear()
+    node.slow = True
+    node.step(LeaseExpired("web", node.now))
+    node.step(
+        *(OperationFinished(e.op, OperationOutcome.FAILED, "", MS) for e in node.effects if isinstance(e, RunOperation))
     )
-    assert (lone.resources_run("stop"), lone.resources_run("status")) == ([VIP, "second"], [VIP, "second"])
+    assert (node.resources_run("stop"), node.resources_run("status")) == ([VIP, "second"], [VIP, "second"])
 
 
 @pytest.mark.rule("processes")
-def test_what_pulse_gave_away_is_no_longer_mine() -> None:
-    lone = owner_node()
-    lone.step(GroupsAbandoned((("web", 9),)))
-    assert not lone.group.is_owner and lone.group.ownership.epoch == 9 and "abandoned" in lone.codes
-    lone.run(100, lone.heartbeat(epoch=4))
-    assert lone.group.phase is GroupPhase.IDLE and lone.last_report().ownership is OwnershipState.RELEASED
-    stopped = [e for e in lone.effects if isinstance(e, LogEvent) and e.code == "group-stopped"]
+def test_group_abandoned_by_pulse_is_stopped_and_released() -> None:
+    node = owner_node()
+    node.step(GroupsAbandoned((("web", 9),)))
+    assert not node.group.is_owner and node.group.ownership.epoch == 9 and "abandoned" in node.codes
+    node.run(100, node.heartbeat(epoch=4))
+    assert node.group.phase is GroupPhase.IDLE and node.last_report().ownership is OwnershipState.RELEASED
+    stopped = [e for e in node.effects if isinstance(e, LogEvent) and e.code == "group-stopped"]
     assert dict(stopped[-1].args)["why"] == "abandoned"
 
 
-def test_what_pulse_gave_away_before_it_is_known_to_run_is_stopped_then() -> None:
-    lone = SingleNode(slow=True, status=OperationOutcome.RUNNING)
-    lone.step(GroupsAbandoned((("web", 9),)))
-    lone.slow = False
-    lone.step(
+def test_group_abandoned_during_probing_is_stopped_when_the_probe_finishes() -> None:
+    node = SingleNode(slow=True, status=OperationOutcome.RUNNING)
+    node.step(GroupsAbandoned((("web", 9),)))
+    node.slow = False
+    node.step(
         *(
             OperationFinished(e.op, OperationOutcome.RUNNING, "", MS)
-            for e in lone.effects
+            for e in node.effects
             if isinstance(e, RunOperation)
         )
     )
-    stopped = [e for e in lone.effects if isinstance(e, LogEvent) and e.code == "group-stopped"]
-    assert lone.resources_run("stop") == ["httpd", VIP] and dict(stopped[-1].args)["why"] == "abandoned"
+    stopped = [e for e in node.effects if isinstance(e, LogEvent) and e.code == "group-stopped"]
+    assert node.resources_run("stop") == ["httpd", VIP] and dict(stopped[-1].args)["why"] == "abandoned"
 
 
 @pytest.mark.rule("guard")
-def test_only_light_groups_are_gated() -> None:
+def test_only_non_exclusive_groups_are_gated() -> None:
     for weight in Weight:
         held = [e for e in owner_node(weight).effects if isinstance(e, SetLeases)][-1].held
-        assert [one.gated for one in held] == [weight is Weight.LIGHT]
+        assert [lease.gated for lease in held] == [weight is Weight.LIGHT]

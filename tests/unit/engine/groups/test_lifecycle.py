@@ -1,4 +1,4 @@
-"""In which order the resources of a group start and stop."""
+"""The order in which `GroupLifecycle` starts and stops resources, judged by the operations that it requests."""
 
 from __future__ import annotations
 
@@ -16,19 +16,19 @@ def _resource(name: str) -> Resource:
     return Resource(name, "address" if address else "script", name, address=address)
 
 
-class _Run:
-    """`steps`: the names of what was begun together, in order."""
+class _LifecycleDriver:
+    """A driver that completes a lifecycle's operations. `steps` lists the resource names of each parallel batch."""
 
-    def __init__(self, *refuse: str) -> None:
+    def __init__(self, *failing_starts: str) -> None:
         self.sequence = GroupLifecycle(GroupLog("web"))
         self.sequence.use_resources(map(_resource, ORDER))
         self.steps: list[list[str]] = []
-        self._refuse = refuse
+        self._refuse = failing_starts
         self._op = 0
-        self.on()
+        self.run_to_completion()
 
-    def on(self) -> None:
-        """Until nothing more is to be done. Each operation ends before the next are asked for."""
+    def run_to_completion(self) -> None:
+        """Run until no operation is due, completing each batch before requesting the next."""
         while runs := self._advance():
             self.steps.append([run.resource.name for run in runs])
             for run in runs:
@@ -49,27 +49,27 @@ class _Run:
         )
 
 
-def test_addresses_that_stand_side_by_side_start_and_stop_together() -> None:
-    run = _Run()
-    run.steps.clear()
-    run.sequence.begin_start(0)
-    run.on()
-    assert run.sequence.phase is GroupPhase.RUNNING
-    assert run.steps == [["10.0.0.1", "10.0.0.2"], ["disk"], ["httpd"], ["10.0.0.3", "10.0.0.4"]]
-    run.steps.clear()
-    run.sequence.begin_stop(0, AfterStop.RELEASE, "leaving")
-    run.on()
-    assert run.sequence.stopped
-    assert run.steps == [["10.0.0.4", "10.0.0.3"], ["httpd"], ["disk"], ["10.0.0.2", "10.0.0.1"]]
+def test_adjacent_addresses_start_and_stop_in_parallel() -> None:
+    driver = _LifecycleDriver()
+    driver.steps.clear()
+    driver.sequence.begin_start(0)
+    driver.run_to_completion()
+    assert driver.sequence.phase is GroupPhase.RUNNING
+    assert driver.steps == [["10.0.0.1", "10.0.0.2"], ["disk"], ["httpd"], ["10.0.0.3", "10.0.0.4"]]
+    driver.steps.clear()
+    driver.sequence.begin_stop(0, AfterStop.RELEASE, "leaving")
+    driver.run_to_completion()
+    assert driver.sequence.stopped
+    assert driver.steps == [["10.0.0.4", "10.0.0.3"], ["httpd"], ["disk"], ["10.0.0.2", "10.0.0.1"]]
 
 
-def test_where_one_of_them_fails_all_that_came_up_stops() -> None:
-    run = _Run("10.0.0.3")
-    run.steps.clear()
-    run.sequence.begin_start(0)
-    run.on()
-    assert run.sequence.stopped and run.sequence.failed
-    assert run.steps[3:] == [
+def test_failed_address_start_stops_all_resources_in_reverse_order() -> None:
+    driver = _LifecycleDriver("10.0.0.3")
+    driver.steps.clear()
+    driver.sequence.begin_start(0)
+    driver.run_to_completion()
+    assert driver.sequence.stopped and driver.sequence.failed
+    assert driver.steps[3:] == [
         ["10.0.0.3", "10.0.0.4"],
         ["10.0.0.4", "10.0.0.3"],
         ["httpd"],

@@ -1,4 +1,7 @@
-"""One engine and what it is told: rights, claims and hand-overs, each rule of safety.md 2 and 4 on its own."""
+"""Ownership in two-node mode: epochs, releases, claims and handovers (safety.md 2 and 4).
+
+The tests feed events to one engine with a scripted peer, and check its ownership state, reports and operations.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,7 @@ from hbcore.model.events import (
     OperationOutcome,
     ProcessStalled,
     StatePersisted,
-)  # fmt: skip
+)
 from hbcore.model.heartbeat import Connectivity, GroupRunState, NodeMode, OwnershipState
 from tests.support.engine.single_node import (
     KNOWN_PEER,
@@ -45,114 +48,121 @@ from tests.support.engine.single_node import (
 )
 from tests.support.engine.two_nodes import PING, VIP
 
-FORMER = b"\2\0\0\0\0\x63"
+FORMER_MAC = b"\2\0\0\0\0\x63"
 
-# -- epochs ------------------------------------------------------------------------------------------------------------
+# -- Epochs ------------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.rule("S5")
-def test_a_claim_is_above_all_that_either_knew() -> None:
-    lone = non_owner_node()
-    lone.run(1500)
-    assert lone.group.is_owner and lone.group.ownership.epoch == 5
-    late = SingleNode(index=1, slow=True)
-    late.step(late.heartbeat(OwnershipState.RELEASED, 9))  # it is not known yet what runs here
-    late.run(1000)
-    late.slow = False
-    late.step(*(OperationFinished(e.op, OperationOutcome.STOPPED) for e in late.effects if isinstance(e, RunOperation)))
-    late.run(1000)
-    assert late.group.is_owner and late.group.ownership.epoch == 10
+def test_claim_epoch_exceeds_every_known_epoch() -> None:
+    node = non_owner_node()
+    node.run(1500)
+    assert node.group.is_owner and node.group.ownership.epoch == 5
+    probing_node = SingleNode(index=1, slow=True)
+    probing_node.step(probing_node.heartbeat(OwnershipState.RELEASED, 9))  # the local probe has not finished
+    probing_node.run(1000)
+    probing_node.slow = False
+    probing_node.step(
+        *(
+            OperationFinished(e.op, OperationOutcome.STOPPED)
+            for e in probing_node.effects
+            if isinstance(e, RunOperation)
+        )
+    )
+    probing_node.run(1000)
+    assert probing_node.group.is_owner and probing_node.group.ownership.epoch == 10
 
 
 @pytest.mark.rule("guard")
-def test_a_release_is_above_all_that_either_knew() -> None:
-    lone = owner_node()
-    lone.step(LeaseExpired("web", lone.now))
-    lone.run(1000, lone.heartbeat(epoch=7, two_way=False))
-    assert lone.last_report().ownership is OwnershipState.RELEASED and lone.last_report().epoch == 8
+def test_release_epoch_exceeds_every_known_epoch() -> None:
+    node = owner_node()
+    node.step(LeaseExpired("web", node.now))
+    node.run(1000, node.heartbeat(epoch=7, two_way=False))
+    assert node.last_report().ownership is OwnershipState.RELEASED and node.last_report().epoch == 8
 
 
 @pytest.mark.rule("token")
-def test_only_a_release_with_a_higher_epoch_is_taken() -> None:
-    for epoch, taken in ((3, False), (4, False), (5, True)):
-        lone = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4),)), index=1)
-        lone.run(100, lone.heartbeat(OwnershipState.RELEASED, epoch))
-        assert lone.group.is_owner is taken, epoch
+def test_release_is_accepted_only_with_a_higher_epoch() -> None:
+    for epoch, accepted in ((3, False), (4, False), (5, True)):
+        node = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4),)), index=1)
+        node.run(100, node.heartbeat(OwnershipState.RELEASED, epoch))
+        assert node.group.is_owner is accepted, epoch
 
 
 @pytest.mark.rule("S2")
-def test_a_release_that_may_be_older_than_a_deadtime_is_not_taken() -> None:
-    """It waited in a queue or on a slow wire: its giver may have taken it back since."""
-    for age_ms, taken in ((499, True), (500, False)):  # it echoes what was sent 1 ms before
-        lone = non_owner_node()
-        given = lone.heartbeat(OwnershipState.RELEASED, 5)
-        lone.now += age_ms * MS
-        lone.step(ProcessStalled(given.at_ns, lone.now), given)
-        assert lone.group.is_owner is taken, age_ms
-        lone.run(20, lone.heartbeat(OwnershipState.RELEASED, 5))
-        assert lone.group.is_owner, "the next beat says it again"
+def test_release_that_may_be_older_than_a_deadtime_is_not_accepted() -> None:
+    """The heartbeat was delayed in a queue or on a slow link, and the peer may have reclaimed the group since."""
+    for age_ms, accepted in ((499, True), (500, False)):  # the heartbeat echoes one sent 1 ms earlier
+        node = non_owner_node()
+        received = node.heartbeat(OwnershipState.RELEASED, 5)
+        node.now += age_ms * MS
+        node.step(ProcessStalled(received.at_ns, node.now), received)
+        assert node.group.is_owner is accepted, age_ms
+        node.run(20, node.heartbeat(OwnershipState.RELEASED, 5))
+        assert node.group.is_owner, "the next heartbeat repeats the release"
 
 
 @pytest.mark.rule("S2", "S6")
 @pytest.mark.parametrize("bare", [False, True])
-def test_what_was_just_released_is_neither_claimed_back_nor_asked_for(bare: bool) -> None:
-    lone = owner_node(no_address=bare)
-    lone.run(1000)  # the peer is lost, and its machine answers no more
-    lone.effects.clear()
-    while not [e for e in lone.effects if isinstance(e, SendProbe)]:
-        lone.run(20)
-    lone.run(1640)  # so that the next answer comes just before the release, and is fresh
-    lone.step(LeaseExpired("web", lone.now))
-    while lone.group.is_owner:
-        lone.run(20)
-    released = lone.now
-    lone.effects.clear()
-    while lone.now - released < 1960 * MS:  # a round a second of the peer, then D, a claim and two beats
-        lone.run(20)
-        assert lone.group.phase is GroupPhase.IDLE, lone.group.decision
-    assert not [e for e in lone.effects if isinstance(e, SendProbe)]
-    lone.run(1000)
-    assert lone.group.is_owner
+def test_released_group_is_neither_claimed_nor_probed_during_the_hold_off(bare: bool) -> None:
+    node = owner_node(no_address=bare)
+    node.run(1000)  # the peer is lost, and its host no longer answers
+    node.effects.clear()
+    while not [e for e in node.effects if isinstance(e, SendProbe)]:
+        node.run(20)
+    node.run(1640)  # the next probe result arrives just before the release, so it is fresh
+    node.step(LeaseExpired("web", node.now))
+    while node.group.is_owner:
+        node.run(20)
+    released_ns = node.now
+    node.effects.clear()
+    # The hold-off covers the peer's probe interval of 1 s, a deadtime, a claim and two heartbeats.
+    while node.now - released_ns < 1960 * MS:
+        node.run(20)
+        assert node.group.phase is GroupPhase.IDLE, node.group.decision
+    assert not [e for e in node.effects if isinstance(e, SendProbe)]
+    node.run(1000)
+    assert node.group.is_owner
 
 
 @pytest.mark.rule("S2")
-def test_what_a_peer_that_lived_was_given_is_claimed_back_sooner() -> None:
-    """It took it, or could not; and died. It had not called this node lost, so it finds a silent address at once."""
-    for silent_ms, waits_ms in ((400, 900), (420, 2000)):  # the last beat came 80 ms before, and echoed one 1 ms older
-        lone = owner_node()
-        lone.run(silent_ms)
-        lone.step(GroupsAbandoned((("web", 9),)))  # pulse gave it away: a release as any other
-        assert not lone.group.is_owner
-        assert lone.group.ownership.hold_off_until_ns - lone.now == waits_ms * MS
+def test_hold_off_is_shorter_after_a_release_to_a_live_peer() -> None:
+    """Such a peer has not declared this node lost, so it finds the address silent without waiting out a veto."""
+    # the last heartbeat came 80 ms earlier, with an echo 1 ms old
+    for silent_ms, hold_off_ms in ((400, 900), (420, 2000)):
+        node = owner_node()
+        node.run(silent_ms)
+        node.step(GroupsAbandoned((("web", 9),)))  # a release by pulse counts like any other
+        assert not node.group.is_owner
+        assert node.group.ownership.hold_off_until_ns - node.now == hold_off_ms * MS
 
 
 @pytest.mark.rule("0003.41")
-def test_who_cannot_start_it_holds_nobody_back_with_its_questions() -> None:
-    """The wire is cut, and an owner whose start failed asked for the address all the time: each question had the other,
-    which could serve, drop its claim."""
-    for failed, asked in ((False, 40), (True, 2)):
-        lone = stopped_owner()
-        lone.ping_answers = False  # so that it does not start
-        lone.run(600)
-        lone.engine.state.overrides.put("run", "web", "", now_s=1)
-        lone.group.lifecycle.failed = failed
-        lone.effects.clear()
-        lone.run(4000)
-        assert lone.group.is_owner and lone.group.phase is GroupPhase.IDLE
-        assert asked - 10 <= len([e for e in lone.effects if isinstance(e, SendProbe)]) <= asked, failed
+def test_node_that_cannot_start_the_group_probes_rarely() -> None:
+    """While heartbeats are cut, each probe makes the peer, which could run the group, drop its claim."""
+    for failed, max_probes in ((False, 40), (True, 2)):
+        node = stopped_owner()
+        node.ping_answers = False  # keeps the group from starting
+        node.run(600)
+        node.engine.state.overrides.put("run", "web", "", now_s=1)
+        node.group.lifecycle.failed = failed
+        node.effects.clear()
+        node.run(4000)
+        assert node.group.is_owner and node.group.phase is GroupPhase.IDLE
+        assert max_probes - 10 <= len([e for e in node.effects if isinstance(e, SendProbe)]) <= max_probes, failed
 
 
 @pytest.mark.rule("token")
-def test_of_two_equal_rights_the_less_preferred_waits_for_the_others_word() -> None:
-    mine = replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),))
-    assert_owner = {0: True, 1: False}
-    for me, owns in assert_owner.items():
-        lone = SingleNode(stored=mine, index=me)
-        lone.run(40, lone.heartbeat(epoch=4))
-        assert lone.group.is_owner is owns and lone.group.ownership.acquired_by == ("stored" if owns else "")
-    for n in range(14):  # a beat each 20 ms: until they span three keepalives
-        lone.run(20, lone.heartbeat(epoch=4))
-        assert lone.group.is_owner is (n >= 13)
+def test_less_preferred_node_confirms_stored_ownership_only_after_three_keepalives() -> None:
+    stored = replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),))
+    owns_by_index = {0: True, 1: False}
+    for index, owns in owns_by_index.items():
+        node = SingleNode(stored=stored, index=index)
+        node.run(40, node.heartbeat(epoch=4))
+        assert node.group.is_owner is owns and node.group.ownership.acquired_by == ("stored" if owns else "")
+    for n in range(14):  # one heartbeat every 20 ms, until they span three keepalives
+        node.run(20, node.heartbeat(epoch=4))
+        assert node.group.is_owner is (n >= 13)
 
 
 @pytest.mark.parametrize(
@@ -168,533 +178,545 @@ def test_of_two_equal_rights_the_less_preferred_waits_for_the_others_word() -> N
         (OwnershipState.CLAIMS, 1, 5, False),
     ],
 )
-def test_a_release_that_can_never_be_taken_is_made_again_by_one_of_the_two(
+def test_release_that_the_peer_can_never_accept_is_stale_on_only_one_node(
     stand: OwnershipState, me: int, epoch: int, again: bool
 ) -> None:
-    lone = SingleNode(index=me)
-    lone.step(lone.heartbeat(stand, epoch))
-    lone.group.ownership.epoch = 4
-    word = lone.engine.state.peer.group_report(lone.group.wire_id)
-    assert word is not None
-    assert ownership_transfer._is_release_stale(lone.engine.state, lone.group, word) is again
+    node = SingleNode(index=me)
+    node.step(node.heartbeat(stand, epoch))
+    node.group.ownership.epoch = 4
+    peer_report = node.engine.state.peer.group_report(node.group.wire_id)
+    assert peer_report is not None
+    assert ownership_transfer._is_release_stale(node.engine.state, node.group, peer_report) is again
 
 
-def test_a_release_is_over_when_the_peer_holds_it_and_not_before() -> None:
-    for stand, epoch, over in (
+def test_release_ends_only_when_the_peer_holds_the_group_with_that_epoch() -> None:
+    for ownership, epoch, ended in (
         (OwnershipState.HOLDS, 5, True),
         (OwnershipState.HOLDS, 4, False),
         (OwnershipState.CLAIMS, 9, False),
     ):
-        lone = SingleNode(index=1)
-        lone.group.ownership.released, lone.group.ownership.epoch = True, 5
-        lone.step(lone.heartbeat(stand, epoch, state=GroupRunState.STARTED))
-        assert lone.group.ownership.released is not over, (stand, epoch)
+        node = SingleNode(index=1)
+        node.group.ownership.released, node.group.ownership.epoch = True, 5
+        node.step(node.heartbeat(ownership, epoch, state=GroupRunState.STARTED))
+        assert node.group.ownership.released is not ended, (ownership, epoch)
 
 
-def test_nothing_is_released_again_before_it_is_known_to_be_stopped_and_written() -> None:
-    lone = SingleNode(index=1)
-    lone.group.ownership.released, lone.group.ownership.epoch = True, 4
-    lone.group.lifecycle.resources[0].op = 99  # the host is still at work on it
-    lone.step(lone.heartbeat(epoch=9))
-    assert lone.group.ownership.epoch == 4
-    lone = SingleNode(index=1)
-    lone.slow = True
-    lone.step(lone.heartbeat())
-    assert lone.group.ownership.released and lone.group.ownership.release_after_seq
-    epoch = lone.group.ownership.epoch
-    lone.step(lone.heartbeat(epoch=9))
-    assert lone.group.ownership.epoch == epoch, "the first of them is not said yet"
-    lone.step(StatePersisted(lone.group.ownership.release_after_seq), lone.heartbeat(epoch=9))
-    assert lone.group.ownership.epoch == 10
+def test_release_is_not_repeated_while_an_operation_or_state_write_is_pending() -> None:
+    node = SingleNode(index=1)
+    node.group.ownership.released, node.group.ownership.epoch = True, 4
+    node.group.lifecycle.resources[0].op = 99  # an operation is in progress
+    node.step(node.heartbeat(epoch=9))
+    assert node.group.ownership.epoch == 4
+    node = SingleNode(index=1)
+    node.slow = True
+    node.step(node.heartbeat())
+    assert node.group.ownership.released and node.group.ownership.release_after_seq
+    epoch = node.group.ownership.epoch
+    node.step(node.heartbeat(epoch=9))
+    assert node.group.ownership.epoch == epoch, "the first release has not been published yet"
+    node.step(StatePersisted(node.group.ownership.release_after_seq), node.heartbeat(epoch=9))
+    assert node.group.ownership.epoch == 10
 
 
 @pytest.mark.parametrize("wanted", [True, False])
-def test_who_claims_what_turns_out_to_be_its_own_just_starts_it(wanted: bool) -> None:
-    lone = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),)))
-    lone.run_until_claiming()
-    lone.engine.state.overrides.put("run", "web", "" if wanted else "stopped", now_s=0)
-    lone.step(lone.heartbeat(epoch=3))
-    assert lone.group.is_owner and lone.group.ownership.epoch == 4
-    assert bool(lone.resources_run("start")) is wanted and lone.group.lifecycle.since_ns == lone.now
+def test_claim_ends_without_a_new_epoch_when_stored_ownership_is_confirmed(wanted: bool) -> None:
+    node = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),)))
+    node.run_until_claiming()
+    node.engine.state.overrides.put("run", "web", "" if wanted else "stopped", now_s=0)
+    node.step(node.heartbeat(epoch=3))
+    assert node.group.is_owner and node.group.ownership.epoch == 4
+    assert bool(node.resources_run("start")) is wanted and node.group.lifecycle.since_ns == node.now
     assert not non_owner_node().group.ownership.confirmed
 
 
 @pytest.mark.parametrize("me", [0, 1])
-def test_of_two_who_have_nothing_the_one_away_from_home_makes_the_first_release(me: int) -> None:
-    lone = SingleNode(index=me)
-    lone.run(100, lone.heartbeat())
-    assert lone.group.ownership.released is (me == 1) and not lone.group.ownership.confirmed
+def test_non_preferred_node_makes_the_first_release_of_an_unowned_group(me: int) -> None:
+    node = SingleNode(index=me)
+    node.run(100, node.heartbeat())
+    assert node.group.ownership.released is (me == 1) and not node.group.ownership.confirmed
 
 
-def test_a_lease_is_held_from_when_its_right_was_given_and_by_what_proves_it() -> None:
-    lone = owner_node()
-    state, group = lone.engine.state, lone.group
-    held = lone.snapshot().lease
-    assert held is not None
+def test_lease_carries_its_opening_time_ping_target_and_alone_flag() -> None:
+    node = owner_node()
+    state, group = node.engine.state, node.group
+    lease = node.snapshot().lease
+    assert lease is not None
     opened_ns = group.lifecycle.opened_ns
-    assert (held.ping_target, held.alone, held.opened_ns) == (PING, False, opened_ns) and opened_ns > START_NS
+    assert (lease.ping_target, lease.alone, lease.opened_ns) == (PING, False, opened_ns) and opened_ns > START_NS
     state.connectivity[PING].suspended = True
-    assert (held := lone.snapshot().lease) and held.alone
+    assert (lease := node.snapshot().lease) and lease.alone
     state.connectivity[PING].suspended = False
     group.settled = True
-    assert (held := lone.snapshot().lease) and held.alone
+    assert (lease := node.snapshot().lease) and lease.alone
     group.settled, state.peer.left = False, True
-    assert (held := lone.snapshot().lease) and held.alone
-    assert (held := SingleNode(status=OperationOutcome.RUNNING).snapshot().lease) and held.opened_ns == 0, (
-        "found: it is only kept"
+    assert (lease := node.snapshot().lease) and lease.alone
+    assert (lease := SingleNode(status=OperationOutcome.RUNNING).snapshot().lease) and lease.opened_ns == 0, (
+        "the lease of a found group is renewed, but never opened"
     )
 
 
-def test_who_leaves_gives_away_also_what_it_never_knew() -> None:
+def test_peer_shutdown_releases_even_groups_that_it_does_not_report() -> None:
     for known in (True, False):
-        lone = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4),)))
-        given = lone.heartbeat(OwnershipState.NONE, 4, mode=NodeMode.BYE)
+        node = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4),)))
+        received = node.heartbeat(OwnershipState.NONE, 4, mode=NodeMode.BYE)
         if not known:
-            given = replace(
-                given, heartbeat=replace(given.heartbeat, report=replace(given.heartbeat.report, groups=()))
+            received = replace(
+                received, heartbeat=replace(received.heartbeat, report=replace(received.heartbeat.report, groups=()))
             )
-        lone.step(given)
-        assert (lone.group.is_owner, lone.group.ownership.epoch, lone.group.ownership.acquired_by) == (True, 5, "bye")
-    lone = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4),)))
-    lone.run(100, lone.heartbeat(OwnershipState.RELEASED, 9))
-    assert (lone.group.is_owner, lone.group.ownership.epoch, lone.group.ownership.acquired_by) == (True, 9, "release")
+        node.step(received)
+        assert (node.group.is_owner, node.group.ownership.epoch, node.group.ownership.acquired_by) == (True, 5, "bye")
+    node = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4),)))
+    node.run(100, node.heartbeat(OwnershipState.RELEASED, 9))
+    assert (node.group.is_owner, node.group.ownership.epoch, node.group.ownership.acquired_by) == (True, 9, "release")
 
 
 @pytest.mark.parametrize(("epoch", "yields"), [(3, False), (4, True), (5, True)])
-def test_what_was_found_running_yields_to_who_holds_it_by_no_older_right(epoch: int, yields: bool) -> None:
-    mine = replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),))
-    lone = SingleNode(stored=mine, status=OperationOutcome.RUNNING)
-    lone.slow = True
-    lone.step(lone.heartbeat(OwnershipState.HOLDS, epoch, state=GroupRunState.STARTED))
-    assert (lone.codes.count("yielded"), lone.group.phase is GroupPhase.STOPPING) == (yields, yields)
+def test_found_group_yields_to_a_holder_with_an_equal_or_higher_epoch(epoch: int, yields: bool) -> None:
+    stored = replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),))
+    node = SingleNode(stored=stored, status=OperationOutcome.RUNNING)
+    node.slow = True
+    node.step(node.heartbeat(OwnershipState.HOLDS, epoch, state=GroupRunState.STARTED))
+    assert (node.codes.count("yielded"), node.group.phase is GroupPhase.STOPPING) == (yields, yields)
     if yields:
-        assert (lone.group.lifecycle.stop_reason[0], lone.group.ownership.epoch, lone.group.ownership.assigned) == (
+        assert (node.group.lifecycle.stop_reason[0], node.group.ownership.epoch, node.group.ownership.assigned) == (
             "yielded",
             epoch,
             False,
         )
 
 
-# -- the disk ----------------------------------------------------------------------------------------------------------
+# -- State writes ------------------------------------------------------------------------------------------------------
 
 
-def test_a_start_waits_for_the_disk_and_no_longer_than_200_ms() -> None:
-    lone = SingleNode(index=1, slow=True)
-    lone.step(*(OperationFinished(e.op, OperationOutcome.STOPPED) for e in lone.effects if isinstance(e, RunOperation)))
-    lone.run(100, lone.heartbeat(OwnershipState.RELEASED, 5))
-    begun = [e for e in lone.effects if isinstance(e, RunOperation) and e.operation == "start"]
-    assert lone.group.is_owner and not begun
-    lone.run(200, lone.heartbeat(epoch=5))
-    assert [e.resource.name for e in lone.effects if isinstance(e, RunOperation) and e.operation == "start"] == [VIP]
-    quick = SingleNode(index=1)
-    quick.run(20, quick.heartbeat(OwnershipState.RELEASED, 5))
-    assert [e.resource.name for e in quick.effects if isinstance(e, RunOperation) and e.operation == "start"] == [
+def test_start_waits_at_most_200_ms_for_the_state_write() -> None:
+    node = SingleNode(index=1, slow=True)
+    node.step(*(OperationFinished(e.op, OperationOutcome.STOPPED) for e in node.effects if isinstance(e, RunOperation)))
+    node.run(100, node.heartbeat(OwnershipState.RELEASED, 5))
+    starts = [e for e in node.effects if isinstance(e, RunOperation) and e.operation == "start"]
+    assert node.group.is_owner and not starts
+    node.run(200, node.heartbeat(epoch=5))
+    assert [e.resource.name for e in node.effects if isinstance(e, RunOperation) and e.operation == "start"] == [VIP]
+    fast_disk_node = SingleNode(index=1)
+    fast_disk_node.run(20, fast_disk_node.heartbeat(OwnershipState.RELEASED, 5))
+    assert [
+        e.resource.name for e in fast_disk_node.effects if isinstance(e, RunOperation) and e.operation == "start"
+    ] == [
         VIP,
         "httpd",
     ]
 
 
-# -- boot --------------------------------------------------------------------------------------------------------------
+# -- Boot --------------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.rule("S7")
-def test_a_machine_that_answered_must_be_silent_for_a_deadtime() -> None:
-    """Three frames that get lost are no evidence, where others were answered."""
-    lone = non_owner_node(Weight.HEAVY)
-    lone.peer_answers = True
-    lone.run(1500)
-    assert lone.group.decision == "S7"
-    lone.peer_answers, silent = False, lone.now
-    while lone.group.decision == "S7" and lone.now - silent <= 800 * MS:
-        lone.run(20)
-    assert lone.group.decision == "S5"
-    assert lone.now - silent >= 300 * MS  # the last answer was asked for up to two rounds before
+def test_peer_host_that_answered_must_be_silent_for_a_deadtime() -> None:
+    """Three lost frames prove nothing about a host that answered earlier probes."""
+    node = non_owner_node(Weight.HEAVY)
+    node.peer_answers = True
+    node.run(1500)
+    assert node.group.decision == "S7"
+    node.peer_answers, silent_since_ns = False, node.now
+    while node.group.decision == "S7" and node.now - silent_since_ns <= 800 * MS:
+        node.run(20)
+    assert node.group.decision == "S5"
+    assert node.now - silent_since_ns >= 300 * MS  # the last answered probe was sent up to two rounds earlier
 
 
 @pytest.mark.rule("0003.5")
-def test_a_heavy_group_on_a_node_that_never_heard_the_other_waits_for_the_operator() -> None:
-    lone = SingleNode(Weight.HEAVY, StoredState())
-    lone.run(20_000)
-    assert lone.engine.state.peer.state(lone.now) is PeerState.LOST
-    assert lone.group.decision == "S7" and not lone.group.is_owner
+def test_exclusive_group_waits_for_the_operator_if_the_peer_was_never_heard() -> None:
+    node = SingleNode(Weight.HEAVY, StoredState())
+    node.run(20_000)
+    assert node.engine.state.peer.state(node.now) is PeerState.LOST
+    assert node.group.decision == "S7" and not node.group.is_owner
 
 
 @pytest.mark.rule("boot")
-def test_what_runs_at_boot_is_found_and_said_to_be_held() -> None:
-    lone = SingleNode(status=OperationOutcome.RUNNING)
-    assert lone.group.phase is GroupPhase.FOUND and not lone.group.is_owner
-    assert lone.last_report().ownership is OwnershipState.HOLDS
+def test_group_found_running_at_boot_is_reported_as_held() -> None:
+    node = SingleNode(status=OperationOutcome.RUNNING)
+    assert node.group.phase is GroupPhase.FOUND and not node.group.is_owner
+    assert node.last_report().ownership is OwnershipState.HOLDS
 
 
-def test_what_may_run_at_boot_is_not_called_stopped() -> None:
-    lone = SingleNode(status=OperationOutcome.UNKNOWN)
-    lone.run(300, lone.heartbeat(OwnershipState.RELEASED, 5))
+def test_group_with_unknown_status_at_boot_is_not_reported_as_stopped() -> None:
+    node = SingleNode(status=OperationOutcome.UNKNOWN)
+    node.run(300, node.heartbeat(OwnershipState.RELEASED, 5))
     assert (
-        lone.group.phase is GroupPhase.PROBING
-        and lone.last_report().state is GroupRunState.UNKNOWN
-        and not lone.group.is_owner
+        node.group.phase is GroupPhase.PROBING
+        and node.last_report().state is GroupRunState.UNKNOWN
+        and not node.group.is_owner
     )
 
 
 @pytest.mark.rule("S7")
-def test_a_machine_that_was_not_asked_yet_is_unknown() -> None:
-    lone = SingleNode()
-    assert lone.engine.state.decision_inputs(lone.group, lone.now).peer_host_alive is None
+def test_peer_host_state_is_unknown_before_the_first_probe() -> None:
+    node = SingleNode()
+    assert node.engine.state.decision_inputs(node.group, node.now).peer_host_alive is None
 
 
-# -- claims ------------------------------------------------------------------------------------------------------------
+# -- Claims ------------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize(("me", "failbacks", "before", "manual"), [
-    (0, 3, False, False), (1, 3, False, True), (1, 2, False, False), (1, 0, True, True),
-])  # fmt: skip
-def test_a_claim_away_from_home_is_unplanned_and_the_fourth_in_ten_minutes_waits_for_a_person(
+@pytest.mark.parametrize(
+    ("me", "failbacks", "before", "manual"),
+    [
+        (0, 3, False, False),
+        (1, 3, False, True),
+        (1, 2, False, False),
+        (1, 0, True, True),
+    ],
+)
+def test_claim_by_the_non_preferred_node_is_unplanned_and_the_fourth_disables_failback(
     me: int, failbacks: int, before: bool, manual: bool
 ) -> None:
-    lone = non_owner_node(index=me)
-    lone.group.failback.history_s, lone.group.failback.manual = (
-        (lone.engine.state.unix_s(lone.now),) * failbacks,
+    node = non_owner_node(index=me)
+    node.group.failback.history_s, node.group.failback.manual = (
+        (node.engine.state.unix_s(node.now),) * failbacks,
         before,
     )
-    lone.run(2000)
-    assert lone.group.is_owner and (lone.group.failback.unplanned, lone.group.failback.manual) == (me == 1, manual)
+    node.run(2000)
+    assert node.group.is_owner and (node.group.failback.unplanned, node.group.failback.manual) == (me == 1, manual)
 
 
-def test_a_group_without_an_address_is_claimed_without_an_answer_to_wait_for() -> None:
-    lone = SingleNode(index=1, no_address=True)
-    lone.run(2000, lone.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
-    lone.run_until_claiming()
-    lone._probes.clear()
-    lone.run(220)
-    assert lone.group.is_owner
+def test_claim_of_a_group_without_an_address_needs_no_probe_result() -> None:
+    node = SingleNode(index=1, no_address=True)
+    node.run(2000, node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
+    node.run_until_claiming()
+    node._probes.clear()
+    node.run(220)
+    assert node.group.is_owner
 
 
-def test_a_claim_takes_back_the_pin_to_who_is_gone() -> None:
-    lone = non_owner_node()
-    lone.engine.state.overrides.put("pin", "web", "node1", now_s=0)
-    lone.run(1500)
-    rule = lone.engine.state.overrides.get("pin", "web")
-    assert lone.group.is_owner and rule is not None and (rule.value, rule.by) == ("", "node2")
+def test_takeover_clears_the_pin_to_the_lost_peer() -> None:
+    node = non_owner_node()
+    node.engine.state.overrides.put("pin", "web", "node1", now_s=0)
+    node.run(1500)
+    pin = node.engine.state.overrides.get("pin", "web")
+    assert node.group.is_owner and pin is not None and (pin.value, pin.by) == ("", "node2")
 
 
 @pytest.mark.parametrize(("weight", "duration_ms"), [(Weight.LIGHT, 100), (Weight.HEAVY, 200)])
 def test_claim_on_a_silent_host_is_announced_before_the_takeover(weight: Weight, duration_ms: int) -> None:
-    lone = non_owner_node(weight)
-    while lone.group.phase is not GroupPhase.CLAIMING:
-        lone.run(20)
-    begun = lone.now
-    assert lone.last_report().ownership is OwnershipState.CLAIMS
-    while not lone.group.is_owner:
-        lone.run(20)
-    assert duration_ms * MS <= lone.now - begun < (duration_ms + 100) * MS
+    node = non_owner_node(weight)
+    while node.group.phase is not GroupPhase.CLAIMING:
+        node.run(20)
+    start_ns = node.now
+    assert node.last_report().ownership is OwnershipState.CLAIMS
+    while not node.group.is_owner:
+        node.run(20)
+    assert duration_ms * MS <= node.now - start_ns < (duration_ms + 100) * MS
 
 
 @pytest.mark.rule("S5")
-def test_a_claim_waits_for_a_round_that_began_after_its_intent() -> None:
-    lone = non_owner_node().run_until_claiming()
-    lone._probes.clear()  # this round is not over yet
-    lone.run(300)
-    assert lone.group.phase is GroupPhase.CLAIMING
+def test_claim_waits_for_a_probe_round_that_started_after_it() -> None:
+    node = non_owner_node().run_until_claiming()
+    node._probes.clear()  # the current round never finishes
+    node.run(300)
+    assert node.group.phase is GroupPhase.CLAIMING
 
 
 @pytest.mark.rule("takeover")
-def test_who_is_heard_ends_a_claim() -> None:
-    for stand in (OwnershipState.HOLDS, OwnershipState.CLAIMS, OwnershipState.NONE):
-        lone = non_owner_node().run_until_claiming()
-        lone.run(20, lone.heartbeat(stand, 4, two_way=False))
-        assert lone.group.phase is GroupPhase.IDLE and "claim-dropped" in lone.codes
+def test_any_peer_heartbeat_cancels_a_claim() -> None:
+    for ownership in (OwnershipState.HOLDS, OwnershipState.CLAIMS, OwnershipState.NONE):
+        node = non_owner_node().run_until_claiming()
+        node.run(20, node.heartbeat(ownership, 4, two_way=False))
+        assert node.group.phase is GroupPhase.IDLE and "claim-dropped" in node.codes
 
 
 @pytest.mark.rule("takeover")
-def test_of_two_who_ask_for_the_address_the_less_preferred_backs_off_a_deadtime() -> None:
-    for me, waits in ((0, False), (1, True)):
-        lone = non_owner_node(index=me)
-        lone.run_until_claiming()
-        lone.step(AddressObserved("eth0", VIP, PEER_MAC, "probe", lone.now))
-        assert (lone.group.phase is not GroupPhase.CLAIMING) is waits
-        lone.run(480)
-        assert lone.group.is_owner is not waits
-        lone.run(500)
-        assert lone.group.is_owner
+def test_less_preferred_claimant_backs_off_for_a_deadtime_on_a_peer_probe() -> None:
+    for index, backs_off in ((0, False), (1, True)):
+        node = non_owner_node(index=index)
+        node.run_until_claiming()
+        node.step(AddressObserved("eth0", VIP, PEER_MAC, "probe", node.now))
+        assert (node.group.phase is not GroupPhase.CLAIMING) is backs_off
+        node.run(480)
+        assert node.group.is_owner is not backs_off
+        node.run(500)
+        assert node.group.is_owner
 
 
 @pytest.mark.rule("claim")
-def test_of_two_who_never_heard_each_other_the_less_preferred_backs_off_and_neither_takes_what_is_taken() -> None:
-    for me, waits in ((0, False), (1, True)):
-        lone = SingleNode(index=me, stored=StoredState())
-        lone.run_until_claiming()
-        lone.step(AddressObserved("eth0", VIP, PEER_MAC, "probe", lone.now))
-        assert (lone.group.phase is not GroupPhase.CLAIMING) is waits
-    lone.run_until_claiming()
-    begun = lone.group.claim.started_ns
-    lone.run(100)
-    lone.step(AddressObserved("eth0", VIP, PEER_MAC, "announce", lone.now))
-    assert lone.group.claim.started_ns == begun + 100 * MS, "it asks again whether it is free"
+def test_claim_with_an_unknown_peer_backs_off_on_a_probe_and_restarts_on_an_announcement() -> None:
+    for index, backs_off in ((0, False), (1, True)):
+        node = SingleNode(index=index, stored=StoredState())
+        node.run_until_claiming()
+        node.step(AddressObserved("eth0", VIP, PEER_MAC, "probe", node.now))
+        assert (node.group.phase is not GroupPhase.CLAIMING) is backs_off
+    node.run_until_claiming()
+    start_ns = node.group.claim.started_ns
+    node.run(100)
+    node.step(AddressObserved("eth0", VIP, PEER_MAC, "announce", node.now))
+    assert node.group.claim.started_ns == start_ns + 100 * MS, "the claim restarts, to probe the address again"
 
 
-CLIENT = b"\x02\0\0\0\0\x33"
+CLIENT_MAC = b"\x02\0\0\0\0\x33"
 
 
-def test_clients_that_ask_for_the_address_keep_no_node_from_starting_that_never_heard_the_other() -> None:
-    for me in (0, 1):
-        lone = SingleNode(index=me, stored=StoredState())
-        begun = lone.now
-        while not lone.group.is_owner and lone.now - begun < 60 * SECOND:
-            lone.run(20)
-            lone.step(AddressObserved("eth0", VIP, CLIENT, "question", lone.now))
-        assert lone.group.is_owner and "claim-dropped" not in lone.codes
+def test_client_arp_requests_do_not_delay_a_claim_when_the_peer_is_unknown() -> None:
+    for index in (0, 1):
+        node = SingleNode(index=index, stored=StoredState())
+        start_ns = node.now
+        while not node.group.is_owner and node.now - start_ns < 60 * SECOND:
+            node.run(20)
+            node.step(AddressObserved("eth0", VIP, CLIENT_MAC, "question", node.now))
+        assert node.group.is_owner and "claim-dropped" not in node.codes
 
 
 @pytest.mark.parametrize(
     ("stored", "kind"), [(StoredState(), "probe"), (KNOWN_PEER, "probe"), (StoredState(), "announce")]
 )
-def test_who_wants_the_address_and_never_takes_it_holds_nobody_back_for_ever(stored: StoredState, kind: str) -> None:
-    lone = SingleNode(index=1, stored=stored).run_until_claiming()
-    begun = lone.now
-    while not lone.group.is_owner and lone.now - begun < 60 * SECOND:
-        lone.run(20)
-        lone.step(AddressObserved("eth0", VIP, PEER_MAC, kind, lone.now))
-    assert lone.group.is_owner and 2 * SECOND <= lone.now - begun <= 3 * SECOND
+def test_host_that_contends_for_the_address_without_taking_it_delays_a_claim_briefly(
+    stored: StoredState, kind: str
+) -> None:
+    node = SingleNode(index=1, stored=stored).run_until_claiming()
+    start_ns = node.now
+    while not node.group.is_owner and node.now - start_ns < 60 * SECOND:
+        node.run(20)
+        node.step(AddressObserved("eth0", VIP, PEER_MAC, kind, node.now))
+    assert node.group.is_owner and 2 * SECOND <= node.now - start_ns <= 3 * SECOND
 
 
-def test_the_other_node_that_announces_the_address_has_it() -> None:
-    """Also where its card answers no questions (arp_ignore), and all heartbeats are cut."""
-    lone = SingleNode(index=1).run_until_claiming()
+def test_peer_that_keeps_announcing_the_address_prevents_a_takeover() -> None:
+    """This holds even if its interface answers no probes (arp_ignore) and all heartbeats are cut."""
+    node = SingleNode(index=1).run_until_claiming()
     for _ in range(500):
-        lone.run(20)
-        lone.step(AddressObserved("eth0", VIP, PEER_MAC, "announce", lone.now))
-    assert not lone.group.is_owner
+        node.run(20)
+        node.step(AddressObserved("eth0", VIP, PEER_MAC, "announce", node.now))
+    assert not node.group.is_owner
 
 
 @pytest.mark.rule("S3")
-def test_who_is_heard_but_does_not_hear_and_holds_nothing_leaves_the_group_to_the_other() -> None:
-    for me, after_ms in ((0, 600), (1, 1100)):  # the less preferred one D later
-        lone = SingleNode(index=me)
-        lone.run(1000, lone.heartbeat())
-        begun = lone.now
-        while not lone.group.is_owner and lone.now - begun < 5 * SECOND:
-            lone.run(20, lone.heartbeat(two_way=False))
-        assert after_ms * MS <= lone.now - begun <= (after_ms + 400) * MS
+def test_group_is_claimed_from_an_idle_peer_in_one_way_contact() -> None:
+    for index, after_ms in ((0, 600), (1, 1100)):  # the less preferred node waits a deadtime longer
+        node = SingleNode(index=index)
+        node.run(1000, node.heartbeat())
+        start_ns = node.now
+        while not node.group.is_owner and node.now - start_ns < 5 * SECOND:
+            node.run(20, node.heartbeat(two_way=False))
+        assert after_ms * MS <= node.now - start_ns <= (after_ms + 400) * MS
 
 
 @pytest.mark.rule("O6")
-def test_a_right_that_neither_can_use_stays_where_it_is() -> None:
-    for theirs, stays in ((Connectivity.FAILED, True), (Connectivity.OK, False)):
-        lone = non_owner_node()
-        lone.ping_answers = False
-        lone.run(1000, lone.heartbeat(OwnershipState.HOLDS, 4, two_way=False, state=GroupRunState.STARTED))
-        lone.step(
+def test_ownership_is_not_passed_on_while_both_nodes_lack_connectivity() -> None:
+    for peer_connectivity, stays in ((Connectivity.FAILED, True), (Connectivity.OK, False)):
+        node = non_owner_node()
+        node.ping_answers = False
+        node.run(1000, node.heartbeat(OwnershipState.HOLDS, 4, two_way=False, state=GroupRunState.STARTED))
+        node.step(
             replace(
-                lone.heartbeat(OwnershipState.RELEASED, 5, connectivity=Connectivity.FAILED),
-                echo_sent_ns=lone.now - 400 * MS,
+                node.heartbeat(OwnershipState.RELEASED, 5, connectivity=Connectivity.FAILED),
+                echo_sent_ns=node.now - 400 * MS,
             )
         )
-        lone.run(3000, lone.heartbeat(epoch=5, two_way=False, connectivity=Connectivity.FAILED))
-        assert lone.group.is_owner and lone.group.phase is GroupPhase.IDLE and lone.group.decision == "O6"
-        lone.run(3000, lone.heartbeat(epoch=5, two_way=False, connectivity=theirs))
-        assert lone.group.is_owner is stays and ("right-passed" in lone.codes) is not stays
+        node.run(3000, node.heartbeat(epoch=5, two_way=False, connectivity=Connectivity.FAILED))
+        assert node.group.is_owner and node.group.phase is GroupPhase.IDLE and node.group.decision == "O6"
+        node.run(3000, node.heartbeat(epoch=5, two_way=False, connectivity=peer_connectivity))
+        assert node.group.is_owner is stays and ("right-passed" in node.codes) is not stays
 
 
 @pytest.mark.rule("claim")
-def test_who_may_not_claim_does_not_ask_for_the_address_like_a_rival() -> None:
-    lone = non_owner_node()
-    lone.ping_answers = False
-    lone.run(1000)
-    lone.effects.clear()
-    lone.run(2000)
-    assert not [e for e in lone.effects if isinstance(e, SendProbe)]
-    lone.ping_answers = True
-    lone.run(1500)
-    assert lone.group.is_owner, "and asks again once its own network is proved"
+def test_non_owner_without_connectivity_does_not_probe_the_address() -> None:
+    node = non_owner_node()
+    node.ping_answers = False
+    node.run(1000)
+    node.effects.clear()
+    node.run(2000)
+    assert not [e for e in node.effects if isinstance(e, SendProbe)]
+    node.ping_answers = True
+    node.run(1500)
+    assert node.group.is_owner, "probing resumes once connectivity returns"
 
 
 @pytest.mark.rule("takeover")
-def test_a_node_in_standby_claims_nothing() -> None:
-    lone = non_owner_node()
-    lone.engine.state.overrides.put("mode", "node2", "standby", now_s=0)
-    lone.run(3000)
-    assert lone.group.decision == "S0" and not lone.group.is_owner, "nor does it ask: it could not use the answer"
-    lone.engine.state.peer.fenced_incarnation = lone.engine.state.peer.incarnation
-    lone.run(1000)
-    assert lone.group.decision == "F1" and not lone.group.is_owner
+def test_standby_node_does_not_claim_even_from_a_fenced_peer() -> None:
+    node = non_owner_node()
+    node.engine.state.overrides.put("mode", "node2", "standby", now_s=0)
+    node.run(3000)
+    assert node.group.decision == "S0" and not node.group.is_owner, "a node in standby does not probe either"
+    node.engine.state.peer.fenced_incarnation = node.engine.state.peer.incarnation
+    node.run(1000)
+    assert node.group.decision == "F1" and not node.group.is_owner
 
 
 @pytest.mark.rule("guard")
-def test_what_was_found_again_is_held_by_no_right_of_before() -> None:
-    lone = owner_node()
-    lone.stop_outcome, lone.status_outcome = OperationOutcome.FAILED, OperationOutcome.RUNNING
-    lone.engine.state.overrides.put("pin", "web", "node2", now_s=0)
-    lone.run(14_000, lone.heartbeat(epoch=4))
-    lone.run(200)
-    assert lone.group.phase is GroupPhase.BLOCKED
-    lone.engine.state.overrides.put("pin", "web", "", now_s=0)
-    lone.engine.state.overrides.put("clear", "web", "cleared", now_s=0)
-    lone.run(360)
-    assert lone.group.phase.value == "claiming"
-    (held,) = [e for e in lone.effects if isinstance(e, SetLeases)][-1].held
-    assert held.opened_ns == 0 and lone.group.lifecycle.opened_ns > 0
+def test_group_found_running_again_does_not_reuse_its_earlier_lease_opening() -> None:
+    node = owner_node()
+    node.stop_outcome, node.status_outcome = OperationOutcome.FAILED, OperationOutcome.RUNNING
+    node.engine.state.overrides.put("pin", "web", "node2", now_s=0)
+    node.run(14_000, node.heartbeat(epoch=4))
+    node.run(200)
+    assert node.group.phase is GroupPhase.BLOCKED
+    node.engine.state.overrides.put("pin", "web", "", now_s=0)
+    node.engine.state.overrides.put("clear", "web", "cleared", now_s=0)
+    node.run(360)
+    assert node.group.phase.value == "claiming"
+    (lease,) = [e for e in node.effects if isinstance(e, SetLeases)][-1].held
+    assert lease.opened_ns == 0 and node.group.lifecycle.opened_ns > 0
 
 
 @pytest.mark.rule("takeover")
-def test_nothing_is_claimed_while_it_still_stops() -> None:
-    lone = owner_node()
-    lone.slow = True
-    lone.run(100, lone.heartbeat(OwnershipState.HOLDS, 6, state=GroupRunState.STARTED))
-    assert lone.group.phase is GroupPhase.STOPPING and not lone.group.is_owner
-    lone.run(3000)
-    assert lone.group.phase is GroupPhase.STOPPING and not lone.group.is_owner
-    assert explain_not_running(lone.engine.state, lone.group, lone.now) == "stopping"
+def test_group_is_not_claimed_while_it_is_stopping() -> None:
+    node = owner_node()
+    node.slow = True
+    node.run(100, node.heartbeat(OwnershipState.HOLDS, 6, state=GroupRunState.STARTED))
+    assert node.group.phase is GroupPhase.STOPPING and not node.group.is_owner
+    node.run(3000)
+    assert node.group.phase is GroupPhase.STOPPING and not node.group.is_owner
+    assert explain_not_running(node.engine.state, node.group, node.now) == "stopping"
 
 
 @pytest.mark.rule("token")
-def test_a_start_that_came_too_late_is_decided_anew() -> None:
-    def late(then: OwnershipState, epoch: int) -> list[RunOperation]:
-        lone = SingleNode(index=1)
-        lone.slow = True
-        lone.step(lone.heartbeat(OwnershipState.RELEASED, 5))
-        lone.run(300, lone.heartbeat(epoch=5))
-        (start,) = [e for e in lone.effects if isinstance(e, RunOperation) and e.operation == "start"]
-        assert lone.now - 300 * MS < start.not_after_ns < lone.now + 300 * MS
-        lone.effects.clear()
-        lone.step(lone.heartbeat(then, epoch), OperationFinished(start.op, OperationOutcome.LATE))
-        lone.run(100, lone.heartbeat(then, epoch))
+def test_start_that_missed_its_deadline_is_retried_only_if_still_the_owner() -> None:
+    def starts_after_late_result(peer_ownership: OwnershipState, epoch: int) -> list[RunOperation]:
+        node = SingleNode(index=1)
+        node.slow = True
+        node.step(node.heartbeat(OwnershipState.RELEASED, 5))
+        node.run(300, node.heartbeat(epoch=5))
+        (start,) = [e for e in node.effects if isinstance(e, RunOperation) and e.operation == "start"]
+        assert node.now - 300 * MS < start.not_after_ns < node.now + 300 * MS
+        node.effects.clear()
+        node.step(node.heartbeat(peer_ownership, epoch), OperationFinished(start.op, OperationOutcome.LATE))
+        node.run(100, node.heartbeat(peer_ownership, epoch))
         return [
             e
-            for e in lone.effects
-            if isinstance(e, RunOperation) and e.operation == "start" and e.not_after_ns > lone.now
+            for e in node.effects
+            if isinstance(e, RunOperation) and e.operation == "start" and e.not_after_ns > node.now
         ]
 
-    assert len(late(OwnershipState.RELEASED, 5)) == 1, "it is still its turn"
-    assert late(OwnershipState.HOLDS, 7) == [], "the other node took it meanwhile"
+    assert len(starts_after_late_result(OwnershipState.RELEASED, 5)) == 1, "the node still owns the group"
+    assert starts_after_late_result(OwnershipState.HOLDS, 7) == [], "the peer has taken the group in the meantime"
 
 
-def test_a_start_whose_device_is_gone_is_no_failure_and_follows_when_it_is_back() -> None:
-    """The kernel takes the addresses of a device that vanishes before the host was looked at again."""
-    lone = owner_node()
-    lone.run(2000)  # the other node is lost: nobody else could take it
-    lone.start_outcome = OperationOutcome.NOT_READY
-    lone.step(AddressRemoved(VIP, lone.now))
-    lone.run(1000)
-    assert lone.group.phase == "idle" and lone.group.is_owner and not lone.group.lifecycle.failed
+def test_start_without_its_interface_is_not_a_failure_and_resumes_when_it_returns() -> None:
+    """The kernel removes the addresses of a deleted interface before the daemon has read the interfaces again."""
+    node = owner_node()
+    node.run(2000)  # the peer is lost, so the group cannot move
+    node.start_outcome = OperationOutcome.NOT_READY
+    node.step(AddressRemoved(VIP, node.now))
+    node.run(1000)
+    assert node.group.phase == "idle" and node.group.is_owner and not node.group.lifecycle.failed
     assert (
-        lone.group.lifecycle.stop_reason == ("start-unready", (("resource", VIP),)) and "start-failed" not in lone.codes
+        node.group.lifecycle.stop_reason == ("start-unready", (("resource", VIP),)) and "start-failed" not in node.codes
     )
-    there = lone.group.environment
-    lone.step(InterfacesRead((), (GroupEnvironment("web", problem="address-no-device"),)))
-    lone.effects.clear()
-    lone.run(3000)
-    assert lone.resources_run("start") == []
-    lone.start_outcome = OperationOutcome.OK
-    lone.step(InterfacesRead((), (replace(there, problem=""),)))
-    lone.run(3000)
-    assert lone.group.phase is GroupPhase.RUNNING and lone.resources_run("start") == [VIP, "httpd"]
+    environment = node.group.environment
+    node.step(InterfacesRead((), (GroupEnvironment("web", problem="address-no-device"),)))
+    node.effects.clear()
+    node.run(3000)
+    assert node.resources_run("start") == []
+    node.start_outcome = OperationOutcome.OK
+    node.step(InterfacesRead((), (replace(environment, problem=""),)))
+    node.run(3000)
+    assert node.group.phase is GroupPhase.RUNNING and node.resources_run("start") == [VIP, "httpd"]
 
 
-def test_a_right_that_cannot_be_used_for_want_of_a_device_is_passed_on() -> None:
-    lone = SingleNode()
-    lone.step(InterfacesRead((), (GroupEnvironment("web", problem="address-no-device"),)))
-    lone.run(300, lone.heartbeat(OwnershipState.RELEASED, 4))
-    lone.run(1000, lone.heartbeat(epoch=4))
+def test_ownership_is_released_if_the_interface_is_missing() -> None:
+    node = SingleNode()
+    node.step(InterfacesRead((), (GroupEnvironment("web", problem="address-no-device"),)))
+    node.run(300, node.heartbeat(OwnershipState.RELEASED, 4))
+    node.run(1000, node.heartbeat(epoch=4))
     assert (
-        lone.resources_run("start") == []
-        and not lone.group.is_owner
-        and lone.last_report().ownership is OwnershipState.RELEASED
+        node.resources_run("start") == []
+        and not node.group.is_owner
+        and node.last_report().ownership is OwnershipState.RELEASED
     )
-    assert not lone.last_report().ready and not lone.last_report().failed
+    assert not node.last_report().ready and not node.last_report().failed
 
 
-# -- hand-overs --------------------------------------------------------------------------------------------------------
+# -- Handovers ---------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.rule("0003.7")
-def test_a_planned_hand_over_to_a_peer_that_is_lost_meanwhile_is_none() -> None:
-    lone = owner_node()
-    lone.slow = True
-    lone.engine.state.overrides.put("pin", "web", "node2", now_s=0)
-    lone.step(lone.heartbeat(epoch=4))
-    lone.run(1000)
-    assert lone.group.phase is GroupPhase.STOPPING
-    lone.slow = False
+def test_planned_handover_is_canceled_if_the_peer_is_lost_during_the_stop() -> None:
+    node = owner_node()
+    node.slow = True
+    node.engine.state.overrides.put("pin", "web", "node2", now_s=0)
+    node.step(node.heartbeat(epoch=4))
+    node.run(1000)
+    assert node.group.phase is GroupPhase.STOPPING
+    node.slow = False
     for name in ("httpd", VIP):
-        run = [e for e in lone.effects if isinstance(e, RunOperation) and e.operation == "stop"][-1]
+        run = [e for e in node.effects if isinstance(e, RunOperation) and e.operation == "stop"][-1]
         assert run.resource.name == name
-        lone.step(OperationFinished(run.op, OperationOutcome.OK))
-    lone.run(100)
-    assert lone.group.is_owner and lone.group.ownership.epoch == 4 and lone.group.phase.value == "running"
+        node.step(OperationFinished(run.op, OperationOutcome.OK))
+    node.run(100)
+    assert node.group.is_owner and node.group.ownership.epoch == 4 and node.group.phase.value == "running"
 
 
 @pytest.mark.rule("O2")
-def test_who_yields_takes_the_better_epoch_and_stops() -> None:
-    lone = owner_node()
-    lone.run(100, lone.heartbeat(OwnershipState.HOLDS, 6, state=GroupRunState.STARTED))
-    assert not lone.group.is_owner and lone.group.ownership.epoch == 6 and lone.group.phase is GroupPhase.IDLE
-    assert "yielded" in lone.codes
+def test_outranked_owner_adopts_the_higher_epoch_and_stops() -> None:
+    node = owner_node()
+    node.run(100, node.heartbeat(OwnershipState.HOLDS, 6, state=GroupRunState.STARTED))
+    assert not node.group.is_owner and node.group.ownership.epoch == 6 and node.group.phase is GroupPhase.IDLE
+    assert "yielded" in node.codes
 
 
 @pytest.mark.rule("heal")
-def test_the_one_who_keeps_it_announces_it_again() -> None:
-    lone = owner_node()
-    lone.run(100, lone.heartbeat(OwnershipState.HOLDS, 3, state=GroupRunState.STARTED))
-    assert "both-hold" in lone.codes
-    lone.run(100, lone.heartbeat(epoch=4))
-    assert AnnounceAddress("eth0", VIP) in lone.effects
+def test_winner_of_dual_ownership_announces_its_address_again() -> None:
+    node = owner_node()
+    node.run(100, node.heartbeat(OwnershipState.HOLDS, 3, state=GroupRunState.STARTED))
+    assert "both-hold" in node.codes
+    node.run(100, node.heartbeat(epoch=4))
+    assert AnnounceAddress("eth0", VIP) in node.effects
 
 
-# -- two machines of one name ------------------------------------------------------------------------------------------
+# -- Duplicate node names ----------------------------------------------------------------------------------------------
 
 
 @pytest.mark.rule("probe")
-def test_a_card_that_was_mine_and_answers_now_is_in_the_machine_i_am_a_copy_of() -> None:
-    """It hears nobody, and knows by its stored state, which is the other one's, how the other node's card is called."""
-    copy = SingleNode(stored=replace(KNOWN_PEER, own_macs=(FORMER,)))
-    copy.vip_answers, copy.vip_mac = True, FORMER
-    copy.run(20_000)
-    assert not copy.group.is_owner and explain_not_running(copy.engine.state, copy.group, copy.now) == "vip-answers"
-    assert copy.group.address_probe.peer_macs == (FORMER,)
-    copy.step(AddressObserved("eth0", VIP, FORMER, "announce", copy.now))
-    stranger = SingleNode(stored=KNOWN_PEER)
-    stranger.vip_answers, stranger.vip_mac = True, FORMER
-    assert stranger.run_until_claiming().group.address_probe.foreign_macs == (FORMER,)
+def test_cloned_node_treats_a_reply_from_its_former_mac_as_a_veto() -> None:
+    """The clone hears no heartbeats, but its copied state lists the MAC address of the original machine."""
+    clone = SingleNode(stored=replace(KNOWN_PEER, own_macs=(FORMER_MAC,)))
+    clone.vip_answers, clone.vip_mac = True, FORMER_MAC
+    clone.run(20_000)
+    assert not clone.group.is_owner and explain_not_running(clone.engine.state, clone.group, clone.now) == "vip-answers"
+    assert clone.group.address_probe.peer_macs == (FORMER_MAC,)
+    clone.step(AddressObserved("eth0", VIP, FORMER_MAC, "announce", clone.now))
+    unrelated = SingleNode(stored=KNOWN_PEER)
+    unrelated.vip_answers, unrelated.vip_mac = True, FORMER_MAC
+    assert unrelated.run_until_claiming().group.address_probe.foreign_macs == (FORMER_MAC,)
 
 
 @pytest.mark.rule("disk")
-def test_its_own_cards_are_remembered_the_newest_first_and_not_for_ever() -> None:
+def test_own_macs_are_stored_newest_first_up_to_a_limit() -> None:
     older = tuple(bytes([2, 0, 0, 0, 1, n]) for n in range(MAX_STORED_MACS))
     assert SingleNode(stored=replace(KNOWN_PEER, own_macs=older)).engine.state.to_stored().own_macs == (
         LOCAL_MAC,
         *older[:-1],
     )
-    assert SingleNode(stored=replace(KNOWN_PEER, own_macs=(FORMER, LOCAL_MAC))).engine.state.to_stored().own_macs == (
+    assert SingleNode(
+        stored=replace(KNOWN_PEER, own_macs=(FORMER_MAC, LOCAL_MAC))
+    ).engine.state.to_stored().own_macs == (
         LOCAL_MAC,
-        FORMER,
+        FORMER_MAC,
     )
 
 
 @pytest.mark.rule("takeover")
-def test_while_another_machine_of_this_name_takes_part_nothing_is_begun() -> None:
-    lone = non_owner_node()
+def test_nothing_starts_while_a_duplicate_node_name_is_heard() -> None:
+    node = non_owner_node()
     for _ in range(20):
-        lone.step(DuplicateNodeName(lone.now, refused=False))
-        lone.run(100)
-    assert lone.group.phase is GroupPhase.IDLE and not lone.resources_run("start")
-    assert explain_not_running(lone.engine.state, lone.group, lone.now) == "namesake"
-    lone.run(1000)
-    assert lone.group.is_owner and lone.resources_run("start"), "it is gone"
+        node.step(DuplicateNodeName(node.now, refused=False))
+        node.run(100)
+    assert node.group.phase is GroupPhase.IDLE and not node.resources_run("start")
+    assert explain_not_running(node.engine.state, node.group, node.now) == "namesake"
+    node.run(1000)
+    assert node.group.is_owner and node.resources_run("start"), "the takeover proceeds once the duplicate is gone"
 
 
 @pytest.mark.rule("takeover")
-def test_what_runs_goes_on_beside_another_machine_of_this_name() -> None:
-    lone = owner_node()
+def test_running_group_continues_despite_a_duplicate_node_name() -> None:
+    node = owner_node()
     for _ in range(20):
-        lone.step(DuplicateNodeName(lone.now, refused=False))
-        lone.run(100, lone.heartbeat(epoch=4))
-    assert lone.group.phase is GroupPhase.RUNNING and not lone.resources_run("stop")
+        node.step(DuplicateNodeName(node.now, refused=False))
+        node.run(100, node.heartbeat(epoch=4))
+    assert node.group.phase is GroupPhase.RUNNING and not node.resources_run("stop")
 
 
 @pytest.mark.rule("takeover")
-def test_one_that_came_later_begins_nothing_ever() -> None:
-    lone = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),)))
-    lone.step(DuplicateNodeName(lone.now, refused=True))
-    lone.run(60_000)
-    lone.run(2000, lone.heartbeat(OwnershipState.RELEASED, 9))
-    assert not lone.resources_run("start") and lone.engine.state.mode() is NodeMode.REFUSED
+def test_node_refused_for_a_duplicate_name_never_starts_a_group() -> None:
+    node = SingleNode(stored=replace(KNOWN_PEER, groups=(StoredGroup("web", 4, assigned=True),)))
+    node.step(DuplicateNodeName(node.now, refused=True))
+    node.run(60_000)
+    node.run(2000, node.heartbeat(OwnershipState.RELEASED, 9))
+    assert not node.resources_run("start") and node.engine.state.mode() is NodeMode.REFUSED

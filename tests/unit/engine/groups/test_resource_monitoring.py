@@ -1,4 +1,7 @@
-"""Resources that fail by themselves: noticed, mended in place, moved when that does not help."""
+"""Resource monitoring: failure detection, restart in place, and the move after repeated failures.
+
+The tests run one engine with a scripted peer and scripted agents, and check its operations and log events.
+"""
 
 from __future__ import annotations
 
@@ -14,293 +17,299 @@ from hbcore.model.events import Actor, CommandReceived, OperationFinished, Opera
 from hbcore.model.heartbeat import GroupRunState, NodeMode, OwnershipState
 from tests.support.engine.single_node import SingleNode, owner_node
 
-EVERY_MS = 10_000
-BEHIND = Resource("mailer", "script", "mailer")
+MONITOR_INTERVAL_MS = 10_000
+MAILER = Resource("mailer", "script", "mailer")
 
 
-def member(lone: SingleNode, name: str = "httpd") -> ResourceState:
-    return next(m for m in lone.group.lifecycle.resources if m.resource.name == name)
+def resource_state(node: SingleNode, name: str = "httpd") -> ResourceState:
+    return next(m for m in node.group.lifecycle.resources if m.resource.name == name)
 
 
-def care(lone: SingleNode, **wanted: object) -> None:
-    """For httpd, from now on."""
-    one = member(lone)
-    one.resource = replace(one.resource, policy=replace(one.resource.policy, **wanted))
+def set_httpd_policy(node: SingleNode, **changes: object) -> None:
+    httpd = resource_state(node)
+    httpd.resource = replace(httpd.resource, policy=replace(httpd.resource.policy, **changes))
 
 
-def proved(**more: object) -> SingleNode:
-    """It runs, and its status said so."""
-    lone = owner_node(**more)  # type: ignore[arg-type]
-    lone.run(EVERY_MS + 100, lone.heartbeat(epoch=4))
-    assert member(lone).status_trusted
-    lone.effects.clear()
-    return lone
+def monitored_owner(**options: object) -> SingleNode:
+    """Return an owner on which a monitor has reported httpd as running, so that its status is trusted."""
+    node = owner_node(**options)  # type: ignore[arg-type]
+    node.run(MONITOR_INTERVAL_MS + 100, node.heartbeat(epoch=4))
+    assert resource_state(node).status_trusted
+    node.effects.clear()
+    return node
 
 
-def dies(lone: SingleNode, name: str = "httpd") -> None:
-    """By itself, and one monitor passes."""
-    lone.started.discard(name)
-    lone.run(EVERY_MS, lone.heartbeat(epoch=4))
+def crash_resource(node: SingleNode, name: str = "httpd") -> None:
+    """Make a resource stop unexpectedly, and run for one monitor interval."""
+    node.started.discard(name)
+    node.run(MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
 
 
-def begun(lone: SingleNode) -> list[str]:
+def starts_and_stops(node: SingleNode) -> list[str]:
     return [
         f"{e.operation} {e.resource.name}"
-        for e in lone.effects
+        for e in node.effects
         if isinstance(e, RunOperation) and e.operation != "status"
     ]
 
 
-def test_what_runs_is_asked_every_ten_seconds_but_not_its_address() -> None:
-    lone = owner_node()
-    lone.effects.clear()
-    lone.run(3 * EVERY_MS + 100, lone.heartbeat(epoch=4))
-    asked = [e for e in lone.effects if isinstance(e, RunOperation)]
-    assert [(e.operation, e.resource.name, e.timeout_ns) for e in asked] == [("status", "httpd", 20 * SECOND)] * 3
+def test_service_is_monitored_every_ten_seconds_but_its_address_is_not() -> None:
+    node = owner_node()
+    node.effects.clear()
+    node.run(3 * MONITOR_INTERVAL_MS + 100, node.heartbeat(epoch=4))
+    operations = [e for e in node.effects if isinstance(e, RunOperation)]
+    assert [(e.operation, e.resource.name, e.timeout_ns) for e in operations] == [("status", "httpd", 20 * SECOND)] * 3
 
 
-def test_what_is_not_to_be_monitored_is_never_asked() -> None:
-    lone = proved()
-    care(lone, monitor_ns=0)
-    member(lone).schedule_monitor(lone.now)
-    lone.run(3 * EVERY_MS, lone.heartbeat(epoch=4))
-    assert lone.resources_run("status") == []
-
-
-@pytest.mark.rule("order")
-def test_a_service_that_died_is_started_again_in_its_place_and_the_address_stays() -> None:
-    lone = proved()
-    dies(lone)
-    assert begun(lone) == ["stop httpd", "start httpd"]
-    assert lone.codes == ["resource-failed", "group-started"] and member(lone).failures == 1
-    assert lone.group.is_owner and lone.group.ownership.epoch == 4 and lone.group.phase is GroupPhase.RUNNING
-    assert not lone.group.lifecycle.failed
+def test_zero_monitor_interval_disables_monitoring() -> None:
+    node = monitored_owner()
+    set_httpd_policy(node, monitor_ns=0)
+    resource_state(node).schedule_monitor(node.now)
+    node.run(3 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
+    assert node.resources_run("status") == []
 
 
 @pytest.mark.rule("order")
-def test_all_that_started_after_it_is_stopped_first() -> None:
-    lone = proved(extra_resources=(BEHIND,))
-    lone.started |= {"mailer"}
-    dies(lone)
-    assert begun(lone) == ["stop mailer", "stop httpd", "start httpd", "start mailer"]
-    lone.effects.clear()
-    dies(lone, "mailer")
-    assert begun(lone) == ["stop mailer", "start mailer"], "what stands before it is not touched"
+def test_failed_service_is_restarted_in_place_and_keeps_its_address() -> None:
+    node = monitored_owner()
+    crash_resource(node)
+    assert starts_and_stops(node) == ["stop httpd", "start httpd"]
+    assert node.codes == ["resource-failed", "group-started"] and resource_state(node).failures == 1
+    assert node.group.is_owner and node.group.ownership.epoch == 4 and node.group.phase is GroupPhase.RUNNING
+    assert not node.group.lifecycle.failed
 
 
 @pytest.mark.rule("order")
-def test_an_address_behind_it_stays_on_too() -> None:
-    """No client is better off without, and its gate would ask for a new right."""
+def test_recovery_also_restarts_the_resources_after_the_failed_one() -> None:
+    node = monitored_owner(extra_resources=(MAILER,))
+    node.started |= {"mailer"}
+    crash_resource(node)
+    assert starts_and_stops(node) == ["stop mailer", "stop httpd", "start httpd", "start mailer"]
+    node.effects.clear()
+    crash_resource(node, "mailer")
+    assert starts_and_stops(node) == ["stop mailer", "start mailer"], "earlier resources must keep running"
+
+
+@pytest.mark.rule("order")
+def test_recovery_keeps_an_address_that_follows_the_failed_resource() -> None:
+    """Removing it would not help any client, and reopening its gate would require new ownership."""
     address = Resource("192.168.100.101", "address", "IPaddr", (), Address("192.168.100.101", 24, "eth0"))
-    lone = proved(extra_resources=(address,))
-    dies(lone)
-    assert begun(lone) == ["stop httpd", "start httpd"]
+    node = monitored_owner(extra_resources=(address,))
+    crash_resource(node)
+    assert starts_and_stops(node) == ["stop httpd", "start httpd"]
 
 
-def test_while_it_is_mended_the_group_is_held_and_said_to_be_starting() -> None:
-    lone = proved()
-    lone.slow = True
-    dies(lone)
-    (asked,) = [e for e in lone.effects if isinstance(e, RunOperation)]
-    lone.step(OperationFinished(asked.op, OperationOutcome.STOPPED))
-    assert lone.group.phase is GroupPhase.RECOVERING
-    assert (lone.last_report().ownership, lone.last_report().state) == (OwnershipState.HOLDS, GroupRunState.STARTING)
+def test_recovering_group_is_reported_as_held_and_starting() -> None:
+    node = monitored_owner()
+    node.slow = True
+    crash_resource(node)
+    (monitor,) = [e for e in node.effects if isinstance(e, RunOperation)]
+    node.step(OperationFinished(monitor.op, OperationOutcome.STOPPED))
+    assert node.group.phase is GroupPhase.RECOVERING
+    assert (node.last_report().ownership, node.last_report().state) == (OwnershipState.HOLDS, GroupRunState.STARTING)
 
 
 @pytest.mark.rule("order")
-def test_the_fourth_failure_in_ten_minutes_moves_it() -> None:
-    lone = proved()
+def test_fourth_failure_in_ten_minutes_moves_the_group() -> None:
+    node = monitored_owner()
     for _ in range(3):
-        dies(lone)
-        assert lone.group.phase is GroupPhase.RUNNING
-    lone.effects.clear()
-    dies(lone)
-    assert "moving" in lone.codes and begun(lone) == ["stop httpd", "stop 192.168.100.100"]
-    assert not lone.group.is_owner and lone.group.lifecycle.failed and lone.group.ownership.epoch == 5
+        crash_resource(node)
+        assert node.group.phase is GroupPhase.RUNNING
+    node.effects.clear()
+    crash_resource(node)
+    assert "moving" in node.codes and starts_and_stops(node) == ["stop httpd", "stop 192.168.100.100"]
+    assert not node.group.is_owner and node.group.lifecycle.failed and node.group.ownership.epoch == 5
 
 
-def test_failures_of_long_ago_do_not_count() -> None:
-    lone = proved()
-    care(lone, forget_ns=15 * SECOND)
+def test_expired_failures_do_not_count_toward_a_move() -> None:
+    node = monitored_owner()
+    set_httpd_policy(node, forget_ns=15 * SECOND)
     for _ in range(6):
-        dies(lone)
-        lone.run(2 * EVERY_MS, lone.heartbeat(epoch=4))
-    assert lone.group.is_owner and member(lone).failures == 6 and "moving" not in lone.codes
+        crash_resource(node)
+        node.run(2 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
+    assert node.group.is_owner and resource_state(node).failures == 6 and "moving" not in node.codes
 
 
 @pytest.mark.rule("order")
-def test_where_the_other_cannot_take_it_it_is_mended_here_however_often_it_failed() -> None:
-    lone = proved()
+def test_restarts_are_unlimited_while_the_peer_cannot_take_the_group() -> None:
+    node = monitored_owner()
     for _ in range(6):
-        lone.started.discard("httpd")
-        lone.run(EVERY_MS, lone.heartbeat(epoch=4, mode=NodeMode.STANDBY))
-    assert lone.codes.count("resource-failed") == 6 == lone.codes.count("group-started")
-    assert lone.group.phase is GroupPhase.RUNNING and not lone.group.lifecycle.failed, (
-        "it runs: nothing is held against this node"
+        node.started.discard("httpd")
+        node.run(MONITOR_INTERVAL_MS, node.heartbeat(epoch=4, mode=NodeMode.STANDBY))
+    assert node.codes.count("resource-failed") == 6 == node.codes.count("group-started")
+    assert node.group.phase is GroupPhase.RUNNING and not node.group.lifecycle.failed, (
+        "a successful restart must not mark the node as failed"
     )
 
 
 def test_on_fail_move_moves_at_the_first_failure() -> None:
-    lone = proved()
-    care(lone, on_fail=OnFail.MOVE)
-    dies(lone)
-    assert "moving" in lone.codes and not lone.group.is_owner
+    node = monitored_owner()
+    set_httpd_policy(node, on_fail=OnFail.MOVE)
+    crash_resource(node)
+    assert "moving" in node.codes and not node.group.is_owner
 
 
-def test_on_fail_ignore_tells_and_does_nothing() -> None:
-    lone = proved()
-    care(lone, on_fail=OnFail.IGNORE)
+def test_on_fail_ignore_only_logs_and_counts_failures() -> None:
+    node = monitored_owner()
+    set_httpd_policy(node, on_fail=OnFail.IGNORE)
     for _ in range(5):
-        dies(lone)
-    assert set(lone.codes) == {"resource-failed"} and begun(lone) == [] and member(lone).failures == 5
-
-
-@pytest.mark.rule("order")
-def test_a_status_that_never_said_yes_is_not_believed_when_it_says_no() -> None:
-    lone = owner_node()
-    lone.status_reliable = member(lone).status_trusted = False  # as after a start whose first monitor said no
-    lone.effects.clear()
-    for _ in range(3):
-        dies(lone)
-    assert lone.codes == ["monitor-blind"] and begun(lone) == [], "told once"
-    lone.started.add("httpd")
-    lone.run(EVERY_MS, lone.heartbeat(epoch=4))
-    dies(lone)
-    assert begun(lone) == ["stop httpd", "start httpd"], "from its first yes on"
-
-
-def test_an_agent_with_exit_codes_is_believed_from_the_start() -> None:
-    lone = owner_node()
-    member(lone).status_trusted = False
-    dies(lone)
-    assert "resource-failed" in lone.codes
-
-
-@pytest.mark.rule("order")
-def test_an_answer_that_says_nothing_is_asked_again_soon_and_counts_the_second_time() -> None:
-    lone = proved()
-    lone.status_outcome = OperationOutcome.UNKNOWN
-    due = member(lone).next_monitor_ns
-    lone.run((due - lone.now) // MS + 40, lone.heartbeat(epoch=4))
-    assert lone.codes == ["status-unknown"] and begun(lone) == []
-    assert member(lone).next_monitor_ns - due <= STATUS_RETRY_NS + 20 * MS
-    lone.run(STATUS_RETRY_NS // MS + 40, lone.heartbeat(epoch=4))
-    assert begun(lone)[:1] == ["stop httpd"], "unknown is not stopped: it is stopped before it is started"
-
-
-@pytest.mark.rule("order")
-def test_a_monitor_under_way_holds_nothing_up_and_its_late_answer_counts_for_nothing() -> None:
-    lone = proved()
-    lone.slow = True
-    lone.run(EVERY_MS, lone.heartbeat(epoch=4))
-    (asked,) = [e for e in lone.effects if isinstance(e, RunOperation)]
-    lone.engine.state.overrides.put("run", "web", "stopped", now_s=0)
-    lone.run(40, lone.heartbeat(epoch=4))
-    assert begun(lone) == ["stop httpd"]
-    lone.step(OperationFinished(asked.op, OperationOutcome.STOPPED))
-    assert member(lone).state is ResourcePhase.STOPPING and "resource-failed" not in lone.codes
-
-
-def test_a_stop_that_fails_while_it_is_mended_is_tried_again_and_blocks_in_the_end() -> None:
-    lone = proved()
-    lone.stop_outcome = OperationOutcome.FAILED
-    lone.status_outcome = OperationOutcome.UNKNOWN
-    lone.run(60_000, lone.heartbeat(epoch=4))
+        crash_resource(node)
     assert (
-        lone.group.phase is GroupPhase.BLOCKED and lone.resources_run("start") == [] and lone.group.ownership.assigned
+        set(node.codes) == {"resource-failed"} and starts_and_stops(node) == [] and resource_state(node).failures == 5
     )
 
 
-def test_each_operation_has_the_time_its_care_gives_it() -> None:
-    timing = ResourcePolicy(start_ns=SECOND, stop_ns=2 * SECOND, status_ns=3 * SECOND)
-    lone = owner_node(extra_resources=(replace(BEHIND, policy=timing),))
-    lone.run(EVERY_MS + 100, lone.heartbeat(epoch=4))
-    lone.engine.state.overrides.put("run", "web", "stopped", now_s=0)
-    lone.run(200, lone.heartbeat(epoch=4))
-    given = {
-        e.operation: e.timeout_ns for e in lone.effects if isinstance(e, RunOperation) and e.resource.name == "mailer"
-    }
-    assert given == {"start": SECOND, "stop": 2 * SECOND, "status": 3 * SECOND}
+@pytest.mark.rule("order")
+def test_stopped_status_is_ignored_until_the_script_has_reported_running() -> None:
+    node = owner_node()
+    # as if the first monitor after the start had reported "stopped"
+    node.status_reliable = resource_state(node).status_trusted = False
+    node.effects.clear()
+    for _ in range(3):
+        crash_resource(node)
+    assert node.codes == ["monitor-blind"] and starts_and_stops(node) == [], "logged only once"
+    node.started.add("httpd")
+    node.run(MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
+    crash_resource(node)
+    assert starts_and_stops(node) == ["stop httpd", "start httpd"], "the status is trusted once it has reported running"
 
 
-@pytest.mark.parametrize("spent", [False, True])
-def test_clear_forgets_failures(spent: bool) -> None:
-    lone = proved()
-    for _ in range(3 + spent):
-        dies(lone)
-    lone.engine.state.overrides.put("clear", "web", "cleared", now_s=0)
-    lone.run(100, lone.heartbeat(epoch=5))
-    assert member(lone).failures == 0 and member(lone).failure_times_ns == () and not lone.group.lifecycle.failed
+def test_status_by_exit_code_is_trusted_from_the_start() -> None:
+    node = owner_node()
+    resource_state(node).status_trusted = False
+    crash_resource(node)
+    assert "resource-failed" in node.codes
 
 
 @pytest.mark.rule("order")
-def test_a_start_that_hung_is_not_one_that_worked() -> None:
-    lone = SingleNode()
-    lone.start_outcome = OperationOutcome.UNKNOWN
-    lone.run(200, lone.heartbeat(OwnershipState.RELEASED, 4))
-    lone.run(1000, lone.heartbeat(epoch=4))
-    assert "start-failed" in lone.codes and "group-started" not in lone.codes and lone.resources_run("stop")
+def test_unknown_status_is_retried_soon_and_fails_the_second_time() -> None:
+    node = monitored_owner()
+    node.status_outcome = OperationOutcome.UNKNOWN
+    due_ns = resource_state(node).next_monitor_ns
+    node.run((due_ns - node.now) // MS + 40, node.heartbeat(epoch=4))
+    assert node.codes == ["status-unknown"] and starts_and_stops(node) == []
+    assert resource_state(node).next_monitor_ns - due_ns <= STATUS_RETRY_NS + 20 * MS
+    node.run(STATUS_RETRY_NS // MS + 40, node.heartbeat(epoch=4))
+    assert starts_and_stops(node)[:1] == ["stop httpd"], (
+        "a resource in an unknown state must be stopped before it is started"
+    )
 
 
-# -- a status that says yes to everything ------------------------------------------------------------------------------
+@pytest.mark.rule("order")
+def test_pending_monitor_does_not_delay_a_stop_and_its_late_result_is_ignored() -> None:
+    node = monitored_owner()
+    node.slow = True
+    node.run(MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
+    (monitor,) = [e for e in node.effects if isinstance(e, RunOperation)]
+    node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
+    node.run(40, node.heartbeat(epoch=4))
+    assert starts_and_stops(node) == ["stop httpd"]
+    node.step(OperationFinished(monitor.op, OperationOutcome.STOPPED))
+    assert resource_state(node).state is ResourcePhase.STOPPING and "resource-failed" not in node.codes
 
 
-def test_what_seems_to_run_without_a_word_is_started_to_be_sure() -> None:
-    lone = SingleNode(status=OperationOutcome.RUNNING_UNVERIFIED)
-    lone.run(5000, lone.heartbeat())
-    assert lone.resources_run("start").count("httpd") == 1 and "status-unproved" in lone.codes
-    assert lone.group.phase is GroupPhase.RUNNING and member(lone).failures == 0
+def test_failed_stop_during_recovery_eventually_blocks_the_group() -> None:
+    node = monitored_owner()
+    node.stop_outcome = OperationOutcome.FAILED
+    node.status_outcome = OperationOutcome.UNKNOWN
+    node.run(60_000, node.heartbeat(epoch=4))
+    assert (
+        node.group.phase is GroupPhase.BLOCKED and node.resources_run("start") == [] and node.group.ownership.assigned
+    )
 
 
-def test_it_is_started_only_after_the_other_node_stopped_it() -> None:
-    """A script without a status says yes on both nodes; so does a database that is enabled at boot, and it runs."""
-    lone = SingleNode(status=OperationOutcome.RUNNING_UNVERIFIED)
-    lone.run(2000, lone.heartbeat(OwnershipState.HOLDS, epoch=3, state=GroupRunState.STARTED))
-    assert (lone.resources_run("start"), lone.resources_run("stop").count("httpd")) == ([], 1)
-    lone.run(5000, lone.heartbeat(OwnershipState.RELEASED, epoch=4))
-    assert lone.resources_run("start").count("httpd") == 1
+def test_each_operation_uses_the_timeout_from_the_resource_policy() -> None:
+    policy = ResourcePolicy(start_ns=SECOND, stop_ns=2 * SECOND, status_ns=3 * SECOND)
+    node = owner_node(extra_resources=(replace(MAILER, policy=policy),))
+    node.run(MONITOR_INTERVAL_MS + 100, node.heartbeat(epoch=4))
+    node.engine.state.overrides.put("run", "web", "stopped", now_s=0)
+    node.run(200, node.heartbeat(epoch=4))
+    timeouts = {
+        e.operation: e.timeout_ns for e in node.effects if isinstance(e, RunOperation) and e.resource.name == "mailer"
+    }
+    assert timeouts == {"start": SECOND, "stop": 2 * SECOND, "status": 3 * SECOND}
 
 
-def test_a_new_daemon_does_not_start_again_what_the_former_one_started() -> None:
-    lone = SingleNode(status=OperationOutcome.RUNNING_UNVERIFIED, resumed=True)
-    lone.run(5000, lone.heartbeat())
-    assert lone.group.phase is GroupPhase.RUNNING and lone.resources_run("start") == []
+@pytest.mark.parametrize("spent", [False, True])
+def test_clear_resets_the_failure_history(spent: bool) -> None:
+    node = monitored_owner()
+    for _ in range(3 + spent):
+        crash_resource(node)
+    node.engine.state.overrides.put("clear", "web", "cleared", now_s=0)
+    node.run(100, node.heartbeat(epoch=5))
+    assert (
+        resource_state(node).failures == 0
+        and resource_state(node).failure_times_ns == ()
+        and not node.group.lifecycle.failed
+    )
+
+
+@pytest.mark.rule("order")
+def test_start_with_an_unknown_outcome_counts_as_failed() -> None:
+    node = SingleNode()
+    node.start_outcome = OperationOutcome.UNKNOWN
+    node.run(200, node.heartbeat(OwnershipState.RELEASED, 4))
+    node.run(1000, node.heartbeat(epoch=4))
+    assert "start-failed" in node.codes and "group-started" not in node.codes and node.resources_run("stop")
+
+
+# -- Unverified status and special outcomes ----------------------------------------------------------------------------
+
+
+def test_resource_with_an_unverified_running_status_is_started_anyway() -> None:
+    node = SingleNode(status=OperationOutcome.RUNNING_UNVERIFIED)
+    node.run(5000, node.heartbeat())
+    assert node.resources_run("start").count("httpd") == 1 and "status-unproved" in node.codes
+    assert node.group.phase is GroupPhase.RUNNING and resource_state(node).failures == 0
+
+
+def test_unverified_resource_starts_only_after_the_peer_has_released_the_group() -> None:
+    """A script without a status action reports running on both nodes, but so does a database started at boot."""
+    node = SingleNode(status=OperationOutcome.RUNNING_UNVERIFIED)
+    node.run(2000, node.heartbeat(OwnershipState.HOLDS, epoch=3, state=GroupRunState.STARTED))
+    assert (node.resources_run("start"), node.resources_run("stop").count("httpd")) == ([], 1)
+    node.run(5000, node.heartbeat(OwnershipState.RELEASED, epoch=4))
+    assert node.resources_run("start").count("httpd") == 1
+
+
+def test_restarted_daemon_does_not_start_an_unverified_resource_again() -> None:
+    node = SingleNode(status=OperationOutcome.RUNNING_UNVERIFIED, resumed=True)
+    node.run(5000, node.heartbeat())
+    assert node.group.phase is GroupPhase.RUNNING and node.resources_run("start") == []
 
 
 @pytest.mark.parametrize("kind", ["MailTo", "heartbeat:MailTo"])
-def test_a_message_that_cannot_be_sent_keeps_no_service_away(kind: str) -> None:
-    """The agent fails where there is no mail program, and hangs where there is no name server."""
-    lone = SingleNode(extra_resources=(Resource("MailTo", "script", kind, ("root@localhost",)), BEHIND))
-    lone.failing = {"MailTo"}
-    lone.run(5000, lone.heartbeat(OwnershipState.RELEASED, epoch=4))
-    assert lone.group.lifecycle.run_state is GroupRunState.STARTED and lone.resources_run("start")[-2:] == [
+def test_failing_mailto_resource_does_not_block_the_group(kind: str) -> None:
+    """The agent fails without a mail program, and hangs without a name server."""
+    node = SingleNode(extra_resources=(Resource("MailTo", "script", kind, ("root@localhost",)), MAILER))
+    node.failing = {"MailTo"}
+    node.run(5000, node.heartbeat(OwnershipState.RELEASED, epoch=4))
+    assert node.group.lifecycle.run_state is GroupRunState.STARTED and node.resources_run("start")[-2:] == [
         "MailTo",
         "mailer",
     ]
-    assert "notice-failed" in lone.codes and not lone.group.lifecycle.failed
-    lone.run(3 * EVERY_MS, lone.heartbeat(epoch=4))
-    assert "resource-failed" not in lone.codes
-    plan = lone.engine.plan(lone.now, Command(CommandVerb("group-stop"), "", "web"))
-    lone.step(CommandReceived(1, plan, Actor()))
-    lone.run(1000, lone.heartbeat(epoch=4))
-    assert lone.group.lifecycle.stopped
-    sent = [
+    assert "notice-failed" in node.codes and not node.group.lifecycle.failed
+    node.run(3 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
+    assert "resource-failed" not in node.codes
+    plan = node.engine.plan(node.now, Command(CommandVerb("group-stop"), "", "web"))
+    node.step(CommandReceived(1, plan, Actor()))
+    node.run(1000, node.heartbeat(epoch=4))
+    assert node.group.lifecycle.stopped
+    operations = [
         e
-        for e in lone.effects
+        for e in node.effects
         if isinstance(e, RunOperation) and e.resource.name == "MailTo" and e.operation != "status"
     ]
-    assert {e.timeout_ns for e in sent} == {5 * SECOND}
+    assert {e.timeout_ns for e in operations} == {5 * SECOND}
 
 
 @pytest.mark.parametrize("outcome", [OperationOutcome.REMOTE_UNRESPONSIVE, OperationOutcome.NOT_READY])
-def test_what_nobody_can_answer_for_is_neither_stopped_nor_moved(outcome: OperationOutcome) -> None:
-    """Its files are on a server that hangs, and the other node would ask the same one; or its script is gone, without
-    which it cannot be stopped.
-    """
-    lone = proved()
-    lone.status_outcome = outcome
-    lone.run(5 * EVERY_MS, lone.heartbeat(epoch=4))
-    assert begun(lone) == [] and lone.codes == [] and member(lone).failures == 0
-    lone.status_outcome = OperationOutcome.STOPPED
-    dies(lone)
-    assert "resource-failed" in lone.codes, "it counts again once there is an answer"
+def test_unresponsive_server_or_missing_script_causes_no_recovery_or_move(outcome: OperationOutcome) -> None:
+    """The peer would depend on the same hung file server, and a resource cannot be stopped without its script."""
+    node = monitored_owner()
+    node.status_outcome = outcome
+    node.run(5 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
+    assert starts_and_stops(node) == [] and node.codes == [] and resource_state(node).failures == 0
+    node.status_outcome = OperationOutcome.STOPPED
+    crash_resource(node)
+    assert "resource-failed" in node.codes, "a definite result counts as a failure again"

@@ -1,4 +1,4 @@
-"""What an order's plan shows comes true, in each state, and nobody waits for what cannot come."""
+"""Commands have the effect that their plans predict, judged by what runs on two simulated nodes."""
 
 from __future__ import annotations
 
@@ -13,31 +13,33 @@ FIRST_TIER = ("at home", "node1 off", "beats cut")
 @pytest.mark.parametrize(
     "state", [pytest.param(s, marks=() if s in FIRST_TIER else pytest.mark.system) for s in STATES]
 )
-def test_what_is_shown_comes_true(state: str) -> None:
-    """Each different plan is carried out once, and everything comes to run where it is expected."""
-    asked = 1 if state.endswith("off") else 0
-    answers = plan_all_commands(sim_in_state(state), asked)
+def test_executed_command_has_the_planned_result(state: str) -> None:
+    """Each distinct plan is executed once. Only a silent peer may leave a command pending."""
+    node_index = 1 if state.endswith("off") else 0
+    plans = plan_all_commands(sim_in_state(state), node_index)
     if "beats cut" in state:
-        del answers["fence node2"]  # it lives: the word would be false
-    different = {(plan.steps, plan.overrides): plan for plan in answers.values() if not plan.refused}
-    assert len(different) > 1
-    for plan in different.values():
-        duo = sim_in_state(state)
-        order = plan.command
-        assert duo.command(asked, order.verb, order.node, order.group, order.scope).expected == plan.expected
-        duo.run(12)
-        engine = duo.nodes[asked].engine
+        del plans["fence node2"]  # node2 is alive, so the confirmation would be false
+    distinct = {(plan.steps, plan.overrides): plan for plan in plans.values() if not plan.refused}
+    assert len(distinct) > 1
+    for plan in distinct.values():
+        sim = sim_in_state(state)
+        command = plan.command
+        assert (
+            sim.command(node_index, command.verb, command.node, command.group, command.scope).expected == plan.expected
+        )
+        sim.run(12)
+        engine = sim.nodes[node_index].engine
         assert engine is not None
-        (ticket,) = [t for t in engine.pending_commands.values() if t.plan.command == order][-1:]
-        assert not duo.had_two_owners()
-        if duo.nodes[0].fails and ("web", NAMES[0]) in plan.expected:  # the start fails again, and is reported
-            assert ticket.failed_ns and not ticket.done_ns, order
+        (pending,) = [entry for entry in engine.pending_commands.values() if entry.plan.command == command][-1:]
+        assert not sim.had_two_owners()
+        if sim.nodes[0].fails and ("web", NAMES[0]) in plan.expected:  # the start fails again, and is reported
+            assert pending.failed_ns and not pending.done_ns, command
             continue
         for group, node in plan.expected:
-            runs, wanted = [group in one for one in running_groups(duo)], [node == name for name in NAMES]
+            actual, expected = [group in groups for groups in running_groups(sim)], [node == name for name in NAMES]
             if any(code == "may-start-there" for code, _ in plan.warnings):
-                runs, wanted = [runs[asked]], [False]
-            assert runs == wanted, (order, group, running_groups(duo))
-        if not ticket.done_ns:  # a silent peer confirms nothing
-            assert "beats cut" in state or state.endswith("off"), (order, ticket.unmet)
-            assert {unmet.code for unmet in ticket.unmet} <= {"stop-unconfirmed", "not-started-yet"}, order
+                actual, expected = [actual[node_index]], [False]
+            assert actual == expected, (command, group, running_groups(sim))
+        if not pending.done_ns:  # a silent peer confirms nothing
+            assert "beats cut" in state or state.endswith("off"), (command, pending.unmet)
+            assert {unmet.code for unmet in pending.unmet} <= {"stop-unconfirmed", "not-started-yet"}, command

@@ -21,10 +21,28 @@ from tests.support.paths import ROOT
 
 # hbctl commands that do not change the cluster's state. Any other command must be in the table of postconditions.
 READ_ONLY = {
-    "status", "events", "watch", "report", "replay", "output", "explain", "doctor", "facts", "health", "metrics",
-    "agents", "whatif", "check", "drill", "firewall", "alert test", "lvs status", "config history", "config show",
+    "status",
+    "events",
+    "watch",
+    "report",
+    "replay",
+    "output",
+    "explain",
+    "doctor",
+    "facts",
+    "health",
+    "metrics",
+    "agents",
+    "whatif",
+    "check",
+    "drill",
+    "firewall",
+    "alert test",
+    "lvs status",
+    "config history",
+    "config show",
     "config diff",
-}  # fmt: skip
+}
 LOCAL_FILES_ONLY = {"init", "install-compat", "install-service", "install-monitoring", "lvs real-server"}
 TRANSPORTS = {"stdio", "receive"}
 PACEMAKER_ONLY = {"maintenance on", "maintenance off", *(f"group {verb}" for verb in parser.PACEMAKER_ACTIONS)}
@@ -34,9 +52,9 @@ def execute(machine: SimMachine, verb: str, node: str = "", group: str = "") -> 
     assert machine.engine is not None
     plan = machine.engine.plan(machine.now, Command(CommandVerb(verb), node, group))
     assert not plan.refused
-    ticket = machine.now
-    machine.send_event(CommandReceived(ticket, plan, Actor(0, name="root")))
-    return machine.engine.pending_commands[ticket]
+    command_id = machine.now
+    machine.send_event(CommandReceived(command_id, plan, Actor(0, name="root")))
+    return machine.engine.pending_commands[command_id]
 
 
 def result(command: PendingCommand) -> tuple[str, set[str]]:
@@ -66,92 +84,92 @@ def test_every_state_changing_hbctl_command_has_a_documented_postcondition() -> 
 
 
 def test_command_is_pending_until_the_peer_has_received_it() -> None:
-    duo = two_groups(preferred=A)
-    duo.cut((0, 1))
-    command = execute(duo.world.machines[0], "standby", B)
-    duo.run(2)
+    sim = two_groups(preferred=A)
+    sim.cut((0, 1))
+    command = execute(sim.world.machines[0], "standby", B)
+    sim.run(2)
     assert result(command) == ("pending", {"command-not-received"})
-    duo.heal()
-    duo.run(2)
+    sim.heal()
+    sim.run(2)
     assert result(command) == ("done", set())
 
 
 def test_command_fails_if_it_cannot_be_saved() -> None:
-    duo = two_groups(preferred=A)
-    duo.world.machines[0].disk_full = True
-    command = execute(duo.world.machines[0], "standby", B)
-    duo.run(1)
+    sim = two_groups(preferred=A)
+    sim.world.machines[0].disk_full = True
+    command = execute(sim.world.machines[0], "standby", B)
+    sim.run(1)
     assert result(command) == ("failed", {"command-save-failed"})
 
 
 def test_command_fails_if_a_later_one_reverts_it() -> None:
-    duo = two_groups()
-    command = execute(duo.world.machines[0], "group-stop", group="job")
-    duo.run(0.001)
-    execute(duo.world.machines[0], "group-start", group="job")
-    duo.run(2)
+    sim = two_groups()
+    command = execute(sim.world.machines[0], "group-stop", group="job")
+    sim.run(0.001)
+    execute(sim.world.machines[0], "group-start", group="job")
+    sim.run(2)
     assert result(command) == ("failed", {"command-superseded"})
 
 
 @pytest.mark.parametrize(("group", "runs_on"), [("web", 0), ("job", 1)])
 def test_stop_is_pending_while_the_group_runs_on_an_unreachable_node(group: str, runs_on: int) -> None:
-    duo = sim_in_state("beats cut")
-    command = execute(duo.world.machines[1 - runs_on], "group-stop", group=group)
-    duo.run(3)
-    assert group in running_groups(duo)[runs_on]
+    sim = sim_in_state("beats cut")
+    command = execute(sim.world.machines[1 - runs_on], "group-stop", group=group)
+    sim.run(3)
+    assert group in running_groups(sim)[runs_on]
     assert result(command) == ("pending", {"stop-unconfirmed"})
-    duo.heal()
-    duo.run(3)
-    assert group not in running_groups(duo)[runs_on]
+    sim.heal()
+    sim.run(3)
+    assert group not in running_groups(sim)[runs_on]
     assert result(command) == ("done", set())
 
 
 def test_stop_is_pending_if_the_unreachable_peer_takes_the_group_over() -> None:
-    duo = sim_in_state("beats cut")
-    command = execute(duo.world.machines[0], "group-stop", group="web")
-    duo.run(6)
-    assert "web" in running_groups(duo)[1]
+    sim = sim_in_state("beats cut")
+    command = execute(sim.world.machines[0], "group-stop", group="web")
+    sim.run(6)
+    assert "web" in running_groups(sim)[1]
     assert result(command) == ("pending", {"stop-unconfirmed"})
 
 
 def test_stop_without_quorum_is_pending() -> None:
-    play = MajoritySim(database_config())
-    play.partition(3)
-    play.run(2)
-    command = execute(play.node(3), "group-stop", group=play.world.config.groups[0].name)
-    play.run(1)
+    sim = MajoritySim(database_config())
+    sim.partition(3)
+    sim.run(2)
+    command = execute(sim.node(3), "group-stop", group=sim.world.config.groups[0].name)
+    sim.run(1)
     assert result(command) == ("pending", {"command-no-majority", "stop-unconfirmed"})
-    play.world.network.heal()
-    play.run(3)
+    sim.world.network.heal()
+    sim.run(3)
     assert result(command) == ("done", set())
 
 
 def test_clear_fails_if_the_stop_fails_again() -> None:
-    duo = two_groups()
-    duo.nodes[1].fails = {"stop cron"}
-    duo.run(0.1)
+    sim = two_groups()
+    sim.nodes[1].fails = {"stop cron"}
+    sim.run(0.1)
     for verb in ("group-stop", "group-clear"):
-        command = execute(duo.world.machines[0], verb, group="job")
-        duo.run(14)
-        assert "job" in running_groups(duo)[1]
+        command = execute(sim.world.machines[0], verb, group="job")
+        sim.run(14)
+        assert "job" in running_groups(sim)[1]
         assert result(command) == ("failed", {"stop-failed-there"}), verb
 
 
 @pytest.mark.parametrize(("failing", "expected"), [((0,), ("done", set())), ((0, 1), ("failed", {"failed-there"}))])
 def test_start_succeeds_on_any_node(failing: tuple[int, ...], expected: tuple[str, set[str]]) -> None:
-    duo = sim_in_state("web stopped")
+    sim = sim_in_state("web stopped")
     for number in failing:
-        duo.nodes[number].fails = {"start httpd"}
-    command = execute(duo.world.machines[0], "group-start", group="web")
-    duo.run(3)
+        sim.nodes[number].fails = {"start httpd"}
+    command = execute(sim.world.machines[0], "group-start", group="web")
+    sim.run(3)
     assert result(command) == expected
 
 
 def test_clear_fails_if_the_planned_failback_fails() -> None:
-    duo = sim_in_state("web fails on node1")
-    command = execute(duo.world.machines[1], "group-clear", group="web")
-    duo.run(8)
-    assert "web" in running_groups(duo)[1]
+    sim = sim_in_state("web fails on node1")
+    command = execute(sim.world.machines[1], "group-clear", group="web")
+    sim.run(8)
+    assert "web" in running_groups(sim)[1]
     assert result(command) == ("failed", {"failed-there"})
 
 
@@ -159,36 +177,36 @@ def test_clear_fails_if_the_planned_failback_fails() -> None:
     ("error", "expected"), [("", ("done", set())), ("no route to host", ("failed", {"fence-device-failed"}))]
 )
 def test_fence_of_an_idle_node_waits_for_the_device(error: str, expected: tuple[str, set[str]]) -> None:
-    lone = owner_node()
-    state = lone.engine.state
+    node = owner_node()
+    state = node.engine.state
     state.config = replace(state.config, fencing=(FenceDevice(B, "fence_lab"),))
-    plan = lone.engine.plan(lone.now, Command(CommandVerb.FENCE, B, device=True))
-    lone.engine.step(lone.now, CommandReceived(1, plan, Actor(0)))
-    command = lone.engine.pending_commands[1]
+    plan = node.engine.plan(node.now, Command(CommandVerb.FENCE, B, device=True))
+    node.engine.step(node.now, CommandReceived(1, plan, Actor(0)))
+    command = node.engine.pending_commands[1]
     assert result(command) == ("pending", {"fence-pending"})
-    lone.engine.step(lone.now, FenceFinished(B, state.peer.incarnation, error))
+    node.engine.step(node.now, FenceFinished(B, state.peer.incarnation, error))
     for _ in range(20):
-        lone.now += state.lease.keepalive_ns
-        state.pulse.mark_drained(lone.now)
-        lone.engine.step(lone.now, Tick())
+        node.now += state.lease.keepalive_ns
+        state.pulse.mark_drained(node.now)
+        node.engine.step(node.now, Tick())
     assert result(command) == expected
 
 
 def test_fence_succeeds_if_the_node_reboots_within_the_deadtime() -> None:
     config = with_fence_devices(database_config(2))
-    play = MajoritySim(replace(config, timing=replace(config.timing, deadtime_ns=10 * SECOND, initdead_ns=20 * SECOND)))
-    machine = play.node(1)
+    sim = MajoritySim(replace(config, timing=replace(config.timing, deadtime_ns=10 * SECOND, initdead_ns=20 * SECOND)))
+    machine = sim.node(1)
     assert machine.engine is not None
     assert machine.run_command("fence", "node2", device=True) == ""
-    play.world.run(6)
+    sim.world.run(6)
     (command,) = machine.engine.pending_commands.values()
     assert result(command) == ("done", set())
 
 
 def test_online_does_not_wait_for_a_stopped_group() -> None:
-    duo = sim_in_state("node1 in standby")
-    assert not duo.command(1, "group-stop", "", "web").refused
-    duo.run(1)
-    command = execute(duo.world.machines[1], "online", A)
-    duo.run(3)
+    sim = sim_in_state("node1 in standby")
+    assert not sim.command(1, "group-stop", "", "web").refused
+    sim.run(1)
+    command = execute(sim.world.machines[1], "online", A)
+    sim.run(3)
     assert result(command) == ("done", set())

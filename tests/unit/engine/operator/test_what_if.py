@@ -1,4 +1,4 @@
-"""What if nodes lost their power: played, and then compared with what happens."""
+"""What-if forecasts for the power loss of nodes, compared with the expected steps and with the simulated outcome."""
 
 from __future__ import annotations
 
@@ -10,69 +10,69 @@ from hbcore.sim.majority_scenario import build_cluster, with_fence_devices, with
 from tests.support.engine.majority import MajoritySim
 
 
-def forecast(play: MajoritySim, *lost: str, asked: int = 3) -> CommandPlan:
-    machine = play.node(asked)
+def forecast(sim: MajoritySim, *lost: str, asked: int = 3) -> CommandPlan:
+    machine = sim.node(asked)
     assert machine.engine is not None
     return machine.engine.plan(machine.now, Command(CommandVerb.IF_OFF, lost[0], also=lost[1:]))
 
 
-def lines(plan: CommandPlan) -> list[tuple[str, str, str, str]]:
-    return [(line.kind, line.subject, line.to, line.code) for line in plan.steps]
+def step_summaries(plan: CommandPlan) -> list[tuple[str, str, str, str]]:
+    return [(step.kind, step.subject, step.to, step.code) for step in plan.steps]
 
 
 @pytest.mark.parametrize("asked", [1, 2, 3])
-def test_each_group_goes_where_it_is_said_to_go(asked: int) -> None:
-    play = MajoritySim(build_cluster(3, 2))
-    plan = forecast(play, "node1", asked=asked)
-    assert lines(plan) == [("move", "httpd0", "node2", "")]
+def test_groups_move_as_forecast_by_any_node(asked: int) -> None:
+    sim = MajoritySim(build_cluster(3, 2))
+    plan = forecast(sim, "node1", asked=asked)
+    assert step_summaries(plan) == [("move", "httpd0", "node2", "")]
     assert [code for code, _ in plan.warnings] == ["majority-left"]
-    play.node(1).power_off()
-    play.run(2)
-    assert (play.owners("httpd0"), play.owners("httpd1")) == (["node2"], ["node2"])
+    sim.node(1).power_off()
+    sim.run(2)
+    assert (sim.owners("httpd0"), sim.owners("httpd1")) == (["node2"], ["node2"])
 
 
-def test_without_a_majority_what_must_not_run_twice_goes_on() -> None:
-    play = MajoritySim(build_cluster(3, 2, heavy=1))
-    plan = forecast(play, "node1", "node3")
-    assert lines(plan) == [("stop", "httpd0", "", "")]
+def test_forecast_of_quorum_loss_stops_only_non_exclusive_groups() -> None:
+    sim = MajoritySim(build_cluster(3, 2, heavy=1))
+    plan = forecast(sim, "node1", "node3")
+    assert step_summaries(plan) == [("stop", "httpd0", "", "")]
     assert [code for code, _ in plan.warnings] == ["majority-gone"]
-    play.node(1).power_off()
-    play.node(3).power_off()
-    play.run(2)
-    assert (play.owners("httpd0"), play.owners("mysqld1")) == ([], ["node2"])
+    sim.node(1).power_off()
+    sim.node(3).power_off()
+    sim.run(2)
+    assert (sim.owners("httpd0"), sim.owners("mysqld1")) == ([], ["node2"])
 
 
-HEAVY = build_cluster(3, heavy=1)
+EXCLUSIVE = build_cluster(3, heavy=1)
 
 
 @pytest.mark.parametrize(
     ("config", "kind", "code"),
     [
-        (HEAVY, "blocked", "waits-for-proof"),
-        (with_watchdog(HEAVY), "move", "after-watchdog"),
-        (with_fence_devices(HEAVY), "move", "after-device"),
+        (EXCLUSIVE, "blocked", "waits-for-proof"),
+        (with_watchdog(EXCLUSIVE), "move", "after-watchdog"),
+        (with_fence_devices(EXCLUSIVE), "move", "after-device"),
         (with_takeover_delay(build_cluster(3)), "blocked", "takeover-waits"),
         (with_takeover_delay(build_cluster(3), 60 * SECOND), "blocked", "takeover-in-time"),
     ],
 )
-def test_what_a_group_waits_for(config: ClusterConfig, kind: str, code: str) -> None:
-    play = MajoritySim(config)
-    ((said, _, to, why),) = lines(forecast(play, "node1"))
-    assert (said, to, why) == (kind, "node2", code)
+def test_forecast_names_what_a_takeover_waits_for(config: ClusterConfig, kind: str, code: str) -> None:
+    sim = MajoritySim(config)
+    ((step_kind, _, target, step_code),) = step_summaries(forecast(sim, "node1"))
+    assert (step_kind, target, step_code) == (kind, "node2", code)
 
 
-def test_a_group_that_no_other_node_may_run_stops() -> None:
-    play = MajoritySim(build_cluster(3))
+def test_forecast_stops_a_group_that_has_no_eligible_node() -> None:
+    sim = MajoritySim(build_cluster(3))
     for node in ("node2", "node3"):
-        assert play.node(1).run_command("standby", node) == ""
-    play.run(1)
-    assert lines(forecast(play, "node1")) == [("stop", "httpd0", "", "no-node-left")]
-    assert lines(forecast(play, "node2")) == []
+        assert sim.node(1).run_command("standby", node) == ""
+    sim.run(1)
+    assert step_summaries(forecast(sim, "node1")) == [("stop", "httpd0", "", "no-node-left")]
+    assert step_summaries(forecast(sim, "node2")) == []
 
 
-def test_a_forecast_changes_nothing() -> None:
-    play = MajoritySim(build_cluster(3))
-    before = play.votes()
-    forecast(play, "node1")
-    play.run(1)
-    assert (play.votes(), play.owners()) == (before, ["node1"])
+def test_forecast_does_not_change_the_cluster() -> None:
+    sim = MajoritySim(build_cluster(3))
+    before = sim.votes()
+    forecast(sim, "node1")
+    sim.run(1)
+    assert (sim.votes(), sim.owners()) == (before, ["node1"])

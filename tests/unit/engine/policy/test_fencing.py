@@ -1,4 +1,7 @@
-"""When a lost machine is switched off, and by whom: rules of safety.md 11, played by the real engine."""
+"""Fencing: when a node is powered off, and by which peer (safety.md 11).
+
+The real engine runs in the simulator. The tests check the owners, the hosts' power and the number of fence actions.
+"""
 
 from __future__ import annotations
 
@@ -15,199 +18,197 @@ THREE = with_fence_devices(build_cluster(3, 1, heavy=1))
 DATABASE = "mysqld0"
 
 
-def fenced(play: MajoritySim) -> int:
-    return play.checker.counts["fenced"]
+def fence_count(sim: MajoritySim) -> int:
+    return sim.checker.counts["fenced"]
 
 
-def test_a_database_goes_on_elsewhere_after_its_machine_was_switched_off() -> None:
-    play = MajoritySim(THREE)
-    play.node(1).freeze()
-    play.run(7)
-    assert (play.owners(DATABASE), fenced(play)) == (["node2"], 1)
+def test_exclusive_group_fails_over_after_its_owner_is_fenced() -> None:
+    sim = MajoritySim(THREE)
+    sim.node(1).freeze()
+    sim.run(7)
+    assert (sim.owners(DATABASE), fence_count(sim)) == (["node2"], 1)
 
 
-def test_nobody_is_switched_off_whom_a_majority_hears() -> None:
-    """One wire is cut, between two of the three."""
-    play = MajoritySim(THREE)
-    play.world.network.heartbeats_cut |= {("eth0", 0, 1), ("eth0", 1, 0)}
-    play.run(9)
-    assert (play.owners(DATABASE), fenced(play)) == (["node1"], 0)
+def test_node_that_a_majority_hears_is_not_fenced() -> None:
+    """Only the link between two of the three nodes is cut."""
+    sim = MajoritySim(THREE)
+    sim.world.network.heartbeats_cut |= {("eth0", 0, 1), ("eth0", 1, 0)}
+    sim.run(9)
+    assert (sim.owners(DATABASE), fence_count(sim)) == (["node1"], 0)
 
 
-def test_a_web_server_is_no_reason_to_switch_a_machine_off() -> None:
-    play = MajoritySim(with_fence_devices(build_cluster(3)))
-    play.node(1).freeze()
-    play.run(7)
-    assert (play.owners(), fenced(play)) == (["node2"], 0)
+def test_non_exclusive_group_fails_over_without_fencing() -> None:
+    sim = MajoritySim(with_fence_devices(build_cluster(3)))
+    sim.node(1).freeze()
+    sim.run(7)
+    assert (sim.owners(), fence_count(sim)) == (["node2"], 0)
 
 
-def test_a_proof_counts_for_the_life_that_was_heard() -> None:
-    play = MajoritySim(THREE)
-    play.node(1).power_off()
-    play.run(1)
-    engine = play.node(2).engine
+def test_fence_result_counts_only_for_the_current_incarnation() -> None:
+    sim = MajoritySim(THREE)
+    sim.node(1).power_off()
+    sim.run(1)
+    engine = sim.node(2).engine
     assert engine is not None
     peer = engine.state.peers["node1"]
-    fencing.on_fence_result(engine.state, FenceFinished("node1", peer.incarnation - 1), play.node(2).now)
+    fencing.on_fence_result(engine.state, FenceFinished("node1", peer.incarnation - 1), sim.node(2).now)
     assert not engine.state.is_confirmed_off(peer)
-    fencing.on_fence_result(engine.state, FenceFinished("node1", peer.incarnation), play.node(2).now)
+    fencing.on_fence_result(engine.state, FenceFinished("node1", peer.incarnation), sim.node(2).now)
     assert engine.state.is_confirmed_off(peer)
 
 
-def test_two_nodes_do_not_switch_each_other_off() -> None:
-    """Each has a database, and all ways between them are cut. The later one by name waits, and is off by then."""
+def test_partitioned_pair_fences_only_one_node() -> None:
+    """Each node runs a database. The node whose name sorts last delays its fence action, and is fenced first."""
     pair = with_nodes(with_fence_devices(build_cluster(3, 2, heavy=2)), ("node1", "node2"))
-    play = MajoritySim(pair)
-    play.run(12)
-    assert (play.owners("mysqld0"), play.owners("mysqld1")) == (["node1"], ["node2"])
-    play.partition(1)
-    play.world.network.pairs_cut.add("eth0")
-    play.run(6.4)
-    assert (fenced(play), play.node(1).powered, play.node(2).powered) == (1, True, False)
+    sim = MajoritySim(pair)
+    sim.run(12)
+    assert (sim.owners("mysqld0"), sim.owners("mysqld1")) == (["node1"], ["node2"])
+    sim.partition(1)
+    sim.world.network.pairs_cut.add("eth0")
+    sim.run(6.4)
+    assert (fence_count(sim), sim.node(1).powered, sim.node(2).powered) == (1, True, False)
 
 
-def test_after_a_failure_it_is_tried_again() -> None:
-    play = MajoritySim(THREE)
-    play.node(1).power_off()
-    play.run(5.2)
-    engine, now = play.node(2).engine, play.node(2).now
+def test_failed_fence_is_retried_after_a_delay() -> None:
+    sim = MajoritySim(THREE)
+    sim.node(1).power_off()
+    sim.run(5.2)
+    engine, now = sim.node(2).engine, sim.node(2).now
     assert engine is not None
     fencing.on_fence_result(engine.state, FenceFinished("node1", 1, "no route"), now)
     assert engine.state.peers["node1"].fence_attempt.error == "no route"
     assert list(fencing.request_due_fences(engine.state, now)) == []
     engine.state.peers["node1"].fence_attempt.retry_ns = now
-    assert [one.node for one in fencing.request_due_fences(engine.state, now)] == ["node1"]
+    assert [request.node for request in fencing.request_due_fences(engine.state, now)] == ["node1"]
 
 
-def test_without_devices_the_watchdog_ends_what_runs_without_a_majority() -> None:
-    """The owner is frozen: its machine restarts itself, and only then the others start the database."""
-    play = MajoritySim(with_watchdog(build_cluster(3, 1, heavy=1)))
-    play.node(1).freeze()
-    play.run(9)
-    assert play.owners(DATABASE) == ["node1"], "it may still run"
-    play.run(5)
-    assert play.owners(DATABASE) == ["node2"]
-    assert play.checker.counts["restarted by the watchdog"] == 1
+def test_takeover_without_fence_devices_waits_for_the_watchdog_of_a_frozen_owner() -> None:
+    sim = MajoritySim(with_watchdog(build_cluster(3, 1, heavy=1)))
+    sim.node(1).freeze()
+    sim.run(9)
+    assert sim.owners(DATABASE) == ["node1"], "the database may still be running on node1"
+    sim.run(5)
+    assert sim.owners(DATABASE) == ["node2"]
+    assert sim.checker.counts["restarted by the watchdog"] == 1
 
 
-def test_an_owner_that_is_cut_off_stops_its_database_and_need_not_restart() -> None:
-    play = MajoritySim(with_watchdog(build_cluster(3, 1, heavy=1)))
-    play.partition(1)
-    play.run(7)
-    assert play.owners(DATABASE) == []
-    play.run(22)
-    assert (play.owners(DATABASE), play.checker.counts["restarted by the watchdog"]) == (["node2"], 0)
+def test_partitioned_owner_stops_its_database_and_avoids_a_watchdog_reset() -> None:
+    sim = MajoritySim(with_watchdog(build_cluster(3, 1, heavy=1)))
+    sim.partition(1)
+    sim.run(7)
+    assert sim.owners(DATABASE) == []
+    sim.run(22)
+    assert (sim.owners(DATABASE), sim.checker.counts["restarted by the watchdog"]) == (["node2"], 0)
 
 
-def test_a_restart_of_hbcored_is_no_reason_to_restart_the_machine() -> None:
-    play = MajoritySim(with_watchdog(build_cluster(3, 1, heavy=1)))
-    play.node(1).kill_pulse()
-    play.run(5)
-    play.node(1).kill_daemon()
-    play.run(12)
-    assert (play.owners(DATABASE), play.checker.counts["restarted by the watchdog"]) == (["node1"], 0)
+def test_hbcored_restart_does_not_trigger_the_watchdog() -> None:
+    sim = MajoritySim(with_watchdog(build_cluster(3, 1, heavy=1)))
+    sim.node(1).kill_pulse()
+    sim.run(5)
+    sim.node(1).kill_daemon()
+    sim.run(12)
+    assert (sim.owners(DATABASE), sim.checker.counts["restarted by the watchdog"]) == (["node1"], 0)
 
 
 @pytest.mark.parametrize("nodes", [2, 3])
-def test_a_person_has_a_node_that_answers_switched_off(nodes: int) -> None:
-    """Its database starts elsewhere, and the machine is switched off once."""
-    whole = with_fence_devices(build_cluster(3, 1, heavy=1))
-    play = MajoritySim(whole if nodes == 3 else with_nodes(whole, ("node1", "node2")))
-    engine, now = play.node(2).engine, play.node(2).now
+def test_operator_can_fence_a_live_node(nodes: int) -> None:
+    """The node is fenced once, and its database starts elsewhere."""
+    config = with_fence_devices(build_cluster(3, 1, heavy=1))
+    sim = MajoritySim(config if nodes == 3 else with_nodes(config, ("node1", "node2")))
+    engine, now = sim.node(2).engine, sim.node(2).now
     assert engine is not None
     plan = engine.plan(now, Command(CommandVerb.FENCE, "node1", device=True))
-    assert [(line.kind, line.to) for line in plan.steps] == [("mode", ""), ("move", "node2")]
-    daemon = play.node(2).daemon
+    assert [(step.kind, step.to) for step in plan.steps] == [("mode", ""), ("move", "node2")]
+    daemon = sim.node(2).daemon
     assert daemon is not None
     daemon.send_events(CommandReceived(1, plan, Actor()))
-    play.run(4)
-    assert (play.owners(DATABASE), fenced(play)) == (["node2"], 1)
+    sim.run(4)
+    assert (sim.owners(DATABASE), fence_count(sim)) == (["node2"], 1)
 
 
-def test_who_has_no_device_is_not_switched_off() -> None:
-    play = MajoritySim(build_cluster(3))
-    engine = play.node(2).engine
+def test_fence_command_is_refused_without_a_device() -> None:
+    sim = MajoritySim(build_cluster(3))
+    engine = sim.node(2).engine
     assert engine is not None
-    plan = engine.plan(play.node(2).now, Command(CommandVerb.FENCE, "node1", device=True))
+    plan = engine.plan(sim.node(2).now, Command(CommandVerb.FENCE, "node1", device=True))
     assert plan.refused == "fence-no-device"
 
 
-def test_who_was_switched_off_and_hears_nobody_waits() -> None:
-    """Two nodes whose way to each other stays cut: the one that is on again runs nothing a second time."""
+def test_fenced_node_that_boots_into_a_partition_starts_nothing() -> None:
     pair = with_nodes(with_fence_devices(build_cluster(3, 1, heavy=1)), ("node1", "node2"))
-    play = MajoritySim(pair)
-    play.partition(1)
-    play.run(40)  # it is switched off, boots, and initdead is long over
-    assert (play.owners(DATABASE), fenced(play), play.node(1).powered) == (["node2"], 1, True)
+    sim = MajoritySim(pair)
+    sim.partition(1)
+    sim.run(40)  # node1 is fenced and boots, and initdead expires
+    assert (sim.owners(DATABASE), fence_count(sim), sim.node(1).powered) == (["node2"], 1, True)
 
 
-def test_one_that_was_off_all_the_time_holds_nothing_back() -> None:
-    """All lose their power, and the owner stays off: nobody heard it since, but its device says so."""
-    play = MajoritySim(THREE)
+def test_owner_that_stays_off_after_a_blackout_does_not_block_the_group() -> None:
+    """No node has heard the owner since booting, but its fence device confirms that it is off."""
+    sim = MajoritySim(THREE)
     for number in (1, 2, 3):
-        play.node(number).power_off()
-    play.run(1)
+        sim.node(number).power_off()
+    sim.run(1)
     for number in (2, 3):
-        play.node(number).boot()
-    play.run(20)
-    assert (play.owners(DATABASE), play.node(1).powered) == (["node2"], False)
+        sim.node(number).boot()
+    sim.run(20)
+    assert (sim.owners(DATABASE), sim.node(1).powered) == (["node2"], False)
 
 
-def test_without_a_device_the_word_of_a_person_frees_what_a_dead_machine_ran() -> None:
-    """Also where nobody has heard that machine since."""
-    play = MajoritySim(build_cluster(3, 1, heavy=1))
+def test_operator_confirmation_unblocks_a_group_without_a_fence_device() -> None:
+    """This works even though no node has heard the owner since booting."""
+    sim = MajoritySim(build_cluster(3, 1, heavy=1))
     for number in (1, 2, 3):
-        play.node(number).power_off()
-    play.run(1)
+        sim.node(number).power_off()
+    sim.run(1)
     for number in (2, 3):
-        play.node(number).boot()
-    play.run(16)
-    assert play.owners(DATABASE) == []
-    assert play.node(3).run_command("fence", "node1") == ""
-    play.run(2)
-    assert play.owners(DATABASE) == ["node2"]
+        sim.node(number).boot()
+    sim.run(16)
+    assert sim.owners(DATABASE) == []
+    assert sim.node(3).run_command("fence", "node1") == ""
+    sim.run(2)
+    assert sim.owners(DATABASE) == ["node2"]
 
 
-def test_a_machine_that_was_wrongly_said_to_be_off_gives_way() -> None:
-    play = MajoritySim(build_cluster(3, 1, heavy=1))
-    play.world.network.interface_faults[0, "eth0"] = "silent"
-    play.run(2)
-    play.checker.counts.clear()
-    assert play.node(2).run_command("fence", "node1") == ""
-    play.world.run(3)
-    assert play.owners(DATABASE) == ["node1", "node2"], "the person was wrong, and was warned"
-    play.world.network.heal()
-    play.world.run(1)
-    assert len(play.owners(DATABASE)) == 1
-    play.world.run(3)
-    assert play.checker.counts["not-off"] >= 1, "the next loss needs a proof of its own"
+def test_split_brain_after_a_false_confirmation_ends_when_the_node_returns() -> None:
+    sim = MajoritySim(build_cluster(3, 1, heavy=1))
+    sim.world.network.interface_faults[0, "eth0"] = "silent"
+    sim.run(2)
+    sim.checker.counts.clear()
+    assert sim.node(2).run_command("fence", "node1") == ""
+    sim.world.run(3)
+    assert sim.owners(DATABASE) == ["node1", "node2"], "a false confirmation causes a split brain"
+    sim.world.network.heal()
+    sim.world.run(1)
+    assert len(sim.owners(DATABASE)) == 1
+    sim.world.run(3)
+    assert sim.checker.counts["not-off"] >= 1, "the confirmation must be revoked, so that the next loss needs a new one"
 
 
-def test_who_left_in_order_is_not_switched_off_by_a_new_daemon() -> None:
+def test_node_that_left_cleanly_is_not_fenced_after_a_daemon_restart() -> None:
     pair = with_nodes(with_fence_devices(build_cluster(3, 1, heavy=1)), ("node1", "node2"))
-    play = MajoritySim(pair)
-    play.node(1).request_shutdown()
-    play.run(2)
-    play.node(2).kill_daemon()
-    play.run(8)
-    assert (play.owners(DATABASE), fenced(play)) == (["node2"], 0)
+    sim = MajoritySim(pair)
+    sim.node(1).request_shutdown()
+    sim.run(2)
+    sim.node(2).kill_daemon()
+    sim.run(8)
+    assert (sim.owners(DATABASE), fence_count(sim)) == (["node2"], 0)
 
 
-def test_who_went_out_of_the_list_by_hand_may_still_run_a_database() -> None:
-    """The files of the other two were edited while it ran on, cut off from them."""
-    play = MajoritySim(THREE)
-    play.partition(1)
-    left = with_nodes(THREE, ("node2", "node3"), majority=True)
+def test_manually_removed_owner_blocks_its_exclusive_group_until_cleared() -> None:
+    """The other two nodes' configuration was edited while the owner kept running behind a partition."""
+    sim = MajoritySim(THREE)
+    sim.partition(1)
+    remaining = with_nodes(THREE, ("node2", "node3"), majority=True)
     for number in (2, 3):
-        play.node(number).request_shutdown()
-    play.run(1)
+        sim.node(number).request_shutdown()
+    sim.run(1)
     for number in (2, 3):
-        play.node(number).config = left
-        play.node(number).start_hbcored()
-    play.run(20)
-    assert play.owners(DATABASE) == ["node1"]
-    play.node(1).power_off()
+        sim.node(number).config = remaining
+        sim.node(number).start_hbcored()
+    sim.run(20)
+    assert sim.owners(DATABASE) == ["node1"]
+    sim.node(1).power_off()
     for number in (2, 3):
-        assert play.node(number).run_command("group-clear", "", DATABASE) == ""
-    play.run(2)
-    assert play.owners(DATABASE) == ["node2"]
+        assert sim.node(number).run_command("group-clear", "", DATABASE) == ""
+    sim.run(2)
+    assert sim.owners(DATABASE) == ["node2"]

@@ -20,146 +20,146 @@ def watched(config: ClusterConfig) -> ClusterConfig:
     return replace(config, watchdog="/dev/watchdog")
 
 
-def engine_state(play: MajoritySim, node: int = 2) -> EngineState:
-    engine = play.node(node).engine
+def engine_state(sim: MajoritySim, node: int = 2) -> EngineState:
+    engine = sim.node(node).engine
     assert engine is not None
     return engine.state
 
 
-def lose(play: MajoritySim, *numbers: int) -> MajoritySim:
+def lose(sim: MajoritySim, *numbers: int) -> MajoritySim:
     for number in numbers:
-        play.node(number).power_off()
-    run_exclusively(play, 3)
-    return play
+        sim.node(number).power_off()
+    run_exclusively(sim, 3)
+    return sim
 
 
-def force(play: MajoritySim) -> None:
-    assert play.node(2).run_command("force-quorum") == ""
-    run_exclusively(play, 1)
+def force(sim: MajoritySim) -> None:
+    assert sim.node(2).run_command("force-quorum") == ""
+    run_exclusively(sim, 1)
 
 
-def confirm_off(play: MajoritySim, *numbers: int, on: int = 2) -> None:
+def confirm_off(sim: MajoritySim, *numbers: int, on: int = 2) -> None:
     for number in numbers:
-        assert play.node(on).run_command("fence", f"node{number}") == ""
-    run_exclusively(play, 2)
+        assert sim.node(on).run_command("fence", f"node{number}") == ""
+    run_exclusively(sim, 2)
 
 
 def forced_database(config: ClusterConfig) -> MajoritySim:
     """Return a cluster whose survivor runs the database under forced quorum."""
-    play = lose(MajoritySim(config), 1, 3)
-    force(play)
-    confirm_off(play, 1, 3)
-    assert nodes_running(play) == ["node2"]
-    return play
+    sim = lose(MajoritySim(config), 1, 3)
+    force(sim)
+    confirm_off(sim, 1, 3)
+    assert nodes_running(sim) == ["node2"]
+    return sim
 
 
-def isolate_survivor(play: MajoritySim) -> None:
-    play.partition(2)
-    play.world.network.lan_cut = True
+def isolate_survivor(sim: MajoritySim) -> None:
+    sim.partition(2)
+    sim.world.network.lan_cut = True
 
 
-def return_unheard(play: MajoritySim) -> None:
+def return_unheard(sim: MajoritySim) -> None:
     """Boot the absent nodes so that they hear the survivor, which gets no more from them than the handshake needs."""
     for number in (1, 3):
-        boot(play, number)
+        boot(sim, number)
         for _ in range(3000):
-            play.world.run(0.001)
-            if f"node{number}" in engine_state(play).live_peers(play.node(2).now):
+            sim.world.run(0.001)
+            if f"node{number}" in engine_state(sim).live_peers(sim.node(2).now):
                 break
-        play.world.network.heartbeats_cut.add((DEVICE, number - 1, 1))
-    run_exclusively(play, 5)
-    assert engine_state(play, 1).peers["node2"].group_reports
+        sim.world.network.heartbeats_cut.add((DEVICE, number - 1, 1))
+    run_exclusively(sim, 5)
+    assert engine_state(sim, 1).peers["node2"].group_reports
 
 
 @with_majority
 def test_commands_are_refused_until_quorum_is_forced(witnesses: int) -> None:
-    play = lose(MajoritySim(build_cluster(3, witnesses=witnesses)), 1, 3)
-    survivor = play.node(2)
+    sim = lose(MajoritySim(build_cluster(3, witnesses=witnesses)), 1, 3)
+    survivor = sim.node(2)
     assert survivor.run_command("group-stop", "", "httpd0") == ""
     for verb in ("takeover", "group-move", "group-start"):
         assert survivor.run_command(verb, "node2", "httpd0") == "command-no-quorum"
-    force(play)
+    force(sim)
     assert survivor.run_command("group-start", "", "httpd0") == ""
-    play.run(3)
-    assert (play.owners(), play.checker.counts["lapsed"]) == (["node2"], 0)
+    sim.run(3)
+    assert (sim.owners(), sim.checker.counts["lapsed"]) == (["node2"], 0)
     assert survivor.engine is not None
     assert all(command.done_ns for command in survivor.engine.pending_commands.values())
 
 
-def test_refused_where_it_is_not_needed() -> None:
+def test_force_quorum_is_refused_with_two_nodes_with_quorum_or_on_a_witness() -> None:
     assert lose(MajoritySim(build_cluster(2)), 1).node(2).run_command("force-quorum") == "force-two-nodes"
     assert lose(MajoritySim(build_cluster(3)), 1).node(2).run_command("force-quorum") == "force-has-quorum"
     assert lose(MajoritySim(build_cluster(3, witnesses=1)), 1, 2).node(3).run_command("force-quorum") == "force-witness"
 
 
 @with_majority
-def test_refused_while_an_absent_node_answers(witnesses: int) -> None:
-    play = MajoritySim(build_cluster(3, witnesses=witnesses))
-    play.world.network.heartbeats_cut |= {(DEVICE, 1, 0), (DEVICE, 1, 2)}
-    play.run(3)
-    assert play.node(2).run_command("force-quorum") == "force-node-heard"
-    play.partition(2)
-    play.run(3)
-    assert play.node(2).run_command("force-quorum") == "force-node-answers"
-    lose(play, 1, 3)
-    force(play)
-    assert play.owners() == ["node2"]
+def test_force_quorum_is_refused_while_an_absent_node_answers(witnesses: int) -> None:
+    sim = MajoritySim(build_cluster(3, witnesses=witnesses))
+    sim.world.network.heartbeats_cut |= {(DEVICE, 1, 0), (DEVICE, 1, 2)}
+    sim.run(3)
+    assert sim.node(2).run_command("force-quorum") == "force-node-heard"
+    sim.partition(2)
+    sim.run(3)
+    assert sim.node(2).run_command("force-quorum") == "force-node-answers"
+    lose(sim, 1, 3)
+    force(sim)
+    assert sim.owners() == ["node2"]
 
 
 @with_majority
 def test_exclusive_group_waits_until_every_absent_node_is_confirmed_off(witnesses: int) -> None:
     """The absent nodes are a working majority, so their watchdogs prove nothing."""
-    play = MajoritySim(watched(database_config(3, witnesses=witnesses)))
-    isolate_survivor(play)
-    run_exclusively(play, 3)
-    force(play)
-    run_exclusively(play, PAST_ALL_DELAYS_S)
-    assert nodes_running(play) == ["node1"]
-    confirm_off(lose(play, 1, 3), 1)
-    assert nodes_running(play) == []
-    confirm_off(play, 3)
-    run_exclusively(play, PAST_ALL_DELAYS_S)
-    assert nodes_running(play) == ["node2"]
+    sim = MajoritySim(watched(database_config(3, witnesses=witnesses)))
+    isolate_survivor(sim)
+    run_exclusively(sim, 3)
+    force(sim)
+    run_exclusively(sim, PAST_ALL_DELAYS_S)
+    assert nodes_running(sim) == ["node1"]
+    confirm_off(lose(sim, 1, 3), 1)
+    assert nodes_running(sim) == []
+    confirm_off(sim, 3)
+    run_exclusively(sim, PAST_ALL_DELAYS_S)
+    assert nodes_running(sim) == ["node2"]
 
 
 def test_node_that_left_must_be_confirmed_off_too() -> None:
-    play = MajoritySim(database_config())
-    play.node(3).request_shutdown()
-    force(lose(play, 1))
-    confirm_off(play, 1)
-    assert nodes_running(play) == []
-    confirm_off(play, 3)
-    assert nodes_running(play) == ["node2"]
+    sim = MajoritySim(database_config())
+    sim.node(3).request_shutdown()
+    force(lose(sim, 1))
+    confirm_off(sim, 1)
+    assert nodes_running(sim) == []
+    confirm_off(sim, 3)
+    assert nodes_running(sim) == ["node2"]
 
 
 def test_only_confirmations_since_the_loss_of_quorum_count() -> None:
-    play = lose(MajoritySim(database_config()), 3)
-    confirm_off(play, 3)
-    confirm_off(lose(play, 1), 1)
-    force(play)
-    assert nodes_running(play) == []
-    confirm_off(play, 3)
-    assert nodes_running(play) == ["node2"]
+    sim = lose(MajoritySim(database_config()), 3)
+    confirm_off(sim, 3)
+    confirm_off(lose(sim, 1), 1)
+    force(sim)
+    assert nodes_running(sim) == []
+    confirm_off(sim, 3)
+    assert nodes_running(sim) == ["node2"]
 
 
 @with_majority
 def test_absent_nodes_are_fenced(witnesses: int) -> None:
-    play = MajoritySim(with_fence_devices(database_config(3, witnesses=witnesses)))
-    isolate_survivor(play)
-    run_exclusively(play, 3)
-    force(play)
+    sim = MajoritySim(with_fence_devices(database_config(3, witnesses=witnesses)))
+    isolate_survivor(sim)
+    run_exclusively(sim, 3)
+    force(sim)
     for _ in range(PAST_ALL_DELAYS_S):
-        run_exclusively(play, 1)
-        if nodes_running(play) == ["node2"]:
+        run_exclusively(sim, 1)
+        if nodes_running(sim) == ["node2"]:
             return
     pytest.fail("the survivor did not take over")
 
 
-def test_refused_while_the_majority_relies_on_the_watchdog() -> None:
-    play = MajoritySim(watched(database_config()))
-    play.node(1).agents[GROUP, "proxy"] = AgentBehavior(hanging=frozenset({"stop"}))
-    lose(play, 2, 3)
-    assert play.node(1).run_command("force-quorum") == "force-watchdog"
+def test_force_quorum_is_refused_while_the_majority_relies_on_the_watchdog() -> None:
+    sim = MajoritySim(watched(database_config()))
+    sim.node(1).agents[GROUP, "proxy"] = AgentBehavior(hanging=frozenset({"stop"}))
+    lose(sim, 2, 3)
+    assert sim.node(1).run_command("force-quorum") == "force-watchdog"
 
 
 @with_majority
@@ -167,83 +167,83 @@ def test_refused_while_the_majority_relies_on_the_watchdog() -> None:
 def test_returning_majority_waits_until_the_survivor_is_off(witnesses: int, fencing: bool) -> None:
     """The returning nodes have stored that the survivor was confirmed off during an earlier outage."""
     config = database_config(3, witnesses=witnesses)
-    play = lose(MajoritySim(with_fence_devices(config) if fencing else config), 2)
-    confirm_off(play, 2, on=1)
-    lose(play, 1, 3)
-    boot(play, 2)
-    run_exclusively(play, 12)
-    force(play)
-    confirm_off(play, 1, 3)
-    assert nodes_running(play) == ["node2"]
-    isolate_survivor(play)
-    boot(play, 1, 3)
-    run_exclusively(play, PAST_ALL_DELAYS_S)
+    sim = lose(MajoritySim(with_fence_devices(config) if fencing else config), 2)
+    confirm_off(sim, 2, on=1)
+    lose(sim, 1, 3)
+    boot(sim, 2)
+    run_exclusively(sim, 12)
+    force(sim)
+    confirm_off(sim, 1, 3)
+    assert nodes_running(sim) == ["node2"]
+    isolate_survivor(sim)
+    boot(sim, 1, 3)
+    run_exclusively(sim, PAST_ALL_DELAYS_S)
     if not fencing:
-        assert nodes_running(play) == ["node2"]
-        confirm_off(lose(play, 2), 2, on=1)
-    assert nodes_running(play) == ["node1"]
+        assert nodes_running(sim) == ["node2"]
+        confirm_off(lose(sim, 2), 2, on=1)
+    assert nodes_running(sim) == ["node1"]
 
 
 @with_majority
 def test_returning_majority_does_not_rely_on_the_survivors_watchdog(witnesses: int) -> None:
-    play = forced_database(watched(database_config(3, witnesses=witnesses)))
-    return_unheard(play)
-    isolate_survivor(play)
-    run_exclusively(play, PAST_ALL_DELAYS_S)
-    assert nodes_running(play) == ["node2"]
+    sim = forced_database(watched(database_config(3, witnesses=witnesses)))
+    return_unheard(sim)
+    isolate_survivor(sim)
+    run_exclusively(sim, PAST_ALL_DELAYS_S)
+    assert nodes_running(sim) == ["node2"]
 
 
 def test_majority_that_hears_a_forced_node_starts_nothing() -> None:
     """The survivor reports the group as stopped, but will start it without asking for votes."""
-    play = MajoritySim(build_cluster(3, groups=2, heavy=1))
-    assert play.node(1).run_command("group-move", "node1", "mysqld1") == ""
-    play.run(2)
-    force(lose(play, 1, 3))
-    return_unheard(play)
-    assert engine_state(play).quorum_forced
-    assert play.owners("mysqld1") == []
+    sim = MajoritySim(build_cluster(3, groups=2, heavy=1))
+    assert sim.node(1).run_command("group-move", "node1", "mysqld1") == ""
+    sim.run(2)
+    force(lose(sim, 1, 3))
+    return_unheard(sim)
+    assert engine_state(sim).quorum_forced
+    assert sim.owners("mysqld1") == []
 
 
 @with_majority
 @pytest.mark.parametrize("returning", [1, 3])
-def test_real_majority_ends_it_without_an_interruption(witnesses: int, returning: int) -> None:
+def test_real_majority_ends_forced_quorum_without_an_interruption(witnesses: int, returning: int) -> None:
     config = watched(build_cluster(3, groups=2, witnesses=witnesses, heavy=1))
-    play = MajoritySim(replace(config, auto_failback=False))
-    assert play.node(1).run_command("group-move", "node1", "mysqld1") == ""
-    play.run(2)
-    assert play.node(1).run_command("group-clear", "", "mysqld1") == ""
-    play.run(1)
-    force(lose(play, 1, 3))
-    confirm_off(play, 1, 3)
-    play.checker.counts.clear()
-    play.node(returning).disk_latency_ns = SECOND  # its vote for the exclusive group comes late
-    boot(play, returning)
-    play.run(8)
-    assert [play.owners(group.name) for group in config.groups] == [["node2"], ["node2"]]
-    assert (play.checker.counts["forced-quorum-ended"], play.checker.counts["lapsed"]) == (1, 0)
-    lose(play, returning)
-    assert play.owners(config.groups[0].name) == []
+    sim = MajoritySim(replace(config, auto_failback=False))
+    assert sim.node(1).run_command("group-move", "node1", "mysqld1") == ""
+    sim.run(2)
+    assert sim.node(1).run_command("group-clear", "", "mysqld1") == ""
+    sim.run(1)
+    force(lose(sim, 1, 3))
+    confirm_off(sim, 1, 3)
+    sim.checker.counts.clear()
+    sim.node(returning).disk_latency_ns = SECOND  # its vote for the exclusive group comes late
+    boot(sim, returning)
+    sim.run(8)
+    assert [sim.owners(group.name) for group in config.groups] == [["node2"], ["node2"]]
+    assert (sim.checker.counts["forced-quorum-ended"], sim.checker.counts["lapsed"]) == (1, 0)
+    lose(sim, returning)
+    assert sim.owners(config.groups[0].name) == []
 
 
 @with_majority
-def test_it_survives_a_daemon_restart_but_not_a_reboot(witnesses: int) -> None:
-    play = lose(MajoritySim(build_cluster(3, witnesses=witnesses)), 1, 3)
-    force(play)
-    play.node(2).kill_daemon()
-    play.run(3)
-    assert play.owners() == ["node2"]
-    boot(lose(play, 2), 2)
-    play.run(PAST_ALL_DELAYS_S)
-    assert play.owners() == []
+def test_forced_quorum_survives_a_daemon_restart_but_not_a_reboot(witnesses: int) -> None:
+    sim = lose(MajoritySim(build_cluster(3, witnesses=witnesses)), 1, 3)
+    force(sim)
+    sim.node(2).kill_daemon()
+    sim.run(3)
+    assert sim.owners() == ["node2"]
+    boot(lose(sim, 2), 2)
+    sim.run(PAST_ALL_DELAYS_S)
+    assert sim.owners() == []
 
 
 def test_second_survivor_neither_forces_quorum_nor_gets_the_group() -> None:
-    play = lose(MajoritySim(build_cluster(5)), 3, 4, 5)
-    force(play)
-    play.checker.counts.clear()
-    assert play.node(1).run_command("force-quorum") == "force-already"
-    play.run(5)
-    assert (play.owners(), play.checker.counts["moving"]) == (["node2"], 0)
+    sim = lose(MajoritySim(build_cluster(5)), 3, 4, 5)
+    force(sim)
+    sim.checker.counts.clear()
+    assert sim.node(1).run_command("force-quorum") == "force-already"
+    sim.run(5)
+    assert (sim.owners(), sim.checker.counts["moving"]) == (["node2"], 0)
 
 
 @pytest.mark.parametrize(
@@ -251,20 +251,20 @@ def test_second_survivor_neither_forces_quorum_nor_gets_the_group() -> None:
 )
 def test_removing_a_node_leaves_a_serving_pair(config: ClusterConfig) -> None:
     config = with_ping_node(config)
-    play = lose(MajoritySim(config), 1, 3)
+    sim = lose(MajoritySim(config), 1, 3)
     groups = tuple(replace(group, prefer=("node1", "node2")) for group in config.groups)
     fencing = tuple(device for device in config.fencing if device.node != "node3")
     pair = replace(config, nodes=("node1", "node2"), groups=groups, fencing=fencing)
-    confirm_off(play, 1, 3)
-    force(play)
-    play.checker.counts.clear()
+    confirm_off(sim, 1, 3)
+    force(sim)
+    sim.checker.counts.clear()
     for step in (replace(pair, majority=True), pair):
-        assert play.node(2).hot_restart(step) == ""
-        play.node(2).hang_daemon()  # the new daemon takes longer than a lease to get going
-        play.run(0.6)
-        play.node(2).resume_daemon()
-        play.run(2)
-    play.run(PAST_ALL_DELAYS_S)
-    assert play.owners(groups[0].name) == ["node2"]
-    assert (play.checker.counts["lapsed"], play.checker.counts["group-stopped"]) == (0, 0)
-    assert not engine_state(play).quorum_forced
+        assert sim.node(2).hot_restart(step) == ""
+        sim.node(2).hang_daemon()  # the new daemon takes longer than a lease to get going
+        sim.run(0.6)
+        sim.node(2).resume_daemon()
+        sim.run(2)
+    sim.run(PAST_ALL_DELAYS_S)
+    assert sim.owners(groups[0].name) == ["node2"]
+    assert (sim.checker.counts["lapsed"], sim.checker.counts["group-stopped"]) == (0, 0)
+    assert not engine_state(sim).quorum_forced

@@ -1,4 +1,4 @@
-"""What a restart with other files would leave without a manager."""
+"""`find_orphaned_resources`: the running resources that a new configuration would leave unmanaged."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ VIP = Resource("10.0.0.1", "address", "IPaddr", (), Address("10.0.0.1", 24, "eth
 DISK = Resource("Filesystem", "script", "Filesystem", ("/dev/sdb1", "/srv", "ext4"))
 HTTPD = Resource("httpd", "script", "httpd")
 WEB = GroupDef("10.0.0.1", NAMES, (VIP, DISK, HTTPD))
-WIDER = Resource("10.0.0.1", "address", "IPaddr2", (), Address("10.0.0.1", 16))
-OFTEN = replace(HTTPD, policy=ResourcePolicy(monitor_ns=SECOND))
+VIP_WITH_OTHER_PREFIX = Resource("10.0.0.1", "address", "IPaddr2", (), Address("10.0.0.1", 16))
+HTTPD_WITH_OTHER_POLICY = replace(HTTPD, policy=ResourcePolicy(monitor_ns=SECOND))
 
 
-def running(**states: ResourcePhase) -> Group:
-    """All of it, but for these."""
+def running_group(**states: ResourcePhase) -> Group:
+    """Return a group whose resources are started, except for those in `states`, which is keyed by resource kind."""
     group = Group.from_definition(WEB, SECOND)
-    for member in group.lifecycle.resources:
-        member.state = states.get(member.resource.kind, ResourcePhase.STARTED)
+    for resource_state in group.lifecycle.resources:
+        resource_state.state = states.get(resource_state.resource.kind, ResourcePhase.STARTED)
     return group
 
 
@@ -32,26 +32,28 @@ def running(**states: ResourcePhase) -> Group:
     [
         ((VIP, DISK, HTTPD), ()),
         ((VIP, HTTPD, DISK, Resource("mysql", "script", "mysql")), ()),
-        ((WIDER, DISK, OFTEN), ()),
+        ((VIP_WITH_OTHER_PREFIX, DISK, HTTPD_WITH_OTHER_POLICY), ()),
         ((VIP, DISK), ("httpd",)),
         ((VIP, replace(DISK, args=("/dev/sdc1", "/srv", "ext4")), HTTPD), ("Filesystem",)),
         ((VIP, DISK, replace(HTTPD, agent="systemd")), ("httpd",)),
         ((DISK, HTTPD), ("10.0.0.1",)),
     ],
 )
-def test_what_runs_and_is_not_named_any_more(resources: tuple[Resource, ...], lost: tuple[str, ...]) -> None:
-    named = [GroupDef("10.0.0.1", NAMES, resources), GroupDef("other", NAMES, (HTTPD,))]
-    assert find_orphaned_resources([running()], named) == ([("10.0.0.1", lost)] if lost else [])
+def test_running_resource_missing_from_its_new_group_is_orphaned(
+    resources: tuple[Resource, ...], lost: tuple[str, ...]
+) -> None:
+    definitions = [GroupDef("10.0.0.1", NAMES, resources), GroupDef("other", NAMES, (HTTPD,))]
+    assert find_orphaned_resources([running_group()], definitions) == ([("10.0.0.1", lost)] if lost else [])
 
 
 @pytest.mark.parametrize(
     "state", [ResourcePhase.UNKNOWN, ResourcePhase.STARTING, ResourcePhase.STOPPING, ResourcePhase.FAILED]
 )
-def test_what_is_not_known_to_be_stopped_counts_as_running(state: ResourcePhase) -> None:
-    one = running(httpd=state, IPaddr=ResourcePhase.STOPPED, Filesystem=ResourcePhase.STOPPED)
-    assert find_orphaned_resources([one], []) == [("10.0.0.1", ("httpd",))]
+def test_resource_not_known_to_be_stopped_counts_as_running(state: ResourcePhase) -> None:
+    group = running_group(httpd=state, IPaddr=ResourcePhase.STOPPED, Filesystem=ResourcePhase.STOPPED)
+    assert find_orphaned_resources([group], []) == [("10.0.0.1", ("httpd",))]
 
 
-def test_a_group_at_rest_may_go() -> None:
-    assert find_orphaned_resources([running(**{r.kind: ResourcePhase.STOPPED for r in WEB.resources})], []) == []
-    assert find_orphaned_resources([running()], []) == [("10.0.0.1", ("10.0.0.1", "Filesystem", "httpd"))]
+def test_removed_group_leaves_orphans_only_if_it_is_running() -> None:
+    assert find_orphaned_resources([running_group(**{r.kind: ResourcePhase.STOPPED for r in WEB.resources})], []) == []
+    assert find_orphaned_resources([running_group()], []) == [("10.0.0.1", ("10.0.0.1", "Filesystem", "httpd"))]

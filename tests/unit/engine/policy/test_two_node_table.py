@@ -1,4 +1,8 @@
-"""The decision table, row by row: each row has an input that only it takes, and the order is the one of safety.md 4."""
+"""The two-node decision table (safety.md 4).
+
+Each row has an input that selects it, the rows are in the documented order, and Hypothesis checks safety properties for
+arbitrary inputs.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +22,7 @@ from hbcore.engine.policy.two_node_table import (
 )
 from hbcore.model.heartbeat import Connectivity
 
-CALM = DecisionInputs(
+HEALTHY = DecisionInputs(
     peer=PeerState.TWO_WAY,
     connectivity=Connectivity.OK,
     vip=VipStatus.FREE,
@@ -26,111 +30,111 @@ CALM = DecisionInputs(
     light=True,
     connectivity_stable=True,
 )
-ALONE = replace(CALM, peer=PeerState.LOST)
-HALF = replace(CALM, peer=PeerState.ONE_WAY, one_way_for_deadtime=True)
+PEER_LOST = replace(HEALTHY, peer=PeerState.LOST)
+ONE_WAY = replace(HEALTHY, peer=PeerState.ONE_WAY, one_way_for_deadtime=True)
 
 OWNER_CASES = [
-    ("O1", TableAction.KEEP, CALM),
-    ("O1", TableAction.KEEP, replace(CALM, connectivity=Connectivity.FAILED)),
-    ("O1", TableAction.KEEP, replace(CALM, peer_holds=True)),
-    ("O2", TableAction.YIELD, replace(CALM, peer_holds=True, peer_outranks=True)),
-    ("O2", TableAction.YIELD, replace(HALF, peer_holds=True, peer_outranks=True)),
+    ("O1", TableAction.KEEP, HEALTHY),
+    ("O1", TableAction.KEEP, replace(HEALTHY, connectivity=Connectivity.FAILED)),
+    ("O1", TableAction.KEEP, replace(HEALTHY, peer_holds=True)),
+    ("O2", TableAction.YIELD, replace(HEALTHY, peer_holds=True, peer_outranks=True)),
+    ("O2", TableAction.YIELD, replace(ONE_WAY, peer_holds=True, peer_outranks=True)),
     (
         "O3",
         TableAction.HAND_OVER,
-        replace(CALM, connectivity=Connectivity.FAILED, peer_only_ping_replies=2, peer_ready=True),
+        replace(HEALTHY, connectivity=Connectivity.FAILED, peer_only_ping_replies=2, peer_ready=True),
     ),
     (
         "O1",
         TableAction.KEEP,
-        replace(CALM, connectivity=Connectivity.FAILED, peer_only_ping_replies=1, peer_ready=True),
+        replace(HEALTHY, connectivity=Connectivity.FAILED, peer_only_ping_replies=1, peer_ready=True),
     ),
-    ("O1", TableAction.KEEP, replace(CALM, connectivity=Connectivity.FAILED, peer_only_ping_replies=2)),
-    ("O4", TableAction.KEEP, ALONE),
-    ("O4", TableAction.KEEP, replace(HALF, connectivity=Connectivity.FAILED, peer_host_reachable=True)),
-    ("O4", TableAction.KEEP, replace(ALONE, connectivity=Connectivity.NONE)),
-    ("O5", TableAction.RELEASE, replace(HALF, peer_claims=True)),
-    ("O5", TableAction.RELEASE, replace(HALF, peer_claims=True, peer_knows_epoch=True, one_way_for_deadtime=False)),
-    ("O4", TableAction.KEEP, replace(HALF, peer_claims=True, one_way_for_deadtime=False)),
-    ("O6", TableAction.AWAIT_LEASE_EXPIRY, replace(ALONE, connectivity=Connectivity.FAILED)),
-    ("O6", TableAction.AWAIT_LEASE_EXPIRY, replace(HALF, connectivity=Connectivity.FAILED)),
-    ("O6", TableAction.AWAIT_LEASE_EXPIRY, replace(ALONE, connectivity=Connectivity.SUSPENDED)),
+    ("O1", TableAction.KEEP, replace(HEALTHY, connectivity=Connectivity.FAILED, peer_only_ping_replies=2)),
+    ("O4", TableAction.KEEP, PEER_LOST),
+    ("O4", TableAction.KEEP, replace(ONE_WAY, connectivity=Connectivity.FAILED, peer_host_reachable=True)),
+    ("O4", TableAction.KEEP, replace(PEER_LOST, connectivity=Connectivity.NONE)),
+    ("O5", TableAction.RELEASE, replace(ONE_WAY, peer_claims=True)),
+    ("O5", TableAction.RELEASE, replace(ONE_WAY, peer_claims=True, peer_knows_epoch=True, one_way_for_deadtime=False)),
+    ("O4", TableAction.KEEP, replace(ONE_WAY, peer_claims=True, one_way_for_deadtime=False)),
+    ("O6", TableAction.AWAIT_LEASE_EXPIRY, replace(PEER_LOST, connectivity=Connectivity.FAILED)),
+    ("O6", TableAction.AWAIT_LEASE_EXPIRY, replace(ONE_WAY, connectivity=Connectivity.FAILED)),
+    ("O6", TableAction.AWAIT_LEASE_EXPIRY, replace(PEER_LOST, connectivity=Connectivity.SUSPENDED)),
     (
         "O7",
         TableAction.KEEP_WITH_ALARM,
-        replace(ALONE, connectivity=Connectivity.FAILED, peer_loss_settled=True, neighbour_reachable=True),
+        replace(PEER_LOST, connectivity=Connectivity.FAILED, peer_loss_settled=True, neighbour_reachable=True),
     ),
-    ("O7", TableAction.ISOLATED, replace(ALONE, connectivity=Connectivity.FAILED, peer_loss_settled=True)),
-    ("O7", TableAction.ISOLATED, replace(ALONE, peer=PeerState.LEFT, connectivity=Connectivity.FAILED)),
-    ("O8", TableAction.KEEP, replace(ALONE, connectivity=Connectivity.SUSPENDED, neighbour_reachable=True)),
+    ("O7", TableAction.ISOLATED, replace(PEER_LOST, connectivity=Connectivity.FAILED, peer_loss_settled=True)),
+    ("O7", TableAction.ISOLATED, replace(PEER_LOST, peer=PeerState.LEFT, connectivity=Connectivity.FAILED)),
+    ("O8", TableAction.KEEP, replace(PEER_LOST, connectivity=Connectivity.SUSPENDED, neighbour_reachable=True)),
 ]
 
-OTHER_CASES = [
-    ("S1", TableAction.WAIT, CALM),
-    ("S1", TableAction.START, replace(CALM, has_ownership=True)),
-    ("S2", TableAction.START, replace(CALM, peer_released=True)),
-    ("S2", TableAction.START, replace(ALONE, peer=PeerState.LEFT, peer_released=True)),
-    ("S3", TableAction.CLAIM, HALF),
-    ("S3", TableAction.WAIT, replace(HALF, peer_holds=True)),
-    ("S3", TableAction.WAIT, replace(HALF, peer_claims=True)),
-    ("S3", TableAction.WAIT, replace(HALF, one_way_for_deadtime=False)),
-    ("S3", TableAction.WAIT, replace(HALF, vip=VipStatus.PEER)),
-    ("S3", TableAction.WAIT, replace(HALF, light=False, peer_host_alive=True)),
-    ("S3", TableAction.WAIT, replace(HALF, peer=PeerState.NEVER_SEEN)),
-    ("S4", TableAction.WITHHOLD, replace(ALONE, connectivity=Connectivity.FAILED)),
-    ("S4", TableAction.WITHHOLD, replace(ALONE, connectivity_stable=False)),
-    ("S5", TableAction.CLAIM, ALONE),
+NON_OWNER_CASES = [
+    ("S1", TableAction.WAIT, HEALTHY),
+    ("S1", TableAction.START, replace(HEALTHY, has_ownership=True)),
+    ("S2", TableAction.START, replace(HEALTHY, peer_released=True)),
+    ("S2", TableAction.START, replace(PEER_LOST, peer=PeerState.LEFT, peer_released=True)),
+    ("S3", TableAction.CLAIM, ONE_WAY),
+    ("S3", TableAction.WAIT, replace(ONE_WAY, peer_holds=True)),
+    ("S3", TableAction.WAIT, replace(ONE_WAY, peer_claims=True)),
+    ("S3", TableAction.WAIT, replace(ONE_WAY, one_way_for_deadtime=False)),
+    ("S3", TableAction.WAIT, replace(ONE_WAY, vip=VipStatus.PEER)),
+    ("S3", TableAction.WAIT, replace(ONE_WAY, light=False, peer_host_alive=True)),
+    ("S3", TableAction.WAIT, replace(ONE_WAY, peer=PeerState.NEVER_SEEN)),
+    ("S4", TableAction.WITHHOLD, replace(PEER_LOST, connectivity=Connectivity.FAILED)),
+    ("S4", TableAction.WITHHOLD, replace(PEER_LOST, connectivity_stable=False)),
+    ("S5", TableAction.CLAIM, PEER_LOST),
     (
         "S5",
         TableAction.CLAIM,
-        replace(ALONE, connectivity=Connectivity.SUSPENDED, connectivity_stable=False, neighbour_reachable=True),
+        replace(PEER_LOST, connectivity=Connectivity.SUSPENDED, connectivity_stable=False, neighbour_reachable=True),
     ),
-    ("S4", TableAction.WITHHOLD, replace(ALONE, connectivity=Connectivity.SUSPENDED)),
-    ("S5", TableAction.CLAIM, replace(ALONE, peer_host_alive=True)),
-    ("S5", TableAction.CLAIM, replace(ALONE, light=False)),
-    ("S6", TableAction.VETO, replace(ALONE, vip=VipStatus.PEER)),
-    ("S6", TableAction.VETO, replace(ALONE, vip=VipStatus.PEER, connectivity=Connectivity.FAILED)),
-    ("S7", TableAction.BLOCK, replace(ALONE, light=False, peer_host_alive=True)),
-    ("S7", TableAction.BLOCK, replace(ALONE, vip=VipStatus.NONE, peer_host_alive=True)),
-    ("S8", TableAction.CLAIM, replace(ALONE, vip=VipStatus.NONE)),
-    ("S9", TableAction.CONFLICT, replace(ALONE, vip=VipStatus.FOREIGN)),
-    ("S0", TableAction.WAIT, replace(ALONE, vip=VipStatus.UNKNOWN)),
-    ("S0", TableAction.WAIT, replace(ALONE, peer_host_alive=None)),
-    ("F1", TableAction.CLAIM, replace(ALONE, fenced=True, vip=VipStatus.UNKNOWN, connectivity=Connectivity.FAILED)),
-    ("F1", TableAction.CLAIM, replace(ALONE, fenced=True, vip=VipStatus.PEER, peer_mac_known=False)),
-    ("S6", TableAction.VETO, replace(ALONE, fenced=True, vip=VipStatus.PEER)),
-    ("S7", TableAction.BLOCK, replace(ALONE, fenced=True, light=False, peer_host_alive=True)),
-    ("S7", TableAction.BLOCK, replace(ALONE, fenced=True, vip=VipStatus.NONE, peer_host_alive=True)),
-    ("F1", TableAction.CLAIM, replace(ALONE, fenced=True, peer_host_alive=True)),
-    ("F2", TableAction.FENCE, replace(ALONE, light=False, needs_fencing=True, peer_host_alive=True)),
+    ("S4", TableAction.WITHHOLD, replace(PEER_LOST, connectivity=Connectivity.SUSPENDED)),
+    ("S5", TableAction.CLAIM, replace(PEER_LOST, peer_host_alive=True)),
+    ("S5", TableAction.CLAIM, replace(PEER_LOST, light=False)),
+    ("S6", TableAction.VETO, replace(PEER_LOST, vip=VipStatus.PEER)),
+    ("S6", TableAction.VETO, replace(PEER_LOST, vip=VipStatus.PEER, connectivity=Connectivity.FAILED)),
+    ("S7", TableAction.BLOCK, replace(PEER_LOST, light=False, peer_host_alive=True)),
+    ("S7", TableAction.BLOCK, replace(PEER_LOST, vip=VipStatus.NONE, peer_host_alive=True)),
+    ("S8", TableAction.CLAIM, replace(PEER_LOST, vip=VipStatus.NONE)),
+    ("S9", TableAction.CONFLICT, replace(PEER_LOST, vip=VipStatus.FOREIGN)),
+    ("S0", TableAction.WAIT, replace(PEER_LOST, vip=VipStatus.UNKNOWN)),
+    ("S0", TableAction.WAIT, replace(PEER_LOST, peer_host_alive=None)),
+    ("F1", TableAction.CLAIM, replace(PEER_LOST, fenced=True, vip=VipStatus.UNKNOWN, connectivity=Connectivity.FAILED)),
+    ("F1", TableAction.CLAIM, replace(PEER_LOST, fenced=True, vip=VipStatus.PEER, peer_mac_known=False)),
+    ("S6", TableAction.VETO, replace(PEER_LOST, fenced=True, vip=VipStatus.PEER)),
+    ("S7", TableAction.BLOCK, replace(PEER_LOST, fenced=True, light=False, peer_host_alive=True)),
+    ("S7", TableAction.BLOCK, replace(PEER_LOST, fenced=True, vip=VipStatus.NONE, peer_host_alive=True)),
+    ("F1", TableAction.CLAIM, replace(PEER_LOST, fenced=True, peer_host_alive=True)),
+    ("F2", TableAction.FENCE, replace(PEER_LOST, light=False, needs_fencing=True, peer_host_alive=True)),
 ]
 
 
 @pytest.mark.rule("O1", "O3", "O4", "O5", "O6", "O8")
 @pytest.mark.parametrize(("name", "act", "inputs"), OWNER_CASES)
-def test_owner(name: str, act: TableAction, inputs: DecisionInputs) -> None:
+def test_owner_inputs_select_the_expected_row(name: str, act: TableAction, inputs: DecisionInputs) -> None:
     row = select_row(True, inputs)
     assert (row.name, row.action) == (name, act)
 
 
 @pytest.mark.rule("F1", "F2", "S0", "S1", "S2", "S3", "S4", "S7", "S8", "S9")
-@pytest.mark.parametrize(("name", "act", "inputs"), OTHER_CASES)
-def test_other(name: str, act: TableAction, inputs: DecisionInputs) -> None:
+@pytest.mark.parametrize(("name", "act", "inputs"), NON_OWNER_CASES)
+def test_non_owner_inputs_select_the_expected_row(name: str, act: TableAction, inputs: DecisionInputs) -> None:
     row = select_row(False, inputs)
     assert (row.name, row.action) == (name, act)
 
 
 def test_every_row_is_reached_by_a_case() -> None:
     assert {row.name for row in OWNER_ROWS} == {name for name, _, _ in OWNER_CASES}
-    assert {row.name for row in NON_OWNER_ROWS} == {name for name, _, _ in OTHER_CASES}
+    assert {row.name for row in NON_OWNER_ROWS} == {name for name, _, _ in NON_OWNER_CASES}
 
 
-def test_the_order_is_that_of_safety_4() -> None:
-    def order(rows: tuple[object, ...]) -> list[str]:
+def test_rows_are_in_the_documented_order() -> None:
+    def row_names(rows: tuple[object, ...]) -> list[str]:
         return list(dict.fromkeys(getattr(row, "name", "") for row in rows))
 
-    assert order(OWNER_ROWS) == ["O2", "O5", "O3", "O1", "O7", "O8", "O4", "O6"]
-    assert [n for n in order(NON_OWNER_ROWS) if n not in ("F1", "S0")] == [
+    assert row_names(OWNER_ROWS) == ["O2", "O5", "O3", "O1", "O7", "O8", "O4", "O6"]
+    assert [n for n in row_names(NON_OWNER_ROWS) if n not in ("F1", "S0")] == [
         "S2",
         "S1",
         "S3",
@@ -144,7 +148,7 @@ def test_the_order_is_that_of_safety_4() -> None:
     ]
 
 
-ANY = st.builds(
+ANY_INPUTS = st.builds(
     DecisionInputs,
     peer=st.sampled_from(PeerState),
     connectivity=st.sampled_from(Connectivity),
@@ -167,24 +171,24 @@ ANY = st.builds(
 )
 
 
-@given(ANY)
-def test_no_claim_on_the_unknown_or_against_an_answer(i: DecisionInputs) -> None:
+@given(ANY_INPUTS)
+def test_unfenced_claim_requires_connectivity_and_negative_probe_results(i: DecisionInputs) -> None:
     if select_row(False, i).action is TableAction.CLAIM and not i.fenced:
         assert i.peer in (PeerState.LOST, PeerState.ONE_WAY)
         assert i.vip in (VipStatus.FREE, VipStatus.NONE) and i.peer_host_alive is not None
         assert (i.connectivity is Connectivity.SUSPENDED and i.neighbour_reachable) or (
             i.connectivity_ok and i.connectivity_stable
         )
-        assert i.light or i.peer_host_alive is False, "a heavy group never starts beside a machine that answers"
+        assert i.light or i.peer_host_alive is False, "an exclusive group must not start while the peer's host answers"
         assert not (i.peer is PeerState.ONE_WAY and (i.peer_holds or i.peer_claims))
 
 
-@given(ANY)
-def test_while_both_hear_each_other_ping_stops_nothing_but_a_planned_hand_over(i: DecisionInputs) -> None:
+@given(ANY_INPUTS)
+def test_owner_in_two_way_contact_keeps_or_hands_over_unless_outranked(i: DecisionInputs) -> None:
     if i.peer is PeerState.TWO_WAY and not (i.peer_holds and i.peer_outranks):
         assert select_row(True, i).action in (TableAction.KEEP, TableAction.HAND_OVER)
 
 
-@given(ANY)
+@given(ANY_INPUTS)
 def test_every_input_has_a_row(i: DecisionInputs) -> None:
     assert select_row(True, i) in OWNER_ROWS and select_row(False, i) in NON_OWNER_ROWS

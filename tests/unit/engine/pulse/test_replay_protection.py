@@ -1,6 +1,7 @@
-"""A heart among strangers: beats with the right key that do not echo its nonce cost its real peer nothing.
+"""Replay protection: authenticated heartbeats that do not echo a node's nonce must not disturb its real peer.
 
-Real hearts on both sides, joined by function calls; only the strangers' beats are made by hand.
+Two real pulse cores exchange heartbeats through function calls, and the tests inject handcrafted ones. They check how
+each heartbeat is classified, and how long the cores wait for an accepted one.
 """
 
 from __future__ import annotations
@@ -24,152 +25,173 @@ STEP_NS = 10 * MS
 KEY = AuthKey(1, AuthMethod.SHA1, b"0576e27920f46d92")
 
 
-def heart(me: int, incarnation: int, now_ns: int = 0) -> PulseCore:
-    made = PulseCore(
-        node_index=me,
+def make_core(index: int, incarnation: int, now_ns: int = 0) -> PulseCore:
+    core = PulseCore(
+        node_index=index,
         cluster=CLUSTER,
         incarnation=incarnation,
         generation=0,
-        nonce=1000 + 7 * me + incarnation,
+        nonce=1000 + 7 * index + incarnation,
         timing=TIMING,
         ping_targets=(),
         now_ns=now_ns,
     )
-    made.on_daemon_changed(now_ns)
-    made.handle_daemon_message(now_ns, PublishReport(NodeReport(mode=NodeMode.ONLINE), False))
-    return made
+    core.on_daemon_changed(now_ns)
+    core.handle_daemon_message(now_ns, PublishReport(NodeReport(mode=NodeMode.ONLINE), False))
+    return core
 
 
 class Pair:
-    """Two hearts, and the latest time each was proven to the other."""
+    """Two connected pulse cores. `proven_ns` holds the time at which each last accepted a heartbeat."""
 
     def __init__(self) -> None:
         self.now_ns = 0
-        self.hearts = [heart(0, 100), heart(1, 100)]
+        self.hearts = [make_core(0, 100), make_core(1, 100)]
         self.proven_ns = [0, 0]
         self.gap_ns = 0
 
     def run(self, for_ns: int) -> None:
-        """Lets time pass; `gap_ns` is the longest either had to wait for a beat that counts."""
-        end = self.now_ns + for_ns
-        while self.now_ns < end:
+        """Advance the time, and update `gap_ns`, the longest wait of either core for an accepted heartbeat."""
+        end_ns = self.now_ns + for_ns
+        while self.now_ns < end_ns:
             self.now_ns += STEP_NS
-            for me in (0, 1):
-                self.hearts[me].handle_daemon_message(
+            for index in (0, 1):
+                self.hearts[index].handle_daemon_message(
                     self.now_ns, PublishReport(NodeReport(mode=NodeMode.ONLINE), False)
-                )  # the daemon lives
-                for effect in self.hearts[me].on_timer(self.now_ns):
+                )  # keeps the daemon alive
+                for effect in self.hearts[index].on_timer(self.now_ns):
                     if isinstance(effect, SendHeartbeat):
-                        self.deliver(1 - me, effect.heartbeat)
+                        self.deliver(1 - index, effect.heartbeat)
             self.gap_ns = max(self.gap_ns, *(self.now_ns - at for at in self.proven_ns))
 
-    def deliver(self, to: int, beat: Heartbeat) -> None:
-        kind, _ = self.hearts[to].receive_heartbeat("eth0", self.now_ns, beat)
+    def deliver(self, receiver: int, heartbeat: Heartbeat) -> None:
+        kind, _ = self.hearts[receiver].receive_heartbeat("eth0", self.now_ns, heartbeat)
         if kind is HeartbeatClass.ACCEPTED:
-            self.proven_ns[to] = self.now_ns
+            self.proven_ns[receiver] = self.now_ns
 
 
-def stranger(rng: random.Random, incarnation: int) -> Heartbeat:
-    """Says that it is node 0 or 1, and echoes nothing that anyone said."""
-    frame = HeartbeatHeader(
+def forged_heartbeat(rng: random.Random, incarnation: int) -> Heartbeat:
+    """Return a heartbeat that claims to be from node 0 or 1 and echoes a nonce that neither uses."""
+    header = HeartbeatHeader(
         CLUSTER, rng.randrange(2), incarnation, 0, rng.randrange(2**63), 5, (Echo(0, 6, 0), Echo(1, 6, 0))
     )
-    return Heartbeat(frame, NodeReport(mode=NodeMode.ONLINE))
+    return Heartbeat(header, NodeReport(mode=NodeMode.ONLINE))
 
 
 @pytest.mark.parametrize("incarnation", [1, 99, 100, 101, 2**63 - 1])
-def test_strangers_do_not_come_between_two_nodes(incarnation: int) -> None:
+def test_forged_heartbeats_do_not_interrupt_contact_between_two_nodes(incarnation: int) -> None:
     pair, rng = Pair(), random.Random(694)
     pair.run(SECOND)
     pair.gap_ns = 0
     for _ in range(300):
-        for to in (0, 1):
-            beat = stranger(rng, incarnation)
-            kind, tell = pair.hearts[to].receive_heartbeat("eth0", pair.now_ns, beat)
-            assert kind is (HeartbeatClass.OWN if beat.header.node == to else HeartbeatClass.UNPROVEN) and tell is None
+        for receiver in (0, 1):
+            heartbeat = forged_heartbeat(rng, incarnation)
+            kind, forwarded = pair.hearts[receiver].receive_heartbeat("eth0", pair.now_ns, heartbeat)
+            assert (
+                kind is (HeartbeatClass.OWN if heartbeat.header.node == receiver else HeartbeatClass.UNPROVEN)
+                and forwarded is None
+            )
         pair.run(STEP_NS)
-    assert pair.gap_ns <= TIMING.keepalive_ns + STEP_NS, "no beat goes to a stranger while the peer is heard"
+    assert pair.gap_ns <= TIMING.keepalive_ns + STEP_NS, "no heartbeat may echo a forged sender while the peer is heard"
 
 
-def test_a_node_that_boots_is_heard_although_its_old_beats_are_replayed() -> None:
-    """The recording and the new life speak in turn, at the same rate: the new one must win."""
+def test_rebooted_node_is_accepted_while_its_old_heartbeats_are_replayed() -> None:
+    """Replayed heartbeats compete with those of the new incarnation, which must win."""
     pair = Pair()
     pair.run(SECOND)
-    old = Heartbeat(
+    replayed = Heartbeat(
         HeartbeatHeader(CLUSTER, 1, 100, 0, 5, 1107, (Echo(0, 4711, 0),)), NodeReport(mode=NodeMode.ONLINE)
-    )  # echoes a nonce of long ago
-    pair.hearts[0] = heart(0, 200, pair.now_ns)  # both start anew
-    pair.hearts[1] = heart(1, 200, pair.now_ns)
-    begun = pair.now_ns
+    )  # echoes an outdated nonce
+    pair.hearts[0] = make_core(0, 200, pair.now_ns)  # both nodes restart
+    pair.hearts[1] = make_core(1, 200, pair.now_ns)
+    start_ns = pair.now_ns
     for _ in range(100):
         pair.run(STEP_NS)
-        pair.hearts[0].receive_heartbeat("eth0", pair.now_ns, old)
-    assert min(pair.proven_ns) - begun > 500 * MS
+        pair.hearts[0].receive_heartbeat("eth0", pair.now_ns, replayed)
+    assert min(pair.proven_ns) - start_ns > 500 * MS
     pair.gap_ns = 0
     for _ in range(100):
         pair.run(STEP_NS)
-        pair.hearts[0].receive_heartbeat("eth0", pair.now_ns, old)
-    assert pair.gap_ns <= TIMING.keepalive_ns + STEP_NS, "once proven, the recording is nothing"
+        pair.hearts[0].receive_heartbeat("eth0", pair.now_ns, replayed)
+    assert pair.gap_ns <= TIMING.keepalive_ns + STEP_NS, "replays must have no effect once the peer is accepted"
 
 
-def test_recordings_sent_faster_than_heartbeats_keep_no_two_nodes_apart() -> None:
-    """Both have booted, so neither knows the other; of each life before there is a recording."""
+def test_replay_flood_does_not_prevent_contact_after_a_reboot() -> None:
+    """Both nodes have rebooted, so neither knows the other. Heartbeats of ten earlier incarnations are replayed."""
     pair = Pair()
     pair.run(SECOND)
-    pair.hearts = [heart(n, 200, pair.now_ns) for n in (0, 1)]
-    begun = pair.now_ns
-    while min(pair.proven_ns) <= begun:
-        for life in range(100, 110):
-            for to in (0, 1):
-                frame = HeartbeatHeader(CLUSTER, 1 - to, life, 0, 5, 1000 + life, (Echo(to, 4711, 0),))
-                old = Heartbeat(frame, NodeReport(mode=NodeMode.ONLINE))
-                pair.hearts[to].receive_heartbeat("eth0", pair.now_ns, old)
+    pair.hearts = [make_core(n, 200, pair.now_ns) for n in (0, 1)]
+    start_ns = pair.now_ns
+    while min(pair.proven_ns) <= start_ns:
+        for incarnation in range(100, 110):
+            for receiver in (0, 1):
+                header = HeartbeatHeader(
+                    CLUSTER, 1 - receiver, incarnation, 0, 5, 1000 + incarnation, (Echo(receiver, 4711, 0),)
+                )
+                replayed = Heartbeat(header, NodeReport(mode=NodeMode.ONLINE))
+                pair.hearts[receiver].receive_heartbeat("eth0", pair.now_ns, replayed)
         pair.run(STEP_NS)
-        assert pair.now_ns - begun < 5 * SECOND
+        assert pair.now_ns - start_ns < 5 * SECOND
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_whatever_is_well_formed_and_proven_breaks_no_heart(seed: int) -> None:
-    """With key and nonce: counted in one class each, never an exception, and what it answers fits the wire."""
+def test_random_heartbeats_with_a_valid_nonce_are_classified_without_errors(seed: int) -> None:
+    """The heartbeats that the core sends in response must also fit into one packet."""
     rng = random.Random(seed)
     pair = Pair()
     pair.run(SECOND)
-    me = pair.hearts[0]
+    core = pair.hearts[0]
     for _ in range(5000):
         now = pair.now_ns = pair.now_ns + rng.choice([1, STEP_NS, SECOND])
         echo = Echo(
-            rng.choice([0, 0, 0, 1, 255]), rng.choice([me.nonce, me.nonce, 0, 7]),
-            rng.choice([0, 1, 10, rng.randrange(2**63)]), rng.randrange(2**32),
-        )  # fmt: skip
-        frame = HeartbeatHeader(
-            CLUSTER, rng.randrange(2), rng.choice([0, 99, 100, 101, rng.randrange(2**63)]), rng.choice([0, 1, 2**62]),
-            rng.choice([0, 1, 50, rng.randrange(2**63)]), rng.randrange(1, 2**64), (echo,), rng.choice([1, 2, 255]),
-        )  # fmt: skip
-        kind, tell = me.receive_heartbeat(
-            rng.choice(["eth0", "eth1"]), now, Heartbeat(frame, NodeReport(mode=rng.choice(list(NodeMode))))
+            rng.choice([0, 0, 0, 1, 255]),
+            rng.choice([core.nonce, core.nonce, 0, 7]),
+            rng.choice([0, 1, 10, rng.randrange(2**63)]),
+            rng.randrange(2**32),
+        )
+        header = HeartbeatHeader(
+            CLUSTER,
+            rng.randrange(2),
+            rng.choice([0, 99, 100, 101, rng.randrange(2**63)]),
+            rng.choice([0, 1, 2**62]),
+            rng.choice([0, 1, 50, rng.randrange(2**63)]),
+            rng.randrange(1, 2**64),
+            (echo,),
+            rng.choice([1, 2, 255]),
+        )
+        kind, forwarded = core.receive_heartbeat(
+            rng.choice(["eth0", "eth1"]), now, Heartbeat(header, NodeReport(mode=rng.choice(list(NodeMode))))
         )
         assert kind in set(HeartbeatClass)
-        assert (tell is not None) == (kind in (HeartbeatClass.ACCEPTED, HeartbeatClass.REPEAT))
-        assert kind not in (HeartbeatClass.ACCEPTED, HeartbeatClass.REPEAT) or (echo.node, echo.nonce) == (0, me.nonce)
-        for effect in me.on_timer(now):
+        assert (forwarded is not None) == (kind in (HeartbeatClass.ACCEPTED, HeartbeatClass.REPEAT))
+        assert kind not in (HeartbeatClass.ACCEPTED, HeartbeatClass.REPEAT) or (echo.node, echo.nonce) == (
+            0,
+            core.nonce,
+        )
+        for effect in core.on_timer(now):
             if isinstance(effect, SendHeartbeat):
                 assert len(encode(effect.heartbeat, KEY)) < 1400
 
 
-def test_no_beat_with_the_right_key_ends_pulse() -> None:
-    """Where the key is known or crc, each field is a stranger's: 65 beats with sequence number 0 ended it once."""
+def test_random_header_fields_do_not_crash_pulse() -> None:
+    """With a leaked key or `crc`, an attacker controls every field, and can send 65 heartbeats with sequence 0."""
     for seed in range(200):
-        drawn = random.Random(seed)
-        one, now_ns, lives = heart(0, 100), SECOND, drawn.choice([1, 3, 500])
+        rng = random.Random(seed)
+        core, now_ns, incarnations = make_core(0, 100), SECOND, rng.choice([1, 3, 500])
         for _ in range(150):
-            now_ns += drawn.choice([0, MS, 60 * MS])
-            life = drawn.randrange(lives) + 1
-            frame = HeartbeatHeader(
-                CLUSTER, drawn.choice([0, 1, 1, 2]), life, 0, drawn.choice([0, 0, 1, 2**63 - 1]), life,
-                (Echo(0, drawn.choice([0, one.nonce]), drawn.choice([0, 1, 2**63 - 1])),),
-            )  # fmt: skip
-            one.receive_heartbeat(
-                drawn.choice(["eth0", "eth1"]), now_ns, Heartbeat(frame, NodeReport(mode=NodeMode.ONLINE))
+            now_ns += rng.choice([0, MS, 60 * MS])
+            incarnation = rng.randrange(incarnations) + 1
+            header = HeartbeatHeader(
+                CLUSTER,
+                rng.choice([0, 1, 1, 2]),
+                incarnation,
+                0,
+                rng.choice([0, 0, 1, 2**63 - 1]),
+                incarnation,
+                (Echo(0, rng.choice([0, core.nonce]), rng.choice([0, 1, 2**63 - 1])),),
             )
-            one.on_timer(now_ns)
-        one.export_state()
+            core.receive_heartbeat(
+                rng.choice(["eth0", "eth1"]), now_ns, Heartbeat(header, NodeReport(mode=NodeMode.ONLINE))
+            )
+            core.on_timer(now_ns)
+        core.export_state()
