@@ -1,4 +1,7 @@
-"""Every code that formats and check can say has a sentence, with exactly the arguments it is given."""
+"""The message codes of `hbcore.config` and `hbcore.admin.check` match the catalog.
+
+Codes are collected from the source. Each must have a message, and must be given every argument that the message uses.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +16,9 @@ from hbcore.messages.en.config import MESSAGES
 from tests.support.paths import ROOT
 
 SOURCES = [path for package in ("config", "admin/check") for path in sorted((ROOT / "hbcore" / package).rglob("*.py"))]
-# Codes that are put together or looked up at run time, with what they are given.
-BUILT: dict[str, set[str]] = {
-    **{idle.code: {"option"} for idle in ha_cf_directives.IGNORED.values()},
+# Codes that are built or looked up at run time, with their arguments.
+DYNAMIC_CODES: dict[str, set[str]] = {
+    **{ignored.code: {"option"} for ignored in ha_cf_directives.IGNORED.values()},
     **{code: {"option"} for code in ha_cf_directives.REJECTED.values()},
     **{code: set() for code in (*ldirectord.IGNORED.values(), *ldirectord.UNSUPPORTED_SERVICES.values())},
     "refused-stonith-agent": {"option", "type", "agent"},
@@ -66,11 +69,11 @@ BUILT: dict[str, set[str]] = {
     "vip-device-missing": {"device", "devices", "ip"},
     "vip-device-missing-near": {"device", "devices", "ip", "near"},
 }
-FAULT_OPTION = {"option", "column", "line"}  # whoever tells a Fault adds what it is about, and where
+FAILURE_ARGUMENTS = {"option", "column", "line"}  # added by the code that reports a ParseFailure
 
 
-def calls() -> Iterator[tuple[str, set[str], bool]]:
-    """(code, names of arguments, is it a Fault) of every call that tells a problem with a literal code."""
+def message_calls() -> Iterator[tuple[str, set[str], bool]]:
+    """Yield (code, argument names, whether it is a `ParseFailure`) for each diagnostic with a literal code."""
     for source in SOURCES:
         for node in ast.walk(ast.parse(source.read_text())):
             if not isinstance(node, ast.Call):
@@ -79,37 +82,37 @@ def calls() -> Iterator[tuple[str, set[str], bool]]:
             index = {"error": 1, "warning": 1, "note": 1, "make_failure": 0}.get(name)
             if index is None or len(node.args) <= index:
                 continue
-            given = {keyword.arg for keyword in node.keywords if keyword.arg is not None}
+            arguments = {keyword.arg for keyword in node.keywords if keyword.arg is not None}
             if any(keyword.arg is None for keyword in node.keywords):
-                continue  # arguments of another place: BUILT has them
+                continue  # the call uses **kwargs; DYNAMIC_CODES lists its arguments
             for constant in ast.walk(node.args[index]):
                 if isinstance(constant, ast.Constant) and isinstance(constant.value, str):
-                    yield constant.value, given, name == "make_failure"
+                    yield constant.value, arguments, name == "make_failure"
 
 
-def asked(sentence: str) -> set[str]:
-    return {field for _, field, _, _ in string.Formatter().parse(sentence) if field}
+def placeholders(template: str) -> set[str]:
+    return {field for _, field, _, _ in string.Formatter().parse(template) if field}
 
 
-def test_every_code_has_its_sentence_and_arguments() -> None:
-    seen = 0
-    for code, given, is_fault in calls():
-        seen += 1
+def test_every_code_has_a_message_and_supplies_its_arguments() -> None:
+    count = 0
+    for code, arguments, is_failure in message_calls():
+        count += 1
         assert code in MESSAGES, code
-        assert asked(MESSAGES[code]) <= given | (FAULT_OPTION if is_fault else set()), code
-    assert seen > 120
-    for code, given in BUILT.items():
-        assert asked(MESSAGES[code]) <= given, code
+        assert placeholders(MESSAGES[code]) <= arguments | (FAILURE_ARGUMENTS if is_failure else set()), code
+    assert count > 120
+    for code, arguments in DYNAMIC_CODES.items():
+        assert placeholders(MESSAGES[code]) <= arguments, code
 
 
-def test_no_sentence_is_without_a_code() -> None:
-    used = {code for code, _, _ in calls()} | BUILT.keys()
+def test_every_message_is_used() -> None:
+    used = {code for code, _, _ in message_calls()} | DYNAMIC_CODES.keys()
     assert sorted(MESSAGES.keys() - used) == []
 
 
-def test_sentences_are_one_line_each_and_stand_in_one_place() -> None:
-    for code, sentence in MESSAGES.items():
-        assert "\n" not in sentence
-        assert not sentence.endswith("."), code
-        assert len(sentence) < 220, code
-        assert hbcore.messages.CATALOG[code] == sentence
+def test_messages_are_short_single_lines_and_match_the_catalog() -> None:
+    for code, template in MESSAGES.items():
+        assert "\n" not in template
+        assert not template.endswith("."), code
+        assert len(template) < 220, code
+        assert hbcore.messages.CATALOG[code] == template

@@ -1,4 +1,4 @@
-"""What code and documents refer to is there: documents, their sections, tests and stories."""
+"""References in code and documents resolve: pages, sections, links, paths, modules, functions, tests and stories."""
 
 from __future__ import annotations
 
@@ -12,66 +12,68 @@ from tests.support.paths import ROOT
 
 TESTS = "\n".join(path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
 SECTIONS = set(re.findall(r"^## (\d+)\. ", (ROOT / "docs/internals/safety.md").read_text(), re.MULTILINE))
-RULES = [ROOT / "docs/internals/safety.md", *sorted((ROOT / "docs/decisions").glob("*.md"))]
+DESIGN_DOCUMENTS = [ROOT / "docs/internals/safety.md", *sorted((ROOT / "docs/decisions").glob("*.md"))]
 
 
-def written_here() -> list[Path]:
-    """Not what others wrote (tests/data), nor what tools left."""
-    code = [path for room in ("hbcore", "hbtui", "screens", "scripts", "tests") for path in (ROOT / room).rglob("*.py")]
+def project_files() -> list[Path]:
+    """Return the project's Python and Markdown files, without third-party data (tests/data) and tool output."""
+    code = [
+        path for folder in ("hbcore", "hbtui", "screens", "scripts", "tests") for path in (ROOT / folder).rglob("*.py")
+    ]
     texts = [*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")]
     return [path for path in (*code, *texts) if "data" not in path.parts]
 
 
 def documents() -> list[Path]:
-    return [path for path in written_here() if path.suffix == ".md"]
+    return [path for path in project_files() if path.suffix == ".md"]
 
 
 def citations(pattern: str, paths: list[Path]) -> list[tuple[Path, str]]:
     """Return each match of `pattern` with its file. Fail if there is none, since the check would then prove nothing."""
-    found = [(path, text) for path in paths for text in re.findall(pattern, path.read_text(), re.ASCII)]
-    assert found, f"nothing matches {pattern}"
-    return found
+    matches = [(path, text) for path in paths for text in re.findall(pattern, path.read_text(), re.ASCII)]
+    assert matches, f"nothing matches {pattern}"
+    return matches
 
 
 def test_documents_and_their_sections_exist() -> None:
-    names = {path.name for path in written_here()}
+    names = {path.name for path in project_files()}
     missing = []
-    for path in written_here():
+    for path in project_files():
         for name, section in re.findall(r"([\w.-]+\.md)\b(?: (\d+)\b)?", path.read_text()):
             if name not in names or (name == "safety.md" and section and section not in SECTIONS):
                 missing.append(f"{path.relative_to(ROOT)}: {name} {section}")
     assert missing == []
 
 
-@pytest.mark.parametrize("path", RULES, ids=lambda path: path.name)
-def test_the_tests_that_guard_a_rule_exist(path: Path) -> None:
+@pytest.mark.parametrize("path", DESIGN_DOCUMENTS, ids=lambda path: path.name)
+def test_tests_and_stories_cited_by_design_documents_exist(path: Path) -> None:
     text = path.read_text()
-    named = set(re.findall(r"\btest_\w*[a-z0-9]\b(?!\.\.\.)", text))
-    files = {found.stem for found in (ROOT / "tests").rglob("test_*.py")}
-    assert sorted(name for name in named if f"def {name}(" not in TESTS and name not in files) == []
+    cited = set(re.findall(r"\btest_\w*[a-z0-9]\b(?!\.\.\.)", text))
+    files = {module.stem for module in (ROOT / "tests").rglob("test_*.py")}
+    assert sorted(name for name in cited if f"def {name}(" not in TESTS and name not in files) == []
     stories = set(re.findall(r"\bstory (\w+)", text))
     assert sorted(name for name in stories if not list((ROOT / "tests/sim/stories").glob(f"{name}.*"))) == []
 
 
-def _names(path: Path) -> set[str]:
-    """What a file defines: functions, classes with their methods, constants."""
-    found = set()
+def _defined_names(path: Path) -> set[str]:
+    """Return the functions, classes, methods and constants that a file defines."""
+    names = set()
     for node in ast.parse(path.read_text()).body:
         if isinstance(node, ast.ClassDef):
-            methods = [one for one in node.body if isinstance(one, (ast.FunctionDef, ast.AsyncFunctionDef))]
-            found |= {node.name, *(f"{node.name}.{method.name}" for method in methods)}
+            methods = [child for child in node.body if isinstance(child, (ast.FunctionDef, ast.AsyncFunctionDef))]
+            names |= {node.name, *(f"{node.name}.{method.name}" for method in methods)}
         elif isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
-            found.add(node.name)
+            names.add(node.name)
         elif isinstance(node, ast.Assign | ast.AnnAssign):
             targets = node.targets if isinstance(node, ast.Assign) else [node.target]
-            found |= {target.id for target in targets if isinstance(target, ast.Name)}
-    return found
+            names |= {target.id for target in targets if isinstance(target, ast.Name)}
+    return names
 
 
-def test_each_function_that_a_document_names_is_where_it_says() -> None:
+def test_functions_cited_by_documents_exist_in_the_cited_file() -> None:
     cited = citations(r"`([\w/]+\.py: [\w.]+)`", documents())
-    places = [text.split(": ") for _, text in cited]
-    assert [(file, name) for file, name in places if name not in _names(ROOT / file)] == []
+    references = [text.split(": ") for _, text in cited]
+    assert [(file, name) for file, name in references if name not in _defined_names(ROOT / file)] == []
 
 
 def test_relative_links_resolve() -> None:
@@ -88,7 +90,7 @@ def test_index_links_to_every_page() -> None:
 
 def test_cited_paths_exist() -> None:
     """Covers paths from the root of the repository, in documents, comments, messages and tests."""
-    paths = citations(r"(?<![\w/.}~-])(?:hbcore|hbtui|screens|docs)/[\w./-]*\w(?![\w./-]*[*{])", written_here())
+    paths = citations(r"(?<![\w/.}~-])(?:hbcore|hbtui|screens|docs)/[\w./-]*\w(?![\w./-]*[*{])", project_files())
     decisions = {f"docs/decisions/{path.name[:4]}" for path in ROOT.glob("docs/decisions/*.md")}  # cited by number
     known = decisions | {"hbtui/hbtui.conf"}  # in the user's configuration directory
     assert [(path, cited) for path, cited in paths if cited not in known and not (ROOT / cited).exists()] == []
@@ -96,10 +98,10 @@ def test_cited_paths_exist() -> None:
 
 def test_cited_source_files_exist() -> None:
     """Documents and comments may abbreviate a path to its last components."""
-    sources = [path.as_posix() for path in written_here()]
-    product = [path for path in written_here() if path.suffix == ".md" or not path.is_relative_to(ROOT / "tests")]
+    sources = [path.as_posix() for path in project_files()]
+    product = [path for path in project_files() if path.suffix == ".md" or not path.is_relative_to(ROOT / "tests")]
     cited = citations(r"(?<![\w/.*{}-])\w[\w/]*\.py\b", product)
-    assert [(path, name) for path, name in cited if not any(one.endswith(f"/{name}") for one in sources)] == []
+    assert [(path, name) for path, name in cited if not any(source.endswith(f"/{name}") for source in sources)] == []
 
 
 def _resolves(dotted: str) -> bool:
@@ -110,10 +112,10 @@ def _resolves(dotted: str) -> bool:
     if not parts:
         return True
     module = path / f"{parts.pop(0)}.py" if (path / f"{parts[0]}.py").exists() else path / "__init__.py"
-    return not parts or parts[0] in _names(module) or f" import {parts[0]}\n" in module.read_text()
+    return not parts or parts[0] in _defined_names(module) or f" import {parts[0]}\n" in module.read_text()
 
 
 def test_cited_modules_exist() -> None:
     """Covers module names in strings and prose, which mypy does not check."""
-    cited = citations(r"(?<![\w/.-])hbcore\.(?!(?:yaml|yml|sock|pid|lock|log)\b)\w+(?:\.\w+)*", written_here())
+    cited = citations(r"(?<![\w/.-])hbcore\.(?!(?:yaml|yml|sock|pid|lock|log)\b)\w+(?:\.\w+)*", project_files())
     assert [(path, name) for path, name in cited if not _resolves(name)] == []

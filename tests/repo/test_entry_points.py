@@ -60,18 +60,18 @@ def started_modules(path: Path) -> Iterator[str]:
 
 
 def mentioned_modules() -> set[str]:
-    """Return our modules that follow `-m` in source code, scripts, unit files and documents."""
+    """Return the project's modules that follow `-m` in source code, scripts, unit files and documents."""
     patterns = ["Makefile", ".ci/*", "*.md", "docs/**/*.md", "scripts/**/*", "hbcore/cli/files/*"]
     patterns += [f"{folder}/**/*.py" for folder in (*PACKAGES, "tests")]
-    found: set[str] = set()
+    modules: set[str] = set()
     for pattern in patterns:
         paths = [path for path in ROOT.glob(pattern) if path.is_file() and path.suffix != ".pyc"]
         assert paths, f"no file matches {pattern}"
         for path in paths:
-            found.update(
+            modules.update(
                 re.findall(r"""-m["', ]+((?:hbcore|hbtui|tests)(?:\.[a-z_]\w*)*)\b(?!\.\w)""", path.read_text("utf-8"))
             )
-    return found
+    return modules
 
 
 def main_file(module: str) -> Path:
@@ -87,8 +87,8 @@ def is_runnable(module: str) -> bool:
 
 def run_python(lines: list[str]) -> None:
     argv = [sys.executable, "-c", "\n".join(lines)]
-    done = subprocess.run(argv, cwd=ROOT, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
+    result = subprocess.run(argv, cwd=ROOT, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stderr
 
 
 @pytest.mark.system
@@ -117,12 +117,12 @@ def test_wheel_and_distribution_packages_install_the_same_working_commands() -> 
 def test_imports_in_embedded_scripts_resolve() -> None:
     """Tests pass scripts to `python -c`. A stale import there would otherwise fail only in a slower tier."""
     statement = re.compile(rf"^ *(from (?:{'|'.join(PACKAGES)}|tests)[\w.]* import \w+(?:, \w+)*)", re.MULTILINE)
-    found = {
+    imports = {
         line
         for path in (ROOT / "tests").rglob("*.py")
         for node in ast.walk(ast.parse(path.read_text("utf-8")))
         if isinstance(node, ast.Constant) and isinstance(node.value, str)
         for line in statement.findall(node.value)
     }
-    assert found
-    run_python(sorted(found))
+    assert imports
+    run_python(sorted(imports))

@@ -1,4 +1,4 @@
-"""Serialised formats match tests/data/golden, and the configuration digest covers every shared setting."""
+"""Serialized formats match tests/data/golden, and the configuration digest covers every shared setting."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ NOT_IN_DIGEST = {
     # may differ between nodes
     *("links", "pings", "ping_groups", "logfile", "debugfile", "logfacility", "respawn", "watchdog", "alerts"),
     *("fencing.secrets", "fencing.timeout_ns", "fencing.reboot"),
-    # say only where a setting came from
+    # only record where a setting came from
     *("applied_defaults", "groups.location", "groups.weight_why", "groups.weight_of", "fencing.location"),
 }
 
@@ -55,10 +55,14 @@ def test_every_message_has_its_own_explicit_tag() -> None:
 
 
 def test_golden_heartbeat_decodes() -> None:
-    beat = envelope.decode(golden_bytes("heartbeats.txt", "udp"), Keyring(KEY.id, (KEY,)), HEARTBEAT.header.cluster, 2)
-    assert not isinstance(beat, envelope.RejectReason)
-    rules = tuple(sorted(beat.report.overrides, key=lambda rule: rule.version))  # the sender rotates them
-    assert replace(beat, report=replace(beat.report, overrides=rules)) == HEARTBEAT
+    heartbeat = envelope.decode(
+        golden_bytes("heartbeats.txt", "udp"), Keyring(KEY.id, (KEY,)), HEARTBEAT.header.cluster, 2
+    )
+    assert not isinstance(heartbeat, envelope.RejectReason)
+    overrides = tuple(
+        sorted(heartbeat.report.overrides, key=lambda override: override.version)
+    )  # the sender rotates them
+    assert replace(heartbeat, report=replace(heartbeat.report, overrides=overrides)) == HEARTBEAT
 
 
 def test_golden_ipc_messages_decode() -> None:
@@ -94,11 +98,13 @@ def variants(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
     """Yield copies of `value` that differ in exactly one leaf, each with the path of that field."""
     if isinstance(value, Struct):
         for field in fields(value):
-            for where, other in variants(getattr(value, field.name), f"{path}.{field.encode_name}".lstrip(".")):
-                yield where, replace(value, **{field.name: other})
+            for leaf_path, other in variants(getattr(value, field.name), f"{path}.{field.encode_name}".lstrip(".")):
+                yield leaf_path, replace(value, **{field.name: other})
     elif isinstance(value, tuple):
-        for at, item in enumerate(value):
-            yield from ((where, (*value[:at], other, *value[at + 1 :])) for where, other in variants(item, path))
+        for index, item in enumerate(value):
+            yield from (
+                (leaf_path, (*value[:index], other, *value[index + 1 :])) for leaf_path, other in variants(item, path)
+            )
     elif isinstance(value, Enum):
         yield from ((path, member) for member in type(value) if member is not value)
     elif isinstance(value, bool):

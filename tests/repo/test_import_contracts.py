@@ -1,7 +1,7 @@
-"""The walls of the house at run time: what importing a part really loads, in an interpreter of its own.
+"""Import contracts at run time: what importing each package loads in a fresh interpreter.
 
-Owns the proof beside import-linter's graph, which sees no import by string and no import a library does for us.
-Invariant: each wall is also shown to stop something (the last tests). Must not import the house itself.
+This complements import-linter, whose static graph misses dynamic imports and imports made by libraries. The "detects"
+tests show that the probe does catch violations. This module must not import the packages that it checks.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from msgspec import Struct
 
 from tests.support.paths import ROOT
 
-WINDOW_MAY_KNOW = ("hbcore", "hbcore.api", "hbcore.api.schema", "hbcore.api.client.public", "hbcore.messages")
+TUI_ALLOWED_IMPORTS = ("hbcore", "hbcore.api", "hbcore.api.schema", "hbcore.api.client.public", "hbcore.messages")
 
 IMPURE = {"asyncio", "concurrent", "ctypes", "datetime", "fcntl", "logging", "mmap", "multiprocessing", "os", "pathlib"}
 IMPURE |= {
@@ -38,12 +38,12 @@ IMPURE |= {"tempfile", "threading", "time", "uuid"}
 
 # The only module that may load paramiko, imported when it is used.
 SSH = "hbcore.api.client.ssh_paramiko"
-# The module that makes the certificates of the channel, in a process of its own.
-CHANNEL = ("hbcore.tunnel.certificates",)
+# Generates the tunnel's certificates, in a separate process.
+CERTIFICATE_MODULES = ("hbcore.tunnel.certificates",)
 
-# Imports every module of a package but its __main__ (which would run) and those named after it. Says what was loaded
-# since the start, and which module of the package asked for what. Libraries that the interpreter's own start-up loads
-# count as asked only.
+# Imports every module of the package argv[1], except __main__ (which would run) and those in argv[2:]. Prints the newly
+# loaded modules, and which module of the package imported what. Modules that were loaded at interpreter startup appear
+# only in "asked".
 PROBE = """
 import builtins, importlib, json, pkgutil, sys
 package, stem = sys.argv[1], sys.argv[1] + "."
@@ -67,7 +67,15 @@ print(json.dumps({"imported": done, "loaded": sorted(set(sys.modules) - before),
 """
 
 
-class Seen(Struct, frozen=True):
+class ImportTrace(Struct, frozen=True):
+    """The result of importing a package with PROBE.
+
+    Attributes:
+        imported: The package's own modules.
+        loaded: Every module that was loaded as a result.
+        asked: An (importer, imported module) pair for each import in the package.
+    """
+
     imported: list[str]
     loaded: set[str]
     asked: set[tuple[str, str]]
@@ -76,106 +84,108 @@ class Seen(Struct, frozen=True):
         return {name.partition(".")[0] for name in self.loaded}
 
 
-def probe(package: str, *without: str, root: Path = ROOT) -> Seen:
-    done = subprocess.run(
-        [sys.executable, "-c", PROBE, package, *without],
+def probe(package: str, *excluded: str, root: Path = ROOT) -> ImportTrace:
+    result = subprocess.run(
+        [sys.executable, "-c", PROBE, package, *excluded],
         cwd=root,
         capture_output=True,
         text=True,
         timeout=60,
         check=False,
     )
-    assert done.returncode == 0, done.stderr
-    found = json.loads(done.stdout)
-    assert found["asked"] or root != ROOT, f"{package} is empty"  # a leftover folder imports as a namespace package
-    return Seen(found["imported"], set(found["loaded"]), {(who, what) for who, what in found["asked"]})
+    assert result.returncode == 0, result.stderr
+    report = json.loads(result.stdout)
+    assert report["asked"] or root != ROOT, f"{package} is empty"  # a leftover folder imports as a namespace package
+    return ImportTrace(
+        report["imported"], set(report["loaded"]), {(importer, imported) for importer, imported in report["asked"]}
+    )
 
 
-def impure(seen: Seen) -> set[tuple[str, str]]:
-    return {(who, what) for who, what in seen.asked if what.partition(".")[0] in IMPURE}
+def impure_imports(trace: ImportTrace) -> set[tuple[str, str]]:
+    return {(importer, imported) for importer, imported in trace.asked if imported.partition(".")[0] in IMPURE}
 
 
-def strangers(seen: Seen) -> set[str]:
-    """Loaded top-level modules that are neither the house nor the standard library."""
-    return {name for name in seen.roots() if name not in sys.stdlib_module_names and name != "hbcore"}
+def third_party_modules(trace: ImportTrace) -> set[str]:
+    """Return the loaded top-level modules that belong to neither hbcore nor the standard library."""
+    return {name for name in trace.roots() if name not in sys.stdlib_module_names and name != "hbcore"}
 
 
 @pytest.mark.parametrize("package", ["engine", "model"])
-def test_the_engine_asks_for_nothing_but_records_and_pure_standard_library(package: str) -> None:
-    seen = probe(f"hbcore.{package}")
-    assert len(seen.imported) > 4
-    assert impure(seen) == set()
-    assert strangers(seen) <= {"msgspec", "typing_extensions"}  # the second by the first
-    assert {name.split(".")[1] for name in seen.loaded if name.startswith("hbcore.")} == {package, "model"}
-    # Not even by way of a library that would do it for us:
+def test_engine_and_model_import_only_msgspec_and_pure_stdlib_modules(package: str) -> None:
+    trace = probe(f"hbcore.{package}")
+    assert len(trace.imported) > 4
+    assert impure_imports(trace) == set()
+    assert third_party_modules(trace) <= {"msgspec", "typing_extensions"}  # msgspec imports typing_extensions
+    assert {name.split(".")[1] for name in trace.loaded if name.startswith("hbcore.")} == {package, "model"}
+    # These must not be loaded indirectly either.
     assert (
-        seen.roots() & {"asyncio", "logging", "multiprocessing", "random", "select", "socket", "ssl", "subprocess"}
+        trace.roots() & {"asyncio", "logging", "multiprocessing", "random", "select", "socket", "ssl", "subprocess"}
         == set()
     )
 
 
-def test_the_words_know_nothing() -> None:
-    seen = probe("hbcore.messages")
-    assert {name for name in seen.loaded if name.startswith("hbcore.")} == set(seen.imported)
-    assert strangers(seen) == set()
+def test_messages_package_imports_only_itself_and_the_stdlib() -> None:
+    trace = probe("hbcore.messages")
+    assert {name for name in trace.loaded if name.startswith("hbcore.")} == set(trace.imported)
+    assert third_party_modules(trace) == set()
 
 
 @pytest.mark.parametrize("room", ["agents", "config", "host", "links"])
 def test_low_level_packages_load_only_the_model(room: str) -> None:
-    seen = probe(f"hbcore.{room}")
-    rooms = {name.split(".")[1] for name in seen.loaded if name.startswith("hbcore.")}
+    trace = probe(f"hbcore.{room}")
+    packages = {name.split(".")[1] for name in trace.loaded if name.startswith("hbcore.")}
     exceptions = {"engine"} if room in ("config", "host") else set()  # listed in the layers contract
-    assert rooms <= {room, "model", "redact"} | exceptions
+    assert packages <= {room, "model", "redact"} | exceptions
 
 
-def test_no_window_and_no_ssh_library_in_hbcore() -> None:
-    seen = probe("hbcore", SSH, *CHANNEL)
-    assert {name.split(".")[1] for name in seen.imported if "." in name} >= {"api", "config", "engine", "messages"}
-    assert seen.roots() & {"textual", "rich", "hbtui", "screens", "paramiko", "cryptography"} == set()
+def test_hbcore_loads_no_tui_or_ssh_library() -> None:
+    trace = probe("hbcore", SSH, *CERTIFICATE_MODULES)
+    assert {name.split(".")[1] for name in trace.imported if "." in name} >= {"api", "config", "engine", "messages"}
+    assert trace.roots() & {"textual", "rich", "hbtui", "screens", "paramiko", "cryptography"} == set()
 
 
-def test_the_ssh_library_has_one_door() -> None:
-    seen = probe("hbcore")
-    doors = {who for who, what in seen.asked if what.partition(".")[0] == "paramiko"}
-    assert doors == {SSH}
+def test_only_one_module_imports_paramiko() -> None:
+    trace = probe("hbcore")
+    importers = {importer for importer, imported in trace.asked if imported.partition(".")[0] == "paramiko"}
+    assert importers == {SSH}
 
 
 @pytest.mark.parametrize("package", ["hbtui", "screens"])
-def test_the_window_loads_no_engine_and_no_ssh_library(package: str) -> None:
-    seen = probe(package)
-    house = {name for name in seen.loaded if name.startswith("hbcore.")}
-    assert {name.split(".")[1] for name in house} <= {"api", "messages"}
-    assert (ROOT / "hbcore/api/server/server.py").exists() and "hbcore.api.server.server" not in house
-    assert seen.roots() & {"paramiko", "pyroute2", "cryptography"} == set()
-    asked = {what for _, what in seen.asked if what.partition(".")[0] == "hbcore"}
-    strange = {name for name in asked if name not in WINDOW_MAY_KNOW and name in seen.loaded}
-    assert {name for name in strange if not name.startswith("hbcore.messages.")} == set()
+def test_tui_loads_no_engine_and_no_ssh_library(package: str) -> None:
+    trace = probe(package)
+    core_modules = {name for name in trace.loaded if name.startswith("hbcore.")}
+    assert {name.split(".")[1] for name in core_modules} <= {"api", "messages"}
+    assert (ROOT / "hbcore/api/server/server.py").exists() and "hbcore.api.server.server" not in core_modules
+    assert trace.roots() & {"paramiko", "pyroute2", "cryptography"} == set()
+    requested = {imported for _, imported in trace.asked if imported.partition(".")[0] == "hbcore"}
+    unexpected = {name for name in requested if name not in TUI_ALLOWED_IMPORTS and name in trace.loaded}
+    assert {name for name in unexpected if not name.startswith("hbcore.messages.")} == set()
 
 
-def test_only_the_app_asks_for_screens() -> None:
-    asking = {who for who, what in probe("hbtui").asked if what.partition(".")[0] == "screens"}
-    assert asking == {"hbtui.app"}
+def test_only_the_app_imports_screens() -> None:
+    importers = {importer for importer, imported in probe("hbtui").asked if imported.partition(".")[0] == "screens"}
+    assert importers == {"hbtui.app"}
 
 
 @pytest.mark.parametrize(
     "line",
     ["import time", "from os import path", "def later() -> None: ...\nimport random as chance", "__import__('socket')"],
 )
-def test_an_impure_engine_would_be_seen(line: str, tmp_path: Path) -> None:
-    room = tmp_path / "pretend"
-    room.mkdir()
-    (room / "__init__.py").write_text("")
-    (room / "core.py").write_text(textwrap.dedent(line) + "\n")
-    seen = probe("pretend", root=tmp_path)
-    assert {who for who, _ in impure(seen)} == {"pretend.core"}
+def test_probe_detects_an_impure_import(line: str, tmp_path: Path) -> None:
+    package = tmp_path / "pretend"
+    package.mkdir()
+    (package / "__init__.py").write_text("")
+    (package / "core.py").write_text(textwrap.dedent(line) + "\n")
+    trace = probe("pretend", root=tmp_path)
+    assert {importer for importer, _ in impure_imports(trace)} == {"pretend.core"}
 
 
-def test_a_stranger_would_be_seen(tmp_path: Path) -> None:
+def test_probe_detects_a_dynamic_third_party_import(tmp_path: Path) -> None:
     (tmp_path / "pretend.py").write_text("import importlib\nimportlib.import_module('yaml')\n")
-    assert "yaml" in strangers(probe("pretend", root=tmp_path))
+    assert "yaml" in third_party_modules(probe("pretend", root=tmp_path))
 
 
-def test_every_source_folder_is_a_package_that_imports_none_of_our_modules() -> None:
+def test_every_source_folder_is_a_package_without_eager_project_imports() -> None:
     """Without `__init__.py`, a folder is left out of the wheel and is invisible to the import contracts."""
     folders = {path.parent for top in ("hbcore", "hbtui", "screens") for path in (ROOT / top).rglob("*.py")}
     eager = re.compile(r"^(from|import) (hbcore|hbtui|screens)\b", re.MULTILINE)

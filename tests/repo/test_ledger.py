@@ -1,4 +1,4 @@
-"""The verdict of `make chaos`."""
+"""Overlap detection in the ledger, which decides whether `make chaos` passes."""
 
 from __future__ import annotations
 

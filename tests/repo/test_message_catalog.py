@@ -1,4 +1,4 @@
-"""Every code that can reach a person has its sentence, and every sentence gets the arguments it names."""
+"""Every message code in the source has a catalog entry, and every entry can be formatted."""
 
 from __future__ import annotations
 
@@ -31,16 +31,16 @@ CALLS = {
 }
 
 
-class Anything:
-    """Fits every format specification."""
+class AnyFormat:
+    """A value that accepts any format specification."""
 
     def __format__(self, specification: str) -> str:
         return "some"
 
 
-def codes() -> set[str]:
-    """First literal argument of every call that makes something to be said."""
-    found, unused = set(), set(CALLS)
+def literal_codes() -> set[str]:
+    """Return the literal first argument of every call to a function in CALLS."""
+    codes, unused = set(), set(CALLS)
     for path in PACKAGE.rglob("*.py"):
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
             if not isinstance(node, ast.Call) or not node.args:
@@ -49,33 +49,33 @@ def codes() -> set[str]:
             name = "log.add" if ast.unparse(node.func).endswith(".log.add") else name
             first = node.args[0]
             if name in CALLS and isinstance(first, ast.Constant) and isinstance(first.value, str):
-                found.add(first.value)
+                codes.add(first.value)
                 unused.discard(name)
     assert not unused, "CALLS names a function that was renamed or removed"
-    return found
+    return codes
 
 
-def test_every_code_in_the_source_has_a_sentence() -> None:
-    unknown = {c for c in codes() if re.fullmatch(r"[a-zA-Z][a-z0-9-]*", c)} - set(CATALOG)
+def test_every_code_in_the_source_has_a_message() -> None:
+    unknown = {c for c in literal_codes() if re.fullmatch(r"[a-zA-Z][a-z0-9-]*", c)} - set(CATALOG)
     assert not unknown
 
 
-def test_a_code_stands_in_one_part_only() -> None:
+def test_each_code_is_defined_in_only_one_catalog_module() -> None:
     seen: dict[str, str] = {}
-    for part in _CATALOG_MODULES:
-        for code in part.MESSAGES:
-            assert code not in seen, f"{code} in {part.__name__} and {seen[code]}"
-            seen[code] = part.__name__
+    for module in _CATALOG_MODULES:
+        for code in module.MESSAGES:
+            assert code not in seen, f"{code} in {module.__name__} and {seen[code]}"
+            seen[code] = module.__name__
 
 
-def test_templates_can_be_filled() -> None:
+def test_every_template_can_be_formatted() -> None:
     for code, template in CATALOG.items():
         names = {field for _, field, _, _ in string.Formatter().parse(template) if field}
-        text = format_message(code, **dict.fromkeys(names, Anything()))
+        text = format_message(code, **dict.fromkeys(names, AnyFormat()))
         assert not names or "some" in text, code
 
 
-def test_what_the_engine_gives_as_reasons_has_words() -> None:
+def test_every_engine_reason_has_a_message() -> None:
     reasons = set()
     for name in ("state.py", "policy/placement.py"):
         text = (PACKAGE / "engine" / name).read_text(encoding="utf-8")
@@ -93,6 +93,6 @@ def test_what_the_engine_gives_as_reasons_has_words() -> None:
     assert {f"why-{code}" for code in OwnershipLoss} <= set(CATALOG)
 
 
-def test_say_never_raises() -> None:
+def test_format_message_tolerates_unknown_codes_and_missing_arguments() -> None:
     assert format_message("no-such-code", a="b") == "no-such-code a=b"
     assert "{node}" in format_message("peer-lost")

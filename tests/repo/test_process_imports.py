@@ -1,36 +1,39 @@
-"""Pulse is one small process, and a node's memory is told in the README: what each process loads must stay light."""
+"""Processes import no large modules that they do not need, so that memory use stays as the README states.
+
+Each test inspects `sys.modules` in a fresh interpreter.
+"""
 
 from __future__ import annotations
 
 import subprocess
 import sys
 
-HEAVY = {"asyncio", "concurrent", "email", "http", "logging", "pyroute2", "ssl", "subprocess", "yaml"}
+LARGE_MODULES = {"asyncio", "concurrent", "email", "http", "logging", "pyroute2", "ssl", "subprocess", "yaml"}
 
 
-def loaded(program: str) -> set[str]:
-    """The modules, without what is in their packages."""
+def loaded_packages(program: str) -> set[str]:
+    """Run `program` in a new interpreter and return the top-level names of all loaded modules."""
     program += "; import sys; print(*sys.modules)"
-    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
-    return {name.partition(".")[0] for name in done.stdout.split()}
+    result = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
+    return {name.partition(".")[0] for name in result.stdout.split()}
 
 
-def test_links_load_nothing_heavy() -> None:
-    found = loaded("import hbcore.links.udp, hbcore.links.codec.envelope, hbcore.links.ping")
-    assert "msgspec" in found
-    assert found & HEAVY == set()
+def test_links_import_no_large_modules() -> None:
+    packages = loaded_packages("import hbcore.links.udp, hbcore.links.codec.envelope, hbcore.links.ping")
+    assert "msgspec" in packages
+    assert packages & LARGE_MODULES == set()
 
 
-def test_hbcored_becomes_pulse_without_what_only_its_daemon_needs() -> None:
-    assert loaded("import hbcore.cli.hbcored") & {"asyncio", "ctypes", "ssl", "html", "logging"} == set()
+def test_pulse_does_not_import_daemon_dependencies() -> None:
+    assert loaded_packages("import hbcore.cli.hbcored") & {"asyncio", "ctypes", "ssl", "html", "logging"} == set()
 
 
-def test_the_daemon_has_no_tls_but_can_have_it() -> None:
+def test_daemon_starts_without_ssl_but_can_import_it_later() -> None:
     program = "from hbcore.daemon.__main__ import _import_asyncio; _import_asyncio(); import hbcore.daemon.startup"
-    assert "ssl" not in loaded(program)
-    assert "ssl" in loaded(f"{program}; import ssl")
+    assert "ssl" not in loaded_packages(program)
+    assert "ssl" in loaded_packages(f"{program}; import ssl")
 
 
 def test_libraries_are_loaded_on_first_use() -> None:
     modules = "hbcore.lvs.checks.runner, hbcore.admin.metrics.http_server, hbcore.lab.lab, hbcore.lab.probes.arp"
-    assert loaded(f"import {modules}") & {"asyncpg", "prometheus_client", "pyroute2"} == set()
+    assert loaded_packages(f"import {modules}") & {"asyncpg", "prometheus_client", "pyroute2"} == set()

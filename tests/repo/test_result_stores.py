@@ -1,4 +1,7 @@
-"""The books that measurements are kept in: nothing is lost by looking, nothing is better than it was."""
+"""The result stores of soak tests, benchmarks and the model check.
+
+Regenerating a page must keep its other results, and outdated or partial results must not be published.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ def test_soak_summary_keeps_sections_without_new_results(tmp_path: Path, monkeyp
     monkeypatch.setattr("sys.argv", ["soak", "--table"])
     result_store.PAGE.write_text(tracked)
     before = result_store.read_sections(result_store.PAGE)
-    assert soak.main() == 1, "nothing was measured with this source"
+    assert soak.main() == 1, "there are no results for the current source"
     assert result_store.PAGE.read_text() == tracked
 
     result_store.append_record("kill", {"ok": True, "gone": 1234})
@@ -39,8 +42,8 @@ def test_benchmark_replaces_only_its_own_row(tmp_path: Path, monkeypatch: pytest
     bench.PAGE.write_text(tracked)
     member = {"cpu": 3.5, "pulse": 2.0, "daemon": 1.5, "memory": 66.0}
     costs = {"figures": {"owner": member, "standby": {**member, "cpu": 1.25}}}
-    for name, found in (("before", {"error": "refused"}), ("now", {"error": "too slow"}), ("now", costs)):
-        bench.save_record({**bench.collect_metadata(name), "kind": "idle", "what": "one group", **found})
+    for name, result in (("before", {"error": "refused"}), ("now", {"error": "too slow"}), ("now", costs)):
+        bench.save_record({**bench.collect_metadata(name), "kind": "idle", "what": "one group", **result})
     page = bench.PAGE.read_text().splitlines()
     before, now = (line for line in page if line.startswith("| one group"))
     assert "| before | refused |" in before and "| now | 3.5 (2.0, 1.5) | 1.25 (2.0, 1.5) |" in now
@@ -55,5 +58,5 @@ def test_partial_model_check_leaves_the_tracked_page(tmp_path: Path, monkeypatch
 
 
 def test_source_digests_find_all_their_files() -> None:
-    """`digest` raises for a pattern without a match; results would otherwise survive changes to a moved file."""
+    """`digest_sources` raises if a pattern has no match; otherwise results would survive changes to a moved file."""
     assert len({model_digest(), soak_digest("sim"), soak_digest("failover")}) == 3

@@ -71,8 +71,8 @@ class Project:
         ran.write_text("")
         env |= {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
         argv = [sys.executable, "-m", "pytest", "-p", resume.__name__, *args]
-        done = subprocess.run(argv, cwd=self.root, env=env, start_new_session=True, timeout=120, check=False)
-        return done.returncode, ran.read_text().strip()
+        result = subprocess.run(argv, cwd=self.root, env=env, start_new_session=True, timeout=120, check=False)
+        return result.returncode, ran.read_text().strip()
 
 
 @pytest.fixture
@@ -93,7 +93,7 @@ def test_killed_run_resumes_and_keeps_earlier_failures(project: Project, args: t
     assert f"failed earlier at {project.first_commit}, then passed: `test_suite.py::TestAll::test_b`" in summary
 
 
-def test_tests_with_a_shared_fixture_resume_together_and_a_passed_run_is_not_resumed(project: Project) -> None:
+def test_shared_fixture_tests_resume_together_and_a_passed_run_starts_over(project: Project) -> None:
     assert project.run(KILL="d") == (-signal.SIGKILL, "a b c d")
     assert not project.summary.exists()
     assert project.run() == (0, "c d")

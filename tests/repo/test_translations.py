@@ -1,4 +1,4 @@
-"""The Chinese texts fit the English ones, and only those who read Chinese get them."""
+"""The Chinese translation is complete, is consistent with the English messages, and follows the locale."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ ZH = {"LANG": "zh_CN.UTF-8"}
 
 @pytest.fixture
 def reader() -> Iterator[None]:
-    """One who reads Chinese."""
+    """Switch the language to Chinese."""
     with i18n.use_language(ZH):
         yield
 
@@ -63,7 +63,7 @@ def test_reworded_text_keeps_its_translation_as_fuzzy(tmp_path: Path) -> None:
     sources = {"a": ("one",), "b": ("a pair", "pairs"), "c": ("new",), "=Close the window": ("Close the window",)}
     translations.write_po(translations.merge(sources, old), tmp_path / "zh.po")
     merged = translations.merge(sources, translations.read_po(tmp_path / "zh.po"))
-    assert [(one.chinese, one.fuzzy) for one in merged.values()] == [
+    assert [(item.chinese, item.fuzzy) for item in merged.values()] == [
         ("一", False),
         ("二", True),
         ("", False),
@@ -73,10 +73,10 @@ def test_reworded_text_keeps_its_translation_as_fuzzy(tmp_path: Path) -> None:
     assert (compiled.pgettext("a", "one"), compiled.gettext("Close the window")) == ("一", "Close the window")
 
 
-def test_every_terminal_agrees_how_wide_a_text_is() -> None:
-    """Letters of ambiguous width, such as a curled quote, would bend the tables of some."""
-    vague = {code: letter for code, (_, zh, _) in ENTRIES.items() for letter in zh if east_asian_width(letter) == "A"}
-    assert not vague
+def test_translations_have_no_ambiguous_width_characters() -> None:
+    """Characters of ambiguous width, such as curly quotes, would misalign tables in some terminals."""
+    ambiguous = {code: char for code, (_, zh, _) in ENTRIES.items() for char in zh if east_asian_width(char) == "A"}
+    assert not ambiguous
 
 
 @pytest.mark.parametrize(
@@ -84,7 +84,7 @@ def test_every_terminal_agrees_how_wide_a_text_is() -> None:
     [{"LANG": "zh_CN.UTF-8"}, {"LC_MESSAGES": "zh_CN", "LANG": "C"}, {"LC_ALL": "zh", "LC_MESSAGES": "en_GB"},
      {"LC_ALL": "", "LANG": "zh_SG.GB18030"}, {"HBCORE_LANG": "zh", "LC_ALL": "C", "TERM": "linux"}],
 )  # fmt: skip
-def test_chinese_where_the_locale_asks_for_it(env: dict[str, str]) -> None:
+def test_chinese_locale_selects_chinese(env: dict[str, str]) -> None:
     assert i18n.wants_chinese(env)
 
 
@@ -93,12 +93,12 @@ def test_chinese_where_the_locale_asks_for_it(env: dict[str, str]) -> None:
     [{}, {"LC_ALL": "C", "LANG": "zh_CN.UTF-8"}, {"LC_MESSAGES": "en_US", "LANG": "zh_CN"},
      {"LANG": "zh_CN", "TERM": "linux"}, {"HBCORE_LANG": "en", "LC_ALL": "zh_CN"}],
 )  # fmt: skip
-def test_english_elsewhere(env: dict[str, str]) -> None:
-    """Also on the kernel's own console, which has no Chinese letters."""
+def test_other_locales_and_the_linux_console_select_english(env: dict[str, str]) -> None:
+    """The Linux console cannot display Chinese characters."""
     assert not i18n.wants_chinese(env)
 
 
-def test_what_has_no_chinese_text_is_english(reader: None, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_untranslated_message_falls_back_to_english(reader: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(CATALOG, "mode-online", "{node} was changed since")
     assert format_message("mode-online", node="node1") == "node1 was changed since"
     assert format_message("mode-standby", node="node1").startswith("在运行")
@@ -106,7 +106,7 @@ def test_what_has_no_chinese_text_is_english(reader: None, monkeypatch: pytest.M
     assert i18n._("") == ""
 
 
-def test_every_message_from_a_node_reads_like_a_local_one() -> None:
+def test_every_remote_message_is_localized_like_a_local_one() -> None:
     arguments = {
         code: {name: 2 if spec else f"<{name}>" for name, spec, _ in translations.placeholders(template)}
         for code, template in CATALOG.items()
@@ -116,14 +116,14 @@ def test_every_message_from_a_node_reads_like_a_local_one() -> None:
         assert [code for code, args in arguments.items() if localize(sent[code]) != format_message(code, **args)] == []
 
 
-def test_cause_closes_an_event_in_half_width_brackets() -> None:
+def test_event_ends_with_its_cause_in_half_width_parentheses() -> None:
     event = coded("moving", group="web", to="node2", why=coded("cause-failback"))
     with i18n.use_language(ZH):
         assert localize(event).endswith(f" ({ENTRIES['cause-failback'].chinese})")
 
 
 @pytest.mark.parametrize("room", [20, 40, 80])
-def test_lines_break_where_chinese_lines_may(room: int) -> None:
+def test_wrapping_follows_chinese_line_breaking_rules(room: int) -> None:
     for code, (_, zh, _) in ENTRIES.items():
         text = " ".join(zh.split())
         lines = text_width.wrap_text(text, room, "  ")
@@ -133,26 +133,26 @@ def test_lines_break_where_chinese_lines_may(room: int) -> None:
         assert not any(line.strip()[:1] in "，。；：、）" for line in lines[1:]), (code, lines)
 
 
-def hbctl(*words: str, **env: str) -> subprocess.CompletedProcess[str]:
+def hbctl(*args: str, **env: str) -> subprocess.CompletedProcess[str]:
     clean = {key: value for key, value in os.environ.items() if key not in i18n.LOCALE_VARIABLES}
-    command = [sys.executable, "-m", "hbcore.cli.hbctl", *words]
+    command = [sys.executable, "-m", "hbcore.cli.hbctl", *args]
     return subprocess.run(command, capture_output=True, text=True, env={**clean, **env}, timeout=60, check=False)
 
 
-def test_people_read_chinese_and_scripts_english(tmp_path: Path) -> None:
+def test_hbctl_localizes_text_but_not_json(tmp_path: Path) -> None:
     (tmp_path / "ha.cf").write_text("keepalive often\n")
-    shown = hbctl("check", str(tmp_path), **ZH)
-    assert "ha.cf:1: 错误: often 不是时间" in shown.stdout
+    chinese = hbctl("check", str(tmp_path), **ZH)
+    assert "ha.cf:1: 错误: often 不是时间" in chinese.stdout
     script, english = (hbctl("check", str(tmp_path), "--json", **env) for env in (ZH, {"LC_ALL": "C.UTF-8"}))
-    assert (script.stdout, script.returncode) == (english.stdout, shown.returncode)
+    assert (script.stdout, script.returncode) == (english.stdout, chinese.returncode)
     assert json.loads(script.stdout.splitlines()[0])["text"].isascii()
     assert "用法：" in hbctl("--help", **ZH).stdout
 
 
-def test_hbcored_speaks_english_in_every_locale(tmp_path: Path) -> None:
-    """What it says goes into a log that people search, and on to nodes with another locale."""
+def test_hbcored_logs_in_english_in_a_chinese_locale(tmp_path: Path) -> None:
+    """Its messages go to logs that people search, and to nodes with other locales."""
     (tmp_path / "ha.cf").write_text("keepalive often\n")
     command = [sys.executable, "-m", "hbcore.cli.hbcored", "--config", str(tmp_path)]
     clean = {key: value for key, value in os.environ.items() if key not in i18n.LOCALE_VARIABLES}
-    done = subprocess.run(command, capture_output=True, text=True, env={**clean, **ZH}, timeout=60, check=False)
-    assert "often is not a time" in done.stderr and done.stderr.isascii()
+    result = subprocess.run(command, capture_output=True, text=True, env={**clean, **ZH}, timeout=60, check=False)
+    assert "often is not a time" in result.stderr and result.stderr.isascii()

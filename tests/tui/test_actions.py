@@ -1,4 +1,7 @@
-"""Acting: every change goes through a plan, `y` applies exactly that plan, and a viewer can change nothing at all."""
+"""Operator actions in the TUI, judged by the actions that a fake cluster receives.
+
+Every change is previewed as a plan, `y` applies exactly that plan, and a viewer cannot change anything.
+"""
 
 from __future__ import annotations
 
@@ -16,304 +19,303 @@ from screens.dialogs.review_change import ReviewDialog
 from tests.support.tui.memory_cluster import NODE1, NODE2, healthy_status
 from tests.support.tui.pilot import NARROW, WIDE, TuiDriver, running_tui
 
-PAGES = ("b", "D", "r", "at")  # the keys of those that have keys of their own
+SCREEN_KEYS = ("b", "D", "r", "at")  # open the screens that have their own key bindings
 
 
-def verbs(it: TuiDriver) -> list[str]:
-    return [action.verb for action, _ in it.cluster.actions]
+def executed_verbs(tui: TuiDriver) -> list[str]:
+    return [action.verb for action, _ in tui.cluster.actions]
 
 
 async def test_standby_shows_effects_first_and_y_applies_that_plan() -> None:
     for size in (WIDE, NARROW):
-        async with running_tui(size) as it:
-            await it.press("s")
-            await it.shows("Standby node1", "(web)", "node1 > node2", "38.0 ms", "hbctl standby", "undo", "(*) all")
-            assert it.cluster.actions == []
-            generation = it.cluster.current_status.generation
-            await it.press("y")
-            await it.shows("Done after")
-            (action, actor), *rest = it.cluster.actions
+        async with running_tui(size) as tui:
+            await tui.press("s")
+            await tui.shows("Standby node1", "(web)", "node1 > node2", "38.0 ms", "hbctl standby", "undo", "(*) all")
+            assert tui.cluster.actions == []
+            generation = tui.cluster.current_status.generation
+            await tui.press("y")
+            await tui.shows("Done after")
+            (action, actor), *rest = tui.cluster.actions
             assert not rest
             assert (action.verb, action.node, action.generation) == ("standby", NODE1, generation)
             assert actor.tool == "hbtui" and actor.uid is not None
-            assert it.cluster.current_status.groups[0].node == NODE2
-            assert "✔ move" in it.text
-            await it.press("escape")
-            await it.shows("standby", "WARNING")
-            await it.press("f5")
-            await it.shows("Online node1")
-            await it.press("y")
-            await it.shows("Done after")
-            assert verbs(it) == ["standby", "online"]
+            assert tui.cluster.current_status.groups[0].node == NODE2
+            assert "✔ move" in tui.text
+            await tui.press("escape")
+            await tui.shows("standby", "WARNING")
+            await tui.press("f5")
+            await tui.shows("Online node1")
+            await tui.press("y")
+            await tui.shows("Done after")
+            assert executed_verbs(tui) == ["standby", "online"]
 
 
-async def test_a_key_right_after_the_cursor_means_the_row_under_it() -> None:
-    async with running_tui(WIDE) as it:
-        await it.shows("1 Nodes")
-        nodes = it.app.dashboard.tables["nodes"]
-        nodes.select(f"node:{NODE2}")  # its message has not arrived when the key does
-        assert it.app.check_action("fence", ()) is True, "node2 is not the node that is looked through"
-        it.app.action_standby()
-        await it.shows("Standby node2")
+async def test_action_right_after_a_cursor_move_uses_the_new_row() -> None:
+    async with running_tui(WIDE) as tui:
+        await tui.shows("1 Nodes")
+        nodes = tui.app.dashboard.tables["nodes"]
+        nodes.select(f"node:{NODE2}")  # the key arrives before the selection message
+        assert tui.app.check_action("fence", ()) is True, "node2 is not the connected node, so it can be fenced"
+        tui.app.action_standby()
+        await tui.shows("Standby node2")
 
 
-async def test_a_ping_node_is_no_node_to_steer() -> None:
-    async with running_tui(WIDE) as it:
-        await it.shows("1 Nodes")
-        it.app.dashboard.tables["nodes"].select("ping:192.168.100.254")
-        await it.press("s")
-        await it.pilot.pause(0.3)
-        assert not isinstance(it.app.screen, PlanDialog)
+async def test_standby_is_unavailable_for_a_ping_node() -> None:
+    async with running_tui(WIDE) as tui:
+        await tui.shows("1 Nodes")
+        tui.app.dashboard.tables["nodes"].select("ping:192.168.100.254")
+        await tui.press("s")
+        await tui.pilot.pause(0.3)
+        assert not isinstance(tui.app.screen, PlanDialog)
 
 
-async def test_enter_and_escape_are_harmless() -> None:
-    async with running_tui(WIDE) as it:
-        for leave in ("enter", "escape"):
-            await it.press("s")
-            await it.shows("Apply")
-            await it.press(leave)
-            await it.hides("Apply")
-        await it.press("s")
-        await it.shows("Apply")
-        await it.press("r", "x", "enter", "enter")
-        await it.hides("Apply")
+async def test_enter_and_escape_do_not_apply_a_plan() -> None:
+    async with running_tui(WIDE) as tui:
+        for key in ("enter", "escape"):
+            await tui.press("s")
+            await tui.shows("Apply")
+            await tui.press(key)
+            await tui.hides("Apply")
+        await tui.press("s")
+        await tui.shows("Apply")
+        await tui.press("r", "x", "enter", "enter")
+        await tui.hides("Apply")
         await asyncio.sleep(0.2)
-        assert it.cluster.actions == []
+        assert tui.cluster.actions == []
 
 
-async def test_progress_can_be_left_running() -> None:
-    async with running_tui(WIDE) as it:
-        goes_on, move = asyncio.Event(), it.cluster.move
+async def test_action_continues_after_its_progress_dialog_is_closed() -> None:
+    async with running_tui(WIDE) as tui:
+        proceed, move = asyncio.Event(), tui.cluster.move
 
-        async def held(name: str, to: str | None) -> None:
-            await goes_on.wait()
+        async def blocked_move(name: str, to: str | None) -> None:
+            await proceed.wait()
             await move(name, to)
 
-        it.cluster.move = held  # type: ignore[method-assign]
-        await it.press("s")
-        await it.shows("Apply")
-        await it.press("y")
-        await it.shows("Running for", "⟳ move")
-        await it.press("escape")
-        await it.shows("pending 1")
-        goes_on.set()
-        await it.until(lambda: it.cluster.current_status.groups[0].node == NODE2)
-        await it.shows("pending 0")
+        tui.cluster.move = blocked_move  # type: ignore[method-assign]
+        await tui.press("s")
+        await tui.shows("Apply")
+        await tui.press("y")
+        await tui.shows("Running for", "⟳ move")
+        await tui.press("escape")
+        await tui.shows("pending 1")
+        proceed.set()
+        await tui.until(lambda: tui.cluster.current_status.groups[0].node == NODE2)
+        await tui.shows("pending 0")
 
 
-async def test_a_stale_plan_is_shown_again_not_run() -> None:
-    async with running_tui(WIDE) as it:
-        await it.press("s")
-        await it.shows("Apply")
-        it.cluster.set_node(NODE2, failures=1)  # the state moves on under the dialog
-        await it.press("y")
-        await it.shows("The state changed meanwhile", "Apply")
-        assert it.cluster.actions == []
-        await it.press("y")
-        await it.shows("Done after")
-        assert verbs(it) == ["standby"]
+async def test_stale_plan_is_shown_again_instead_of_applied() -> None:
+    async with running_tui(WIDE) as tui:
+        await tui.press("s")
+        await tui.shows("Apply")
+        tui.cluster.set_node(NODE2, failures=1)  # the state changes while the dialog is open
+        await tui.press("y")
+        await tui.shows("The state changed meanwhile", "Apply")
+        assert tui.cluster.actions == []
+        await tui.press("y")
+        await tui.shows("Done after")
+        assert executed_verbs(tui) == ["standby"]
 
 
-async def test_takeover_move_and_home() -> None:
-    async with running_tui(WIDE) as it:
-        await it.press("j", "t")
-        await it.shows("Takeover by node2", "node1 > node2")
-        await it.press("o")
-        await it.shows("(*) local")
-        await it.press("y")
-        await it.shows("Done after")
-        assert (it.cluster.actions[0][0].scope, it.cluster.actions[0][0].node) == ("local", NODE2)
-        await it.press("escape", "2", "H")
-        await it.shows("home", "node2 > node1")
-        await it.press("y")
-        await it.shows("Done after")
-        await it.press("escape", "m")
-        await it.shows("Move 192.168.100.100 to node2")
-        await it.press("y")
-        await it.shows("Done after")
-        assert verbs(it) == ["takeover", "group-clear", "group-move"]
+async def test_takeover_move_and_return_to_preferred_node() -> None:
+    async with running_tui(WIDE) as tui:
+        await tui.press("j", "t")
+        await tui.shows("Takeover by node2", "node1 > node2")
+        await tui.press("o")
+        await tui.shows("(*) local")
+        await tui.press("y")
+        await tui.shows("Done after")
+        assert (tui.cluster.actions[0][0].scope, tui.cluster.actions[0][0].node) == ("local", NODE2)
+        await tui.press("escape", "2", "H")
+        await tui.shows("home", "node2 > node1")
+        await tui.press("y")
+        await tui.shows("Done after")
+        await tui.press("escape", "m")
+        await tui.shows("Move 192.168.100.100 to node2")
+        await tui.press("y")
+        await tui.shows("Done after")
+        assert executed_verbs(tui) == ["takeover", "group-clear", "group-move"]
 
 
-async def test_stop_asks_for_the_name_and_start_brings_it_back() -> None:
-    async with running_tui(NARROW) as it:
-        await it.press("2", "X")
-        await it.shows("Stop 192.168.100.100", "Type 192.168.100.100 to allow it")
-        field = it.app.screen.query_one("#typed")
-        await it.until(lambda: field.has_focus)
-        await it.press("y")
+async def test_stop_requires_typing_the_group_name_and_start_does_not() -> None:
+    async with running_tui(NARROW) as tui:
+        await tui.press("2", "X")
+        await tui.shows("Stop 192.168.100.100", "Type 192.168.100.100 to allow it")
+        field = tui.app.screen.query_one("#typed")
+        await tui.until(lambda: field.has_focus)
+        await tui.press("y")
         await asyncio.sleep(0.2)
-        assert it.cluster.actions == []
-        await it.press("backspace", *"192.168.100.10", "enter", "y")
+        assert tui.cluster.actions == []
+        await tui.press("backspace", *"192.168.100.10", "enter", "y")
         await asyncio.sleep(0.2)
-        assert it.cluster.actions == [], "almost the name is not the name"
+        assert tui.cluster.actions == [], "a partial name must not confirm"
         assert field.has_focus, "a typo can be corrected at once"
-        await it.press("backspace", "0", "enter", "y")
-        await it.shows("Done after")
-        assert verbs(it) == ["group-stop"]
-        await it.press("escape")
-        await it.shows("stopped")
-        await it.press("S")
-        await it.shows("Start 192.168.100.100")
-        await it.press("y")
-        await it.until(lambda: verbs(it) == ["group-stop", "group-start"])
+        await tui.press("backspace", "0", "enter", "y")
+        await tui.shows("Done after")
+        assert executed_verbs(tui) == ["group-stop"]
+        await tui.press("escape")
+        await tui.shows("stopped")
+        await tui.press("S")
+        await tui.shows("Start 192.168.100.100")
+        await tui.press("y")
+        await tui.until(lambda: executed_verbs(tui) == ["group-stop", "group-start"])
 
 
 async def test_review_can_be_retried_after_a_failed_request() -> None:
-    async with running_tui(NARROW) as it:  # this cluster has no configuration files, so each request fails
-        await it.press("2", "delete")
-        await it.shows("Delete 192.168.100.100", "r retry")
-        assert "type the name here" not in it.text
-        dialog = it.app.screen
+    async with running_tui(NARROW) as tui:  # this cluster has no configuration files, so each request fails
+        await tui.press("2", "delete")
+        await tui.shows("Delete 192.168.100.100", "r retry")
+        assert "type the name here" not in tui.text
+        dialog = tui.app.screen
         assert isinstance(dialog, ReviewDialog)
         failure = dialog.note
-        await it.press("r")
-        await it.until(lambda: dialog.draft_failed and dialog.note is not failure)
+        await tui.press("r")
+        await tui.until(lambda: dialog.draft_failed and dialog.note is not failure)
 
 
-def one_lost() -> ClusterStatus:
-    """node2 is not heard any more."""
+def status_with_lost_peer() -> ClusterStatus:
+    """Return a status in which node2 is lost."""
     status = healthy_status()
-    nodes = [msgspec.structs.replace(one, heard="lost") if one.heard != "self" else one for one in status.nodes]
+    nodes = [msgspec.structs.replace(node, heard="lost") if node.heard != "self" else node for node in status.nodes]
     return msgspec.structs.replace(status, nodes=nodes)
 
 
-async def test_a_node_that_answers_is_not_confirmed_off() -> None:
-    """Only a fencing device can switch it off."""
-    async with running_tui(WIDE) as it:
-        await it.press("j", "F")
-        await it.shows("Switch node2 off")
+async def test_reachable_node_is_offered_fencing_instead_of_manual_confirmation() -> None:
+    async with running_tui(WIDE) as tui:
+        await tui.press("j", "F")
+        await tui.shows("Switch node2 off")
 
 
-async def test_fence_needs_the_name_and_three_seconds() -> None:
-    async with running_tui(WIDE, one_lost()) as it:
-        await it.press("F")
+async def test_manual_fence_confirmation_requires_the_name_and_a_delay() -> None:
+    async with running_tui(WIDE, status_with_lost_peer()) as tui:
+        await tui.press("F")
         await asyncio.sleep(0.1)
-        assert not isinstance(it.app.screen, PlanDialog), "a node does not fence itself"
-        await it.press("j", "F")
-        await it.shows("Confirm that node2 is off", "seen that node2 is powered off")
-        await it.press("shift+tab")
-        field = it.app.screen.query_one("#typed")
+        assert not isinstance(tui.app.screen, PlanDialog), "a node does not fence itself"
+        await tui.press("j", "F")
+        await tui.shows("Confirm that node2 is off", "seen that node2 is powered off")
+        await tui.press("shift+tab")
+        field = tui.app.screen.query_one("#typed")
         field.focus()
-        now = it.app.model.clock()
-        it.app.model.clock = lambda: now  # however slowly this machine types
-        await it.press(*"node2", "enter", "y")
-        await it.shows("y works in 3")
+        now = tui.app.model.clock()
+        tui.app.model.clock = lambda: now  # freeze the countdown, in case the host is slow
+        await tui.press(*"node2", "enter", "y")
+        await tui.shows("y works in 3")
         await asyncio.sleep(0.3)
-        assert it.cluster.actions == []
-        it.app.model.clock = lambda: now + CONFIRM_DELAY_S
-        await it.hides("y works in")
-        it.app.screen.query_one("#apply").focus()
-        await it.press("y")
-        await it.until(lambda: verbs(it) == ["fence"])
-        assert it.cluster.actions[0][0].confirm_off
+        assert tui.cluster.actions == []
+        tui.app.model.clock = lambda: now + CONFIRM_DELAY_S
+        await tui.hides("y works in")
+        tui.app.screen.query_one("#apply").focus()
+        await tui.press("y")
+        await tui.until(lambda: executed_verbs(tui) == ["fence"])
+        assert tui.cluster.actions[0][0].confirm_off
 
 
-async def test_a_refusal_is_said() -> None:
-    async with running_tui(WIDE) as it:
-        why = Message(code="peer-standby", text="node2 is in standby: nobody could take over")
-        original = it.cluster.plan_action
+async def test_refused_plan_shows_the_reason_and_cannot_be_applied() -> None:
+    async with running_tui(WIDE) as tui:
+        refusal = Message(code="peer-standby", text="node2 is in standby: nobody could take over")
+        original = tui.cluster.plan_action
 
-        async def refusing(action: Action) -> ActionPlan:
-            return msgspec.structs.replace(await original(action), refused=why)
+        async def refusing_plan(action: Action) -> ActionPlan:
+            return msgspec.structs.replace(await original(action), refused=refusal)
 
-        it.cluster.plan_action = refusing  # type: ignore[method-assign]
-        await it.press("s")
-        await it.shows("Refused: node2 is in standby")
-        await it.press("y", "enter")
-        assert it.cluster.actions == []
+        tui.cluster.plan_action = refusing_plan  # type: ignore[method-assign]
+        await tui.press("s")
+        await tui.shows("Refused: node2 is in standby")
+        await tui.press("y", "enter")
+        assert tui.cluster.actions == []
 
 
 async def test_keys_are_remapped_by_id() -> None:
-    async with running_tui(WIDE, keys={"node.standby": "f5,B", "ui.quit": "Q"}) as it:
-        await it.press("s")
+    async with running_tui(WIDE, keys={"node.standby": "f5,B", "ui.quit": "Q"}) as tui:
+        await tui.press("s")
         await asyncio.sleep(0.1)
-        assert not isinstance(it.app.screen, PlanDialog)
-        assert "F5 Standby" in it.lines[-1] and "Q Quit" in it.lines[-1]
-        await it.press("B")
-        await it.shows("Standby node1")
+        assert not isinstance(tui.app.screen, PlanDialog)
+        assert "F5 Standby" in tui.lines[-1] and "Q Quit" in tui.lines[-1]
+        await tui.press("B")
+        await tui.shows("Standby node1")
 
 
 @pytest.mark.system
-async def test_viewer_presses_every_key_everywhere_and_changes_nothing() -> None:
-    async with running_tui(WIDE, role="viewer") as it:
-        await it.shows("VIEWER")
-        assert "Standby" not in it.lines[-1] and "? Help" in it.lines[-1]
-        asked: list[str] = []
-        original = it.cluster.plan_action
+async def test_viewer_cannot_change_anything_with_any_key() -> None:
+    async with running_tui(WIDE, role="viewer") as tui:
+        await tui.shows("VIEWER")
+        assert "Standby" not in tui.lines[-1] and "? Help" in tui.lines[-1]
+        planned: list[str] = []
+        original = tui.cluster.plan_action
 
-        async def counting(action: Action) -> ActionPlan:
-            asked.append(action.verb)
+        async def recording_plan(action: Action) -> ActionPlan:
+            planned.append(action.verb)
             return await original(action)
 
-        it.cluster.plan_action = counting  # type: ignore[method-assign]
-        keys = {key for each in KEYS if each.id != "ui.quit" for key in each.keys.split(",")}
+        tui.cluster.plan_action = recording_plan  # type: ignore[method-assign]
+        keys = {key for binding in KEYS if binding.id != "ui.quit" for key in binding.keys.split(",")}
         keys |= {*"abcdefghijklmnoprstuvwxyzABCDEFGHIJKLMNOPRSTUVWXYZ", "enter", "delete", "f8"}
-        verbs_only = {key for each in KEYS if each.mutates for key in each.keys.split(",")}
-        on_pages = {"a", "c", "d", "u", "delete", "enter", "space"}
-        places = [(["1", "j"], keys), (["2"], verbs_only), (["2", "enter"], verbs_only)]
-        for place, pressed in [*places, *(([page], on_pages) for page in PAGES)]:
-            await it.press("escape", "escape", *place)
+        mutating_keys = {key for binding in KEYS if binding.mutates for key in binding.keys.split(",")}
+        screen_actions = {"a", "c", "d", "u", "delete", "enter", "space"}
+        contexts = [(["1", "j"], keys), (["2"], mutating_keys), (["2", "enter"], mutating_keys)]
+        for navigation, pressed in [*contexts, *(([screen_key], screen_actions) for screen_key in SCREEN_KEYS)]:
+            await tui.press("escape", "escape", *navigation)
             for key in sorted(pressed):
-                await it.press(key)
-                if len(it.app.screen_stack) > 1:
-                    await it.press("y", "escape")
+                await tui.press(key)
+                if len(tui.app.screen_stack) > 1:
+                    await tui.press("y", "escape")
         await asyncio.sleep(0.2)
-        assert it.cluster.actions == []
-        assert set(asked) == {"if-off"}, "not even a plan is asked for, but for what is no order"
-        target = it.app.model.source.target
+        assert tui.cluster.actions == []
+        assert set(planned) == {"if-off"}, "a viewer may request only what-if plans"
+        target = tui.app.model.source.target
         try:
-            await it.app.model.act(target, Action(verb="standby", node=NODE1))
+            await tui.app.model.act(target, Action(verb="standby", node=NODE1))
         except ControlError as error:
             assert error.code == "tui-viewer"
         else:
-            raise AssertionError("the gate let a viewer act")
-        for name, _, _ in iter_commands(it.app):
+            raise AssertionError("a viewer was allowed to act")
+        for name, _, _ in iter_commands(tui.app):
             assert not name.startswith(("standby", "takeover", "stop ", "start ", "move ", "fence"))
 
 
-async def test_copy_gives_a_harmless_command() -> None:
-    async with running_tui(WIDE) as it:
-        await it.press("y")
-        await it.pilot.pause()
-        assert it.app.clipboard == f"hbctl --socket {it.socket} standby {NODE1} --dry-run"
-        await it.press("2", "y")
-        await it.pilot.pause()
-        assert it.app.clipboard.endswith(f"group move 192.168.100.100 {NODE2} --dry-run")
-        it.cluster.update_status(
-            groups=[msgspec.structs.replace(it.cluster.current_status.groups[0], name="a; touch /tmp/x")]
+async def test_copy_yields_a_quoted_dry_run_command() -> None:
+    async with running_tui(WIDE) as tui:
+        await tui.press("y")
+        await tui.pilot.pause()
+        assert tui.app.clipboard == f"hbctl --socket {tui.socket} standby {NODE1} --dry-run"
+        await tui.press("2", "y")
+        await tui.pilot.pause()
+        assert tui.app.clipboard.endswith(f"group move 192.168.100.100 {NODE2} --dry-run")
+        tui.cluster.update_status(
+            groups=[msgspec.structs.replace(tui.cluster.current_status.groups[0], name="a; touch /tmp/x")]
         )
-        await it.shows("a; touch")
-        await it.press("y")
-        await it.pilot.pause()
-        assert "'a; touch /tmp/x'" in it.app.clipboard, "a name is never a second command"
+        await tui.shows("a; touch")
+        await tui.press("y")
+        await tui.pilot.pause()
+        assert "'a; touch /tmp/x'" in tui.app.clipboard, "names must be shell-quoted"
 
 
-async def test_the_gravest_dialog_fits_the_smallest_screen() -> None:
-    async with running_tui(NARROW, one_lost()) as it:
-        await it.press("j", "F")
-        await it.shows(
+async def test_fence_dialog_fits_the_narrow_layout() -> None:
+    async with running_tui(NARROW, status_with_lost_peer()) as tui:
+        await tui.press("j", "F")
+        await tui.shows(
             "Confirm that node2 is off", "type the name here", "reason", "Cancel", "y Apply", "Esc cancel", "Type node2"
         )
 
 
-async def test_connection_lost_while_the_dialog_is_open() -> None:
-    async with running_tui(WIDE, healthy_status()) as it:
-        await it.press("s")
-        await it.shows("Apply")
-        assert it.cluster.server is not None
-        await it.cluster.server.close()
-        await it.until(lambda: it.app.model.source.phase == "lost")
-        await it.press("y")
-        await it.shows("Not connected")
-        assert it.cluster.actions == []
+async def test_plan_is_not_applied_after_the_connection_is_lost() -> None:
+    async with running_tui(WIDE, healthy_status()) as tui:
+        await tui.press("s")
+        await tui.shows("Apply")
+        assert tui.cluster.server is not None
+        await tui.cluster.server.close()
+        await tui.until(lambda: tui.app.model.source.phase == "lost")
+        await tui.press("y")
+        await tui.shows("Not connected")
+        assert tui.cluster.actions == []
 
 
-async def test_what_the_engine_cannot_do_has_no_key() -> None:
-    async with running_tui(WIDE) as it:
-        assert it.app.check_action("takeover", ()) is True and it.app.check_action("add_group", ()) is True
-        it.app.model.source.capabilities = BackendCapabilities(engine="other", verbs=["standby", "online"])
-        assert [it.app.check_action(action, ()) for action in ("takeover", "add_group", "output")] == [False] * 3
-        assert it.app.check_action("standby", ()) is True
-        it.app.repaint()
-        await it.until(lambda: "Takeover" not in it.text and "Standby" in it.text)
-        assert not [title for title, *_ in iter_commands(it.app) if title.startswith(("takeover", "move"))]
+async def test_actions_unsupported_by_the_backend_are_hidden() -> None:
+    async with running_tui(WIDE) as tui:
+        assert tui.app.check_action("takeover", ()) is True and tui.app.check_action("add_group", ()) is True
+        tui.app.model.source.capabilities = BackendCapabilities(engine="other", verbs=["standby", "online"])
+        assert [tui.app.check_action(action, ()) for action in ("takeover", "add_group", "output")] == [False] * 3
+        assert tui.app.check_action("standby", ()) is True
+        tui.app.repaint()
+        await tui.until(lambda: "Takeover" not in tui.text and "Standby" in tui.text)
+        assert not [title for title, *_ in iter_commands(tui.app) if title.startswith(("takeover", "move"))]

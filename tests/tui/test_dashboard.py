@@ -1,4 +1,7 @@
-"""The dashboard as an operator sees it: what is on it at both sizes, and how it behaves when data stops or nodes go."""
+"""The dashboard: its content at each terminal size, and its behavior when data is stale or a node is lost.
+
+The TUI runs headless against a fake cluster, and the tests check the rendered text.
+"""
 
 from __future__ import annotations
 
@@ -18,91 +21,126 @@ from tests.support.tui.memory_cluster import NODE2, FakeCluster, degraded_status
 from tests.support.tui.pilot import NARROW, WIDE, TuiDriver, running_tui
 
 
-async def test_wide_shows_all_of_it() -> None:
-    async with running_tui(WIDE) as it:
-        await it.shows("latency".upper(), "0.4 ms")
-        text = it.text
-        for wanted in (
-            " web ", "ADMIN", "local node1", "live", "OK", "quorum ✔ 2/2", "protection classic, 4 holes", "pending 0",
-            "1 Nodes 2/2", "node1", "two-way", "eth0 mcast", "192.168.100.254", "0.3 ms",
-            "2 Groups 1/1", "192.168.100.100", "httpd", "started", "HOME", "FAIL", "SINCE", "3h07m",
-            "comes first in haresources", "3 Detail", "4 Events", "joined the cluster",
-            "5 Protection: classic, 4 holes", "H1: a paused or isolated peer", "H2:", "H6:", "H7:",
-            "keepalive 100 ms", "heartbeat 1 s", "s Standby", "t Takeover", "? Help", "q Quit",
-        ):  # fmt: skip
-            assert wanted in text, wanted
-        assert [len(line) for line in it.lines] == [120] * 36
+async def test_wide_layout_shows_all_panes() -> None:
+    async with running_tui(WIDE) as tui:
+        await tui.shows("latency".upper(), "0.4 ms")
+        text = tui.text
+        for expected in (
+            " web ",
+            "ADMIN",
+            "local node1",
+            "live",
+            "OK",
+            "quorum ✔ 2/2",
+            "protection classic, 4 holes",
+            "pending 0",
+            "1 Nodes 2/2",
+            "node1",
+            "two-way",
+            "eth0 mcast",
+            "192.168.100.254",
+            "0.3 ms",
+            "2 Groups 1/1",
+            "192.168.100.100",
+            "httpd",
+            "started",
+            "HOME",
+            "FAIL",
+            "SINCE",
+            "3h07m",
+            "comes first in haresources",
+            "3 Detail",
+            "4 Events",
+            "joined the cluster",
+            "5 Protection: classic, 4 holes",
+            "H1: a paused or isolated peer",
+            "H2:",
+            "H6:",
+            "H7:",
+            "keepalive 100 ms",
+            "heartbeat 1 s",
+            "s Standby",
+            "t Takeover",
+            "? Help",
+            "q Quit",
+        ):
+            assert expected in text, expected
+        assert [len(line) for line in tui.lines] == [120] * 36
 
 
-async def test_narrow_shows_the_same_in_less_room() -> None:
-    async with running_tui(NARROW) as it:
-        await it.shows("0.4 ms")
-        for wanted in ("web", "live", "classic, 4 holes", "node2", "two-way", "eth0", "httpd", "4 Events", "? Help"):
-            assert wanted in it.text, wanted
-        assert [len(line) for line in it.lines] == [80] * 24
-        await it.press("5")
-        await it.shows("H1: a paused", "5 Protection: classic")
-        await it.press("escape", "2", "enter")
-        await it.shows("group 192.168.100.100", "home", "all its resources may run twice")
-        assert "live" in it.text
-        await it.press("escape")
-        await it.shows("1 Nodes")
+async def test_narrow_layout_gives_access_to_the_same_information() -> None:
+    async with running_tui(NARROW) as tui:
+        await tui.shows("0.4 ms")
+        for expected in ("web", "live", "classic, 4 holes", "node2", "two-way", "eth0", "httpd", "4 Events", "? Help"):
+            assert expected in tui.text, expected
+        assert [len(line) for line in tui.lines] == [80] * 24
+        await tui.press("5")
+        await tui.shows("H1: a paused", "5 Protection: classic")
+        await tui.press("escape", "2", "enter")
+        await tui.shows("group 192.168.100.100", "home", "all its resources may run twice")
+        assert "live" in tui.text
+        await tui.press("escape")
+        await tui.shows("1 Nodes")
 
 
-async def test_no_line_is_left_empty_where_a_longer_one_was() -> None:
-    async with running_tui(WIDE) as it:
-        await it.pilot.resize_terminal(*NARROW)
-        await it.until(lambda: len(it.lines) == 24 and "1 Nodes" in it.lines[2])
+async def test_shrinking_the_terminal_leaves_no_blank_line() -> None:
+    async with running_tui(WIDE) as tui:
+        await tui.pilot.resize_terminal(*NARROW)
+        await tui.until(lambda: len(tui.lines) == 24 and "1 Nodes" in tui.lines[2])
 
 
-async def test_trouble_is_spelled_out() -> None:
+async def test_degraded_cluster_shows_alarm_banner_and_details() -> None:
     for size in (WIDE, NARROW):
-        async with running_tui(size, degraded_status()) as it:
-            await it.shows("is heard one-way on every link", "CRITICAL", "one-way", "node2 does not hear us", "12 late")
-            assert "⇄ node1" in it.text and "pinned to node2 by root" in it.text
-            band = next(line for line in it.lines if "heard one-way on every link" in line)
-            assert it.lines.index(band) == 2, "the alarm band stands under the two header lines"
+        async with running_tui(size, degraded_status()) as tui:
+            await tui.shows(
+                "is heard one-way on every link", "CRITICAL", "one-way", "node2 does not hear us", "12 late"
+            )
+            assert "⇄ node1" in tui.text and "pinned to node2 by root" in tui.text
+            banner = next(line for line in tui.lines if "heard one-way on every link" in line)
+            assert tui.lines.index(banner) == 2, "the alarm banner belongs directly below the two header lines"
 
 
-async def test_actor_and_reason_stand_with_the_event() -> None:
-    async with running_tui(WIDE) as it:
-        await it.press("s")
-        await it.shows("Apply")
-        await it.press("r", *"kernel", "tab", "y")
-        await it.shows("Done after")
-        await it.press("escape")
-        await it.shows(f"{pwd.getpwuid(os.geteuid()).pw_name}, hbtui", '"kernel"')
+async def test_event_shows_actor_and_reason() -> None:
+    async with running_tui(WIDE) as tui:
+        await tui.press("s")
+        await tui.shows("Apply")
+        await tui.press("r", *"kernel", "tab", "y")
+        await tui.shows("Done after")
+        await tui.press("escape")
+        await tui.shows(f"{pwd.getpwuid(os.geteuid()).pw_name}, hbtui", '"kernel"')
 
 
-async def test_age_ticks_and_turns_stale_by_itself() -> None:
-    """No news at all after the first status: the header must say so, in words, within a second each."""
+async def test_header_shows_data_age_and_turns_stale_without_updates() -> None:
     with tempfile.TemporaryDirectory() as folder:
         socket = Path(folder) / "hbcore.sock"
         cluster = FakeCluster(healthy_status())
         async with serving(cluster, socket):
             app = HbApp([str(socket)])
             async with app.run_test(size=WIDE) as pilot:
-                it = TuiDriver(app, pilot, cluster, socket)
-                await it.shows("live", "started")
-                server, cluster.server = cluster.server, None  # connected, but silent: as a stopped daemon
+                tui = TuiDriver(app, pilot, cluster, socket)
+                await tui.shows("live", "started")
+                server, cluster.server = cluster.server, None  # connected but silent, like a stopped daemon
                 model, real_clock = app.model, app.model.clock
 
                 def header_at_age(age_s: float) -> str:
-                    """Hold the data at this age, so that a slow machine cannot miss it. Only a timer repaints."""
+                    """Return the header with the data's age frozen, so that a slow host cannot miss it.
+
+                    Only the TUI's own timer triggers the repaint.
+                    """
                     now = real_clock()
                     model.clock, model.source.received_at = lambda: now, now - age_s
-                    return it.lines[0]
+                    return tui.lines[0]
 
-                await it.until(lambda: "live 1.5 s" in header_at_age(1.5))
-                await it.until(lambda: "stale 4.5 s" in header_at_age(4.5))
-                assert "╱ ╱" in it.text, "the empty parts are hatched"
-                assert "UNKNOWN" in it.lines[0]
+                await tui.until(lambda: "live 1.5 s" in header_at_age(1.5))
+                await tui.until(lambda: "stale 4.5 s" in header_at_age(4.5))
+                assert "╱ ╱" in tui.text, "the empty parts are hatched"
+                assert "UNKNOWN" in tui.lines[0]
                 cluster.server, model.clock = server, real_clock
                 cluster.publish()
-                await it.until(lambda: "live" in it.lines[0] and "╱" not in it.text)
+                await tui.until(lambda: "live" in tui.lines[0] and "╱" not in tui.text)
 
 
-async def test_it_reconnects_by_itself() -> None:
+async def test_reconnects_after_daemon_restart() -> None:
     with tempfile.TemporaryDirectory() as folder:
         socket = Path(folder) / "hbcore.sock"
         cluster = FakeCluster(healthy_status())
@@ -110,155 +148,157 @@ async def test_it_reconnects_by_itself() -> None:
             app = HbApp([str(socket)])
             running = app.run_test(size=NARROW)
             pilot = await running.__aenter__()
-            it = TuiDriver(app, pilot, cluster, socket)
-            await it.shows("live", "started")
-        await it.shows("reconnecting", "data", "old")
-        assert "httpd" in it.text, "the last known state stays"
+            tui = TuiDriver(app, pilot, cluster, socket)
+            await tui.shows("live", "started")
+        await tui.shows("reconnecting", "data", "old")
+        assert "httpd" in tui.text, "the last known state stays"
         async with serving(cluster, socket):
-            await it.shows("live")
+            await tui.shows("live")
             await running.__aexit__(None, None, None)
 
 
-async def test_no_daemon_is_said_and_waited_for() -> None:
-    with tempfile.TemporaryDirectory() as folder:  # a short name, which is on one line
+async def test_missing_daemon_is_reported_and_retried() -> None:
+    with tempfile.TemporaryDirectory() as folder:  # a short path that fits on one line
         app = HbApp([f"{folder}/none.sock"])
         async with app.run_test(size=NARROW) as pilot:
-            it = TuiDriver(app, pilot, FakeCluster(healthy_status()), Path(folder))
-            await it.shows("reconnecting", "none.sock")
+            tui = TuiDriver(app, pilot, FakeCluster(healthy_status()), Path(folder))
+            await tui.shows("reconnecting", "none.sock")
 
 
 PAIRS = (("node1", "node2"), ("node2", "node1"))
 
 
-async def test_another_node_takes_over_the_screen() -> None:
-    """Whichever it shows first: on a busy machine the second one may answer first."""
+async def test_dashboard_switches_to_another_node_when_its_source_is_lost() -> None:
+    """Either node may be shown first: on a busy host, the second one can respond earlier."""
     with tempfile.TemporaryDirectory() as folder:
         clusters = {
             "node1": FakeCluster(healthy_status()),
             "node2": FakeCluster(msgspec.structs.replace(healthy_status(), node=NODE2)),
         }
         sockets = {name: Path(folder) / f"{name}.sock" for name in clusters}
-        async with AsyncExitStack() as both:
-            served = {}
+        async with AsyncExitStack() as stack:
+            servers = {}
             for name, cluster in clusters.items():
-                served[name] = await both.enter_async_context(AsyncExitStack())
-                await served[name].enter_async_context(serving(cluster, sockets[name]))
+                servers[name] = await stack.enter_async_context(AsyncExitStack())
+                await servers[name].enter_async_context(serving(cluster, sockets[name]))
             app = HbApp([str(path) for path in sockets.values()])
             running = app.run_test(size=WIDE)
-            it = TuiDriver(app, await running.__aenter__(), clusters["node1"], sockets["node1"])
-            await it.until(lambda: any(f"local {one}" in it.text and f"{two} live" in it.text for one, two in PAIRS))
-            one, two = next((one, two) for one, two in PAIRS if f"local {one}" in it.text)
-            await served[one].aclose()
-            await it.shows(f"local {two}", f"{one} reconnecting")
-            assert "live" in it.lines[0]
+            tui = TuiDriver(app, await running.__aenter__(), clusters["node1"], sockets["node1"])
+            await tui.until(
+                lambda: any(f"local {shown}" in tui.text and f"{other} live" in tui.text for shown, other in PAIRS)
+            )
+            shown, other = next((shown, other) for shown, other in PAIRS if f"local {shown}" in tui.text)
+            await servers[shown].aclose()
+            await tui.shows(f"local {other}", f"{shown} reconnecting")
+            assert "live" in tui.lines[0]
             await running.__aexit__(None, None, None)
 
 
 async def test_only_changed_lines_are_painted() -> None:
-    async with running_tui(WIDE, large_status(8, 20, 3)) as it:
-        groups = it.app.dashboard.tables["groups"]
-        await it.pilot.pause(0.3)
-        it.app.repaint()
-        await it.pilot.pause()
+    async with running_tui(WIDE, large_status(8, 20, 3)) as tui:
+        groups = tui.app.dashboard.tables["groups"]
+        await tui.pilot.pause(0.3)
+        tui.app.repaint()
+        await tui.pilot.pause()
         before = groups.lines_painted
-        it.app.repaint()
-        await it.pilot.pause()
-        assert groups.lines_painted - before <= 1, "nothing changed, nothing painted (but a SINCE may tick)"
-        it.cluster.set_group("group-001", state="failed")
-        await it.until(lambda: "FAILED" in it.text)
+        tui.app.repaint()
+        await tui.pilot.pause()
+        assert groups.lines_painted - before <= 1, "only a SINCE value may have changed"
+        tui.cluster.set_group("group-001", state="failed")
+        await tui.until(lambda: "FAILED" in tui.text)
         assert groups.lines_painted - before < 12
 
 
-async def test_cursor_stays_on_its_row_when_rows_come_and_go() -> None:
-    async with running_tui(WIDE, large_status(4, 6, 2)) as it:
-        await it.press("2", "j", "j", "j")
-        groups = it.app.dashboard.tables["groups"]
+async def test_cursor_stays_on_its_row_when_another_row_is_removed() -> None:
+    async with running_tui(WIDE, large_status(4, 6, 2)) as tui:
+        await tui.press("2", "j", "j", "j")
+        groups = tui.app.dashboard.tables["groups"]
         key = groups.cursor_key
-        it.cluster.update_status(groups=it.cluster.current_status.groups[1:])
-        await it.hides("group-000")
+        tui.cluster.update_status(groups=tui.cluster.current_status.groups[1:])
+        await tui.hides("group-000")
         assert groups.cursor_key == key
-        assert it.app.model.selection == key
+        assert tui.app.model.selection == key
 
 
 async def test_filter_zoom_fold_and_help() -> None:
     """ClusterLabs/pacemaker#345: many resources did not fit on the screen."""
-    async with running_tui(WIDE) as it:
-        await it.press("slash", *"state:failed")
-        await it.shows("keeps nothing")
-        await it.press("escape")
-        await it.shows("httpd")
-        assert it.app.model.filter_text == ""
-        await it.press("2", "o")
-        await it.until(lambda: "resource:" not in str(it.app.dashboard.tables["groups"].rows))
-        await it.press("o", "z")
-        await it.until(lambda: "1 Nodes" not in it.text)
-        await it.press("z")
-        await it.shows("1 Nodes")
-        await it.press("question_mark")
-        await it.shows("Keys", "Move the group to another node")
-        await it.press("escape")
-        await it.press("colon", *"group 192")
-        await it.shows("show it")
+    async with running_tui(WIDE) as tui:
+        await tui.press("slash", *"state:failed")
+        await tui.shows("keeps nothing")
+        await tui.press("escape")
+        await tui.shows("httpd")
+        assert tui.app.model.filter_text == ""
+        await tui.press("2", "o")
+        await tui.until(lambda: "resource:" not in str(tui.app.dashboard.tables["groups"].rows))
+        await tui.press("o", "z")
+        await tui.until(lambda: "1 Nodes" not in tui.text)
+        await tui.press("z")
+        await tui.shows("1 Nodes")
+        await tui.press("question_mark")
+        await tui.shows("Keys", "Move the group to another node")
+        await tui.press("escape")
+        await tui.press("colon", *"group 192")
+        await tui.shows("show it")
 
 
-async def test_events_of_the_selection() -> None:
-    async with running_tui(WIDE) as it:
-        it.cluster.emit_event("node", "unrelated news", about="elsewhere")
-        it.cluster.emit_event("node", f"{NODE2} answers", about=NODE2)
-        await it.shows("unrelated news")
-        await it.press("j", "l")
-        await it.shows(f"about {NODE2}")
-        await it.hides("unrelated news")
-        await it.press("escape")
-        await it.shows("unrelated news")
+async def test_events_can_be_filtered_by_the_selection() -> None:
+    async with running_tui(WIDE) as tui:
+        tui.cluster.emit_event("node", "unrelated news", about="elsewhere")
+        tui.cluster.emit_event("node", f"{NODE2} answers", about=NODE2)
+        await tui.shows("unrelated news")
+        await tui.press("j", "l")
+        await tui.shows(f"about {NODE2}")
+        await tui.hides("unrelated news")
+        await tui.press("escape")
+        await tui.shows("unrelated news")
 
 
 @pytest.mark.parametrize("size", [(200, 60), (100, 30), (120, 20), (60, 16), (50, 12), (40, 10), (30, 5), (12, 3)])
-async def test_every_size_shows_something_true(size: tuple[int, int]) -> None:
-    async with running_tui(size) as it:
-        await it.press("2", "tab", "tab", "z", "z", "3", "4")
-        await it.pilot.pause()
-        assert [len(line) for line in it.lines] == [size[0]] * size[1]
-        assert "web" in it.lines[0]
+async def test_layout_fills_the_terminal_at_every_size(size: tuple[int, int]) -> None:
+    async with running_tui(size) as tui:
+        await tui.press("2", "tab", "tab", "z", "z", "3", "4")
+        await tui.pilot.pause()
+        assert [len(line) for line in tui.lines] == [size[0]] * size[1]
+        assert "web" in tui.lines[0]
 
 
-async def test_resizing_keeps_going() -> None:
-    async with running_tui(WIDE) as it:
+async def test_layout_is_restored_after_repeated_resizing() -> None:
+    async with running_tui(WIDE) as tui:
         for size in (NARROW, (50, 12), (30, 5), WIDE):
-            await it.pilot.resize_terminal(*size)
-            await it.pilot.pause(0.1)
-        await it.shows("5 Protection", "H7", "httpd")
+            await tui.pilot.resize_terminal(*size)
+            await tui.pilot.pause(0.1)
+        await tui.shows("5 Protection", "H7", "httpd")
 
 
-async def test_mouse_selects_and_an_input_method_is_noticed() -> None:
-    async with running_tui(WIDE) as it:
-        await it.pilot.click("#groups", offset=(6, 3))
-        await it.until(lambda: it.app.model.selection.startswith("resource:"))
-        await it.press("节")
-        await it.shows("Input method is on")
+async def test_mouse_selects_a_row_and_input_method_is_detected() -> None:
+    async with running_tui(WIDE) as tui:
+        await tui.pilot.click("#groups", offset=(6, 3))
+        await tui.until(lambda: tui.app.model.selection.startswith("resource:"))
+        await tui.press("节")
+        await tui.shows("Input method is on")
 
 
-async def test_ascii_glyphs_only() -> None:
+async def test_ascii_mode_renders_only_ascii() -> None:
     for size in (WIDE, NARROW):
-        async with running_tui(size, glyphs=ASCII) as it:
-            await it.shows("started")
-            strange = {char for char in it.text if ord(char) > 126 and char != "\n"}
-            assert not strange, strange
+        async with running_tui(size, glyphs=ASCII) as tui:
+            await tui.shows("started")
+            non_ascii = {char for char in tui.text if ord(char) > 126 and char != "\n"}
+            assert not non_ascii, non_ascii
 
 
-async def test_a_burst_of_news_is_few_paints() -> None:
-    async with running_tui(WIDE) as it:
+async def test_event_burst_is_coalesced_into_few_repaints() -> None:
+    async with running_tui(WIDE) as tui:
         painted = 0
-        original = it.app.dashboard.paint_tables
+        original = tui.app.dashboard.paint_tables
 
-        def counting() -> None:
+        def counting_paint() -> None:
             nonlocal painted
             painted += 1
             original()
 
-        it.app.dashboard.paint_tables = counting  # type: ignore[method-assign]
-        begun = time.monotonic()
+        tui.app.dashboard.paint_tables = counting_paint  # type: ignore[method-assign]
+        start = time.monotonic()
         for _ in range(200):
-            it.cluster.emit_event("other", "burst")
-        await it.until(lambda: len(it.app.model.store.events) >= 200 and painted > 0)
-        assert painted <= 5 + (time.monotonic() - begun) / FRAME_INTERVAL_S
+            tui.cluster.emit_event("other", "burst")
+        await tui.until(lambda: len(tui.app.model.store.events) >= 200 and painted > 0)
+        assert painted <= 5 + (time.monotonic() - start) / FRAME_INTERVAL_S

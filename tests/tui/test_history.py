@@ -1,4 +1,7 @@
-"""The window in the past: everything as it was then, nothing to change, and no way to mistake it for the present."""
+"""History mode, with a fake cluster's records.
+
+The TUI must show the state at the selected time, mark it clearly as history, and refuse all actions.
+"""
 
 from __future__ import annotations
 
@@ -18,117 +21,123 @@ from tests.support.tui.pilot import NARROW, WIDE, TuiDriver, running_tui
 pytestmark = pytest.mark.system
 
 
-def written(it: TuiDriver) -> float:
-    """An hour ago node1 was in trouble for ten minutes. When that began."""
-    began = time.time() - 3600
-    whole = stabilize(healthy_status(began - 600), None)
-    bad = stabilize(replace(degraded_status(began), links=whole.links), whole)
-    changed, mended = compute_delta(whole, bad), compute_delta(bad, whole)
-    assert changed is not None and mended is not None
+def record_incident(tui: TuiDriver) -> float:
+    """Record a ten-minute link failure that began an hour ago, and return its start time."""
+    start = time.time() - 3600
+    healthy = stabilize(healthy_status(start - 600), None)
+    degraded = stabilize(replace(degraded_status(start), links=healthy.links), healthy)
+    failure, recovery = compute_delta(healthy, degraded), compute_delta(degraded, healthy)
+    assert failure is not None and recovery is not None
 
-    def event(number: int, at: float, text: str, **more: str) -> HistoryRecord:
-        fields = {"id": number, "at": at, "node": NODE1, "code": "x", "text": text, "about": NODE2, **more}
+    def event(number: int, at: float, text: str, **extra: str) -> HistoryRecord:
+        fields = {"id": number, "at": at, "node": NODE1, "code": "x", "text": text, "about": NODE2, **extra}
         return HistoryRecord(at=at, event=msgspec.convert(fields, ClusterEvent))
 
-    it.cluster.records = [
-        HistoryRecord(at=began - 600, whole=whole),
-        event(1, began, "node2 does not hear us", severity="error", kind="link"), HistoryRecord(at=began + 1, changes=changed),
-        event(2, began + 60, "somebody looked"),
-        event(3, began + 600, "it is mended", kind="link"), HistoryRecord(at=began + 601, changes=mended),
-    ]  # fmt: skip
-    return began
+    tui.cluster.records = [
+        HistoryRecord(at=start - 600, whole=healthy),
+        event(1, start, "node2 does not hear us", severity="error", kind="link"),
+        HistoryRecord(at=start + 1, changes=failure),
+        event(2, start + 60, "somebody looked"),
+        event(3, start + 600, "it is mended", kind="link"),
+        HistoryRecord(at=start + 601, changes=recovery),
+    ]
+    return start
 
 
 @pytest.mark.parametrize("size", [WIDE, NARROW])
-async def test_one_goes_back_event_by_event_and_returns(size: tuple[int, int]) -> None:
-    async with running_tui(size) as it:
-        began = written(it)
-        await it.press("left_square_bracket")
-        await it.shows("PAST", time.strftime("%H:%M:%S", time.localtime(began + 600)), "it is mended")
-        assert "heard one-way" not in it.text and "live 0" not in it.text
-        await it.press("left_square_bracket", "left_square_bracket")  # faster than it is painted
-        await it.shows(time.strftime("%H:%M:%S", time.localtime(began)), "is heard one-way on every link")
-        assert "it is mended" not in it.text, "that had not happened yet"
-        await it.press("left_square_bracket")
-        await it.shows("Nothing was written down")
-        await it.press("right_square_bracket")
-        await it.shows("somebody looked")
-        await it.press("L")
-        await it.shows("live")
-        assert "PAST" not in it.text
-        await it.press("left_curly_bracket")
-        await it.shows("PAST", "is heard one-way on every link")
-        await it.press("right_curly_bracket")
-        await it.shows("live")
+async def test_history_steps_through_events_and_returns_to_live(size: tuple[int, int]) -> None:
+    async with running_tui(size) as tui:
+        start = record_incident(tui)
+        await tui.press("left_square_bracket")
+        await tui.shows("PAST", time.strftime("%H:%M:%S", time.localtime(start + 600)), "it is mended")
+        assert "heard one-way" not in tui.text and "live 0" not in tui.text
+        await tui.press("left_square_bracket", "left_square_bracket")  # faster than the repaint
+        await tui.shows(time.strftime("%H:%M:%S", time.localtime(start)), "is heard one-way on every link")
+        assert "it is mended" not in tui.text, "later events must be hidden"
+        await tui.press("left_square_bracket")
+        await tui.shows("Nothing was written down")
+        await tui.press("right_square_bracket")
+        await tui.shows("somebody looked")
+        await tui.press("L")
+        await tui.shows("live")
+        assert "PAST" not in tui.text
+        await tui.press("left_curly_bracket")
+        await tui.shows("PAST", "is heard one-way on every link")
+        await tui.press("right_curly_bracket")
+        await tui.shows("live")
 
 
-async def test_any_moment_can_be_typed() -> None:
-    async with running_tui(WIDE) as it:
-        began = written(it)
-        await it.press("colon", *time.strftime("%Y%m%dT%H%M%S", time.localtime(began + 30)))
-        await it.shows("the whole window as it was then")
-        await it.press("enter")
-        await it.shows("PAST", time.strftime("%H:%M:%S", time.localtime(began + 30)), "is heard one-way on every link")
-        await it.press("colon", "9", "9", "d")
-        await it.shows("the whole window as it was then")
-        await it.press("enter")
-        await it.shows("Nothing was written down")
+async def test_palette_jumps_to_a_typed_time() -> None:
+    async with running_tui(WIDE) as tui:
+        start = record_incident(tui)
+        await tui.press("colon", *time.strftime("%Y%m%dT%H%M%S", time.localtime(start + 30)))
+        await tui.shows("the whole window as it was then")
+        await tui.press("enter")
+        await tui.shows("PAST", time.strftime("%H:%M:%S", time.localtime(start + 30)), "is heard one-way on every link")
+        await tui.press("colon", "9", "9", "d")
+        await tui.shows("the whole window as it was then")
+        await tui.press("enter")
+        await tui.shows("Nothing was written down")
 
 
-async def test_nothing_can_be_changed_from_the_past() -> None:
-    async with running_tui(WIDE) as it:
-        written(it)
-        await it.press("left_square_bracket")
-        await it.shows("PAST")
+async def test_actions_are_refused_in_history_mode() -> None:
+    async with running_tui(WIDE) as tui:
+        record_incident(tui)
+        await tui.press("left_square_bracket")
+        await tui.shows("PAST")
         for key in "stmHSXaecF":
-            await it.press(key)
-            assert it.app.screen is it.app.dashboard, key
-        model = it.app.model
+            await tui.press(key)
+            assert tui.app.screen is tui.app.dashboard, key
+        model = tui.app.model
         with pytest.raises(ControlError, match="This is the past"):
             await model.act(model.source.target, Action(verb="standby", node=NODE1))
-        assert it.cluster.actions == []
-        await it.press("escape")
-        await it.shows("live")
-        await it.press("s")
-        await it.shows("Apply")
+        assert tui.cluster.actions == []
+        await tui.press("escape")
+        await tui.shows("live")
+        await tui.press("s")
+        await tui.shows("Apply")
 
 
-async def test_the_timeline_has_a_line_for_each_node() -> None:
-    async with running_tui(WIDE) as it:
-        written(it)
-        await it.press("left_curly_bracket")
-        await it.shows("PAST")
-        (line,) = (text for text in it.lines[2:6] if text.startswith(" node1"))
-        assert "!" in line and any(text.startswith(" node2") for text in it.lines[2:6])
+async def test_timeline_has_a_row_per_node() -> None:
+    async with running_tui(WIDE) as tui:
+        record_incident(tui)
+        await tui.press("left_curly_bracket")
+        await tui.shows("PAST")
+        (line,) = (text for text in tui.lines[2:6] if text.startswith(" node1"))
+        assert "!" in line and any(text.startswith(" node2") for text in tui.lines[2:6])
 
 
-async def test_while_its_node_was_off_the_window_has_it_from_another_one() -> None:
-    """node1 was off from 1100 to 1200, and then heard of what it had missed."""
-    one, two = stabilize(healthy_status(1000), None), stabilize(replace(healthy_status(1000), node=NODE2), None)
+async def test_history_comes_from_a_peer_while_the_local_node_was_down() -> None:
+    """node1 was down from 1100 to 1200, and then received the events that it had missed."""
+    status1, status2 = stabilize(healthy_status(1000), None), stabilize(replace(healthy_status(1000), node=NODE2), None)
 
     def event(at: float, node: str, code: str = "x") -> HistoryRecord:
         return HistoryRecord(at=at, event=ClusterEvent(id=int(at), at=at, node=node, code=code, text=f"{code} {at}"))
 
-    taken = event(1101, NODE2)
-    back = event(1199, NODE1, "daemon-started")
-    parts = {
+    takeover = event(1101, NODE2)
+    restart = event(1199, NODE1, "daemon-started")
+    segments = {
         "": [
-            HistorySegment(node=NODE1, records=[HistoryRecord(at=1000, whole=one), event(1050, NODE1)], until=1200),
-            HistorySegment(node=NODE1, records=[HistoryRecord(at=1200, whole=one), back, taken], before=1000),
+            HistorySegment(node=NODE1, records=[HistoryRecord(at=1000, whole=status1), event(1050, NODE1)], until=1200),
+            HistorySegment(node=NODE1, records=[HistoryRecord(at=1200, whole=status1), restart, takeover], before=1000),
         ],
         NODE2: [
-            HistorySegment(node=NODE2, records=[HistoryRecord(at=1000, whole=two), event(1050, NODE1), taken, back])
+            HistorySegment(
+                node=NODE2, records=[HistoryRecord(at=1000, whole=status2), event(1050, NODE1), takeover, restart]
+            )
         ],
     }
 
-    async def ask(at: float, node: str) -> HistorySegment:
-        return next((part for part in parts[node] if part.until is None or at < part.until), parts[node][-1])
+    async def fetch_segment(at: float, node: str) -> HistorySegment:
+        return next(
+            (segment for segment in segments[node] if segment.until is None or at < segment.until), segments[node][-1]
+        )
 
-    travel = HistoryCursor(ask, lambda: [NODE2])
-    seen, at = [], 1300.0
-    while (moment := await travel.step(at, -1)) is not None:
-        seen.append((moment.at, moment.status.node))
+    cursor = HistoryCursor(fetch_segment, lambda: [NODE2])
+    visited, at = [], 1300.0
+    while (moment := await cursor.step(at, -1)) is not None:
+        visited.append((moment.at, moment.status.node))
         at = moment.at
-    assert seen == [(1199, NODE2), (1101, NODE2), (1050, NODE1)]
-    quiet = await travel.seek(1150)
-    assert quiet is not None and quiet.status.node == NODE2
+    assert visited == [(1199, NODE2), (1101, NODE2), (1050, NODE1)]
+    between_events = await cursor.seek(1150)
+    assert between_events is not None and between_events.status.node == NODE2

@@ -1,4 +1,8 @@
-"""The full screens beside the dashboard: what each says, at both sizes, and that its keys do what they say."""
+"""The what-if, overrides and command log screens, and undo.
+
+The TUI runs headless against a fake cluster. The tests check the rendered text and the actions that the cluster
+receives.
+"""
 
 from __future__ import annotations
 
@@ -14,115 +18,115 @@ SIZES = (WIDE, NARROW)
 
 
 def two_groups() -> ClusterStatus:
-    """The second one has its home on node1 as well."""
+    """Return a healthy status with a second group, which also prefers node1."""
     base = healthy_status()
     return replace(
         base, groups=[*base.groups, make_group("db", NODE1, [NODE1, NODE2], base.at - 90, ("db", "script", "db"))]
     )
 
 
-def verbs(it: TuiDriver) -> list[str]:
-    return [action.verb for action, _ in it.cluster.actions]
+def executed_verbs(tui: TuiDriver) -> list[str]:
+    return [action.verb for action, _ in tui.cluster.actions]
 
 
-async def test_what_if_shows_what_would_follow_and_changes_nothing() -> None:
+async def test_what_if_screen_forecasts_node_failures_for_a_viewer() -> None:
     for size in SIZES:
-        async with running_tui(size, two_groups(), role="viewer") as it:
-            await it.press("D")
-            await it.shows("What if a node dies", "✖ node1", f"move     {GROUP}", "node1 > node2", "live")
-            await it.press("j")
-            await it.shows("✖ node2", "No group would move or stop")
-            await it.press("space", "k")
-            await it.shows("✖ node1", "✖ node2", f"move     {GROUP}")
-            await it.press("escape")
-            await it.shows("2 Groups")
+        async with running_tui(size, two_groups(), role="viewer") as tui:
+            await tui.press("D")
+            await tui.shows("What if a node dies", "✖ node1", f"move     {GROUP}", "node1 > node2", "live")
+            await tui.press("j")
+            await tui.shows("✖ node2", "No group would move or stop")
+            await tui.press("space", "k")
+            await tui.shows("✖ node1", "✖ node2", f"move     {GROUP}")
+            await tui.press("escape")
+            await tui.shows("2 Groups")
 
 
-async def test_an_order_that_was_forgotten_is_found_and_taken_back() -> None:
+async def test_overrides_screen_lists_and_clears_overrides() -> None:
     for size in SIZES:
-        async with running_tui(size, degraded_status()) as it:
+        async with running_tui(size, degraded_status()) as tui:
             stopped = replace(
-                it.cluster.current_status.groups[0], name="db", wanted="stopped", state="stopped", node=None
+                tui.cluster.current_status.groups[0], name="db", wanted="stopped", state="stopped", node=None
             )
-            told = StateOverride(
+            override = StateOverride(
                 kind="stopped", subject="db", by="mallory", at="2026-11-01T09:00:00Z", reason="disk swap"
             )
-            it.cluster.update_status(groups=[*it.cluster.current_status.groups, stopped], standing=[told])
-            await it.press("r")
-            await it.shows("Manual overrides", "db is stopped", "mallory", "disk swap", f"{GROUP} stays on node2")
-            text = it.text
+            tui.cluster.update_status(groups=[*tui.cluster.current_status.groups, stopped], standing=[override])
+            await tui.press("r")
+            await tui.shows("Manual overrides", "db is stopped", "mallory", "disk swap", f"{GROUP} stays on node2")
+            text = tui.text
             assert text.index("db is stopped") < text.index("stays on node2"), "the oldest first"
-            assert "kernel update" in text and "Clear" in it.lines[-1]
-            await it.press("j", "delete")
-            await it.shows("Manual overrides")  # elsewhere that key deletes a group
-            await it.press("c")
-            await it.shows(f"Send {GROUP} home", "node2 > node1")
-            await it.press("y")
-            await it.shows("Done after")
-            assert verbs(it) == ["group-clear"]
-            it.cluster.update_status(rules=[])
-            await it.press("escape")
-            await it.hides("stays on node2")
+            assert "kernel update" in text and "Clear" in tui.lines[-1]
+            await tui.press("j", "delete")
+            await tui.shows("Manual overrides")  # on the dashboard, this key deletes a group
+            await tui.press("c")
+            await tui.shows(f"Send {GROUP} home", "node2 > node1")
+            await tui.press("y")
+            await tui.shows("Done after")
+            assert executed_verbs(tui) == ["group-clear"]
+            tui.cluster.update_status(rules=[])
+            await tui.press("escape")
+            await tui.hides("stays on node2")
 
 
 @pytest.mark.system
-async def test_undo_goes_back_step_by_step_and_the_log_has_each_line() -> None:
+async def test_undo_reverts_step_by_step_and_command_log_lists_each_command() -> None:
     for size in SIZES:
-        async with running_tui(size, two_groups()) as it:
-            await it.press("u")
-            await it.pilot.pause()
-            assert it.app.screen is it.app.dashboard, "nothing was done yet"
-            await it.press("j", "t", "y")
-            await it.shows("Done after", "u takes it back")
-            await it.press("escape")
+        async with running_tui(size, two_groups()) as tui:
+            await tui.press("u")
+            await tui.pilot.pause()
+            assert tui.app.screen is tui.app.dashboard, "there is nothing to undo yet"
+            await tui.press("j", "t", "y")
+            await tui.shows("Done after", "u takes it back")
+            await tui.press("escape")
             for name in (GROUP, "db"):
-                await it.press("u")
-                await it.shows(f"Send {name} home")
-                await it.press("y")
-                await it.shows("Done after")
-                await it.press("escape")
-            await it.press("at")
-            await it.shows("What this window ran", f"hbctl takeover {NODE2}", "hbctl group clear db", "done")
-            assert it.text.index("clear db") < it.text.index("takeover"), "the newest first"
-            await it.press("y")
-            await it.pilot.pause()
-            assert it.app.clipboard == "hbctl group clear db"
-            await it.press("u")
-            assert verbs(it) == ["takeover", "group-clear", "group-clear"], "nothing is left to take back"
+                await tui.press("u")
+                await tui.shows(f"Send {name} home")
+                await tui.press("y")
+                await tui.shows("Done after")
+                await tui.press("escape")
+            await tui.press("at")
+            await tui.shows("What this window ran", f"hbctl takeover {NODE2}", "hbctl group clear db", "done")
+            assert tui.text.index("clear db") < tui.text.index("takeover"), "the newest first"
+            await tui.press("y")
+            await tui.pilot.pause()
+            assert tui.app.clipboard == "hbctl group clear db"
+            await tui.press("u")
+            assert executed_verbs(tui) == ["takeover", "group-clear", "group-clear"], "nothing is left to undo"
 
 
 @pytest.mark.parametrize("key", ["u", "U"])
 async def test_undo_key_works_in_the_dialog_that_offers_it(key: str) -> None:
-    async with running_tui(NARROW) as it:
-        it.app.apply_settings(replace(it.app.settings, keys={"ui.undo": key}))
-        await it.press("s", "y")
-        await it.shows("Done after", f"{key} takes it back")
-        await it.press(key)
-        await it.shows("Online node1", "y Apply")
-        await it.press("y")
-        await it.until(lambda: verbs(it) == ["standby", "online"])
+    async with running_tui(NARROW) as tui:
+        tui.app.apply_settings(replace(tui.app.settings, keys={"ui.undo": key}))
+        await tui.press("s", "y")
+        await tui.shows("Done after", f"{key} takes it back")
+        await tui.press(key)
+        await tui.shows("Online node1", "y Apply")
+        await tui.press("y")
+        await tui.until(lambda: executed_verbs(tui) == ["standby", "online"])
 
 
-async def test_another_cluster_is_not_asked_to_take_back_what_this_one_did() -> None:
-    async with running_tui(NARROW) as it:
-        await it.press("s", "y")
-        await it.shows("Done after")
-        await it.press("escape")
-        assert it.app.check_action("undo", ()) is True
-        first = it.app.model.store
-        it.app.switch_cluster([f"{it.socket.parent}/./{it.socket.name}"])
-        await it.until(lambda: it.app.model.store is not first and it.app.model.status is not None)
-        await it.press("u")
-        await it.pilot.pause()
-        assert it.app.screen is it.app.dashboard and it.app.check_action("undo", ()) is None
-        await it.press("at")
-        await it.shows("hbctl standby")
+async def test_undo_is_unavailable_after_switching_clusters() -> None:
+    async with running_tui(NARROW) as tui:
+        await tui.press("s", "y")
+        await tui.shows("Done after")
+        await tui.press("escape")
+        assert tui.app.check_action("undo", ()) is True
+        first = tui.app.model.store
+        tui.app.switch_cluster([f"{tui.socket.parent}/./{tui.socket.name}"])
+        await tui.until(lambda: tui.app.model.store is not first and tui.app.model.status is not None)
+        await tui.press("u")
+        await tui.pilot.pause()
+        assert tui.app.screen is tui.app.dashboard and tui.app.check_action("undo", ()) is None
+        await tui.press("at")
+        await tui.shows("hbctl standby")
 
 
-async def test_pages_fit_one_pane_of_a_small_terminal() -> None:
-    async with running_tui((50, 14), degraded_status()) as it:
-        for key, wanted in (("r", "stays on node2"), ("D", "✖ node1"), ("x", "HEARS"), ("at", "nothing yet")):
-            await it.press(key)
-            await it.shows(wanted, "Esc")
-            assert [len(line) for line in it.lines] == [50] * 14
-            await it.press("escape")
+async def test_screens_fit_a_small_terminal() -> None:
+    async with running_tui((50, 14), degraded_status()) as tui:
+        for key, expected in (("r", "stays on node2"), ("D", "✖ node1"), ("x", "HEARS"), ("at", "nothing yet")):
+            await tui.press(key)
+            await tui.shows(expected, "Esc")
+            assert [len(line) for line in tui.lines] == [50] * 14
+            await tui.press("escape")

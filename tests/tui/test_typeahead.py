@@ -1,4 +1,8 @@
-"""What is typed before the window is ready for it, in one burst or in parts: it reaches what was opened, or nobody."""
+"""Typeahead: keys that arrive before the TUI is ready for them.
+
+Whether they come in one burst or in parts, they must reach the widget that was just opened or be discarded. They must
+never confirm a dialog that the user has not seen.
+"""
 
 from __future__ import annotations
 
@@ -21,116 +25,116 @@ from tests.support.tui.pilot import WIDE, TuiDriver, running_tui
 
 pytestmark = pytest.mark.system
 
-STEPS = (0, 5)  # turns of the event loop, while something opens
+STEPS = (0, 5)  # event loop iterations between the opening key and the following keys
 
 
-async def in_parts(it: TuiDriver, first: str, rest: str, steps: int) -> None:
-    """`rest` arrives so many turns of the event loop after `first`; then all has had its effect."""
-    it.type(first)
+async def type_in_parts(tui: TuiDriver, first: str, rest: str, steps: int) -> None:
+    """Type `first`, then `rest` after `steps` event loop iterations, and wait until both are processed."""
+    tui.type(first)
     for _ in range(steps):
         await asyncio.sleep(0)
-    it.type(rest)
-    await rests(it)
+    tui.type(rest)
+    await wait_until_idle(tui)
 
 
-async def rests(it: TuiDriver) -> None:
-    """What was typed is through."""
-    await it.until(lambda: not it.app.is_input_pending and not it.app.is_display_pending)
+async def wait_until_idle(tui: TuiDriver) -> None:
+    """Wait until all input has been processed and displayed."""
+    await tui.until(lambda: not tui.app.is_input_pending and not tui.app.is_display_pending)
 
 
-async def test_letters_for_the_filter_reach_the_filter() -> None:
-    async with running_tui(WIDE) as it:
+async def test_typeahead_reaches_the_filter() -> None:
+    async with running_tui(WIDE) as tui:
         for steps in STEPS:
-            await in_parts(it, "/", "standbyqX", steps)
-            assert it.app.screen is it.app.dashboard
-            assert it.app.dashboard.filter_input.value == "standbyqX" == it.app.model.filter_text
-            it.type("escape")
-            await rests(it)
-            assert not it.app.dashboard.filter_input.display
-        assert it.cluster.actions == []
+            await type_in_parts(tui, "/", "standbyqX", steps)
+            assert tui.app.screen is tui.app.dashboard
+            assert tui.app.dashboard.filter_input.value == "standbyqX" == tui.app.model.filter_text
+            tui.type("escape")
+            await wait_until_idle(tui)
+            assert not tui.app.dashboard.filter_input.display
+        assert tui.cluster.actions == []
 
 
-async def test_letters_for_the_palette_reach_the_palette() -> None:
-    async with running_tui(WIDE) as it:
+async def test_typeahead_reaches_the_palette() -> None:
+    async with running_tui(WIDE) as tui:
         for steps in STEPS:
-            await in_parts(it, ":", "stop", steps)
-            palette = it.app.screen
+            await type_in_parts(tui, ":", "stop", steps)
+            palette = tui.app.screen
             assert isinstance(palette, CommandPalette) and palette.query_one(Input).value == "stop"
-            it.type("escape")
-            await rests(it)
-            assert it.app.screen is it.app.dashboard
+            tui.type("escape")
+            await wait_until_idle(tui)
+            assert tui.app.screen is tui.app.dashboard
 
 
-async def test_enter_in_the_palette_takes_what_was_typed_before_it() -> None:
-    async with running_tui(WIDE) as it:
-        it.type(":", "takeover node2", "enter")
-        await it.shows("Takeover by node2", "Apply")
+async def test_typeahead_enter_in_the_palette_runs_the_typed_command() -> None:
+    async with running_tui(WIDE) as tui:
+        tui.type(":", "takeover node2", "enter")
+        await tui.shows("Takeover by node2", "Apply")
 
 
-async def test_keys_for_the_help_do_not_pass_through_it() -> None:
-    async with running_tui(WIDE) as it:
+async def test_typeahead_does_not_pass_through_the_help_dialog() -> None:
+    async with running_tui(WIDE) as tui:
         for steps in STEPS:
-            await in_parts(it, "?", "sjjj", steps)
-            assert [type(screen) for screen in it.app.screen_stack] == [Dashboard, PickerDialog]
-            await in_parts(it, "q", "q", steps)
-            assert it.app.is_running and it.app.screen is it.app.dashboard, "the second q was for the help, too"
+            await type_in_parts(tui, "?", "sjjj", steps)
+            assert [type(screen) for screen in tui.app.screen_stack] == [Dashboard, PickerDialog]
+            await type_in_parts(tui, "q", "q", steps)
+            assert tui.app.is_running and tui.app.screen is tui.app.dashboard, "the second q must not quit the TUI"
 
 
 @pytest.mark.parametrize("steps", [0, 5])
-async def test_a_plan_that_nobody_saw_is_neither_confirmed_nor_closed(steps: int) -> None:
-    async with running_tui(WIDE) as it:
-        it.type("s")
+async def test_typeahead_neither_confirms_nor_closes_an_unseen_plan(steps: int) -> None:
+    async with running_tui(WIDE) as tui:
+        tui.type("s")
         for _ in range(steps):
             await asyncio.sleep(0)
-        it.type("enter", "y", "escape", "y")
-        await it.shows("Standby node1", "Apply")
-        await rests(it)
-        assert isinstance(it.app.screen, PlanDialog) and len(it.app.screen_stack) == 2
-        assert it.cluster.actions == []
-        await it.press("y")
-        await it.shows("Done after")
-        assert len(it.cluster.actions) == 1
+        tui.type("enter", "y", "escape", "y")
+        await tui.shows("Standby node1", "Apply")
+        await wait_until_idle(tui)
+        assert isinstance(tui.app.screen, PlanDialog) and len(tui.app.screen_stack) == 2
+        assert tui.cluster.actions == []
+        await tui.press("y")
+        await tui.shows("Done after")
+        assert len(tui.cluster.actions) == 1
 
 
-async def test_a_name_typed_before_it_was_asked_for_allows_nothing() -> None:
-    async with running_tui(WIDE) as it:
-        await it.press("2")
-        it.type("X", "tab", "192.168.100.100", "enter", "y")
-        await it.shows("Type 192.168.100.100 to allow it")
-        await rests(it)
-        assert it.app.screen.query_one("#typed", Input).value == ""
-        assert it.cluster.actions == []
+async def test_typeahead_does_not_fill_in_the_confirmation_name() -> None:
+    async with running_tui(WIDE) as tui:
+        await tui.press("2")
+        tui.type("X", "tab", "192.168.100.100", "enter", "y")
+        await tui.shows("Type 192.168.100.100 to allow it")
+        await wait_until_idle(tui)
+        assert tui.app.screen.query_one("#typed", Input).value == ""
+        assert tui.cluster.actions == []
 
 
-async def test_what_was_typed_for_a_dialog_does_not_reach_the_dashboard() -> None:
-    async with running_tui(WIDE) as it:
-        await it.press("s")
-        await it.shows("Apply")
-        await rests(it)
-        it.type("escape", "t", "q", "y")
-        await rests(it)
-        assert it.app.is_running and it.app.screen is it.app.dashboard
-        assert it.cluster.actions == []
-        await it.press("/")
-        it.type("node", "enter", "s", "q")
-        await rests(it)
-        assert it.app.is_running and it.app.screen is it.app.dashboard and it.app.model.filter_text == "node"
+async def test_typeahead_for_a_closing_dialog_does_not_reach_the_dashboard() -> None:
+    async with running_tui(WIDE) as tui:
+        await tui.press("s")
+        await tui.shows("Apply")
+        await wait_until_idle(tui)
+        tui.type("escape", "t", "q", "y")
+        await wait_until_idle(tui)
+        assert tui.app.is_running and tui.app.screen is tui.app.dashboard
+        assert tui.cluster.actions == []
+        await tui.press("/")
+        tui.type("node", "enter", "s", "q")
+        await wait_until_idle(tui)
+        assert tui.app.is_running and tui.app.screen is tui.app.dashboard and tui.app.model.filter_text == "node"
 
 
-async def test_a_question_that_appears_while_one_types_is_not_answered_by_that() -> None:
-    async with running_tui(WIDE) as it:
-        asking = asyncio.create_task(it.app.prompt_host_key(UnknownHostKey("node9", 22, "ssh-ed25519", "SHA256:abc")))
-        await asyncio.sleep(0)  # the question is on its way
-        it.type("wow", "enter", "escape")
-        await it.shows("Trust once")
-        await rests(it)
-        assert not asking.done() and isinstance(it.app.screen, HostKeyDialog)
-        await it.press("o")
-        assert await asking == "once"
+async def test_typeahead_does_not_answer_an_unexpected_host_key_prompt() -> None:
+    async with running_tui(WIDE) as tui:
+        prompt = asyncio.create_task(tui.app.prompt_host_key(UnknownHostKey("node9", 22, "ssh-ed25519", "SHA256:abc")))
+        await asyncio.sleep(0)  # let the dialog start to open
+        tui.type("wow", "enter", "escape")
+        await tui.shows("Trust once")
+        await wait_until_idle(tui)
+        assert not prompt.done() and isinstance(tui.app.screen, HostKeyDialog)
+        await tui.press("o")
+        assert await prompt == "once"
 
 
-class Slow(Vertical):
-    """What passes through takes its time, as on a busy machine."""
+class SlowContainer(Vertical):
+    """A container that delays the events that bubble through it, as on a busy host."""
 
     async def on_key(self) -> None:
         await asyncio.sleep(0.05)
@@ -140,10 +144,10 @@ class Slow(Vertical):
 
 
 class TwoFields(TypeaheadApp):
-    """Enter leads from the first to the second."""
+    """An app with two fields, where Enter moves the focus to the second."""
 
     def compose(self) -> ComposeResult:
-        with Slow():
+        with SlowContainer():
             yield Input(id="first")
             yield Input(id="second")
 
@@ -151,13 +155,13 @@ class TwoFields(TypeaheadApp):
         self.screen.set_focus(self.query_one("#second", Input))
 
 
-async def test_letters_behind_enter_reach_the_field_to_which_it_leads() -> None:
+async def test_typeahead_after_enter_reaches_the_next_field() -> None:
     app = TwoFields()
     async with app.run_test() as pilot:
         for key in ("a", "b", "enter", "c", "d"):
             app.post_message(Key(key, key if len(key) == 1 else None))
         await pilot.pause()
         async with asyncio.timeout(10):
-            while app.is_input_pending:  # noqa: ASYNC110 - no event tells it
+            while app.is_input_pending:  # noqa: ASYNC110  # there is no event to wait for
                 await asyncio.sleep(0.01)
         assert [field.value for field in app.query(Input)] == ["ab", "cd"]

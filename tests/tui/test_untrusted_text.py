@@ -1,4 +1,8 @@
-"""Text from a node is only text: markup, escape sequences, wide and endless strings in every field, on every screen."""
+"""Untrusted text from a node is displayed literally.
+
+Markup, escape sequences, wide characters and very long strings are put into every field. On every screen, the TUI must
+keep running and render no control character.
+"""
 
 from __future__ import annotations
 
@@ -22,38 +26,52 @@ HOSTILE = {
 @pytest.mark.parametrize(
     "name", [*list(HOSTILE)[:2], *(pytest.param(n, marks=pytest.mark.slow) for n in list(HOSTILE)[2:])]
 )
-async def test_hostile_text_is_shown_as_text(name: str) -> None:
+async def test_hostile_text_is_displayed_literally(name: str) -> None:
     text = HOSTILE[name]
-    async with running_tui(WIDE if len(name) % 2 else NARROW, hostile_status(text)) as it:
-        it.cluster.emit_event("node", text + "event", about=text)
-        original = it.cluster.plan_action
+    async with running_tui(WIDE if len(name) % 2 else NARROW, hostile_status(text)) as tui:
+        tui.cluster.emit_event("node", text + "event", about=text)
+        original = tui.cluster.plan_action
 
         async def plan(action: Action) -> ActionPlan:
-            made = msgspec.to_builtins(await original(action))
-            made["warnings"] = [{"code": "w", "text": text}]
-            return msgspec.convert({**made, "command": text, "undo": text, "level": 2}, ActionPlan)
+            fields = msgspec.to_builtins(await original(action))
+            fields["warnings"] = [{"code": "w", "text": text}]
+            return msgspec.convert({**fields, "command": text, "undo": text, "level": 2}, ActionPlan)
 
-        it.cluster.plan_action = plan  # type: ignore[method-assign]
-        seen = ""
-        for keys in (["1"], ["2", "enter"], ["escape", "3"], ["4", "enter"], ["escape", "5"], ["exclamation_mark"],
-                     ["x"], ["D"], ["r"], ["0"], ["at"], ["escape", "1", "l"], ["escape", "s"],
-                     ["escape", "colon"], ["escape", "slash", "["]):  # fmt: skip
-            await it.press(*keys)
-            await it.pilot.pause()
-            seen += it.text
-        assert it.app.is_running
-        controls = {char for char in seen if char != "\n" and (ord(char) < 32 or 0x7F <= ord(char) < 0xA0)}
+        tui.cluster.plan_action = plan  # type: ignore[method-assign]
+        rendered = ""
+        for keys in (
+            ["1"],
+            ["2", "enter"],
+            ["escape", "3"],
+            ["4", "enter"],
+            ["escape", "5"],
+            ["exclamation_mark"],
+            ["x"],
+            ["D"],
+            ["r"],
+            ["0"],
+            ["at"],
+            ["escape", "1", "l"],
+            ["escape", "s"],
+            ["escape", "colon"],
+            ["escape", "slash", "["],
+        ):
+            await tui.press(*keys)
+            await tui.pilot.pause()
+            rendered += tui.text
+        assert tui.app.is_running
+        controls = {char for char in rendered if char != "\n" and (ord(char) < 32 or 0x7F <= ord(char) < 0xA0)}
         assert not controls, controls
-        assert not {"\u202e", "\u2066"} & set(seen)
+        assert not {"\u202e", "\u2066"} & set(rendered)
         if text.startswith("["):
-            assert text[:4] in seen, "markup is shown, not obeyed"
+            assert text[:4] in rendered, "markup must be displayed, not interpreted"
 
 
-async def test_unknown_words_are_shown_as_unknown() -> None:
+async def test_unknown_state_values_are_displayed_as_unknown() -> None:
     status = degraded_status()
     group = msgspec.structs.replace(
         status.groups[0], resources=[msgspec.structs.replace(status.groups[0].resources[0], state="promoted")]
     )
     node = msgspec.structs.replace(status.nodes[0], heard="by-rumour", control="maybe")
-    async with running_tui(WIDE, msgspec.structs.replace(status, groups=[group], nodes=[node, status.nodes[1]])) as it:
-        await it.shows("? 192.168.100.100", "promoted", "by-rumo")
+    async with running_tui(WIDE, msgspec.structs.replace(status, groups=[group], nodes=[node, status.nodes[1]])) as tui:
+        await tui.shows("? 192.168.100.100", "promoted", "by-rumo")

@@ -1,4 +1,4 @@
-"""Several clusters side by side, in a real terminal: what is wrong stands in the list, and Enter goes there."""
+"""The cluster list, driven in tmux and judged by the screen and the saved settings."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ from tests.support.tui.tmux import NARROW, Tmux
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout")]
 
 
-def test_one_sees_all_and_goes_to_the_one_in_trouble(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cluster_list_shows_health_and_can_add_switch_and_delete(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     with fake_node() as (shop, _), fake_node("troubled") as (mail, _), Tmux([str(shop)], NARROW) as tmux:
         settings.save(settings.default_path(), ["cluster", "mail"], [str(mail)])

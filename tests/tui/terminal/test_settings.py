@@ -1,4 +1,4 @@
-"""Colours, glyphs and keys: chosen in the window, kept in a file that a person may edit, there at the next start."""
+"""TUI settings: reading and updating the user-editable file, and changing settings on the settings screen."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ def path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return settings.default_path()
 
 
-def test_a_change_rewrites_its_own_line(path: Path) -> None:
-    assert settings.load(path) == settings.TuiSettings(), "no file is no problem"
+def test_saving_a_setting_rewrites_only_its_line(path: Path) -> None:
+    assert settings.load(path) == settings.TuiSettings(), "a missing file yields the defaults"
     path.parent.mkdir()
     path.write_text(FILE)
-    found = settings.load(path)
-    assert (found.glyphs, found.keys, found.errors) == ("ascii", {"node.standby": "f5,B"}, [])
-    assert found.clusters == {"shop": ["root@hb1", "root@hb2"]}
+    loaded = settings.load(path)
+    assert (loaded.glyphs, loaded.keys, loaded.errors) == ("ascii", {"node.standby": "f5,B"}, [])
+    assert loaded.clusters == {"shop": ["root@hb1", "root@hb2"]}
     settings.save(path, ["key", "node.standby"], ["f8"])
     settings.save(path, ["colours"], ["hbtui-light"])
     assert path.read_text() == FILE.replace("f5 B", "f8") + "colours hbtui-light\n"
@@ -40,24 +40,24 @@ def test_a_change_rewrites_its_own_line(path: Path) -> None:
     assert settings.load(path).keys == {} and path.read_text().startswith("# mine\nglyphs")
 
 
-def test_what_is_wrong_is_named_and_the_rest_holds(path: Path) -> None:
+def test_invalid_lines_are_reported_and_valid_ones_apply(path: Path) -> None:
     path.parent.mkdir()
     path.write_text('glyph ascii\nkey node.stanby f5\nglyphs red\nkey node.standby\n"\ncolours hbtui-light\n')
-    found = settings.load(path)
-    assert found.theme == "hbtui-light"
-    wanted = (
+    loaded = settings.load(path)
+    assert loaded.theme == "hbtui-light"
+    expected = (
         ":1: there is no glyph; the nearest is glyphs",
         "nearest is node.standby",
         "auto, unicode, ascii",
         "needs a",
     )
-    assert len(found.errors) == 5
-    for problem, text in zip(found.errors, wanted, strict=False):
-        assert text in problem
+    assert len(loaded.errors) == 5
+    for error, text in zip(loaded.errors, expected, strict=False):
+        assert text in error
 
 
 @pytest.mark.needs("tmux", "timeout")
-def test_chosen_in_the_window_and_there_at_the_next_start(path: Path) -> None:
+def test_settings_changed_in_the_tui_persist_across_restarts(path: Path) -> None:
     with fake_node() as (socket, _):
         with Tmux([str(socket)], NARROW) as tmux:
             tmux.shows("httpd", "s Standby")

@@ -1,4 +1,7 @@
-"""hbtui in a real terminal (a pty) and without one: start, quit, signals, stale data, pipes, NO_COLOR, injection."""
+"""The hbtui process, in a pty and without a terminal, judged by its raw output and exit status.
+
+Covers startup and exit, job control, signals, stale data, pipes, NO_COLOR and escape sequence injection.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +24,9 @@ ALT_ON, ALT_OFF = b"\x1b[?1049h", b"\x1b[?1049l"
 MOUSE_OFF = b"\x1b[?1003l"
 
 
-def test_ctrl_z_gives_the_terminal_back_to_the_shell_and_fg_returns() -> None:
-    shell = ["setsid", "--ctty", "--wait", "bash", "--norc", "--noprofile", "-i"]  # with a terminal for its jobs
+def test_ctrl_z_suspends_and_fg_resumes() -> None:
+    # job control needs a controlling terminal
+    shell = ["setsid", "--ctty", "--wait", "bash", "--norc", "--noprofile", "-i"]
     with fake_node() as (socket, _), Terminal(program=shell, PS1="> ") as terminal:
         terminal.until(b"> ")
         terminal.type(f"{shlex.join(HBTUI)} {socket}\n")
@@ -42,7 +46,7 @@ def test_ctrl_z_gives_the_terminal_back_to_the_shell_and_fg_returns() -> None:
         assert terminal.wait_exit() == 0
 
 
-def test_ctrl_z_without_a_shell_does_not_freeze_the_window() -> None:
+def test_ctrl_z_without_a_shell_does_not_suspend() -> None:
     with fake_node() as (socket, _), Terminal(str(socket)) as terminal:
         terminal.until(b"live")
         terminal.type("\x1a")
@@ -51,7 +55,7 @@ def test_ctrl_z_without_a_shell_does_not_freeze_the_window() -> None:
         assert terminal.wait_exit() == 0
 
 
-def test_starts_shows_and_quits() -> None:
+def test_starts_renders_and_restores_the_terminal_on_quit() -> None:
     with fake_node() as (socket, _), Terminal(str(socket)) as terminal:
         terminal.until(b"httpd")
         terminal.until(b"live")
@@ -61,16 +65,16 @@ def test_starts_shows_and_quits() -> None:
         assert ALT_OFF in terminal.out and MOUSE_OFF in terminal.out
 
 
-def test_a_key_confirms_only_what_the_terminal_had_shown() -> None:
+def test_key_confirms_a_plan_only_after_the_terminal_has_displayed_it() -> None:
     with fake_node() as (socket, _), Terminal(str(socket)) as terminal:
 
-        def shown(text: bytes) -> None:
-            """On its way to the terminal, and the question behind it."""
+        def wait_until_drawn(text: bytes) -> None:
+            """Wait until `text` has been written, followed by a cursor position query."""
             terminal.until(text, after=before)
             terminal.until(CURSOR_QUERY, after=terminal.out.index(text, before))
 
-        def insist(key: str, text: bytes) -> None:
-            """As a person would: the window may have asked once more, and dropped the key."""
+        def press_until(key: str, text: bytes) -> None:
+            """Repeat `key` until `text` appears. The TUI drops keys while a cursor position query is pending."""
             end = time.monotonic() + 60
             while text not in terminal.out[before:] and time.monotonic() < end:
                 terminal.answer_cursor_queries()
@@ -82,17 +86,17 @@ def test_a_key_confirms_only_what_the_terminal_had_shown() -> None:
         terminal.until(b"httpd")
         before = len(terminal.out)
         terminal.type("s")
-        shown(b"Apply")
+        wait_until_drawn(b"Apply")
         terminal.type("yy")
-        insist("o", b"(*) local")
-        shown(b"(*) local")
+        press_until("o", b"(*) local")
+        wait_until_drawn(b"(*) local")
         assert b"Done after" not in terminal.out and b"Running" not in terminal.out
-        insist("y", b"Done after")
+        press_until("y", b"Done after")
         terminal.until(b"Done after")
 
 
-def test_it_ends_when_its_terminal_is_gone() -> None:
-    """Not its controlling terminal, so nobody sends SIGHUP: what is left of a killed tmux, or of a lost session."""
+def test_exits_when_its_terminal_is_closed() -> None:
+    """No SIGHUP arrives, since the pty is not the controlling terminal, as after a killed tmux or lost session."""
     with fake_node() as (socket, _):
         terminal = Terminal(str(socket))
         try:
@@ -105,7 +109,7 @@ def test_it_ends_when_its_terminal_is_gone() -> None:
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
-def test_signals_leave_the_terminal_as_it_was(number: signal.Signals) -> None:
+def test_terminal_is_restored_on_sigterm_and_sighup(number: signal.Signals) -> None:
     with fake_node() as (socket, _), Terminal(str(socket)) as terminal:
         terminal.until(b"httpd")
         before = len(terminal.out)
@@ -114,7 +118,7 @@ def test_signals_leave_the_terminal_as_it_was(number: signal.Signals) -> None:
         assert ALT_OFF in terminal.out[before:] and MOUSE_OFF in terminal.out[before:]
 
 
-def test_a_stopped_daemon_shows_its_age_and_comes_back() -> None:
+def test_data_turns_stale_while_the_daemon_is_stopped_and_then_recovers() -> None:
     with fake_node() as (socket, process), Terminal(str(socket)) as terminal:
         terminal.until(b"httpd")
         process.send_signal(signal.SIGSTOP)
@@ -126,7 +130,7 @@ def test_a_stopped_daemon_shows_its_age_and_comes_back() -> None:
         terminal.until(b"live", after=mark)
 
 
-def test_no_color_is_honoured() -> None:
+def test_no_color_is_honored() -> None:
     with fake_node("troubled") as (socket, _), Terminal(str(socket), NO_COLOR="1", COLORTERM="truecolor") as terminal:
         terminal.until(b"two-way")
         terminal.until(b"CRITICAL")
@@ -137,7 +141,7 @@ def test_no_color_is_honoured() -> None:
         assert terminal.wait_exit() == 0
 
 
-def test_a_node_cannot_write_to_the_terminal() -> None:
+def test_node_cannot_inject_escape_sequences() -> None:
     with fake_node("hostile") as (socket, _), Terminal(str(socket)) as terminal:
         terminal.until(b"[/x]")
         for key in ("2", "\r", "3", "4", "5", "!", "s"):
@@ -149,28 +153,35 @@ def test_a_node_cannot_write_to_the_terminal() -> None:
         assert terminal.wait_exit() == 128 + signal.SIGTERM
 
 
-def piped(*arguments: str, **env: str) -> subprocess.CompletedProcess[str]:
+def run_piped(*arguments: str, **env: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [*HBTUI, *arguments], check=False, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60,
+        [*HBTUI, *arguments],
+        check=False,
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=60,
         env={**os.environ, **env},
-    )  # fmt: skip
+    )
 
 
-def test_without_a_terminal_it_prints_and_exits_by_health() -> None:
+def test_without_a_terminal_prints_status_and_exit_code_reflects_health() -> None:
     with fake_node() as (socket, _):
-        done = piped(str(socket))
-        assert done.returncode == 0, done.stderr
-        for wanted in ("cluster web", "health OK", "node2", "two-way", "httpd", "H7", "joined the cluster"):
-            assert wanted in done.stdout, wanted
-        assert "\x1b" not in done.stdout
-        done = piped("--json", str(socket))
-        assert json.loads(done.stdout)["cluster"] == "web" and done.returncode == 0
+        result = run_piped(str(socket))
+        assert result.returncode == 0, result.stderr
+        for expected in ("cluster web", "health OK", "node2", "two-way", "httpd", "H7", "joined the cluster"):
+            assert expected in result.stdout, expected
+        assert "\x1b" not in result.stdout
+        result = run_piped("--json", str(socket))
+        assert json.loads(result.stdout)["cluster"] == "web" and result.returncode == 0
     with fake_node("troubled") as (socket, _):
-        assert piped("--once", str(socket)).returncode == 2
-        assert "health CRITICAL" in piped(str(socket.with_name("none")), str(socket)).stdout, "the next target answers"
-    done = piped(str(socket))
-    assert done.returncode == 2
-    assert str(socket) in done.stderr and "Traceback" not in done.stderr
+        assert run_piped("--once", str(socket)).returncode == 2
+        assert "health CRITICAL" in run_piped(str(socket.with_name("none")), str(socket)).stdout, (
+            "must fall back to the next target"
+        )
+    result = run_piped(str(socket))
+    assert result.returncode == 2
+    assert str(socket) in result.stderr and "Traceback" not in result.stderr
 
 
 def test_a_dumb_terminal_is_refused_with_a_hint() -> None:
@@ -179,12 +190,12 @@ def test_a_dumb_terminal_is_refused_with_a_hint() -> None:
         assert b"--once" in terminal.out and b"\x1b" not in terminal.out
 
 
-def test_wrong_use_is_said_without_textual() -> None:
-    done = piped("--demo", "earthquake")
-    assert done.returncode == 2 and "failover" in done.stderr
-    done = piped("--help")
-    assert done.returncode == 0 and "Exit status" in done.stdout
+def test_non_interactive_use_reports_usage_and_does_not_import_textual() -> None:
+    result = run_piped("--demo", "earthquake")
+    assert result.returncode == 2 and "failover" in result.stderr
+    result = run_piped("--help")
+    assert result.returncode == 0 and "Exit status" in result.stdout
     code = "import sys; sys.argv = ['hbtui', '--once', '/nowhere/x.sock']; import hbtui.__main__ as m; m.main(); "
     code += "print([m for m in sys.modules if m.split('.')[0] in ('textual', 'paramiko')])"
-    done = subprocess.run([sys.executable, "-c", code], check=False, capture_output=True, text=True, timeout=60)
-    assert done.stdout.strip() == "[]", done.stdout
+    result = subprocess.run([sys.executable, "-c", code], check=False, capture_output=True, text=True, timeout=60)
+    assert result.stdout.strip() == "[]", result.stdout

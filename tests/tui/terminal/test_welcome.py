@@ -1,4 +1,4 @@
-"""The first start, in a real terminal: no cluster is here, and the window offers the ways to one."""
+"""The welcome screen, which appears when no local daemon runs. Most tests drive it in tmux."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout")]
 
 @pytest.fixture
 def nowhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A machine without a daemon, from which SSH knows two hosts."""
+    """Simulate a host without a daemon, whose SSH configuration lists two hosts."""
     (tmp_path / "more").write_text("Host hb2\n")
     (tmp_path / "config").write_text('Host *\n  User root\nHost hb1 !x *.org\n  HostName 10.0.0.1\nInclude "more"\n')
     monkeypatch.setenv("HBCORE_SSH_CONFIG", str(tmp_path / "config"))
@@ -24,13 +24,13 @@ def nowhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def test_hosts_are_those_that_a_person_named(nowhere: Path) -> None:
+def test_ssh_host_list_skips_patterns_and_follows_includes(nowhere: Path) -> None:
     assert list_ssh_hosts() == ["hb1", "hb2"]
     (nowhere / "more").write_text(f"Include {nowhere}/config\n")
-    assert list_ssh_hosts() == ["hb1"], "a file that includes itself ends"
+    assert list_ssh_hosts() == ["hb1"], "an Include cycle must terminate"
 
 
-def test_it_goes_where_one_chooses(nowhere: Path) -> None:
+def test_welcome_screen_connects_to_a_typed_target(nowhere: Path) -> None:
     with Tmux([], NARROW) as tmux, fake_node() as (socket, _):
         tmux.shows("No cluster runs on this machine", "hb1", "hbtui hb2", "hbtui --demo", "hbctl init")
         tmux.press("Down", "Down")
@@ -39,7 +39,7 @@ def test_it_goes_where_one_chooses(nowhere: Path) -> None:
         tmux.shows("httpd", "2 Groups", "live")
 
 
-def test_it_leaves_by_itself_once_a_daemon_is_here(nowhere: Path) -> None:
+def test_welcome_screen_closes_when_a_local_daemon_appears(nowhere: Path) -> None:
     with Tmux([], NARROW) as tmux:
         tmux.shows("No cluster runs on this machine")
         with fake_node() as (socket, _):
@@ -48,7 +48,7 @@ def test_it_leaves_by_itself_once_a_daemon_is_here(nowhere: Path) -> None:
 
 
 @pytest.mark.needs("ip", "nsenter")
-def test_the_demo_is_a_key_away(nowhere: Path) -> None:
+def test_welcome_screen_starts_the_demo(nowhere: Path) -> None:
     with Tmux([], NARROW) as tmux:
         tmux.shows("try it")
         tmux.press("Down", "Down", "Down")
@@ -56,9 +56,11 @@ def test_the_demo_is_a_key_away(nowhere: Path) -> None:
         tmux.shows("answers", "httpd", "P off")
 
 
-async def test_a_wrong_host_is_said_and_changes_nothing() -> None:
-    async with running_tui(NARROW) as it:
-        it.app.switch_cluster(["-oProxyCommand=x"])
-        await it.shows("httpd")
-        await it.until(lambda: any("-oProxyCommand" in str(one.message) for one in it.app._notifications))
-        assert it.app.model.source.target == str(it.socket)
+async def test_invalid_host_is_reported_and_the_connection_is_kept() -> None:
+    async with running_tui(NARROW) as tui:
+        tui.app.switch_cluster(["-oProxyCommand=x"])
+        await tui.shows("httpd")
+        await tui.until(
+            lambda: any("-oProxyCommand" in str(notification.message) for notification in tui.app._notifications)
+        )
+        assert tui.app.model.source.target == str(tui.socket)
