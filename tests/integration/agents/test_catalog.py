@@ -1,4 +1,4 @@
-"""What a node could run, and what each agent says of itself: real folders, Debian's real agents, hostile texts."""
+"""Test listing and describing agents, using temporary directories, Debian's OCF agents and malicious metadata."""
 
 from __future__ import annotations
 
@@ -44,19 +44,21 @@ def site(tmp_path: Path) -> AgentCatalog:
     write("etc/resource.d/mine", "#!/bin/sh\n# Description: what I wrote\n")
     write("etc/resource.d/notes", "no program", 0o644)
     write("init.d/web", INIT)
-    tells = f"#!/bin/sh\n[ $1 = meta-data ] || touch {tmp_path}/ran\necho 'a warning' >&2\ncat <<'END'\n{XML}\nEND\n"
-    write("ocf/resource.d/heartbeat/Filesystem", tells)
+    ocf_agent = (
+        f"#!/bin/sh\n[ $1 = meta-data ] || touch {tmp_path}/ran\necho 'a warning' >&2\ncat <<'END'\n{XML}\nEND\n"
+    )
+    write("ocf/resource.d/heartbeat/Filesystem", ocf_agent)
     write("ocf/resource.d/ours/mute", "#!/bin/sh\necho 'no shellfuncs' >&2\nexit 5\n")
     write("ocf/resource.d/ours/slow", "#!/bin/sh\nexec sleep 60\n")
     write("ocf/secret", f"#!/bin/sh\ntouch {tmp_path}/ran\n")
     write("units/apache2.service", "[Unit]\nDescription=The Apache HTTP Server\n", 0o644)
     write("units/data.mount", "", 0o644)
     write("units/apache2.service.d/x.conf", "", 0o644)
-    places = AgentPaths(tmp_path / "etc", tmp_path / "init.d", (tmp_path / "units",), tmp_path / "ocf")
-    return AgentCatalog(places, UNIT_SUFFIXES, build_environment("node1", tmp_path / "etc", {}), tmp_path)
+    paths = AgentPaths(tmp_path / "etc", tmp_path / "init.d", (tmp_path / "units",), tmp_path / "ocf")
+    return AgentCatalog(paths, UNIT_SUFFIXES, build_environment("node1", tmp_path / "etc", {}), tmp_path)
 
 
-async def test_what_could_run_is_listed_as_it_is_written_in_haresources(site: AgentCatalog) -> None:
+async def test_agents_are_listed_in_haresources_syntax(site: AgentCatalog) -> None:
     assert await site.list_agents("script") == ["Filesystem", "mine"]
     assert await site.list_agents("lsb") == ["lsb:web"]
     assert await site.list_agents("ocf") == ["ocf:heartbeat:Filesystem", "ocf:ours:mute", "ocf:ours:slow"]
@@ -65,12 +67,12 @@ async def test_what_could_run_is_listed_as_it_is_written_in_haresources(site: Ag
 
 
 @pytest.mark.parametrize("word", ["ocf:heartbeat:Filesystem", "ocf:Filesystem", "Filesystem"])
-async def test_an_ocf_agent_describes_itself(site: AgentCatalog, tmp_path: Path, word: str) -> None:
-    found = await site.describe(word)
-    assert (found.code, found.agent_class) == ("", "ocf") and found.path.endswith("/heartbeat/Filesystem")
-    assert found.metadata.summary == "A web server"
-    assert found.metadata.description_lines == ("Serves.", "", "  Well.")
-    root, port = found.metadata.parameters
+async def test_ocf_agent_is_described_from_its_metadata(site: AgentCatalog, tmp_path: Path, word: str) -> None:
+    agent = await site.describe(word)
+    assert (agent.code, agent.agent_class) == ("", "ocf") and agent.path.endswith("/heartbeat/Filesystem")
+    assert agent.metadata.summary == "A web server"
+    assert agent.metadata.description_lines == ("Serves.", "", "  Well.")
+    root, port = agent.metadata.parameters
     assert (root.name, root.required, root.content_type, root.default, root.summary) == (
         "root",
         True,
@@ -92,9 +94,11 @@ async def test_an_ocf_agent_describes_itself(site: AgentCatalog, tmp_path: Path,
         ("systemd:data.mount", "systemd", ""),
     ],
 )
-async def test_scripts_and_units_say_what_their_text_says(site: AgentCatalog, word: str, cls: str, short: str) -> None:
-    found = await site.describe(word)
-    assert (found.code, found.agent_class, found.metadata.summary) == ("", cls, short)
+async def test_scripts_and_units_are_described_from_their_file_contents(
+    site: AgentCatalog, word: str, cls: str, short: str
+) -> None:
+    agent = await site.describe(word)
+    assert (agent.code, agent.agent_class, agent.metadata.summary) == ("", cls, short)
 
 
 @pytest.mark.parametrize(
@@ -114,17 +118,19 @@ async def test_scripts_and_units_say_what_their_text_says(site: AgentCatalog, wo
         ("ocf:", "agent-word", None),
     ],
 )
-async def test_what_is_not_there_is_said_and_nothing_else_is_run(
+async def test_missing_or_invalid_agent_is_reported_and_nothing_is_run(
     site: AgentCatalog, tmp_path: Path, word: str, code: str, near: str | None
 ) -> None:
-    found = await site.describe(word)
-    assert (found.code, found.args.get("near")) == (code, near)
+    agent = await site.describe(word)
+    assert (agent.code, agent.args.get("near")) == (code, near)
     assert not (tmp_path / "ran").exists()
 
 
-async def test_an_agent_that_does_not_describe_itself(site: AgentCatalog, monkeypatch: pytest.MonkeyPatch) -> None:
-    mute = await site.describe("ocf:ours:mute")
-    assert (mute.code, mute.args["exit"], mute.args["said"]) == ("agent-silent", "5", "no shellfuncs")
+async def test_failed_or_timed_out_metadata_call_is_reported(
+    site: AgentCatalog, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    failed = await site.describe("ocf:ours:mute")
+    assert (failed.code, failed.args["exit"], failed.args["said"]) == ("agent-silent", "5", "no shellfuncs")
     monkeypatch.setattr(catalog, "METADATA_TIMEOUT_S", 1)
     slow = await site.describe("ocf:ours:slow")
     assert (slow.code, slow.args["why"]) == ("agent-silent", "timeout")
@@ -132,28 +138,35 @@ async def test_an_agent_that_does_not_describe_itself(site: AgentCatalog, monkey
 
 BOMB = '<!DOCTYPE a [<!ENTITY a "x">' + "".join(
     f'<!ENTITY {chr(98 + n)} "{f"&{chr(97 + n)};" * 10}">' for n in range(8)
-)  # fmt: skip
+)
 
 
 @pytest.mark.parametrize(
     "text",
     [
-        "", "no xml", "<", "<resource-agent>", "<other/>", "\x00", XML[:-20],
+        "",
+        "no xml",
+        "<",
+        "<resource-agent>",
+        "<other/>",
+        "\x00",
+        XML[:-20],
         f"{BOMB}]><resource-agent><shortdesc>&i;</shortdesc></resource-agent>",
-        '<!DOCTYPE r [<!ENTITY x SYSTEM "file:///etc/passwd">]><resource-agent><shortdesc>&x;</shortdesc></resource-agent>',
+        '<!DOCTYPE r [<!ENTITY x SYSTEM "file:///etc/passwd">]>'
+        "<resource-agent><shortdesc>&x;</shortdesc></resource-agent>",
     ],
-)  # fmt: skip
-def test_a_text_of_any_content_gives_no_description_rather_than_an_error(text: str) -> None:
+)
+def test_malformed_or_malicious_xml_parses_to_none(text: str) -> None:
     assert metadata.parse_ocf_xml(text) is None
 
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy")
-async def test_debians_agents_describe_themselves(tmp_path: Path) -> None:
-    real = AgentCatalog(AgentPaths(tmp_path), UNIT_SUFFIXES, build_environment("node1", tmp_path, {}), tmp_path)
-    assert "ocf:heartbeat:Filesystem" in await real.list_agents("ocf")
-    found = await real.describe("ocf:heartbeat:Filesystem")
-    assert found.code == "" and "filesystem" in found.metadata.summary.lower()
-    names = [p.name for p in found.metadata.parameters]
+async def test_debian_filesystem_agent_is_listed_and_described(tmp_path: Path) -> None:
+    installed = AgentCatalog(AgentPaths(tmp_path), UNIT_SUFFIXES, build_environment("node1", tmp_path, {}), tmp_path)
+    assert "ocf:heartbeat:Filesystem" in await installed.list_agents("ocf")
+    agent = await installed.describe("ocf:heartbeat:Filesystem")
+    assert agent.code == "" and "filesystem" in agent.metadata.summary.lower()
+    names = [p.name for p in agent.metadata.parameters]
     assert names[:3] == ["device", "directory", "fstype"] and "options" in names[3:]
 
 
@@ -167,7 +180,9 @@ async def test_debians_agents_describe_themselves(tmp_path: Path) -> None:
         ("# TimeoutStartSec=900\nTimeoutAbortSec=5", "TimeoutStartSec=a while", {}),
     ],
 )
-def test_the_time_that_systemd_gives_a_unit(tmp_path: Path, unit: str, drop_in: str, wanted: dict[str, int]) -> None:
+def test_unit_timeouts_are_read_from_unit_file_and_drop_ins(
+    tmp_path: Path, unit: str, drop_in: str, wanted: dict[str, int]
+) -> None:
     file = tmp_path / "mariadb.service"
     file.write_text(f"[Service]\n{unit}\n")
     (tmp_path / "mariadb.service.d").mkdir()

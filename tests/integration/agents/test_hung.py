@@ -1,4 +1,4 @@
-"""Killed processes are watched through their pidfd. See also test_uninterruptible_sleep.py."""
+"""Test that `HungOperation` tracks real processes through pidfds. See also test_uninterruptible_sleep.py."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import subprocess
 from hbcore.agents.orphans import HungOperation, list_session_pids
 
 
-def test_it_hangs_until_the_last_of_it_has_ended_and_is_then_reaped() -> None:
+def test_hung_operation_tracks_processes_until_all_exit_and_reaps_its_child() -> None:
     shell = subprocess.Popen(["/bin/sh", "-c", "sleep 60 & exec sleep 60"], start_new_session=True)
     while len(pids := list_session_pids(shell.pid)) < 2:
         pass

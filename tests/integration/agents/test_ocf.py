@@ -1,4 +1,4 @@
-"""OCF agents: real ones of Debian's resource-agents, and one of our own that prints what it was told."""
+"""Test OCF agent lookup and execution, using Debian's resource-agents and a test agent that prints its input."""
 
 from __future__ import annotations
 
@@ -19,21 +19,21 @@ from hbcore.messages import format_message
 from hbcore.model.config import SECOND, Resource
 from hbcore.model.events import OperationOutcome
 
-LIMIT = 20 * SECOND
-TELLS = """#!/bin/sh
+TIMEOUT_NS = 20 * SECOND
+ECHO_AGENT = """#!/bin/sh
 env | grep -E '^(OCF_|HA_RSCTMP)' | sort
 echo "args: $*"
 exit $OCF_RESKEY_exit
 """
 
 
-class Site:
-    """A folder with a provider of our own, and the runner over it; `debian()` has Debian's agents."""
+class AgentSandbox:
+    """A temporary OCF root with a test provider, and runners that use it."""
 
     def __init__(self, folder: Path, netlink: NetlinkClient) -> None:
         self.folder, self.netlink = folder, netlink
         self.root = folder / "ocf"
-        self.agent("tells", TELLS)
+        self.agent("tells", ECHO_AGENT)
         (folder / "resource.d").mkdir()
         (folder / "output").mkdir()
 
@@ -49,25 +49,31 @@ class Site:
 
     def runner(self, root: Path | None = None) -> ResourceRunner:
         return ResourceRunner(
-            node="node1", paths=self.places(root), output_dir=self.folder / "output",
-            addresses=VipManager(self.netlink, []), now_ns=clock.now_ns, format_message=format_message,
-        )  # fmt: skip
+            node="node1",
+            paths=self.places(root),
+            output_dir=self.folder / "output",
+            addresses=VipManager(self.netlink, []),
+            now_ns=clock.now_ns,
+            format_message=format_message,
+        )
 
 
 @pytest_asyncio.fixture
-async def site(tmp_path: Path) -> AsyncIterator[Site]:
+async def site(tmp_path: Path) -> AsyncIterator[AgentSandbox]:
     netlink = NetlinkClient()
-    yield Site(tmp_path, netlink)
+    yield AgentSandbox(tmp_path, netlink)
     netlink.close()
 
 
-def told(*params: str) -> Resource:
+def echo_resource(*params: str) -> Resource:
     return Resource("web-data", "ocf", "ours:tells", params)
 
 
-async def test_an_agent_is_told_its_parameters_and_nothing_as_an_argument_but_the_action(site: Site) -> None:
-    done = await site.runner().run(1, told("device=/dev/sdb1", "options=rw,noatime", "exit=0"), "start", LIMIT)
-    assert done.outcome is OperationOutcome.OK
+async def test_agent_gets_parameters_in_environment_and_action_as_only_argument(site: AgentSandbox) -> None:
+    result = await site.runner().run(
+        1, echo_resource("device=/dev/sdb1", "options=rw,noatime", "exit=0"), "start", TIMEOUT_NS
+    )
+    assert result.outcome is OperationOutcome.OK
     for line in (
         f"HA_RSCTMP={site.folder}/rsctmp",
         "OCF_RESKEY_CRM_meta_timeout=20000",
@@ -99,32 +105,36 @@ async def test_an_agent_is_told_its_parameters_and_nothing_as_an_argument_but_th
         (191, OperationOutcome.RUNNING),
     ],
 )
-async def test_a_monitor_is_judged_by_its_exit_code_alone(site: Site, code: int, outcome: OperationOutcome) -> None:
-    site.agent("tells", TELLS + "echo running OK\n")
-    assert (await site.runner().run(1, told(f"exit={code}"), "status", LIMIT)).outcome is outcome
+async def test_monitor_outcome_depends_only_on_exit_code(
+    site: AgentSandbox, code: int, outcome: OperationOutcome
+) -> None:
+    site.agent("tells", ECHO_AGENT + "echo running OK\n")
+    assert (await site.runner().run(1, echo_resource(f"exit={code}"), "status", TIMEOUT_NS)).outcome is outcome
 
 
 @pytest.mark.parametrize(
     ("code", "outcome"), [(0, OperationOutcome.OK), (1, OperationOutcome.FAILED), (7, OperationOutcome.FAILED)]
 )
-async def test_start_and_stop_succeed_with_0_alone(site: Site, code: int, outcome: OperationOutcome) -> None:
+async def test_start_and_stop_succeed_only_with_exit_code_0(
+    site: AgentSandbox, code: int, outcome: OperationOutcome
+) -> None:
     for operation in ("start", "stop"):
-        assert (await site.runner().run(1, told(f"exit={code}"), operation, LIMIT)).outcome is outcome
+        assert (await site.runner().run(1, echo_resource(f"exit={code}"), operation, TIMEOUT_NS)).outcome is outcome
 
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy")
-async def test_debians_own_dummy_from_start_to_stop(site: Site) -> None:
+async def test_debian_dummy_agent_starts_and_stops(site: AgentSandbox) -> None:
     dummy = Resource("Dummy", "ocf", "heartbeat:Dummy", (f"state={site.folder}/state",))
     run = site.runner(ocf.DEFAULT_ROOT).run
-    assert (await run(1, dummy, "status", LIMIT)).outcome is OperationOutcome.STOPPED
-    assert (await run(2, dummy, "start", LIMIT)).outcome is OperationOutcome.OK
+    assert (await run(1, dummy, "status", TIMEOUT_NS)).outcome is OperationOutcome.STOPPED
+    assert (await run(2, dummy, "start", TIMEOUT_NS)).outcome is OperationOutcome.OK
     assert (site.folder / "state").exists()
-    assert (await run(3, dummy, "status", LIMIT)).outcome is OperationOutcome.RUNNING
-    assert (await run(4, dummy, "stop", LIMIT)).outcome is OperationOutcome.OK
-    assert (await run(5, dummy, "status", LIMIT)).outcome is OperationOutcome.STOPPED
+    assert (await run(3, dummy, "status", TIMEOUT_NS)).outcome is OperationOutcome.RUNNING
+    assert (await run(4, dummy, "stop", TIMEOUT_NS)).outcome is OperationOutcome.OK
+    assert (await run(5, dummy, "status", TIMEOUT_NS)).outcome is OperationOutcome.STOPPED
 
 
-def test_a_wrapper_of_heartbeat_that_is_not_there_means_the_agent_it_called(site: Site) -> None:
+def test_missing_heartbeat_wrapper_resolves_to_its_ocf_agent(site: AgentSandbox) -> None:
     path = site.agent("Filesystem", "#!/bin/sh\n", "heartbeat")
     mount = Resource("Filesystem", "script", "Filesystem", ("/dev/sdb1", "/srv", "ext4"))
     params = ("device=/dev/sdb1", "directory=/srv", "fstype=ext4")
@@ -133,25 +143,25 @@ def test_a_wrapper_of_heartbeat_that_is_not_there_means_the_agent_it_called(site
     script.write_text("#!/bin/sh\n")
     script.chmod(0o755)
     assert find_agent(mount, site.places()) == ResolvedAgent(AgentClass.HEARTBEAT, script, mount.args), (
-        "one that is there comes first"
+        "an installed wrapper takes precedence"
     )
 
 
-def test_more_arguments_than_the_wrapper_had_are_not_guessed(site: Site) -> None:
+def test_wrapper_with_too_many_arguments_is_not_resolved(site: AgentSandbox) -> None:
     site.agent("Delay", "#!/bin/sh\n", "heartbeat")
     assert isinstance(find_agent(Resource("Delay", "script", "Delay", ("1", "2")), site.places()), MissingAgent)
 
 
 @pytest.mark.parametrize("kind", ocf.WRAPPER_PARAMETERS)
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy")
-def test_each_parameter_of_a_wrapper_is_one_that_debians_agent_knows(kind: str) -> None:
+def test_wrapper_parameters_exist_in_the_debian_agent(kind: str) -> None:
     path = ocf.DEFAULT_ROOT / "resource.d/heartbeat" / kind
     text = path.read_text(errors="replace") if path.exists() else ""
     for name in ocf.WRAPPER_PARAMETERS[kind] if text else ():
         assert f'name="{name}"' in text, f"{kind} has no parameter {name}"
 
 
-def test_what_is_not_there_is_named_with_the_nearest(site: Site) -> None:
+def test_missing_agent_gets_a_suggestion_and_non_executable_agent_is_reported(site: AgentSandbox) -> None:
     missing = find_agent(Resource("tels", "ocf", "ours:tels"), site.places())
     assert missing == MissingAgent("agent-missing", "ours:tels", str(site.root / "resource.d/ours/tels"), "ours:tells")
     site.agent("plain", "#!/bin/sh\n", mode=0o644)
@@ -159,7 +169,7 @@ def test_what_is_not_there_is_named_with_the_nearest(site: Site) -> None:
     assert isinstance(broken, MissingAgent) and broken.code == "script-not-executable"
 
 
-def test_units_and_init_scripts_by_their_class(site: Site) -> None:
+def test_units_and_init_scripts_are_resolved_by_agent_class(site: AgentSandbox) -> None:
     units, init = site.folder / "units", site.folder / "init.d"
     units.mkdir()
     init.mkdir()
@@ -167,17 +177,19 @@ def test_units_and_init_scripts_by_their_class(site: Site) -> None:
         (units / name).write_text("[Unit]\n")
     (init / "mydb").write_text("#!/bin/sh\n")
     (init / "mydb").chmod(0o755)
-    places = AgentPaths(site.folder, init, (units,), site.root)
+    paths = AgentPaths(site.folder, init, (units,), site.root)
 
-    def of(agent: str, kind: str) -> ResolvedAgent | MissingAgent:
-        return find_agent(Resource(kind, agent, kind), places)
+    def resolve(agent: str, kind: str) -> ResolvedAgent | MissingAgent:
+        return find_agent(Resource(kind, agent, kind), paths)
 
-    assert of("systemd", "apache2.service") == ResolvedAgent(
+    assert resolve("systemd", "apache2.service") == ResolvedAgent(
         AgentClass.SYSTEMD, units / "apache2.service", (), "apache2.service"
     )
-    assert of("systemd", "getty@tty1.service") == ResolvedAgent(
+    assert resolve("systemd", "getty@tty1.service") == ResolvedAgent(
         AgentClass.SYSTEMD, units / "getty@.service", (), "getty@tty1.service"
     )
-    assert of("systemd", "httpd.service") == MissingAgent("unit-missing", "httpd.service", suggestion="apache2.service")
-    assert of("lsb", "mydb") == ResolvedAgent(AgentClass.LSB, init / "mydb")
-    assert of("lsb", "mydbb") == MissingAgent("script-missing", "mydbb", suggestion="mydb")
+    assert resolve("systemd", "httpd.service") == MissingAgent(
+        "unit-missing", "httpd.service", suggestion="apache2.service"
+    )
+    assert resolve("lsb", "mydb") == ResolvedAgent(AgentClass.LSB, init / "mydb")
+    assert resolve("lsb", "mydbb") == MissingAgent("script-missing", "mydbb", suggestion="mydb")

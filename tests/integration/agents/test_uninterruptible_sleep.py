@@ -1,5 +1,6 @@
-"""A process in uninterruptible sleep, made for real: a stop that writes to a frozen file system. What it was to do is
-unknown as long as it lives, for this daemon and the next, and never stopped.
+"""Test operations that hang in uninterruptible sleep, caused by writing to a frozen file system.
+
+While such a process exists, the resource's state must be unknown, never stopped, both for this daemon and for the next.
 """
 
 from __future__ import annotations
@@ -33,8 +34,8 @@ pytestmark = [
     pytest.mark.needs("mkfs.ext4", "losetup", "fsfreeze"),
     pytest.mark.skipif(os.geteuid() != 0, reason="a loop device and its file system are root's to mount and freeze"),
 ]
-LIMIT = 10 * SECOND
-AWAY_MS = 1000  # a takeover by the tutorial's files
+TIMEOUT_NS = 10 * SECOND
+MAX_OUTAGE_MS = 1000  # for a takeover with the tutorial's configuration
 YAML = f"""schema: 1
 groups:
   {GROUP}:
@@ -50,7 +51,7 @@ WRITES = {
 
 @pytest.fixture
 def disk(tmp_path: Path) -> Iterator[Path]:
-    """A file system of its own; thawed and gone after the test, whatever happened."""
+    """A separate file system, always thawed and unmounted after the test."""
     image, folder = tmp_path / "image", tmp_path / "disk"
     folder.mkdir()
     with image.open("wb") as file:
@@ -65,44 +66,44 @@ def disk(tmp_path: Path) -> Iterator[Path]:
 
 
 def thaw(disk: Path) -> None:
-    """No matter whether it is frozen."""
+    """Thaw the file system if it is frozen."""
     subprocess.run(("fsfreeze", "-u", str(disk)), check=False, capture_output=True, timeout=60)
 
 
 @pytest_asyncio.fixture
 async def netlink() -> AsyncIterator[NetlinkClient]:
-    one = NetlinkClient()
-    yield one
-    one.close()
+    client = NetlinkClient()
+    yield client
+    client.close()
 
 
-def copying(disk: Path) -> subprocess.Popen[bytes]:
+def start_copy(disk: Path) -> subprocess.Popen[bytes]:
     return subprocess.Popen(["/bin/cp", "/etc/hostname", str(disk / "file")])
 
 
-def states(pids: list[int]) -> set[str]:
+def process_states(pids: list[int]) -> set[str]:
     return {Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] for pid in pids}
 
 
 @pytest.mark.parametrize("how", WRITES)
-async def test_what_hangs_in_the_kernel_is_unknown_until_it_ends(
+async def test_resource_is_unknown_until_its_hung_stop_exits(
     how: str, tmp_path: Path, disk: Path, netlink: NetlinkClient
 ) -> None:
     (tmp_path / "etc").mkdir()
-    place = RunnerSandbox(tmp_path / "etc", netlink)
+    sandbox = RunnerSandbox(tmp_path / "etc", netlink)
     calls = tmp_path / "calls"
-    web = place.add_script(
+    web = sandbox.add_script(
         "web", f'echo "$*" >>{calls}\ncase "$1" in stop) {WRITES[how].format(disk=disk)};; status) echo stopped;; esac'
     )
-    ask = place.runner.run
-    assert (await ask(1, web, "status", LIMIT)).outcome is OperationOutcome.STOPPED
+    run_operation = sandbox.runner.run
+    assert (await run_operation(1, web, "status", TIMEOUT_NS)).outcome is OperationOutcome.STOPPED
     run("fsfreeze", "-f", str(disk))
     try:
-        stop = await ask(2, web, "stop", 3 * SECOND // 2)  # on a busy machine it takes a while to get there
+        stop = await run_operation(2, web, "stop", 3 * SECOND // 2)  # allow a busy host to reach the write
         assert stop.outcome is OperationOutcome.UNKNOWN and "hangs in the kernel" in stop.detail
         pids = [int(word) for word in stop.detail.replace(",", " ").split() if word.isdigit()]
-        assert pids and states(pids) == {"D"}
-        called = calls.read_text()
+        assert pids and process_states(pids) == {"D"}
+        calls_before = calls.read_text()
         for number, (operation, outcome) in enumerate(
             [
                 ("status", OperationOutcome.UNKNOWN),
@@ -110,40 +111,42 @@ async def test_what_hangs_in_the_kernel_is_unknown_until_it_ends(
                 ("stop", OperationOutcome.UNKNOWN),
             ]
         ):
-            done = await ask(3 + number, web, operation, LIMIT)
-            assert done.outcome is outcome and f"process {pids[0]} of its last stop hangs" in done.detail
-            assert done.duration_ns < LIMIT // 2, "nobody waited for it"
-        assert calls.read_text() == called, "nothing was begun beside it"
+            result = await run_operation(3 + number, web, operation, TIMEOUT_NS)
+            assert result.outcome is outcome and f"process {pids[0]} of its last stop hangs" in result.detail
+            assert result.duration_ns < TIMEOUT_NS // 2, "must not wait for the hung process"
+        assert calls.read_text() == calls_before, "no script may run alongside the hung one"
         other = replace(web, args=("other",))
-        assert (await ask(6, other, "start", LIMIT)).outcome is OperationOutcome.OK, "another service is not held up"
+        assert (await run_operation(6, other, "start", TIMEOUT_NS)).outcome is OperationOutcome.OK, (
+            "other resources must not be blocked"
+        )
 
-        again = place.new_runner()
-        assert again.kill_orphans() == 1
-        assert (await again.run(1, web, "status", LIMIT)).outcome is OperationOutcome.UNKNOWN, (
-            "the next daemon knows, too"
+        next_runner = sandbox.new_runner()
+        assert next_runner.kill_orphans() == 1
+        assert (await next_runner.run(1, web, "status", TIMEOUT_NS)).outcome is OperationOutcome.UNKNOWN, (
+            "the next daemon must also see the hung process"
         )
     finally:
         thaw(disk)
     for _ in range(600):
-        if (done := await ask(7, web, "status", LIMIT)).outcome is not OperationOutcome.UNKNOWN:
+        if (result := await run_operation(7, web, "status", TIMEOUT_NS)).outcome is not OperationOutcome.UNKNOWN:
             break
         await asyncio.sleep(0.05)
-    assert done.outcome is OperationOutcome.STOPPED
-    assert (await again.run(2, web, "status", LIMIT)).outcome is OperationOutcome.STOPPED
-    assert (await ask(9, web, "stop", LIMIT)).outcome is OperationOutcome.OK and (disk / "file").exists()
+    assert result.outcome is OperationOutcome.STOPPED
+    assert (await next_runner.run(2, web, "status", TIMEOUT_NS)).outcome is OperationOutcome.STOPPED
+    assert (await run_operation(9, web, "stop", TIMEOUT_NS)).outcome is OperationOutcome.OK and (disk / "file").exists()
 
 
 @pytest.mark.needs("dbus-daemon")
-async def test_a_unit_that_systemd_gave_up_is_unknown_while_a_process_of_it_hangs(
+async def test_failed_unit_is_unknown_while_one_of_its_processes_hangs(
     units: SystemdDriver,
     there: FakeSystemd,
     disk: Path,
 ) -> None:
     there.state = "failed"
     run("fsfreeze", "-f", str(disk))
-    with copying(disk) as process:
+    with start_copy(disk) as process:
         try:
-            until(lambda: states([process.pid]) == {"D"})
+            until(lambda: process_states([process.pid]) == {"D"})
             there.processes = [os.getpid(), process.pid]
             for operation, outcome in (
                 ("status", OperationOutcome.UNKNOWN),
@@ -151,75 +154,80 @@ async def test_a_unit_that_systemd_gave_up_is_unknown_while_a_process_of_it_hang
                 ("stop", OperationOutcome.UNKNOWN),
             ):
                 assert await units.run(UNIT, operation, 5) == (
-                    outcome, "unit-hangs", {"unit": UNIT, "pids": str(process.pid)},
-                )  # fmt: skip
+                    outcome,
+                    "unit-hangs",
+                    {"unit": UNIT, "pids": str(process.pid)},
+                )
         finally:
             thaw(disk)
     assert (await units.run(UNIT, "status", 5))[0] is OperationOutcome.STOPPED
 
 
 @pytest.mark.slow
-def test_a_group_whose_stop_hangs_is_not_passed_on_until_it_ended(tmp_path: Path, disk: Path) -> None:
-    """On a real cluster, where the script on node1 says "stopped" whatever happens."""
+def test_group_does_not_move_until_its_hung_stop_exits(tmp_path: Path, disk: Path) -> None:
+    """On a real cluster, where the status script on node1 falsely reports "stopped"."""
     config = tmp_path / "ha.d"
     shutil.copytree(TEMPLATE, config)
     script = config / "resource.d/httpd"
     script.with_name("httpd.real").write_text(script.read_text())
     script.with_name("httpd.real").chmod(0o755)
-    hangs = f"[ $(uname -n) = {HOST['node2']} ] || {{ [ $1 = stop ] && echo x >/mnt/disk/file; }}"
-    lies = '[ $1 != status ] || [ ! -e /etc/ha.d/lie ] || { echo "httpd is stopped"; exit 3; }'
-    script.write_text(f'#!/bin/sh\n{lies}\n{hangs}\nexec /etc/ha.d/resource.d/httpd.real "$@"\n')
+    hang_on_stop = f"[ $(uname -n) = {HOST['node2']} ] || {{ [ $1 = stop ] && echo x >/mnt/disk/file; }}"
+    fake_status = '[ $1 != status ] || [ ! -e /etc/ha.d/lie ] || { echo "httpd is stopped"; exit 3; }'
+    script.write_text(f'#!/bin/sh\n{fake_status}\n{hang_on_stop}\nexec /etc/ha.d/resource.d/httpd.real "$@"\n')
     (config / "hbcore.yaml").write_text(YAML)
-    with Cluster(config=config) as c:
-        c.start()
-        reset_cluster(c)
+    with Cluster(config=config) as cluster:
+        cluster.start()
+        reset_cluster(cluster)
         device = run("findmnt", "-n", "-o", "SOURCE", str(disk))
-        mounted = c.run("node1", "mount", "--mkdir", device, "/mnt/disk")
-        assert mounted.code == 0, "the same file system, seen by the node"
-        lie = c.directory("node1", "config") / "lie"
-        lie.touch()
+        mounted = cluster.run("node1", "mount", "--mkdir", device, "/mnt/disk")
+        assert mounted.code == 0, "cannot mount the test file system on the node"
+        fake_status_flag = cluster.directory("node1", "config") / "lie"
+        fake_status_flag.touch()
         run("fsfreeze", "-f", str(disk))
         try:
-            assert c.hbctl("node1", "group", "move", GROUP, HOST["node2"]).code == 0
-            until(lambda: group_status(c, "node1")["state"] == "blocked", 40)
-            shown = c.hbctl("node1", "output", "httpd", "--operation", "stop").out
-            assert "unknown" in shown
-            assert "hangs in the kernel" in c.hbctl("node1", "status").out
-            assert c.hbctl("node1", "cleanup", "httpd").code == 0
+            assert cluster.hbctl("node1", "group", "move", GROUP, HOST["node2"]).code == 0
+            until(lambda: group_status(cluster, "node1")["state"] == "blocked", 40)
+            output = cluster.hbctl("node1", "output", "httpd", "--operation", "stop").out
+            assert "unknown" in output
+            assert "hangs in the kernel" in cluster.hbctl("node1", "status").out
+            assert cluster.hbctl("node1", "cleanup", "httpd").code == 0
             for _ in range(20):
                 time.sleep(0.1)
-                assert group_status(c, "node1")["state"] not in ("stopped", "started")
-                assert group_status(c, "node2")["node"] != HOST["node2"]
-            lie.unlink()
+                assert group_status(cluster, "node1")["state"] not in ("stopped", "started")
+                assert group_status(cluster, "node2")["node"] != HOST["node2"]
+            fake_status_flag.unlink()
         finally:
             thaw(disk)
         until(
             lambda: (
-                group_status(c, "node2")["node"] == HOST["node2"] and group_status(c, "node2")["state"] == "started"
+                group_status(cluster, "node2")["node"] == HOST["node2"]
+                and group_status(cluster, "node2")["state"] == "started"
             ),
             40,
         )
 
 
 @pytest.mark.slow
-def test_a_node_whose_log_stands_still_takes_over_as_usual(disk: Path) -> None:
-    """Each line that is written there hangs in the kernel, for 15 s around the other node's end."""
-    with Cluster() as c:
-        c.start()
-        reset_cluster(c)
+def test_takeover_is_not_delayed_by_a_frozen_log_file_system(disk: Path) -> None:
+    """Every log write on node2 hangs in the kernel for 15 s, during which node1 loses power."""
+    with Cluster() as cluster:
+        cluster.start()
+        reset_cluster(cluster)
         device = run("findmnt", "-n", "-o", "SOURCE", str(disk))
-        assert c.run("node2", "mount", device, "/var/log").code == 0
+        assert cluster.run("node2", "mount", device, "/var/log").code == 0
         run("fsfreeze", "-f", str(disk))
         try:
-            frozen = time.monotonic()
-            c.kill("node2", "pulse", "HUP")  # it has something to say
+            frozen_at = time.monotonic()
+            cluster.kill("node2", "pulse", "HUP")  # make it write a log line
             time.sleep(5)
-            off = c.power_off("node1")["at"]
-            c.wait_served(by="node2", page=False)  # the web server has its own log there
-            gap = c.report(off)["echo"]
-            assert net_outage_ms(c, gap) < AWAY_MS, gap
-            time.sleep(max(0.0, frozen + 15 - time.monotonic()))
-            assert {"keys-taken", "taken-over"} <= set(event_codes(c, "node2")), "the window has it"
+            power_off_at = cluster.power_off("node1")["at"]
+            cluster.wait_served(by="node2", page=False)  # the web server logs to the frozen disk too
+            gap = cluster.report(power_off_at)["echo"]
+            assert net_outage_ms(cluster, gap) < MAX_OUTAGE_MS, gap
+            time.sleep(max(0.0, frozen_at + 15 - time.monotonic()))
+            assert {"keys-taken", "taken-over"} <= set(event_codes(cluster, "node2")), (
+                "events must still reach API clients"
+            )
         finally:
             thaw(disk)
         until(lambda: "taken-over" in (disk / "ha-log").read_text())

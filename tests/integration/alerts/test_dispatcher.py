@@ -1,6 +1,6 @@
-"""Incidents and messages: what is told, by whom, when it is over, and what becomes of a message that nobody takes.
+"""Test which incidents are notified, by which node, when they resolve, and how failed deliveries are retried.
 
-The messages go by the real process to a real mail server and webhook on this machine.
+The delivery tests run the real helper process against a local mail server and webhook.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ from tests.support.lvs.servers import reserved_port
 from tests.support.processes.alert_receiver import AlertReceiver, read_alerts
 from tests.support.wait import async_until
 
-PAIR = {"node1": "two-way", "node2": "self"}
-GONE = {"node1": "lost", "node2": "self"}
+BOTH_UP = {"node1": "two-way", "node2": "self"}
+NODE1_DOWN = {"node1": "lost", "node2": "self"}
 
 
 def alarm(code: str, about: str, severity: str = "critical", text: str = "") -> Alarm:
@@ -42,148 +42,187 @@ def alarm(code: str, about: str, severity: str = "critical", text: str = "") -> 
     )
 
 
-LOST = alarm("alarm-lost", "node1")
+LOST_ALARM = alarm("alarm-lost", "node1")
 
 
 def status(
-    heard: dict[str, str], *alarms: Alarm, me: str = "", quorate: bool = True, group: str = "started"
+    contacts: dict[str, str], *alarms: Alarm, me: str = "", quorate: bool = True, group: str = "started"
 ) -> ClusterStatus:
-    me = me or next(name for name, how in heard.items() if how == "self")
-    nodes = [{"name": name, "state": "online", "heard": how} for name, how in heard.items()]
-    shield = {"level": "address", "holes": []}
+    me = me or next(name for name, contact in contacts.items() if contact == "self")
+    nodes = [{"name": name, "state": "online", "heard": contact} for name, contact in contacts.items()]
+    protection = {"level": "address", "holes": []}
     groups = [
-        {"name": "web", "state": group, "node": me, "prefer": [], "protection": shield, "why": [], "resources": []}
-    ]  # fmt: skip
+        {"name": "web", "state": group, "node": me, "prefer": [], "protection": protection, "why": [], "resources": []}
+    ]
     fields = {
-        "api": "1.0", "cluster": "c", "node": me, "coordinator": None, "generation": 1, "protection": shield,
-        "quorum": {"quorate": quorate, "votes": 1, "expected": 2, "mode": "classic"}, "nodes": nodes, "links": [],
-        "groups": groups, "rules": [], "at": 1060.0, "alarms": msgspec.to_builtins(alarms),
-    }  # fmt: skip
+        "api": "1.0",
+        "cluster": "c",
+        "node": me,
+        "coordinator": None,
+        "generation": 1,
+        "protection": protection,
+        "quorum": {"quorate": quorate, "votes": 1, "expected": 2, "mode": "classic"},
+        "nodes": nodes,
+        "links": [],
+        "groups": groups,
+        "rules": [],
+        "at": 1060.0,
+        "alarms": msgspec.to_builtins(alarms),
+    }
     return msgspec.convert(fields, ClusterStatus)
 
 
-def test_a_lost_node_is_told_once_and_once_that_it_is_back() -> None:
-    watch = IncidentCollector()
-    assert not watch.observe(status(PAIR), 5)
-    ((at, begun),) = watch.observe(status(GONE, LOST, alarm("why-control-lost", "web")), 3600)
-    assert at <= 3 and not begun.resolved and [one.code for one in begun.alarms] == ["alarm-lost", "why-control-lost"]
-    assert not watch.observe(status(GONE, LOST, alarm("why-takeover-waits", "web")), 100), "that follows from it"
-    ((at, ended),) = watch.observe(status(PAIR), 3600)
-    assert RESOLVE_DELAY_S <= at <= RESOLVE_DELAY_S + 1 and ended.resolved and ended.subject == begun.subject
+def test_lost_node_is_notified_once_and_resolved_once() -> None:
+    collector = IncidentCollector()
+    assert not collector.observe(status(BOTH_UP), 5)
+    ((delay_s, opened),) = collector.observe(status(NODE1_DOWN, LOST_ALARM, alarm("why-control-lost", "web")), 3600)
+    assert (
+        delay_s <= 3
+        and not opened.resolved
+        and [item.code for item in opened.alarms] == ["alarm-lost", "why-control-lost"]
+    )
+    assert not collector.observe(status(NODE1_DOWN, LOST_ALARM, alarm("why-takeover-waits", "web")), 100), (
+        "a consequence is not a new incident"
+    )
+    ((delay_s, resolved),) = collector.observe(status(BOTH_UP), 3600)
+    assert (
+        RESOLVE_DELAY_S <= delay_s <= RESOLVE_DELAY_S + 1 and resolved.resolved and resolved.subject == opened.subject
+    )
 
 
-def test_a_node_that_comes_and_goes_for_hours_fills_no_letterbox() -> None:
-    watch = IncidentCollector()
-    told = [
-        one for _ in range(4 * 60) for one in (*watch.observe(status(GONE, LOST), 30), *watch.observe(status(PAIR), 30))
+def test_flapping_node_causes_few_notifications() -> None:
+    collector = IncidentCollector()
+    notifications = [
+        notification
+        for _ in range(4 * 60)
+        for notification in (
+            *collector.observe(status(NODE1_DOWN, LOST_ALARM), 30),
+            *collector.observe(status(BOTH_UP), 30),
+        )
     ]
-    assert 4 <= len(told) <= 8
+    assert 4 <= len(notifications) <= 8
 
 
-def test_a_takeover_is_told_also_where_the_node_was_back_at_once() -> None:
-    watch = IncidentCollector()
-    taken = alarm(TAKEN_OVER, "web")
-    ((at, begun), (_, ended)) = watch.observe(status(PAIR), 60, new_alarms=[taken])
-    assert at <= 3 and begun.alarms == (taken,) and ended.resolved
+def test_takeover_is_notified_even_if_the_node_returns_immediately() -> None:
+    collector = IncidentCollector()
+    takeover = alarm(TAKEN_OVER, "web")
+    ((delay_s, opened), (_, resolved)) = collector.observe(status(BOTH_UP), 60, new_alarms=[takeover])
+    assert delay_s <= 3 and opened.alarms == (takeover,) and resolved.resolved
 
 
-def test_of_two_nodes_that_live_and_hear_nothing_the_owner_tells_it() -> None:
-    """The other one finds that the owner's address answers. It tells what nobody else does."""
-    watch, answers = IncidentCollector(), alarm("why-vip-answers", "web")
-    assert not watch.observe(status(GONE, LOST, answers), int(NODE_STAGGER_S))
-    ((_, one),) = watch.observe(status(GONE, LOST, answers), 60)
+def test_owner_notifies_first_when_two_live_nodes_lose_contact() -> None:
+    """The other node sees that the owner's address still answers, so it waits and notifies only as a fallback."""
+    collector, vip_answers = IncidentCollector(), alarm("why-vip-answers", "web")
+    assert not collector.observe(status(NODE1_DOWN, LOST_ALARM, vip_answers), int(NODE_STAGGER_S))
+    ((_, notification),) = collector.observe(status(NODE1_DOWN, LOST_ALARM, vip_answers), 60)
     for first, second in (("node1", "node2"), ("node2", "node1")):
-        told = {one.subject: msgspec.structs.replace(one, notified_by=first)}
-        book = incidents.record_peer_notification(told, one.subject, LOST, second, watch.now, resolved=False)
-        assert book[one.subject].notified_by == "node1", "both told it, and one of them tells the end"
+        notified = {notification.subject: msgspec.structs.replace(notification, notified_by=first)}
+        state = incidents.record_peer_notification(
+            notified, notification.subject, LOST_ALARM, second, collector.now, resolved=False
+        )
+        assert state[notification.subject].notified_by == "node1", "if both notified, only one sends the resolution"
 
 
-def test_a_fault_is_told_anew_only_where_the_service_stops_by_it() -> None:
-    """It failed on one node, and then on the other one too."""
-    watch = IncidentCollector()
+def test_incident_is_notified_again_only_when_it_escalates() -> None:
+    """The start fails on one node, and then on the other as well."""
+    collector = IncidentCollector()
     failed, spare = alarm("why-start-failed-here", "web"), alarm("alarm-no-spare", "web", "warning")
-    assert [one.level for _, one in watch.observe(status(PAIR, spare), 100)] == [incidents.WARNING]
-    assert [one.level for _, one in watch.observe(status(PAIR, failed, spare), 100)] == [incidents.CRITICAL]
-    assert not watch.observe(status(PAIR, failed, group="stopped"), 3), "it is on its way to the other node"
-    assert not watch.observe(status(PAIR, failed), 100)
+    assert [notification.level for _, notification in collector.observe(status(BOTH_UP, spare), 100)] == [
+        incidents.WARNING
+    ]
+    assert [notification.level for _, notification in collector.observe(status(BOTH_UP, failed, spare), 100)] == [
+        incidents.CRITICAL
+    ]
+    assert not collector.observe(status(BOTH_UP, failed, group="stopped"), 3), "the group is moving to the other node"
+    assert not collector.observe(status(BOTH_UP, failed), 100)
     down = alarm("why-start-failed-peer", "web")
-    ((_, one),) = watch.observe(status(PAIR, down, group="failed"), 100)
-    assert one.level == incidents.DOWN and one.alarms[0] == down
-    assert [one.resolved for _, one in watch.observe(status(PAIR), 100)] == [True]
+    ((_, notification),) = collector.observe(status(BOTH_UP, down, group="failed"), 100)
+    assert notification.level == incidents.DOWN and notification.alarms[0] == down
+    assert [notification.resolved for _, notification in collector.observe(status(BOTH_UP), 100)] == [True]
 
 
-def test_a_lost_node_that_cannot_be_switched_off_is_told_by_itself() -> None:
-    watch, three = IncidentCollector(), {"node1": "lost", "node2": "self", "node3": "two-way"}
+def test_failed_fencing_of_a_lost_node_gets_its_own_notification() -> None:
+    collector, three = IncidentCollector(), {"node1": "lost", "node2": "self", "node3": "two-way"}
     lost = alarm("alarm-lost-of-many", "node1")
-    assert len(watch.observe(status(three, lost), 100)) == 1
-    ((_, one),) = watch.observe(status(three, lost, alarm("alarm-fence-failed", "node1")), 100)
-    assert one.alarms[0].code == "alarm-fence-failed"
+    assert len(collector.observe(status(three, lost), 100)) == 1
+    ((_, notification),) = collector.observe(status(three, lost, alarm("alarm-fence-failed", "node1")), 100)
+    assert notification.alarms[0].code == "alarm-fence-failed"
 
 
-def test_planned_work_is_quiet() -> None:
-    watch = IncidentCollector(planned=["node1"])
-    seen = status(GONE, LOST, alarm("alarm-unheard", "eth0"), alarm("alarm-control", "10.0.0.1", "warning"))
-    assert not watch.observe(seen, 3600, new_alarms=[alarm(TAKEN_OVER, "web")])
-    watch.planned = []
-    assert watch.observe(seen, 5), "it was to be in service again"
+def test_planned_maintenance_suppresses_notifications() -> None:
+    collector = IncidentCollector(planned=["node1"])
+    current = status(
+        NODE1_DOWN, LOST_ALARM, alarm("alarm-unheard", "eth0"), alarm("alarm-control", "10.0.0.1", "warning")
+    )
+    assert not collector.observe(current, 3600, new_alarms=[alarm(TAKEN_OVER, "web")])
+    collector.planned = []
+    assert collector.observe(current, 5), "the node should be back in service"
 
 
-def test_what_lasts_for_a_moment_only_is_not_told() -> None:
-    watch = IncidentCollector()
-    assert not watch.observe(status(PAIR, alarm("both-hold", "web")), 3)
-    assert not watch.observe(status(PAIR, alarm("alarm-control", "10.0.0.1", "warning")), 50)
-    assert not watch.observe(status(PAIR), 60)
-    assert not watch.observe(status({"node1": "never", "node2": "self"}, LOST), 60), "this node has just started"
+def test_transient_alarms_are_not_notified() -> None:
+    collector = IncidentCollector()
+    assert not collector.observe(status(BOTH_UP, alarm("both-hold", "web")), 3)
+    assert not collector.observe(status(BOTH_UP, alarm("alarm-control", "10.0.0.1", "warning")), 50)
+    assert not collector.observe(status(BOTH_UP), 60)
+    assert not collector.observe(status({"node1": "never", "node2": "self"}, LOST_ALARM), 60), (
+        "this node has just started"
+    )
 
 
-def test_of_nodes_that_see_the_same_the_first_one_tells_it_and_another_one_where_that_fails() -> None:
-    seen = {"node1": "two-way", "node2": "two-way", "node3": "two-way"}
+def test_first_node_notifies_and_the_next_node_is_the_fallback() -> None:
+    all_up = {"node1": "two-way", "node2": "two-way", "node3": "two-way"}
     failed = alarm("group-blocked", "web")
 
-    def on(node: str, seconds: int, others: dict[str, str] = seen) -> tuple[IncidentCollector, list[int]]:
-        watch = IncidentCollector()
-        return watch, [at for at, _ in watch.observe(status({**others, node: "self"}, failed), seconds)]
+    def observe_on(node: str, seconds: int, others: dict[str, str] = all_up) -> tuple[IncidentCollector, list[int]]:
+        collector = IncidentCollector()
+        return collector, [
+            delay_s for delay_s, _ in collector.observe(status({**others, node: "self"}, failed), seconds)
+        ]
 
-    assert on("node1", 3600)[1] == [6]
-    assert on("node2", 3600)[1] == [6 + NODE_STAGGER_S], "node1 told nobody"
-    assert on("node2", 3600, {**seen, "node1": "lost"})[1] == [6]
-    second, told = on("node2", 10)
+    assert observe_on("node1", 3600)[1] == [6]
+    assert observe_on("node2", 3600)[1] == [6 + NODE_STAGGER_S], "node1 sent no notification"
+    assert observe_on("node2", 3600, {**all_up, "node1": "lost"})[1] == [6]
+    second, delays = observe_on("node2", 10)
     second.state = incidents.record_peer_notification(second.state, "web", failed, "node1", second.now, resolved=False)
-    assert not told and not second.observe(status({**seen, "node2": "self"}, failed), 3600)
-    assert not second.observe(status({**seen, "node2": "self"}), 3600), "node1 tells that it is over"
-    gone = status({**seen, "node2": "self", "node1": "lost"})
-    assert [one.resolved for _, one in second.observe(gone, 60) if one.subject == "web"] == [True], "it is dead now"
+    assert not delays and not second.observe(status({**all_up, "node2": "self"}, failed), 3600)
+    assert not second.observe(status({**all_up, "node2": "self"}), 3600), "node1 sends the resolution"
+    node1_lost = status({**all_up, "node2": "self", "node1": "lost"})
+    assert [
+        notification.resolved for _, notification in second.observe(node1_lost, 60) if notification.subject == "web"
+    ] == [True], "node2 takes over from the lost node1"
 
 
-def test_two_nodes_that_lost_each_other_have_one_incident_and_so_has_a_minority() -> None:
-    def about(seen: ClusterStatus) -> str:
-        ((_, one),) = IncidentCollector().observe(seen, 5)
-        return one.subject
+def test_both_sides_of_a_partition_use_the_same_incident_subject() -> None:
+    def subject_of(current: ClusterStatus) -> str:
+        ((_, notification),) = IncidentCollector().observe(current, 5)
+        return notification.subject
 
-    assert about(status(GONE, LOST)) == about(status({"node1": "self", "node2": "lost"}, alarm("alarm-lost", "node2")))
-    lost = [alarm("alarm-lost-of-many", node) for node in ("node2", "node3")]
-    cut = status({"node1": "self", "node2": "lost", "node3": "lost"}, *lost, quorate=False)
-    others = status({"node1": "lost", "node2": "self", "node3": "two-way"}, alarm("alarm-lost-of-many", "node1"))
-    assert about(cut) == about(others) == "node1"
-
-
-def test_the_cause_comes_first_and_then_the_service() -> None:
-    ((_, one),) = IncidentCollector().observe(
-        status(GONE, alarm("alarm-unheard", "eth0", text="its cable is out"), LOST), 5
+    assert subject_of(status(NODE1_DOWN, LOST_ALARM)) == subject_of(
+        status({"node1": "self", "node2": "lost"}, alarm("alarm-lost", "node2"))
     )
-    message = compose_alert(one, status(GONE, group="failed"))
+    lost = [alarm("alarm-lost-of-many", node) for node in ("node2", "node3")]
+    minority = status({"node1": "self", "node2": "lost", "node3": "lost"}, *lost, quorate=False)
+    majority = status({"node1": "lost", "node2": "self", "node3": "two-way"}, alarm("alarm-lost-of-many", "node1"))
+    assert subject_of(minority) == subject_of(majority) == "node1"
+
+
+def test_message_gives_the_cause_before_the_service_impact() -> None:
+    ((_, notification),) = IncidentCollector().observe(
+        status(NODE1_DOWN, alarm("alarm-unheard", "eth0", text="its cable is out"), LOST_ALARM), 5
+    )
+    message = compose_alert(notification, status(NODE1_DOWN, group="failed"))
     assert message.title == "its cable is out"
     assert message.lines[0].startswith("Since ") and message.lines[1].startswith("web does not run")
 
 
-def test_many_messages_become_one() -> None:
-    made = [AlertMessage(str(n), f"title {n}", (f"line {n}",), 1000.0, delayed=n == 0) for n in range(3)]
-    title, text = delivery.merge_messages(made, 7, 1120.0)
+def test_queued_messages_are_merged_into_one() -> None:
+    messages = [AlertMessage(str(n), f"title {n}", (f"line {n}",), 1000.0, delayed=n == 0) for n in range(3)]
+    title, text = delivery.merge_messages(messages, 7, 1120.0)
     assert title == "title 0 (and 2 more)" and "comes 2 min late" in text and "7 older" in text
     assert [line for line in text.splitlines() if line.startswith("title")] == [f"title {n}" for n in range(3)]
 
 
-# -- the file ----------------------------------------------------------------------------------------------------------
+# -- configuration -----------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -198,10 +237,10 @@ def test_many_messages_become_one() -> None:
         ("", "alerts-to"),
     ],
 )
-def test_each_mistake_has_its_line(line: str, code: str) -> None:
-    said, problems = hbcore_yaml.parse(f"schema: 1\nalerts:\n  {line}\n")
-    assert [one.code for one in problems] == ([code] if code else []) and len(said.alerts) == (not code)
-    assert all(one.location.line in (2, 3) and one.severity is Severity.ERROR for one in problems)
+def test_invalid_alert_setting_is_reported_with_its_line(line: str, code: str) -> None:
+    settings, problems = hbcore_yaml.parse(f"schema: 1\nalerts:\n  {line}\n")
+    assert [problem.code for problem in problems] == ([code] if code else []) and len(settings.alerts) == (not code)
+    assert all(problem.location.line in (2, 3) and problem.severity is Severity.ERROR for problem in problems)
     assert "hushhush" not in repr(problems)
 
 
@@ -228,82 +267,95 @@ def secret(tmp_path: Path) -> Iterator[Path]:
     yield path
 
 
-async def test_what_could_not_be_sent_comes_later_and_says_so_also_after_a_restart(
+async def test_failed_delivery_is_retried_after_restart_and_marked_late(
     tmp_path: Path, secret: Path, port: int, hurry: None
 ) -> None:
-    box, notes = AlertReceiver(tmp_path / "letters"), list[LogEvent]()
-    servers = [await asyncio.start_server(box._handle_webhook, "127.0.0.1", 0)]
-    hook = servers[0].sockets[0].getsockname()[1]
+    receiver, events = AlertReceiver(tmp_path / "letters"), list[LogEvent]()
+    servers = [await asyncio.start_server(receiver._handle_webhook, "127.0.0.1", 0)]
+    hook_port = servers[0].sockets[0].getsockname()[1]
     target = AlertTarget(
         f"mailto://127.0.0.1:{port}/ops@example.com?from=cluster@example.com", SourceLocation("hbcore.yaml", 4)
     )
-    secret.write_text(f"http://me:wordofsecrecy@127.0.0.1:{hook}/hook\n")  # noqa: ASYNC240
+    secret.write_text(f"http://me:wordofsecrecy@127.0.0.1:{hook_port}/hook\n")  # noqa: ASYNC240
 
-    def daemon() -> AlertDispatcher:
+    def make_dispatcher() -> AlertDispatcher:
         return AlertDispatcher(
-            (target, AlertTarget(str(secret))), tmp_path / "alerts.json", get_status=lambda: status(GONE, LOST),
-            get_generation=lambda: 1, is_standby=lambda _: False, log_event=notes.append,
-        )  # fmt: skip
+            (target, AlertTarget(str(secret))),
+            tmp_path / "alerts.json",
+            get_status=lambda: status(NODE1_DOWN, LOST_ALARM),
+            get_generation=lambda: 1,
+            is_standby=lambda _: False,
+            log_event=events.append,
+        )
 
-    first = asyncio.create_task(daemon().run())
-    await async_until(lambda: {note.code for note in notes} == {"alert-failed", "alert-sent"})
+    first = asyncio.create_task(make_dispatcher().run())
+    await async_until(lambda: {event.code for event in events} == {"alert-failed", "alert-sent"})
     first.cancel()
     await asyncio.gather(first, return_exceptions=True)
-    assert [one["by"] for one in read_alerts(tmp_path / "letters")] == ["hook"]
-    assert "Connection refused" in str(notes) and "wordofsecrecy" not in str(notes)
+    assert [alert["by"] for alert in read_alerts(tmp_path / "letters")] == ["hook"]
+    assert "Connection refused" in str(events) and "wordofsecrecy" not in str(events)
 
-    servers.append(await asyncio.start_server(box._handle_smtp, "127.0.0.1", port))
-    second = asyncio.create_task(daemon().run())
-    kept = tmp_path / "alerts.json"
-    await async_until(lambda: not msgspec.json.decode(kept.read_bytes(), type=AlertState).queue)
+    servers.append(await asyncio.start_server(receiver._handle_smtp, "127.0.0.1", port))
+    second = asyncio.create_task(make_dispatcher().run())
+    state_file = tmp_path / "alerts.json"
+    await async_until(lambda: not msgspec.json.decode(state_file.read_bytes(), type=AlertState).queue)
     second.cancel()
     await asyncio.gather(second, return_exceptions=True)
     for server in servers:
         server.close()
     by_hook, by_mail = read_alerts(tmp_path / "letters")
     assert by_hook["title"] == by_mail["title"] == "alarm-lost" and "late" in by_mail["text"]
-    assert [note.code for note in notes].count("alert-sent") == 1
-    assert kept.stat().st_mode & 0o077 == 0
+    assert [event.code for event in events].count("alert-sent") == 1
+    assert state_file.stat().st_mode & 0o077 == 0
 
 
-async def test_what_another_node_told_is_not_told_again(tmp_path: Path, hurry: None) -> None:
-    notes = list[LogEvent]()
-    one = AlertDispatcher(
-        (AlertTarget("http://127.0.0.1:9/hook"),), tmp_path / "alerts.json", get_status=lambda: status(GONE, LOST),
-        get_generation=lambda: 1, is_standby=lambda _: False, log_event=notes.append,
-    )  # fmt: skip
-    job = asyncio.create_task(one.run())
-    await async_until(lambda: [note.code for note in notes] == ["alert-failed"])
+async def test_alert_sent_by_a_peer_is_removed_from_the_queue(tmp_path: Path, hurry: None) -> None:
+    events = list[LogEvent]()
+    alert_dispatcher = AlertDispatcher(
+        (AlertTarget("http://127.0.0.1:9/hook"),),
+        tmp_path / "alerts.json",
+        get_status=lambda: status(NODE1_DOWN, LOST_ALARM),
+        get_generation=lambda: 1,
+        is_standby=lambda _: False,
+        log_event=events.append,
+    )
+    task = asyncio.create_task(alert_dispatcher.run())
+    await async_until(lambda: [event.code for event in events] == ["alert-failed"])
     event = ClusterEvent(
         id=1, at=1001.0, node="node1", code="alert-sent", text="message sent: x", about="node1 - node2"
     )
-    one.record_event(event)
-    kept = tmp_path / "alerts.json"
-    await async_until(lambda: not msgspec.json.decode(kept.read_bytes(), type=AlertState).queue)
-    job.cancel()
-    await asyncio.gather(job, return_exceptions=True)
+    alert_dispatcher.record_event(event)
+    state_file = tmp_path / "alerts.json"
+    await async_until(lambda: not msgspec.json.decode(state_file.read_bytes(), type=AlertState).queue)
+    task.cancel()
+    await asyncio.gather(task, return_exceptions=True)
 
 
-def test_a_file_of_secrets_that_others_may_read_is_not_used(secret: Path) -> None:
+def test_secrets_file_is_validated_and_tokens_are_not_leaked(secret: Path) -> None:
     secret.write_text("slack://T1JJ3T3L2/A1BRTD4JD/TIiajkdnlazkcOXrIdevi7FQ\nnosuch://x\n")
     secret.chmod(0o644)
     targets = (AlertTarget(str(secret), SourceLocation("hbcore.yaml", 3)),)
-    (told,) = delivery.check_alert_targets(targets)
-    assert told.location.line == 3 and "chmod 600" in str(told)
+    (problem,) = delivery.check_alert_targets(targets)
+    assert problem.location.line == 3 and "chmod 600" in str(problem)
     secret.chmod(0o600)
-    (told,) = delivery.check_alert_targets(targets)
-    assert told.location == SourceLocation(str(secret), 2)
-    found = delivery.deliver(
+    (problem,) = delivery.check_alert_targets(targets)
+    assert problem.location == SourceLocation(str(secret), 2)
+    results = delivery.deliver(
         DeliveryRequest((AlertTarget("slack://T1JJ3T3L2/A1BRTD4JD/TIiajkdnlazkcOXrIdevi7FQ"),), ())
     )
-    assert "TIiajkdnlazkcOXrIdevi7FQ" not in str(found)
+    assert "TIiajkdnlazkcOXrIdevi7FQ" not in str(results)
 
 
-def test_what_somebody_has_acknowledged_is_told_only_where_a_service_stops_by_it() -> None:
+def test_acknowledged_alarm_is_notified_only_if_a_service_goes_down() -> None:
     failed = alarm("why-start-failed-here", "web")
-    seen = Acknowledgment(code=failed.code, about=failed.about, by="root", at=failed.since + 2, reason="disk is full")
-    for mark, told in ((seen, 0), (msgspec.structs.replace(seen, at=failed.since - 60), 1)):
-        watch = IncidentCollector()
-        assert len(watch.observe(msgspec.structs.replace(status(PAIR, failed), acknowledged=[mark]), 600)) == told
-        down = msgspec.structs.replace(status(PAIR, failed, group="stopped"), acknowledged=[mark])
-        assert [one.level for _, one in watch.observe(down, 600)] == [incidents.DOWN]
+    current_ack = Acknowledgment(
+        code=failed.code, about=failed.about, by="root", at=failed.since + 2, reason="disk is full"
+    )
+    for ack, expected_count in ((current_ack, 0), (msgspec.structs.replace(current_ack, at=failed.since - 60), 1)):
+        collector = IncidentCollector()
+        assert (
+            len(collector.observe(msgspec.structs.replace(status(BOTH_UP, failed), acknowledged=[ack]), 600))
+            == expected_count
+        )
+        down = msgspec.structs.replace(status(BOTH_UP, failed, group="stopped"), acknowledged=[ack])
+        assert [notification.level for _, notification in collector.observe(down, 600)] == [incidents.DOWN]

@@ -1,4 +1,4 @@
-"""What shells complete after hbctl: typed in a real bash, zsh and fish, beside a real control socket."""
+"""Test hbctl's shell completion against a real control socket, both directly and in bash, zsh and fish."""
 
 from __future__ import annotations
 
@@ -25,43 +25,45 @@ SHELLS = {
 }
 
 
-Ask = Callable[[str], tuple[int, list[str]]]
+Complete = Callable[[str], tuple[int, list[str]]]
 
 
 @pytest.fixture
-def ask(served: ServerThread, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Ask:
+def ask(served: ServerThread, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Complete:
     monkeypatch.setenv("HBCORE_RUNTIME", str(served.runtime))
     monkeypatch.setattr(completion, "TIMEOUT_S", 60)
 
-    def asked(line: str) -> tuple[int, list[str]]:
+    def complete(line: str) -> tuple[int, list[str]]:
         monkeypatch.setenv(completion.LINE_ENV_VAR, line)
-        return completion.main(), [one.partition("\t")[0] for one in capsys.readouterr().out.splitlines()]
+        return completion.main(), [candidate.partition("\t")[0] for candidate in capsys.readouterr().out.splitlines()]
 
-    return asked
+    return complete
 
 
-def test_what_may_come_next(ask: Ask) -> None:
+def test_commands_options_and_values_are_completed(ask: Complete) -> None:
     assert ask("hbctl sta") == (0, ["status", "standby"])
     assert ask("hbctl --json maintenance ") == (0, ["on", "off"])
     assert ask("hbctl group move --wa") == (0, ["--wait"])
-    assert ask("hbctl group move --wait --wa") == (0, []), "once is enough"
+    assert ask("hbctl group move --wait --wa") == (0, []), "an option is offered only once"
     assert ask("hbctl group edit g --weight=h") == (0, ["--weight=heavy"])
     assert ask("hbctl agents --class sy") == (0, ["systemd"])
     assert ask("hbctl standby node1") == (0, [NODE1])
     assert NODE1 in ask("hbctl group move 192.168.100.100 ")[1]
-    assert ask("hbctl --host else.where standby node1") == (0, []), "another cluster"
+    assert ask("hbctl --host else.where standby node1") == (0, []), "local node names do not apply to another cluster"
     assert ask("hbctl check /et")[0] == completion.EXIT_COMPLETE_PATH
     assert ask("hbctl frob ")[0] == 0
 
 
-def test_names_of_groups_and_resources_come_from_the_cluster(served: ServerThread, ask: Ask) -> None:
+def test_group_and_resource_names_come_from_the_cluster(served: ServerThread, ask: Complete) -> None:
     groups = [group.name for group in served.cluster.current_status.groups]
     assert groups and ask("hbctl group stop ") == (0, groups)
     assert "httpd" in ask("hbctl output ")[1]
-    assert ask("hbctl group add ") == (0, []), "what is new has no name yet"
+    assert ask("hbctl group add ") == (0, []), "existing names are not offered for a new group"
 
 
-def test_nobody_waits_for_a_daemon_that_is_silent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_completion_does_not_wait_for_a_missing_or_silent_daemon(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("HBCORE_RUNTIME", str(tmp_path))
     assert completion.query_status() == {}
     with socket.socket(socket.AF_UNIX) as silent:
@@ -70,38 +72,38 @@ def test_nobody_waits_for_a_daemon_that_is_silent(tmp_path: Path, monkeypatch: p
         assert completion.query_status() == {}
 
 
-def lines(parser: object, before: str = "hbctl") -> Iterator[str]:
-    """Every command, with a blank after it."""
+def command_lines(parser: object, prefix: str = "hbctl") -> Iterator[str]:
+    """Yield the command line of every subcommand, followed by a space."""
     for action in parser._actions:  # type: ignore[attr-defined]
         if isinstance(action, completion.SubparsersAction):
             for name, command in action.choices.items():
-                yield f"{before} {name} "
-                yield from lines(command, f"{before} {name}")
+                yield f"{prefix} {name} "
+                yield from command_lines(command, f"{prefix} {name}")
 
 
 @pytest.mark.system
-def test_no_command_is_forgotten(ask: Ask) -> None:
-    """Each is offered where it belongs, and has options."""
-    for line in lines(build_parser()):
-        before, name = line.rstrip().rsplit(" ", 1)
-        assert name in ask(f"{before} {name[:2]}")[1], line
+def test_every_command_and_its_options_are_completed(ask: Complete) -> None:
+    for line in command_lines(build_parser()):
+        prefix, name = line.rstrip().rsplit(" ", 1)
+        assert name in ask(f"{prefix} {name[:2]}")[1], line
         assert "--json" in ask(f"{line}--")[1], line
 
 
 @pytest.mark.needs("tmux", "zsh", "fish")
 @pytest.mark.parametrize("shell", SHELLS)
-def test_a_tab_completes_it(served: ServerThread, tmp_path: Path, shell: str) -> None:
-    argv, first = SHELLS[shell]
+def test_tab_completes_in_a_real_shell(served: ServerThread, tmp_path: Path, shell: str) -> None:
+    argv, setup = SHELLS[shell]
     (tmp_path / "_hbctl").write_text((FILES / "hbctl.zsh").read_text())
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     terminal = Tmux([])
     terminal.command = ["env", f"HBCORE_RUNTIME={served.runtime}", f"HOME={tmp_path}", f"PATH={path}", *argv]
     with terminal as tmux:
-        tmux.press(f"{first}; clear; echo rea''dy", "Enter")
+        tmux.press(f"{setup}; clear; echo rea''dy", "Enter")
         tmux.until(lambda screen: "ready" in screen.split())
         tmux.press("hbctl stan", "Tab")
         tmux.shows("hbctl standby")
         tmux.press("node1")
-        tmux.press_until("Tab", lambda screen: f"hbctl standby {NODE1}" in screen)  # nobody waits for a slow daemon
+        # retry, because completion gives up on a slow daemon
+        tmux.press_until("Tab", lambda screen: f"hbctl standby {NODE1}" in screen)
         tmux.press("C-u", "hbctl group edit g --weight=he", "Tab")
         tmux.shows("edit g --weight=heavy")

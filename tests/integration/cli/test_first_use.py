@@ -1,4 +1,4 @@
-"""What a new administrator types first, and how it goes wrong: each answer is one that helps, never a traceback."""
+"""Test that a new administrator's typical mistakes get a helpful message and never a traceback."""
 
 from __future__ import annotations
 
@@ -23,9 +23,12 @@ pytestmark = pytest.mark.system
 NOBODY = 65534
 
 
-def hbctl(*words: str, nobody: bool = False, **env: str) -> subprocess.CompletedProcess[str]:
-    """`nobody`: only what is its own may be read, also by root. (Another user may not get to this tree.)"""
-    argv = [sys.executable, "-m", "hbcore.cli.hbctl", *words]
+def hbctl(*args: str, nobody: bool = False, **env: str) -> subprocess.CompletedProcess[str]:
+    """Run hbctl. With `nobody`, root loses its ability to bypass file permissions.
+
+    Switching users would not work, because another user may have no access to the source tree.
+    """
+    argv = [sys.executable, "-m", "hbcore.cli.hbctl", *args]
     if nobody and os.geteuid() == 0:
         argv = ["setpriv", "--bounding-set=-dac_override,-dac_read_search", *argv]
     environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": "1", **env}
@@ -41,19 +44,19 @@ def hbctl(*words: str, nobody: bool = False, **env: str) -> subprocess.Completed
     )
 
 
-def said(done: subprocess.CompletedProcess[str]) -> str:
-    """The one sentence of a refusal."""
-    assert "Traceback" not in done.stderr and done.stdout == "", done
-    return done.stderr
+def error_text(result: subprocess.CompletedProcess[str]) -> str:
+    """Return the stderr of a failed command, after checking that there is no traceback and no other output."""
+    assert "Traceback" not in result.stderr and result.stdout == "", result
+    return result.stderr
 
 
-# -- wrong lines -------------------------------------------------------------------------------------------------------
+# -- usage errors ------------------------------------------------------------------------------------------------------
 
 
-def test_an_unknown_word_is_answered_by_the_nearest_or_by_all() -> None:
-    assert "did you mean check?" in said(hbctl("chekc"))
-    far = said(hbctl("frob"))
-    assert "did you mean" not in far and "there is no frob; there are status, events" in far
+def test_unknown_command_suggests_the_closest_or_lists_all() -> None:
+    assert "did you mean check?" in error_text(hbctl("chekc"))
+    no_match = error_text(hbctl("frob"))
+    assert "did you mean" not in no_match and "there is no frob; there are status, events" in no_match
 
 
 @pytest.mark.parametrize(
@@ -65,112 +68,121 @@ def test_an_unknown_word_is_answered_by_the_nearest_or_by_all() -> None:
         (["check", "/tmp", "/usr"], "usage: hbctl check "),
     ],
 )
-def test_a_wrong_line_shows_how_that_command_is_typed(words: list[str], usage: str) -> None:
-    done = hbctl(*words)
-    assert done.returncode == 2 and said(done).startswith(usage)
+def test_usage_error_shows_the_usage_of_the_subcommand(words: list[str], usage: str) -> None:
+    result = hbctl(*words)
+    assert result.returncode == 2 and error_text(result).startswith(usage)
 
 
-# -- files that are not there, or not to be read -----------------------------------------------------------------------
+# -- missing or unreadable files ---------------------------------------------------------------------------------------
 
 DEVICE = next(name for _, name in socket.if_nameindex() if name != "lo")
-READERS = (["check"], ["explain"], ["doctor", "--config"], ["firewall", "--config"], ["drill", "--config"])
+CONFIG_COMMANDS = (["check"], ["explain"], ["doctor", "--config"], ["firewall", "--config"], ["drill", "--config"])
 
 
-@pytest.mark.parametrize("words", READERS, ids=" ".join)
-def test_no_such_directory(words: list[str], tmp_path: Path) -> None:
-    done = hbctl(*words, str(tmp_path / "none"))
-    assert done.returncode == 2
-    assert said(done) == f"hbctl: There is no {tmp_path}/none; hbctl init writes a first configuration.\n"
+@pytest.mark.parametrize("words", CONFIG_COMMANDS, ids=" ".join)
+def test_missing_directory_suggests_hbctl_init(words: list[str], tmp_path: Path) -> None:
+    result = hbctl(*words, str(tmp_path / "none"))
+    assert result.returncode == 2
+    assert error_text(result) == f"hbctl: There is no {tmp_path}/none; hbctl init writes a first configuration.\n"
 
 
 @pytest.fixture
 def locked(tmp_path: Path) -> Path:
-    """Where only its owner may look, who is somebody else."""
-    place = tmp_path / "locked"
-    place.mkdir(mode=0o700)
+    """A directory that the test's commands cannot access."""
+    directory = tmp_path / "locked"
+    directory.mkdir(mode=0o700)
     if os.geteuid() == 0:
-        os.chown(place, NOBODY, NOBODY)
+        os.chown(directory, NOBODY, NOBODY)
     else:
-        place.chmod(0)
-    return place
+        directory.chmod(0)
+    return directory
 
 
 @pytest.mark.needs("setpriv")
-@pytest.mark.parametrize("words", [*READERS, ["init", "--peer", "node2", "--device", DEVICE]], ids=" ".join)
-def test_a_directory_that_only_root_may_enter(words: list[str], locked: Path) -> None:
-    done = hbctl(*words, str(locked / "ha.d"), nobody=True)
-    assert done.returncode in (1, 4)
-    assert str(locked) in said(done) and "Permission denied" in done.stderr and done.stderr.count("\n") == 1
-    done = hbctl(*words, str(locked / "ha.d"), "--json", nobody=True)
-    assert "Permission denied" in json.loads(done.stdout)["error"]["text"] and done.stderr == ""
+@pytest.mark.parametrize("words", [*CONFIG_COMMANDS, ["init", "--peer", "node2", "--device", DEVICE]], ids=" ".join)
+def test_inaccessible_directory_reports_permission_denied(words: list[str], locked: Path) -> None:
+    result = hbctl(*words, str(locked / "ha.d"), nobody=True)
+    assert result.returncode in (1, 4)
+    assert str(locked) in error_text(result) and "Permission denied" in result.stderr and result.stderr.count("\n") == 1
+    result = hbctl(*words, str(locked / "ha.d"), "--json", nobody=True)
+    assert "Permission denied" in json.loads(result.stdout)["error"]["text"] and result.stderr == ""
 
 
-def test_the_directory_need_not_be_typed(tmp_path: Path) -> None:
-    place = write_config(tmp_path / "ha.d", BASE)
-    by_name, by_default = hbctl("check", str(place), HBCORE_CONFIG=str(place)), hbctl("check", HBCORE_CONFIG=str(place))
+def test_check_defaults_to_the_configured_directory(tmp_path: Path) -> None:
+    config_dir = write_config(tmp_path / "ha.d", BASE)
+    by_name, by_default = (
+        hbctl("check", str(config_dir), HBCORE_CONFIG=str(config_dir)),
+        hbctl("check", HBCORE_CONFIG=str(config_dir)),
+    )
     assert by_default.stdout == by_name.stdout != ""
 
 
-def test_the_way_to_a_wrong_file_is_told_once(tmp_path: Path) -> None:
-    place = write_config(tmp_path / "ha.d", BASE)
-    (place / "authkeys").unlink()
-    text = said(hbctl("firewall", "--config", str(place)))
-    assert text.startswith(f"hbctl: {place}/authkeys: there is no such file") and f"hbctl check {place}" in text
-    (place / "authkeys").write_text(BASE["authkeys"])
-    (place / "authkeys").chmod(0o600)
-    assert hbctl("firewall", "--config", str(place / "ha.cf")).returncode == 0, "one file of it will do"
+def test_error_names_the_file_once_and_config_option_accepts_a_file(tmp_path: Path) -> None:
+    config_dir = write_config(tmp_path / "ha.d", BASE)
+    (config_dir / "authkeys").unlink()
+    text = error_text(hbctl("firewall", "--config", str(config_dir)))
+    assert (
+        text.startswith(f"hbctl: {config_dir}/authkeys: there is no such file") and f"hbctl check {config_dir}" in text
+    )
+    (config_dir / "authkeys").write_text(BASE["authkeys"])
+    (config_dir / "authkeys").chmod(0o600)
+    assert hbctl("firewall", "--config", str(config_dir / "ha.cf")).returncode == 0, (
+        "--config also accepts a file in the directory"
+    )
 
 
-def test_what_is_there_stays_whatever_else_is_wrong_with_the_line(tmp_path: Path) -> None:
-    place = write_config(tmp_path / "ha.d", BASE)
-    done = hbctl("init", str(place))
-    assert "already" in said(done) and "--peer" not in done.stderr
+def test_init_reports_existing_files_before_missing_options(tmp_path: Path) -> None:
+    config_dir = write_config(tmp_path / "ha.d", BASE)
+    result = hbctl("init", str(config_dir))
+    assert "already" in error_text(result) and "--peer" not in result.stderr
 
 
-# -- what could run, before hbcored does -------------------------------------------------------------------------------
+# -- agents without a daemon -------------------------------------------------------------------------------------------
 
 
 def test_agents_are_listed_and_described_without_a_daemon(tmp_path: Path) -> None:
-    place = tmp_path / "ha.d"
-    (place / "resource.d").mkdir(parents=True)
-    shutil.copy("/bin/true", place / "resource.d/mine")
+    config_dir = tmp_path / "ha.d"
+    (config_dir / "resource.d").mkdir(parents=True)
+    shutil.copy("/bin/true", config_dir / "resource.d/mine")
 
-    def alone(*words: str) -> subprocess.CompletedProcess[str]:
-        return hbctl(*words, HBCORE_RUNTIME=str(tmp_path / "run"), HBCORE_CONFIG=str(place))
+    def run_without_daemon(*args: str) -> subprocess.CompletedProcess[str]:
+        return hbctl(*args, HBCORE_RUNTIME=str(tmp_path / "run"), HBCORE_CONFIG=str(config_dir))
 
-    done = alone("agents", "--class", "script")
-    assert done.returncode == 0 and "mine" in done.stdout.splitlines()
-    assert done.stderr == f"hbctl: {format_message('agents-here')}\n"
-    found = json.loads(alone("agents", "show", "mine", "--json").stdout)
-    assert (found["path"], found["problem"]) == (str(place / "resource.d/mine"), None)
-    none = alone("agents", "show", "other")
-    assert none.returncode == 1 and "no other on this node" in none.stderr
-    assert alone("agents", "--socket", str(tmp_path / "sock")).returncode == 3, "who was named is asked"
+    result = run_without_daemon("agents", "--class", "script")
+    assert result.returncode == 0 and "mine" in result.stdout.splitlines()
+    assert result.stderr == f"hbctl: {format_message('agents-here')}\n"
+    agent = json.loads(run_without_daemon("agents", "show", "mine", "--json").stdout)
+    assert (agent["path"], agent["problem"]) == (str(config_dir / "resource.d/mine"), None)
+    missing = run_without_daemon("agents", "show", "other")
+    assert missing.returncode == 1 and "no other on this node" in missing.stderr
+    assert run_without_daemon("agents", "--socket", str(tmp_path / "sock")).returncode == 3, (
+        "an explicit socket has no fallback"
+    )
 
 
 # -- doctor's fixes ----------------------------------------------------------------------------------------------------
 
 
-def fix(facts: NodeFacts, code: str) -> str:
-    (found,) = [one for one in rules.diagnose_node(facts) if one.code == code]
-    return format_message(found.fix, **found.args)
+def fix_text(facts: NodeFacts, code: str) -> str:
+    (match,) = [finding for finding in rules.diagnose_node(facts) if finding.code == code]
+    return format_message(match.fix, **match.args)
 
 
-def facts(**changed: object) -> NodeFacts:
-    known = {"node": "node1", "uname": "node1", "config": "/srv/ha.d", "resolved": ["10.0.0.1"], **changed}
-    return NodeFacts(**known)  # type: ignore[arg-type]
+def node_facts(**changed: object) -> NodeFacts:
+    fields = {"node": "node1", "uname": "node1", "config": "/srv/ha.d", "resolved": ["10.0.0.1"], **changed}
+    return NodeFacts(**fields)  # type: ignore[arg-type]
 
 
-def test_how_to_mend_files_names_what_to_type() -> None:
+def test_fixes_for_config_problems_give_the_command_to_run() -> None:
     def problem(code: str) -> NodeFacts:
-        return facts(problems=[ConfigProblemFact("/srv/ha.d/ha.cf", "error", code, "")])
+        return node_facts(problems=[ConfigProblemFact("/srv/ha.d/ha.cf", "error", code, "")])
 
-    assert "hbctl init /srv/ha.d --peer NAME" in fix(problem("file-missing"), "file-missing")
-    assert "as root" in fix(problem("file-unreadable"), "file-unreadable")
-    assert fix(problem("option-unknown"), "option-unknown") == "edit /srv/ha.d/ha.cf, then: hbctl check /srv/ha.d"
+    assert "hbctl init /srv/ha.d --peer NAME" in fix_text(problem("file-missing"), "file-missing")
+    assert "as root" in fix_text(problem("file-unreadable"), "file-unreadable")
+    assert fix_text(problem("option-unknown"), "option-unknown") == "edit /srv/ha.d/ha.cf, then: hbctl check /srv/ha.d"
 
 
-def test_an_address_for_etc_hosts_is_one_that_others_reach() -> None:
-    here = facts(resolved=["127.0.1.1"], addresses=["127.0.0.1", "::1", "fe80::1", "fd00::1"])
-    assert fix(here, "dr-loopback") == "write in /etc/hosts: fd00::1 node1"
-    assert "ADDRESS" in fix(facts(resolved=[], addresses=["::1"]), "dr-unresolved")
+def test_suggested_etc_hosts_address_is_reachable_by_peers() -> None:
+    local = node_facts(resolved=["127.0.1.1"], addresses=["127.0.0.1", "::1", "fe80::1", "fd00::1"])
+    assert fix_text(local, "dr-loopback") == "write in /etc/hosts: fd00::1 node1"
+    assert "ADDRESS" in fix_text(node_facts(resolved=[], addresses=["::1"]), "dr-unresolved")

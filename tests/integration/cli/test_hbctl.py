@@ -1,4 +1,4 @@
-"""hbctl as a person and a script use it: real processes against a real socket."""
+"""Test hbctl as a process against a real control socket, by its output, exit code and the commands that it sends."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ from tests.support.paths import ROOT
 __all__ = ["runtime", "served"]  # fixtures
 
 
-def test_status_says_what_matters(served: ServerThread) -> None:
-    done = served.hbctl("status")
-    assert done.returncode == 0 and done.stderr == ""
+def test_status_shows_cluster_nodes_links_and_groups(served: ServerThread) -> None:
+    result = served.hbctl("status")
+    assert result.returncode == 0 and result.stderr == ""
     for word in (
         "cluster web",
         NODE1,
@@ -41,29 +41,29 @@ def test_status_says_what_matters(served: ServerThread) -> None:
         "why: ",
         "s old",
     ):
-        assert word in done.stdout
-    assert "\x1b" not in done.stdout
+        assert word in result.stdout
+    assert "\x1b" not in result.stdout
 
 
-def test_status_json_is_the_api(served: ServerThread) -> None:
-    found = json.loads(served.hbctl("status", "--json").stdout)
-    want = msgspec.to_builtins(served.cluster.current_status)
-    assert {**found, "at": 0} == {**want, "at": 0}
+def test_status_json_matches_the_api_status(served: ServerThread) -> None:
+    actual = json.loads(served.hbctl("status", "--json").stdout)
+    expected = msgspec.to_builtins(served.cluster.current_status)
+    assert {**actual, "at": 0} == {**expected, "at": 0}
 
 
 @pytest.mark.parametrize("words", [["--json", "status"], ["status", "--json"]])
-def test_global_flags_stand_before_and_after(served: ServerThread, words: list[str]) -> None:
+def test_global_options_are_accepted_before_and_after_the_command(served: ServerThread, words: list[str]) -> None:
     assert json.loads(served.hbctl(*words).stdout)["cluster"] == "web"
     elsewhere = {**served.env, "HBCORE_RUNTIME": "/nowhere"}
     for line in (["--socket", str(served.server.path), *words], [*words, "--socket", str(served.server.path)]):
         assert subprocess.run([*HBCTL, *line], env=elsewhere, capture_output=True, check=False).returncode == 0
 
 
-def test_nothing_slow_is_imported(served: ServerThread) -> None:
+def test_status_imports_no_slow_modules(served: ServerThread) -> None:
     code = "import sys\nfrom hbcore.cli.hbctl import main\nmain(['status'])\nprint(*sys.modules)"
-    done = subprocess.run([sys.executable, "-c", code], env=served.env, capture_output=True, text=True, check=True)
-    assert "cluster web" in done.stdout
-    assert not {"paramiko", "pyroute2", "yaml", "textual", "rich"} & set(done.stdout.split())
+    result = subprocess.run([sys.executable, "-c", code], env=served.env, capture_output=True, text=True, check=True)
+    assert "cluster web" in result.stdout
+    assert not {"paramiko", "pyroute2", "yaml", "textual", "rich"} & set(result.stdout.split())
 
 
 @pytest.mark.parametrize(
@@ -85,28 +85,36 @@ def test_nothing_slow_is_imported(served: ServerThread) -> None:
         (["fence", "node2", "--confirm-off"], {"verb": "fence", "node": NODE2, "confirm_off": True}),
     ],
 )
-def test_each_line_becomes_its_action(served: ServerThread, words: list[str], want: dict[str, Any]) -> None:
-    done = served.hbctl(*words, "--reason", "kernel update")
-    assert done.returncode == 0, done.stderr
+def test_command_line_maps_to_its_action(served: ServerThread, words: list[str], want: dict[str, Any]) -> None:
+    result = served.hbctl(*words, "--reason", "kernel update")
+    assert result.returncode == 0, result.stderr
     (action,) = served.cluster.actions
     assert {key: getattr(action, key) for key in want} == want
-    assert action.generation is None, "off a terminal the words are the consent, whatever moved meanwhile"
+    assert action.generation is None, "without a prompt, no generation is required"
     assert (served.cluster.actors[0].reason, served.cluster.actors[0].tool) == ("kernel update", "hbctl")
 
 
-def test_output_and_agents_as_a_person_and_a_script_read_them(served: ServerThread) -> None:
-    said = served.hbctl("output", "httpd").stdout.splitlines()
-    assert f"start of httpd on {NODE1}: failed (exit code 7) after 12.0 ms" in said[0]
-    assert said[1:] == ["  Starting httpd", "  ", "  port 80 is taken"]
-    (found,) = json.loads(served.hbctl("output", "httpd", "--json").stdout)
-    assert (found["lines"][-1], found["exit"]) == ("port 80 is taken", 7)
+def test_output_and_agents_commands_print_text_and_json(served: ServerThread) -> None:
+    output_lines = served.hbctl("output", "httpd").stdout.splitlines()
+    assert f"start of httpd on {NODE1}: failed (exit code 7) after 12.0 ms" in output_lines[0]
+    assert output_lines[1:] == ["  Starting httpd", "  ", "  port 80 is taken"]
+    (record,) = json.loads(served.hbctl("output", "httpd", "--json").stdout)
+    assert (record["lines"][-1], record["exit"]) == ("port 80 is taken", 7)
     assert served.hbctl("agents", "--class", "ocf").stdout == "ocf:heartbeat:Filesystem\n"
     assert json.loads(served.hbctl("agents", "--json").stdout) == ["Filesystem", "ocf:heartbeat:Filesystem"]
-    shown = served.hbctl("agents", "show", "ocf:heartbeat:Filesystem").stdout.splitlines()
-    assert shown == [
-        "ocf:heartbeat:Filesystem   ocf   /usr/lib/ocf/x", "  Mounts", "", "required", "  device (string)",
-        "      device", "", "optional", "  slow (boolean, default 'false')", "      wait long",
-    ]  # fmt: skip
+    agent_lines = served.hbctl("agents", "show", "ocf:heartbeat:Filesystem").stdout.splitlines()
+    assert agent_lines == [
+        "ocf:heartbeat:Filesystem   ocf   /usr/lib/ocf/x",
+        "  Mounts",
+        "",
+        "required",
+        "  device (string)",
+        "      device",
+        "",
+        "optional",
+        "  slow (boolean, default 'false')",
+        "      wait long",
+    ]
     assert json.loads(served.hbctl("agents", "show", "Filesystem", "--json").stdout)["parameters"][0]["required"]
 
 
@@ -143,95 +151,97 @@ def test_output_and_agents_as_a_person_and_a_script_read_them(served: ServerThre
         ([], 2, "COMMAND"),
     ],
 )
-def test_a_wrong_line_is_refused_with_a_sentence(served: ServerThread, words: list[str], code: int, said: str) -> None:
-    done = served.hbctl(*words)
-    assert (done.returncode, said in done.stderr, done.stdout) == (code, True, ""), done.stderr
-    assert "Traceback" not in done.stderr and served.cluster.actions == []
+def test_invalid_command_line_is_rejected_with_a_message(
+    served: ServerThread, words: list[str], code: int, said: str
+) -> None:
+    result = served.hbctl(*words)
+    assert (result.returncode, said in result.stderr, result.stdout) == (code, True, ""), result.stderr
+    assert "Traceback" not in result.stderr and served.cluster.actions == []
 
 
-def test_a_dry_run_changes_nothing(served: ServerThread) -> None:
-    done = served.hbctl("standby", "node1", "--dry-run")
-    assert done.returncode == 0 and served.cluster.actions == []
-    assert f"move  vip  {NODE1} -> {NODE2}  takes ~40.0 ms" in done.stdout
-    assert "undo: hbctl online" in done.stdout and "! node2 is then alone" in done.stdout
+def test_dry_run_shows_the_plan_and_changes_nothing(served: ServerThread) -> None:
+    result = served.hbctl("standby", "node1", "--dry-run")
+    assert result.returncode == 0 and served.cluster.actions == []
+    assert f"move  vip  {NODE1} -> {NODE2}  takes ~40.0 ms" in result.stdout
+    assert "undo: hbctl online" in result.stdout and "! node2 is then alone" in result.stdout
     plan = json.loads(served.hbctl("standby", "--dry-run", "--json").stdout)
     assert plan["level"] == 2 and served.cluster.actions == []
 
 
-def test_waiting_tells_what_is_missing(served: ServerThread) -> None:
-    done = served.hbctl("standby", "--wait")
-    assert done.returncode == 0 and "done in 12.0 ms" in done.stdout
+def test_wait_reports_completion_or_what_is_still_pending(served: ServerThread) -> None:
+    result = served.hbctl("standby", "--wait")
+    assert result.returncode == 0 and "done in 12.0 ms" in result.stdout
     served.cluster.hang = True
     assert served.hbctl("standby", "--no-wait").returncode == 0
-    done = served.hbctl("standby", "--timeout", "0.2")
-    assert done.returncode == 1 and "httpd is still stopping" in done.stdout
-    done = served.hbctl("standby", "--wait", "--timeout", "0.2", "--json")
-    assert json.loads(done.stdout)["settled"]["done"] is False and done.returncode == 1
+    result = served.hbctl("standby", "--timeout", "0.2")
+    assert result.returncode == 1 and "httpd is still stopping" in result.stdout
+    result = served.hbctl("standby", "--wait", "--timeout", "0.2", "--json")
+    assert json.loads(result.stdout)["settled"]["done"] is False and result.returncode == 1
 
 
-def test_a_refusal_is_exit_1(served: ServerThread) -> None:
+def test_refused_command_exits_1(served: ServerThread) -> None:
     nodes = [
         *served.cluster.current_status.nodes,
         msgspec.structs.replace(served.cluster.current_status.nodes[0], name="nowhere"),
     ]
     served.cluster.current_status = msgspec.structs.replace(served.cluster.current_status, nodes=nodes)
-    done = served.hbctl("online", "nowhere")
-    assert done.returncode == 1 and "refused: no such node" in done.stderr
-    done = served.hbctl("online", "nowhere", "--json")
-    assert done.returncode == 1 and json.loads(done.stdout)["plan"]["refused"]["code"] == "no-such-node"
+    result = served.hbctl("online", "nowhere")
+    assert result.returncode == 1 and "refused: no such node" in result.stderr
+    result = served.hbctl("online", "nowhere", "--json")
+    assert result.returncode == 1 and json.loads(result.stdout)["plan"]["refused"]["code"] == "no-such-node"
     assert served.hbctl("online", "nowhere", "--dry-run").returncode == 1
 
 
-def test_no_daemon_is_exit_3_and_forbidden_is_4(runtime: Path) -> None:
+def test_missing_daemon_exits_3(runtime: Path) -> None:
     env = {**os.environ, "HBCORE_RUNTIME": str(runtime), "PYTHONPATH": str(ROOT)}
     for words in (["status"], ["watch"], ["standby"], ["stdio"]):
-        done = subprocess.run([*HBCTL, *words], env=env, capture_output=True, text=True, timeout=60, check=False)
-        assert done.returncode == 3 and "hbcored does not run" in done.stderr
-    done = subprocess.run([*HBCTL, "status", "--json"], env=env, capture_output=True, text=True, check=False)
-    assert done.returncode == 3 and json.loads(done.stdout)["error"]["code"] == "no-daemon"
+        result = subprocess.run([*HBCTL, *words], env=env, capture_output=True, text=True, timeout=60, check=False)
+        assert result.returncode == 3 and "hbcored does not run" in result.stderr
+    result = subprocess.run([*HBCTL, "status", "--json"], env=env, capture_output=True, text=True, check=False)
+    assert result.returncode == 3 and json.loads(result.stdout)["error"]["code"] == "no-daemon"
 
 
-def test_events_and_their_time(served: ServerThread) -> None:
+def test_events_are_filtered_by_limit_and_since(served: ServerThread) -> None:
     assert [line[-7:] for line in served.hbctl("events", "--limit", "2").stdout.splitlines()] == ["event 4", "event 5"]
     assert served.hbctl("events", "--since", "10m").stdout == ""
     lines = served.hbctl("events", "--json", "--since", "1970-01-01T00:16:44+00:00").stdout.splitlines()
     assert [json.loads(line)["id"] for line in lines] == [4, 5]
 
 
-def test_a_password_in_a_reason_stays_with_who_typed_it(served: ServerThread) -> None:
+def test_password_in_reason_is_redacted_before_sending(served: ServerThread) -> None:
     served.hbctl("online", NODE2, "--reason", "new password: SECRET")
     assert [(a.reason, b.reason) for a, b in zip(served.cluster.actions, served.cluster.actors, strict=True)] == [
         ("new password: ****", "new password: ****")
     ]
 
 
-def test_an_alarm_that_no_node_sees_alone_can_be_acknowledged(served: ServerThread) -> None:
-    """Both nodes run the group, and neither knows it of the other."""
+def test_split_brain_alarm_derived_from_both_nodes_can_be_acknowledged(served: ServerThread) -> None:
+    """Both nodes run the group, and neither knows that the other does."""
     (served.runtime / "nodes").mkdir()
     other = FakeBackend()
     other.current_status = replace(sample_status(NODE2), node=NODE2)
     server = ApiServer(other, served.runtime / "nodes" / NODE2)
     served.run(server.start())
     try:
-        done = served.hbctl("ack", "--reason", "I am at it")
+        result = served.hbctl("ack", "--reason", "I am at it")
         assert served.hbctl("health").returncode == 2
     finally:
         served.run(server.close())
-    assert done.returncode == 0 and NODE2 in done.stdout, done
+    assert result.returncode == 0 and NODE2 in result.stdout, result
     assert [action.alarm for action in served.cluster.actions] == ["split-owners-heavy vip"]
 
 
-def test_watch_prints_changes_as_they_come_and_comes_back(served: ServerThread, runtime: Path) -> None:
+def test_watch_prints_changes_and_reconnects(served: ServerThread, runtime: Path) -> None:
     watch = subprocess.Popen([*HBCTL, "watch"], env=served.env, stdout=subprocess.PIPE, bufsize=0)
     try:
         assert watch.stdout is not None
-        _until(watch.stdout, "event 5")
+        _wait_for_line(watch.stdout, "event 5")
         served.publish(NODE2)
-        _until(watch.stdout, f"group vip: started {NODE1} -> started {NODE2}")
+        _wait_for_line(watch.stdout, f"group vip: started {NODE1} -> started {NODE2}")
         served.run(served.server.close())
-        _until(watch.stdout, "Next try in")
+        _wait_for_line(watch.stdout, "Next try in")
         served.run(served.server.start())
-        _until(watch.stdout, "connected to")
+        _wait_for_line(watch.stdout, "connected to")
         watch.send_signal(signal.SIGINT)
         assert watch.wait(30) == 130
     finally:
@@ -239,21 +249,21 @@ def test_watch_prints_changes_as_they_come_and_comes_back(served: ServerThread, 
         watch.communicate()
 
 
-def _until(stream: Any, word: str) -> None:
-    end = time.monotonic() + 60
-    while time.monotonic() < end:
+def _wait_for_line(stream: Any, text: str) -> None:
+    deadline = time.monotonic() + 60
+    while time.monotonic() < deadline:
         ready, _, _ = select.select([stream], [], [], 0.5)
-        if ready and word in stream.readline().decode():
+        if ready and text in stream.readline().decode():
             return
-    raise AssertionError(word)
+    raise AssertionError(text)
 
 
-def test_a_closed_pipe_is_no_error(served: ServerThread) -> None:
+def test_closed_pipe_is_not_an_error(served: ServerThread) -> None:
     command = " ".join([*HBCTL, "events", "--json", "|", "head", "-1"])
-    done = subprocess.run(
+    result = subprocess.run(
         ["bash", "-c", f"set -o pipefail; {command}"], env=served.env, capture_output=True, check=False
     )
-    assert done.stderr == b"" and done.returncode == 0
+    assert result.stderr == b"" and result.returncode == 0
 
 
 @pytest.mark.system
@@ -261,32 +271,32 @@ def test_a_closed_pipe_is_no_error(served: ServerThread) -> None:
     "command", ["hbcore.cli.hbctl status", "hbtui --once", "hbcore.cli.compat.main cl_status hbstatus"]
 )
 @pytest.mark.parametrize("closed", ["<&-", "<&- 2>&-"])
-def test_who_calls_may_have_closed_the_standard_streams(served: ServerThread, command: str, closed: str) -> None:
-    """As some monitoring agents do: each command then ended with a traceback."""
+def test_commands_work_with_closed_standard_streams(served: ServerThread, command: str, closed: str) -> None:
+    """Some monitoring agents run commands this way."""
 
-    def run(more: str) -> tuple[int, str]:
-        argv = ["sh", "-c", f"{sys.executable} -m {command} {more}"]
-        done = subprocess.run(argv, env=served.env, capture_output=True, text=True, timeout=60, check=False)
-        assert "Traceback" not in done.stderr
-        return done.returncode, done.stdout.partition("\n")[0][:12]
+    def run(redirection: str) -> tuple[int, str]:
+        argv = ["sh", "-c", f"{sys.executable} -m {command} {redirection}"]
+        result = subprocess.run(argv, env=served.env, capture_output=True, text=True, timeout=60, check=False)
+        assert "Traceback" not in result.stderr
+        return result.returncode, result.stdout.partition("\n")[0][:12]
 
     assert run(closed) == run("</dev/null") != (0, "")
 
 
-# -- the bridge
+# -- stdio bridge ------------------------------------------------------------------------------------------------------
 
 
-def test_the_bridge_speaks_first_and_only_lowers(served: ServerThread) -> None:
-    asked = [
+def test_client_cannot_raise_the_bridges_role_or_forge_the_ssh_origin(served: ServerThread) -> None:
+    requests = [
         {"id": 1, "method": "hello", "params": {"role": "admin", "tool": "hbtui", "ssh": "forged"}},
         {"id": 2, "method": "act", "params": {"verb": "standby"}},
         {"id": 3, "method": "status"},
     ]
     env = {"SSH_CONNECTION": "192.0.2.7 50000 192.0.2.1 22"}
-    lines = "".join(json.dumps(line) + "\n" for line in asked)
+    lines = "".join(json.dumps(line) + "\n" for line in requests)
 
     def bridge(role: str) -> list[dict[str, Any]]:
-        done = subprocess.run(
+        result = subprocess.run(
             [*HBCTL, "stdio", "--role", role],
             env=served.env | env,
             input=lines,
@@ -295,46 +305,46 @@ def test_the_bridge_speaks_first_and_only_lowers(served: ServerThread) -> None:
             timeout=60,
             check=True,
         )
-        return sorted(map(json.loads, done.stdout.splitlines()), key=lambda line: line.get("id", 0))
+        return sorted(map(json.loads, result.stdout.splitlines()), key=lambda line: line.get("id", 0))
 
-    hello, again, act, seen = bridge("viewer")
-    assert hello["role"] == again["result"]["role"] == "viewer" and hello["product"] == "hbcore"
-    assert act["error"]["data"] == "role-too-low" and seen["result"]["cluster"] == "web"
+    hello, second_hello, act, status = bridge("viewer")
+    assert hello["role"] == second_hello["result"]["role"] == "viewer" and hello["product"] == "hbcore"
+    assert act["error"]["data"] == "role-too-low" and status["result"]["cluster"] == "web"
     assert served.cluster.actions == []
-    hello, again, act, seen = bridge("operator")
+    hello, second_hello, act, status = bridge("operator")
     assert act["result"]["accepted"]
     (actor,) = served.cluster.actors
     assert (actor.ssh, actor.tool, actor.uid) == (env["SSH_CONNECTION"], "hbtui", os.geteuid())
 
 
-def test_a_bridge_without_a_daemon_says_so_to_both_sides(runtime: Path) -> None:
+def test_bridge_reports_a_missing_daemon_on_stdout_and_stderr(runtime: Path) -> None:
     env = {**os.environ, "HBCORE_RUNTIME": str(runtime), "PYTHONPATH": str(ROOT)}
-    done = subprocess.run([*HBCTL, "stdio"], env=env, capture_output=True, text=True, check=False)
-    assert done.returncode == 3
-    assert json.loads(done.stdout)["error"]["data"] == "no-daemon" and "hbcored does not run" in done.stderr
+    result = subprocess.run([*HBCTL, "stdio"], env=env, capture_output=True, text=True, check=False)
+    assert result.returncode == 3
+    assert json.loads(result.stdout)["error"]["data"] == "no-daemon" and "hbcored does not run" in result.stderr
 
 
-# -- on a terminal
+# -- on a terminal -----------------------------------------------------------------------------------------------------
 
 
-def _typed(served: ServerThread, words: list[str], answer: str, until: str) -> tuple[int, str]:
-    """Run in a terminal of its own; type `answer` once `until` is on the screen."""
+def _run_in_terminal(served: ServerThread, args: list[str], answer: str, prompt: str) -> tuple[int, str]:
+    """Run hbctl in a pty, type `answer` when `prompt` appears, and return the exit code and output."""
     pid, screen = pty.fork()
     if pid == 0:
-        os.execve(sys.executable, [*HBCTL, *words], served.env)
-    seen, typed, end = "", False, time.monotonic() + 60
-    while time.monotonic() < end:
+        os.execve(sys.executable, [*HBCTL, *args], served.env)
+    output, typed, deadline = "", False, time.monotonic() + 60
+    while time.monotonic() < deadline:
         if select.select([screen], [], [], 0.2)[0]:
             try:
                 data = os.read(screen, 4096)
             except OSError:
                 break
-            seen += data.decode()
-        if not typed and until in seen:
+            output += data.decode()
+        if not typed and prompt in output:
             os.write(screen, answer.encode() + b"\n")
             typed = True
     os.close(screen)
-    return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]), seen
+    return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]), output
 
 
 @pytest.mark.parametrize(
@@ -349,42 +359,44 @@ def _typed(served: ServerThread, words: list[str], answer: str, until: str) -> t
         (["fence", "node2", "--confirm-off"], NODE2, "Type node2", True),
     ],
 )
-def test_a_terminal_shows_the_plan_and_asks(
+def test_terminal_shows_the_plan_and_asks_for_confirmation(
     served: ServerThread, words: list[str], answer: str, until: str, happens: bool
 ) -> None:
-    code, seen = _typed(served, words, answer, until)
-    assert "takes ~40.0 ms" in seen and seen.index("takes ~") < seen.index(until)
-    assert (code, len(served.cluster.actions)) == ((0, 1) if happens else (1, 0)), seen
+    code, output = _run_in_terminal(served, words, answer, until)
+    assert "takes ~40.0 ms" in output and output.index("takes ~") < output.index(until)
+    assert (code, len(served.cluster.actions)) == ((0, 1) if happens else (1, 0)), output
     if happens:
-        assert served.cluster.actions[0].generation == 7, "what was shown is what runs, or nothing"
+        assert served.cluster.actions[0].generation == 7, "the command must be tied to the displayed plan"
     else:
-        assert "Nothing was done" in seen
+        assert "Nothing was done" in output
 
 
 @pytest.mark.parametrize("words", [["online", "node2"], ["standby", "--yes"], ["standby", "--json"]])
-def test_a_terminal_does_not_ask_where_nothing_is_to_ask(served: ServerThread, words: list[str]) -> None:
-    code, seen = _typed(served, words, "", "never")
-    assert code == 0 and len(served.cluster.actions) == 1 and "[y/N]" not in seen
+def test_terminal_does_not_prompt_when_no_confirmation_is_needed(served: ServerThread, words: list[str]) -> None:
+    code, output = _run_in_terminal(served, words, "", "never")
+    assert code == 0 and len(served.cluster.actions) == 1 and "[y/N]" not in output
 
 
-def test_colour_is_for_terminals_that_want_it(served: ServerThread, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert "\x1b[32monline" in _typed(served, ["status"], "", "never")[1]
+def test_color_is_used_on_a_terminal_unless_no_color_is_set(
+    served: ServerThread, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert "\x1b[32monline" in _run_in_terminal(served, ["status"], "", "never")[1]
     monkeypatch.setenv("NO_COLOR", "1")
-    assert "\x1b" not in _typed(served, ["status"], "", "never")[1]
+    assert "\x1b" not in _run_in_terminal(served, ["status"], "", "never")[1]
 
 
-def test_a_word_of_other_software_leads_to_ours() -> None:
-    done = subprocess.run([*HBCTL, "crm_mon"], capture_output=True, text=True, timeout=60, check=False)
-    assert (done.returncode, done.stdout) == (2, "") and done.stderr.count("\n") == 1
-    assert done.stderr.startswith("hbctl: crm_mon is a word of Pacemaker. Here it is: hbctl status ")
+def test_pacemaker_command_suggests_the_hbctl_equivalent() -> None:
+    result = subprocess.run([*HBCTL, "crm_mon"], capture_output=True, text=True, timeout=60, check=False)
+    assert (result.returncode, result.stdout) == (2, "") and result.stderr.count("\n") == 1
+    assert result.stderr.startswith("hbctl: crm_mon is a word of Pacemaker. Here it is: hbctl status ")
     assert command_aliases.render_markdown_table() in (ROOT / "docs/reference/hbctl.md").read_text(), (
-        "the guide has the same table"
+        "the reference must contain the same table"
     )
 
 
-def test_the_report_is_a_page_a_file_or_json(served: ServerThread, tmp_path: Path) -> None:
-    done = served.hbctl("report", "--since", "10m")
-    assert done.returncode == 0 and "All services run" in done.stdout and "NOTHING WENT WRONG" in done.stdout
+def test_report_is_printed_written_to_a_file_or_given_as_json(served: ServerThread, tmp_path: Path) -> None:
+    result = served.hbctl("report", "--since", "10m")
+    assert result.returncode == 0 and "All services run" in result.stdout and "NOTHING WENT WRONG" in result.stdout
     assert json.loads(served.hbctl("report", "--json").stdout)["faults"] == []
     path = tmp_path / "page"
     assert served.hbctl("report", "--output", str(path)).stdout == ""

@@ -1,4 +1,4 @@
-"""What the engine wants done together is one piece of work, and its answers are one step."""
+"""Test that adjacent effects of one kind run as a batch, whose results reach the engine in one step."""
 
 from __future__ import annotations
 
@@ -18,23 +18,23 @@ from tests.support.engine.two_nodes import two_node_config
 from tests.support.net.netns import in_namespace, ip
 
 
-def run(op: int, operation: str = "start", agent: str = "address") -> RunOperation:
+def make_operation(op: int, operation: str = "start", agent: str = "address") -> RunOperation:
     name = f"10.20.0.{op}"
     return RunOperation(
         op, "web", Resource(name, agent, "IPaddr", address=Address(name, 24, "eth0")), operation, SECOND
     )
 
 
-def test_neighbours_of_one_kind_stand_together_and_the_order_stays() -> None:
+def test_adjacent_effects_of_one_kind_are_batched_in_order() -> None:
     effects: list[Effect] = [
-        run(1),
-        run(2),
+        make_operation(1),
+        make_operation(2),
         LogEvent("x"),
-        run(3),
-        run(4, "stop"),
-        run(5, "stop"),
-        run(6, agent="script"),
-        run(7, agent="script"),
+        make_operation(3),
+        make_operation(4, "stop"),
+        make_operation(5, "stop"),
+        make_operation(6, agent="script"),
+        make_operation(7, agent="script"),
         AnnounceAddress("eth0", "a"),
         AnnounceAddress("eth0", "b"),
         AnnounceAddress("eth1", "c"),
@@ -44,34 +44,36 @@ def test_neighbours_of_one_kind_stand_together_and_the_order_stays() -> None:
         LogEvent("x"),
         LogEvent("x"),
     ]
-    together = batch_effects(effects)
-    assert [effect for some in together for effect in some] == effects
-    assert [len(some) for some in together] == [2, 1, 1, 2, 1, 1, 2, 1, 2, 1, 1, 1]
+    batches = batch_effects(effects)
+    assert [effect for batch in batches for effect in batch] == effects
+    assert [len(batch) for batch in batches] == [2, 1, 1, 2, 1, 1, 2, 1, 2, 1, 1, 1]
 
 
 @in_namespace
-def test_the_answers_to_many_are_one_step() -> None:
+def test_results_of_a_batch_reach_the_engine_in_one_step() -> None:
     ip("link add eth0 type veth peer name eth1")
     ip("link set eth0 up")
     steps: asyncio.Queue[list[OperationFinished]] = asyncio.Queue()
 
-    class Told(DaemonLoop):
-        def _step_engine(self, *facts: Event) -> None:
-            if dones := [fact for fact in facts if isinstance(fact, OperationFinished)]:
-                steps.put_nowait(dones)
-            super()._step_engine(*facts)
+    class RecordingLoop(DaemonLoop):
+        def _step_engine(self, *events: Event) -> None:
+            if results := [event for event in events if isinstance(event, OperationFinished)]:
+                steps.put_nowait(results)
+            super()._step_engine(*events)
 
-    async def lives_and_leaves(folder: str) -> None:
-        ours, theirs = protocol.create_socket_pair()
-        with ours, theirs:
-            words = make_hello(replace(two_node_config(), groups=()), folder)
-            manager = Told(theirs, words, {"state": folder, "runtime": folder}, [])
-            daemon = asyncio.create_task(manager.run())
-            manager._execute([run(op) for op in range(1, 101)])
-            dones = await asyncio.wait_for(steps.get(), 60)
-            assert [(done.op, done.outcome) for done in dones] == [(op, OperationOutcome.OK) for op in range(1, 101)]
-            protocol.IpcChannel(ours).send(protocol.SignalReceived("leave"))
+    async def run_daemon(folder: str) -> None:
+        pulse_sock, daemon_sock = protocol.create_socket_pair()
+        with pulse_sock, daemon_sock:
+            hello = make_hello(replace(two_node_config(), groups=()), folder)
+            daemon_loop = RecordingLoop(daemon_sock, hello, {"state": folder, "runtime": folder}, [])
+            daemon = asyncio.create_task(daemon_loop.run())
+            daemon_loop._execute([make_operation(op) for op in range(1, 101)])
+            results = await asyncio.wait_for(steps.get(), 60)
+            assert [(result.op, result.outcome) for result in results] == [
+                (op, OperationOutcome.OK) for op in range(1, 101)
+            ]
+            protocol.IpcChannel(pulse_sock).send(protocol.SignalReceived("leave"))
             assert await asyncio.wait_for(daemon, 60) == 0
 
     with tempfile.TemporaryDirectory() as folder:
-        asyncio.run(lives_and_leaves(folder))
+        asyncio.run(run_daemon(folder))

@@ -1,4 +1,4 @@
-"""A new hbcored that waits for its answer: it gets one, whatever happens here meanwhile."""
+"""Test how the running daemon's `HandoverCoordinator` accepts, defers or refuses a successor's request."""
 
 from __future__ import annotations
 
@@ -18,51 +18,51 @@ from hbcore.model.effects import LogEvent, StoredState
 from hbcore.model.heartbeat import NodeReport
 from tests.support.engine.two_nodes import NAMES, two_node_config
 
-ALL = HandoverRequest(two_node_config().groups, 7, two_node_config().voters, two_node_config().digest())
-NONE = replace(ALL, groups=(), successor_pid=8)
+ALL_GROUPS = HandoverRequest(two_node_config().groups, 7, two_node_config().voters, two_node_config().digest())
+NO_GROUPS = replace(ALL_GROUPS, groups=(), successor_pid=8)
 
 
-class Old:
-    """The daemon that is to end, as far as it answers; the service of its group runs."""
+class OldDaemon:
+    """The parts of the outgoing daemon that answer a handover request. Its group's resources are running."""
 
     def __init__(self, folder: Path) -> None:
         self.notes: list[LogEvent] = []
         self.engine = Engine(two_node_config(), NAMES[0], StoredState(), 0)
-        for member in self.engine.state.groups["web"].lifecycle.resources:
-            member.state = ResourcePhase.STARTED
+        for resource in self.engine.state.groups["web"].lifecycle.resources:
+            resource.state = ResourcePhase.STARTED
         self.disk = StateWriter(folder, 1, lambda *_: None)
         self.hand_over = HandoverCoordinator(self.engine, self.disk, self.notes.append)
 
 
 @pytest.fixture
-async def old(tmp_path: Path) -> AsyncIterator[Old]:
-    made = Old(tmp_path)
-    yield made
-    made.disk.close()
+async def old(tmp_path: Path) -> AsyncIterator[OldDaemon]:
+    daemon = OldDaemon(tmp_path)
+    yield daemon
+    daemon.disk.close()
 
 
-async def test_one_that_waits_is_answered_once(old: Old) -> None:
-    """Two passes of the daemon's loop may see that it is at rest. The second one has nothing to answer."""
+async def test_pending_request_is_taken_only_once(old: OldDaemon) -> None:
+    """Two iterations of the daemon's loop may both find it idle. The second must have nothing to answer."""
     assert old.hand_over.take_due(0) is None
-    old.hand_over.request = ALL
-    assert (old.hand_over.take_due(0), old.hand_over.take_due(0)) == ((ALL, None), None)
+    old.hand_over.request = ALL_GROUPS
+    assert (old.hand_over.take_due(0), old.hand_over.take_due(0)) == ((ALL_GROUPS, None), None)
 
 
-async def test_it_is_asked_again_where_something_was_begun_meanwhile(old: Old) -> None:
-    assert await old.hand_over.decide(ALL, lambda: 1) is None
-    assert old.hand_over.take_due(0) == (ALL, None)
-    assert await old.hand_over.decide(ALL, lambda: 0) is True
+async def test_request_is_requeued_if_an_operation_began_meanwhile(old: OldDaemon) -> None:
+    assert await old.hand_over.decide(ALL_GROUPS, lambda: 1) is None
+    assert old.hand_over.take_due(0) == (ALL_GROUPS, None)
+    assert await old.hand_over.decide(ALL_GROUPS, lambda: 0) is True
 
 
-async def test_a_later_one_is_not_forgotten_for_an_earlier_one(old: Old) -> None:
-    old.hand_over.request = NONE
-    assert await old.hand_over.decide(ALL, lambda: 1) is None
-    assert old.hand_over.take_due(0) == (NONE, None)
+async def test_requeued_request_does_not_replace_a_newer_one(old: OldDaemon) -> None:
+    old.hand_over.request = NO_GROUPS
+    assert await old.hand_over.decide(ALL_GROUPS, lambda: 1) is None
+    assert old.hand_over.take_due(0) == (NO_GROUPS, None)
 
 
-async def test_what_runs_and_is_gone_from_its_files_keeps_this_one(old: Old) -> None:
-    assert await old.hand_over.decide(NONE, lambda: 0) is False
-    assert [note.code for note in old.notes] == ["successor-orphans"]
+async def test_request_is_refused_if_its_config_lacks_a_running_resource(old: OldDaemon) -> None:
+    assert await old.hand_over.decide(NO_GROUPS, lambda: 0) is False
+    assert [event.code for event in old.notes] == ["successor-orphans"]
 
 
 @pytest.mark.parametrize(
@@ -75,32 +75,32 @@ async def test_what_runs_and_is_gone_from_its_files_keeps_this_one(old: Old) -> 
     ],
 )
 async def test_running_resource_may_not_move_from_an_exclusive_to_a_non_exclusive_group(
-    old: Old, source: Weight, target: Weight, phase: ResourcePhase, code: str | None
+    old: OldDaemon, source: Weight, target: Weight, phase: ResourcePhase, code: str | None
 ) -> None:
     (web,) = two_node_config(source).groups
     group = old.engine.state.groups["web"]
     group.use_definition(web)
-    for member in group.lifecycle.resources:
-        member.state = phase
+    for resource in group.lifecycle.resources:
+        resource.state = phase
     split = (replace(web, resources=web.resources[:1]), GroupDef("other", NAMES, web.resources[1:], target))
-    old.hand_over.request = replace(ALL, groups=split)
+    old.hand_over.request = replace(ALL_GROUPS, groups=split)
     due = old.hand_over.take_due(0)
     assert due is not None and (due[1] and due[1].code) == code
 
 
-async def test_one_with_another_list_waits_for_the_other_node_and_not_for_ever(old: Old) -> None:
-    state, agreeing = old.engine.state, replace(two_node_config(), majority=True)
-    wanted = HandoverRequest(agreeing.groups, 9, agreeing.voters, agreeing.digest())
+async def test_request_with_new_voters_waits_for_the_peer_until_the_timeout(old: OldDaemon) -> None:
+    state, new_config = old.engine.state, replace(two_node_config(), majority=True)
+    request = HandoverRequest(new_config.groups, 9, new_config.voters, new_config.digest())
     state.peer.heard_ns = now = 9 * SECOND
     state.peer.two_way_since_ns, state.peer.report = 1, NodeReport(config_digest=state.config_sync.digest)
-    old.hand_over.request = wanted
-    assert (old.hand_over.take_due(now), old.hand_over.ready_digest) == (None, agreeing.digest())
+    old.hand_over.request = request
+    assert (old.hand_over.take_due(now), old.hand_over.ready_digest) == (None, new_config.digest())
     state.peer.heard_ns = late = now + PEER_READY_TIMEOUT_NS + 1
     due = old.hand_over.take_due(late)
     assert due is not None and due[1] is not None and due[1].code == "successor-late"
     assert await old.hand_over.decide(*due[:1], lambda: 0, due[1]) is False
     assert (old.hand_over.ready_digest, old.notes[-1].code) == (0, "successor-late")
-    old.hand_over.request = wanted
+    old.hand_over.request = request
     assert old.hand_over.take_due(late) is None
-    state.peer.report = NodeReport(config_digest=agreeing.digest())
-    assert old.hand_over.take_due(late) == (wanted, None)
+    state.peer.report = NodeReport(config_digest=new_config.digest())
+    assert old.hand_over.take_due(late) == (request, None)

@@ -1,4 +1,7 @@
-"""Root runs our code and no other, wherever it stands when it types `hbcored`."""
+"""Test that hbcored, which runs as root, never imports modules from the working directory.
+
+The directory holds decoy modules that write to a marker file when they are imported.
+"""
 
 from __future__ import annotations
 
@@ -10,19 +13,19 @@ from tests.support.daemon.real_node import START_TIMEOUT_S, running_node
 from tests.support.net.netns import in_namespace
 from tests.support.wait import until
 
-TRAP = "open({mark!r}, 'a').write(__name__ + '\\n')\n"
+DECOY_SOURCE = "open({mark!r}, 'a').write(__name__ + '\\n')\n"
 MODULES = ("signal.py", "socket.py", "msgspec.py", "asyncio/__init__.py", "hbcore/__init__.py")
 
 
 @in_namespace
-def test_nothing_in_the_current_folder_is_run() -> None:
-    """By none of those that start one another: hbcored, its daemon, a successor, and the daemon that replaces it."""
+def test_no_process_imports_from_the_working_directory() -> None:
+    """This covers pulse, its daemon, a successor, and the daemon that replaces a killed pulse."""
 
-    def prepare(place: Path) -> None:
+    def prepare(directory: Path) -> None:
         for name in MODULES:
-            (place / name).parent.mkdir(exist_ok=True)
-            (place / name).write_text(TRAP.format(mark=str(place / "caught")))
-        os.chdir(place)
+            (directory / name).parent.mkdir(exist_ok=True)
+            (directory / name).write_text(DECOY_SOURCE.format(mark=str(directory / "caught")))
+        os.chdir(directory)
 
     with running_node(prepare=prepare) as node:
         first = node.pulse_pid()

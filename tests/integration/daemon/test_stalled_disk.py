@@ -1,7 +1,8 @@
-"""A disk that stands still holds up nobody but the threads that write to it.
+"""Test that a hung disk blocks only the threads that access it.
 
-A FIFO that nobody reads stands for its file: open(2) waits there, as it does on a frozen file system, and no mount can
-be left behind. With `fsfreeze -f` on a real one the same was seen by hand, with the state on it, too.
+The tests simulate a file on a frozen file system with a FIFO that has no reader: open(2) blocks on both, and a FIFO
+cannot leave a mount behind. A manual test with `fsfreeze -f` gave the same results, also with the state directory
+frozen.
 """
 
 from __future__ import annotations
@@ -22,21 +23,20 @@ from tests.support.net.netns import in_namespace
 from tests.support.wait import until
 
 
-def test_a_log_that_takes_nothing_does_not_hold_up_its_writer(tmp_path: Path) -> None:
-    """A FIFO that nobody reads: open(2) waits, as it does for a frozen file system."""
+def test_blocked_log_file_does_not_block_the_event_log(tmp_path: Path) -> None:
     log = tmp_path / "ha-log"
     os.mkfifo(log)
-    journal = EventLog("node1", str(log), lambda event: None)
+    event_log = EventLog("node1", str(log), lambda event: None)
     for _ in range(3):
-        journal.write(LogEvent("leaving"))
-    assert len(journal.events) == 3
+        event_log.write(LogEvent("leaving"))
+    assert len(event_log.events) == 3
     with log.open("rb") as reader:
         assert sum(b": leaving: " in reader.readline() for _ in range(3)) == 3
     assert async_writer.flush_all(60)
 
 
-def stuffed() -> int:
-    """A pipe that nobody reads, full: the first word would wait."""
+def make_full_pipe() -> int:
+    """Return the write end of a full pipe that is never read, so that any write blocks."""
     reader, writer = os.pipe()
     os.set_blocking(writer, False)
     try:
@@ -49,9 +49,11 @@ def stuffed() -> int:
 
 
 @in_namespace
-def test_a_node_whose_words_nobody_takes_does_its_work() -> None:
-    """It takes over what is its own, its daemon takes the place of a dead pulse, and it ends when it is told to."""
-    with running_node("logfile {place}/log\n", lambda place: os.mkfifo(place / "log"), stderr=stuffed()) as node:
+def test_node_keeps_working_with_blocked_log_file_and_stderr() -> None:
+    """The node starts its group, its daemon replaces a killed pulse, and it exits on SIGTERM."""
+    with running_node(
+        "logfile {place}/log\n", lambda directory: os.mkfifo(directory / "log"), stderr=make_full_pipe()
+    ) as node:
         until(lambda: node.has_event("group-started"), START_TIMEOUT_S)
         first = node.pulse_pid()
         os.kill(first, signal.SIGKILL)
@@ -61,36 +63,33 @@ def test_a_node_whose_words_nobody_takes_does_its_work() -> None:
 
 
 @in_namespace
-def test_files_that_cannot_be_read_hold_up_no_heartbeat() -> None:
-    """SIGHUP has authkeys read again. Where that fails it is told, and the next SIGHUP reads again.
-
-    Pulse hears and obeys SIGTERM while that waits for the disk.
-    """
+def test_failed_or_hung_authkeys_reload_does_not_block_pulse() -> None:
+    """The first reload after SIGHUP fails and is logged. The second hangs, and pulse still exits on SIGTERM."""
     with prepared_node() as node:
-        files = load_config(node.directory / "ha.d", "node1")
-        assert files.config is not None and files.keys is not None, files.problems
+        loaded = load_config(node.directory / "ha.d", "node1")
+        assert loaded.config is not None and loaded.keys is not None, loaded.problems
         config, state, runtime = (node.directory / name for name in ("ha.d", "state", "run"))
-        start = PulseSettings("node1", files.config, files.keys, config, state, runtime, 1, 0)
-        failed, asked, ended, late = (threading.Event() for _ in range(4))
+        settings = PulseSettings("node1", loaded.config, loaded.keys, config, state, runtime, 1, 0)
+        failed, reloading, exited, timed_out = (threading.Event() for _ in range(4))
 
         def reread() -> ReloadResult:
             if not failed.is_set():
                 failed.set()
                 raise OSError(errno.ESTALE, "Stale file handle")
-            asked.set()
-            if not ended.wait(START_TIMEOUT_S):
-                late.set()
+            reloading.set()
+            if not exited.wait(START_TIMEOUT_S):
+                timed_out.set()
             return None, []
 
-        def steer() -> None:
+        def send_signals() -> None:
             until(lambda: node.has_event("daemon-started"), START_TIMEOUT_S)
             os.kill(os.getpid(), signal.SIGHUP)
             until(lambda: node.has_event("keys-kept"), START_TIMEOUT_S)
             os.kill(os.getpid(), signal.SIGHUP)
-            asked.wait()
+            reloading.wait()
             os.kill(os.getpid(), signal.SIGTERM)
 
-        threading.Thread(target=steer, daemon=True).start()
-        assert PulseLoop(start, reread).run() == 0
-        ended.set()
-        assert not late.is_set()
+        threading.Thread(target=send_signals, daemon=True).start()
+        assert PulseLoop(settings, reread).run() == 0
+        exited.set()
+        assert not timed_out.is_set()

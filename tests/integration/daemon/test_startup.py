@@ -1,4 +1,4 @@
-"""The daemon's first words to pulse, over the real pipe, and its end."""
+"""Test the daemon's startup and shutdown. The tests act as pulse on a real IPC socket."""
 
 from __future__ import annotations
 
@@ -28,84 +28,85 @@ from tests.support.engine.two_nodes import NAMES, two_node_config
 from tests.support.net.netns import in_namespace, ip
 
 
-def first_words(cluster: ClusterConfig) -> NodeReport:
-    ours, theirs = protocol.create_socket_pair()
+def read_first_report(cluster: ClusterConfig) -> NodeReport:
+    """Start a daemon process and return the first node report that it publishes."""
+    pulse_sock, daemon_sock = protocol.create_socket_pair()
     with tempfile.TemporaryDirectory() as folder:
-        places = ["--state", folder, "--runtime", folder]
-        argv = [sys.executable, "-m", "hbcore.daemon", "--fd", str(theirs.fileno()), *places]
-        daemon = subprocess.Popen(argv, pass_fds=[theirs.fileno()])
-        theirs.close()
+        directory_args = ["--state", folder, "--runtime", folder]
+        argv = [sys.executable, "-m", "hbcore.daemon", "--fd", str(daemon_sock.fileno()), *directory_args]
+        daemon = subprocess.Popen(argv, pass_fds=[daemon_sock.fileno()])
+        daemon_sock.close()
         try:
-            end = protocol.IpcChannel(ours)
-            end.send(make_hello(cluster, folder))
+            channel = protocol.IpcChannel(pulse_sock)
+            channel.send(make_hello(cluster, folder))
             while True:
-                assert select.select([end], [], [], 120)[0], "it says nothing"
-                for message in end.drain():
+                assert select.select([channel], [], [], 120)[0], "the daemon sent no report"
+                for message in channel.drain():
                     if isinstance(message, PublishReport):
                         return message.report
-                assert not end.closed, "it ended"
+                assert not channel.closed, "the daemon exited"
         finally:
             daemon.kill()
             daemon.wait()
 
 
 @in_namespace
-def test_they_name_the_cards() -> None:
-    """A pulse that knows no card of its own cannot hear that its name is taken, and speaks all the same."""
+def test_first_report_lists_service_interfaces() -> None:
+    """Pulse needs the local interfaces to detect a duplicate node name, and would send heartbeats without them."""
     ip("link add eth0 type veth peer name eth1")
     ip("addr add 192.168.100.1/24 dev eth0")
     ip("link set eth0 up")
-    assert [service.ip for service in first_words(two_node_config()).interfaces] == ["192.168.100.1"]
+    assert [interface.ip for interface in read_first_report(two_node_config()).interfaces] == ["192.168.100.1"]
 
 
 @pytest.mark.system
-@pytest.mark.skipif(os.geteuid() != 0, reason="how much a socket of others holds is the machine's to say")
+@pytest.mark.skipif(os.geteuid() != 0, reason="without root, the host limits the socket buffer size")
 @in_namespace
-def test_files_as_long_as_they_may_be_reach_it() -> None:
+def test_config_with_the_maximum_number_of_groups_reaches_the_daemon() -> None:
     ip("link add eth0 type veth peer name eth1")
-    many = tuple(Resource(f"service{n}", "script", "service", (str(n),)) for n in range(30))
-    groups = tuple(GroupDef(f"group{n}", NAMES, many) for n in range(MAX_GROUPS))
-    assert len(first_words(replace(two_node_config(), groups=groups)).groups) == MAX_GROUPS
+    resources = tuple(Resource(f"service{n}", "script", "service", (str(n),)) for n in range(30))
+    groups = tuple(GroupDef(f"group{n}", NAMES, resources) for n in range(MAX_GROUPS))
+    assert len(read_first_report(replace(two_node_config(), groups=groups)).groups) == MAX_GROUPS
 
 
 @in_namespace
-def test_one_that_starts_slowly_calls_nobody_lost() -> None:
-    """What pulse heard meanwhile waits in the pipe, and counts before anybody is judged."""
+def test_slow_startup_does_not_declare_the_peer_lost() -> None:
+    """Heartbeats queued on the IPC socket during startup are processed before the deadtime is checked."""
     ip("link add eth0 type veth peer name eth1")
-    beat = Heartbeat(HeartbeatHeader(two_node_config().cluster_id, 1, 1, 0, 1, 9), NodeReport())
+    heartbeat = Heartbeat(HeartbeatHeader(two_node_config().cluster_id, 1, 1, 0, 1, 9), NodeReport())
 
-    async def lives_and_leaves(sock: socket.socket, pulse: protocol.IpcChannel, folder: str) -> None:
-        now, deadtime = clock.now_ns(), 60 * SECOND  # after which it would rightly call it lost
+    async def run_daemon(sock: socket.socket, pulse: protocol.IpcChannel, folder: str) -> None:
+        now, deadtime = clock.now_ns(), 60 * SECOND  # long enough not to expire again during the test
         cluster = replace(two_node_config(), groups=(), logfile=f"{folder}/log", timing=Timing(deadtime_ns=deadtime))
-        words = replace(
+        hello = replace(
             make_hello(cluster, folder), started_ns=now - deadtime, silent_since_ns=now - deadtime + 50 * MS
         )
-        manager = DaemonLoop(sock, words, {"state": folder, "runtime": folder}, [])
-        time.sleep(0.1)  # noqa: ASYNC251 -- the deadtime passes
-        pulse.send(HeartbeatReceived("eth0", clock.now_ns(), beat))
+        daemon_loop = DaemonLoop(sock, hello, {"state": folder, "runtime": folder}, [])
+        time.sleep(0.1)  # noqa: ASYNC251  # let the deadtime expire
+        pulse.send(HeartbeatReceived("eth0", clock.now_ns(), heartbeat))
         pulse.send(protocol.SignalReceived("leave"))
-        assert await asyncio.wait_for(manager.run(), 60) == 0
+        assert await asyncio.wait_for(daemon_loop.run(), 60) == 0
 
-    ours, theirs = protocol.create_socket_pair()
-    with tempfile.TemporaryDirectory() as folder, ours, theirs:
-        asyncio.run(lives_and_leaves(theirs, protocol.IpcChannel(ours), folder))
+    pulse_sock, daemon_sock = protocol.create_socket_pair()
+    with tempfile.TemporaryDirectory() as folder, pulse_sock, daemon_sock:
+        asyncio.run(run_daemon(daemon_sock, protocol.IpcChannel(pulse_sock), folder))
         assert async_writer.flush_all()
-        said = Path(folder, "log").read_text()
-        assert "daemon-started" in said and "is lost" not in said, said
+        log_text = Path(folder, "log").read_text()
+        assert "daemon-started" in log_text and "is lost" not in log_text, log_text
 
 
 @in_namespace
-def test_no_job_outlives_the_sockets_that_it_uses() -> None:
-    """A probe that went on while the daemon ended met a closed socket, and left a traceback in the log."""
+def test_no_task_outlives_the_daemon_loop() -> None:
+    """A probe that outlived the loop would use a closed socket and log a traceback."""
     ip("link add eth0 type veth peer name eth1")
 
-    async def lives_and_leaves(sock: socket.socket, pulse: protocol.IpcChannel, folder: str) -> None:
-        words = make_hello(replace(two_node_config(), groups=()), folder)
-        daemon = asyncio.create_task(DaemonLoop(sock, words, {"state": folder, "runtime": folder}, []).run())
+    async def run_daemon(sock: socket.socket, pulse: protocol.IpcChannel, folder: str) -> None:
+        hello = make_hello(replace(two_node_config(), groups=()), folder)
+        daemon = asyncio.create_task(DaemonLoop(sock, hello, {"state": folder, "runtime": folder}, []).run())
         pulse.send(protocol.SignalReceived("leave"))
         assert await asyncio.wait_for(daemon, 60) == 0
         assert asyncio.all_tasks() == {asyncio.current_task()}
 
-    ours, theirs = protocol.create_socket_pair()
-    with tempfile.TemporaryDirectory() as folder, ours, theirs:
-        asyncio.run(lives_and_leaves(theirs, protocol.IpcChannel(ours), folder))
+    pulse_sock, daemon_sock = protocol.create_socket_pair()
+    with tempfile.TemporaryDirectory() as folder, pulse_sock, daemon_sock:
+        asyncio.run(run_daemon(daemon_sock, protocol.IpcChannel(pulse_sock), folder))

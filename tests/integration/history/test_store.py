@@ -1,4 +1,7 @@
-"""What is written down of the past: changes and no more, whatever the disk does meanwhile."""
+"""Test that the history store records only status changes and events, and survives disk errors.
+
+The tests write real segment files and read them back.
+"""
 
 from __future__ import annotations
 
@@ -23,16 +26,16 @@ from tests.support.net.netns import in_namespace
 from tests.support.wait import until
 
 
-def status_of(lone: SingleNode) -> ClusterStatus:
-    return build_status(lone.engine, StatusInputs(), lone.now)
+def status_of(single_node: SingleNode) -> ClusterStatus:
+    return build_status(single_node.engine, StatusInputs(), single_node.now)
 
 
-def event(number: int) -> ClusterEvent:
+def make_event(number: int) -> ClusterEvent:
     return ClusterEvent(id=number, at=time.time(), node="node2", code="x", text=f"event {number}")
 
 
 class Daemon:
-    """What writes a status down, as hbcored's manager has it."""
+    """A `HistoryStore`, driven as the daemon drives it."""
 
     def __init__(self, folder: Path) -> None:
         self.state = folder
@@ -53,153 +56,163 @@ class Daemon:
         return msgspec.json.decode(read_segment(self.state / quota.HISTORY_DIR, "node1", at), type=HistorySegment)
 
 
-def test_a_cluster_at_rest_has_nothing_to_write_down() -> None:
-    lone = owner_node()
-    before = stabilize(status_of(lone), None)
-    lone.now += 100_000_000
-    lone.step(lone.heartbeat(epoch=4))
-    now = status_of(lone)
-    assert now != before, "its moment and its ages are others"
+def test_steady_state_produces_no_delta() -> None:
+    single_node = owner_node()
+    before = stabilize(status_of(single_node), None)
+    single_node.now += 100_000_000
+    single_node.step(single_node.heartbeat(epoch=4))
+    now = status_of(single_node)
+    assert now != before, "the timestamp and the ages should have changed"
     assert compute_delta(before, stabilize(now, before)) is None
 
 
-def test_what_changed_is_enough_to_have_the_whole_again() -> None:
-    lone = owner_node()
-    before = stabilize(status_of(lone), None)
-    lone.now += 60_000_000_000
-    lone.step()
-    now = stabilize(status_of(lone), before)
-    changed = compute_delta(before, now)
-    assert changed is not None and changed.nodes[-1].heard == "one-way" and not changed.groups[1:]
-    assert apply_delta(before, changed, now.at) == now
+def test_applying_a_delta_reproduces_the_status() -> None:
+    single_node = owner_node()
+    before = stabilize(status_of(single_node), None)
+    single_node.now += 60_000_000_000
+    single_node.step()
+    now = stabilize(status_of(single_node), before)
+    delta = compute_delta(before, now)
+    assert delta is not None and delta.nodes[-1].heard == "one-way" and not delta.groups[1:]
+    assert apply_delta(before, delta, now.at) == now
     with pytest.raises(ValueError):
         compute_delta(before, replace(now, groups=[]))
 
 
-def test_nothing_that_a_status_says_is_forgotten() -> None:
-    """A new field has to be kept, or named here as one that is not."""
-    left = {"api", "cluster", "node", "coordinator", "generation", "at", "counters", "pending"}
+def test_delta_covers_every_status_field() -> None:
+    """A new status field must be added to `StatusDelta` or listed here as excluded."""
+    excluded = {"api", "cluster", "node", "coordinator", "generation", "at", "counters", "pending"}
     assert (
-        set(ClusterStatus.__struct_fields__) - left
+        set(ClusterStatus.__struct_fields__) - excluded
         == set(StatusDelta.__struct_fields__)
         == {*REPLACED_FIELDS, "nodes", "links", "groups"}
     )
 
 
-def test_the_status_and_the_events_of_a_moment_are_found_again(tmp_path: Path) -> None:
-    daemon, lone = Daemon(tmp_path), owner_node()
-    daemon.chronicle.record_event(event(1))  # before there is any status
-    first = status_of(lone)
+def test_recorded_statuses_and_events_are_read_back(tmp_path: Path) -> None:
+    daemon, single_node = Daemon(tmp_path), owner_node()
+    daemon.chronicle.record_event(make_event(1))  # before the first status
+    first = status_of(single_node)
     daemon.look(first)
-    daemon.chronicle.record_event(event(2))
-    lone.now += 60_000_000_000
-    lone.step()
-    second = replace(status_of(lone), at=first.at + 60)
+    daemon.chronicle.record_event(make_event(2))
+    single_node.now += 60_000_000_000
+    single_node.step()
+    second = replace(status_of(single_node), at=first.at + 60)
     daemon.look(second)
-    past = daemon.past(first.at)
-    assert [r.event.id for r in past.records if r.event] == [1, 2]
-    assert past.records[0].booted and past.until is None and past.before is None
-    known = {found.at: [node.heard for node in found.nodes] for _, found in replay_records(past.records) if found}
-    assert known == {first.at: ["self", "two-way"], second.at: ["self", "one-way"]}
+    segment = daemon.past(first.at)
+    assert [r.event.id for r in segment.records if r.event] == [1, 2]
+    assert segment.records[0].booted and segment.until is None and segment.before is None
+    heard_by_time = {
+        status.at: [node.heard for node in status.nodes] for _, status in replay_records(segment.records) if status
+    }
+    assert heard_by_time == {first.at: ["self", "two-way"], second.at: ["self", "one-way"]}
 
 
-async def test_after_a_boot_a_node_still_knows_what_happened_before(tmp_path: Path) -> None:
-    before, lone = Daemon(tmp_path), owner_node()
-    old = EventLog("node2", None, before.chronicle.record_event)
-    before.look(status_of(lone))
-    old.write(LogEvent("leaving", kind="node", about="node2"))
-    old.write(LogEvent("start-failed", (("group", "vip"),), "error", about="vip"))
-    before.look(status_of(lone))
-    now = EventLog("node2", None, lambda event: None)  # the runtime folder is empty after a boot
-    now.write(LogEvent("daemon-started", (("version", "1"),)))
-    now.merge(await before.chronicle.load_recent_events())
-    now.merge(await before.chronicle.load_recent_events())
-    told = now.query(None, 10, local_only=True)
-    assert [event.code for event in told] == ["leaving", "start-failed", "daemon-started"]
-    now.write(LogEvent("leaving"))
-    assert now.events[-1].id == 3, "numbers grow"
-    assert now.failures.keys() == {("node2", "vip")}
+async def test_event_log_restores_recent_events_after_a_reboot(tmp_path: Path) -> None:
+    daemon, single_node = Daemon(tmp_path), owner_node()
+    old_log = EventLog("node2", None, daemon.chronicle.record_event)
+    daemon.look(status_of(single_node))
+    old_log.write(LogEvent("leaving", kind="node", about="node2"))
+    old_log.write(LogEvent("start-failed", (("group", "vip"),), "error", about="vip"))
+    daemon.look(status_of(single_node))
+    new_log = EventLog("node2", None, lambda event: None)  # a reboot empties the runtime directory
+    new_log.write(LogEvent("daemon-started", (("version", "1"),)))
+    new_log.merge(await daemon.chronicle.load_recent_events())
+    new_log.merge(await daemon.chronicle.load_recent_events())
+    events = new_log.query(None, 10, local_only=True)
+    assert [event.code for event in events] == ["leaving", "start-failed", "daemon-started"]
+    new_log.write(LogEvent("leaving"))
+    assert new_log.events[-1].id == 3, "event IDs must keep increasing"
+    assert new_log.failures.keys() == {("node2", "vip")}
 
 
 @in_namespace
-def test_a_real_node_tells_what_it_wrote_down_before_its_boot() -> None:
-    def prepare(place: Path) -> None:
-        (place / "state" / quota.HISTORY_DIR).mkdir()
+def test_real_node_serves_events_recorded_before_its_boot() -> None:
+    def prepare(directory: Path) -> None:
+        (directory / "state" / quota.HISTORY_DIR).mkdir()
         record = msgspec.json.encode(
-            HistoryRecord(at=1000.0, event=replace(event(7), at=1000.0, node="node1", code="old"))
+            HistoryRecord(at=1000.0, event=replace(make_event(7), at=1000.0, node="node1", code="old"))
         )
-        (place / "state" / quota.HISTORY_DIR / f"{int(time.time() * 1000) - 5000:013d}").write_bytes(record + b"\n")
+        (directory / "state" / quota.HISTORY_DIR / f"{int(time.time() * 1000) - 5000:013d}").write_bytes(record + b"\n")
 
     with running_node(prepare=prepare) as node:
         until(lambda: node.has_event("old"), START_TIMEOUT_S)
 
 
-def test_a_file_that_was_cut_off_is_read_up_to_there(tmp_path: Path) -> None:
-    daemon, lone = Daemon(tmp_path), owner_node()
-    daemon.look(status_of(lone))
-    daemon.chronicle.record_event(event(1))
-    daemon.chronicle.record_event(event(2))
+def test_truncated_segment_is_read_up_to_its_last_complete_record(tmp_path: Path) -> None:
+    daemon, single_node = Daemon(tmp_path), owner_node()
+    daemon.look(status_of(single_node))
+    daemon.chronicle.record_event(make_event(1))
+    daemon.chronicle.record_event(make_event(2))
     assert daemon.chronicle._writer.flush(60)
-    (part,) = daemon.parts()
-    for torn in (part.read_bytes()[:-20], part.read_bytes()[:-20] + bytes(4096)):
-        part.write_bytes(torn)
+    (segment_file,) = daemon.parts()
+    for truncated in (segment_file.read_bytes()[:-20], segment_file.read_bytes()[:-20] + bytes(4096)):
+        segment_file.write_bytes(truncated)
         assert [r.event.id for r in daemon.past(time.time()).records if r.event] == [1]
-    again = Daemon(tmp_path)
-    again.look(status_of(lone))
-    assert len(again.parts()) == 2 and not again.past(time.time()).records[0].booted, "the machine was not started"
+    restarted = Daemon(tmp_path)
+    restarted.look(status_of(single_node))
+    assert len(restarted.parts()) == 2 and not restarted.past(time.time()).records[0].booted, (
+        "a daemon restart is not a reboot"
+    )
 
 
-def test_it_stays_within_its_size_and_its_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_history_is_pruned_to_its_size_and_age_limits(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quota, "MAX_HISTORY_BYTES", 200_000)
     monkeypatch.setattr(store, "SEGMENT_BYTES", 20_000)
-    daemon, lone = Daemon(tmp_path), owner_node()
+    daemon, single_node = Daemon(tmp_path), owner_node()
     folder = tmp_path / quota.HISTORY_DIR
     folder.mkdir()
     old = int((time.time() - store.RETENTION_S - 86400) * 1000)
     for name in (old, old + 1000):
         (folder / f"{name:013d}").write_bytes(b"{}\n")
-    daemon.look(status_of(lone))
-    assert [part.name for part in daemon.parts()][:-1] == [f"{old + 1000:013d}"], "it covers the time until now"
+    daemon.look(status_of(single_node))
+    assert [path.name for path in daemon.parts()][:-1] == [f"{old + 1000:013d}"], (
+        "only one segment per pass is deleted for its age"
+    )
     for number in range(3000):
-        daemon.chronicle.record_event(event(number))
+        daemon.chronicle.record_event(make_event(number))
         if number % 20 == 0:
-            daemon.look(status_of(lone))
-    sizes = [part.stat().st_size for part in daemon.parts()]
+            daemon.look(status_of(single_node))
+    sizes = [path.stat().st_size for path in daemon.parts()]
     assert 100_000 < sum(sizes) <= 200_000 + max(sizes)
-    past = daemon.past(time.time())
-    assert past.before is not None
-    assert [r.event.id for r in past.records if r.event][-1] == 2999
-    assert next(status for _, status in replay_records(daemon.past(0).records)) is not None, "each part begins whole"
-    begun, at = [], 0.0
+    segment = daemon.past(time.time())
+    assert segment.before is not None
+    assert [r.event.id for r in segment.records if r.event][-1] == 2999
+    assert next(status for _, status in replay_records(daemon.past(0).records)) is not None, (
+        "each segment must begin with a full status"
+    )
+    start_times, at = [], 0.0
     while (until := daemon.past(at).until) is not None:
-        begun.append(until)
+        start_times.append(until)
         at = until
-    assert begun == [int(part.name) / 1000 for part in daemon.parts()[1:]], "one part after the other"
+    assert start_times == [int(path.name) / 1000 for path in daemon.parts()[1:]], "the segments must be contiguous"
 
 
-def test_a_disk_that_is_nearly_full_is_left_to_others(tmp_path: Path) -> None:
+def test_history_is_pruned_further_when_the_disk_is_nearly_full(tmp_path: Path) -> None:
     for number in range(1, 11):
         (tmp_path / f"{int(time.time() * 1000) + number}").write_bytes(bytes(100_000))
-    for room, left in ((10_000_000, 10), (500_000, 2)):
-        store._prune_segments(tmp_path, time.time(), room)
-        assert len(list(tmp_path.iterdir())) == left
+    for quota_bytes, remaining in ((10_000_000, 10), (500_000, 2)):
+        store._prune_segments(tmp_path, time.time(), quota_bytes)
+        assert len(list(tmp_path.iterdir())) == remaining
 
 
-async def test_a_disk_that_cannot_be_read_is_named(tmp_path: Path) -> None:
+async def test_unreadable_segment_raises_control_error(tmp_path: Path) -> None:
     daemon = Daemon(tmp_path)
     (tmp_path / quota.HISTORY_DIR / "1").mkdir(parents=True)
     with pytest.raises(ControlError, match="cannot be read"):
         await daemon.chronicle.read(time.time())
 
 
-def test_a_disk_that_refuses_leaves_a_gap_and_no_wrong_status(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_recording_resumes_with_a_full_status_after_a_write_error(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(store, "WRITE_RETRY_DELAY_S", 0.0)
-    daemon, lone = Daemon(tmp_path), owner_node()
+    daemon, single_node = Daemon(tmp_path), owner_node()
     (tmp_path / quota.HISTORY_DIR).write_text("no folder")
-    daemon.look(status_of(lone))
+    daemon.look(status_of(single_node))
     (tmp_path / quota.HISTORY_DIR).unlink()
-    daemon.chronicle.record_event(event(1))
-    daemon.look(status_of(lone))
-    daemon.look(status_of(lone))
+    daemon.chronicle.record_event(make_event(1))
+    daemon.look(status_of(single_node))
+    daemon.look(status_of(single_node))
     records = daemon.past(time.time()).records
     assert records[0].whole is not None and [r.event.id for r in records if r.event] == [1]

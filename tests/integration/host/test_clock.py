@@ -1,4 +1,4 @@
-"""The clock, and what is asked of the scheduler: against the real kernel."""
+"""Test the clock, real-time scheduling and memory locking against the real kernel."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from hbcore.model.config import MS, SECOND
 SO_TIMESTAMPNS = 35
 
 
-def test_now_is_boottime_and_never_goes_back() -> None:
+def test_now_is_boottime_and_monotonic() -> None:
     def boottime() -> int:
         return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
 
@@ -27,53 +27,54 @@ def test_now_is_boottime_and_never_goes_back() -> None:
     assert readings == sorted(readings)
 
 
-def test_the_kernels_receive_stamp_becomes_our_time() -> None:
-    """Not always at the first attempt: somebody may set the wall clock, and the kernel begins to stamp only a moment
-    after the first socket asked for it (net_enable_timestamp).
+def test_kernel_receive_timestamp_converts_to_boottime() -> None:
+    """A single attempt may fail, so the test retries.
+
+    The wall clock may be set meanwhile, and the kernel starts timestamping only shortly after the first socket requests
+    it (net_enable_timestamp).
     """
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
-        assert any(_stamped() for _ in range(50))
+        assert any(_is_timestamp_accurate() for _ in range(50))
 
 
-def _stamped() -> bool:
+def _is_timestamp_accurate() -> bool:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
         sock.bind(("127.0.0.1", 0))
         before = clock.now_ns()
         sock.sendto(b"x", sock.getsockname())
         after = clock.now_ns()
-        time.sleep(0.1)  # read late: the stamp still says when it came
+        time.sleep(0.1)  # the timestamp must reflect the arrival, not the read
         _, ancillary, _, _ = sock.recvmsg(16, 64)
     seconds, nanoseconds = struct.unpack("@ll", ancillary[0][2])
     at = clock.to_boottime_ns(seconds * SECOND + nanoseconds)
     return before - 5 * MS <= at <= after + 5 * MS
 
 
-def test_a_stamp_from_the_future_is_now_and_the_floor_holds() -> None:
+def test_converted_timestamp_is_clamped_between_the_floor_and_now() -> None:
     before = clock.now_ns()
     assert before <= clock.to_boottime_ns(clock.unix_ns() + 3600 * SECOND) <= clock.now_ns()
     floor = clock.now_ns()
-    assert (
-        clock.to_boottime_ns(clock.unix_ns() - 3600 * SECOND, floor) == floor
-    )  # the wall clock was set forward meanwhile
+    # As if the wall clock had been set forward.
+    assert clock.to_boottime_ns(clock.unix_ns() - 3600 * SECOND, floor) == floor
     assert clock.to_boottime_ns(clock.unix_ns(), floor + SECOND) <= clock.now_ns()
 
 
-def inside(body: str, *, limit: int | None = None, userns: bool = False) -> str:
-    """Run `body` in a process of its own, since all of this is about the process."""
-    head = "import os, resource\nfrom hbcore.host.process import realtime\n"
+def run_in_subprocess(body: str, *, limit: int | None = None, userns: bool = False) -> str:
+    """Run `body` in a new process, because it changes process-wide settings, and return its output."""
+    prelude = "import os, resource\nfrom hbcore.host.process import realtime\n"
     if limit is not None:
-        head += f"resource.setrlimit(resource.RLIMIT_MEMLOCK, ({limit}, {limit}))\n"
+        prelude += f"resource.setrlimit(resource.RLIMIT_MEMLOCK, ({limit}, {limit}))\n"
     command = ["unshare", "-Ur"] if userns else []
-    run = subprocess.run(
-        [*command, sys.executable, "-c", head + body], capture_output=True, text=True, timeout=30, check=True
+    result = subprocess.run(
+        [*command, sys.executable, "-c", prelude + body], capture_output=True, text=True, timeout=30, check=True
     )
-    return run.stdout.strip()
+    return result.stdout.strip()
 
 
-def test_real_time_or_a_code_and_children_fall_back() -> None:
-    code, policy, child = inside(
+def test_realtime_is_enabled_or_refused_and_not_inherited_by_children() -> None:
+    code, policy, child = run_in_subprocess(
         "code = realtime.enable_scheduling()\n"
         "print(code, os.sched_getscheduler(0) & 0xff, sep=',', end=',', flush=True)\n"
         "pid = os.fork()\n"
@@ -85,46 +86,51 @@ def test_real_time_or_a_code_and_children_fall_back() -> None:
 
 
 @pytest.mark.parametrize("userns", [False, True])
-def test_asking_for_real_time_changes_nothing_and_is_right(userns: bool) -> None:
-    before, would, after, code = inside(
+def test_realtime_probe_predicts_the_result_without_changing_the_policy(userns: bool) -> None:
+    before, predicted, after, code = run_in_subprocess(
         "resource.setrlimit(resource.RLIMIT_RTPRIO, (0, 0))\n"
-        "print(os.sched_getscheduler(0), realtime.probe_scheduling(), os.sched_getscheduler(0), realtime.enable_scheduling(), sep=',')",
+        "print(os.sched_getscheduler(0), realtime.probe_scheduling(), os.sched_getscheduler(0), "
+        "realtime.enable_scheduling(), sep=',')",
         userns=userns,
     ).split(",")
     assert before == after == str(int(os.SCHED_OTHER))
-    assert would == code and code in ({"realtime-refused"} if userns else {"", "realtime-refused"})
+    assert predicted == code and code in ({"realtime-refused"} if userns else {"", "realtime-refused"})
 
 
-def test_ordinary_undoes_both() -> None:
-    said = inside(
+def test_restore_defaults_resets_scheduling_and_oom_score() -> None:
+    output = run_in_subprocess(
         "realtime.enable_scheduling(); realtime.set_oom_score_adj(); realtime.restore_defaults()\n"
         "print(os.sched_getscheduler(0) & 0xff, open('/proc/self/oom_score_adj').read())"
     )
-    assert said.split()[0] == str(os.SCHED_OTHER)
-    assert int(said.split()[1]) >= 0
+    assert output.split()[0] == str(os.SCHED_OTHER)
+    assert int(output.split()[1]) >= 0
 
 
-LOCKED = "print([l for l in open('/proc/self/status') if l.startswith('VmLck')][0].split()[1])"
-# The trap of safety.md 7: after an mlockall under a limit, allocations fail. Ours must leave the process able to grow.
-GROW = "x = bytearray(64 << 20); x[::4096] = b'y' * len(x[::4096]); print(len(x))"
+PRINT_LOCKED_KB = "print([l for l in open('/proc/self/status') if l.startswith('VmLck')][0].split()[1])"
+# After mlockall under a limit, allocations fail (safety.md 7). `lock_memory` must leave the process able to grow.
+ALLOCATE_64_MIB = "x = bytearray(64 << 20); x[::4096] = b'y' * len(x[::4096]); print(len(x))"
 
 
 def test_memory_is_not_locked_under_a_small_limit() -> None:
-    """In a user namespace every capability shows and does not count."""
-    said = inside(f"print(realtime.lock_memory())\n{LOCKED}\n{GROW}", limit=8 << 20, userns=True)
-    assert said.split() == ["memlock-limit", "0", str(64 << 20)]
+    """In a user namespace the process appears to have every capability, but the limit still applies."""
+    output = run_in_subprocess(
+        f"print(realtime.lock_memory())\n{PRINT_LOCKED_KB}\n{ALLOCATE_64_MIB}", limit=8 << 20, userns=True
+    )
+    assert output.split() == ["memlock-limit", "0", str(64 << 20)]
 
 
-def test_locked_memory_where_allowed_and_it_can_still_grow() -> None:
-    said = inside(f"print(realtime.lock_memory() or 'locked')\n{LOCKED}\n{GROW}").split()
+def test_memory_is_locked_if_permitted_and_can_still_grow() -> None:
+    output = run_in_subprocess(
+        f"print(realtime.lock_memory() or 'locked')\n{PRINT_LOCKED_KB}\n{ALLOCATE_64_MIB}"
+    ).split()
     soft, _ = resource.getrlimit(resource.RLIMIT_MEMLOCK)
-    may = os.geteuid() == 0 or soft == resource.RLIM_INFINITY
-    assert said[0] == ("locked" if may else "memlock-limit")
-    assert (int(said[1]) > 0) is may
-    assert said[2] == str(64 << 20)
+    permitted = os.geteuid() == 0 or soft == resource.RLIM_INFINITY
+    assert output[0] == ("locked" if permitted else "memlock-limit")
+    assert (int(output[1]) > 0) is permitted
+    assert output[2] == str(64 << 20)
 
 
-def test_the_name_of_every_code_has_a_sentence() -> None:
+def test_every_realtime_error_code_has_a_message() -> None:
     from hbcore.messages import CATALOG
 
     for code in ("realtime-refused", "memlock-limit", "memlock-refused", "oom-refused"):

@@ -1,4 +1,8 @@
-"""Floods of datagrams that no key of ours signed: the kernel keeps most of them, and none of the other nodes'."""
+"""The socket filter against floods of unauthenticated datagrams.
+
+During a flood, the kernel must pass every datagram from a trusted source and only a sample of the rest. The filter is
+tested by counting datagrams on real loopback sockets.
+"""
 
 from __future__ import annotations
 
@@ -19,37 +23,37 @@ from hbcore.model.config import SECOND
 SENT = 3200
 
 
-def test_it_begins_with_many_in_a_second_and_ends_a_minute_after_the_last_such_second() -> None:
-    strangers = FloodDetector()
+def test_filter_starts_with_a_flood_and_ends_a_minute_after_it() -> None:
+    detector = FloodDetector()
 
-    def sifted(at_ns: int, known: list[str], strange: int) -> list[str] | None:
-        """Those known, None where nothing is sifted."""
-        before = strangers.allowlist
-        for source in known:
-            strangers.trust(source)
-        changed = strangers.update(at_ns, strange)
-        assert changed is (before != strangers.allowlist)
-        return None if strangers.allowlist is None else sorted(strangers.allowlist)
+    def update_allowlist(at_ns: int, trusted: list[str], rejected: int) -> list[str] | None:
+        """Update the detector and return the sorted allowlist, or None if the filter is off."""
+        before = detector.allowlist
+        for source in trusted:
+            detector.trust(source)
+        changed = detector.update(at_ns, rejected)
+        assert changed is (before != detector.allowlist)
+        return None if detector.allowlist is None else sorted(detector.allowlist)
 
-    assert sifted(SECOND, ["10.0.0.2"], FLOOD_DATAGRAMS_PER_S - 1) is None
-    assert sifted(2 * SECOND, [], 0) is None
-    assert sifted(2 * SECOND + 1, [], FLOOD_DATAGRAMS_PER_S) is None
-    assert sifted(3 * SECOND, [], 0) == ["10.0.0.2"]
+    assert update_allowlist(SECOND, ["10.0.0.2"], FLOOD_DATAGRAMS_PER_S - 1) is None
+    assert update_allowlist(2 * SECOND, [], 0) is None
+    assert update_allowlist(2 * SECOND + 1, [], FLOOD_DATAGRAMS_PER_S) is None
+    assert update_allowlist(3 * SECOND, [], 0) == ["10.0.0.2"]
     assert (
-        sifted(4 * SECOND, ["10.0.0.3"], 0)
-        == sifted(2 * SECOND + FILTER_DURATION_NS, [], 0)
+        update_allowlist(4 * SECOND, ["10.0.0.3"], 0)
+        == update_allowlist(2 * SECOND + FILTER_DURATION_NS, [], 0)
         == ["10.0.0.2", "10.0.0.3"]
     )
-    assert sifted(3 * SECOND + FILTER_DURATION_NS, [], 0) is None
+    assert update_allowlist(3 * SECOND + FILTER_DURATION_NS, [], 0) is None
 
 
-def test_the_newest_known_ones_stay_known() -> None:
-    strangers = FloodDetector()
+def test_allowlist_keeps_the_most_recent_sources() -> None:
+    detector = FloodDetector()
     for number in range(MAX_TRUSTED_SOURCES + 5):
-        strangers.trust(f"10.0.0.{number}")
-    strangers.update(0, FLOOD_DATAGRAMS_PER_S)
-    assert strangers.update(SECOND, 0) and strangers.allowlist is not None
-    assert len(strangers.allowlist) == MAX_TRUSTED_SOURCES and "10.0.0.4" not in strangers.allowlist
+        detector.trust(f"10.0.0.{number}")
+    detector.update(0, FLOOD_DATAGRAMS_PER_S)
+    assert detector.update(SECOND, 0) and detector.allowlist is not None
+    assert len(detector.allowlist) == MAX_TRUSTED_SOURCES and "10.0.0.4" not in detector.allowlist
 
 
 @pytest.mark.parametrize(
@@ -60,31 +64,33 @@ def test_the_newest_known_ones_stay_known() -> None:
         (socket.AF_INET6, "::1", ["::2"], True),
     ],
 )
-def test_all_of_those_known_and_a_part_of_the_rest(family: int, here: str, known: list[str], others: bool) -> None:
-    def heard(source: str) -> int:
+def test_filter_passes_trusted_sources_and_samples_the_rest(
+    family: int, here: str, known: list[str], others: bool
+) -> None:
+    def count_received(source: str) -> int:
         with socket.socket(family, socket.SOCK_DGRAM) as sender:
             sender.bind((source, 0))
             count = 0
             for n in range(SENT):
-                sender.sendto(b"?", ear.getsockname())
+                sender.sendto(b"?", receiver.getsockname())
                 if n % 50 == 49:
                     while True:
                         try:
-                            ear.recv(16)
+                            receiver.recv(16)
                         except BlockingIOError:
                             break
                         count += 1
             return count
 
-    with socket.socket(family, socket.SOCK_DGRAM) as ear:
-        ear.bind((here, 0))
-        ear.setblocking(False)
-        set_filter(ear, known)
+    with socket.socket(family, socket.SOCK_DGRAM) as receiver:
+        receiver.bind((here, 0))
+        receiver.setblocking(False)
+        set_filter(receiver, known)
         if others:
-            assert 0.4 < heard(here) * SAMPLE_ONE_IN / SENT < 1.8, "six standard deviations"
+            assert 0.4 < count_received(here) * SAMPLE_ONE_IN / SENT < 1.8, "six standard deviations"
         if family == socket.AF_INET:
-            assert heard("127.0.0.2") == SENT
+            assert count_received("127.0.0.2") == SENT
         if not others:
-            assert heard(here) == SENT
-        set_filter(ear, None)
-        assert heard(here) == SENT
+            assert count_received(here) == SENT
+        set_filter(receiver, None)
+        assert count_received(here) == SENT

@@ -1,4 +1,7 @@
-"""Ping nodes over real ICMP, in network namespaces."""
+"""Ping nodes, with real ICMP in network namespaces.
+
+Both raw and unprivileged sockets are tested. A reply may count only once, and only for the request that it answers.
+"""
 
 from __future__ import annotations
 
@@ -18,12 +21,12 @@ from hbcore.model.config import MS
 from tests.support.net.netns import NetNamespace, drop_capabilities, in_namespace, ip, namespace_pair
 from tests.support.wait import until
 
-FAR = "10.0.0.2"
+TARGET = "10.0.0.2"
 
 
-def opened(net: NetNamespace, raw: bool = True) -> Pinger:
+def open_pinger(net: NetNamespace, raw: bool = True) -> Pinger:
     with net:
-        # in a new namespace nobody may use the unprivileged kind
+        # A new namespace allows no group to open unprivileged ICMP sockets.
         if not raw:
             Path("/proc/sys/net/ipv4/ping_group_range").write_text("0 0")
         pinger = Pinger(clock)
@@ -32,31 +35,31 @@ def opened(net: NetNamespace, raw: bool = True) -> Pinger:
     return pinger
 
 
-def answers(pinger: Pinger | PingerSet, count: int = 1) -> list[PingReply]:
-    got: list[PingReply] = []
+def receive_replies(pinger: Pinger | PingerSet, count: int = 1) -> list[PingReply]:
+    replies: list[PingReply] = []
 
     def enough() -> bool:
-        got.extend(pinger.drain())
-        return len(got) >= count
+        replies.extend(pinger.drain())
+        return len(replies) >= count
 
     until(enough)
-    return got
+    return replies
 
 
-def reached(pinger: Pinger, target: str) -> None:
-    """Once: a kernel that just made the network may give up looking for a neighbour, and drop the first question."""
+def wait_until_reachable(pinger: Pinger, target: str) -> None:
+    """Ping until the target replies. On a new network, neighbor discovery may fail and drop the first request."""
 
     def answered() -> bool:
         sent_ns = clock.now_ns()
         pinger.send(target, sent_ns)
         time.sleep(0.05)
-        return any(answer.sent_ns == sent_ns for answer in pinger.drain())  # no former one comes any more
+        return any(reply.sent_ns == sent_ns for reply in pinger.drain())  # no earlier reply can arrive after this one
 
     until(answered)
 
 
-class Impostor:
-    """A host that does not answer by itself, but as the test tells it."""
+class ManualResponder:
+    """A host whose kernel ignores pings, so that the test can craft the replies."""
 
     def __init__(self, net: NetNamespace) -> None:
         with net:
@@ -65,13 +68,13 @@ class Impostor:
             self._sock.settimeout(30)
 
     def request(self) -> bytes:
-        """The next ICMP echo request that came."""
+        """Return the next ICMP echo request."""
         while True:
             icmp = self._sock.recv(1000)[20:]
             if icmp[0] == 8:
                 return icmp
 
-    def reply(self, request: bytes, source: str = FAR, cookie: bytes | None = None) -> None:
+    def reply(self, request: bytes, source: str = TARGET, cookie: bytes | None = None) -> None:
         data = bytes(2) + b"\0\0" + request[4:8] + (request[8:] if cookie is None else cookie)
         total = sum(struct.unpack(f"!{len(data) // 2}H", data))
         while total >> 16:
@@ -80,128 +83,128 @@ class Impostor:
         self._sock.sendto(data[:2] + struct.pack("!H", total ^ 0xFFFF) + data[4:], ("10.0.0.1", 0))
 
 
-def both_kinds(raw: bool) -> None:
+def check_echo(raw: bool) -> None:
     a, b = namespace_pair(2)
-    pinger = opened(a, raw)
+    pinger = open_pinger(a, raw)
     poll = select.poll()
     poll.register(pinger.fileno(), select.POLLIN)
     assert pinger.drain() == [] and pinger.is_drained
     before = clock.now_ns()
-    assert pinger.send(FAR, before)
+    assert pinger.send(TARGET, before)
     assert poll.poll(30_000)
     assert pinger.send("10.0.1.2", before + 1)
-    got = answers(pinger, 2)
-    assert {(x.target, x.sent_ns) for x in got} == {(FAR, before), ("10.0.1.2", before + 1)}
-    assert all(before <= x.at_ns <= clock.now_ns() for x in got)
+    replies = receive_replies(pinger, 2)
+    assert {(reply.target, reply.sent_ns) for reply in replies} == {(TARGET, before), ("10.0.1.2", before + 1)}
+    assert all(before <= reply.at_ns <= clock.now_ns() for reply in replies)
     assert (pinger.sent, pinger.send_errors, pinger.unmatched) == (2, 0, 0)
 
-    # an answer's time is that of its arrival
-    def stamping() -> bool:
-        pinger.send(FAR, clock.now_ns())
+    # A reply is timestamped on arrival, not when it is read.
+    def timestamps_enabled() -> bool:
+        pinger.send(TARGET, clock.now_ns())
         time.sleep(0.02)
-        return all(clock.now_ns() - x.at_ns > 10 * MS for x in answers(pinger))
+        return all(clock.now_ns() - reply.at_ns > 10 * MS for reply in receive_replies(pinger))
 
-    until(stamping)  # the kernel starts it a moment after the first socket asked
+    until(timestamps_enabled)  # the kernel enables timestamping shortly after the first socket requests it
     sent = clock.now_ns()
-    assert pinger.send(FAR, sent)
+    assert pinger.send(TARGET, sent)
     time.sleep(1)
     read = clock.now_ns()
-    (late,) = answers(pinger)
+    (late,) = receive_replies(pinger)
     assert late.at_ns < read - 500 * MS
-    # a request that goes nowhere
+    # There is no route to this target.
     assert not pinger.send("192.0.2.1", sent)
     assert pinger.send_errors == 1
-    # silence is no answer
-    Impostor(b)
-    assert pinger.send(FAR, sent)
+    # The target stops replying.
+    ManualResponder(b)
+    assert pinger.send(TARGET, sent)
     time.sleep(0.2)
     assert pinger.drain() == []
 
 
 @in_namespace
-def test_raw_socket() -> None:
-    both_kinds(raw=True)
+def test_echo_with_raw_socket() -> None:
+    check_echo(raw=True)
 
 
 @in_namespace
-def test_unprivileged_socket() -> None:
-    both_kinds(raw=False)
+def test_echo_with_unprivileged_socket() -> None:
+    check_echo(raw=False)
 
 
-def impostors(raw: bool) -> None:
+def check_invalid_replies(raw: bool) -> None:
     a, b = namespace_pair()
     with b:
         ip("address add 10.0.0.99/24 dev eth0")
-    pinger, far = opened(a, raw), Impostor(b)
-    assert pinger.send(FAR, 111)
-    first = far.request()
+    pinger, responder = open_pinger(a, raw), ManualResponder(b)
+    assert pinger.send(TARGET, 111)
+    first = responder.request()
     assert len(first) == 8 + COOKIE_BYTES
-    far.reply(first, cookie=bytes(COOKIE_BYTES))  # guessed
-    far.reply(first, cookie=b"")
-    far.reply(first, cookie=first[8:] + b"more")
-    far.reply(first, source="10.0.0.99")  # another host's word
+    responder.reply(first, cookie=bytes(COOKIE_BYTES))  # guessed
+    responder.reply(first, cookie=b"")
+    responder.reply(first, cookie=first[8:] + b"more")
+    responder.reply(first, source="10.0.0.99")  # wrong source
     until(lambda: not pinger.drain() and pinger.unmatched == 4)
-    far.reply(first)
-    assert [(x.target, x.sent_ns) for x in answers(pinger)] == [(FAR, 111)]
-    far.reply(first)  # once is enough
+    responder.reply(first)
+    assert [(reply.target, reply.sent_ns) for reply in receive_replies(pinger)] == [(TARGET, 111)]
+    responder.reply(first)  # duplicate
     until(lambda: not pinger.drain() and pinger.unmatched == 5)
-    # a late answer tells of its own request, not of the newest; cookies never repeat
-    assert pinger.send(FAR, 222) and pinger.send(FAR, 333)
-    second, third = far.request(), far.request()
+    # A late reply matches its own request, not the latest one, because cookies never repeat.
+    assert pinger.send(TARGET, 222) and pinger.send(TARGET, 333)
+    second, third = responder.request(), responder.request()
     assert len({first[8:], second[8:], third[8:]}) == 3
-    far.reply(second)
-    assert [x.sent_ns for x in answers(pinger)] == [222]
-    # nor does one count that was asked by a life before this
+    responder.reply(second)
+    assert [reply.sent_ns for reply in receive_replies(pinger)] == [222]
+    # A reply to a request from before the socket was reopened is ignored.
     with a:
         pinger.close()
         pinger.open()
-    far.reply(third)
+    responder.reply(third)
     time.sleep(0.1)
     assert pinger.drain() == []
 
 
 @in_namespace
-def test_forged_repeated_and_old_answers_do_not_count_raw() -> None:
-    impostors(raw=True)
+def test_raw_socket_ignores_forged_duplicate_and_stale_replies() -> None:
+    check_invalid_replies(raw=True)
 
 
 @in_namespace
-def test_forged_repeated_and_old_answers_do_not_count_unprivileged() -> None:
-    impostors(raw=False)
+def test_unprivileged_socket_ignores_forged_duplicate_and_stale_replies() -> None:
+    check_invalid_replies(raw=False)
 
 
 @in_namespace
-def test_the_requests_remembered_are_bounded() -> None:
+def test_outstanding_requests_are_bounded() -> None:
     a, b = namespace_pair()
-    pinger, far = opened(a), Impostor(b)
-    assert pinger.send(FAR, 1)
-    oldest = far.request()
+    pinger, responder = open_pinger(a), ManualResponder(b)
+    assert pinger.send(TARGET, 1)
+    oldest = responder.request()
     for n in range(MAX_OUTSTANDING):
-        assert pinger.send(FAR, 2 + n)
-    far.reply(oldest)
+        assert pinger.send(TARGET, 2 + n)
+    responder.reply(oldest)
     until(lambda: not pinger.drain() and pinger.unmatched == 1)
 
 
 @in_namespace
-def test_a_flood_is_read_in_portions() -> None:
+def test_reply_backlog_is_drained_in_batches() -> None:
     a, _ = namespace_pair()
-    pinger = opened(a)
-    got: list[PingReply] = []
+    pinger = open_pinger(a)
+    replies: list[PingReply] = []
 
-    def left_some() -> bool:
+    def backlog_remains() -> bool:
         for _ in range(50):
-            pinger.send(FAR, pinger.sent)
-        got.extend(pinger.drain(20))
+            pinger.send(TARGET, pinger.sent)
+        replies.extend(pinger.drain(20))
         return not pinger.is_drained
 
-    until(left_some)
-    got += answers(pinger, pinger.sent - len(got))
+    until(backlog_remains)
+    replies += receive_replies(pinger, pinger.sent - len(replies))
     assert pinger.is_drained
-    assert [x.sent_ns for x in got] == list(range(pinger.sent))
+    assert [reply.sent_ns for reply in replies] == list(range(pinger.sent))
 
 
 @in_namespace
-def test_without_any_right() -> None:
+def test_open_without_privileges_is_denied() -> None:
     drop_capabilities()
     with pytest.raises(LinkError) as caught:
         Pinger(clock).open()
@@ -209,26 +212,26 @@ def test_without_any_right() -> None:
     assert caught.value.code in MESSAGES
 
 
-# -- IPv6, and several asked as one ------------------------------------------------------------------------------------
+# -- IPv6 and ping groups ----------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("raw", [True, False], ids=["raw", "unprivileged"])
-def test_ipv6_by_either_kind_of_socket(raw: bool) -> None:
-    six_raw() if raw else six_unprivileged()
+def test_ipv6_echo_with_raw_and_unprivileged_sockets(raw: bool) -> None:
+    check_ipv6_raw() if raw else check_ipv6_unprivileged()
 
 
 @in_namespace
-def six_raw() -> None:
-    six_is_asked(raw=True)
+def check_ipv6_raw() -> None:
+    check_ipv6(raw=True)
 
 
 @in_namespace
-def six_unprivileged() -> None:
-    six_is_asked(raw=False)
+def check_ipv6_unprivileged() -> None:
+    check_ipv6(raw=False)
 
 
-def six_is_asked(*, raw: bool) -> None:
-    """Of the whole network and of one cable alone; who is not there answers nothing."""
+def check_ipv6(*, raw: bool) -> None:
+    """Check that global and link-local addresses reply, and that an unused address does not."""
     a, b = namespace_pair()
     for net, host in ((a, 1), (b, 2)):
         with net:
@@ -241,11 +244,11 @@ def six_is_asked(*, raw: bool) -> None:
         pinger.open()
         assert pinger.raw is raw
         for target in ("fd00::2", "fe80::2%eth0"):
-            reached(pinger, target)
+            wait_until_reachable(pinger, target)
             sent_ns = clock.now_ns()
             assert pinger.send(target, sent_ns)
-            (answer,) = answers(pinger)
-            assert (answer.target, answer.sent_ns) == (target, sent_ns) and answer.at_ns >= sent_ns
+            (reply,) = receive_replies(pinger)
+            assert (reply.target, reply.sent_ns) == (target, sent_ns) and reply.at_ns >= sent_ns
         pinger.send("fd00::3", clock.now_ns())
         assert not pinger.send("fe80::2%eth7", clock.now_ns())
     time.sleep(0.1)
@@ -253,19 +256,23 @@ def six_is_asked(*, raw: bool) -> None:
 
 
 @in_namespace
-def test_a_group_is_up_while_any_of_it_answers() -> None:
+def test_ping_group_is_up_while_any_member_replies() -> None:
     a, b = namespace_pair()
     with b:
         ip("address add fd00::2/64 dev eth0 nodad")
     with a:
         ip("address add fd00::1/64 dev eth0 nodad")
-        pingers = PingerSet({"routers": ("10.0.0.9", FAR, "fd00::2"), "nobody": ("10.0.0.9",)}, clock, ipv6=True)
+        pingers = PingerSet({"routers": ("10.0.0.9", TARGET, "fd00::2"), "nobody": ("10.0.0.9",)}, clock, ipv6=True)
         pingers.open()
-        for name in ("routers", "nobody", FAR):
+        for name in ("routers", "nobody", TARGET):
             pingers.send(name, 5)
-        got = answers(pingers, 3)
-        assert sorted((answer.target, answer.sent_ns) for answer in got) == [(FAR, 5), ("routers", 5), ("routers", 5)]
+        replies = receive_replies(pingers, 3)
+        assert sorted((reply.target, reply.sent_ns) for reply in replies) == [
+            (TARGET, 5),
+            ("routers", 5),
+            ("routers", 5),
+        ]
         with b:
             ip("address del fd00::2/64 dev eth0")
         pingers.send("routers", 6)
-        assert [(answer.target, answer.sent_ns) for answer in answers(pingers)] == [("routers", 6)]
+        assert [(reply.target, reply.sent_ns) for reply in receive_replies(pingers)] == [("routers", 6)]

@@ -1,4 +1,7 @@
-"""What a link brought that is no beat of ours, and who sent it: real datagrams between two network namespaces."""
+"""Classification of rejected datagrams, with real sockets in two network namespaces.
+
+Each kind of invalid datagram must produce its own message code in `LinkSet.recent_rejections`.
+"""
 
 from __future__ import annotations
 
@@ -15,44 +18,48 @@ from tests.support.net.netns import NetNamespace, in_namespace, namespace_pair
 from tests.support.wait import until
 
 LINK = LinkConfig("eth0", Media.BCAST, "eth0", "", 694)
-OURS = ClusterConfig("web", ("node1", "node2"), (LINK,), (), ())
-THEIRS = replace(OURS, cluster="mail")
-KEY, OTHER = (AuthKey(1, AuthMethod.SHA256, secret * 32) for secret in (b"k", b"o"))
+LOCAL_CONFIG = ClusterConfig("web", ("node1", "node2"), (LINK,), (), ())
+FOREIGN_CONFIG = replace(LOCAL_CONFIG, cluster="mail")
+KEY, OTHER_KEY = (AuthKey(1, AuthMethod.SHA256, secret * 32) for secret in (b"k", b"o"))
 
 
-def opened(net: NetNamespace) -> LinkSet:
+def open_link_set(net: NetNamespace) -> LinkSet:
     with net:
-        carriers = LinkSet(OURS, clock)
-        carriers.open()
-    return carriers
+        links = LinkSet(LOCAL_CONFIG, clock)
+        links.open()
+    return links
 
 
-def told(net: NetNamespace, data: bytes, carriers: LinkSet) -> tuple[str, str, str]:
-    """Code, source and number of the key of the datagram that came last."""
-    carriers._rejections.clear()
+def send_invalid(net: NetNamespace, data: bytes, links: LinkSet) -> tuple[str, str, str]:
+    """Send a datagram and return the code, source address and key ID of its rejection."""
+    links._rejections.clear()
     send_datagram(net, data, "10.0.0.255")
-    until(lambda: [carriers.drain(100, Keyring(1, (KEY,))), carriers.recent_rejections][1])
-    code, details = carriers.recent_rejections["eth0"]
+    until(lambda: [links.drain(100, Keyring(1, (KEY,))), links.recent_rejections][1])
+    code, details = links.recent_rejections["eth0"]
     return code, details["source"], details["key"]
 
 
 @in_namespace
-def test_each_reason_is_told_apart_and_names_its_source() -> None:
+def test_rejection_reports_its_reason_and_source() -> None:
     a, b = namespace_pair()
-    node2 = opened(b)
+    node2 = open_link_set(b)
 
-    def beat(config: ClusterConfig) -> Heartbeat:
+    def heartbeat(config: ClusterConfig) -> Heartbeat:
         return Heartbeat(HeartbeatHeader(config.cluster_id, 0, 1, 1, 1, 5), NodeReport())
 
-    assert told(a, encode(beat(OURS), OTHER), node2) == ("link-wrong-key", "10.0.0.1", "1")
-    assert told(a, encode(beat(OURS), replace(KEY, id=2)), node2) == ("link-unknown-key", "10.0.0.1", "2")
-    assert told(a, encode(beat(THEIRS), KEY), node2)[0] == "link-foreign-cluster"
-    assert told(a, encode(beat(THEIRS), OTHER), node2)[0] == "link-stranger"
-    assert told(a, encode(beat(THEIRS), replace(OTHER, id=9)), node2)[0] == "link-stranger"
-    assert told(a, b"###\nt=status\n", node2)[0] == "link-old-heartbeat"
-    assert told(a, b"M-SEARCH * HTTP/1.1\r\n", node2)[0] == "link-no-beats"
-    assert told(a, b"\x89hbc\x07" + bytes(60), node2)[0] == "link-other-version"
-    send_datagram(a, encode(beat(OURS), KEY), "10.0.0.255")
-    heard = []
-    until(lambda: heard.extend(node2.drain(100, Keyring(1, (KEY,)))) or heard)  # type: ignore[func-returns-value]
-    assert heard[0].link == "eth0" and heard[0].message == beat(OURS)
+    assert send_invalid(a, encode(heartbeat(LOCAL_CONFIG), OTHER_KEY), node2) == ("link-wrong-key", "10.0.0.1", "1")
+    assert send_invalid(a, encode(heartbeat(LOCAL_CONFIG), replace(KEY, id=2)), node2) == (
+        "link-unknown-key",
+        "10.0.0.1",
+        "2",
+    )
+    assert send_invalid(a, encode(heartbeat(FOREIGN_CONFIG), KEY), node2)[0] == "link-foreign-cluster"
+    assert send_invalid(a, encode(heartbeat(FOREIGN_CONFIG), OTHER_KEY), node2)[0] == "link-stranger"
+    assert send_invalid(a, encode(heartbeat(FOREIGN_CONFIG), replace(OTHER_KEY, id=9)), node2)[0] == "link-stranger"
+    assert send_invalid(a, b"###\nt=status\n", node2)[0] == "link-old-heartbeat"
+    assert send_invalid(a, b"M-SEARCH * HTTP/1.1\r\n", node2)[0] == "link-no-beats"
+    assert send_invalid(a, b"\x89hbc\x07" + bytes(60), node2)[0] == "link-other-version"
+    send_datagram(a, encode(heartbeat(LOCAL_CONFIG), KEY), "10.0.0.255")
+    received = []
+    until(lambda: received.extend(node2.drain(100, Keyring(1, (KEY,)))) or received)  # type: ignore[func-returns-value]
+    assert received[0].link == "eth0" and received[0].message == heartbeat(LOCAL_CONFIG)

@@ -1,4 +1,7 @@
-"""UDP links over real sockets and real devices, in network namespaces."""
+"""UDP links, with real sockets and interfaces in network namespaces.
+
+The tests check which datagrams arrive on which link, their timestamps, and each link's counters and error code.
+"""
 
 from __future__ import annotations
 
@@ -30,11 +33,11 @@ from tests.support.links.udp import (
 from tests.support.net.netns import NetNamespace, drop_capabilities, in_namespace, ip, namespace_pair
 from tests.support.wait import until
 
-# -- the way of a beat -------------------------------------------------------------------------------------------------
+# -- Sending and receiving ---------------------------------------------------------------------------------------------
 
 
 @in_namespace
-def test_unicast_with_the_same_lines_on_both_nodes() -> None:
+def test_unicast_with_identical_config_on_both_nodes() -> None:
     a, b = namespace_pair()
     node1, node2 = open_links(a, *UCAST_BOTH), open_links(b, *UCAST_BOTH)
     assert (node1.stats["eth0>10.0.0.1"].is_local, node1.stats["eth0>10.0.0.2"].is_local) == (True, False)
@@ -44,12 +47,12 @@ def test_unicast_with_the_same_lines_on_both_nodes() -> None:
     assert [(d.link, d.data, d.source) for d in receive_datagrams(node2)] == [("eth0>10.0.0.1", b"one", "10.0.0.1")]
     assert [(d.link, d.data, d.source) for d in receive_datagrams(node1)] == [("eth0>10.0.0.2", b"two", "10.0.0.2")]
     assert stays_silent(node1) and stays_silent(node2)
-    mine, theirs = node1.stats["eth0>10.0.0.1"], node1.stats["eth0>10.0.0.2"]
-    assert (mine.sent, mine.received, theirs.sent, theirs.received, theirs.error_code) == (0, 0, 1, 1, "")
+    local, remote = node1.stats["eth0>10.0.0.1"], node1.stats["eth0>10.0.0.2"]
+    assert (local.sent, local.received, remote.sent, remote.received, remote.error_code) == (0, 0, 1, 1, "")
 
 
 @in_namespace
-def test_one_descriptor_tells_of_all_sockets_and_stays() -> None:
+def test_one_descriptor_polls_all_sockets_and_survives_reopening() -> None:
     a, b = namespace_pair(2)
     node1 = open_links(a, *UCAST_BOTH, mcast("eth1"))
     node2 = open_links(b, *UCAST_BOTH, mcast("eth1"))
@@ -68,33 +71,33 @@ def test_one_descriptor_tells_of_all_sockets_and_stays() -> None:
 
 
 @in_namespace
-def test_each_kind_of_datagram_over_the_wire() -> None:
+def test_valid_and_invalid_datagrams_are_classified_after_transmission() -> None:
     a, b = namespace_pair()
     node1 = open_links(a, *UCAST_BOTH)
     cluster, key = b"webpair1", AuthKey(1, AuthMethod.SHA1, b"secret")
-    beat = Heartbeat(HeartbeatHeader(cluster, 1, 1, 1, 1, 5), NodeReport())
-    good = encode(beat, key)
+    heartbeat = Heartbeat(HeartbeatHeader(cluster, 1, 1, 1, 1, 5), NodeReport())
+    good = encode(heartbeat, key)
     sent: dict[bytes, Heartbeat | RejectReason] = {
-        good: beat,
-        encode(beat, AuthKey(1, AuthMethod.SHA1, b"another")): RejectReason.BAD_SIGNATURE,
-        encode(beat, AuthKey(2, AuthMethod.SHA1, b"secret")): RejectReason.UNKNOWN_KEY,
+        good: heartbeat,
+        encode(heartbeat, AuthKey(1, AuthMethod.SHA1, b"another")): RejectReason.BAD_SIGNATURE,
+        encode(heartbeat, AuthKey(2, AuthMethod.SHA1, b"secret")): RejectReason.UNKNOWN_KEY,
         encode(Heartbeat(HeartbeatHeader(b"another1", 1, 1, 1, 1, 5), NodeReport()), key): RejectReason.FOREIGN_CLUSTER,
         good[:-1]: RejectReason.TRUNCATED,
         b"": RejectReason.TRUNCATED,
         good + bytes(MAX_BYTES): RejectReason.OVERSIZED,
-        bytes(60_000): RejectReason.OVERSIZED,  # in fragments
+        bytes(60_000): RejectReason.OVERSIZED,  # fragmented
         b"###\n" + bytes(3000): RejectReason.LEGACY_HEARTBEAT,
         b"hello": RejectReason.BAD_MAGIC,
     }
     for data in sent:
         send_datagram(b, data, "10.0.0.1")
-    got = receive_datagrams(node1, len(sent))
-    assert [decode(d.data, Keyring(1, (key,)), cluster, 2) for d in got] == list(sent.values())
-    assert max(len(d.data) for d in got) == MAX_BYTES + 1
+    received = receive_datagrams(node1, len(sent))
+    assert [decode(d.data, Keyring(1, (key,)), cluster, 2) for d in received] == list(sent.values())
+    assert max(len(d.data) for d in received) == MAX_BYTES + 1
 
 
 @in_namespace
-def test_the_peers_other_address_is_heard_and_a_broadcast_is_not() -> None:
+def test_ucast_link_accepts_another_peer_address_but_no_broadcast() -> None:
     a, b = namespace_pair()
     with b:
         ip("address add 10.0.0.99/24 dev eth0")
@@ -109,7 +112,7 @@ def test_the_peers_other_address_is_heard_and_a_broadcast_is_not() -> None:
 
 
 @in_namespace
-def test_only_the_named_device_is_listened_to() -> None:
+def test_link_receives_only_on_its_configured_interface() -> None:
     a, b = namespace_pair(2)
     node1 = open_links(a, *UCAST_BOTH)
     send_datagram(b, b"x", "10.0.1.1", "eth1")
@@ -120,27 +123,27 @@ def test_only_the_named_device_is_listened_to() -> None:
     assert sum(h.received for h in node1.stats.values()) == 1
 
 
-# -- multicast ---------------------------------------------------------------------------------------------------------
+# -- Multicast ---------------------------------------------------------------------------------------------------------
 
 
 @in_namespace
-def test_multicast_on_two_devices_does_not_leak() -> None:
+def test_multicast_does_not_leak_between_interfaces() -> None:
     a, b = namespace_pair(2)
     node1 = open_links(a, mcast("eth0"), mcast("eth1"))
-    only = open_links(b, mcast("eth1"))
-    only.send(b"by eth1")
+    eth1_sender = open_links(b, mcast("eth1"))
+    eth1_sender.send(b"by eth1")
     assert [(d.link, d.source) for d in receive_datagrams(node1)] == [("eth1@" + GROUP, "10.0.1.2")]
     assert stays_silent(node1)
-    both = open_links(b, mcast("eth0"))
-    both.send(b"by eth0")
+    eth0_sender = open_links(b, mcast("eth0"))
+    eth0_sender.send(b"by eth0")
     assert [(d.link, d.source) for d in receive_datagrams(node1)] == [("eth0@" + GROUP, "10.0.0.2")]
     assert stays_silent(node1)
     assert [h.received for h in node1.stats.values()] == [1, 1]
 
 
 @in_namespace
-def test_what_other_programs_joined_does_not_come_here() -> None:
-    """Neither another group, nor ours on another device, nor a group on the unicast socket of the same port."""
+def test_multicast_memberships_of_other_sockets_are_ignored() -> None:
+    """Covers another group, the same group on another interface, and leaks into the unicast socket on the port."""
     a, b = namespace_pair(2)
     node1 = open_links(a, mcast("eth0"), *UCAST_BOTH)
     with a, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as other:
@@ -152,14 +155,14 @@ def test_what_other_programs_joined_does_not_come_here() -> None:
         other.bind(("225.100.0.2", PORT))
         other.settimeout(5)
         send_datagram(b, b"other group", "225.100.0.2", "eth0")
-        assert other.recv(100) == b"other group"  # it did come to this machine
+        assert other.recv(100) == b"other group"  # proves that the datagram reached this host
         send_datagram(b, b"other device", GROUP, "eth1")
         assert stays_silent(node1)
         assert not any(h.received or h.stray for h in node1.stats.values())
 
 
 @in_namespace
-def test_multicast_and_unicast_live_on_one_port() -> None:
+def test_multicast_and_unicast_share_a_port() -> None:
     a, b = namespace_pair()
     node1, node2 = open_links(a, *UCAST_BOTH, mcast()), open_links(b, mcast(), *UCAST_BOTH)
     node1.send(b"x")
@@ -168,7 +171,7 @@ def test_multicast_and_unicast_live_on_one_port() -> None:
 
 
 @in_namespace
-def test_own_multicast_comes_back_only_where_loop_is_on() -> None:
+def test_own_multicast_is_received_only_with_loop_enabled() -> None:
     a, _ = namespace_pair()
     looped, plain = open_links(a, mcast(loop=True)), open_links(a, mcast(group="225.100.0.2"))
     looped.send(b"x")
@@ -178,7 +181,7 @@ def test_own_multicast_comes_back_only_where_loop_is_on() -> None:
 
 
 @in_namespace
-def test_time_to_live() -> None:
+def test_multicast_uses_the_configured_ttl() -> None:
     a, b = namespace_pair()
     node1 = open_links(a, LinkConfig("m", Media.MCAST, "eth0", GROUP, PORT, 3, False))
     with b, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
@@ -192,11 +195,11 @@ def test_time_to_live() -> None:
     assert struct.unpack("=i", ancillary[0][2]) == (3,)
 
 
-# -- devices come and go -----------------------------------------------------------------------------------------------
+# -- Interface changes -------------------------------------------------------------------------------------------------
 
 
 @in_namespace
-def test_a_device_goes_down_and_comes_up() -> None:
+def test_link_recovers_after_its_interface_goes_down_and_up() -> None:
     a, b = namespace_pair()
     node1, node2 = open_links(a, *UCAST_BOTH, mcast()), open_links(b, *UCAST_BOTH, mcast())
     links = ("eth0>10.0.0.2", "eth0@" + GROUP)
@@ -204,9 +207,9 @@ def test_a_device_goes_down_and_comes_up() -> None:
         ip("link set eth0 down")
     node1.send(b"lost")
     for name in links:
-        health = node1.stats[name]
-        assert (health.sent, health.send_errors, health.error_code) == (0, 1, "link-unreachable"), name
-        assert health.details["device"] == "eth0"
+        stats = node1.stats[name]
+        assert (stats.sent, stats.send_errors, stats.error_code) == (0, 1, "link-unreachable"), name
+        assert stats.details["device"] == "eth0"
     assert node1.drain() == []
     with a:
         ip("link set eth0 up")
@@ -221,7 +224,7 @@ def test_a_device_goes_down_and_comes_up() -> None:
 
 
 @in_namespace
-def test_a_device_vanishes_and_another_of_its_name_comes() -> None:
+def test_link_recovers_after_its_interface_is_recreated() -> None:
     a, b = namespace_pair()
     node1 = open_links(a, *UCAST_BOTH, mcast())
     fd = node1.fileno()
@@ -241,22 +244,22 @@ def test_a_device_vanishes_and_another_of_its_name_comes() -> None:
         ip("address add 10.0.0.2/24 dev eth0")
         ip("link set eth0 up")
     node2 = open_links(b, *UCAST_BOTH, mcast())
-    got: set[str] = set()
+    received: set[str] = set()
 
-    def heard_on_all() -> bool:
+    def received_on_all() -> bool:
         node1.send(b"back")
         node2.send(b"back")
-        got.update("1 " + d.link for d in node1.drain())
-        got.update("2 " + d.link for d in node2.drain())
-        return got == {"1 eth0>10.0.0.2", "1 eth0@" + GROUP, "2 eth0>10.0.0.1", "2 eth0@" + GROUP}
+        received.update("1 " + d.link for d in node1.drain())
+        received.update("2 " + d.link for d in node2.drain())
+        return received == {"1 eth0>10.0.0.2", "1 eth0@" + GROUP, "2 eth0>10.0.0.1", "2 eth0@" + GROUP}
 
-    until(heard_on_all)
+    until(received_on_all)
     assert node1.fileno() == fd
     assert {h.error_code for h in node1.stats.values()} == {""}
 
 
 @in_namespace
-def test_a_missing_device_is_no_error_at_the_start() -> None:
+def test_interface_missing_at_startup_is_used_once_it_appears() -> None:
     net = NetNamespace()
     node1 = open_links(net, ucast("10.9.0.2", "eth9"), mcast("eth9"))
     assert {h.error_code for h in node1.stats.values()} == {"link-no-device"}
@@ -274,7 +277,7 @@ def test_a_missing_device_is_no_error_at_the_start() -> None:
 
 
 @in_namespace
-def test_an_address_that_became_mine_is_not_spoken_to() -> None:
+def test_nothing_is_sent_to_an_address_that_became_local() -> None:
     a, _ = namespace_pair()
     node1 = open_links(a, *UCAST_BOTH)
     with a:
@@ -285,41 +288,41 @@ def test_an_address_that_became_mine_is_not_spoken_to() -> None:
     assert node1.stats["eth0>10.0.0.2"].sent == 0
 
 
-# -- time and queues ---------------------------------------------------------------------------------------------------
+# -- Timestamps and queues ---------------------------------------------------------------------------------------------
 
 
 @in_namespace
-def test_stamps_are_of_the_arrival_not_of_the_reading() -> None:
+def test_timestamp_is_arrival_time_not_read_time() -> None:
     a, b = namespace_pair()
     node1, node2 = open_links(a, *UCAST_BOTH, mcast()), open_links(b, *UCAST_BOTH, mcast())
 
-    def stamping() -> bool:
+    def timestamps_enabled() -> bool:
         node1.send(b"")
         time.sleep(0.02)
         return all(clock.now_ns() - d.at_ns > 10 * MS for d in receive_datagrams(node2, 2))
 
-    until(stamping)  # the kernel starts it a moment after the first socket asked
+    until(timestamps_enabled)  # the kernel enables timestamping shortly after the first socket requests it
     before = clock.now_ns()
     node1.send(b"early")
     time.sleep(0.1)
     between = clock.now_ns()
     node1.send(b"late")
-    got = receive_datagrams(node2, 4)
-    assert [d.data for d in got if d.link == "eth0>10.0.0.1"] == [b"early", b"late"]
-    for datagram in got:
+    received = receive_datagrams(node2, 4)
+    assert [d.data for d in received if d.link == "eth0>10.0.0.1"] == [b"early", b"late"]
+    for datagram in received:
         if datagram.data == b"early":
             assert before - MS <= datagram.at_ns < between - MS
         else:
             assert datagram.at_ns >= between - MS
-    assert len(got) == 4
+    assert len(received) == 4
 
 
 @in_namespace
-def test_a_beat_is_never_older_than_the_last_time_its_queue_was_empty() -> None:
-    """What a step of the wall clock between arrival and reading would do: the stamps are wrong, the floor holds."""
+def test_timestamp_is_never_before_the_queue_was_last_empty() -> None:
+    """A wall clock step between arrival and reading makes the kernel's timestamp wrong; the lower bound still holds."""
     a, b = namespace_pair()
 
-    class Stepped:
+    class SteppedClock:
         now_ns = staticmethod(clock.now_ns)
         floors: list[int] = []
 
@@ -327,24 +330,24 @@ def test_a_beat_is_never_older_than_the_last_time_its_queue_was_empty() -> None:
             self.floors.append(floor_ns)
             return clock.to_boottime_ns(realtime_ns - 3600 * SECOND, floor_ns)
 
-    node1 = open_links(a, *UCAST_BOTH, clock=Stepped())
-    empty = clock.now_ns()
+    node1 = open_links(a, *UCAST_BOTH, clock=SteppedClock())
+    drained_ns = clock.now_ns()
     assert node1.drain() == []
     send_datagram(b, b"x", "10.0.0.1")
-    (got,) = receive_datagrams(node1)
-    assert empty <= Stepped.floors[-1] <= got.at_ns <= clock.now_ns()
+    (received,) = receive_datagrams(node1)
+    assert drained_ns <= SteppedClock.floors[-1] <= received.at_ns <= clock.now_ns()
 
 
 @in_namespace
-def test_drain_reads_all_that_four_deadtimes_bring() -> None:
+def test_receive_queue_holds_four_deadtimes_of_heartbeats() -> None:
     a, b = namespace_pair(2)
-    timing = Timing(keepalive_ns=20 * MS, deadtime_ns=10 * SECOND)  # 500 beats a deadtime
-    lines = (*UCAST_BOTH, mcast("eth1"))
-    node1, node2 = open_links(a, *lines, timing=timing), open_links(b, *lines, timing=timing)
+    timing = Timing(keepalive_ns=20 * MS, deadtime_ns=10 * SECOND)  # 500 heartbeats per deadtime
+    configs = (*UCAST_BOTH, mcast("eth1"))
+    node1, node2 = open_links(a, *configs, timing=timing), open_links(b, *configs, timing=timing)
     for n in range(2000):
         node1.send(n.to_bytes(4, "big") + bytes(MAX_BYTES - 4))
         if n % 50 == 0:
-            time.sleep(0.005)  # a burst would be lost on the way, in the device
+            time.sleep(0.005)  # the interface's queue would drop a longer burst
     part = node2.drain(100)
     assert (len(part), node2.is_drained) == (100, False)
     rest = receive_datagrams(node2, 3900)
@@ -356,7 +359,7 @@ def test_drain_reads_all_that_four_deadtimes_bring() -> None:
 
 
 @in_namespace
-def test_what_found_no_room_is_counted() -> None:
+def test_receive_queue_overflow_is_counted() -> None:
     a, b = namespace_pair()
     node1, node2 = open_links(a, *UCAST_BOTH), open_links(b, *UCAST_BOTH)
     for n in range(5000):
@@ -364,65 +367,65 @@ def test_what_found_no_room_is_counted() -> None:
         if n % 50 == 0:
             time.sleep(0.005)
     time.sleep(0.5)
-    kept = len(node2.drain())
+    delivered = len(node2.drain())
     node1.send(b"one more carries the count")
-    kept += len(receive_datagrams(node2))
-    assert node2.stats["eth0>10.0.0.1"].dropped == 5001 - kept > 0
+    delivered += len(receive_datagrams(node2))
+    assert node2.stats["eth0>10.0.0.1"].dropped == 5001 - delivered > 0
 
 
-# -- refusals ----------------------------------------------------------------------------------------------------------
+# -- Errors on opening -------------------------------------------------------------------------------------------------
 
 
-def refused(net: NetNamespace | contextlib.nullcontext[None], *links: LinkConfig) -> LinkError:
+def expect_open_error(net: NetNamespace | contextlib.nullcontext[None], *links: LinkConfig) -> LinkError:
     try:
         open_links(net, *links)
     except LinkError as error:
         assert error.code in MESSAGES
         return error
-    raise AssertionError("it was opened")
+    raise AssertionError("expected a LinkError")
 
 
 @in_namespace
-def test_a_port_that_is_taken() -> None:
+def test_busy_port_is_reported_and_used_once_free() -> None:
     a, b = namespace_pair()
     first = open_links(a, *UCAST_BOTH)
     second = open_links(a, *UCAST_BOTH)
-    for health in second.stats.values():
-        assert (health.error_code, health.details["port"], health.details["device"]) == (
+    for stats in second.stats.values():
+        assert (stats.error_code, stats.details["port"], stats.details["device"]) == (
             "link-port-busy",
             "694",
             "eth0",
         )
     node2 = open_links(b, *UCAST_BOTH)
     node2.send(b"x")
-    assert len(receive_datagrams(first)) == 1  # the first one still hears
+    assert len(receive_datagrams(first)) == 1  # the first socket still receives
     first.close()
 
-    def hears() -> bool:
+    def receives() -> bool:
         second.send(b"now")
         node2.send(b"x")
         return bool(second.drain())
 
-    until(hears)  # the port is used as soon as it is free
+    until(receives)  # the port is used as soon as it is free
 
 
 @in_namespace
-def test_a_bad_group_is_refused_and_nothing_stays_open() -> None:
+def test_invalid_multicast_group_fails_and_leaves_no_socket_open() -> None:
     a, _ = namespace_pair()
-    assert refused(a, *UCAST_BOTH, mcast(group="10.0.0.77")).code == "link-open-failed"
+    assert expect_open_error(a, *UCAST_BOTH, mcast(group="10.0.0.77")).code == "link-open-failed"
     open_links(a, *UCAST_BOTH)
 
 
 @in_namespace
-def test_an_ordinary_user_gets_a_high_port_and_no_low_one() -> None:
+def test_unprivileged_user_can_bind_only_high_ports() -> None:
     a, b = namespace_pair()
     node2 = open_links(b, ucast("10.0.0.1", port=10694))
     with b:
-        mouth = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        sender = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     a.__enter__()
     drop_capabilities()
-    here = contextlib.nullcontext()
-    error = refused(here, *UCAST_BOTH)
+    current_namespace = contextlib.nullcontext()
+    error = expect_open_error(current_namespace, *UCAST_BOTH)
     assert (error.code, error.details["port"]) == ("link-port-denied", "694")
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         try:
@@ -430,8 +433,8 @@ def test_an_ordinary_user_gets_a_high_port_and_no_low_one() -> None:
         except PermissionError:
             pass
         else:
-            raise AssertionError("the rights were not dropped")
-    node1 = open_links(here, ucast("10.0.0.2", port=10694))
+            raise AssertionError("the capabilities were not dropped")
+    node1 = open_links(current_namespace, ucast("10.0.0.2", port=10694))
     node1.send(b"x")
-    mouth.sendto(b"y", ("10.0.0.1", 10694))
+    sender.sendto(b"y", ("10.0.0.1", 10694))
     assert [d.data for d in receive_datagrams(node1) + receive_datagrams(node2)] == [b"y", b"x"]

@@ -1,4 +1,7 @@
-"""Servers are asked side by side, and what they answer is told at once. The servers here are real sockets."""
+"""`HealthMonitor` and the load balancer's other state: managed services and the configuration watcher.
+
+Health checks run against real sockets. They must run concurrently and report each state change immediately.
+"""
 
 from __future__ import annotations
 
@@ -31,96 +34,96 @@ def check(port: int, kind: str = "http", *, timeout: int = 60, failures: int = 1
 
 @asynccontextmanager
 async def server(reply: Callable[[], bytes]) -> AsyncIterator[int]:
-    """Its port. It hangs where the reply is empty."""
+    """Run an HTTP server and yield its port. The server hangs if `reply` returns nothing."""
 
-    async def served(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readuntil(b"\r\n\r\n")
-        said = reply()
-        if not said:
+        response = reply()
+        if not response:
             await asyncio.Event().wait()
-        writer.write(said)
+        writer.write(response)
 
-    async with listening(served) as port:
+    async with listening(serve) as port:
         yield port
 
 
-async def test_a_server_that_hangs_delays_no_other() -> None:
-    """ldirectord 4.12 asked one after the other: five that hang of fifty took 10 s."""
-    asked = asyncio.Queue[None]()
+async def test_hung_server_does_not_delay_others() -> None:
+    """By contrast, ldirectord 4.12 checked sequentially: with five of fifty servers hung, a round took 10 s."""
+    requests = asyncio.Queue[None]()
 
     def healthy() -> bytes:
-        asked.put_nowait(None)
+        requests.put_nowait(None)
         return GOOD
 
-    async with server(healthy) as good, server(lambda: b"") as hung, CheckRunner() as asker:
-        watch = HealthMonitor(asker, lambda *_: None)
-        watch.set_checks([check(hung), check(good)])
+    async with server(healthy) as good, server(lambda: b"") as hung, CheckRunner() as runner:
+        monitor = HealthMonitor(runner, lambda *_: None)
+        monitor.set_checks([check(hung), check(good)])
         for _ in range(3):
-            await asked.get()
-        assert watch.health[check(hung)].up is None  # its first question is still open
-        assert watch.healthy == {check(good)}
-        await watch.close()
+            await requests.get()
+        assert monitor.health[check(hung)].up is None  # its first check is still pending
+        assert monitor.healthy == {check(good)}
+        await monitor.close()
 
 
-async def test_who_comes_and_goes_is_told_at_once() -> None:
+async def test_health_changes_are_reported_immediately() -> None:
     replies = [GOOD]
-    told = asyncio.Queue[bool | None]()
-    async with server(lambda: replies[-1]) as port, CheckRunner() as asker:
-        watch = HealthMonitor(asker, lambda _, health, __: told.put_nowait(health.up))
-        watch.set_checks([check(port)])
-        assert await told.get() is True
+    changes = asyncio.Queue[bool | None]()
+    async with server(lambda: replies[-1]) as port, CheckRunner() as runner:
+        monitor = HealthMonitor(runner, lambda _, health, __: changes.put_nowait(health.up))
+        monitor.set_checks([check(port)])
+        assert await changes.get() is True
         replies.append(GOOD.replace(b"Test", b"Other"))
-        assert await told.get() is False
-        said = watch.health[check(port)].last_result
-        assert said is not None and said.code == "server-other-text"
+        assert await changes.get() is False
+        result = monitor.health[check(port)].last_result
+        assert result is not None and result.code == "server-other-text"
         replies.append(GOOD)
-        assert await told.get() is True
-        await watch.close()
+        assert await changes.get() is True
+        await monitor.close()
 
 
-async def test_what_the_kernel_has_already_counts_as_healthy_until_it_is_asked() -> None:
-    async with server(lambda: b"") as port, CheckRunner() as asker:
-        watch = HealthMonitor(asker, lambda *_: None)
-        watch.set_checks([check(port)], assumed_up=[check(port)])
-        assert watch.healthy == {check(port)}
-        await watch.close()
+async def test_server_already_in_ipvs_is_assumed_healthy_until_checked() -> None:
+    async with server(lambda: b"") as port, CheckRunner() as runner:
+        monitor = HealthMonitor(runner, lambda *_: None)
+        monitor.set_checks([check(port)], assumed_up=[check(port)])
+        assert monitor.healthy == {check(port)}
+        await monitor.close()
 
 
-async def test_a_machine_that_stood_still_does_not_blame_the_servers() -> None:
-    async with server(lambda: GOOD) as port, CheckRunner() as asker:
-        told = asyncio.Queue[bool | None]()
-        watch = HealthMonitor(asker, lambda _, health, __: told.put_nowait(health.up))
-        watch.set_checks([check(port, timeout=1)], assumed_up=[check(port, timeout=1)])
-        await asyncio.sleep(0)  # the question is on its way
-        time.sleep(1 + 2 * TIMEOUT_SLACK_S)  # noqa: ASYNC251 - nothing here goes on
-        await watch.wait_until_checked()
-        assert watch.healthy and told.empty()
-        await watch.close()
+async def test_timeout_during_a_local_stall_is_not_a_server_failure() -> None:
+    async with server(lambda: GOOD) as port, CheckRunner() as runner:
+        changes = asyncio.Queue[bool | None]()
+        monitor = HealthMonitor(runner, lambda _, health, __: changes.put_nowait(health.up))
+        monitor.set_checks([check(port, timeout=1)], assumed_up=[check(port, timeout=1)])
+        await asyncio.sleep(0)  # let the check start
+        time.sleep(1 + 2 * TIMEOUT_SLACK_S)  # noqa: ASYNC251  # stall the event loop
+        await monitor.wait_until_checked()
+        assert monitor.healthy and changes.empty()
+        await monitor.close()
 
 
-async def test_trouble_of_this_machine_says_nothing_about_a_server() -> None:
-    async with server(lambda: GOOD) as port, CheckRunner() as asker:
+async def test_local_resource_exhaustion_is_not_a_server_failure() -> None:
+    async with server(lambda: GOOD) as port, CheckRunner() as runner:
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         resource.setrlimit(resource.RLIMIT_NOFILE, (3, hard))
         try:
             with pytest.raises(CheckNotRunError, match="Too many open files"):
-                await asker.run(check(port, "connect"))
+                await runner.run(check(port, "connect"))
         finally:
             resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
-def test_a_text_that_is_hard_to_search_holds_nobody_up() -> None:
-    """Python's own `re` searches this one for half a minute."""
-    with pytest.raises(CheckFailedError) as told:
+def test_expensive_receive_pattern_is_aborted() -> None:
+    """Python's `re` module needs half a minute for this search."""
+    with pytest.raises(CheckFailedError) as caught:
         evaluate_body(replace(check(1), receive="Test.*Page"), b"Test" * 65536)
-    assert told.value.result.code == "server-hard-text"
+    assert caught.value.result.code == "server-hard-text"
 
 
-def test_whatever_a_server_says_can_be_told() -> None:
+def test_result_with_undecodable_server_text_is_serializable() -> None:
     assert b"\\udc" not in msgspec.json.encode(make_result(False, "server-said", said="\udcff\x1b[2J"))
 
 
-def test_our_services_are_known_after_a_kill(tmp_path: Path) -> None:
+def test_managed_services_are_persisted_and_a_corrupt_file_is_ignored(tmp_path: Path) -> None:
     web, dns = IpvsServiceKey("10.0.0.1", 80, 6), IpvsServiceKey("10.0.0.1", 53, 17)
     ManagedServices(tmp_path / "a.ours").save({web, dns})
     assert ManagedServices(tmp_path / "a.ours").services == {web, dns}
@@ -131,34 +134,36 @@ def test_our_services_are_known_after_a_kill(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("answers", "failures", "successes", "up"),
     [
-        ("+", 3, 3, True),  # the first one counts by itself
+        ("+", 3, 3, True),  # the first result alone sets the state
         ("-", 3, 3, False),
         ("+--", 3, 1, True),
         ("+---", 3, 1, False),
-        ("+--+--", 3, 1, True),  # a good one in between begins anew
+        ("+--+--", 3, 1, True),  # a success resets the count
         ("-+", 1, 2, False),
         ("-++", 1, 2, True),
         ("-+-+", 1, 2, False),
     ],
 )
-def test_a_server_goes_and_comes_after_so_many_answers(answers: str, failures: int, successes: int, up: bool) -> None:
+def test_state_changes_after_the_configured_number_of_consecutive_results(
+    answers: str, failures: int, successes: int, up: bool
+) -> None:
     health = ServerHealth()
-    for one in answers:
-        health.record(make_result(one == "+", "server-well"), check(1, failures=failures, successes=successes), 0.0)
+    for outcome in answers:
+        health.record(make_result(outcome == "+", "server-well"), check(1, failures=failures, successes=successes), 0.0)
     assert health.up is up
 
 
-def test_a_bad_new_file_changes_nothing_and_it_is_said_what_is_wrong(tmp_path: Path) -> None:
-    """With ldirectord 4.12 no server was looked after any more, and nobody heard of it."""
+def test_invalid_config_is_reported_and_the_previous_one_stays_in_use(tmp_path: Path) -> None:
+    """By contrast, ldirectord 4.12 silently stopped checking all servers."""
     file = tmp_path / "ldirectord.cf"
-    source = LvsConfigWatcher(file)
-    assert not source.poll(force=True) and "no such file" in source.errors[0].text
+    watcher = LvsConfigWatcher(file)
+    assert not watcher.poll(force=True) and "no such file" in watcher.errors[0].text
     file.write_text(GOOD_FILE)
-    assert source.poll(force=True) and not source.errors
-    good = source.config
+    assert watcher.poll(force=True) and not watcher.errors
+    good = watcher.config
     file.write_text(GOOD_FILE.replace("gate", "gaet"))
-    assert not source.poll(force=True) and source.config is good
-    assert source.errors[0].text.startswith(f"{file}:2: gaet is no way to reach a server")
+    assert not watcher.poll(force=True) and watcher.config is good
+    assert watcher.errors[0].text.startswith(f"{file}:2: gaet is no way to reach a server")
     file.write_text(GOOD_FILE + "\tscheduler=rr\n")
-    assert not source.poll()  # somebody may still be writing it
-    assert source.poll() and not source.poll() and not source.errors
+    assert not watcher.poll()  # the file may still be being written
+    assert watcher.poll() and not watcher.poll() and not watcher.errors

@@ -32,5 +32,5 @@ print(asyncio.run(run_program([sys.executable, "-c", check])))
 def test_limit_applies_to_the_process_but_not_to_external_checks(tmp_path: Path) -> None:
     program = PROGRAM.format(limit=MAX_DATA_BYTES, hard=resource.getrlimit(resource.RLIMIT_DATA)[1])
     argv = [sys.executable, "-c", program, str(tmp_path / "missing.cf")]
-    done = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False)
-    assert done.stdout.split() == ["limited", "0"], done.stderr
+    result = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False)
+    assert result.stdout.split() == ["limited", "0"], result.stderr

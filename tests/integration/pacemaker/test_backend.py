@@ -1,4 +1,4 @@
-"""What the control socket knows of a Pacemaker cluster while several look at it; its tools are scripts here."""
+"""Concurrent status refreshes in `PacemakerBackend`, with shell scripts in place of Pacemaker's tools."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ echo "<r><summary><current_dc name='$name'/></summary><nodes><node id='1' name='
 """
 
 
-async def test_an_older_look_that_ends_last_changes_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A group that had just started was shown as starting again."""
+async def test_older_refresh_that_finishes_last_is_discarded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise a group that has just started is shown as starting again."""
     scripts = {"crm_mon": CRM_MON, "cibadmin": "#!/bin/sh\necho '<cib/>'\n"}
     scripts |= dict.fromkeys(("corosync-quorumtool", "corosync-cmapctl"), "#!/bin/sh\n")
     for name, text in scripts.items():
@@ -28,17 +28,17 @@ async def test_an_older_look_that_ends_last_changes_nothing(tmp_path: Path, monk
         (tmp_path / name).chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
 
-    def cluster(dc: str, delay: float) -> None:
+    def set_crm_mon_reply(dc: str, delay: float) -> None:
         (tmp_path / "dc").write_text(f"{dc}\n")
         (tmp_path / "delay").write_text(f"{delay}\n")
 
-    cluster("first", 0)
+    set_crm_mon_reply("first", 0)
     backend = await PacemakerBackend.create()
     assert backend.get_status().coordinator == "first"
-    cluster("second", 1)
-    late = asyncio.create_task(backend.refresh())
+    set_crm_mon_reply("second", 1)
+    slow_refresh = asyncio.create_task(backend.refresh())
     await asyncio.sleep(0.5)
-    cluster("third", 0)
+    set_crm_mon_reply("third", 0)
     await backend.refresh()
-    await late
+    await slow_refresh
     assert backend.get_status().coordinator == "third"

@@ -1,6 +1,6 @@
-"""What a Pacemaker cluster's status is made of, by Pacemaker's own crm_mon on configurations that are files (CIB_file).
+"""The cluster status built for Pacemaker, from the output of the real crm_mon on CIB files (`CIB_file`).
 
-No cluster runs: tests/cluster/pacemaker/test_backend.py has one. Must not know how the parts of a status are made.
+The tests check only the resulting `ClusterStatus`. No cluster runs; tests/cluster/pacemaker/test_backend.py uses one.
 """
 
 from __future__ import annotations
@@ -56,93 +56,100 @@ def meta(name: str, value: str) -> str:
 
 def crm_mon(path: Path) -> Element:
     environment = {**os.environ, "CIB_file": str(path), "LC_ALL": "C", "TZ": "UTC"}
-    return parsed(subprocess.run(CRM_MON_ARGV, env=environment, capture_output=True, text=True, check=True).stdout)
+    return parse_xml(subprocess.run(CRM_MON_ARGV, env=environment, capture_output=True, text=True, check=True).stdout)
 
 
-def parsed(text: str) -> Element:
-    found = tools.parse_xml(text)
-    assert found is not None
-    return found
+def parse_xml(text: str) -> Element:
+    element = tools.parse_xml(text)
+    assert element is not None
+    return element
 
 
-def seen(path: Path) -> ClusterStatus:
-    """The status that a cluster with this CIB would have."""
-    cib = parsed(path.read_text())
+def status_from_file(path: Path) -> ClusterStatus:
+    """Return the status of a cluster with this CIB."""
+    cib = parse_xml(path.read_text())
     return build_status(PacemakerSnapshot(crm_mon(path), cib, {}), history.parse_operations(cib), time.time())
 
 
-def made(
-    place: Path, resources: str, constraints: str = "", options: str = "", quorum: int = 1, history: str = "",
+def make_status(
+    directory: Path,
+    resources: str,
+    constraints: str = "",
+    options: str = "",
+    quorum: int = 1,
+    history: str = "",
     tickets: str = "",
-) -> ClusterStatus:  # fmt: skip
-    path = place / "cib.xml"
+) -> ClusterStatus:
+    path = directory / "cib.xml"
     parts = {"resources": resources, "constraints": constraints, "options": options, "history": history}
     path.write_text(CIB.format(quorum=quorum, tickets=tickets, **parts))
-    return seen(path)
+    return status_from_file(path)
 
 
-def why(group: GroupStatus) -> str:
-    return " ".join(said.text for said in [*group.why, *(one for part in group.resources for one in part.why)])
+def explanations(group: GroupStatus) -> str:
+    return " ".join(
+        message.text for message in [*group.why, *(reason for resource in group.resources for reason in resource.why)]
+    )
 
 
-ONE = DUMMY.format(id="db", more="")
-TWO = DUMMY.format(id="web", more="")
+DB = DUMMY.format(id="db", more="")
+WEB = DUMMY.format(id="web", more="")
 REASONS = {
     "a_person_stopped_it": ({"resources": DUMMY.format(id="db", more=meta("target-role", "Stopped"))},
                             "db was stopped on request. Start it: hbctl group start db"),
     "a_tool_wrote_it_in_small_letters": ({"resources": DUMMY.format(id="db", more=meta("target-role", "stopped"))},
                                          "db was stopped on request"),
     "a_rule_for_many_keeps_it_off": (
-        {"resources": ONE, "constraints": '<rsc_location id="x" rsc-pattern="^d" node="a" score="-INFINITY"/>'
+        {"resources": DB, "constraints": '<rsc_location id="x" rsc-pattern="^d" node="a" score="-INFINITY"/>'
          '<rsc_location id="y" rsc-pattern="b$" node="b" score="-INFINITY"/>'}, "x keeps it off a; y keeps it off b"),
     "its_parameters_are_wrong": (
-        {"resources": ONE, "history": HISTORY.format(id="db", task="start", code=6, why="no device eth9")
+        {"resources": DB, "history": HISTORY.format(id="db", task="start", code=6, why="no device eth9")
          .replace("last_0", "last_failure_0").replace("</lrm_resource>", STOPPED.format(id="db"))},
         "Its parameters are wrong, so no node can start it: no device eth9"),
-    "nobody_has_a_majority": ({"resources": ONE, "quorum": 0}, "no majority of the votes"),
-    "all_is_to_be_stopped": ({"resources": ONE, "options": '<nvpair id="s" name="stop-all-resources" value="true"/>'},
+    "nobody_has_a_majority": ({"resources": DB, "quorum": 0}, "no majority of the votes"),
+    "all_is_to_be_stopped": ({"resources": DB, "options": '<nvpair id="s" name="stop-all-resources" value="true"/>'},
                              "stop-all-resources keeps everything stopped"),
-    "maintenance": ({"resources": ONE, "options": '<nvpair id="s" name="maintenance-mode" value="true"/>'},
+    "maintenance": ({"resources": DB, "options": '<nvpair id="s" name="maintenance-mode" value="true"/>'},
                     "in maintenance mode"),
-    "a_ticket_is_missing": ({"resources": ONE, "constraints": '<rsc_ticket id="t" rsc="db" ticket="berlin"/>'},
+    "a_ticket_is_missing": ({"resources": DB, "constraints": '<rsc_ticket id="t" rsc="db" ticket="berlin"/>'},
                             "a ticket that this cluster does not hold: berlin"),
-    "no_rule_allows_it": ({"resources": ONE, "options": '<nvpair id="s" name="symmetric-cluster" value="false"/>'},
+    "no_rule_allows_it": ({"resources": DB, "options": '<nvpair id="s" name="symmetric-cluster" value="false"/>'},
                           "no rule allows it on a; no rule allows it on b"),
     "it_is_kept_off_every_node": (
-        {"resources": ONE, "constraints": '<rsc_location id="x" rsc="db" node="a" score="-INFINITY"/>'
+        {"resources": DB, "constraints": '<rsc_location id="x" rsc="db" node="a" score="-INFINITY"/>'
          '<rsc_location id="y" rsc="db" node="b" score="-INFINITY"/>'}, "x keeps it off a; y keeps it off b"),
     "it_needs_another": (
-        {"resources": DUMMY.format(id="db", more=meta("target-role", "Stopped")) + TWO,
+        {"resources": DUMMY.format(id="db", more=meta("target-role", "Stopped")) + WEB,
          "constraints": '<rsc_order id="o" first="db" then="web"/>'}, "It needs db, which does not run."),
 }  # fmt: skip
 
 
 @pytest.mark.parametrize(("cluster", "says"), REASONS.values(), ids=REASONS)
-def test_why_it_is_stopped(cluster: dict[str, str], says: str, tmp_path: Path) -> None:
-    group = made(tmp_path, **cluster).groups[-1]  # type: ignore[arg-type]
-    assert group.state == "stopped" and says in why(group), group
+def test_stopped_group_explains_why(cluster: dict[str, str], says: str, tmp_path: Path) -> None:
+    group = make_status(tmp_path, **cluster).groups[-1]  # type: ignore[arg-type]
+    assert group.state == "stopped" and says in explanations(group), group
 
 
-def test_a_group_names_the_member_that_holds_up_the_others(tmp_path: Path) -> None:
-    group = f'<group id="shop">{DUMMY.format(id="db", more=meta("target-role", "Stopped"))}{TWO}</group>'
-    (found,) = made(tmp_path, group).groups
-    assert found.why[0].text == (
+def test_group_names_the_stopped_member_that_blocks_the_others(tmp_path: Path) -> None:
+    group_xml = f'<group id="shop">{DUMMY.format(id="db", more=meta("target-role", "Stopped"))}{WEB}</group>'
+    (group,) = make_status(tmp_path, group_xml).groups
+    assert group.why[0].text == (
         "db alone was stopped on request. Start it: crm_resource --resource db --meta --delete-parameter target-role"
     )
-    assert found.resources[1].why[0].text == "It starts after db, which does not run."
+    assert group.resources[1].why[0].text == "It starts after db, which does not run."
 
 
-def test_a_failure_has_the_agents_own_words(tmp_path: Path) -> None:
+def test_failure_alarm_includes_the_agents_exit_reason(tmp_path: Path) -> None:
     history = HISTORY.format(id="db", task="start", code=1, why="the disk is full")
-    status = made(tmp_path, ONE, history=history)
+    status = make_status(tmp_path, DB, history=history)
     assert "db: start failed on a: the disk is full" in status.alarms[0].text
 
 
-def test_no_password_is_shown(tmp_path: Path) -> None:
-    def detail(**given: str) -> str:
-        pairs = "".join(f'<nvpair id="p-{name}" name="{name}" value="{value}"/>' for name, value in given.items())
+def test_resource_detail_hides_secrets_and_is_truncated(tmp_path: Path) -> None:
+    def detail(**parameters: str) -> str:
+        pairs = "".join(f'<nvpair id="p-{name}" name="{name}" value="{value}"/>' for name, value in parameters.items())
         db = DUMMY.format(id="db", more=f'<instance_attributes id="i">{pairs}</instance_attributes>')
-        return made(tmp_path, db).groups[0].resources[0].detail
+        return make_status(tmp_path, db).groups[0].resources[0].detail
 
     assert detail(passwd="hunter2", device="/dev/sdb1") == "/dev/sdb1"
     assert detail(access_key="hunter2") == ""
@@ -150,43 +157,49 @@ def test_no_password_is_shown(tmp_path: Path) -> None:
     assert len(detail(config="x" * 100_000)) == 200
 
 
-def test_odd_numbers_are_none(tmp_path: Path) -> None:
-    """The superscript two is a digit for Python, and no number."""
+def test_non_decimal_call_id_is_tolerated(tmp_path: Path) -> None:
+    """A superscript two satisfies `str.isdigit`, but `int` rejects it."""
     history = HISTORY.format(id="db", task="start", code=0, why="").replace('call-id="5"', 'call-id="²"')
-    assert made(tmp_path, ONE, history=history).groups[0].node == "a"
+    assert make_status(tmp_path, DB, history=history).groups[0].node == "a"
 
 
 @pytest.mark.needs("crm_simulate")
-def test_what_is_held_for_a_change_starts_again_by_itself(tmp_path: Path) -> None:
-    """Whoever changes a group may lose its power while the group is stopped for that."""
+def test_temporary_stop_for_a_change_expires(tmp_path: Path) -> None:
+    """The node that makes the change may lose power while the group is stopped for it."""
     path = tmp_path / "cib.xml"
     history = HISTORY.format(id="db", task="start", code=0, why="")
-    more = meta("target-role", "Started")
-    text = CIB.format(quorum=1, tickets="", constraints="", options="", history=history,
-                      resources=DUMMY.format(id="db", more=more))  # fmt: skip
+    target_role = meta("target-role", "Started")
+    text = CIB.format(
+        quorum=1,
+        tickets="",
+        constraints="",
+        options="",
+        history=history,
+        resources=DUMMY.format(id="db", more=target_role),
+    )
     actions = []
     for until in ("2000-01-01T00:00:00Z", "2100-01-01T00:00:00Z"):
-        cib = parsed(text)
+        cib = parse_xml(text)
         groups.hold_stopped(cib, "db", until)
         path.write_text(ElementTree.tostring(cib, encoding="unicode"))
         argv = ["crm_simulate", "--xml-file", str(path), "--run", "--output-as=xml"]
-        said = subprocess.run(argv, capture_output=True, text=True, check=True).stdout
-        actions.append([one.get("action") for one in parsed(said).iterfind("actions/rsc_action")])
+        output = subprocess.run(argv, capture_output=True, text=True, check=True).stdout
+        actions.append([action.get("action") for action in parse_xml(output).iterfind("actions/rsc_action")])
         groups.release_holds(cib, ["db"])
         assert "held" not in ElementTree.tostring(cib, encoding="unicode")
     assert "stop" not in actions[0] and "stop" in actions[1], actions
 
 
-def test_a_clone_runs_on_many_nodes(tmp_path: Path) -> None:
+def test_clone_lists_its_nodes_and_instances(tmp_path: Path) -> None:
     history = HISTORY.format(id="db", task="start", code=0, why="")
-    (found,) = made(tmp_path, f'<clone id="all">{ONE}</clone>', history=history).groups
-    assert (found.kind, found.nodes, [one.name for one in found.resources]) == ("clone", ["a"], ["db@a"])
+    (clone,) = make_status(tmp_path, f'<clone id="all">{DB}</clone>', history=history).groups
+    assert (clone.kind, clone.nodes, [resource.name for resource in clone.resources]) == ("clone", ["a"], ["db@a"])
 
 
-def schedulers_own() -> Iterator[tuple[str, bytes]]:
-    """The configurations of Pacemaker's own scheduler tests, from Debian's source package."""
-    with urllib.request.urlopen(SOURCE, timeout=60) as answer:
-        packed = io.BytesIO(answer.read())
+def scheduler_test_cibs() -> Iterator[tuple[str, bytes]]:
+    """Yield the name and content of each CIB in Pacemaker's scheduler tests, from Debian's source package."""
+    with urllib.request.urlopen(SOURCE, timeout=60) as response:
+        packed = io.BytesIO(response.read())
     with tarfile.open(fileobj=packed, mode="r:gz") as archive:
         for member in archive:
             if "/cts/scheduler/xml/" in member.name and member.name.endswith(".xml"):
@@ -196,16 +209,18 @@ def schedulers_own() -> Iterator[tuple[str, bytes]]:
 
 
 @pytest.mark.slow
-def test_every_configuration_of_pacemakers_own_tests_is_shown(tmp_path: Path) -> None:
-    """What runs and what has failed there agrees with crm_mon."""
+def test_status_matches_crm_mon_for_all_pacemaker_scheduler_tests(tmp_path: Path) -> None:
+    """Compares the numbers of running and of failed resources."""
     count = 0
-    for name, text in schedulers_own():
+    for name, text in scheduler_test_cibs():
         path = tmp_path / name
         path.write_bytes(text)
-        theirs = [one for one in crm_mon(path).iterfind("resources//resource") if one.find("node") is not None]
-        ours = [one for group in seen(path).groups for one in group.resources if one.node]
-        assert len(ours) == len(theirs), name
-        bad = [one for one in theirs if "true" in (one.get("failed"), one.get("blocked"))]
-        assert len([one for one in ours if one.state in ("failed", "blocked")]) == len(bad), name
+        expected = [
+            resource for resource in crm_mon(path).iterfind("resources//resource") if resource.find("node") is not None
+        ]
+        actual = [resource for group in status_from_file(path).groups for resource in group.resources if resource.node]
+        assert len(actual) == len(expected), name
+        failed = [resource for resource in expected if "true" in (resource.get("failed"), resource.get("blocked"))]
+        assert len([resource for resource in actual if resource.state in ("failed", "blocked")]) == len(failed), name
         count += 1
     assert count == 799

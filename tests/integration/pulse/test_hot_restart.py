@@ -1,4 +1,4 @@
-"""What a pulse makes of what its successor says, by the bytes that another release may send."""
+"""Test pulse's side of a hot restart: the successor's arguments, and the raw messages that it may send."""
 
 from __future__ import annotations
 
@@ -24,15 +24,13 @@ GROUP = {"name": "web", "prefer": [NODE, "node2"], "resources": [], "weight": "o
 
 
 @pytest.mark.parametrize("told", [True, False])
-def test_a_successor_has_the_machines_name_of_now_unless_another_was_told(
-    monkeypatch: pytest.MonkeyPatch, told: bool
-) -> None:
-    """With the name of before, a machine that was renamed would go on under it, however often it is restarted."""
+def test_successor_inherits_the_node_name_only_if_it_was_explicit(monkeypatch: pytest.MonkeyPatch, told: bool) -> None:
+    """Otherwise a renamed host would keep its old name across every hot restart."""
     monkeypatch.delenv("HBCORE_NODE", raising=False)
-    start = PulseSettings(
+    settings = PulseSettings(
         NODE, two_node_config(), KEYS, Path("/c"), Path("/s"), Path("/r"), 1, 0, node_is_explicit=told
     )
-    successor = build_parser().parse_args(build_successor_args(start))
+    successor = build_parser().parse_args(build_successor_args(settings))
     assert (successor.config, successor.state, successor.runtime) == (Path("/c"), Path("/s"), Path("/r"))
     assert successor.node == (NODE if told else None)
 
@@ -47,7 +45,7 @@ def test_a_successor_has_the_machines_name_of_now_unless_another_was_told(
         (protocol.VERSION, CLUSTER, "node2", [], "successor-cluster"),
     ],
 )
-def test_a_successor_of_another_release_is_not_our_end(
+def test_successor_with_another_version_cluster_or_node_is_rejected(
     monkeypatch: pytest.MonkeyPatch, version: int, cluster: str, node: str, groups: list[Any], code: str
 ) -> None:
     successors: list[socket.socket] = []
@@ -57,8 +55,8 @@ def test_a_successor_of_another_release_is_not_our_end(
         return 0
 
     monkeypatch.setattr("hbcore.pulse.hot_restart.spawn", spawn)
-    succession = HotRestart([], managed=False)
-    said = {
+    hot_restart = HotRestart([], managed=False)
+    fields = {
         "version": version,
         "cluster": cluster,
         "node": node,
@@ -66,8 +64,8 @@ def test_a_successor_of_another_release_is_not_our_end(
         "voters": CONFIG.voters,
         "digest": 1,
     }
-    successors[0].send(msgspec.msgpack.encode({"type": "successor-ready", **said}))
-    assert (succession.read_messages(CONFIG, NODE), bool(succession.ready)) == (code, not code)
+    successors[0].send(msgspec.msgpack.encode({"type": "successor-ready", **fields}))
+    assert (hot_restart.read_messages(CONFIG, NODE), bool(hot_restart.ready)) == (code, not code)
     successors[0].close()
-    assert succession.read_messages(CONFIG, NODE) == "successor-failed"
-    succession.pipe.close()
+    assert hot_restart.read_messages(CONFIG, NODE) == "successor-failed"
+    hot_restart.pipe.close()

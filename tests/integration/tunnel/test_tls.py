@@ -1,4 +1,4 @@
-"""Certificates from authkeys: who has a listed key gets in, and nobody else."""
+"""Test with real handshakes that certificates derived from authkeys admit only nodes with a listed key."""
 
 from __future__ import annotations
 
@@ -16,39 +16,41 @@ FIRST, SECOND, OTHER = (AuthKey(n, AuthMethod.SHA256, letter * 40) for n, letter
 CRC = AuthKey(3, AuthMethod.CRC)
 
 
-def _meet(server: TlsContexts, client: TlsContexts) -> tuple[str, str]:
-    """Whom the server sees, and whom the client. "" where it refused."""
-    a, b = socket.socketpair()
-    seen = ["", ""]
+def _handshake(server: TlsContexts, client: TlsContexts) -> tuple[str, str]:
+    """Return the peer names seen by the server and by the client, with "" for a side on which the connection failed."""
+    server_sock, client_sock = socket.socketpair()
+    peer_names = ["", ""]
 
-    def end(place: int, sock: socket.socket, context: ssl.SSLContext) -> None:
+    def run_side(side: int, sock: socket.socket, context: ssl.SSLContext) -> None:
         try:
-            with context.wrap_socket(sock, server_side=place == 0) as wrapped:
+            with context.wrap_socket(sock, server_side=side == 0) as wrapped:
                 certificate = wrapped.getpeercert()
                 wrapped.sendall(b"!")
-                if wrapped.recv(1):  # with TLS 1.3 a client learns after the handshake that it was refused
-                    seen[place] = get_common_name(certificate)
+                if wrapped.recv(1):  # in TLS 1.3, the client learns of a rejection only after the handshake
+                    peer_names[side] = get_common_name(certificate)
         except OSError:
             sock.close()
 
-    thread = threading.Thread(target=end, args=(0, a, server.server))
+    thread = threading.Thread(target=run_side, args=(0, server_sock, server.server))
     thread.start()
-    end(1, b, client.client)
+    run_side(1, client_sock, client.client)
     thread.join()
-    return seen[0], seen[1]
+    return peer_names[0], peer_names[1]
 
 
 @pytest.mark.parametrize(
     ("keys", "theirs", "cluster", "met"),
     [
         (Keyring(1, (FIRST,)), Keyring(1, (FIRST,)), CLUSTER, True),
-        (Keyring(1, (FIRST, SECOND)), Keyring(2, (FIRST, SECOND)), CLUSTER, True),  # a key is being replaced
+        (Keyring(1, (FIRST, SECOND)), Keyring(2, (FIRST, SECOND)), CLUSTER, True),  # key rotation
         (Keyring(1, (FIRST, CRC)), Keyring(1, (FIRST, CRC)), CLUSTER, True),
         (Keyring(1, (FIRST,)), Keyring(1, (OTHER,)), CLUSTER, False),
-        (Keyring(1, (FIRST,)), Keyring(2, (FIRST, SECOND)), CLUSTER, False),  # node1 does not know the second yet
+        (Keyring(1, (FIRST,)), Keyring(2, (FIRST, SECOND)), CLUSTER, False),  # node1 does not have the second key yet
         (Keyring(1, (FIRST,)), Keyring(1, (FIRST,)), b"87654321", False),
     ],
 )
-def test_who_has_a_listed_key_gets_in(keys: Keyring, theirs: Keyring, cluster: bytes, met: bool) -> None:
+def test_handshake_requires_a_listed_key_and_the_same_cluster(
+    keys: Keyring, theirs: Keyring, cluster: bytes, met: bool
+) -> None:
     server, client = TlsContexts("node1", CLUSTER, keys), TlsContexts("node2", cluster, theirs)
-    assert _meet(server, client) == (("node2", "node1") if met else ("", ""))
+    assert _handshake(server, client) == (("node2", "node1") if met else ("", ""))

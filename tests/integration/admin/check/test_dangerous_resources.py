@@ -1,6 +1,6 @@
-"""Lines that a cluster would run, to the harm of a machine or its data: `hbctl check` refuses each.
+"""Test that `hbctl check` reports resources that could harm a host or its data.
 
-Invariant: real OCF agents of this machine and a kernel's own network, in a namespace.
+The command runs in a network namespace against the installed OCF agents, and is judged by its output and exit code.
 """
 
 from __future__ import annotations
@@ -19,30 +19,30 @@ from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.paths import ROOT
 
 CHECK = [sys.executable, "-m", "hbcore.cli.hbctl", "check", "--node", "node1"]
-OWN = "ip addr add 192.168.100.100/24 dev eth0\n"
+VIP_AS_PRIMARY = "ip addr add 192.168.100.100/24 dev eth0\n"
 REAL_SERVER = "ip addr add 192.168.100.11/24 dev eth0\nip addr add 192.168.100.100/32 dev lo\n"
-SILENT = "echo 1 >/proc/sys/net/ipv4/conf/%s/arp_ignore\n"
+SET_ARP_IGNORE = "echo 1 >/proc/sys/net/ipv4/conf/%s/arp_ignore\n"
 
 
-def check(directory: Path, machine: str = "") -> list[str]:
-    """What is wrong by `hbctl check`, without notes, on a machine node1 with eth0 and what `machine` gives it."""
-    card = "hostname node1\nip link add eth0 type veth peer name eth1\nip link set eth0 up\n"
-    script = f'PATH="$PATH:/usr/sbin:/sbin"\n{card}{machine}exec "$@"'
+def run_check(directory: Path, host_setup: str = "") -> list[str]:
+    """Run `hbctl check` on node1 after the shell commands `host_setup`, and return its errors and warnings."""
+    setup = "hostname node1\nip link add eth0 type veth peer name eth1\nip link set eth0 up\n"
+    script = f'PATH="$PATH:/usr/sbin:/sbin"\n{setup}{host_setup}exec "$@"'
     argv = ["unshare", "-Urn", "--uts", "sh", "-ec", script, "sh", *CHECK, str(directory)]
-    done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=30, check=False)
-    lines = [line for line in done.stdout.splitlines() if ": note: " not in line]
-    assert done.returncode == any(": warning: " not in line for line in lines), done
+    result = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=30, check=False)
+    lines = [line for line in result.stdout.splitlines() if ": note: " not in line]
+    assert result.returncode == any(": warning: " not in line for line in lines), result
     return [line.removeprefix("haresources:1: ").removeprefix("error: ") for line in lines]
 
 
-def one_group(tmp_path: Path, resources: str) -> Path:
+def write_single_group(tmp_path: Path, resources: str) -> Path:
     return write_config(tmp_path / "ha.d", {**BASE, "haresources": f"node1 192.168.100.100/24/eth0 {resources}\n"})
 
 
 @pytest.mark.needs("ip", "unshare")
-def test_a_virtual_address_that_is_the_nodes_own(tmp_path: Path) -> None:
-    directory = one_group(tmp_path, "httpd")
-    (line,) = check(directory, OWN)
+def test_vip_that_is_the_hosts_primary_address_is_reported(tmp_path: Path) -> None:
+    directory = write_single_group(tmp_path, "httpd")
+    (line,) = run_check(directory, VIP_AS_PRIMARY)
     assert line.startswith("192.168.100.100 is this machine's own address on eth0")
 
 
@@ -50,20 +50,20 @@ def test_a_virtual_address_that_is_the_nodes_own(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "machine",
     [
-        OWN + "ip addr add 192.168.100.11/24 dev eth0\n",  # left by another cluster manager
-        OWN.replace("\n", " label eth0:0\n"),  # put there by hbcored, on a card without an address of its own
-        REAL_SERVER + SILENT % "all",
-        REAL_SERVER + SILENT % "eth0",
+        VIP_AS_PRIMARY + "ip addr add 192.168.100.11/24 dev eth0\n",  # left by another cluster manager
+        VIP_AS_PRIMARY.replace("\n", " label eth0:0\n"),  # added by hbcored, on an interface with no other address
+        REAL_SERVER + SET_ARP_IGNORE % "all",
+        REAL_SERVER + SET_ARP_IGNORE % "eth0",
     ],
 )
-def test_a_virtual_address_that_is_here_and_not_the_nodes_own(tmp_path: Path, machine: str) -> None:
-    assert check(one_group(tmp_path, "httpd"), machine) == []
+def test_local_vip_that_is_not_a_primary_address_is_accepted(tmp_path: Path, machine: str) -> None:
+    assert run_check(write_single_group(tmp_path, "httpd"), machine) == []
 
 
 @pytest.mark.needs("ip", "unshare")
-@pytest.mark.parametrize("label", ["", " label lo:0"])  # as ifconfig names it
-def test_a_real_server_that_answers(tmp_path: Path, label: str) -> None:
-    (line,) = check(one_group(tmp_path, "httpd"), REAL_SERVER.replace("dev lo", f"dev lo{label}"))
+@pytest.mark.parametrize("label", ["", " label lo:0"])  # the label that ifconfig sets
+def test_real_server_that_answers_arp_for_the_vip_causes_a_warning(tmp_path: Path, label: str) -> None:
+    (line,) = run_check(write_single_group(tmp_path, "httpd"), REAL_SERVER.replace("dev lo", f"dev lo{label}"))
     assert line.startswith("warning: this machine has 192.168.100.100 on lo") and "hbctl lvs real-server" in line
 
 
@@ -77,28 +77,30 @@ def test_a_real_server_that_answers(tmp_path: Path, label: str) -> None:
         ("ocf:heartbeat:mysql::frobnicate=1", "warning: mysql lists no parameter frobnicate"),
         ("ocf:heartbeat:Filesystem::device=/dev/null", "Filesystem does not start without its parameter directory"),
         ("ocf:heartbeat:Filesystem::device=/dev/null::directory=/srv", ""),
-        ("ocf:heartbeat:dummypy::frobnicate=1", ""),  # it makes up its meta-data while it runs
+        ("ocf:heartbeat:dummypy::frobnicate=1", ""),  # generates its metadata at run time
         ("httpd # a comment, and#another", ""),
     ],
-)  # fmt: skip
-def test_a_parameter_that_an_agent_would_not_get(tmp_path: Path, resource: str, told: str) -> None:
-    lines = check(one_group(tmp_path, resource), "ip addr add 192.168.100.11/24 dev eth0\n")
+)
+def test_truncated_unknown_or_missing_agent_parameter_is_reported(tmp_path: Path, resource: str, told: str) -> None:
+    lines = run_check(write_single_group(tmp_path, resource), "ip addr add 192.168.100.11/24 dev eth0\n")
     assert [told in line for line in lines] == [True] * bool(told), lines
 
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
 @pytest.mark.parametrize("agent", ["Filesystem", "mysql", "apache", "nfsserver", "exportfs"])
-def test_the_source_of_an_agent_tells_what_the_agent_tells(agent: str) -> None:
-    path, fault = ocf.find(f"heartbeat:{agent}")
-    assert not fault
+def test_parameters_read_from_agent_source_match_its_metadata(agent: str) -> None:
+    path, error = ocf.find(f"heartbeat:{agent}")
+    assert not error
     env = {**os.environ, "OCF_ROOT": str(ocf.DEFAULT_ROOT)}
-    said = subprocess.run([path, "meta-data"], env=env, capture_output=True, text=True, timeout=60, check=True).stdout
-    description = metadata.parse_ocf_xml(said)
+    xml = subprocess.run([path, "meta-data"], env=env, capture_output=True, text=True, timeout=60, check=True).stdout
+    description = metadata.parse_ocf_xml(xml)
     assert description is not None
-    assert metadata.read_declared_parameters(path) == {one.name: one.required for one in description.parameters}
+    assert metadata.read_declared_parameters(path) == {
+        parameter.name: parameter.required for parameter in description.parameters
+    }
 
 
-def test_a_disk_that_two_machines_would_write_to(tmp_path: Path) -> None:
+def test_boot_mounted_duplicate_and_missing_disks_are_reported(tmp_path: Path) -> None:
     disk = tmp_path / "disk"
     disk.touch()
     groups = "".join(
@@ -109,15 +111,22 @@ def test_a_disk_that_two_machines_would_write_to(tmp_path: Path) -> None:
     fstab = tmp_path / "fstab"
     for options, codes in (("defaults", ["disk-at-boot"]), ("defaults,noauto", [])):
         fstab.write_text(f"# shared\n{disk} /srv/x ext4 {options} 0 2\nUUID=1 / ext4\n")
-        assert [one.code for one in mounts.find_problems(config, fstab)] == [*codes, "mount-twice", "disk-missing"]
+        assert [problem.code for problem in mounts.find_problems(config, fstab)] == [
+            *codes,
+            "mount-twice",
+            "disk-missing",
+        ]
 
 
 @pytest.mark.parametrize(
     ("kind", "told"),
     [("etc4", ("mount-kind-near", "ext4")), ("wekafs", ("mount-kind", "")), ("erofs", None), ("xfs", None)],
 )
-def test_a_file_system_that_is_none(tmp_path: Path, kind: str, told: tuple[str, str] | None) -> None:
-    """It is found out at the takeover, months later. Kernel, modules and mount(8)'s helpers know what there is."""
+def test_unsupported_filesystem_type_is_reported(tmp_path: Path, kind: str, told: tuple[str, str] | None) -> None:
+    """Otherwise the mistake would show only at a takeover, possibly months later.
+
+    The supported types come from the kernel, its modules and the helpers of mount(8).
+    """
     proc, modules, helpers = (tmp_path / name for name in ("proc", "modules", "sbin"))
     for folder in (proc, modules, helpers):
         folder.mkdir()
@@ -129,8 +138,11 @@ def test_a_file_system_that_is_none(tmp_path: Path, kind: str, told: tuple[str, 
     group = f"node1 10.0.0.1 Filesystem::/dev/null::/srv/x::{kind}\n"
     config = load_config(write_config(tmp_path / "ha.d", {**BASE, "haresources": group})).config
     assert config is not None
-    found = [(one.code, dict(one.args)["near"]) for one in mounts.find_problems(config, tmp_path / "fstab", kinds)]
-    assert found == ([told] if told else [])
+    reported = [
+        (problem.code, dict(problem.args)["near"])
+        for problem in mounts.find_problems(config, tmp_path / "fstab", kinds)
+    ]
+    assert reported == ([told] if told else [])
 
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
@@ -140,19 +152,19 @@ def test_a_file_system_that_is_none(tmp_path: Path, kind: str, told: tuple[str, 
     [
         ("apache::/none.conf", "the agent of apache on this machine says: Configuration file /none.conf not found!"),
         ("ocf:heartbeat:portblock::protocol=tcp::portno=80::action=bloc", "Invalid action bloc!"),
-        ("Filesystem::/dev/null::/srv/away::ext4 apache::/srv/away/httpd.conf", ""),  # the group brings that disk
+        ("Filesystem::/dev/null::/srv/away::ext4 apache::/srv/away/httpd.conf", ""),  # the group mounts that disk
         ("ocf:heartbeat:Dummy", ""),
     ],
 )
-def test_each_agent_is_asked_what_it_says_of_its_parameters(tmp_path: Path, resources: str, told: str) -> None:
-    lines = check(one_group(tmp_path, resources), "ip addr add 192.168.100.11/24 dev eth0\n")
+def test_agent_validation_errors_are_reported(tmp_path: Path, resources: str, told: str) -> None:
+    lines = run_check(write_single_group(tmp_path, resources), "ip addr add 192.168.100.11/24 dev eth0\n")
     assert [told in line for line in lines] == [True] * bool(told), lines
 
 
 @pytest.mark.needs("ip", "unshare")
-def test_one_run_tells_mistakes_of_form_and_what_lies_behind_them(tmp_path: Path) -> None:
+def test_one_run_reports_both_syntax_and_host_errors(tmp_path: Path) -> None:
     groups = "node1 192.168.100.100/24/eth9 Filesystem::/dev/null::/srv/x::etc4 htpd\n"
     files = {**BASE, "ha.cf": BASE["ha.cf"].replace("deadtime 500ms", "deadtime 500xs"), "haresources": groups}
-    told = "\n".join(check(write_config(tmp_path / "ha.d", files), "ip addr add 192.168.100.11/24 dev eth0\n"))
+    output = "\n".join(run_check(write_config(tmp_path / "ha.d", files), "ip addr add 192.168.100.11/24 dev eth0\n"))
     for part in ("500xs", "eth9", "etc4", "htpd"):
-        assert part in told, told
+        assert part in output, output

@@ -1,7 +1,7 @@
-"""Machines and files that administrators have really had, as `hbctl check` sees them: the cause and what to write.
+"""Test that `hbctl check` names the cause and the fix for mistakes reported by real administrators.
 
-Each case is a machine with a network of its own (unshare), made by a few commands. docs/reference/heartbeat-cases.md
-names the reports. Must not know how anything is found out.
+Each case builds a host in its own namespaces and searches the command's output. The reports are listed in
+docs/reference/heartbeat-cases.md.
 """
 
 from __future__ import annotations
@@ -21,33 +21,37 @@ from tests.support.paths import ROOT
 pytestmark = pytest.mark.system
 
 HBCTL = "hbcore.cli.hbctl"
-CARD = "ip link add eth0 type veth peer name p0; ip link set eth0 up; ip link set p0 up; "
-MACHINE = CARD + "ip addr add 192.168.100.1/24 dev eth0; "
+ADD_INTERFACE = "ip link add eth0 type veth peer name p0; ip link set eth0 up; ip link set p0 up; "
+HOST_SETUP = ADD_INTERFACE + "ip addr add 192.168.100.1/24 dev eth0; "
 
 
 class Case(Struct, frozen=True):
-    """`machine`: shell commands. `files`: what is added to which file, in the place of what stands there before "->".
-    `says`: in one line of the answer.
+    """A misconfigured host and the message that it should cause.
+
+    Attributes:
+        says: Text expected in one line of the output.
+        machine: Shell commands that set up the host.
+        files: An edit of the template configuration, as "old->new", by file name.
     """
 
     says: str
-    machine: str = MACHINE
+    machine: str = HOST_SETUP
     files: dict[str, str] = {}
 
 
 CASES = {
     "the_card_is_a_port_of_a_bridge": Case(
         "haresources:1: warning: eth0 is a port of br0, so neither heartbeats nor clients reach it: write br0",
-        MACHINE + "ip link add br0 type bridge; ip link set eth0 master br0",
+        HOST_SETUP + "ip link add br0 type bridge; ip link set eth0 master br0",
     ),
     "the_device_is_named_by_its_other_name": Case(
         "ha.cf:2: error: enp3s0 is another name of eth0: write eth0",
-        MACHINE + "ip link property add dev eth0 altname enp3s0",
+        HOST_SETUP + "ip link property add dev eth0 altname enp3s0",
         {"ha.cf": "mcast eth0->mcast enp3s0"},
     ),
     "the_card_has_another_name_than_before": Case(
         "ha.cf:2: warning: this machine has no device eth0 now (it has enp3s0, lo, p0); did you mean enp3s0?",
-        MACHINE + "ip link set eth0 down; ip link set eth0 name enp3s0; ip link set enp3s0 up",
+        HOST_SETUP + "ip link set eth0 down; ip link set eth0 name enp3s0; ip link set enp3s0 up",
     ),
     "a_name_is_copied_from_ip_link": Case(
         "ha.cf:2: error: write eth0: what `ip link` shows behind the @ does not belong to the name",
@@ -59,7 +63,7 @@ CASES = {
     ),
     "the_machine_answers_for_each_address": Case(
         "haresources:1: warning: eth0 has proxy_arp_pvlan 1, so this machine answers for 192.168.100.100 also while",
-        MACHINE + "echo 1 >/proc/sys/net/ipv4/conf/eth0/proxy_arp_pvlan",
+        HOST_SETUP + "echo 1 >/proc/sys/net/ipv4/conf/eth0/proxy_arp_pvlan",
     ),
     "a_script_with_the_line_ends_of_windows": Case(
         "sed -i 's/\\r$//' ", files={"resource.d/httpd": "#!/bin/sh\n->#!/bin/sh\r\n"}
@@ -72,7 +76,7 @@ CASES = {
     ),
     "the_machine_lost_its_name": Case(
         "this machine has lost its name and is called localhost: hostnamectl set-hostname NAME",
-        MACHINE + "hostname localhost; unset HBCORE_NODE; export HBCORE_CONFIG=$1",
+        HOST_SETUP + "hostname localhost; unset HBCORE_NODE; export HBCORE_CONFIG=$1",
     ),
     "a_line_is_broken_in_two": Case(
         "haresources:2: error: nfs stands alone: end line 1 with a backslash",
@@ -81,20 +85,20 @@ CASES = {
 }
 
 
-def check(folder: Path, machine: str) -> str:
+def run_check(folder: Path, host_setup: str) -> str:
     lines = (
         "mount -t sysfs sysfs /sys",
         "hostname node1.xiaofei.com",
-        machine,
+        host_setup,
         f"{sys.executable} -m {HBCTL} check $1",
     )
     user = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
     argv = ["unshare", *user, "--net", "--uts", "--mount", "sh", "-c", "\n".join(lines), "sh", str(folder)]
-    done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
-    return done.stdout + done.stderr
+    result = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
+    return result.stdout + result.stderr
 
 
-def changed(folder: Path, files: dict[str, str]) -> Path:
+def write_edited_config(folder: Path, files: dict[str, str]) -> Path:
     shutil.copytree(TEMPLATE_DIR, folder)
     (folder / "authkeys").chmod(0o600)
     (folder / "resource.d/httpd").chmod(0o755)
@@ -108,21 +112,21 @@ def changed(folder: Path, files: dict[str, str]) -> Path:
 
 @pytest.mark.needs("ip")
 @pytest.mark.parametrize("case", CASES.values(), ids=CASES)
-def test_check_says(case: Case, tmp_path: Path) -> None:
-    said = check(changed(tmp_path / "ha.d", case.files), case.machine)
-    assert case.says in said, said
+def test_check_reports_known_misconfiguration(case: Case, tmp_path: Path) -> None:
+    output = run_check(write_edited_config(tmp_path / "ha.d", case.files), case.machine)
+    assert case.says in output, output
 
 
 @pytest.mark.needs("ip")
-def test_a_script_that_everybody_may_change_is_told(tmp_path: Path) -> None:
-    folder = changed(tmp_path / "ha.d", {})
+def test_world_writable_script_is_reported(tmp_path: Path) -> None:
+    folder = write_edited_config(tmp_path / "ha.d", {})
     (folder / "resource.d/httpd").chmod(0o777)
-    assert f"chmod o-w {folder}/resource.d/httpd" in check(folder, MACHINE)
+    assert f"chmod o-w {folder}/resource.d/httpd" in run_check(folder, HOST_SETUP)
 
 
 @pytest.mark.needs("ip")
-def test_a_node_behind_a_gateway_is_within_reach(tmp_path: Path) -> None:
-    """As in clouds, where each machine has a /32 address."""
-    folder = changed(tmp_path / "ha.d", {"ha.cf": "mcast eth0 225.100.0.1 694 1 0->ucast eth0 10.128.0.3"})
+def test_peer_behind_a_gateway_is_considered_reachable(tmp_path: Path) -> None:
+    """This is common in clouds, where each host has a /32 address."""
+    folder = write_edited_config(tmp_path / "ha.d", {"ha.cf": "mcast eth0 225.100.0.1 694 1 0->ucast eth0 10.128.0.3"})
     cloud = "ip addr add 10.128.0.2/32 dev eth0; ip route add 10.128.0.1 dev eth0; ip route add default via 10.128.0.1"
-    assert "10.128.0.3" not in check(folder, CARD + cloud)
+    assert "10.128.0.3" not in run_check(folder, ADD_INTERFACE + cloud)

@@ -1,7 +1,7 @@
-"""What this machine must grant: real-time scheduling for profile fast, nftables for a required guard.
+"""Test the host requirements: real-time scheduling for `profile: fast`, and nftables for `guard: required`.
 
-Real commands in user namespaces, where even root is refused both (and of an own network, given nftables). Must not know
-how either is asked for.
+The real commands run in a user namespace, where even root is denied both. A private network namespace makes nftables
+available again.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
 
-PLAIN = {
+BASE_FILES = {
     **BASE,
     "ha.cf": BASE["ha.cf"].replace("eth0", "lo").replace("keepalive 100ms\ndeadtime 500ms\n", ""),
     "haresources": BASE["haresources"].replace("eth0", "lo"),
 }
-FAST = {**PLAIN, "hbcore.yaml": "schema: 1\nprofile: fast\n"}
-GUARDED = {**PLAIN, "hbcore.yaml": "schema: 1\nguard: required\n"}
-# As the machine node1, without a right to real time.
+FAST_FILES = {**BASE_FILES, "hbcore.yaml": "schema: 1\nprofile: fast\n"}
+GUARDED_FILES = {**BASE_FILES, "hbcore.yaml": "schema: 1\nguard: required\n"}
+# Runs a module with the hostname node1 and without permission for real-time scheduling.
 AS_NODE1 = """
 import resource, runpy, socket, sys
 socket.sethostname("node1")
@@ -36,83 +36,85 @@ runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
 """
 
 
-def run(module: str, *arguments: str, net: bool = False) -> subprocess.CompletedProcess[str]:
-    """A command of ours as root of a user namespace, on node1; `net`: with a network of its own."""
+def run_as_node1(module: str, *arguments: str, net: bool = False) -> subprocess.CompletedProcess[str]:
+    """Run a module as root of a user namespace on node1, with a private network namespace if `net` is set."""
     argv = ["unshare", "-Urn" if net else "-Ur", "--uts", sys.executable, "-c", AS_NODE1, module, *arguments]
     return subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=30, check=False)
 
 
-def check(directory: Path, *arguments: str, net: bool = False) -> tuple[int, list[str]]:
-    done = run("hbcore.cli.hbctl", "check", str(directory), *arguments, net=net)
-    assert done.stderr == ""
-    return done.returncode, [line for line in done.stdout.splitlines() if ": note: " not in line]
+def run_check(directory: Path, *arguments: str, net: bool = False) -> tuple[int, list[str]]:
+    result = run_as_node1("hbcore.cli.hbctl", "check", str(directory), *arguments, net=net)
+    assert result.stderr == ""
+    return result.returncode, [line for line in result.stdout.splitlines() if ": note: " not in line]
 
 
-def hbcored(place: Path, files: dict[str, str]) -> tuple[int, str, list[str]]:
-    state, runtime = place / "state", place / "run"
-    config = write_config(place / "ha.d", files)
-    done = run("hbcore.cli.hbcored", "--config", str(config), "--state", str(state), "--runtime", str(runtime))
-    return done.returncode, done.stderr, [path.name for path in (state, runtime) if path.exists()]
+def run_hbcored(base_dir: Path, files: dict[str, str]) -> tuple[int, str, list[str]]:
+    state, runtime = base_dir / "state", base_dir / "run"
+    config = write_config(base_dir / "ha.d", files)
+    result = run_as_node1(
+        "hbcore.cli.hbcored", "--config", str(config), "--state", str(state), "--runtime", str(runtime)
+    )
+    return result.returncode, result.stderr, [path.name for path in (state, runtime) if path.exists()]
 
 
 def test_profile_fast_is_refused_without_real_time(tmp_path: Path) -> None:
-    code, said, left = hbcored(tmp_path, FAST)
-    assert (code, left) == (1, [])
-    (line,) = [line for line in said.splitlines() if "hbcore.yaml" in line]
+    code, stderr, created_dirs = run_hbcored(tmp_path, FAST_FILES)
+    assert (code, created_dirs) == (1, [])
+    (line,) = [line for line in stderr.splitlines() if "hbcore.yaml" in line]
     assert (
         "needs real-time scheduling" in line and "CAP_SYS_NICE" in line and line.endswith("write `profile: standard`")
     )
-    told = "hbcore.yaml: error: profile fast needs real-time scheduling"
-    assert [(code, lines[0][: len(told)]) for code, lines in [check(tmp_path / "ha.d")]] == [(1, told)]
-    assert check(tmp_path / "ha.d", "--node", "node2") == (0, [])  # of another machine nothing is known
+    prefix = "hbcore.yaml: error: profile fast needs real-time scheduling"
+    assert [(code, lines[0][: len(prefix)]) for code, lines in [run_check(tmp_path / "ha.d")]] == [(1, prefix)]
+    assert run_check(tmp_path / "ha.d", "--node", "node2") == (0, [])  # another node's host cannot be checked
 
 
-def test_profile_fast_is_accepted_where_real_time_is_granted(tmp_path: Path) -> None:
-    examined = run_preflight(write_config(tmp_path / "ha.d", FAST), "node1")
-    assert [p.code for p in examined.problems].count("fast-needs-realtime") == bool(realtime.probe_scheduling())
-    assert (examined.config is None) is bool(realtime.probe_scheduling())
+def test_profile_fast_is_accepted_only_if_real_time_is_available(tmp_path: Path) -> None:
+    preflight = run_preflight(write_config(tmp_path / "ha.d", FAST_FILES), "node1")
+    assert [p.code for p in preflight.problems].count("fast-needs-realtime") == bool(realtime.probe_scheduling())
+    assert (preflight.config is None) is bool(realtime.probe_scheduling())
 
 
 @pytest.mark.parametrize("profile", ["standard", "vm", "wan"])
-def test_the_other_profiles_need_no_real_time(tmp_path: Path, profile: str) -> None:
-    directory = write_config(tmp_path / "ha.d", {**PLAIN, "hbcore.yaml": f"schema: 1\nprofile: {profile}\n"})
-    assert check(directory) == (0, [])
+def test_other_profiles_do_not_need_real_time(tmp_path: Path, profile: str) -> None:
+    directory = write_config(tmp_path / "ha.d", {**BASE_FILES, "hbcore.yaml": f"schema: 1\nprofile: {profile}\n"})
+    assert run_check(directory) == (0, [])
 
 
-def test_a_required_guard_is_refused_where_the_kernel_refuses_it(tmp_path: Path) -> None:
-    code, said, left = hbcored(tmp_path, GUARDED)
-    assert (code, left) == (1, [])
-    (line,) = [line for line in said.splitlines() if "hbcore.yaml" in line]
+def test_required_guard_is_refused_without_nftables(tmp_path: Path) -> None:
+    code, stderr, created_dirs = run_hbcored(tmp_path, GUARDED_FILES)
+    assert (code, created_dirs) == (1, [])
+    (line,) = [line for line in stderr.splitlines() if "hbcore.yaml" in line]
     assert (
         "192.168.100.100, 192.168.100.101 must be guarded by the kernel (guard: required), but nftables says EPERM here"
         in line
     )
-    assert line.endswith("or write `guard: auto`") and "hbcored did not start" in said
-    code, lines = check(tmp_path / "ha.d")
+    assert line.endswith("or write `guard: auto`") and "hbcored did not start" in stderr
+    code, lines = run_check(tmp_path / "ha.d")
     assert (
         code == 1
         and len(lines) == 1
         and lines[0].startswith("hbcore.yaml: error: 192.168.100.100, 192.168.100.101 must be")
     )
-    assert check(tmp_path / "ha.d", "--node", "node2") == (0, [])
+    assert run_check(tmp_path / "ha.d", "--node", "node2") == (0, [])
 
 
-def test_a_required_guard_is_accepted_where_the_kernel_gives_it(tmp_path: Path) -> None:
-    """Over a network of its own root of the namespace may decide."""
-    assert check(write_config(tmp_path / "ha.d", GUARDED), net=True) == (0, [])
+def test_required_guard_is_accepted_with_nftables(tmp_path: Path) -> None:
+    """Root of a user namespace may use nftables in a network namespace that it owns."""
+    assert run_check(write_config(tmp_path / "ha.d", GUARDED_FILES), net=True) == (0, [])
 
 
 @pytest.mark.parametrize("guard", ["auto", "off"])
-def test_the_kernel_is_not_asked_where_no_guard_is_required(tmp_path: Path, guard: str) -> None:
-    directory = write_config(tmp_path / "ha.d", {**PLAIN, "hbcore.yaml": f"schema: 1\nguard: {guard}\n"})
-    code, lines = check(directory)
+def test_nftables_is_not_needed_unless_the_guard_is_required(tmp_path: Path, guard: str) -> None:
+    directory = write_config(tmp_path / "ha.d", {**BASE_FILES, "hbcore.yaml": f"schema: 1\nguard: {guard}\n"})
+    code, lines = run_check(directory)
     assert code == 0
     assert len(lines) == (2 if guard == "off" else 0) and all("(H6)" in line for line in lines)
 
 
-def test_this_kernel_answers_with_a_name_or_nothing(tmp_path: Path) -> None:
-    trouble = probe_guard_error()
-    examined = run_preflight(write_config(tmp_path / "ha.d", GUARDED), "node1")
-    told = [line for line in format_problems(examined.problems) if "must be guarded" in line]
-    assert len(told) == (examined.config is None) == bool(trouble)
-    assert all(trouble in line for line in told)
+def test_preflight_reports_the_guard_probe_error_if_there_is_one(tmp_path: Path) -> None:
+    error = probe_guard_error()
+    preflight = run_preflight(write_config(tmp_path / "ha.d", GUARDED_FILES), "node1")
+    lines = [line for line in format_problems(preflight.problems) if "must be guarded" in line]
+    assert len(lines) == (preflight.config is None) == bool(error)
+    assert all(error in line for line in lines)

@@ -1,4 +1,4 @@
-"""Scripts and this machine: what examine() finds beside the files. Real directories, the real /proc."""
+"""Test script lookup and the host checks of `run_preflight`, using real directories and a real or fake /proc."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from hbcore.model.timing import STANDARD
 from tests.support.config.invalid_configs import BASE, SCRIPT, write_config
 
 
-def put(path: Path, mode: int = 0o755) -> Path:
+def write_script(path: Path, mode: int = 0o755) -> Path:
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(SCRIPT)
     path.chmod(mode)
@@ -36,32 +36,32 @@ def put(path: Path, mode: int = 0o755) -> Path:
 
 @pytest.fixture
 def places(tmp_path: Path) -> tuple[Path, Path, tuple[Path, ...]]:
-    """Configuration directory, init.d and unit directories, all empty."""
+    """An empty configuration directory, init.d directory and unit search path."""
     for name in ("ha.d/resource.d", "init.d", "units"):
         (tmp_path / name).mkdir(parents=True)
     return tmp_path / "ha.d", tmp_path / "init.d", (tmp_path / "units", tmp_path / "gone")
 
 
-Places = tuple[Path, Path, tuple[Path, ...]]
+SearchPaths = tuple[Path, Path, tuple[Path, ...]]
 
 
-def test_resource_d_comes_before_init_d(places: Places) -> None:
-    second = put(places[1] / "httpd")
+def test_resource_d_takes_precedence_over_init_d(places: SearchPaths) -> None:
+    second = write_script(places[1] / "httpd")
     assert find_script("httpd", *places) == second
-    first = put(places[0] / "resource.d" / "httpd")
+    first = write_script(places[0] / "resource.d" / "httpd")
     assert find_script("httpd", *places) == first
     first.chmod(0o644)
     assert find_script("httpd", *places) == second
 
 
-def test_a_link_to_a_script_is_a_script(places: Places) -> None:
-    put(places[1] / "apache2")
+def test_symlink_to_a_script_is_found(places: SearchPaths) -> None:
+    write_script(places[1] / "apache2")
     (places[0] / "resource.d" / "httpd").symlink_to(places[1] / "apache2")
     assert find_script("httpd", *places) == places[0] / "resource.d" / "httpd"
 
 
-def test_what_stands_in_its_place_is_named(places: Places) -> None:
-    path = put(places[0] / "resource.d" / "httpd", 0o644)
+def test_unusable_script_path_is_reported_with_the_reason(places: SearchPaths) -> None:
+    path = write_script(places[0] / "resource.d" / "httpd", 0o644)
     assert find_script("httpd", *places) == MissingAgent("script-not-executable", "httpd", str(path))
     path.unlink()
     path.mkdir()
@@ -86,50 +86,50 @@ def test_what_stands_in_its_place_is_named(places: Places) -> None:
         ("frobnicator", "httpd", ""),
     ],
 )
-def test_the_nearest_script_is_named(places: Places, kind: str, present: str, near: str) -> None:
-    put(places[1] / present)
-    put(places[1] / "README", 0o644)
+def test_missing_script_suggests_the_closest_name(places: SearchPaths, kind: str, present: str, near: str) -> None:
+    write_script(places[1] / present)
+    write_script(places[1] / "README", 0o644)
     assert find_script(kind, *places) == MissingAgent("script-missing", kind, suggestion=near)
 
 
-def test_a_unit_of_that_name_is_named(places: Places) -> None:
-    put(places[2][0] / "apache2.service", 0o644)
+def test_missing_script_suggests_a_matching_systemd_unit(places: SearchPaths) -> None:
+    write_script(places[2][0] / "apache2.service", 0o644)
     assert find_script("httpd", *places) == MissingAgent("script-missing", "httpd", suggested_unit="apache2.service")
-    put(places[2][0] / "httpd.service", 0o644)
+    write_script(places[2][0] / "httpd.service", 0o644)
     assert find_script("httpd", *places) == MissingAgent("script-missing", "httpd", suggested_unit="httpd.service")
 
 
 @pytest.mark.parametrize("kind", ["", ".", "..", "../httpd", "/bin/true", "a/b"])
-def test_nothing_is_found_outside(places: Places, kind: str) -> None:
-    put(places[0] / "httpd")
+def test_script_name_cannot_escape_the_search_path(places: SearchPaths, kind: str) -> None:
+    write_script(places[0] / "httpd")
     assert isinstance(find_script(kind, *places), MissingAgent)
 
 
-def test_aliases_name_a_service_once() -> None:
+def test_service_alias_belongs_to_only_one_family() -> None:
     names = [name for family in SERVICE_ALIASES for name in family]
     assert len(names) == len(set(names))
 
 
-# -- examine -------------------------------------------------------------------------------------------------------
+# -- run_preflight -----------------------------------------------------------------------------------------------------
 
 
-def told(directory: Path, node: str | None = None, *, here: bool = True) -> list[str]:
+def errors_and_warnings(directory: Path, node: str | None = None, *, here: bool = True) -> list[str]:
     problems = run_preflight(directory, node, check_host=here).problems
     return [line for line in format_problems(problems) if ": note: " not in line]
 
 
-def files(ha_cf: str = "", haresources: str = "") -> dict[str, str]:
+def base_files(ha_cf: str = "", haresources: str = "") -> dict[str, str]:
     return {**BASE, "ha.cf": ha_cf or BASE["ha.cf"], "haresources": haresources or BASE["haresources"]}
 
 
-def test_devices_are_looked_at_only_where_this_is_a_node(tmp_path: Path) -> None:
+def test_interfaces_are_checked_only_on_a_cluster_node(tmp_path: Path) -> None:
     text = BASE["ha.cf"].replace("mcast eth0", "mcast nodev0")
-    directory = write_config(tmp_path / "ha.d", files(text, "node1 192.168.100.100/24/nodev1 httpd\n"))
-    assert told(directory) == []  # no node is named and uname -n is none
+    directory = write_config(tmp_path / "ha.d", base_files(text, "node1 192.168.100.100/24/nodev1 httpd\n"))
+    assert errors_and_warnings(directory) == []  # no node is given, and this host is not in the cluster
     assert "node-elsewhere" in [p.code for p in run_preflight(directory).problems]
-    assert told(directory, "node1", here=False) == []
+    assert errors_and_warnings(directory, "node1", here=False) == []
     present = format_names(sorted(name for _, name in socket.if_nameindex()))
-    assert told(directory, "node1") == [
+    assert errors_and_warnings(directory, "node1") == [
         f"ha.cf:5: warning: this machine has no device nodev0 now (it has {present}): hbcored starts without it, waits "
         "for it, and uses it as soon as it appears",
         f"haresources:1: warning: this machine has no device nodev1 for 192.168.100.100 now (it has {present}): "
@@ -138,92 +138,94 @@ def test_devices_are_looked_at_only_where_this_is_a_node(tmp_path: Path) -> None
     assert run_preflight(directory, "node1").config is not None
 
 
-def test_a_device_that_many_addresses_wait_for_is_told_once(tmp_path: Path) -> None:
+def test_missing_interface_of_many_addresses_is_reported_once(tmp_path: Path) -> None:
     text = "node1 " + " ".join(f"192.168.100.{n}/24/nodev1" for n in range(10, 90)) + " httpd\n"
     (line,) = (
-        line for line in told(write_config(tmp_path / "ha.d", files(haresources=text)), "node1") if "nodev1" in line
+        line
+        for line in errors_and_warnings(write_config(tmp_path / "ha.d", base_files(haresources=text)), "node1")
+        if "nodev1" in line
     )
     assert "192.168.100.10, 192.168.100.11, " in line and "192.168.100.89 (80)" in line and len(line) < 400
 
 
-def test_a_device_that_looks_like_a_typing_error_is_told_so(tmp_path: Path) -> None:
+def test_misspelled_interface_gets_a_suggestion(tmp_path: Path) -> None:
     text = BASE["ha.cf"].replace("mcast eth0", "mcast loo")
-    directory = write_config(tmp_path / "ha.d", files(text, "node1 192.168.100.100/24/loo httpd\n"))
-    lines = told(directory, "node1")
+    directory = write_config(tmp_path / "ha.d", base_files(text, "node1 192.168.100.100/24/loo httpd\n"))
+    lines = errors_and_warnings(directory, "node1")
     assert len(lines) == 2 and all("did you mean lo?" in line for line in lines), lines
 
 
-def test_loopback_is_a_device_and_a_ping_to_oneself_is_refused(tmp_path: Path) -> None:
+def test_loopback_interface_is_accepted_and_local_ping_node_is_rejected(tmp_path: Path) -> None:
     text = BASE["ha.cf"].replace("mcast eth0", "mcast lo")
-    own = next((ip for ip in sorted(list_local_addresses()) if not ip.startswith("127.")), None)
-    directory = write_config(tmp_path / "ha.d", files(text, "node1 192.168.100.100/24/lo httpd\n"))
-    assert told(directory, "node1") == []
-    if own is not None:
-        (directory / "ha.cf").write_text(text.replace("192.168.100.254", own))
-        assert told(directory, "node1") == [
-            f"ha.cf: error: the ping node {own} is this machine, which always answers itself: write the "
+    local_ip = next((ip for ip in sorted(list_local_addresses()) if not ip.startswith("127.")), None)
+    directory = write_config(tmp_path / "ha.d", base_files(text, "node1 192.168.100.100/24/lo httpd\n"))
+    assert errors_and_warnings(directory, "node1") == []
+    if local_ip is not None:
+        (directory / "ha.cf").write_text(text.replace("192.168.100.254", local_ip))
+        assert errors_and_warnings(directory, "node1") == [
+            f"ha.cf: error: the ping node {local_ip} is this machine, which always answers itself: write the "
             "router's address"
         ]
 
 
-def test_an_address_without_a_subnet_here_is_warned_of(tmp_path: Path) -> None:
+def test_address_outside_local_subnets_causes_a_warning(tmp_path: Path) -> None:
     text = BASE["ha.cf"].replace("mcast eth0", "mcast lo")
-    directory = write_config(tmp_path / "ha.d", files(text, "node1 203.0.113.77 httpd\n"))
-    (line,) = told(directory, "node1")
+    directory = write_config(tmp_path / "ha.d", base_files(text, "node1 203.0.113.77 httpd\n"))
+    (line,) = errors_and_warnings(directory, "node1")
     assert line.startswith("haresources:1: warning: no subnet of this machine has 203.0.113.77")
 
 
-def test_no_control_is_a_hole(tmp_path: Path) -> None:
-    directory = write_config(tmp_path / "ha.d", files(BASE["ha.cf"].replace("ping", "#ping")))
-    (line,) = told(directory, here=False)
+def test_missing_ping_node_is_reported_as_a_protection_gap(tmp_path: Path) -> None:
+    directory = write_config(tmp_path / "ha.d", base_files(BASE["ha.cf"].replace("ping", "#ping")))
+    (line,) = errors_and_warnings(directory, here=False)
     assert line.startswith("ha.cf: warning: no ping node is named")
     assert "H3" in line
     assert run_preflight(directory, check_host=False).config is not None
 
 
-def test_a_missing_script_is_an_error_here_and_no_matter_elsewhere(tmp_path: Path) -> None:
+def test_missing_script_is_an_error_only_with_host_checks(tmp_path: Path) -> None:
     directory = write_config(tmp_path / "ha.d", BASE)
     (directory / "resource.d" / "httpd").unlink()
-    put(directory / "resource.d" / "apache2")
-    (line,) = told(directory)
+    write_script(directory / "resource.d" / "apache2")
+    (line,) = errors_and_warnings(directory)
     assert line.startswith("haresources:1: error: there is no script httpd in ")
     assert "; did you mean apache2" in line
-    assert told(directory, here=False) == []
+    assert errors_and_warnings(directory, here=False) == []
 
 
-def test_an_unusable_script_beside_the_files_is_told_everywhere(tmp_path: Path) -> None:
+def test_unusable_script_in_resource_d_is_reported_even_without_host_checks(tmp_path: Path) -> None:
     directory = write_config(tmp_path / "ha.d", BASE)
     (directory / "resource.d" / "httpd").chmod(0o644)
-    (line,) = told(directory, here=False)
+    (line,) = errors_and_warnings(directory, here=False)
     assert f"chmod 755 {directory}/resource.d/httpd" in line
     (directory / "resource.d" / "httpd").unlink()
     (directory / "resource.d" / "httpd").symlink_to("gone")
-    assert "link to nothing" in told(directory)[0]
+    assert "link to nothing" in errors_and_warnings(directory)[0]
     (directory / "resource.d" / "httpd").unlink()
     (directory / "resource.d" / "httpd").mkdir()
-    assert "is a directory" in told(directory)[0]
+    assert "is a directory" in errors_and_warnings(directory)[0]
     (directory / "resource.d" / "httpd").rmdir()
     os.mkfifo(directory / "resource.d" / "httpd")
-    assert "not a regular file" in told(directory)[0]
+    assert "not a regular file" in errors_and_warnings(directory)[0]
 
 
-def test_one_path_is_noted_two_are_not(tmp_path: Path) -> None:
+def test_single_link_note_appears_until_a_second_interface_is_used(tmp_path: Path) -> None:
     directory = write_config(tmp_path / "ha.d", BASE)
     assert "one-link" in [p.code for p in run_preflight(directory).problems]
     (directory / "ha.cf").write_text(BASE["ha.cf"] + "bcast eth0\n")
-    assert "one-link" in [p.code for p in run_preflight(directory).problems], "the same wire"
+    assert "one-link" in [p.code for p in run_preflight(directory).problems], "both links use the same interface"
     (directory / "ha.cf").write_text(BASE["ha.cf"] + "mcast eth1 225.0.0.1 694 1 0\n")
     assert "one-link" not in [p.code for p in run_preflight(directory).problems]
 
 
-def test_notes_alone_do_not_refuse(tmp_path: Path) -> None:
-    examined = run_preflight(write_config(tmp_path / "ha.d", BASE))
-    assert {p.severity for p in examined.problems} == {Severity.NOTE}
-    assert examined.config is not None
+def test_notes_alone_do_not_reject_the_configuration(tmp_path: Path) -> None:
+    preflight = run_preflight(write_config(tmp_path / "ha.d", BASE))
+    assert {p.severity for p in preflight.problems} == {Severity.NOTE}
+    assert preflight.config is not None
 
 
-def test_this_machine_reads_as_the_kernel_has_it(tmp_path: Path) -> None:
-    """A /proc as Linux 6.1 prints it, for a machine whose facts are known."""
+def test_network_state_is_parsed_from_procfs(tmp_path: Path) -> None:
+    """The fake /proc uses the formats of Linux 6.1."""
     net = tmp_path / "net"
     net.mkdir()
     head = "Inter-|   Receive\n face |bytes    packets errs drop\n"
@@ -277,7 +279,7 @@ def test_this_machine_reads_as_the_kernel_has_it(tmp_path: Path) -> None:
     assert [is_ipv6_enabled(name, tmp_path) for name in ("eth0", "eth1", "eth7")] == [True, False, False]
     assert [read_arp_ignore(name, tmp_path) for name in ("eth0", "lo", "eth7")] == [8, 1, 1]
     text = BASE["ha.cf"].replace("mcast eth0", "mcast lo")
-    directory = write_config(tmp_path / "ha.d", files(text, "node1 192.168.100.100/24/lo httpd\n"))
+    directory = write_config(tmp_path / "ha.d", base_files(text, "node1 192.168.100.100/24/lo httpd\n"))
     lines = format_problems(run_preflight(directory, "node1", proc=tmp_path).problems)
     assert [line for line in lines if "arp_ignore" in line] == [
         "haresources:1: warning: lo has arp_ignore 1, so it does not answer for 192.168.100.100, and the other "
@@ -287,34 +289,39 @@ def test_this_machine_reads_as_the_kernel_has_it(tmp_path: Path) -> None:
     assert "arp-ignore" not in [p.code for p in run_preflight(directory, "node1", proc=tmp_path).problems]
 
 
-def test_an_ipv6_address_on_this_machine(tmp_path: Path) -> None:
+def test_ipv6_vip_warns_if_ipv6_is_disabled_or_no_subnet_matches(tmp_path: Path) -> None:
     net, conf = tmp_path / "net", tmp_path / "sys/net/ipv6/conf/eth0"
     net.mkdir()
     conf.mkdir(parents=True)
     (net / "dev").write_text("\n\n  eth0: 0\n")
     (net / "if_inet6").write_text("20010db8000000000000000000000002 02 40 00 80     eth0\n")
-    directory = write_config(tmp_path / "ha.d", files(haresources="node1 2001:db8::5 httpd\nnode1 2001:db9::5 named\n"))
-    for value, due in (("0", []), ("1", ["ipv6-off"])):
+    directory = write_config(
+        tmp_path / "ha.d", base_files(haresources="node1 2001:db8::5 httpd\nnode1 2001:db9::5 named\n")
+    )
+    for value, expected_codes in (("0", []), ("1", ["ipv6-off"])):
         (conf / "disable_ipv6").write_text(value + "\n")
         problems = [
             p for p in run_preflight(directory, "node1", proc=tmp_path).problems if p.severity is Severity.WARNING
         ]
-        assert [(p.location.line, p.code) for p in problems] == [*((1, code) for code in due), (2, "vip-no-subnet")]
+        assert [(p.location.line, p.code) for p in problems] == [
+            *((1, code) for code in expected_codes),
+            (2, "vip-no-subnet"),
+        ]
 
 
-def test_the_real_kernel_agrees() -> None:
+def test_real_procfs_agrees_with_the_socket_api() -> None:
     assert "127.0.0.1" in list_local_addresses()
     devices = {name for _, name in socket.if_nameindex()}
     assert set(list_interfaces()) == devices
     assert {device for _, device in list_connected_subnets()} <= devices
 
 
-def test_who_wrote_no_times_gets_those_that_the_serial_line_carries(tmp_path: Path) -> None:
-    """heartbeat's own default of 19200 baud has no room for ten groups ten times a second."""
+def test_default_timing_is_slowed_to_fit_the_serial_link(tmp_path: Path) -> None:
+    """The default of 19200 baud, inherited from heartbeat, cannot carry ten groups ten times a second."""
     groups = "".join(f"node1 10.0.0.{n}\n" for n in range(10))
     text = "mcast lo 225.0.0.1 694 1 0\nnode node1 node2\nserial /dev/ttyS0\n"
-    for more, fits in (("", True), ("deadtime 500ms\n", False)):
-        loaded = load_config(write_config(tmp_path / str(fits), {**BASE, "ha.cf": text + more, "haresources": groups}))
+    for extra, fits in (("", True), ("deadtime 500ms\n", False)):
+        loaded = load_config(write_config(tmp_path / str(fits), {**BASE, "ha.cf": text + extra, "haresources": groups}))
         assert (loaded.config is not None) is fits, loaded.problems
         if loaded.config is not None:
             timing = loaded.config.timing
@@ -330,18 +337,20 @@ def test_who_wrote_no_times_gets_those_that_the_serial_line_carries(tmp_path: Pa
     [
         ("/etc/hostname", "serial-no-line", Severity.ERROR),
         ("/dev/tty-of-nobody", "serial-not-there", Severity.WARNING),
-        ("/dev/null", None, None),  # whether it is a terminal only opening it would tell
+        ("/dev/null", None, None),  # only opening it would show that it is not a terminal
     ],
 )
-def test_serial_lines_are_looked_at(tmp_path: Path, device: str, code: str | None, severity: Severity | None) -> None:
+def test_missing_or_invalid_serial_device_is_reported(
+    tmp_path: Path, device: str, code: str | None, severity: Severity | None
+) -> None:
     text = BASE["ha.cf"].replace("eth0", "lo") + f"baud 115200\nserial {device}\n"
     directory = write_config(
         tmp_path / "ha.d", BASE | {"ha.cf": text, "haresources": "node1 192.168.100.100/24/lo httpd\n"}
     )
-    found = [
+    reported = [
         (p.code, p.severity, p.location.line) for p in run_preflight(directory, "node1").problems if "serial" in p.code
     ]
-    assert found == ([] if code is None else [(code, severity, 11)])
+    assert reported == ([] if code is None else [(code, severity, 11)])
 
 
 @pytest.mark.parametrize(
@@ -349,13 +358,13 @@ def test_serial_lines_are_looked_at(tmp_path: Path, device: str, code: str | Non
     [
         ("ucast eth0 10.0.0.2", False),
         ("ucast eth0 10.0.1.2", True),
-        ("ucast eth1 10.0.0.2", False),  # which has no address yet
+        ("ucast eth1 10.0.0.2", False),  # eth1 has no address yet
         ("ucast6 eth0 2001:db8::2", False),
         ("ucast6 eth0 2001:db8:1::2", True),
         ("ucast6 eth0 fe80::2", False),
     ],
 )
-def test_a_peer_that_is_not_on_the_wire(tmp_path: Path, line: str, astray: bool) -> None:
+def test_unicast_peer_outside_the_interface_subnet_is_reported(tmp_path: Path, line: str, astray: bool) -> None:
     proc = tmp_path / "proc"
     (proc / "net").mkdir(parents=True)
     devices = "".join(f"{name}: 0\n" for name in ("eth0", "eth1"))
@@ -365,10 +374,10 @@ def test_a_peer_that_is_not_on_the_wire(tmp_path: Path, line: str, astray: bool)
     (proc / "net" / "if_inet6").write_text("20010db8000000000000000000000001 02 40 00 80     eth0\n")
     text = BASE["ha.cf"] + line + "\n"
     directory = write_config(tmp_path / "ha.d", BASE | {"ha.cf": text})
-    found = [
+    line_numbers = [
         p.location.line for p in run_preflight(directory, "node1", proc=proc).problems if p.code == "ucast-no-subnet"
     ]
-    assert found == ([10] if astray else [])
+    assert line_numbers == ([10] if astray else [])
 
 
 @pytest.mark.parametrize(
@@ -394,10 +403,10 @@ def test_a_peer_that_is_not_on_the_wire(tmp_path: Path, line: str, astray: bool)
         ),
     ],
 )
-def test_who_and_what_a_respawn_line_names(tmp_path: Path, line: str, told: str) -> None:
+def test_unknown_respawn_user_or_program_is_reported(tmp_path: Path, line: str, told: str) -> None:
     files = {**BASE, "ha.cf": BASE["ha.cf"] + line + "\n"}
     number = len(files["ha.cf"].splitlines())
-    found = [p for p in run_preflight(write_config(tmp_path / "a", files)).problems if p.code.startswith("respawn-")]
-    assert format_problems(found) == ([f"ha.cf:{number}: {told}"] if told else [])
-    elsewhere = run_preflight(write_config(tmp_path / "b", files), check_host=False).problems
-    assert not [p for p in elsewhere if p.code.startswith("respawn-")]
+    problems = [p for p in run_preflight(write_config(tmp_path / "a", files)).problems if p.code.startswith("respawn-")]
+    assert format_problems(problems) == ([f"ha.cf:{number}: {told}"] if told else [])
+    without_host_checks = run_preflight(write_config(tmp_path / "b", files), check_host=False).problems
+    assert not [p for p in without_host_checks if p.code.startswith("respawn-")]

@@ -1,4 +1,4 @@
-"""Connections that end and come back: what the window is told, how soon, and how fast it can leave."""
+"""Test client sessions over a real socket: reconnection, update delivery, closing and invalid servers."""
 
 from __future__ import annotations
 
@@ -38,8 +38,8 @@ def path() -> Iterator[Path]:
     shutil.rmtree(directory)
 
 
-class Window:
-    """Collects a session's news as a screen would."""
+class SessionObserver:
+    """A client that collects a session's updates, as the TUI does."""
 
     def __init__(self, path: Path, backoff_s: Sequence[float] = ()) -> None:
         self.session = ClientSession(str(path), tool="test", backoff_s=backoff_s)
@@ -52,12 +52,12 @@ class Window:
             self.news.append(item)
             self._changed.set()
 
-    async def until(self, wanted: Callable[[SessionUpdate], bool]) -> SessionUpdate:
-        """The first item of this kind among those not yet taken."""
+    async def until(self, predicate: Callable[[SessionUpdate], bool]) -> SessionUpdate:
+        """Return the next update that matches `predicate`, discarding earlier ones."""
         async with asyncio.timeout(60):
             while True:
                 while self.news:
-                    if wanted(item := self.news.pop(0)):
+                    if predicate(item := self.news.pop(0)):
                         return item
                 self._changed.clear()
                 await self._changed.wait()
@@ -68,10 +68,10 @@ class Window:
 
 
 @pytest.fixture
-async def window(path: Path) -> AsyncIterator[Window]:
-    made = Window(path)
-    yield made
-    await made.close()
+async def window(path: Path) -> AsyncIterator[SessionObserver]:
+    observer = SessionObserver(path)
+    yield observer
+    await observer.close()
 
 
 async def serve(path: Path, cluster: FakeBackend) -> ApiServer:
@@ -84,7 +84,9 @@ def is_snapshot(item: SessionUpdate) -> bool:
     return isinstance(item, StatusUpdate)
 
 
-async def test_a_daemon_that_comes_later_goes_and_comes_again(path: Path, window: Window) -> None:
+async def test_session_connects_to_a_late_daemon_and_reconnects_after_restart(
+    path: Path, window: SessionObserver
+) -> None:
     lost = await window.until(lambda n: isinstance(n, Disconnected))
     assert isinstance(lost, Disconnected) and lost.code == "no-daemon" and lost.retry_in_s == BACKOFF_LOCAL_S[0]
     second = await window.until(lambda n: isinstance(n, Disconnected))
@@ -96,97 +98,101 @@ async def test_a_daemon_that_comes_later_goes_and_comes_again(path: Path, window
     await window.until(is_snapshot)
     assert window.session.client is not None
     await server.close()
-    gone = await window.until(lambda n: isinstance(n, Disconnected))
-    assert isinstance(gone, Disconnected) and gone.attempt == 1
+    disconnected = await window.until(lambda n: isinstance(n, Disconnected))
+    assert isinstance(disconnected, Disconnected) and disconnected.attempt == 1
     assert window.session.client is None
     server = await serve(path, cluster)
     await window.until(is_snapshot)
     await server.close()
 
 
-async def test_each_event_comes_once_also_those_of_the_time_apart(path: Path, window: Window) -> None:
+async def test_each_event_is_delivered_once_including_those_missed_while_disconnected(
+    path: Path, window: SessionObserver
+) -> None:
     cluster = FakeBackend()
     server = await serve(path, cluster)
-    seen: list[int] = []
+    received_ids: list[int] = []
 
-    def event(item: SessionUpdate) -> bool:
+    def reached_last_id(item: SessionUpdate) -> bool:
         if isinstance(item, EventUpdate):
-            seen.append(item.event.id)
-        return bool(seen) and seen[-1] == want
+            received_ids.append(item.event.id)
+        return bool(received_ids) and received_ids[-1] == last_id
 
-    def happen(number: int) -> ClusterEvent:
-        made = ClusterEvent(id=number, at=1000.0 + number, node="node1.xiaofei.com", code="x", text="t")
-        cluster.log.append(made)
-        return made
+    def add_event(number: int) -> ClusterEvent:
+        event = ClusterEvent(id=number, at=1000.0 + number, node="node1.xiaofei.com", code="x", text="t")
+        cluster.log.append(event)
+        return event
 
-    want = 5
-    await window.until(event)
-    server.publish_event(happen(6))
-    want = 6
-    await window.until(event)
+    last_id = 5
+    await window.until(reached_last_id)
+    server.publish_event(add_event(6))
+    last_id = 6
+    await window.until(reached_last_id)
     await server.close()
     await window.until(lambda n: isinstance(n, Disconnected))
-    happen(7)
-    happen(8)
+    add_event(7)
+    add_event(8)
     server = await serve(path, cluster)
-    server.publish_event(happen(9))
-    want = 9
-    await window.until(event)
-    assert seen == [1, 2, 3, 4, 5, 6, 7, 8, 9]
+    server.publish_event(add_event(9))
+    last_id = 9
+    await window.until(reached_last_id)
+    assert received_ids == [1, 2, 3, 4, 5, 6, 7, 8, 9]
     await server.close()
 
 
-async def test_news_follow_the_daemon(path: Path, window: Window) -> None:
+async def test_session_receives_status_updates_and_can_run_commands(path: Path, window: SessionObserver) -> None:
     cluster = FakeBackend()
     server = await serve(path, cluster)
     await window.until(is_snapshot)
     cluster.current_status, before = sample_status("node2.xiaofei.com"), time.monotonic()
     server.publish_status(cluster.current_status)
-    now = await window.until(lambda n: isinstance(n, StatusUpdate) and n.status.groups[0].node == "node2.xiaofei.com")
-    assert isinstance(now, StatusUpdate) and before <= now.received_at <= time.monotonic()
+    update = await window.until(
+        lambda n: isinstance(n, StatusUpdate) and n.status.groups[0].node == "node2.xiaofei.com"
+    )
+    assert isinstance(update, StatusUpdate) and before <= update.received_at <= time.monotonic()
     client = window.session.client
     assert client is not None and (await client.execute_action(Action(verb="standby"))).accepted
     await server.close()
 
 
-async def test_a_window_that_looks_away_gets_the_newest_snapshot_and_all_events(path: Path) -> None:
+async def test_slow_consumer_gets_the_latest_status_and_all_events(path: Path) -> None:
     server = await serve(path, FakeBackend())
     async with connect(str(path)) as client:
-        notes = client.subscribe()
-        await anext(notes)
+        updates = client.subscribe()
+        await anext(updates)
         for number in range(50):
             server.publish_status(msgspec.structs.replace(sample_status(), generation=number))
             server.publish_event(ClusterEvent(id=number, at=1.0, node="n", code="c", text="t"))
             await asyncio.sleep(0.001)
-        for _ in range(2):  # answers pass by one status, and the second one by none
+        for _ in range(2):  # a reply can overtake one status; the second reply overtakes none
             await client.ping()
-        got = [await anext(notes) for _ in range(51)]
-    assert [n.event.id for n in got if isinstance(n, EventUpdate)] == list(range(50))
-    assert [n.status.generation for n in got if isinstance(n, StatusUpdate)] == [49]
+        received = [await anext(updates) for _ in range(51)]
+    assert [n.event.id for n in received if isinstance(n, EventUpdate)] == list(range(50))
+    assert [n.status.generation for n in received if isinstance(n, StatusUpdate)] == [49]
     await server.close()
 
 
-async def test_waking_tries_at_once(path: Path) -> None:
-    window = Window(path, backoff_s=(3600,))
-    await window.until(lambda n: isinstance(n, Disconnected))
+async def test_retry_now_skips_the_backoff(path: Path) -> None:
+    observer = SessionObserver(path, backoff_s=(3600,))
+    await observer.until(lambda n: isinstance(n, Disconnected))
     server = await serve(path, FakeBackend())
-    window.session.retry_now()
-    await window.until(lambda n: isinstance(n, Connected))
-    await window.close()
+    observer.session.retry_now()
+    await observer.until(lambda n: isinstance(n, Connected))
+    await observer.close()
     await server.close()
 
 
-async def test_closing_is_quick_while_connected_trying_and_waiting(path: Path) -> None:
+async def test_close_ends_a_pending_connection_attempt(path: Path) -> None:
     async with serving(silent_handler, path):
         for delay in (0.0, 0.1):
-            window = Window(path)
+            observer = SessionObserver(path)
             await asyncio.sleep(delay)
-            await window.close()
-            trying = window.session._task
-            assert trying is None or trying.done(), "it was not given up"
+            await observer.close()
+            task = observer.session._task
+            assert task is None or task.done(), "the connection attempt is still running"
 
 
-def _impostor(path: Path, *lines: bytes) -> AbstractAsyncContextManager[asyncio.Server]:
+def _fake_server(path: Path, *lines: bytes) -> AbstractAsyncContextManager[asyncio.Server]:
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"".join(lines))
         await reader.read()
@@ -209,11 +215,11 @@ HELLO = b'{"product":"hbcore","version":"2.1.0","api":"1.9","role":"admin","node
         ([HELLO, b"x" * (17 << 20)], "bad-answer", "does not understand"),
         ([HELLO, b'{"id":1,"error":{"code":1,"message":"\\u001b[2J","data":"refused"}}\n'], "refused", "[2J"),
     ],
-)  # fmt: skip
-async def test_what_is_not_a_daemon_of_ours_is_named_in_a_sentence(
+)
+async def test_invalid_server_response_raises_a_readable_error(
     path: Path, lines: list[bytes], code: str, words: str
 ) -> None:
-    async with _impostor(path, *lines):
+    async with _fake_server(path, *lines):
         with pytest.raises(ControlError) as error:
             async with connect(str(path)) as client:
                 await client.get_status()
@@ -221,23 +227,23 @@ async def test_what_is_not_a_daemon_of_ours_is_named_in_a_sentence(
         assert "\x1b" not in str(error.value) and "{" not in str(error.value).replace("{}", "")
 
 
-async def test_noise_before_the_hello_and_news_of_a_newer_minor_are_passed_over(path: Path) -> None:
+async def test_banner_before_hello_and_unknown_notifications_are_ignored(path: Path) -> None:
     answers = b'{"id":1,"result":' + HELLO.strip() + b',"more":true}\n{"method":"weather","params":{"sun":1}}\n'
-    async with _impostor(path, b"Welcome to node1!\n\n", HELLO, answers):
+    async with _fake_server(path, b"Welcome to node1!\n\n", HELLO, answers):
         async with connect(str(path)) as client:
             assert client.hello.api == "1.9"
 
 
-async def test_a_daemon_that_says_nothing_is_named(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_silent_daemon_raises_no_answer(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connection, "HELLO_TIMEOUT_S", 0.2)
-    async with _impostor(path):
+    async with _fake_server(path):
         with pytest.raises(ControlError) as error:
             async with connect(str(path)):
                 pass
         assert error.value.code == "no-answer"
 
 
-async def test_who_waits_hears_of_the_end(path: Path) -> None:
+async def test_pending_call_fails_when_the_connection_is_lost(path: Path) -> None:
     cluster = FakeBackend()
     cluster.hang = True
     server = await serve(path, cluster)
@@ -252,8 +258,8 @@ async def test_who_waits_hears_of_the_end(path: Path) -> None:
             await client.get_status()
 
 
-async def test_a_call_has_its_time(path: Path) -> None:
-    async with _impostor(path, HELLO, b'{"id":1,"result":' + HELLO.strip() + b"}\n"):
+async def test_unanswered_call_times_out(path: Path) -> None:
+    async with _fake_server(path, HELLO, b'{"id":1,"result":' + HELLO.strip() + b"}\n"):
         async with connect(str(path)) as client:
             with pytest.raises(ControlError, match=r"did not answer ping within 0\.1 s"):
                 await client.ping(0.1)

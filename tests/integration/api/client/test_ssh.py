@@ -1,9 +1,9 @@
-"""The SSH transports against a real sshd on loopback: a private port, throw-away keys, the caller's own account.
+"""Test the SSH transports against a real sshd on loopback, with a private port, temporary keys and the current user.
 
-Nothing of the person's ~/.ssh is read or written: sshd, ssh and we get files of the test's own.
+The user's ~/.ssh is never read or written: sshd, ssh and the client all use the test's files.
 """
 
-# ruff: noqa: ASYNC220, ASYNC221  (a test's own helpers may hold its own loop for a moment)
+# ruff: noqa: ASYNC220, ASYNC221  (test helpers may briefly block the event loop)
 
 from __future__ import annotations
 
@@ -51,29 +51,29 @@ def way(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> str:
     return str(request.param)
 
 
-async def test_look_act_and_follow_from_afar(place: SshNode, way: str) -> None:
+async def test_status_commands_and_subscription_work_over_ssh(place: SshNode, way: str) -> None:
     async with connect("node1", tool="hbtui") as client:
         assert client.hello.node == "node1.xiaofei.com" and client.hello.role == "admin"
         assert (await client.get_status()).cluster == "web"
         assert (await client.execute_action(Action(verb="standby", reason="from afar"))).accepted
-        notes = client.subscribe()
-        assert isinstance(await anext(notes), StatusUpdate)
+        updates = client.subscribe()
+        assert isinstance(await anext(updates), StatusUpdate)
         place.loop.call_soon_threadsafe(place.server.publish_status, sample_status("node2.xiaofei.com"))
         async with asyncio.timeout(TIMEOUT_S):
-            note = await anext(notes)
-        assert isinstance(note, StatusUpdate) and note.status.groups[0].node == "node2.xiaofei.com"
+            update = await anext(updates)
+        assert isinstance(update, StatusUpdate) and update.status.groups[0].node == "node2.xiaofei.com"
     (actor,) = place.cluster.actors
     assert (actor.uid, actor.tool, actor.reason) == (os.geteuid(), "hbtui", "from afar")
     assert actor.ssh.startswith("127.0.0.1 ") and actor.ssh.endswith(f" 127.0.0.1 {place.port}")
 
 
-async def test_round_trips_are_short(place: SshNode, way: str) -> None:
+async def test_median_round_trip_is_under_50_ms(place: SshNode, way: str) -> None:
     async with connect("node1") as client:
         times = sorted([await client.ping() for _ in range(50)])
     assert times[25] < 0.05
 
 
-async def test_a_forced_command_makes_a_viewer_whatever_is_asked(place: SshNode, way: str) -> None:
+async def test_forced_command_limits_the_role_to_viewer(place: SshNode, way: str) -> None:
     forced = f"{HBCTL} --socket {place.dir}/hbcore.sock stdio --role viewer"
     place.authorize_key(f'command="{forced}",restrict')
     async with connect("node1", role="admin") as client:
@@ -84,7 +84,7 @@ async def test_a_forced_command_makes_a_viewer_whatever_is_asked(place: SshNode,
     assert place.cluster.actions == []
 
 
-async def test_our_own_wish_to_look_only_is_kept(place: SshNode, way: str) -> None:
+async def test_requested_viewer_role_is_honored(place: SshNode, way: str) -> None:
     async with connect("node1", role="viewer") as client:
         assert client.hello.role == "viewer"
 
@@ -110,7 +110,7 @@ async def web_port() -> AsyncIterator[int]:
         ("banner", {"ssh-failed"}),
     ],
 )
-async def test_each_way_to_fail_has_its_sentence(
+async def test_each_connection_failure_has_a_specific_error(
     place: SshNode, way: str, monkeypatch: pytest.MonkeyPatch, breakage: str, codes: set[str], web_port: int
 ) -> None:
     target = "node1"
@@ -121,7 +121,7 @@ async def test_each_way_to_fail_has_its_sentence(
     elif breakage == "key":
         (place.dir / "authorized_keys").write_text("")
     elif breakage == "sshd":
-        target = f"127.0.0.3:{place.port}"  # the port is ours there, too, and sshd does not listen
+        target = f"127.0.0.3:{place.port}"  # the port is reserved on this address too, but sshd does not listen there
     elif breakage == "name":
         target = "no-such-host.invalid"
     else:
@@ -131,10 +131,12 @@ async def test_each_way_to_fail_has_its_sentence(
         async with connect(target):
             pass
     assert error.value.code in codes, str(error.value)
-    assert time.monotonic() - start < AUTH_TIMEOUT_S and "{" not in str(error.value), "it was told, not given up"
+    assert time.monotonic() - start < AUTH_TIMEOUT_S and "{" not in str(error.value), (
+        "expected a prompt, fully formatted error"
+    )
 
 
-# -- host keys (ssh itself guards its own; these are paramiko's)
+# -- host keys (paramiko; ssh does its own checking) -------------------------------------------------------------------
 
 
 def _fingerprint(place: SshNode) -> str:
@@ -144,7 +146,7 @@ def _fingerprint(place: SshNode) -> str:
     return line.split()[1]
 
 
-async def test_an_unknown_host_is_refused_where_nobody_can_be_asked(place: SshNode) -> None:
+async def test_unknown_host_key_is_rejected_without_a_prompt(place: SshNode) -> None:
     place.known_hosts.write_text("")
     with pytest.raises(ControlError) as error:
         async with connect("node1"):
@@ -153,42 +155,44 @@ async def test_an_unknown_host_is_refused_where_nobody_can_be_asked(place: SshNo
 
 
 @pytest.mark.parametrize("answer", ["once", "save", "abort"])
-async def test_a_person_decides_on_an_unknown_host(place: SshNode, answer: str) -> None:
+async def test_unknown_host_key_is_handled_according_to_the_prompt_answer(place: SshNode, answer: str) -> None:
     place.known_hosts.write_text("")
-    asked: list[UnknownHostKey] = []
+    prompts: list[UnknownHostKey] = []
 
-    async def ask(question: UnknownHostKey) -> str:
-        asked.append(question)
+    async def prompt(question: UnknownHostKey) -> str:
+        prompts.append(question)
         return answer
 
-    async def look() -> None:
-        async with connect("node1", host_key_prompt=ask) as client:
+    async def fetch_status() -> None:
+        async with connect("node1", host_key_prompt=prompt) as client:
             await client.get_status()
 
     saved = place.dir / "state" / "hbtui" / "known_hosts"
     if answer == "abort":
         with pytest.raises(ControlError) as error:
-            await look()
+            await fetch_status()
         assert error.value.code == "host-key-refused"
     else:
-        await look()
-        await look()
-    want = UnknownHostKey(host="127.0.0.1", port=place.port, key_type="ssh-ed25519", fingerprint=_fingerprint(place))
-    assert asked == [want] * (2 if answer == "once" else 1)
+        await fetch_status()
+        await fetch_status()
+    expected = UnknownHostKey(
+        host="127.0.0.1", port=place.port, key_type="ssh-ed25519", fingerprint=_fingerprint(place)
+    )
+    assert prompts == [expected] * (2 if answer == "once" else 1)
     assert saved.exists() == (answer == "save") and place.known_hosts.read_text() == ""
     if answer == "save":
         assert saved.stat().st_mode & 0o777 == 0o600
 
 
-async def test_a_changed_host_key_is_never_accepted(place: SshNode, way: str) -> None:
+async def test_changed_host_key_is_never_accepted(place: SshNode, way: str) -> None:
     _keygen(place.dir / "other")
     place.trust_host_key(place.dir / "other.pub")
 
-    async def trusting(question: UnknownHostKey) -> str:
+    async def always_save(question: UnknownHostKey) -> str:
         return "save"
 
     with pytest.raises(ControlError) as error:
-        async with connect("node1", host_key_prompt=trusting):
+        async with connect("node1", host_key_prompt=always_save):
             pass
     if way == "paramiko":
         assert error.value.code == "host-key-changed"
@@ -196,7 +200,7 @@ async def test_a_changed_host_key_is_never_accepted(place: SshNode, way: str) ->
         assert _fingerprint(place) in str(error.value)
 
 
-async def test_the_agents_key_is_used_and_named_when_refused(place: SshNode, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_ssh_agent_key_is_used_and_named_when_rejected(place: SshNode, monkeypatch: pytest.MonkeyPatch) -> None:
     agent = place.dir / "agent.sock"
     process = subprocess.Popen(["ssh-agent", "-D", "-a", str(agent)], stdout=subprocess.DEVNULL)
     try:
@@ -204,7 +208,7 @@ async def test_the_agents_key_is_used_and_named_when_refused(place: SshNode, mon
         monkeypatch.setenv("SSH_AUTH_SOCK", str(agent))
         env = {**os.environ, "SSH_AUTH_SOCK": str(agent)}
         subprocess.run(["ssh-add", "-q", str(place.dir / "key")], env=env, check=True, stderr=subprocess.DEVNULL)
-        (place.dir / "key").unlink()  # only the agent still has it; key.pub names it for IdentitiesOnly
+        (place.dir / "key").unlink()  # now only the agent has the key; key.pub selects it for IdentitiesOnly
         async with connect("node1") as client:
             await client.get_status()
         (place.dir / "authorized_keys").write_text("")
@@ -216,17 +220,17 @@ async def test_the_agents_key_is_used_and_named_when_refused(place: SshNode, mon
         process.wait()
 
 
-async def test_a_locked_key_file_is_named(place: SshNode) -> None:
+async def test_passphrase_protected_key_is_named_in_the_error(place: SshNode) -> None:
     subprocess.run(["ssh-keygen", "-q", "-p", "-P", "", "-N", "secret", "-f", str(place.dir / "key")], check=True)
     with pytest.raises(ControlError, match=r"key \(locked: ssh-add it\)"):
         async with connect("node1"):
             pass
 
 
-# -- ssh_config
+# -- ssh_config --------------------------------------------------------------------------------------------------------
 
 
-async def test_a_jump_host_is_jumped_over(place: SshNode, way: str) -> None:
+async def test_proxy_jump_is_honored(place: SshNode, way: str) -> None:
     place.write_ssh_config(f"  ProxyJump {USER}@127.0.0.2:{place.port}")
     text = place.config.read_text().replace("Host node1", "Host behind")
     place.config.write_text(text)
@@ -234,7 +238,7 @@ async def test_a_jump_host_is_jumped_over(place: SshNode, way: str) -> None:
         assert (await client.get_status()).cluster == "web"
 
 
-async def test_jumps_without_end_are_refused(place: SshNode) -> None:
+async def test_proxy_jump_loop_is_rejected(place: SshNode) -> None:
     place.write_ssh_config("  ProxyJump node1")
     with pytest.raises(ControlError) as error:
         async with connect("node1"):
@@ -242,7 +246,7 @@ async def test_jumps_without_end_are_refused(place: SshNode) -> None:
     assert error.value.code == "too-many-jumps"
 
 
-async def test_a_proxy_command_and_an_alias_are_honoured(place: SshNode, way: str) -> None:
+async def test_proxy_command_and_host_key_alias_are_honored(place: SshNode, way: str) -> None:
     helper = place.dir / "pass"
     helper.write_text(
         f"#!{sys.executable}\nimport os, socket, sys, threading\n"
@@ -259,47 +263,47 @@ async def test_a_proxy_command_and_an_alias_are_honoured(place: SshNode, way: st
         await client.get_status()
 
 
-def test_settings_are_the_same_from_ssh_and_from_the_parser(place: SshNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_settings_from_ssh_match_the_fallback_parser(place: SshNode, monkeypatch: pytest.MonkeyPatch) -> None:
     place.write_ssh_config("  ProxyJump a.example, b@c:7\n  HostKeyAlias x")
-    asked = [load_ssh_settings(parse_host(name)) for name in ("node1", "me@node1:99", "elsewhere")]
+    from_ssh = [load_ssh_settings(parse_host(name)) for name in ("node1", "me@node1:99", "elsewhere")]
     with monkeypatch.context() as without_ssh:
         without_ssh.setenv("PATH", "/nonexistent")
-        assert [load_ssh_settings(parse_host(name)) for name in ("node1", "me@node1:99", "elsewhere")] == asked
-    assert (asked[0].host, asked[0].port, asked[0].host_key_name) == ("127.0.0.1", place.port, "x")
-    assert asked[0].jump_hosts[1] == "b@c:7" and (asked[1].user, asked[1].port) == ("me", 99)
+        assert [load_ssh_settings(parse_host(name)) for name in ("node1", "me@node1:99", "elsewhere")] == from_ssh
+    assert (from_ssh[0].host, from_ssh[0].port, from_ssh[0].host_key_name) == ("127.0.0.1", place.port, "x")
+    assert from_ssh[0].jump_hosts[1] == "b@c:7" and (from_ssh[1].user, from_ssh[1].port) == ("me", 99)
 
 
-# -- time
+# -- reconnecting and closing ------------------------------------------------------------------------------------------
 
 
-async def _until(news: Any, wanted: Callable[[Any], bool]) -> Any:
+async def _wait_for_update(updates: Any, predicate: Callable[[Any], bool]) -> Any:
     async with asyncio.timeout(TIMEOUT_S):
-        async for item in news:
-            if wanted(item):
+        async for item in updates:
+            if predicate(item):
                 return item
-    raise AssertionError("the news ended")
+    raise AssertionError("the update stream ended")
 
 
-async def test_a_session_comes_back_when_the_node_does(place: SshNode, way: str) -> None:
+async def test_session_reconnects_when_sshd_returns(place: SshNode, way: str) -> None:
     session = ClientSession("node1", tool="test")
-    news = session.stream_updates()
-    await _until(news, lambda n: isinstance(n, StatusUpdate))
+    updates = session.stream_updates()
+    await _wait_for_update(updates, lambda n: isinstance(n, StatusUpdate))
     await asyncio.to_thread(place.kill_sshd)
-    lost = await _until(news, lambda n: isinstance(n, Disconnected))
+    lost = await _wait_for_update(updates, lambda n: isinstance(n, Disconnected))
     assert lost.retry_in_s is not None and 0.4 < lost.retry_in_s < 0.6
     await asyncio.to_thread(place.start_sshd)
     session.retry_now()
-    await _until(news, lambda n: isinstance(n, Connected))
+    await _wait_for_update(updates, lambda n: isinstance(n, Connected))
     await session.close()
 
 
-async def test_leaving_does_not_wait_for_a_host_that_does_not_answer(way: str) -> None:
-    with socket.socket() as deaf:
-        deaf.bind(("127.0.0.1", 0))
-        deaf.listen()
-        session = ClientSession(f"127.0.0.1:{deaf.getsockname()[1]}")
-        news = session.stream_updates()
-        waiting = asyncio.ensure_future(anext(news))
+async def test_close_does_not_wait_for_an_unresponsive_host(way: str) -> None:
+    with socket.socket() as silent_socket:
+        silent_socket.bind(("127.0.0.1", 0))
+        silent_socket.listen()
+        session = ClientSession(f"127.0.0.1:{silent_socket.getsockname()[1]}")
+        updates = session.stream_updates()
+        waiting = asyncio.ensure_future(anext(updates))
         await asyncio.sleep(0.5)
         start = time.monotonic()
         await session.close()
@@ -307,28 +311,29 @@ async def test_leaving_does_not_wait_for_a_host_that_does_not_answer(way: str) -
         waiting.cancel()
 
 
-def test_the_process_ends_at_once_while_ssh_still_hangs(tmp_path: Path) -> None:
-    with socket.socket() as deaf:
-        deaf.bind(("127.0.0.1", 0))
-        deaf.listen()
+def test_process_exits_promptly_while_ssh_hangs(tmp_path: Path) -> None:
+    with socket.socket() as silent_socket:
+        silent_socket.bind(("127.0.0.1", 0))
+        silent_socket.listen()
         code = (
             "import asyncio, time\nfrom hbcore.api.client.public import ClientSession\n"
-            f"async def main():\n s = ClientSession('127.0.0.1:{deaf.getsockname()[1]}')\n n = s.stream_updates()\n"
+            f"async def main():\n s = ClientSession('127.0.0.1:{silent_socket.getsockname()[1]}')\n"
+            " n = s.stream_updates()\n"
             " t = asyncio.create_task(anext(n, None))\n await asyncio.sleep(0.7)\n"
             " print(time.monotonic(), flush=True)\n await s.close()\nasyncio.run(main())"
         )
         env = {**os.environ, "PYTHONPATH": str(ROOT)}
-        done = subprocess.run(
+        result = subprocess.run(
             [sys.executable, "-c", code], env=env, capture_output=True, text=True, timeout=TIMEOUT_S, check=True
         )
-        assert time.monotonic() - float(done.stdout) < SSH_CONNECT_TIMEOUT_S / 2
-        assert done.stderr == ""
+        assert time.monotonic() - float(result.stdout) < SSH_CONNECT_TIMEOUT_S / 2
+        assert result.stderr == ""
 
 
-# -- hbctl
+# -- hbctl -------------------------------------------------------------------------------------------------------------
 
 
-def test_hbctl_from_afar(place: SshNode, way: str) -> None:
+def test_hbctl_works_over_ssh(place: SshNode, way: str) -> None:
     env = {**os.environ, "PYTHONPATH": str(ROOT)}
 
     def hbctl(*words: str) -> subprocess.CompletedProcess[str]:
@@ -341,8 +346,8 @@ def test_hbctl_from_afar(place: SshNode, way: str) -> None:
     assert hbctl("standby", "node2", "--wait").returncode == 0
     assert place.cluster.actions[0].node == "node2.xiaofei.com"
     place.run(place.server.close())
-    done = hbctl("status")
-    assert done.returncode == 3 and "hbcored does not run" in done.stderr and "Traceback" not in done.stderr
+    result = hbctl("status")
+    assert result.returncode == 3 and "hbcored does not run" in result.stderr and "Traceback" not in result.stderr
 
 
 # Run before the client's first import: removes what CPython's standard library lacks on macOS.
@@ -378,5 +383,5 @@ asyncio.run(asyncio.wait_for(main(), 40))
 @pytest.mark.parametrize("program", [HBCTL_MAIN, HBTUI_MAIN], ids=["hbctl", "hbtui"])
 def test_clients_connect_without_linux_only_names(place: SshNode, way: str, program: str) -> None:
     argv = [sys.executable, "-c", WITHOUT_LINUX + program, "--host", "node1", "status"]
-    done = subprocess.run(argv, check=False, capture_output=True, text=True, cwd=ROOT, timeout=TIMEOUT_S)
-    assert done.returncode == 0, done.stderr
+    result = subprocess.run(argv, check=False, capture_output=True, text=True, cwd=ROOT, timeout=TIMEOUT_S)
+    assert result.returncode == 0, result.stderr

@@ -1,4 +1,4 @@
-"""The grammar of TARGET, above all what may not reach ssh."""
+"""Test parsing of connection targets, especially the rejection of values that must not reach ssh."""
 
 from __future__ import annotations
 
@@ -30,33 +30,49 @@ from hbcore.api.errors import ControlError
         ("./x", ConnectionTarget(socket=Path("./x"))),
     ],
 )
-def test_targets(text: str, want: ConnectionTarget) -> None:
+def test_valid_target_is_parsed(text: str, want: ConnectionTarget) -> None:
     assert parse_target(text) == want
 
 
-def test_a_target_writes_itself_as_it_is_read() -> None:
+def test_target_round_trips_through_str() -> None:
     for text in ("node1", "root@node1:2222", "root@[2001:db8::1]:2222", "/run/x.sock"):
         assert parse_target(str(parse_target(text))) == parse_target(text)
 
 
 @pytest.mark.parametrize(
     "text",
-    ["-oProxyCommand=x", "root@-oX", "-l@node1", "a b", "node1:", "node1:0", "node1:65536", "node1:x", "@node1", "[::1",
-     "[node1]x", "[::1]x", "node;id", "$(id)", "n" * 300, "node1:٣"],
-)  # fmt: skip
-def test_no_targets(text: str) -> None:
+    [
+        "-oProxyCommand=x",
+        "root@-oX",
+        "-l@node1",
+        "a b",
+        "node1:",
+        "node1:0",
+        "node1:65536",
+        "node1:x",
+        "@node1",
+        "[::1",
+        "[node1]x",
+        "[::1]x",
+        "node;id",
+        "$(id)",
+        "n" * 300,
+        "node1:٣",
+    ],
+)
+def test_invalid_host_is_rejected(text: str) -> None:
     with pytest.raises(ControlError) as error:
         parse_host(text)
     assert error.value.code == "bad-target"
 
 
-def test_a_long_path_is_named_with_its_length() -> None:
+def test_overlong_socket_path_is_rejected_with_its_length() -> None:
     with pytest.raises(ControlError, match="120 bytes"):
         parse_target("/" + "x" * 119)
     assert parse_target("/" + "x" * 106).socket is not None
 
 
-def test_a_socket_without_a_slash_is_a_socket(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_bare_name_of_an_existing_socket_is_a_local_target(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     with socket.socket(socket.AF_UNIX) as sock:
         sock.bind("node1")
@@ -64,7 +80,7 @@ def test_a_socket_without_a_slash_is_a_socket(tmp_path: Path, monkeypatch: pytes
     assert not parse_target("node2").is_local
 
 
-def test_nothing_is_the_local_daemon(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_empty_target_is_the_local_daemon(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("HBCORE_RUNTIME", raising=False)
     assert parse_target(None).socket == Path("/run/hbcore/hbcore.sock")
     monkeypatch.setenv("HBCORE_RUNTIME", "/x")

@@ -1,6 +1,6 @@
-"""The control server against real sockets: roles by the kernel, bounds, and what no client may do to the others."""
+"""Test the API server over real sockets: roles from peer credentials, limits, and isolation between clients."""
 
-# ruff: noqa: ASYNC240  (files of a test's own directory do not block)
+# ruff: noqa: ASYNC240  (file access in a temporary directory does not block)
 
 from __future__ import annotations
 
@@ -33,12 +33,12 @@ from tests.support.api.client_probe import PROBE_SOURCE
 from tests.support.api.memory_backend import FakeBackend, raw_client, sample_status
 from tests.support.wait import async_until
 
-ROOT = os.geteuid() == 0
+IS_ROOT = os.geteuid() == 0
 
 
 @pytest.fixture
 def path() -> Iterator[Path]:
-    """A short path that every user may reach; pytest's own tmp_path is closed to others."""
+    """A short socket path that every user can reach, unlike pytest's `tmp_path`."""
     directory = Path(tempfile.mkdtemp(prefix="hbctl-"))
     directory.chmod(0o755)
     yield directory / "hbcore.sock"
@@ -52,13 +52,13 @@ def cluster() -> FakeBackend:
 
 @pytest.fixture
 async def server(cluster: FakeBackend, path: Path) -> AsyncIterator[ApiServer]:
-    made = ApiServer(cluster, path)
-    await made.start()
-    yield made
-    await made.close()
+    api_server = ApiServer(cluster, path)
+    await api_server.start()
+    yield api_server
+    await api_server.close()
 
 
-async def test_the_first_line_is_the_hello(server: ApiServer, path: Path) -> None:
+async def test_server_sends_hello_first(server: ApiServer, path: Path) -> None:
     reader, writer = await asyncio.open_unix_connection(path)
     hello = json.loads(await reader.readline())
     assert hello["product"] == "hbcore" and hello["api"] == "1.0" and hello["role"] == "admin"
@@ -66,7 +66,7 @@ async def test_the_first_line_is_the_hello(server: ApiServer, path: Path) -> Non
     writer.close()
 
 
-async def test_every_method_of_the_table_answers_its_type(server: ApiServer, path: Path, cluster: FakeBackend) -> None:
+async def test_client_methods_return_typed_results(server: ApiServer, path: Path, cluster: FakeBackend) -> None:
     async with connect(str(path), tool="test") as client:
         assert (await client.get_status()).cluster == "web"
         assert [event.id for event in await client.get_events(since=1003.0)] == [3, 4, 5]
@@ -80,8 +80,8 @@ async def test_every_method_of_the_table_answers_its_type(server: ApiServer, pat
         assert [p.name for p in described.parameters] == ["device", "slow"] and described.problem is None
         outcome = await client.execute_action(Action(verb="standby", node="node2.xiaofei.com", reason="update"))
         assert outcome.accepted and (await client.wait_settled(outcome.ticket)).ok
-        begun = time.monotonic()
-        assert 0 < await client.ping() <= time.monotonic() - begun
+        started = time.monotonic()
+        assert 0 < await client.ping() <= time.monotonic() - started
     assert cluster.actions[0].reason == "update"
 
 
@@ -102,7 +102,7 @@ async def test_every_method_of_the_table_answers_its_type(server: ApiServer, pat
         ('{"id":1,"method":"act","params":' + "[" * 50000 + "}", "bad-request"),
     ],
 )
-async def test_a_wrong_request_is_answered_and_harms_nothing(
+async def test_invalid_request_gets_an_error_and_the_connection_stays_usable(
     server: ApiServer, path: Path, cluster: FakeBackend, line: str, code: str
 ) -> None:
     async with raw_client(path) as client:
@@ -111,7 +111,7 @@ async def test_a_wrong_request_is_answered_and_harms_nothing(
     assert cluster.actions == []
 
 
-async def test_a_line_over_the_bound_ends_only_its_own_connection(server: ApiServer, path: Path) -> None:
+async def test_oversized_line_closes_only_its_own_connection(server: ApiServer, path: Path) -> None:
     async with raw_client(path) as other, raw_client(path) as client:
         client.writer.write(b"x" * (MAX_REQUEST_BYTES["admin"] + 10))
         assert (await client.read())["error"]["data"] == "line-too-long"
@@ -119,7 +119,7 @@ async def test_a_line_over_the_bound_ends_only_its_own_connection(server: ApiSer
         assert "result" in await other.request('{"id":2,"method":"ping"}')
 
 
-async def test_a_failing_backend_is_an_error_not_an_end(
+async def test_backend_exception_is_an_internal_error_and_the_connection_stays_usable(
     server: ApiServer, path: Path, cluster: FakeBackend, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def broken(command_id: int, timeout_s: float) -> Any:
@@ -134,44 +134,55 @@ async def test_a_failing_backend_is_an_error_not_an_end(
     assert "secret detail" in caplog.text
 
 
-# -- who
+# -- authorization -----------------------------------------------------------------------------------------------------
 
 
-def test_roles() -> None:
-    def who(uid: int, *gids: int) -> CallerCredentials:
+def test_role_is_resolved_from_uid_and_groups() -> None:
+    def credentials(uid: int, *gids: int) -> CallerCredentials:
         return CallerCredentials(1, uid, frozenset(gids), None, "")
 
     groups: dict[int, Role] = {77: "operator", 78: "viewer"}
-    assert resolve_role(who(0, 0), groups) == "admin"
-    assert resolve_role(who(os.geteuid(), 5), {}) == "admin"
-    assert resolve_role(who(54321, 5, 77), groups) == resolve_role(who(54321, 78, 77), groups) == "operator"
-    assert resolve_role(who(54321, 5, 78), groups) == "viewer"
-    assert resolve_role(who(54321, 5), groups) is None
-    assert resolve_role(who(54321, 77), {}) is None
+    assert resolve_role(credentials(0, 0), groups) == "admin"
+    assert resolve_role(credentials(os.geteuid(), 5), {}) == "admin"
+    assert (
+        resolve_role(credentials(54321, 5, 77), groups)
+        == resolve_role(credentials(54321, 78, 77), groups)
+        == "operator"
+    )
+    assert resolve_role(credentials(54321, 5, 78), groups) == "viewer"
+    assert resolve_role(credentials(54321, 5), groups) is None
+    assert resolve_role(credentials(54321, 77), {}) is None
 
 
 @pytest.mark.parametrize("asked", ["viewer", "operator", "admin"])
-async def test_a_role_only_goes_down(server: ApiServer, path: Path, asked: str) -> None:
+async def test_role_can_be_lowered_but_not_raised(server: ApiServer, path: Path, asked: str) -> None:
     async with raw_client(path) as client:
-        for role, want in ((asked, asked), ("admin", asked)):
+        for role, expected in ((asked, asked), ("admin", asked)):
             hello = await client.request('{"id":1,"method":"hello","params":{"role":"ROLE"}}'.replace("ROLE", role))
-            assert hello["result"]["role"] == want
+            assert hello["result"]["role"] == expected
 
 
-async def test_a_viewer_can_do_nothing_but_look(server: ApiServer, path: Path, cluster: FakeBackend) -> None:
+async def test_viewer_can_call_only_viewer_methods(server: ApiServer, path: Path, cluster: FakeBackend) -> None:
     async with raw_client(path) as client:
         await client.request('{"id":1,"method":"hello","params":{"role":"viewer"}}')
         for name, method in METHODS.items():
-            params = {"verb": "standby", "ticket": 1, "timeout_s": 0, "group": "vip", "resource": "httpd", "name": "x",
-                      "at": 0}  # fmt: skip
-            answer = await client.request(json.dumps({"id": 3, "method": name, "params": params}))
-            assert ("error" in answer) == (method.min_role != "viewer")
+            params = {
+                "verb": "standby",
+                "ticket": 1,
+                "timeout_s": 0,
+                "group": "vip",
+                "resource": "httpd",
+                "name": "x",
+                "at": 0,
+            }
+            response = await client.request(json.dumps({"id": 3, "method": name, "params": params}))
+            assert ("error" in response) == (method.min_role != "viewer")
             if name == "subscribe":
-                assert "result" in answer
+                assert "result" in response
     assert cluster.actions == []
 
 
-async def test_an_order_that_belongs_to_the_files_is_for_admins(
+async def test_command_that_is_part_of_a_config_change_requires_admin(
     server: ApiServer, path: Path, cluster: FakeBackend
 ) -> None:
     act = json.dumps({"id": 3, "method": "act", "params": {"verb": "group-inherit", "group": "x y"}})
@@ -182,7 +193,7 @@ async def test_an_order_that_belongs_to_the_files_is_for_admins(
     assert len(cluster.actions) == 1
 
 
-async def test_the_actor_is_the_kernels_word_and_the_tools_word_is_bounded(
+async def test_actor_uid_comes_from_the_kernel_and_client_fields_are_sanitized(
     server: ApiServer, path: Path, cluster: FakeBackend
 ) -> None:
     async with raw_client(path) as client:
@@ -193,37 +204,38 @@ async def test_the_actor_is_the_kernels_word_and_the_tools_word_is_bounded(
         await client.request(json.dumps({"id": 2, "method": "act", "params": action}))
     (actor,) = cluster.actors
     assert actor.uid == os.geteuid()
-    assert actor.ssh == "192.0.2.7 50000 192.0.2.1 22", "the bridge speaks first, who comes after it cannot change that"
+    assert actor.ssh == "192.0.2.7 50000 192.0.2.1 22", "a later hello must not override the bridge's"
     assert actor.tool.startswith("wid get") and len(actor.tool.encode()) <= 64
     assert actor.reason.startswith("up date") and len(actor.reason.encode()) <= 120
 
 
-@pytest.mark.skipif(not ROOT, reason="becoming other users takes root")
+@pytest.mark.skipif(not IS_ROOT, reason="becoming other users takes root")
 @pytest.mark.parametrize("count", [0, 1, 200, 300])
-async def test_the_kernel_names_all_groups_of_the_caller(path: Path, count: int) -> None:
+async def test_credentials_include_all_supplementary_groups(path: Path, count: int) -> None:
     groups = list(range(70_000, 70_000 + count))
     with listen(path, ()) as sock:
         path.chmod(0o666)
-        child = asyncio.create_task(_as(65534, groups, path))
+        child = asyncio.create_task(_probe_as_user(65534, groups, path))
         loop = asyncio.get_running_loop()
-        there, _ = await loop.sock_accept(sock)
-        with there:
-            who = auth.read_credentials(there)
-            there.sendall(b'{"error":1}\n')
+        accepted, _ = await loop.sock_accept(sock)
+        with accepted:
+            credentials = auth.read_credentials(accepted)
+            accepted.sendall(b'{"error":1}\n')
         await child
-    assert who.gids == {65534, *groups} and who.uid == 65534 and who.name == "nobody"
+    assert credentials.gids == {65534, *groups} and credentials.uid == 65534 and credentials.name == "nobody"
 
 
-def test_the_kernel_names_the_other_end() -> None:
-    here, there = socket.socketpair()
-    with here, there:
-        who = auth.read_credentials(here)
-    assert (who.pid, who.uid) == (os.getpid(), os.geteuid())
-    assert set(os.getgroups()) | {os.getegid()} == set(who.gids)
+def test_credentials_identify_the_peer_process() -> None:
+    local, remote = socket.socketpair()
+    with local, remote:
+        credentials = auth.read_credentials(local)
+    assert (credentials.pid, credentials.uid) == (os.getpid(), os.geteuid())
+    assert set(os.getgroups()) | {os.getegid()} == set(credentials.gids)
 
 
-async def _as(uid: int, groups: list[int], path: Path) -> tuple[int, list[dict[str, Any]]]:
-    command = ["/usr/bin/python3", "-I", "-c", PROBE_SOURCE, str(path)]  # ours may be where that user cannot look
+async def _probe_as_user(uid: int, groups: list[int], path: Path) -> tuple[int, list[dict[str, Any]]]:
+    # that user may have no access to this interpreter
+    command = ["/usr/bin/python3", "-I", "-c", PROBE_SOURCE, str(path)]
     child = await asyncio.create_subprocess_exec(
         *command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, user=uid, group=uid, extra_groups=groups
     )
@@ -232,37 +244,37 @@ async def _as(uid: int, groups: list[int], path: Path) -> tuple[int, list[dict[s
     return child.returncode or 0, [json.loads(line) for line in out.splitlines()]
 
 
-@pytest.mark.skipif(not ROOT, reason="becoming other users takes root")
-async def test_members_of_the_group_operate_and_others_are_kept_out(path: Path, cluster: FakeBackend) -> None:
-    nobody, daemon, games = 65534, 1, 60  # uid and gids that every Debian has
-    path.parent.chmod(0o750)  # as hbcored makes it
-    made = ApiServer(cluster, path, group_roles={"daemon": "operator", "games": "viewer"})
-    await made.start()
+@pytest.mark.skipif(not IS_ROOT, reason="becoming other users takes root")
+async def test_group_members_get_their_role_and_other_users_are_refused(path: Path, cluster: FakeBackend) -> None:
+    nobody, daemon, games = 65534, 1, 60  # IDs that exist on every Debian system
+    path.parent.chmod(0o750)  # the mode that hbcored sets
+    api_server = ApiServer(cluster, path, group_roles={"daemon": "operator", "games": "viewer"})
+    await api_server.start()
     assert stat.S_IMODE(path.stat().st_mode) == 0o660 and path.stat().st_gid == daemon
-    code, lines = await _as(nobody, [games], path)
+    code, lines = await _probe_as_user(nobody, [games], path)
     assert code == 0 and lines[0]["role"] == "viewer" and lines[1]["error"]["data"] == "role-too-low"
-    code, lines = await _as(nobody, [daemon], path)
+    code, lines = await _probe_as_user(nobody, [daemon], path)
     assert code == 0 and lines[0]["role"] == "operator" and lines[1]["result"]["accepted"]
     assert cluster.actors[0].uid == nobody
-    assert (await _as(nobody, [], path))[0] == 1, "the folder's mode already refuses"
+    assert (await _probe_as_user(nobody, [], path))[0] == 1, "the directory's mode denies access"
     path.parent.chmod(0o711)
-    assert (await _as(nobody, [], path))[0] == 1, "and the file's"
+    assert (await _probe_as_user(nobody, [], path))[0] == 1, "the socket's mode denies access"
     path.chmod(0o666)
-    code, lines = await _as(nobody, [], path)
-    assert [line["error"]["data"] for line in lines] == ["not-permitted"], "and so does the server"
+    code, lines = await _probe_as_user(nobody, [], path)
+    assert [line["error"]["data"] for line in lines] == ["not-permitted"], "the server denies access"
     assert len(cluster.actions) == 1
-    await made.close()
+    await api_server.close()
 
 
-def test_without_the_group_the_socket_is_its_owners_alone(path: Path) -> None:
+def test_socket_without_groups_is_owner_only(path: Path) -> None:
     with listen(path, ()):
         assert stat.S_IMODE(path.stat().st_mode) == 0o600
 
 
-# -- the socket file
+# -- socket file -------------------------------------------------------------------------------------------------------
 
 
-async def test_a_second_daemon_does_not_take_the_socket(server: ApiServer, path: Path, cluster: FakeBackend) -> None:
+async def test_second_daemon_cannot_take_over_the_socket(server: ApiServer, path: Path, cluster: FakeBackend) -> None:
     with pytest.raises(ControlError) as error:
         await ApiServer(cluster, path).start()
     assert error.value.code == "control-busy"
@@ -270,15 +282,15 @@ async def test_a_second_daemon_does_not_take_the_socket(server: ApiServer, path:
         await client.ping()
 
 
-async def test_a_stale_socket_is_replaced_and_a_file_is_not(path: Path, cluster: FakeBackend) -> None:
+async def test_stale_socket_is_replaced_but_a_regular_file_is_not(path: Path, cluster: FakeBackend) -> None:
     with socket.socket(socket.AF_UNIX) as dead:
         dead.bind(str(path))
         dead.listen()
-    made = ApiServer(cluster, path)
-    await made.start()
+    api_server = ApiServer(cluster, path)
+    await api_server.start()
     async with connect(str(path)) as client:
         await client.ping()
-    await made.close()
+    await api_server.close()
     assert not path.exists()
     path.write_text("mine")
     with pytest.raises(ControlError) as error:
@@ -286,7 +298,7 @@ async def test_a_stale_socket_is_replaced_and_a_file_is_not(path: Path, cluster:
     assert error.value.code == "control-path-taken" and path.read_text() == "mine"
 
 
-async def test_closing_leaves_a_successors_socket_alone(path: Path, cluster: FakeBackend) -> None:
+async def test_close_does_not_remove_a_successors_socket(path: Path, cluster: FakeBackend) -> None:
     old = ApiServer(cluster, path)
     await old.start()
     path.unlink()
@@ -298,17 +310,17 @@ async def test_closing_leaves_a_successors_socket_alone(path: Path, cluster: Fak
     await new.close()
 
 
-async def test_a_path_the_kernel_would_cut_is_refused(cluster: FakeBackend, tmp_path: Path) -> None:
+async def test_overlong_path_or_missing_directory_is_rejected(cluster: FakeBackend, tmp_path: Path) -> None:
     with pytest.raises(ControlError, match="at most 107"):
         await ApiServer(cluster, tmp_path / ("x" * 120)).start()
     with pytest.raises(ControlError, match="No such file"):
         await ApiServer(cluster, tmp_path / "none" / "s").start()
 
 
-# -- bounds
+# -- limits ------------------------------------------------------------------------------------------------------------
 
 
-async def test_too_many_clients_are_told_so(server: ApiServer, path: Path) -> None:
+async def test_client_over_the_limit_gets_an_error(server: ApiServer, path: Path) -> None:
     async with contextlib.AsyncExitStack() as stack:
         for _ in range(MAX_CLIENTS):
             await stack.enter_async_context(raw_client(path))
@@ -320,7 +332,7 @@ async def test_too_many_clients_are_told_so(server: ApiServer, path: Path) -> No
     assert 0 < RESERVED_ADMIN_SLOTS < MAX_CLIENTS
 
 
-async def test_requests_that_wait_are_bounded_and_do_not_block_others(
+async def test_in_flight_requests_are_limited_and_do_not_block_others(
     server: ApiServer, path: Path, cluster: FakeBackend
 ) -> None:
     cluster.hang = True
@@ -329,49 +341,49 @@ async def test_requests_that_wait_are_bounded_and_do_not_block_others(
             client.writer.write(b'{"id":%d,"method":"settled","params":{"ticket":1,"timeout_s":3600}}\n' % number)
         assert (await client.read())["error"]["data"] == "too-many-requests"
         assert "result" in await client.request('{"id":99,"method":"ping"}')
-    await async_until(lambda: server.client_count == 0)  # what waited for a client that left is gone with it
+    await async_until(lambda: server.client_count == 0)  # pending requests end when their client disconnects
 
 
-def _big(number: int) -> ClusterStatus:
+def _large_status(number: int) -> ClusterStatus:
     return msgspec.structs.replace(sample_status(), generation=number, counters={f"c{n:05}": n for n in range(20_000)})
 
 
-async def test_a_slow_reader_gets_the_newest_status_not_all(server: ApiServer, path: Path) -> None:
+async def test_slow_reader_skips_to_the_latest_status(server: ApiServer, path: Path) -> None:
     async with raw_client(path) as client:
         await client.request('{"id":1,"method":"subscribe"}')
         client.writer.transport.pause_reading()  # type: ignore[attr-defined]
         for number in range(100):
-            server.publish_status(_big(number))
+            server.publish_status(_large_status(number))
             await asyncio.sleep(0)
         await asyncio.sleep(0.1)
         client.writer.transport.resume_reading()  # type: ignore[attr-defined]
-        seen: list[int] = []
-        while not seen or seen[-1] < 99:
-            seen.append((await client.read())["params"]["generation"])
-    assert len(seen) < 20 and seen == sorted(seen)
+        generations: list[int] = []
+        while not generations or generations[-1] < 99:
+            generations.append((await client.read())["params"]["generation"])
+    assert len(generations) < 20 and generations == sorted(generations)
     assert server.dropped_clients == 0
 
 
-async def test_a_reader_that_stops_is_dropped_at_a_bound_of_memory(server: ApiServer, path: Path) -> None:
+async def test_stalled_reader_is_dropped_at_the_queue_limit(server: ApiServer, path: Path) -> None:
     event = ClusterEvent(id=1, at=1.0, node="n", code="c", text="t" * 4000)
-    async with raw_client(path) as stuck, raw_client(path) as good:
-        for client in (stuck, good):
+    async with raw_client(path) as stuck, raw_client(path) as healthy:
+        for client in (stuck, healthy):
             await client.request('{"id":1,"method":"subscribe"}')
         stuck.writer.transport.pause_reading()  # type: ignore[attr-defined]
-        got = 0
+        last_id = 0
         for number in range(1, 3000):
             server.publish_event(msgspec.structs.replace(event, id=number))
-            while got < number:
-                got = (await good.read())["params"]["id"]
+            while last_id < number:
+                last_id = (await healthy.read())["params"]["id"]
             if server.dropped_clients:
                 break
         assert server.dropped_clients == 1 and server.client_count == 1
         assert number * 4000 < ClientConnection.MAX_QUEUE_BYTES + (1 << 20), (
-            "the queue's bound, the kernel's buffer and no more"
+            "at most the queue limit plus the socket buffer"
         )
 
 
-async def test_a_reader_that_takes_nothing_for_long_is_dropped(
+async def test_stalled_reader_is_dropped_after_a_timeout(
     server: ApiServer, path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(ClientConnection, "STALL_TIMEOUT_S", 0.3)
@@ -379,12 +391,12 @@ async def test_a_reader_that_takes_nothing_for_long_is_dropped(
         await client.request('{"id":1,"method":"subscribe"}')
         client.writer.transport.pause_reading()  # type: ignore[attr-defined]
         while not server.dropped_clients:
-            server.publish_status(_big(1))
+            server.publish_status(_large_status(1))
             await asyncio.sleep(0.05)
     assert server.dropped_clients == 1
 
 
-async def test_a_client_that_asks_without_reading_is_asked_to_wait(server: ApiServer, path: Path) -> None:
+async def test_client_that_sends_without_reading_is_throttled_not_dropped(server: ApiServer, path: Path) -> None:
     async with raw_client(path) as client:
         client.writer.transport.pause_reading()  # type: ignore[attr-defined]
         for number in range(4_000):
@@ -396,18 +408,20 @@ async def test_a_client_that_asks_without_reading_is_asked_to_wait(server: ApiSe
     assert numbers == list(range(4_000)) and server.dropped_clients == 0
 
 
-async def test_answers_still_leave_when_the_client_only_half_closes(
+async def test_responses_are_sent_after_the_client_half_closes(
     server: ApiServer, path: Path, cluster: FakeBackend
 ) -> None:
     async with raw_client(path) as client:
         client.writer.write(b'{"id":1,"method":"act","params":{"verb":"standby"}}\n{"id":2,"method":"ping"}\n')
         client.writer.write_eof()
-        answers = [json.loads(line) async for line in client.reader]
-    assert {answer["id"] for answer in answers} == {1, 2}
+        responses = [json.loads(line) async for line in client.reader]
+    assert {response["id"] for response in responses} == {1, 2}
     assert len(cluster.actions) == 1
 
 
-async def test_a_status_is_encoded_once_for_all(server: ApiServer, path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_status_is_encoded_once_for_all_subscribers(
+    server: ApiServer, path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async with contextlib.AsyncExitStack() as stack:
         clients = [await stack.enter_async_context(raw_client(path)) for _ in range(10)]
         for client in clients:
@@ -415,11 +429,11 @@ async def test_a_status_is_encoded_once_for_all(server: ApiServer, path: Path, m
         lines: list[bytes] = []
         send = ClientConnection.send_status
 
-        def seen(peer: ClientConnection, line: bytes) -> None:
+        def record_send(peer: ClientConnection, line: bytes) -> None:
             lines.append(line)
             send(peer, line)
 
-        monkeypatch.setattr(ClientConnection, "send_status", seen)
+        monkeypatch.setattr(ClientConnection, "send_status", record_send)
         server.publish_status(sample_status())
         for client in clients:
             assert (await client.read())["method"] == "status"

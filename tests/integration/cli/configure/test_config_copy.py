@@ -1,4 +1,4 @@
-"""ha_propagate to a node behind a real sshd: what is shown, what is replaced, and what is left as it was."""
+"""Test `ha_propagate` against a node behind a real sshd, by its output and the files on that node."""
 
 from __future__ import annotations
 
@@ -22,18 +22,18 @@ from tests.support.api.sshd import HBCTL, TIMEOUT_S, SshNode
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.needs("sshd", "ssh", "ssh-keygen", "ps", "setpriv")
-KEY, OTHER = "SECRET-0f4c9f0f4c9f0f4c9f0f4c9f0f4c9f", "OLDKEY-1a1b1c1d1e1f1a1b1c1d1e1f1a1b1c"
+KEY, OLD_KEY = "SECRET-0f4c9f0f4c9f0f4c9f0f4c9f0f4c9f", "OLDKEY-1a1b1c1d1e1f1a1b1c1d1e1f1a1b1c"
 HA_CF = "keepalive 100ms\nmcast eth0 225.0.0.1 694 1 0\nnode here.example node1\n"
 RESOURCES = "node1 192.168.100.100/24/eth0\n"
-TOLD = {"keys": "reload hbcored", "files": "hbctl restart"}
+NEXT_STEPS = {"keys": "reload hbcored", "files": "hbctl restart"}
 
 
-class Pair:
-    """Our directory (`here`) and the one of node1 (`there`), which sshd leads to."""
+class ConfigPair:
+    """The local configuration directory (`here`) and that of node1 (`there`), which is reached over SSH."""
 
-    def __init__(self, place: SshNode) -> None:
-        self.place = place
-        self.here, self.there = place.dir / "here", place.dir / "there"
+    def __init__(self, node: SshNode) -> None:
+        self.place = node
+        self.here, self.there = node.dir / "here", node.dir / "there"
         for folder in (self.here, self.there):
             folder.mkdir()
             self.write(folder, "ha.cf", HA_CF)
@@ -58,31 +58,31 @@ class Pair:
             "XDG_STATE_HOME": str(self.place.dir / "state"),
         }
 
-    def run(self, *words: str) -> subprocess.CompletedProcess[str]:
-        argv = [sys.executable, "-m", "hbcore.cli.compat.main", "ha_propagate", *words]
-        done = subprocess.run(
+    def run(self, *args: str) -> subprocess.CompletedProcess[str]:
+        argv = [sys.executable, "-m", "hbcore.cli.compat.main", "ha_propagate", *args]
+        result = subprocess.run(
             argv, env=self.env, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TIMEOUT_S, check=False
         )
-        for key in (KEY, OTHER):
-            assert key not in done.stdout + done.stderr
-        return done
+        for key in (KEY, OLD_KEY):
+            assert key not in result.stdout + result.stderr
+        return result
 
     def at_a_terminal(self, answer: str) -> tuple[int, str]:
         argv = [sys.executable, "-m", "hbcore.cli.compat.main", "ha_propagate"]
         leader, follower = pty.openpty()
         process = subprocess.Popen(argv, env=self.env, stdin=follower, stdout=follower, stderr=follower)
         os.close(follower)
-        screen, asked, end = "", False, time.monotonic() + TIMEOUT_S
+        screen, answered, deadline = "", False, time.monotonic() + TIMEOUT_S
         while process.poll() is None or select.select([leader], [], [], 0)[0]:
-            assert time.monotonic() < end, screen
+            assert time.monotonic() < deadline, screen
             if not select.select([leader], [], [], 0.1)[0]:
                 continue
             try:
                 screen += os.read(leader, 4096).decode()
-            except OSError:  # EIO: nobody has the other side any more
+            except OSError:  # EIO: the other end of the pty is closed
                 break
-            if "[y/N]" in screen and not asked:
-                asked = True
+            if "[y/N]" in screen and not answered:
+                answered = True
                 os.write(leader, answer.encode() + b"\n")
         os.close(leader)
         return process.wait(10), screen
@@ -94,111 +94,112 @@ class Pair:
 @pytest.fixture(scope="module")
 def place() -> Iterator[SshNode]:
     directory = Path(tempfile.mkdtemp(prefix="hbprop-"))
-    made = SshNode(directory)
-    yield made
-    made.close()
+    node = SshNode(directory)
+    yield node
+    node.close()
     shutil.rmtree(directory)
 
 
 @pytest.fixture
-def pair(place: SshNode, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pair]:
+def pair(place: SshNode, monkeypatch: pytest.MonkeyPatch) -> Iterator[ConfigPair]:
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
-    made = Pair(place)
-    yield made
-    for folder in (made.here, made.there):
+    configs = ConfigPair(place)
+    yield configs
+    for folder in (configs.here, configs.there):
         shutil.rmtree(folder)
 
 
 @pytest.mark.parametrize("way", ["paramiko", "ssh"])
-def test_what_differs_is_shown_kept_and_replaced(pair: Pair, monkeypatch: pytest.MonkeyPatch, way: str) -> None:
+def test_differing_files_are_shown_backed_up_and_replaced(
+    pair: ConfigPair, monkeypatch: pytest.MonkeyPatch, way: str
+) -> None:
     monkeypatch.setenv("HBCORE_SSH", way)
     pair.write(pair.there, "ha.cf", HA_CF.replace("100ms", "200ms"))
-    pair.write(pair.there, "authkeys", f"auth 1\n1 sha1 {OTHER}\n", 0o644)  # and too open
+    pair.write(pair.there, "authkeys", f"auth 1\n1 sha1 {OLD_KEY}\n", 0o644)  # the mode is also too permissive
     pair.write(pair.here, "haresources", RESOURCES.replace("100.100", "100.101"))
-    done = pair.run("--yes")
-    assert (done.returncode, done.stderr) == (0, "")
-    assert "--- node1:ha.cf\n+++ ha.cf\n" in done.stdout
-    assert "-keepalive 200ms\n+keepalive 100ms\n" in done.stdout
-    assert "authkeys differs (keys are not shown)" in done.stdout
-    assert TOLD["keys"] in done.stdout and TOLD["files"] in done.stdout
+    result = pair.run("--yes")
+    assert (result.returncode, result.stderr) == (0, "")
+    assert "--- node1:ha.cf\n+++ ha.cf\n" in result.stdout
+    assert "-keepalive 200ms\n+keepalive 100ms\n" in result.stdout
+    assert "authkeys differs (keys are not shown)" in result.stdout
+    assert NEXT_STEPS["keys"] in result.stdout and NEXT_STEPS["files"] in result.stdout
     for name in ("ha.cf", "authkeys"):
         assert (pair.there / name).read_bytes() == (pair.here / name).read_bytes()
-    assert (pair.there / "haresources").read_text() == RESOURCES  # stays out, as ever
+    assert (pair.there / "haresources").read_text() == RESOURCES  # not copied by default, as in heartbeat
     assert "200ms" in (pair.there / "ha.cf.before").read_text()
-    assert OTHER in (pair.there / "authkeys.before").read_text()
+    assert OLD_KEY in (pair.there / "authkeys.before").read_text()
     for name in ("authkeys", "authkeys.before"):
-        facts = (pair.there / name).stat()
-        assert (stat.S_IMODE(facts.st_mode), facts.st_uid) == (0o600, os.geteuid())
+        file_stat = (pair.there / name).stat()
+        assert (stat.S_IMODE(file_stat.st_mode), file_stat.st_uid) == (0o600, os.geteuid())
     assert pair.listing() == ["authkeys", "authkeys.before", "ha.cf", "ha.cf.before", "haresources"]
 
 
-def test_all_means_the_other_files_too(pair: Pair) -> None:
+def test_all_option_also_copies_haresources_and_hbcore_yaml(pair: ConfigPair) -> None:
     pair.write(pair.here, "haresources", RESOURCES.replace("100.100", "100.101"))
     pair.write(pair.here, "hbcore.yaml", "schema: 1\nprofile: standard\n")
     pair.write(pair.here, "ha.cf", HA_CF.replace("keepalive 100ms\n", ""))
-    done = pair.run("--all", "--yes")
-    assert (done.returncode, done.stderr) == (0, ""), done.stdout
+    result = pair.run("--all", "--yes")
+    assert (result.returncode, result.stderr) == (0, ""), result.stdout
     assert "100.101" in (pair.there / "haresources").read_text()
     assert (pair.there / "hbcore.yaml").exists() and not (pair.there / "hbcore.yaml.before").exists()
-    assert "node1: hbcore.yaml is not there yet" in done.stdout and TOLD["keys"] not in done.stdout
+    assert "node1: hbcore.yaml is not there yet" in result.stdout and NEXT_STEPS["keys"] not in result.stdout
 
 
-def test_a_second_time_there_is_nothing_to_do(pair: Pair) -> None:
+def test_identical_files_are_not_replaced_but_authkeys_mode_is_fixed(pair: ConfigPair) -> None:
     pair.write(pair.there, "authkeys", f"auth 1\n1 sha1 {KEY}\n", 0o640)
-    done = pair.run()
-    assert (done.returncode, done.stderr) == (0, "") and "node1: nothing to do" in done.stdout
+    result = pair.run()
+    assert (result.returncode, result.stderr) == (0, "") and "node1: nothing to do" in result.stdout
     assert pair.listing() == ["authkeys", "ha.cf", "haresources"]
     assert stat.S_IMODE((pair.there / "authkeys").stat().st_mode) == 0o600
 
 
-def test_off_a_terminal_nothing_is_replaced_without_yes(pair: Pair) -> None:
+def test_without_a_terminal_nothing_is_replaced_unless_yes_is_given(pair: ConfigPair) -> None:
     pair.write(pair.there, "ha.cf", HA_CF.replace("100ms", "200ms"))
-    done = pair.run()
-    assert done.returncode == 1 and "--yes" in done.stderr and "+keepalive 100ms" in done.stdout
+    result = pair.run()
+    assert result.returncode == 1 and "--yes" in result.stderr and "+keepalive 100ms" in result.stdout
     assert "200ms" in (pair.there / "ha.cf").read_text()
 
 
 @pytest.mark.parametrize(("answer", "code", "now"), [("n", 1, "200ms"), ("", 1, "200ms"), ("y", 0, "100ms")])
-def test_at_a_terminal_it_asks_after_showing(pair: Pair, answer: str, code: int, now: str) -> None:
+def test_terminal_shows_the_diff_before_prompting(pair: ConfigPair, answer: str, code: int, now: str) -> None:
     pair.write(pair.there, "ha.cf", HA_CF.replace("100ms", "200ms"))
-    done, screen = pair.at_a_terminal(answer)
-    assert done == code, screen
+    exit_code, screen = pair.at_a_terminal(answer)
+    assert exit_code == code, screen
     assert screen.index("+keepalive 100ms") < screen.index("replace ha.cf in")
     assert now in (pair.there / "ha.cf").read_text()
 
 
-def test_what_would_be_wrong_there_is_not_taken(pair: Pair) -> None:
-    """The files are right here; with the haresources of that node they would not be."""
+def test_files_that_would_be_invalid_on_the_peer_are_rejected(pair: ConfigPair) -> None:
+    """The files are valid locally, but not together with the peer's haresources."""
     pair.write(pair.there, "haresources", "node7 192.168.100.100/24/eth0\n")
     pair.write(pair.there, "ha.cf", HA_CF.replace("node1", "node7"))
-    done = pair.run("--yes")
-    assert done.returncode == 1 and "nothing was replaced" in done.stderr
-    assert f"{pair.there}/haresources:1: " in done.stdout and "node7" in done.stdout
+    result = pair.run("--yes")
+    assert result.returncode == 1 and "nothing was replaced" in result.stderr
+    assert f"{pair.there}/haresources:1: " in result.stdout and "node7" in result.stdout
     assert "node7" in (pair.there / "ha.cf").read_text()
     assert pair.listing() == ["authkeys", "ha.cf", "haresources"]
 
 
-def test_what_is_wrong_here_goes_nowhere(pair: Pair) -> None:
+def test_invalid_local_configuration_is_not_copied(pair: ConfigPair) -> None:
     pair.write(pair.here, "ha.cf", HA_CF + "keepaliv 2\n")
-    done = pair.run("--yes")
-    assert done.returncode == 1 and f"{pair.here}/ha.cf:4: " in done.stdout and "nothing is copied" in done.stderr
+    result = pair.run("--yes")
+    assert result.returncode == 1 and f"{pair.here}/ha.cf:4: " in result.stdout and "nothing is copied" in result.stderr
     assert (pair.there / "ha.cf").read_text() == HA_CF
 
 
-def test_a_node_that_is_not_known_gets_no_key(pair: Pair) -> None:
+def test_nothing_is_copied_to_a_host_with_an_unknown_key(pair: ConfigPair) -> None:
     known = pair.place.known_hosts.read_text()
     pair.place.known_hosts.write_text("")
     pair.write(pair.there, "ha.cf", HA_CF.replace("100ms", "200ms"))
     try:
-        done = pair.run("--yes")
+        result = pair.run("--yes")
     finally:
         pair.place.known_hosts.write_text(known)
-    assert done.returncode == 1 and "known_hosts" in done.stderr
+    assert result.returncode == 1 and "known_hosts" in result.stderr
     assert "200ms" in (pair.there / "ha.cf").read_text()
 
 
-def test_what_came_between_showing_and_replacing_is_noticed(pair: Pair) -> None:
-    """Somebody edits the file there while the question stands."""
+def test_remote_edit_between_diff_and_confirmation_aborts_the_copy(pair: ConfigPair) -> None:
     env = {**pair.env, "HBCORE_CONFIG": str(pair.there), "HBCORE_NODE": "node1"}
     argv = [sys.executable, "-m", "hbcore.cli.hbctl", "receive"]
     process = subprocess.Popen(argv, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
@@ -216,19 +217,19 @@ def test_what_came_between_showing_and_replacing_is_noticed(pair: Pair) -> None:
     assert process.returncode == 1 and "150ms" in (pair.there / "ha.cf").read_text()
 
 
-def test_a_file_too_large_to_keep_a_copy_of_stays(pair: Pair) -> None:
+def test_file_too_large_to_back_up_is_not_replaced(pair: ConfigPair) -> None:
     pair.write(pair.there, "ha.cf", HA_CF + "#" * 100_000)
-    done = pair.run("--yes")
-    assert done.returncode == 1 and "ha.cf has more than 65536 bytes" in done.stderr
+    result = pair.run("--yes")
+    assert result.returncode == 1 and "ha.cf has more than 65536 bytes" in result.stderr
     assert pair.listing() == ["authkeys", "ha.cf", "haresources"]
     assert (pair.there / "ha.cf").stat().st_size > 100_000
 
 
 @pytest.mark.parametrize("name", ["../authkeys", "shadow", "resource.d/httpd", ""])
-def test_only_the_files_of_a_configuration_are_received(pair: Pair, name: str) -> None:
+def test_receive_accepts_only_configuration_files(pair: ConfigPair, name: str) -> None:
     env = {**pair.env, "HBCORE_CONFIG": str(pair.there)}
     argv = [sys.executable, "-m", "hbcore.cli.hbctl", "receive"]
     line = json.dumps({"files": [{"name": name, "data": ""}]}) + '\n{"really": true}\n'
-    done = subprocess.run(argv, env=env, input=line, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
-    assert done.returncode == 1 and "is not a file that is copied" in done.stdout
+    result = subprocess.run(argv, env=env, input=line, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    assert result.returncode == 1 and "is not a file that is copied" in result.stdout
     assert pair.listing() == ["authkeys", "ha.cf", "haresources"]

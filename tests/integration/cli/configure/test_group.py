@@ -1,7 +1,4 @@
-"""`hbctl group add | edit | delete | undo` and `hbctl config`, as typed, on real directories.
-
-Invariant: real processes; what they leave is read by `hbctl check`'s own examination.
-"""
+"""Test `hbctl group add|edit|delete|undo` and `hbctl config` as processes, by the files that they leave."""
 
 from __future__ import annotations
 
@@ -25,88 +22,90 @@ SHOP = ("192.168.100.110/24/eth0", "Filesystem::/dev/sdb1::/srv::ext4", "ocf:hea
 @pytest.fixture
 def place(tmp_path: Path) -> Path:
     directory = write_config(tmp_path / "ha.d", BASE)
-    (directory / "resource.d/Filesystem").unlink()  # the OCF agent stands for it, as on a new machine
+    (directory / "resource.d/Filesystem").unlink()  # use the OCF agent instead, as on a fresh install
     return directory
 
 
-def hbctl(place: Path, *words: str) -> subprocess.CompletedProcess[str]:
-    return run_module("hbcore.cli.hbctl", [*words, "--config", str(place)])
+def hbctl(config_dir: Path, *args: str) -> subprocess.CompletedProcess[str]:
+    return run_module("hbcore.cli.hbctl", [*args, "--config", str(config_dir)])
 
 
-def done(place: Path, *words: str) -> str:
-    result = hbctl(place, *words)
+def hbctl_ok(config_dir: Path, *args: str) -> str:
+    result = hbctl(config_dir, *args)
     assert (result.returncode, result.stderr) == (0, ""), result
     return result.stdout
 
 
-def texts(place: Path) -> dict[str, str]:
-    return {name: (place / name).read_text() for name in VERSIONED_FILES if (place / name).exists()}
+def read_files(config_dir: Path) -> dict[str, str]:
+    return {name: (config_dir / name).read_text() for name in VERSIONED_FILES if (config_dir / name).exists()}
 
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
-def test_a_group_comes_changes_and_goes(place: Path) -> None:
-    before = texts(place)
-    shown = done(place, "group", "add", *SHOP, "--home", "node2", "--note", "the shop", "--dry-run")
-    assert "+# the shop" in shown and texts(place) == before
-    done(
+def test_group_add_edit_and_delete_update_files_and_history(place: Path) -> None:
+    before = read_files(place)
+    diff = hbctl_ok(place, "group", "add", *SHOP, "--home", "node2", "--note", "the shop", "--dry-run")
+    assert "+# the shop" in diff and read_files(place) == before
+    hbctl_ok(
         place, "group", "add", *SHOP, "--home", "node2", "--note", "the shop", "--name", "shop", "--reason", "ticket 7"
     )
-    assert texts(place)["haresources"] == before["haresources"] + (
+    assert read_files(place)["haresources"] == before["haresources"] + (
         "\n# the shop\nnode2 192.168.100.110/24/eth0 \\\n      Filesystem::/dev/sdb1::/srv::ext4 \\\n"
         "      ocf:heartbeat:mysql::datadir=/srv/mysql\n"
     )
-    assert texts(place)["hbcore.yaml"] == before["hbcore.yaml"] + (
+    assert read_files(place)["hbcore.yaml"] == before["hbcore.yaml"] + (
         "groups:\n  192.168.100.110:\n    name: shop\n    resources:\n      Filesystem: {status: 40}\n"
         "      mysql: {start: 120, stop: 120, status: 30}\n    failback: manual\n"
     )
     assert not has_errors(run_preflight(place).problems)
-    more = ("--add", "192.168.100.111", "--set", "Filesystem", SHOP[1] + "::noatime", "--care", "mysql:stop=300")
-    done(place, "group", "edit", "shop", *more, "--home", "node1", "--weight", "heavy")
-    assert "node1 192.168.100.110/24/eth0 \\\n      192.168.100.111 \\\n" in texts(place)["haresources"]
-    assert "{start: 120, stop: 300, status: 30}" in texts(place)["hbcore.yaml"]
-    done(place, "group", "edit", "shop", "--drop", "mysql", "--add", SHOP[2], "--after", "192.168.100.111")
-    assert f"192.168.100.111 \\\n      {SHOP[2]}" in texts(place)["haresources"]
-    assert "{start: 120, stop: 300, status: 30}" in texts(place)["hbcore.yaml"], "it only moved"
-    done(place, "group", "delete", "192.168.100.110")
-    assert texts(place) == before
-    listed = json.loads(done(place, "config", "history", "--json"))
-    assert [one["number"] for one in listed] == [5, 4, 3, 2, 1]
-    assert listed[3]["reason"] == "ticket 7" and listed[3]["what"].startswith("hbctl group add 192.168.100.110")
+    edits = ("--add", "192.168.100.111", "--set", "Filesystem", SHOP[1] + "::noatime", "--care", "mysql:stop=300")
+    hbctl_ok(place, "group", "edit", "shop", *edits, "--home", "node1", "--weight", "heavy")
+    assert "node1 192.168.100.110/24/eth0 \\\n      192.168.100.111 \\\n" in read_files(place)["haresources"]
+    assert "{start: 120, stop: 300, status: 30}" in read_files(place)["hbcore.yaml"]
+    hbctl_ok(place, "group", "edit", "shop", "--drop", "mysql", "--add", SHOP[2], "--after", "192.168.100.111")
+    assert f"192.168.100.111 \\\n      {SHOP[2]}" in read_files(place)["haresources"]
+    assert "{start: 120, stop: 300, status: 30}" in read_files(place)["hbcore.yaml"], (
+        "reordering a resource keeps its settings"
+    )
+    hbctl_ok(place, "group", "delete", "192.168.100.110")
+    assert read_files(place) == before
+    history = json.loads(hbctl_ok(place, "config", "history", "--json"))
+    assert [version["number"] for version in history] == [5, 4, 3, 2, 1]
+    assert history[3]["reason"] == "ticket 7" and history[3]["what"].startswith("hbctl group add 192.168.100.110")
 
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
-def test_the_history_keeps_no_password(place: Path) -> None:
-    word = f"{SHOP[2]}::test_passwd=hunter2::log=/var/log/mysql.log"
-    done(place, "group", "add", "192.168.100.110", word)
-    (newest, *_) = json.loads(done(place, "config", "history", "--json"))
+def test_history_redacts_passwords(place: Path) -> None:
+    resource = f"{SHOP[2]}::test_passwd=hunter2::log=/var/log/mysql.log"
+    hbctl_ok(place, "group", "add", "192.168.100.110", resource)
+    (newest, *_) = json.loads(hbctl_ok(place, "config", "history", "--json"))
     assert "::test_passwd=****::log=/var/log/mysql.log" in newest["what"] and "hunter2" not in newest["what"]
-    assert "hunter2" in texts(place)["haresources"]
+    assert "hunter2" in read_files(place)["haresources"]
 
 
-def test_the_way_back(place: Path) -> None:
-    before = texts(place)
-    done(place, "group", "delete", "192.168.100.101")
-    after = texts(place)
-    done(place, "group", "undo")
-    assert texts(place) == before
-    done(place, "group", "undo")
-    assert texts(place) == after
-    own = before["ha.cf"] + "# each node has its own\n"
-    (place / "ha.cf").write_text(own)
+def test_undo_and_rollback_restore_earlier_versions(place: Path) -> None:
+    before = read_files(place)
+    hbctl_ok(place, "group", "delete", "192.168.100.101")
+    after = read_files(place)
+    hbctl_ok(place, "group", "undo")
+    assert read_files(place) == before
+    hbctl_ok(place, "group", "undo")
+    assert read_files(place) == after
+    local_ha_cf = before["ha.cf"] + "# each node has its own\n"
+    (place / "ha.cf").write_text(local_ha_cf)
     (place / "haresources").write_text(after["haresources"] + "# by hand\n")
     refused = hbctl(place, "group", "undo")
     assert refused.returncode == 1 and "were changed after version 4" in refused.stderr
-    done(place, "config", "rollback", "1")
-    assert texts(place) == {**before, "ha.cf": own}
-    assert "+node2 192.168.100.101/24/eth0 named" in done(place, "config", "diff", "6")
-    assert "==> haresources <==" in done(place, "config", "show", "1")
+    hbctl_ok(place, "config", "rollback", "1")
+    assert read_files(place) == {**before, "ha.cf": local_ha_cf}
+    assert "+node2 192.168.100.101/24/eth0 named" in hbctl_ok(place, "config", "diff", "6")
+    assert "==> haresources <==" in hbctl_ok(place, "config", "show", "1")
 
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
 @pytest.mark.parametrize(
     ("words", "told"),
     [
-        (("add", "192.168.100.100"), "192.168.100.100"),  # there already
+        (("add", "192.168.100.100"), "192.168.100.100"),  # already exists
         (("add", "192.168.100.111", "no-such-service"), "there is no script no-such-service"),
         (("add", "192.168.100.111", "ocf:heartbeat:mysql::datadri=/x"), "did you mean datadir?"),
         (("edit", "192.168.100.100", "--drop", "192.168.100.100", "--drop", "httpd"), "hbctl group delete"),
@@ -116,14 +115,14 @@ def test_the_way_back(place: Path) -> None:
         (("undo",), "no change by hbctl"),
     ],
 )
-def test_what_would_be_refused_is_not_written(place: Path, words: tuple[str, ...], told: str) -> None:
-    before = texts(place)
+def test_invalid_change_is_not_written(place: Path, words: tuple[str, ...], told: str) -> None:
+    before = read_files(place)
     refused = hbctl(place, "group", *words)
     assert refused.returncode == 1 and told in refused.stdout + refused.stderr, refused
-    assert texts(place) == before
+    assert read_files(place) == before
 
 
-def test_a_file_with_an_error_is_not_edited(place: Path) -> None:
+def test_file_with_an_error_is_not_edited(place: Path) -> None:
     (place / "haresources").write_text("node1 192.168.100.100/24/eth0 ht!tpd\n")
     refused = hbctl(place, "group", "add", "192.168.100.111")
     assert (
@@ -133,18 +132,18 @@ def test_a_file_with_an_error_is_not_edited(place: Path) -> None:
     )
 
 
-def test_a_file_behind_a_link_stays_there_and_keeps_its_mode(place: Path) -> None:
-    real = place.parent / "elsewhere"
-    (place / "haresources").rename(real)
-    (place / "haresources").symlink_to(real)
-    real.chmod(0o640)
-    done(place, "group", "delete", "192.168.100.101")
-    assert (place / "haresources").is_symlink() and "named" not in real.read_text()
-    assert real.stat().st_mode & 0o777 == 0o640 and (place / ".versions").stat().st_mode & 0o777 == 0o700
+def test_symlinked_file_keeps_its_link_and_mode(place: Path) -> None:
+    target = place.parent / "elsewhere"
+    (place / "haresources").rename(target)
+    (place / "haresources").symlink_to(target)
+    target.chmod(0o640)
+    hbctl_ok(place, "group", "delete", "192.168.100.101")
+    assert (place / "haresources").is_symlink() and "named" not in target.read_text()
+    assert target.stat().st_mode & 0o777 == 0o640 and (place / ".versions").stat().st_mode & 0o777 == 0o700
 
 
-# Ends at once, as by kill -9, before the Nth step that changes the disk. argv: directory, N.
-KILLED = """
+# Exits abruptly, as if by SIGKILL, after N steps that change the disk. Arguments: directory, N.
+CRASHING_COMMIT = """
 import os, sys
 from pathlib import Path
 from hbcore.config.load import load_config
@@ -164,29 +163,31 @@ versions.commit(before, after, at=0, by="me", command="change")
 """
 
 
-def test_a_change_that_is_killed_at_any_step_is_finished_or_never_was(place: Path) -> None:
+def test_commit_killed_at_any_step_is_atomic(place: Path) -> None:
     (place / "ldirectord.cf").write_text("old")
     before = VersionStore(place).read_files()
     after = {**before, "haresources": b"new", "hbcore.yaml": b"new", "ha.cf": None, "ldirectord.cf": None}
-    seen = []
+    outcomes = []
     for steps in range(100):
         for name, data in before.items():
             assert data is not None
             (place / name).write_bytes(data)
-        code = subprocess.run([sys.executable, "-c", KILLED, str(place), str(steps)], cwd=ROOT, check=False).returncode
+        code = subprocess.run(
+            [sys.executable, "-c", CRASHING_COMMIT, str(place), str(steps)], cwd=ROOT, check=False
+        ).returncode
         versions = VersionStore(place)
         versions.complete_pending()
-        seen.append(versions.read_files())
-        assert seen[-1] in (before, after)
+        outcomes.append(versions.read_files())
+        assert outcomes[-1] in (before, after)
         if code == 0:
             break
         assert code == 137
-    assert before in seen and seen.count(after) > 3 and len(seen) > 8
+    assert before in outcomes and outcomes.count(after) > 3 and len(outcomes) > 8
 
 
-def test_a_file_edited_by_hand_in_the_middle_of_a_change_stays(place: Path) -> None:
+def test_manual_edit_during_an_interrupted_commit_is_preserved(place: Path) -> None:
     for steps in range(100):
-        subprocess.run([sys.executable, "-c", KILLED, str(place), str(steps)], cwd=ROOT, check=False)
+        subprocess.run([sys.executable, "-c", CRASHING_COMMIT, str(place), str(steps)], cwd=ROOT, check=False)
         if (place / ".versions/next").exists():
             break
     (place / "haresources").write_text("mine")
@@ -202,19 +203,19 @@ def test_a_file_edited_by_hand_in_the_middle_of_a_change_stays(place: Path) -> N
 
 
 @pytest.mark.needs("apache2", "mariadbd")
-def test_an_address_comes_before_what_needs_it(place: Path) -> None:
-    done(place, "group", "add", "systemd:apache2", "--home", "node1")
-    done(place, "group", "edit", "apache2", "--add", "10.0.0.5", "--add", "systemd:mariadb")
-    assert texts(place)["haresources"].endswith("node1 10.0.0.5 systemd:apache2 systemd:mariadb\n")
+def test_added_address_is_placed_before_services(place: Path) -> None:
+    hbctl_ok(place, "group", "add", "systemd:apache2", "--home", "node1")
+    hbctl_ok(place, "group", "edit", "apache2", "--add", "10.0.0.5", "--add", "systemd:mariadb")
+    assert read_files(place)["haresources"].endswith("node1 10.0.0.5 systemd:apache2 systemd:mariadb\n")
 
 
 @pytest.mark.parametrize("word", ["a b", "#x", "x\\", "", "10.0.0.1012e", 'a"b'])
-def test_a_word_that_is_no_resource_is_refused_in_a_sentence(place: Path, word: str) -> None:
-    before = texts(place)
-    for act in (("add", "10.0.0.5", word), ("edit", "192.168.100.101", "--add", word)):
-        refused = hbctl(place, "group", *act)
+def test_invalid_resource_is_rejected_without_a_traceback(place: Path, word: str) -> None:
+    before = read_files(place)
+    for command in (("add", "10.0.0.5", word), ("edit", "192.168.100.101", "--add", word)):
+        refused = hbctl(place, "group", *command)
         assert refused.returncode == 1 and "Traceback" not in refused.stderr, refused
-        assert texts(place) == before
+        assert read_files(place) == before
 
 
 @pytest.mark.parametrize(
@@ -230,7 +231,7 @@ def test_new_exclusive_group_gets_manual_failback(place: Path, words: list[str],
     for name in ("httpd", "ledger"):
         (place / "resource.d" / name).write_text(SCRIPT)
         (place / "resource.d" / name).chmod(0o755)
-    done(place, "group", "add", "192.168.100.110/24/eth0", *words)
+    hbctl_ok(place, "group", "add", "192.168.100.110/24/eth0", *words)
     config = load_config(place, None).config
     assert config is not None and config.auto_failback
     assert config.has_auto_failback(config.groups[-1]) is automatic

@@ -1,6 +1,6 @@
-"""hbctl init as an administrator uses it: options and a machine in, three files that pass `hbctl check` out.
+"""Test that `hbctl init` turns its options and the host's network into files that pass `hbctl check`.
 
-A machine of its own for each test: a namespace with a card, a route and a name. Must not know how files are read.
+Each command runs in its own namespaces, with interfaces, a route and a hostname.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
 
-# As the machine Node1 with eth0 (and a second wire), and a router.
-MACHINE = """
+# The host Node1, with eth0, a second link on eth1 and a default gateway.
+HOST_SETUP = """
 hostname Node1
 ip link set lo up
 ip link add eth0 type veth peer name eth1
@@ -29,19 +29,19 @@ ip addr add 192.168.100.11/24 dev eth0 && ip link set eth0 up
 ip addr add 10.0.0.1/30 dev eth1 && ip link set eth1 up
 ip route add default via 192.168.100.254
 """
-BARE = "hostname node1\nip link add eth0 type veth peer name eth1\n"
-PLAIN = ("--peer", "node2", "--address", "192.168.100.100", "--service", "httpd")
+NO_ROUTE_SETUP = "hostname node1\nip link add eth0 type veth peer name eth1\n"
+BASIC_ARGS = ("--peer", "node2", "--address", "192.168.100.100", "--service", "httpd")
 
 
-def hbctl(*words: str, machine: str = MACHINE) -> subprocess.CompletedProcess[str]:
+def hbctl(*args: str, machine: str = HOST_SETUP) -> subprocess.CompletedProcess[str]:
     script = f'PATH="$PATH:/usr/sbin:/sbin"\n{machine}exec "$@"'
-    argv = ["unshare", "-Urn", "--uts", "sh", "-ec", script, "sh", sys.executable, "-m", "hbcore.cli.hbctl", *words]
+    argv = ["unshare", "-Urn", "--uts", "sh", "-ec", script, "sh", sys.executable, "-m", "hbcore.cli.hbctl", *args]
     return subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=30, check=False)
 
 
 @pytest.fixture
 def place(tmp_path: Path) -> Path:
-    """A directory that has the script, and no files yet."""
+    """A configuration directory that contains only the httpd script."""
     scripts = tmp_path / "ha.d" / "resource.d"
     scripts.mkdir(parents=True)
     (scripts / "httpd").write_text(SCRIPT)
@@ -49,20 +49,24 @@ def place(tmp_path: Path) -> Path:
     return tmp_path / "ha.d"
 
 
-def said(path: Path) -> list[str]:
-    """The lines that count."""
+def read_directives(path: Path) -> list[str]:
+    """Return the lines that are neither empty nor comments."""
     return [line for line in path.read_text().splitlines() if line and not line.startswith("#")]
 
 
-def test_what_it_writes_passes_check_and_teaches(place: Path) -> None:
-    done = hbctl("init", str(place), *PLAIN)
-    assert (done.returncode, done.stderr) == (0, "")
-    assert said(place / "ha.cf") == [
-        "logfile /var/log/ha-log", "mcast eth0 225.0.0.1 694 1 0", "ping 192.168.100.254", "auto_failback on",
-        "node node1", "node node2",
-    ]  # fmt: skip
-    assert said(place / "haresources") == ["node1 192.168.100.100/24/eth0 httpd"]
-    auth, key = said(place / "authkeys")
+def test_generated_files_are_commented_and_pass_check(place: Path) -> None:
+    result = hbctl("init", str(place), *BASIC_ARGS)
+    assert (result.returncode, result.stderr) == (0, "")
+    assert read_directives(place / "ha.cf") == [
+        "logfile /var/log/ha-log",
+        "mcast eth0 225.0.0.1 694 1 0",
+        "ping 192.168.100.254",
+        "auto_failback on",
+        "node node1",
+        "node node2",
+    ]
+    assert read_directives(place / "haresources") == ["node1 192.168.100.100/24/eth0 httpd"]
+    auth, key = read_directives(place / "authkeys")
     assert auth == "auth 1" and re.fullmatch(r"1 sha256 [0-9a-f]{64}", key)
     modes = [stat.S_IMODE((place / name).stat().st_mode) for name in ("ha.cf", "authkeys", "haresources")]
     assert modes == [0o644, 0o600, 0o644]
@@ -72,68 +76,73 @@ def test_what_it_writes_passes_check_and_teaches(place: Path) -> None:
     checked = hbctl("check", str(place))
     assert checked.returncode == 0 and "warning" not in checked.stdout and checked.stderr == ""
     secret = key.split()[2]
-    assert secret not in done.stdout + checked.stdout
+    assert secret not in result.stdout + checked.stdout
     loaded = load_config(place, "node1")
     assert loaded.keys is not None and loaded.keys.weakest_bits == 256
-    assert f"root@node2:{place}/" in done.stdout
+    assert f"root@node2:{place}/" in result.stdout
 
 
-def test_the_key_is_another_each_time(tmp_path: Path) -> None:
+def test_each_run_generates_a_new_key(tmp_path: Path) -> None:
     keys = set()
     for name in ("a", "b"):
         assert hbctl("init", str(tmp_path / name), "--peer", "node2").returncode == 0
-        keys.add(said(tmp_path / name / "authkeys")[1])
+        keys.add(read_directives(tmp_path / name / "authkeys")[1])
     assert len(keys) == 2
 
 
-def test_addresses_of_the_peer_give_the_same_file_on_both_nodes(place: Path) -> None:
-    words = ("--peer", "node2", "--peer-address", "192.168.100.12", "--peer-address", "10.0.0.2")
-    assert hbctl("init", str(place), *words).returncode == 0
-    assert [line for line in said(place / "ha.cf") if line.startswith("ucast")] == [
-        "ucast eth0 192.168.100.11", "ucast eth0 192.168.100.12", "ucast eth1 10.0.0.1", "ucast eth1 10.0.0.2",
-    ]  # fmt: skip
-    assert not any(line.startswith("mcast") for line in said(place / "ha.cf"))
+def test_peer_addresses_generate_ucast_lines_for_both_nodes(place: Path) -> None:
+    args = ("--peer", "node2", "--peer-address", "192.168.100.12", "--peer-address", "10.0.0.2")
+    assert hbctl("init", str(place), *args).returncode == 0
+    assert [line for line in read_directives(place / "ha.cf") if line.startswith("ucast")] == [
+        "ucast eth0 192.168.100.11",
+        "ucast eth0 192.168.100.12",
+        "ucast eth1 10.0.0.1",
+        "ucast eth1 10.0.0.2",
+    ]
+    assert not any(line.startswith("mcast") for line in read_directives(place / "ha.cf"))
 
 
-def test_three_nodes_and_a_witness(place: Path) -> None:
-    done = hbctl("init", str(place), *PLAIN, "--peer", "node3", "--witness", "arbiter")
-    assert done.returncode == 0 and "for n in root@node2 root@node3 root@arbiter; do" in done.stdout
+def test_three_nodes_and_a_witness_are_configured(place: Path) -> None:
+    result = hbctl("init", str(place), *BASIC_ARGS, "--peer", "node3", "--witness", "arbiter")
+    assert result.returncode == 0 and "for n in root@node2 root@node3 root@arbiter; do" in result.stdout
     config = load_config(place).config
     assert config is not None
     assert (config.nodes, config.witnesses) == (("node1", "node2", "node3", "arbiter"), ("arbiter",))
-    again = hbctl("init", str(place), *PLAIN)
+    again = hbctl("init", str(place), *BASIC_ARGS)
     assert again.returncode == 1 and "hbcore.yaml already" in again.stderr
 
 
-def test_without_an_address_there_is_no_group_yet(tmp_path: Path) -> None:
-    done = hbctl("init", str(tmp_path / "new" / "ha.d"), "--peer", "node2", "--device", "eth0", "--device", "eth1")
-    assert done.returncode == 0 and "there is no group" in done.stdout
-    assert said(tmp_path / "new" / "ha.d" / "haresources") == []
+def test_without_an_address_no_group_is_written(tmp_path: Path) -> None:
+    result = hbctl("init", str(tmp_path / "new" / "ha.d"), "--peer", "node2", "--device", "eth0", "--device", "eth1")
+    assert result.returncode == 0 and "there is no group" in result.stdout
+    assert read_directives(tmp_path / "new" / "ha.d" / "haresources") == []
     assert "node1 192.168.1.100/24/eth0 httpd" in (tmp_path / "new" / "ha.d" / "haresources").read_text()
-    assert sum(line.startswith("mcast") for line in said(tmp_path / "new" / "ha.d" / "ha.cf")) == 2
+    assert sum(line.startswith("mcast") for line in read_directives(tmp_path / "new" / "ha.d" / "ha.cf")) == 2
 
 
-def test_json_says_what_was_found_out_and_no_key(place: Path) -> None:
-    done = hbctl("init", str(place), *PLAIN, "--json")
-    told = json.loads(done.stdout)
-    assert told["files"] == [str(place / name) for name in ("ha.cf", "authkeys", "haresources")]
-    assert (told["node"], told["peers"], told["devices"]) == ("node1", ["node2"], ["eth0"])
-    assert (told["ping"], told["address"], told["services"]) == (
-        "192.168.100.254", "192.168.100.100/24/eth0", ["httpd"],
-    )  # fmt: skip
-    assert {p["severity"] for p in told["problems"]} == {"note"}
-    assert said(place / "authkeys")[1].split()[2] not in done.stdout
+def test_json_reports_detected_settings_but_not_the_key(place: Path) -> None:
+    result = hbctl("init", str(place), *BASIC_ARGS, "--json")
+    report = json.loads(result.stdout)
+    assert report["files"] == [str(place / name) for name in ("ha.cf", "authkeys", "haresources")]
+    assert (report["node"], report["peers"], report["devices"]) == ("node1", ["node2"], ["eth0"])
+    assert (report["ping"], report["address"], report["services"]) == (
+        "192.168.100.254",
+        "192.168.100.100/24/eth0",
+        ["httpd"],
+    )
+    assert {p["severity"] for p in report["problems"]} == {"note"}
+    assert read_directives(place / "authkeys")[1].split()[2] not in result.stdout
 
 
 @pytest.mark.parametrize("name", ["ha.cf", "authkeys", "haresources"])
-def test_nothing_is_overwritten(place: Path, name: str) -> None:
-    (place / name).symlink_to("nowhere")  # a link to a file that is not there is one of that name, too
-    done = hbctl("init", str(place), *PLAIN)
-    assert done.returncode == 1 and f"{place} has {name} already" in done.stderr
+def test_existing_file_is_not_overwritten(place: Path, name: str) -> None:
+    (place / name).symlink_to("nowhere")  # a dangling symlink also counts as an existing file
+    result = hbctl("init", str(place), *BASIC_ARGS)
+    assert result.returncode == 1 and f"{place} has {name} already" in result.stderr
     assert {p.name for p in place.iterdir()} == {"resource.d", name}
 
 
-REFUSED: dict[tuple[str, ...], str] = {
+USAGE_ERRORS: dict[tuple[str, ...], str] = {
     (): "--peer NAME",
     ("--peer", "NODE1"): "node1 is this node",
     ("--peer", "192.168.100.12"): "--peer: 192.168.100.12 is an address",
@@ -145,13 +154,13 @@ REFUSED: dict[tuple[str, ...], str] = {
     ("--peer", "node2", "--service", "httpd # x"): "--service: httpd # x is not the name of a script",
     ("--peer", "node2", "--host", "node2"): "neither --host nor --socket",
 }
-UNFIT = {  # found out by the examination of what was written
+CHECK_ERRORS = {  # detected by checking the generated files
     ("--address", "192.168.100.100", "--service", "frobnicator"): "there is no script frobnicator",
     ("--address", "192.168.100.254"): "is the ping node",
     ("--address", "192.168.100.255"): "broadcast",
     ("--ping", "192.168.100.11"): "is this machine",
 }
-EACH = """
+RUN_EACH_INIT = """
 import json, sys
 from hbcore.cli.hbctl import main
 for words in json.loads(sys.argv[1]):
@@ -159,44 +168,49 @@ for words in json.loads(sys.argv[1]):
 """
 
 
-def test_what_cannot_be_is_named_and_leaves_nothing(tmp_path: Path) -> None:
-    """All on one machine, one after the other."""
-    place = str(tmp_path / "etc" / "ha.d")
-    cases = [(words, 2, word) for words, word in REFUSED.items()]
-    cases += [(("--peer", "node2", *words), 1, word) for words, word in UNFIT.items()]
-    lines = json.dumps([[place, *words] for words, _, _ in cases])
-    argv = ["unshare", "-Urn", "--uts", "sh", "-ec", f'PATH="$PATH:/usr/sbin:/sbin"\n{MACHINE}exec "$@"', "sh"]
-    done = subprocess.run(
-        [*argv, sys.executable, "-c", EACH, lines], cwd=ROOT, capture_output=True, text=True, timeout=30, check=False
+def test_invalid_options_are_reported_and_leave_no_files(tmp_path: Path) -> None:
+    """All cases run in sequence in one process."""
+    config_dir = str(tmp_path / "etc" / "ha.d")
+    cases = [(args, 2, expected) for args, expected in USAGE_ERRORS.items()]
+    cases += [(("--peer", "node2", *args), 1, expected) for args, expected in CHECK_ERRORS.items()]
+    lines = json.dumps([[config_dir, *args] for args, _, _ in cases])
+    argv = ["unshare", "-Urn", "--uts", "sh", "-ec", f'PATH="$PATH:/usr/sbin:/sbin"\n{HOST_SETUP}exec "$@"', "sh"]
+    result = subprocess.run(
+        [*argv, sys.executable, "-c", RUN_EACH_INIT, lines],
+        cwd=ROOT,
+        capture_output=True,
+        text=True,
+        timeout=30,
+        check=False,
     )
-    assert done.stdout == ""
-    said = done.stderr.splitlines()
-    assert len(said) == 2 * len(cases), said  # one sentence and one exit code each
-    for (words, code, word), sentence, exit_code in zip(cases, said[::2], said[1::2], strict=True):
-        assert (word in sentence, int(exit_code)) == (True, code), (words, sentence)
-        assert sentence.startswith("hbctl: Nothing was written: ") is (code == 1)
+    assert result.stdout == ""
+    stderr_lines = result.stderr.splitlines()
+    assert len(stderr_lines) == 2 * len(cases), stderr_lines  # one message and one exit code per case
+    for (args, code, expected), message, exit_code in zip(cases, stderr_lines[::2], stderr_lines[1::2], strict=True):
+        assert (expected in message, int(exit_code)) == (True, code), (args, message)
+        assert message.startswith("hbctl: Nothing was written: ") is (code == 1)
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_machine_without_a_route_is_asked_for_its_device_and_warned(tmp_path: Path) -> None:
-    asked = hbctl("init", str(tmp_path / "ha.d"), "--peer", "node2", machine=BARE)
-    assert asked.returncode == 2 and "--device (here: eth0, eth1)" in asked.stderr
-    done = hbctl("init", str(tmp_path / "ha.d"), "--peer", "node2", "--device", "eth1", machine=BARE)
-    assert done.returncode == 0 and "(H3)" in done.stdout
+def test_host_without_a_route_needs_device_option_and_gets_a_warning(tmp_path: Path) -> None:
+    without_device = hbctl("init", str(tmp_path / "ha.d"), "--peer", "node2", machine=NO_ROUTE_SETUP)
+    assert without_device.returncode == 2 and "--device (here: eth0, eth1)" in without_device.stderr
+    result = hbctl("init", str(tmp_path / "ha.d"), "--peer", "node2", "--device", "eth1", machine=NO_ROUTE_SETUP)
+    assert result.returncode == 0 and "(H3)" in result.stdout
     assert "No router was found" in (tmp_path / "ha.d" / "ha.cf").read_text()
 
 
-def test_a_place_that_cannot_be_written_is_named(tmp_path: Path) -> None:
+def test_unwritable_directory_is_reported(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
-    done = hbctl("init", str(tmp_path / "file" / "ha.d"), "--peer", "node2")
-    assert done.returncode == 1 and "cannot be written" in done.stderr and str(tmp_path / "file") in done.stderr
+    result = hbctl("init", str(tmp_path / "file" / "ha.d"), "--peer", "node2")
+    assert result.returncode == 1 and "cannot be written" in result.stderr and str(tmp_path / "file") in result.stderr
 
 
 @pytest.mark.parametrize("witness", [(), ("--witness", "node3")])
 def test_exclusive_group_gets_manual_failback(place: Path, witness: tuple[str, ...]) -> None:
     (place / "resource.d/httpd").rename(place / "resource.d/ledger")
-    done = hbctl("init", str(place), *PLAIN[:-1], "ledger", *witness)
-    assert (done.returncode, done.stderr) == (0, "")
+    result = hbctl("init", str(place), *BASIC_ARGS[:-1], "ledger", *witness)
+    assert (result.returncode, result.stderr) == (0, "")
     config = load_config(place, None).config
     assert config is not None and config.auto_failback
     assert not config.has_auto_failback(config.groups[0])

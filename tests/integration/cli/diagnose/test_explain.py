@@ -1,6 +1,6 @@
-"""hbctl explain: for each configuration the sentences that are true of it, with its own times.
+"""Test that the text and JSON of `hbctl explain` are correct for each configuration and its timing.
 
-Files in, printed text and JSON out; the times are worked out here by hand (safety.md 1), not by the lease's code.
+Expected times are calculated by hand (safety.md 1), independently of the lease code.
 """
 
 from __future__ import annotations
@@ -17,41 +17,63 @@ from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.forking import run_module
 
 FAULTS = {
-    "when-power", "when-frozen", "when-process", "when-paused", "when-one-link", "when-all-links", "when-idle",
-    "when-boot", "when-leave", "when-service", "when-start", "when-stop",
-}  # fmt: skip
-HEAVY = BASE["haresources"].replace("httpd", "Filesystem::/dev/sdb1::/srv::ext4 httpd")
-QUIET = BASE["ha.cf"].replace("keepalive 100ms\ndeadtime 500ms\ninitdead 12\n", "").replace("auto_failback on\n", "")
+    "when-power",
+    "when-frozen",
+    "when-process",
+    "when-paused",
+    "when-one-link",
+    "when-all-links",
+    "when-idle",
+    "when-boot",
+    "when-leave",
+    "when-service",
+    "when-start",
+    "when-stop",
+}
+EXCLUSIVE_RESOURCES = BASE["haresources"].replace("httpd", "Filesystem::/dev/sdb1::/srv::ext4 httpd")
+DEFAULTS_HA_CF = (
+    BASE["ha.cf"].replace("keepalive 100ms\ndeadtime 500ms\ninitdead 12\n", "").replace("auto_failback on\n", "")
+)
 
 
-def hbctl(*words: str) -> subprocess.CompletedProcess[str]:
-    return run_module("hbcore.cli.hbctl", words)
+def hbctl(*args: str) -> subprocess.CompletedProcess[str]:
+    return run_module("hbcore.cli.hbctl", args)
 
 
-def told(tmp_path: Path, least: Set[str] = FAULTS, **changed: str) -> tuple[dict[str, Any], dict[str, str]]:
-    """The whole, and each fault's sentences in one text: ours, then `heartbeat`, then `holes`. `least`: faults that
-    are told of.
+def explain(
+    tmp_path: Path, required_faults: Set[str] = FAULTS, **changed: str
+) -> tuple[dict[str, Any], dict[str, str]]:
+    """Run `hbctl explain --json` on a variant of the base configuration.
+
+    Args:
+        tmp_path: Where to write the configuration.
+        required_faults: Fault codes that the report must contain.
+        **changed: File contents to replace, with `_` for the dot in the file name.
+
+    Returns:
+        The report, and the text for each fault code. Each line starts with `here:`, `heartbeat:` or `holes:`.
     """
     names = {"ha_cf": "ha.cf", "hbcore_yaml": "hbcore.yaml"}
     files = {**BASE, **{names.get(name, name): text for name, text in changed.items()}}
-    done = hbctl("explain", str(write_config(tmp_path / "ha.d", files)), "--json")
-    assert done.stderr == "" and done.returncode == 0
-    whole = json.loads(done.stdout)
+    result = hbctl("explain", str(write_config(tmp_path / "ha.d", files)), "--json")
+    assert result.stderr == "" and result.returncode == 0
+    report = json.loads(result.stdout)
     parts = {
         f["code"]: "\n".join(f"{kind}: {s['text']}" for kind in ("here", "heartbeat", "holes") for s in f[kind])
-        for f in whole["faults"]
+        for f in report["faults"]
     }
-    assert parts.keys() >= least
+    assert parts.keys() >= required_faults
     assert not any("{" in text for text in parts.values())
-    return whole, parts
+    return report, parts
 
 
-def test_a_light_cluster_with_the_standard_times(tmp_path: Path) -> None:
-    whole, faults = told(tmp_path)
-    assert whole["nodes"] == ["node1", "node2"]
-    assert [(g["name"], g["home"], g["kind"]) for g in whole["groups"]] == [
-        ("192.168.100.100", "node1", "gated"), ("192.168.100.101", "node2", "gated"),
-    ]  # fmt: skip
+def test_non_exclusive_groups_with_standard_timing_are_explained(tmp_path: Path) -> None:
+    report, faults = explain(tmp_path)
+    assert report["nodes"] == ["node1", "node2"]
+    assert [(g["name"], g["home"], g["kind"]) for g in report["groups"]] == [
+        ("192.168.100.100", "node1", "gated"),
+        ("192.168.100.101", "node2", "gated"),
+    ]
     assert (
         "here: 192.168.100.100, 192.168.100.101: the other node takes over about 700 ms after" in faults["when-power"]
     )
@@ -59,16 +81,19 @@ def test_a_light_cluster_with_the_standard_times(tmp_path: Path) -> None:
     assert "well for 1 s (auto_failback on)" in faults["when-power"]
     assert "silences the address 350 ms after" in faults["when-frozen"] and "holes" not in faults["when-frozen"]
     assert "removes its addresses 300 ms after" in faults["when-all-links"]
-    assert "hole-H2" in json.dumps(whole) and "hole-H3" not in json.dumps(whole)
+    assert "hole-H2" in json.dumps(report) and "hole-H3" not in json.dumps(report)
     assert "waits for 12 s" in faults["when-boot"]
     assert "neither node has reached it for 500 ms" in faults["when-ping"]
-    assert "H1" not in json.dumps(whole) and "H4" not in json.dumps(whole) and "H7" not in json.dumps(whole)
+    assert "H1" not in json.dumps(report) and "H4" not in json.dumps(report) and "H7" not in json.dumps(report)
 
 
-def test_other_times_other_figures(tmp_path: Path) -> None:
-    """D 10 s, h 2 s: L = min(6 s, 10 - 2 - 0.05 - 0.05) = 6 s; the gate 6.05 s, the takeover 14 s."""
+def test_explained_times_follow_the_configured_timing(tmp_path: Path) -> None:
+    """With deadtime 10 s and keepalive 2 s, the lease is min(6, 10 - 2 - 0.05 - 0.05) = 6 s.
+
+    The gate closes after 6.05 s, and the takeover follows after 14 s.
+    """
     ha_cf = BASE["ha.cf"].replace("100ms", "2").replace("500ms", "10").replace("initdead 12", "initdead 60")
-    _, faults = told(tmp_path, ha_cf=ha_cf)
+    _, faults = explain(tmp_path, ha_cf=ha_cf)
     assert "about 14 s after the last heartbeat. It waits 10 s" in faults["when-power"]
     assert "6.05 s after the last renewal" in faults["when-frozen"]
     assert "heartbeat: each node calls the other dead after 10 s" in faults["when-all-links"]
@@ -76,25 +101,28 @@ def test_other_times_other_figures(tmp_path: Path) -> None:
     assert "waits for 60 s" in faults["when-boot"]
 
 
-def test_profile_fast(tmp_path: Path) -> None:
-    """D 100 ms, L 50 ms, W 15 ms; a claim of two beats is shorter than a round of questions, 100 ms."""
-    ha_cf = QUIET.replace("node node1", "auto_failback on\nnode node1")
-    _, faults = told(tmp_path, ha_cf=ha_cf, hbcore_yaml="schema: 1\nprofile: fast\n")
+def test_profile_fast_timing_is_explained(tmp_path: Path) -> None:
+    """Deadtime is 100 ms and the lease 50 ms, and the gate closes 15 ms later.
+
+    A claim of two heartbeats is shorter than a round of address probes, which takes 100 ms.
+    """
+    ha_cf = DEFAULTS_HA_CF.replace("node node1", "auto_failback on\nnode node1")
+    _, faults = explain(tmp_path, ha_cf=ha_cf, hbcore_yaml="schema: 1\nprofile: fast\n")
     assert "about 200 ms after the last heartbeat. It waits 100 ms" in faults["when-power"]
     assert "silences the address 65 ms after" in faults["when-frozen"]
     assert "the old protocol" not in faults["when-power"]
 
 
-def test_what_the_files_leave_out_heartbeat_took_from_itself(tmp_path: Path) -> None:
-    _, faults = told(tmp_path, ha_cf=QUIET)
+def test_heartbeat_comparison_uses_heartbeats_defaults_for_omitted_options(tmp_path: Path) -> None:
+    _, faults = explain(tmp_path, ha_cf=DEFAULTS_HA_CF)
     assert "takes everything 30 s after" in faults["when-power"] and "the old protocol" in faults["when-power"]
     assert "wait 31 s" in faults["when-all-links"]
     assert "heard, or for 30 s" in faults["when-boot"] and "waits for 12 s" in faults["when-boot"]
 
 
-def test_a_heavy_group_waits_for_somebody(tmp_path: Path) -> None:
-    whole, faults = told(tmp_path, haresources=HEAVY)
-    assert [g["kind"] for g in whole["groups"]] == ["heavy", "gated"]
+def test_exclusive_group_without_fencing_waits_and_has_protection_gaps(tmp_path: Path) -> None:
+    report, faults = explain(tmp_path, haresources=EXCLUSIVE_RESOURCES)
+    assert [g["kind"] for g in report["groups"]] == ["heavy", "gated"]
     assert (
         "192.168.100.100: the other node takes over about 16.8 s after the last heartbeat, if neither"
         in faults["when-power"]
@@ -102,22 +130,22 @@ def test_a_heavy_group_waits_for_somebody(tmp_path: Path) -> None:
     assert "192.168.100.100: it goes on there without a manager" in faults["when-frozen"]
     assert "--confirm-off" in faults["when-frozen"] and "hole" not in faults["when-power"]
     assert "192.168.100.101: the kernel silences" in faults["when-frozen"]
-    holes = {f["code"]: [h["code"] for h in f["holes"]] for f in whole["faults"]}
-    assert holes["when-frozen"] == ["hole-H4"]
-    assert holes["when-paused"] == ["hole-H5", "hole-H1"]
-    assert holes["when-all-links"] == ["hole-H2", "hole-H1"]
+    gaps = {f["code"]: [h["code"] for h in f["holes"]] for f in report["faults"]}
+    assert gaps["when-frozen"] == ["hole-H4"]
+    assert gaps["when-paused"] == ["hole-H5", "hole-H1"]
+    assert gaps["when-all-links"] == ["hole-H2", "hole-H1"]
 
 
 @pytest.mark.parametrize(("takeover", "text"), [("manual", "only by your order"), ("after 5m", "lost for 300 s")])
-def test_a_group_that_waits_for_its_owner(tmp_path: Path, takeover: str, text: str) -> None:
+def test_manual_or_delayed_takeover_is_explained(tmp_path: Path, takeover: str, text: str) -> None:
     yaml = f"schema: 1\ngroups: {{192.168.100.100: {{takeover: {takeover}}}}}\n"
-    assert text in told(tmp_path, hbcore_yaml=yaml)[1]["when-power"]
+    assert text in explain(tmp_path, hbcore_yaml=yaml)[1]["when-power"]
 
 
-def test_a_group_without_an_address_and_one_without_a_guard(tmp_path: Path) -> None:
+def test_groups_without_an_address_or_guard_are_explained(tmp_path: Path) -> None:
     yaml = "schema: 1\ngroups:\n  192.168.100.101: {guard: off}\n"
-    whole, faults = told(tmp_path, haresources=BASE["haresources"] + "node1 haproxy\n", hbcore_yaml=yaml)
-    assert [g["kind"] for g in whole["groups"]] == ["gated", "open", "bare"]
+    report, faults = explain(tmp_path, haresources=BASE["haresources"] + "node1 haproxy\n", hbcore_yaml=yaml)
+    assert [g["kind"] for g in report["groups"]] == ["gated", "open", "bare"]
     assert "192.168.100.101: the kernel does not guard" in faults["when-frozen"] and "5 s more" in faults["when-frozen"]
     assert "haproxy: nothing can silence it" in faults["when-frozen"]
     assert "may stay active on the failed node for up to 5 s" in faults["when-frozen"]
@@ -125,41 +153,41 @@ def test_a_group_without_an_address_and_one_without_a_guard(tmp_path: Path) -> N
     assert "this group could run on both nodes" in faults["when-all-links"]
 
 
-def test_without_a_ping_node(tmp_path: Path) -> None:
-    whole, faults = told(tmp_path, ha_cf=BASE["ha.cf"].replace("ping 192.168.100.254\n", ""))
+def test_missing_ping_node_is_explained_as_gap_h3(tmp_path: Path) -> None:
+    report, faults = explain(tmp_path, ha_cf=BASE["ha.cf"].replace("ping 192.168.100.254\n", ""))
     assert "when-ping" not in faults
-    assert "hole-H3" in json.dumps(whole) and "hole-H2" not in json.dumps(whole)
+    assert "hole-H3" in json.dumps(report) and "hole-H2" not in json.dumps(report)
     assert "the gateway of an address's network" in faults["when-all-links"]
 
 
-def test_paths_on_other_wires(tmp_path: Path) -> None:
-    _, one = told(tmp_path / "one")
-    assert "eth0 is the only path" in one["when-one-link"] and "when-card" not in one
-    both = BASE["ha.cf"] + "mcast eth1 225.0.0.1 694 1 0\n"
-    _, two = told(tmp_path / "two", ha_cf=both)
-    assert "After 500 ms the link is shown as down" in two["when-one-link"]
-    assert "without ipfail nobody acts" in two["when-card"]
-    assert "after 500 ms, exclusive ones after 5 s" in two["when-card"]
+def test_link_failure_explanation_depends_on_second_link_and_ipfail(tmp_path: Path) -> None:
+    _, single_link = explain(tmp_path / "one")
+    assert "eth0 is the only path" in single_link["when-one-link"] and "when-card" not in single_link
+    ha_cf = BASE["ha.cf"] + "mcast eth1 225.0.0.1 694 1 0\n"
+    _, two_links = explain(tmp_path / "two", ha_cf=ha_cf)
+    assert "After 500 ms the link is shown as down" in two_links["when-one-link"]
+    assert "without ipfail nobody acts" in two_links["when-card"]
+    assert "after 500 ms, exclusive ones after 5 s" in two_links["when-card"]
     respawn = "respawn hacluster /usr/lib/heartbeat/ipfail\n"
-    _, three = told(tmp_path / "three", ha_cf=both + respawn)
-    assert "called dead (500 ms)" in three["when-card"] and "away 200 ms later" in three["when-card"]
+    _, with_ipfail = explain(tmp_path / "three", ha_cf=ha_cf + respawn)
+    assert "called dead (500 ms)" in with_ipfail["when-card"] and "away 200 ms later" in with_ipfail["when-card"]
 
 
-def test_weak_keys_and_failback_off(tmp_path: Path) -> None:
+def test_weak_key_and_disabled_failback_are_explained(tmp_path: Path) -> None:
     ha_cf = BASE["ha.cf"].replace("auto_failback on", "auto_failback off")
-    whole, faults = told(tmp_path, authkeys="auth 1\n1 sha1 0576e27920f46d92\n", ha_cf=ha_cf)
-    assert any(s["code"] == "hole-H7" and "64 bit" in s["text"] for s in whole["said"])
+    report, faults = explain(tmp_path, authkeys="auth 1\n1 sha1 0576e27920f46d92\n", ha_cf=ha_cf)
+    assert any(s["code"] == "hole-H7" and "64 bit" in s["text"] for s in report["said"])
     assert "stay where they are (auto_failback off)" in faults["when-power"]
 
 
-def test_a_service_that_dies_is_noticed_here_alone(tmp_path: Path) -> None:
-    _, faults = told(tmp_path)
+def test_service_failure_is_detected_by_hbcored_but_not_by_heartbeat(tmp_path: Path) -> None:
+    _, faults = explain(tmp_path)
     assert "here: noticed within 10 s" in faults["when-service"] and "more than 3 failures" in faults["when-service"]
     assert "heartbeat: not noticed" in faults["when-service"]
 
 
-HTTPD = BASE["haresources"].replace("httpd", "httpd mydb")
-CARE = """schema: 1
+TWO_SERVICES = BASE["haresources"].replace("httpd", "httpd mydb")
+RESOURCE_POLICY_YAML = """schema: 1
 groups:
   192.168.100.100:
     resources:
@@ -168,64 +196,68 @@ groups:
 """
 
 
-def test_what_hbcore_yaml_says_of_single_resources(tmp_path: Path) -> None:
-    whole, faults = told(tmp_path, haresources=HTTPD, hbcore_yaml=CARE)
-    first, second = (group["care"] for group in whole["groups"])
+def test_per_resource_settings_are_explained(tmp_path: Path) -> None:
+    report, faults = explain(tmp_path, haresources=TWO_SERVICES, hbcore_yaml=RESOURCE_POLICY_YAML)
+    first, second = (group["care"] for group in report["groups"])
     assert [line.rpartition("brackets): ")[2] for line in first] == [
         "monitor 30 s (10 s), start 300 s (60 s), on_fail move (restart)",
         "monitor never (10 s), stop 120 s (60 s)",
     ]
     assert "httpd" in first[0] and "mydb" in first[1] and second == []
     services = faults["when-service"].splitlines()
-    httpd, mydb, rest = (f"here: {one}: " for one in OF)
+    httpd, mydb, rest = (f"here: {label}: " for label in RESOURCE_LABELS)
     assert services[0].startswith(httpd + "noticed within 30 s. The group moves to another node at once")
     assert services[1].startswith(mydb + "not noticed")
     assert services[2].startswith(rest + "noticed within 10 s") and "more than 3 failures within 600 s" in services[2]
     assert httpd + "a start that hangs counts as failed after 300 s" in faults["when-start"]
-    assert f"here: {OF[1]}, {OF[2]}: a start that hangs counts as failed after 60 s" in faults["when-start"]
+    assert (
+        f"here: {RESOURCE_LABELS[1]}, {RESOURCE_LABELS[2]}: a start that hangs counts as failed after 60 s"
+        in faults["when-start"]
+    )
     assert mydb + "a stop that hangs is ended after 120 s" in faults["when-stop"]
     text = hbctl("explain", str(tmp_path / "ha.d")).stdout
     assert f"    {first[0]}\n    {first[1]}\n" in text
 
 
-OF = ("httpd of 192.168.100.100", "mydb of 192.168.100.100", "named of 192.168.100.101")
+RESOURCE_LABELS = ("httpd of 192.168.100.100", "mydb of 192.168.100.100", "named of 192.168.100.101")
 
 
-def test_addresses_alone_have_no_service_that_dies(tmp_path: Path) -> None:
-    _, faults = told(tmp_path, haresources="node1 192.168.100.100/24/eth0\n")
+def test_address_only_group_has_no_service_failures(tmp_path: Path) -> None:
+    _, faults = explain(tmp_path, haresources="node1 192.168.100.100/24/eth0\n")
     assert faults["when-service"].splitlines() == [
-        "here: an address that somebody removes is added again", "heartbeat: not noticed",
-    ]  # fmt: skip
+        "here: an address that somebody removes is added again",
+        "heartbeat: not noticed",
+    ]
     assert "here: a st" not in faults["when-start"] + faults["when-stop"]
 
 
-def test_where_there_is_no_address_none_is_added_again(tmp_path: Path) -> None:
-    assert "an address" not in told(tmp_path, haresources="node1 mydb\n")[1]["when-service"]
+def test_address_recovery_is_not_mentioned_without_addresses(tmp_path: Path) -> None:
+    assert "an address" not in explain(tmp_path, haresources="node1 mydb\n")[1]["when-service"]
 
 
-def test_each_kind_of_link_is_named(tmp_path: Path) -> None:
+def test_each_link_type_is_named(tmp_path: Path) -> None:
     ha_cf = BASE["ha.cf"] + "bcast eth1\nucast6 eth0 fd00::2\nbaud 115200\nserial /dev/ttyS0\n"
-    whole, _ = told(tmp_path, ha_cf=ha_cf)
-    beat = next(s["text"] for s in whole["said"] if s["code"] == "explain-beat")
-    assert "eth1 (broadcast), eth0 (fd00::2), /dev/ttyS0 (115200 baud, there each 100 ms)" in beat
+    report, _ = explain(tmp_path, ha_cf=ha_cf)
+    heartbeat_text = next(s["text"] for s in report["said"] if s["code"] == "explain-beat")
+    assert "eth1 (broadcast), eth0 (fd00::2), /dev/ttyS0 (115200 baud, there each 100 ms)" in heartbeat_text
 
 
-def test_a_hole_says_whose_it_is(tmp_path: Path) -> None:
-    told(tmp_path, haresources=HEAVY)
+def test_protection_gap_names_the_affected_group(tmp_path: Path) -> None:
+    explain(tmp_path, haresources=EXCLUSIVE_RESOURCES)
     text = hbctl("explain", str(tmp_path / "ha.d")).stdout
     assert "not protected (H1): 192.168.100.100: there is no fence" in text and "not protected (H2): if every" in text
 
 
-def test_the_text_says_the_same(tmp_path: Path) -> None:
-    whole, _ = told(tmp_path)
-    done = hbctl("explain", str(tmp_path / "ha.d"))
-    assert done.returncode == 0
-    for fault in whole["faults"]:
-        assert f"\n{fault['text']}\n" in done.stdout
-        assert all(f"  {said['text']}\n" in done.stdout for said in fault["here"])
-        assert all(f"  heartbeat 3: {said['text']}\n" in done.stdout for said in fault["heartbeat"])
-        assert all(f": {hole['text']}\n" in done.stdout for hole in fault["holes"])
-    assert "192.168.100.100/24/eth0/192.168.100.255  httpd" in done.stdout
+def test_text_output_matches_json(tmp_path: Path) -> None:
+    report, _ = explain(tmp_path)
+    result = hbctl("explain", str(tmp_path / "ha.d"))
+    assert result.returncode == 0
+    for fault in report["faults"]:
+        assert f"\n{fault['text']}\n" in result.stdout
+        assert all(f"  {message['text']}\n" in result.stdout for message in fault["here"])
+        assert all(f"  heartbeat 3: {message['text']}\n" in result.stdout for message in fault["heartbeat"])
+        assert all(f": {gap['text']}\n" in result.stdout for gap in fault["holes"])
+    assert "192.168.100.100/24/eth0/192.168.100.255  httpd" in result.stdout
 
 
 @pytest.mark.parametrize(
@@ -235,55 +267,61 @@ def test_the_text_says_the_same(tmp_path: Path) -> None:
         ({name: BASE[name] for name in ("ha.cf", "haresources")}, "authkeys: "),
     ],
 )
-def test_files_with_an_error_are_not_explained(tmp_path: Path, files: dict[str, str], word: str) -> None:
+def test_invalid_configuration_is_not_explained(tmp_path: Path, files: dict[str, str], word: str) -> None:
     directory = write_config(tmp_path / "ha.d", files)
-    done = hbctl("explain", str(directory))
-    assert (done.returncode, done.stdout) == (1, "")
-    assert done.stderr.startswith(f"hbctl: {directory}/{word}") and "then explain again" in done.stderr
+    result = hbctl("explain", str(directory))
+    assert (result.returncode, result.stdout) == (1, "")
+    assert result.stderr.startswith(f"hbctl: {directory}/{word}") and "then explain again" in result.stderr
 
 
-def test_no_directory_and_no_other_machine(tmp_path: Path) -> None:
+def test_missing_directory_and_host_option_are_usage_errors(tmp_path: Path) -> None:
     assert hbctl("explain", str(tmp_path / "none")).returncode == 2
     assert hbctl("explain", "--host", "node1").returncode == 2
 
 
-# -- a device that switches machines off, and a majority ---------------------------------------------------------------
+# -- fencing and majority voting ---------------------------------------------------------------------------------------
 
 FENCING = "schema: 1\nfencing:\n" + "".join(f"  node{n}: {{agent: fence_apc, plug: {n}}}\n" for n in (1, 2, 3))
 
 
-def test_with_a_device_a_heavy_group_waits_for_nobody(tmp_path: Path) -> None:
-    two = FENCING.replace("  node3: {agent: fence_apc, plug: 3}\n", "")
-    whole, faults = told(tmp_path, haresources=HEAVY, hbcore_yaml=two)
-    assert [g["kind"] for g in whole["groups"]] == ["fenced", "gated"]
+def test_fencing_replaces_the_wait_for_an_exclusive_group(tmp_path: Path) -> None:
+    fencing_yaml = FENCING.replace("  node3: {agent: fence_apc, plug: 3}\n", "")
+    report, faults = explain(tmp_path, haresources=EXCLUSIVE_RESOURCES, hbcore_yaml=fencing_yaml)
+    assert [g["kind"] for g in report["groups"]] == ["fenced", "gated"]
     for code in ("when-power", "when-frozen", "when-all-links"):
         assert "192.168.100.100: after 5 s of silence another node fences this one" in faults[code]
     assert "waits 10 s longer" in faults["when-all-links"]
-    holes = {f["code"]: [(h["code"], "100.100" in h["text"]) for h in f["holes"]] for f in whole["faults"]}
-    assert holes["when-paused"] == [("hole-H5", False)] and holes["when-all-links"] == [("hole-H2", False)]
+    gaps = {f["code"]: [(h["code"], "100.100" in h["text"]) for h in f["holes"]] for f in report["faults"]}
+    assert gaps["when-paused"] == [("hole-H5", False)] and gaps["when-all-links"] == [("hole-H2", False)]
 
 
-def many(tmp_path: Path, nodes: int, **changed: str) -> tuple[dict[str, Any], dict[str, str]]:
+def explain_majority_cluster(tmp_path: Path, nodes: int, **changed: str) -> tuple[dict[str, Any], dict[str, str]]:
     names = "".join(f"node node{number}\n" for number in range(3, nodes + 1))
     ha_cf = BASE["ha.cf"] + names + changed.pop("more", "")
-    return told(tmp_path, {"when-minority", "when-parted", "when-boots"}, ha_cf=ha_cf, **changed)
+    return explain(tmp_path, {"when-minority", "when-parted", "when-boots"}, ha_cf=ha_cf, **changed)
 
 
-def test_three_nodes_and_a_witness(tmp_path: Path) -> None:
-    whole, faults = many(tmp_path, 3, haresources=HEAVY, hbcore_yaml="schema: 1\nwitness: [node3]\n")
-    said = {one["code"]: one["text"] for one in whole["said"]}
-    assert said["explain-votes"].startswith("3 nodes vote, and 2 are a majority: 1 may fail")
+def test_three_node_cluster_with_a_witness_is_explained(tmp_path: Path) -> None:
+    report, faults = explain_majority_cluster(
+        tmp_path, 3, haresources=EXCLUSIVE_RESOURCES, hbcore_yaml="schema: 1\nwitness: [node3]\n"
+    )
+    messages = {message["code"]: message["text"] for message in report["said"]}
+    assert messages["explain-votes"].startswith("3 nodes vote, and 2 are a majority: 1 may fail")
     assert "now no other node may fail" in faults["when-witness"]
     assert "192.168.100.101: starts on the next node of its list a little more than 500 ms" in faults["when-power"]
     assert "192.168.100.100: nobody can know that the machine is off" in faults["when-power"]
     assert "192.168.100.100: goes on where it runs" in faults["when-minority"]
-    assert "heartbeat:" not in "".join(faults.values()) and "H2" not in json.dumps(whole)
+    assert "heartbeat:" not in "".join(faults.values()) and "H2" not in json.dumps(report)
 
 
-def test_an_even_number_of_nodes_a_device_or_a_watchdog(tmp_path: Path) -> None:
-    whole, faults = many(tmp_path / "four", 4, haresources=HEAVY, more="watchdog /dev/watchdog\n")
-    assert whole["groups"][0]["kind"] == "watched" and "an odd number" in faults["when-parted"]
+def test_majority_cluster_with_a_watchdog_or_fencing_is_explained(tmp_path: Path) -> None:
+    report, faults = explain_majority_cluster(
+        tmp_path / "four", 4, haresources=EXCLUSIVE_RESOURCES, more="watchdog /dev/watchdog\n"
+    )
+    assert report["groups"][0]["kind"] == "watched" and "an odd number" in faults["when-parted"]
     assert "about 27.5 s after the last heartbeat" in faults["when-power"]
-    assert "else on node2, node3, node4" in whole["groups"][0]["why"]
-    whole, faults = many(tmp_path / "three", 3, haresources=HEAVY, hbcore_yaml=FENCING)
-    assert whole["groups"][0]["kind"] == "fenced" and "another node fences this one" in faults["when-power"]
+    assert "else on node2, node3, node4" in report["groups"][0]["why"]
+    report, faults = explain_majority_cluster(
+        tmp_path / "three", 3, haresources=EXCLUSIVE_RESOURCES, hbcore_yaml=FENCING
+    )
+    assert report["groups"][0]["kind"] == "fenced" and "another node fences this one" in faults["when-power"]

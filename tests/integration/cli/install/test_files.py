@@ -1,4 +1,4 @@
-"""What hbctl installs outside of its own tree: real files below a directory of the test's own."""
+"""Test `hbctl install-compat` by the files that it installs and removes under a temporary prefix."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ import pytest
 
 from tests.support.api.hbctl import NODE2, ServerThread
 
-OLD = {
+LEGACY_PATHS = {
     *(f"usr/{folder}/heartbeat/hb_{name}" for folder in ("share", "lib", "lib64") for name in ("standby", "takeover")),
     *(f"usr/{folder}/heartbeat/ha_propagate" for folder in ("share", "lib", "lib64")),
     "usr/bin/cl_status",
@@ -23,33 +23,33 @@ OLD = {
     "usr/lib64/heartbeat/send_arp",
     "etc/systemd/system/heartbeat.service",
 }
-ENTRY = "usr/local/lib/hbtui/compat"
+ENTRY_POINT = "usr/local/lib/hbtui/compat"
 
 
 @pytest.fixture
 def served() -> Iterator[ServerThread]:
     directory = Path(tempfile.mkdtemp(prefix="inst-"))
-    made = ServerThread(directory)
-    yield made
-    made.close()
+    server = ServerThread(directory)
+    yield server
+    server.close()
     shutil.rmtree(directory)
 
 
-def tree(root: Path) -> set[str]:
+def list_files(root: Path) -> set[str]:
     return {str(path.relative_to(root)) for path in root.rglob("*") if path.is_symlink() or not path.is_dir()}
 
 
-def test_the_old_names_do_their_work_where_heartbeat_had_them(served: ServerThread, tmp_path: Path) -> None:
-    done = served.hbctl("install-compat", "--prefix", str(tmp_path), "--json")
-    assert done.returncode == 0 and {*json.loads(done.stdout)["installed"]} == {
-        str(tmp_path / p) for p in OLD | {ENTRY}
+def test_legacy_commands_are_installed_at_heartbeats_paths_and_work(served: ServerThread, tmp_path: Path) -> None:
+    result = served.hbctl("install-compat", "--prefix", str(tmp_path), "--json")
+    assert result.returncode == 0 and {*json.loads(result.stdout)["installed"]} == {
+        str(tmp_path / p) for p in LEGACY_PATHS | {ENTRY_POINT}
     }
-    assert tree(tmp_path) == OLD | {ENTRY}
+    assert list_files(tmp_path) == LEGACY_PATHS | {ENTRY_POINT}
     moved = tmp_path.with_name("moved")  # a package is built in one place and unpacked in another
     tmp_path.rename(moved)
 
-    def run(name: str, *words: str) -> subprocess.CompletedProcess[str]:
-        argv = [str(next(moved / path for path in OLD if path.endswith(name))), *words]
+    def run(name: str, *args: str) -> subprocess.CompletedProcess[str]:
+        argv = [str(next(moved / path for path in LEGACY_PATHS if path.endswith(name))), *args]
         return subprocess.run(argv, env=served.env, capture_output=True, text=True, timeout=60, check=False)
 
     assert run("cl_status", "nodestatus", NODE2).stdout == "active\n"
@@ -60,36 +60,38 @@ def test_the_old_names_do_their_work_where_heartbeat_had_them(served: ServerThre
     moved.rename(tmp_path)
 
 
-def test_again_and_away(served: ServerThread, tmp_path: Path) -> None:
+def test_install_is_idempotent_and_remove_keeps_other_files(served: ServerThread, tmp_path: Path) -> None:
     for _ in range(2):
         assert served.hbctl("install-compat", "--prefix", str(tmp_path)).returncode == 0
-    mine = tmp_path / "usr/share/heartbeat/my-own"
-    mine.write_text("x")
+    user_file = tmp_path / "usr/share/heartbeat/my-own"
+    user_file.write_text("x")
     assert served.hbctl("install-compat", "--prefix", str(tmp_path), "--remove").returncode == 0
-    assert tree(tmp_path) == {"usr/share/heartbeat/my-own"}
+    assert list_files(tmp_path) == {"usr/share/heartbeat/my-own"}
     assert not (tmp_path / "usr/local/lib/hbtui").exists()
-    done = served.hbctl("install-compat", "--prefix", str(tmp_path), "--remove")
-    assert done.returncode == 0 and "nothing to do" in done.stdout
+    result = served.hbctl("install-compat", "--prefix", str(tmp_path), "--remove")
+    assert result.returncode == 0 and "nothing to do" in result.stdout
 
 
 @pytest.mark.parametrize("kind", ["file", "link", "folder"])
-def test_what_is_heartbeats_own_stays(served: ServerThread, tmp_path: Path, kind: str) -> None:
-    theirs = tmp_path / "usr/bin/cl_status"
-    theirs.parent.mkdir(parents=True)
+def test_existing_heartbeat_file_is_neither_replaced_nor_removed(
+    served: ServerThread, tmp_path: Path, kind: str
+) -> None:
+    existing = tmp_path / "usr/bin/cl_status"
+    existing.parent.mkdir(parents=True)
     if kind == "file":
-        theirs.write_text("#!/bin/sh\n# Debian's\n")
+        existing.write_text("#!/bin/sh\n# Debian's\n")
     elif kind == "link":
-        theirs.symlink_to("/usr/libexec/heartbeat/cl_status")
+        existing.symlink_to("/usr/libexec/heartbeat/cl_status")
     else:
-        theirs.mkdir()
-    done = served.hbctl("install-compat", "--prefix", str(tmp_path))
-    assert done.returncode == 1 and str(theirs) in done.stderr
-    assert not (tmp_path / "usr/share").exists() and not (tmp_path / ENTRY).exists()
+        existing.mkdir()
+    result = served.hbctl("install-compat", "--prefix", str(tmp_path))
+    assert result.returncode == 1 and str(existing) in result.stderr
+    assert not (tmp_path / "usr/share").exists() and not (tmp_path / ENTRY_POINT).exists()
     served.hbctl("install-compat", "--prefix", str(tmp_path), "--remove")
-    assert os.path.lexists(theirs)
+    assert os.path.lexists(existing)
 
 
-def test_where_nothing_may_be_written(served: ServerThread, tmp_path: Path) -> None:
+def test_unwritable_prefix_is_reported(served: ServerThread, tmp_path: Path) -> None:
     (tmp_path / "usr").write_text("a file")
-    done = served.hbctl("install-compat", "--prefix", str(tmp_path))
-    assert done.returncode == 1 and "cannot be written" in done.stderr and "Traceback" not in done.stderr
+    result = served.hbctl("install-compat", "--prefix", str(tmp_path))
+    assert result.returncode == 1 and "cannot be written" in result.stderr and "Traceback" not in result.stderr

@@ -1,4 +1,7 @@
-"""The ready files for Prometheus, Grafana, Zabbix and systemd, as `hbctl install-monitoring` puts them down."""
+"""Test the Prometheus, Grafana, Zabbix and systemd files that `hbctl install-monitoring` installs.
+
+They are checked against the exported metrics, and with systemd-analyze and promtool.
+"""
 
 from __future__ import annotations
 
@@ -22,23 +25,23 @@ METRICS = {code.removeprefix("metric-") for code in CATALOG if code.startswith("
 
 @pytest.fixture(scope="module")
 def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    place = tmp_path_factory.mktemp("root")
-    done = hbctl("install-monitoring", "--prefix", str(place))
-    assert done.returncode == 0 and "systemctl enable --now hbtui-metrics.timer" in done.stdout, done.stderr
-    return place
+    prefix = tmp_path_factory.mktemp("root")
+    result = hbctl("install-monitoring", "--prefix", str(prefix))
+    assert result.returncode == 0 and "systemctl enable --now hbtui-metrics.timer" in result.stdout, result.stderr
+    return prefix
 
 
-def test_nothing_is_left_out_and_all_goes_as_it_came(installed: Path, tmp_path: Path) -> None:
-    found = [path for path in installed.rglob("*") if path.is_file()]
-    assert {path.name for path in found} == {*monitoring.UNITS, *monitoring.TEMPLATES}
-    assert [path for path in found if re.search("@[A-Z]+@", path.read_text())] == []
+def test_all_files_are_installed_without_placeholders_and_can_be_removed(installed: Path, tmp_path: Path) -> None:
+    files = [path for path in installed.rglob("*") if path.is_file()]
+    assert {path.name for path in files} == {*monitoring.UNITS, *monitoring.TEMPLATES}
+    assert [path for path in files if re.search("@[A-Z]+@", path.read_text())] == []
     assert hbctl("install-monitoring", "--prefix", str(tmp_path)).returncode == 0
     assert hbctl("install-monitoring", "--prefix", str(tmp_path), "--remove").returncode == 0
     assert [path for path in tmp_path.rglob("*") if path.is_file() or path.name == "hbtui"] == []
 
 
 @pytest.mark.parametrize("name", monitoring.TEMPLATES)
-def test_each_metric_that_a_file_names_exists(installed: Path, name: str) -> None:
+def test_templates_refer_only_to_existing_metrics(installed: Path, name: str) -> None:
     text = (installed / SHARE / name).read_text()
     named = set(re.findall(r"\bhbcore_[a-z_]+", text))
     assert len(named) > 4 and named <= METRICS
@@ -46,7 +49,7 @@ def test_each_metric_that_a_file_names_exists(installed: Path, name: str) -> Non
     assert isinstance(parsed, dict)
 
 
-def test_what_the_zabbix_template_names_is_in_it(installed: Path) -> None:
+def test_zabbix_template_defines_the_items_it_uses_and_has_valid_uuids(installed: Path) -> None:
     text = (installed / SHARE / "zabbix-template.yaml").read_text()
     (template,) = yaml.safe_load(text)["zabbix_export"]["templates"]
     prototypes = [item for rule in template["discovery_rules"] for item in rule["item_prototypes"]]
@@ -61,26 +64,26 @@ def test_what_the_zabbix_template_names_is_in_it(installed: Path) -> None:
 
 @pytest.mark.needs("systemd-analyze")
 @pytest.mark.parametrize("unit", monitoring.UNITS)
-def test_systemd_finds_nothing_wrong_with_a_unit(installed: Path, unit: str) -> None:
+def test_units_pass_systemd_analyze_verify(installed: Path, unit: str) -> None:
     argv = ["systemd-analyze", "verify", "--man=no", str(installed / UNITS / unit)]
-    done = subprocess.run(argv, capture_output=True, text=True, timeout=30, check=False)
-    assert [line for line in done.stderr.splitlines() if "hbtui" in line] == []
+    result = subprocess.run(argv, capture_output=True, text=True, timeout=30, check=False)
+    assert [line for line in result.stderr.splitlines() if "hbtui" in line] == []
 
 
-def test_what_the_units_call_can_be_called(installed: Path) -> None:
-    for unit, said in {"hbtui-metrics.service": "--output", "hbtui-exporter.service": "--listen"}.items():
+def test_exec_start_commands_of_the_units_are_valid(installed: Path) -> None:
+    for unit, option in {"hbtui-metrics.service": "--output", "hbtui-exporter.service": "--listen"}.items():
         (line,) = re.findall("^ExecStart=(.*)$", (installed / UNITS / unit).read_text(), re.M)
-        words = [word for word in line.split() if not word.startswith("$")]
-        assert words[-1] == said
-        done = subprocess.run([*words[:-1], "--help"], capture_output=True, text=True, timeout=60, check=False)
-        assert done.returncode == 0 and said in done.stdout, done.stderr
+        argv = [word for word in line.split() if not word.startswith("$")]
+        assert argv[-1] == option
+        result = subprocess.run([*argv[:-1], "--help"], capture_output=True, text=True, timeout=60, check=False)
+        assert result.returncode == 0 and option in result.stdout, result.stderr
 
 
 @pytest.mark.slow
 @pytest.mark.needs("promtool")
-def test_the_alerts_come_when_they_should_and_only_then(installed: Path, tmp_path: Path) -> None:
+def test_prometheus_alert_rules_pass_promtool_tests(installed: Path, tmp_path: Path) -> None:
     for file in (installed / SHARE / "prometheus-rules.yml", ROOT / "tests/data/monitoring/alerts.yml"):
         shutil.copy(file, tmp_path)
     argv = ["promtool", "test", "rules", str(tmp_path / "alerts.yml")]
-    done = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
+    result = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr

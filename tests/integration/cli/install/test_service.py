@@ -1,4 +1,4 @@
-"""The service and its manual as they would be installed: real files, systemd's and groff's own judgement."""
+"""Test the files of `hbctl install-service`, checking the units with systemd-analyze and the man pages with groff."""
 
 from __future__ import annotations
 
@@ -25,20 +25,20 @@ PAGES = ("man8/hbctl.8", "man8/hbcored.8", "man5/hbcore-ha.cf.5")
 
 @pytest.fixture(scope="module")
 def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    place = tmp_path_factory.mktemp("root")
-    done = hbctl("install-service", "--prefix", str(place))
-    assert done.returncode == 0 and "systemctl daemon-reload" in done.stdout, done.stderr
-    return place
+    prefix = tmp_path_factory.mktemp("root")
+    result = hbctl("install-service", "--prefix", str(prefix))
+    assert result.returncode == 0 and "systemctl daemon-reload" in result.stdout, result.stderr
+    return prefix
 
 
-def settings(unit: str) -> dict[str, str]:
+def parse_unit(unit: str) -> dict[str, str]:
     return dict(re.findall(r"^(\w+)=(.*)$", unit, re.M))
 
 
-def test_the_unit_says_what_keeps_services_alive(installed: Path) -> None:
+def test_unit_has_the_settings_that_keep_services_running(installed: Path) -> None:
     text = (installed / UNIT).read_text()
-    found = settings(text)
-    want = {
+    actual = parse_unit(text)
+    expected = {
         "Type": "notify",
         "NotifyAccess": "main",
         "KillMode": "process",
@@ -49,73 +49,73 @@ def test_the_unit_says_what_keeps_services_alive(installed: Path) -> None:
         "ManagedOOMPreference": "omit",
         "TasksMax": "infinity",
         "WatchdogSec": "30",
-        "StartLimitIntervalSec": "0",  # 10 starts in a minute, and a trouble of a minute would last for ever
+        "StartLimitIntervalSec": "0",  # with a start limit, a one-minute problem would stop hbcored for good
     }
-    assert {name: found.get(name) for name in want} == want
+    assert {name: actual.get(name) for name in expected} == expected
     assert "network-online.target" in text and "@" not in text.replace("man:", "")
-    argv = found["ExecStart"].split()
-    done = subprocess.run([*argv, "--version"], cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
-    assert done.returncode == 0 and done.stdout.startswith("hbcored "), done.stderr
+    argv = actual["ExecStart"].split()
+    result = subprocess.run([*argv, "--version"], cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
+    assert result.returncode == 0 and result.stdout.startswith("hbcored "), result.stderr
 
 
 @pytest.mark.needs("systemd-analyze")
 @pytest.mark.parametrize("unit", [UNIT, PACEMAKER])
-def test_systemd_finds_nothing_wrong_with_it(installed: Path, unit: str) -> None:
-    done = hbctl("install-service", "--pacemaker", "--prefix", str(installed))
-    assert done.returncode == 0 and "groupadd --system haviewer" in done.stdout, done
+def test_units_pass_systemd_analyze_verify(installed: Path, unit: str) -> None:
+    result = hbctl("install-service", "--pacemaker", "--prefix", str(installed))
+    assert result.returncode == 0 and "groupadd --system haviewer" in result.stdout, result
     argv = ["systemd-analyze", "verify", "--man=no", str(installed / unit)]
-    done = subprocess.run(argv, capture_output=True, text=True, timeout=30, check=False)
-    assert [line for line in done.stderr.splitlines() if Path(unit).stem in line] == [], done.stderr
-    assert done.returncode == 0
+    result = subprocess.run(argv, capture_output=True, text=True, timeout=30, check=False)
+    assert [line for line in result.stderr.splitlines() if Path(unit).stem in line] == [], result.stderr
+    assert result.returncode == 0
 
 
-def test_print_installs_nothing_and_shows_the_same(installed: Path) -> None:
-    done = hbctl("install-service", "--print", "--prefix", "/nowhere", "--json")
-    shown = json.loads(done.stdout)
-    assert shown["/" + UNIT] == (installed / UNIT).read_text()
-    assert "/var/log/ha-log" in shown["/etc/logrotate.d/hbcored"]
+def test_print_option_shows_the_files_without_installing_them(installed: Path) -> None:
+    result = hbctl("install-service", "--print", "--prefix", "/nowhere", "--json")
+    files = json.loads(result.stdout)
+    assert files["/" + UNIT] == (installed / UNIT).read_text()
+    assert "/var/log/ha-log" in files["/etc/logrotate.d/hbcored"]
     assert hbctl("install-service", "--print").stdout.startswith(f"# /{UNIT}\n")
     assert not Path("/nowhere").exists()
 
 
-def test_a_unit_of_somebody_else_stays(tmp_path: Path) -> None:
-    theirs = tmp_path / UNIT
-    theirs.parent.mkdir(parents=True)
-    theirs.write_text("[Unit]\nDescription=mine\n")
-    done = hbctl("install-service", "--prefix", str(tmp_path))
-    assert done.returncode == 1 and str(theirs) in done.stderr
+def test_foreign_unit_file_is_not_overwritten(tmp_path: Path) -> None:
+    existing = tmp_path / UNIT
+    existing.parent.mkdir(parents=True)
+    existing.write_text("[Unit]\nDescription=mine\n")
+    result = hbctl("install-service", "--prefix", str(tmp_path))
+    assert result.returncode == 1 and str(existing) in result.stderr
     assert not (tmp_path / "usr").exists()
 
 
-def test_it_goes_as_it_came(tmp_path: Path) -> None:
+def test_remove_deletes_all_installed_files(tmp_path: Path) -> None:
     assert hbctl("install-service", "--prefix", str(tmp_path)).returncode == 0
     assert hbctl("install-service", "--prefix", str(tmp_path), "--remove").returncode == 0
     assert [path for path in tmp_path.rglob("*") if path.is_file()] == []
 
 
-def test_a_log_that_was_moved_away_is_begun_anew(tmp_path: Path) -> None:
-    """As logrotate does it with what we install: rename, and tell nobody."""
+def test_log_file_is_recreated_after_rotation(tmp_path: Path) -> None:
+    """The installed logrotate configuration renames the file without signaling the daemon."""
     log, old = tmp_path / "ha-log", tmp_path / "ha-log.1"
-    journal = EventLog("node1", str(log), lambda event: None)
-    journal.write(LogEvent("leaving"))
+    event_log = EventLog("node1", str(log), lambda event: None)
+    event_log.write(LogEvent("leaving"))
     assert async_writer.flush_all(60)
     log.rename(old)
-    journal.write(LogEvent("leaving"))
-    journal.write(LogEvent("leaving"))
+    event_log.write(LogEvent("leaving"))
+    event_log.write(LogEvent("leaving"))
     assert async_writer.flush_all(60)
     assert [len(path.read_text().splitlines()) for path in (old, log)] == [1, 2]
     assert log.stat().st_mode & 0o777 == 0o640
 
 
-# -- the manual --------------------------------------------------------------------------------------------------------
+# -- man pages ---------------------------------------------------------------------------------------------------------
 
 
-def plain(page: str) -> str:
+def unescape_roff(page: str) -> str:
     return page.replace("\\-", "-").replace("\\e", "\\").replace("\\&", "")
 
 
-def test_every_command_and_option_is_in_the_manual() -> None:
-    pages = {name: plain(text) for name, text in manpages.render_pages().items()}
+def test_every_command_and_option_is_in_the_man_pages() -> None:
+    pages = {name: unescape_roff(text) for name, text in manpages.render_pages().items()}
     parser = build_parser()
     (commands,) = [action.choices for action in parser._actions if isinstance(action.choices, dict)]
     assert len(commands) > 12
@@ -123,15 +123,15 @@ def test_every_command_and_option_is_in_the_manual() -> None:
         part = pages["hbctl.8"].partition(f"\n.SS {name}")[2].partition("\n.SS ")[0]
         assert part, name
         for action in command._actions:
-            where = part if action.dest not in ("help", "json", "socket", "host") else pages["hbctl.8"]
-            assert all(option in where for option in action.option_strings), (name, action)
+            section = part if action.dest not in ("help", "json", "socket", "host") else pages["hbctl.8"]
+            assert all(option in section for option in action.option_strings), (name, action)
     for action in hbcored.build_parser()._actions:
         assert all(option in pages["hbcored.8"] for option in action.option_strings)
     for word in ha_cf_directives.KNOWN:
         assert f"\n.B {word}\n" in pages["hbcore-ha.cf.5"], word
 
 
-def test_no_text_of_the_manual_is_missing_or_unfilled() -> None:
+def test_man_pages_are_ascii_and_have_no_missing_text_or_placeholders() -> None:
     for name, page in manpages.render_pages().items():
         assert not re.search(r"\{\w+\}|^man\\?-", page, re.M), name
         assert page.isascii(), name
@@ -139,8 +139,8 @@ def test_no_text_of_the_manual_is_missing_or_unfilled() -> None:
 
 @pytest.mark.needs("groff")
 @pytest.mark.parametrize("page", PAGES)
-def test_groff_finds_nothing_wrong_with_a_page(installed: Path, page: str) -> None:
+def test_man_page_renders_without_groff_warnings(installed: Path, page: str) -> None:
     path = installed / "usr/local/share/man" / page
     argv = ["groff", "-man", "-Tutf8", "-ww", "-z", str(path)]
-    done = subprocess.run(argv, capture_output=True, text=True, timeout=30, check=False)
-    assert (done.returncode, done.stderr) == (0, "")
+    result = subprocess.run(argv, capture_output=True, text=True, timeout=30, check=False)
+    assert (result.returncode, result.stderr) == (0, "")

@@ -1,4 +1,4 @@
-"""How well a cluster is; and `hbctl health` as Nagios and Icinga take it: one line, figures, an exit code of theirs."""
+"""Test health evaluation, and that `hbctl health` gives the output and exit codes of a Nagios or Icinga plugin."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ from tests.support.tui.memory_cluster import degraded_status, healthy_status
 __all__ = ["runtime", "served"]
 
 # Monitoring Plugins' guidelines: 'label'=value[UOM];[warn];[crit];[min];[max]
-FIGURE = re.compile(r"[a-z_]+=[0-9.]+s?;[0-9.]*;[0-9.]*;[0-9.]*;[0-9.]*")
+PERFDATA = re.compile(r"[a-z_]+=[0-9.]+s?;[0-9.]*;[0-9.]*;[0-9.]*;[0-9.]*")
 
 
-def test_health_of_the_rest() -> None:
+def test_health_reflects_nodes_ping_nodes_and_quorum() -> None:
     assert evaluate_health(healthy_status()).state == "ok" and evaluate_health(degraded_status()).state == "critical"
     status = healthy_status()
     for node_state in ("standby", "offline", "unclean", "joining", "maintenance"):
@@ -34,16 +34,16 @@ def test_health_of_the_rest() -> None:
     assert evaluate_health(replace(status, quorum=quorum)).state == "critical"
 
 
-def alarming(severity: str, text: str = "node2 | is lost", about: str = "") -> ClusterStatus:
-    found = [
+def status_with_alarm(severity: str, text: str = "node2 | is lost", about: str = "") -> ClusterStatus:
+    alarms = [
         Alarm(code="a", text=text, since=1.0, about=about, severity="critical" if severity == "critical" else "warning")
     ]
-    return replace(sample_status(), alarms=found)
+    return replace(sample_status(), alarms=alarms)
 
 
-def group(state: str, wanted: str = "started") -> ClusterStatus:
-    now = sample_status()
-    return replace(now, groups=[replace(now.groups[0], state=state, wanted=wanted)])
+def status_with_group(state: str, wanted: str = "started") -> ClusterStatus:
+    status = sample_status()
+    return replace(status, groups=[replace(status.groups[0], state=state, wanted=wanted)])
 
 
 @pytest.mark.parametrize(
@@ -58,14 +58,13 @@ def group(state: str, wanted: str = "started") -> ClusterStatus:
         ("unknown", "started", "unknown"),
     ],
 )
-def test_health_of_groups(state: str, wanted: str, expected: str) -> None:
-    assert evaluate_health(group(state, wanted)).state == expected
+def test_health_reflects_actual_and_desired_group_state(state: str, wanted: str, expected: str) -> None:
+    assert evaluate_health(status_with_group(state, wanted)).state == expected
 
 
-def away(state: str) -> ClusterStatus:
-    """The other node has it."""
-    now = sample_status()
-    return replace(now, nodes=[now.nodes[0], replace(now.nodes[1], state=state)])
+def status_with_peer(state: str) -> ClusterStatus:
+    status = sample_status()
+    return replace(status, nodes=[status.nodes[0], replace(status.nodes[1], state=state)])
 
 
 @pytest.mark.parametrize(
@@ -74,47 +73,59 @@ def away(state: str) -> ClusterStatus:
         (sample_status(), 0.1, OK, "2 of 2 nodes online, 1 of 1 groups started"),
         (sample_status(), None, OK, "2 of 2"),
         (sample_status(), 31.0, UNKNOWN, "out of date"),
-        (alarming("warning"), 0.1, WARNING, "node2 / is lost"),
-        (alarming("critical"), 0.1, CRITICAL, "node2 / is lost"),
-        (group("failed"), 0.1, CRITICAL, "vip is failed"),
-        (group("starting"), 0.1, WARNING, "vip is starting"),
-        (group("unknown"), 0.1, UNKNOWN, "vip is unknown"),
-        (away("standby"), 0.1, WARNING, "node2.xiaofei.com is in standby"),
-        (away("offline"), 0.1, WARNING, "node2.xiaofei.com is offline"),
-        (group("stopped", "stopped"), 0.1, OK, "0 of 1"),
-        (replace(alarming("critical", "why", "vip"), groups=group("failed").groups), 0.1, CRITICAL, "- why |"),
-        (replace(alarming("warning"), groups=group("failed").groups), 0.1, CRITICAL, "no clients. (and 1 more"),
+        (status_with_alarm("warning"), 0.1, WARNING, "node2 / is lost"),
+        (status_with_alarm("critical"), 0.1, CRITICAL, "node2 / is lost"),
+        (status_with_group("failed"), 0.1, CRITICAL, "vip is failed"),
+        (status_with_group("starting"), 0.1, WARNING, "vip is starting"),
+        (status_with_group("unknown"), 0.1, UNKNOWN, "vip is unknown"),
+        (status_with_peer("standby"), 0.1, WARNING, "node2.xiaofei.com is in standby"),
+        (status_with_peer("offline"), 0.1, WARNING, "node2.xiaofei.com is offline"),
+        (status_with_group("stopped", "stopped"), 0.1, OK, "0 of 1"),
+        (
+            replace(status_with_alarm("critical", "why", "vip"), groups=status_with_group("failed").groups),
+            0.1,
+            CRITICAL,
+            "- why |",
+        ),
+        (
+            replace(status_with_alarm("warning"), groups=status_with_group("failed").groups),
+            0.1,
+            CRITICAL,
+            "no clients. (and 1 more",
+        ),
         (replace(sample_status(), quorum=Quorum(quorate=False, votes=1, expected=3, mode="")), 0.1, CRITICAL, "1 of 3"),
     ],
-)  # fmt: skip
-def test_the_worst_comes_first(now: ClusterStatus, age: float | None, state: int, word: str) -> None:
-    found = build_result(now, age)
-    said = format_plugin_output(found)
-    assert found.state == state and word in said
-    text, _, figures = said.partition(" | ")
-    assert text.startswith(f"HBTUI {('OK', 'WARNING', 'CRITICAL', 'UNKNOWN')[state]} - ") and "\n" not in said
-    assert "|" not in text + figures and all(FIGURE.fullmatch(one) for one in figures.split(" "))
-    assert ("age=" in figures) == (age is not None)
+)
+def test_plugin_output_leads_with_the_worst_problem(
+    now: ClusterStatus, age: float | None, state: int, word: str
+) -> None:
+    result = build_result(now, age)
+    output = format_plugin_output(result)
+    assert result.state == state and word in output
+    text, _, perfdata = output.partition(" | ")
+    assert text.startswith(f"HBTUI {('OK', 'WARNING', 'CRITICAL', 'UNKNOWN')[state]} - ") and "\n" not in output
+    assert "|" not in text + perfdata and all(PERFDATA.fullmatch(field) for field in perfdata.split(" "))
+    assert ("age=" in perfdata) == (age is not None)
     if age is None or age < 1:
-        assert (evaluate_health(now).state == "ok") == (found.state == OK), "hbtui --once says the same"
+        assert (evaluate_health(now).state == "ok") == (result.state == OK), "must agree with hbtui --once"
 
 
-def test_what_a_check_gets(served: ServerThread) -> None:
-    done = served.hbctl("health")
-    assert (done.returncode, done.stderr) == (0, "") and done.stdout.startswith("HBTUI OK - 2 of 2 nodes online")
-    served.cluster.current_status = alarming("warning")
-    done = served.hbctl("health")
-    assert done.returncode == 1 and done.stdout.startswith("HBTUI WARNING - ")
+def test_health_command_prints_the_state_and_sets_the_exit_code(served: ServerThread) -> None:
+    result = served.hbctl("health")
+    assert (result.returncode, result.stderr) == (0, "") and result.stdout.startswith("HBTUI OK - 2 of 2 nodes online")
+    served.cluster.current_status = status_with_alarm("warning")
+    result = served.hbctl("health")
+    assert result.returncode == 1 and result.stdout.startswith("HBTUI WARNING - ")
     assert '"state":"WARNING"' in served.hbctl("health", "--json").stdout
 
 
-def test_no_daemon_is_critical_and_a_wrong_line_unknown(runtime: Path) -> None:
-    def check(*words: str) -> tuple[int, str]:
-        done = run([*HBCTL, "health", *words], capture_output=True, text=True, timeout=60, check=False)
-        return done.returncode, done.stdout
+def test_missing_daemon_is_critical_and_usage_error_is_unknown(runtime: Path) -> None:
+    def check(*args: str) -> tuple[int, str]:
+        result = run([*HBCTL, "health", *args], capture_output=True, text=True, timeout=60, check=False)
+        return result.returncode, result.stdout
 
-    code, said = check("--socket", str(runtime / "x.sock"))
-    assert code == 2 and said.startswith("HBTUI CRITICAL - hbcored does not run") and said.count("\n") == 1
+    code, output = check("--socket", str(runtime / "x.sock"))
+    assert code == 2 and output.startswith("HBTUI CRITICAL - hbcored does not run") and output.count("\n") == 1
     assert check("--sockt", "x")[0] == 3
-    code, said = check("--host", "-x@y")
+    code, output = check("--host", "-x@y")
     assert code == 3

@@ -1,4 +1,4 @@
-"""The metrics: what is in them, their text, their file, and their address, by real processes and sockets."""
+"""Test the Prometheus metrics: their content, text format, file output and HTTP server, using real processes."""
 
 from __future__ import annotations
 
@@ -39,15 +39,15 @@ from tests.support.api.memory_backend import sample_status
 
 __all__ = ["runtime", "served"]
 
-# The text format of Prometheus, 0.0.4: a label's value escapes \, " and the end of a line.
+# Prometheus text format 0.0.4. Label values escape backslashes, double quotes and newlines.
 SERIES = re.compile(
     r'([a-z_]+)(?:\{((?:[a-z_]+="(?:[^"\\\n]|\\[\\n"])*",?)*)\})? (-?[0-9]+(?:\.[0-9]+)?(?:e[+-][0-9]+)?)'
 )
 
 
-def read(text: str) -> dict[str, float]:
-    """By the series as it is written. Fails on what is no such text."""
-    found: dict[str, float] = {}
+def parse_metrics(text: str) -> dict[str, float]:
+    """Return the value of each series, asserting that the text is in valid exposition format."""
+    values: dict[str, float] = {}
     typed = set()
     for line in text.splitlines():
         if line.startswith("# "):
@@ -58,16 +58,16 @@ def read(text: str) -> dict[str, float]:
         match = SERIES.fullmatch(line)
         assert match and match[1] in typed, line
         series = line.rpartition(" ")[0]
-        assert series not in found, "who reads it refuses all of it"
-        found[series] = float(match[3])
-    return found
+        assert series not in values, "a duplicate series fails the whole scrape"
+        values[series] = float(match[3])
+    return values
 
 
-def full() -> ClusterStatus:
-    """With something of everything."""
-    now = sample_status()
+def full_status() -> ClusterStatus:
+    """Return a status with data for every metric."""
+    status = sample_status()
     return replace(
-        now,
+        status,
         at=1_700_000_000.25,
         cluster="linux-ha",
         counters={"accepted": 7},
@@ -86,11 +86,11 @@ def full() -> ClusterStatus:
             FenceDeviceStatus(node=NODE1, agent="fence_ipmilan"),
             FenceDeviceStatus(node=NODE2, agent="fence_ipmilan", asked=1_699_999_990.0, error="no answer"),
         ],
-        groups=[replace(now.groups[0], title="shop")],
+        groups=[replace(status.groups[0], title="shop")],
     )
 
 
-def balancer() -> LvsDirector:
+def sample_director() -> LvsDirector:
     up = LvsServer(place="192.168.100.3:80", state="up", connections=12)
     down = LvsServer(place="192.168.100.4:80", state="down", weight=0)
     unknown = LvsServer(place="192.168.100.5:80")
@@ -98,158 +98,161 @@ def balancer() -> LvsDirector:
     return LvsDirector(node=NODE1, file="ldirectord.cf", serving=True, services=[service])
 
 
-def test_all_that_a_status_has_is_there() -> None:
-    found = read(prometheus.format_metrics(prometheus.build_metrics(full(), [balancer()])))
-    of = f'cluster="{NODE1}"'  # nobody gave the cluster a name
-    want = {
+def test_every_part_of_the_status_is_exported() -> None:
+    values = parse_metrics(prometheus.format_metrics(prometheus.build_metrics(full_status(), [sample_director()])))
+    cluster_label = f'cluster="{NODE1}"'  # the cluster has the default name
+    expected = {
         "hbcore_up": 1,
         "hbcore_data_timestamp_seconds": 1_700_000_000.25,
-        f'hbcore_info{{{of},node="{NODE1}",software="hbcore"}}': 1,
-        f"hbcore_quorum_votes{{{of}}}": 2,
-        f'hbcore_datagrams_total{{class="accepted",{of}}}': 7,
-        f'hbcore_alarms{{{of},severity="critical"}}': 1,
-        f'hbcore_alarm{{about="shop",{of},code="alarm-lost",severity="critical",text="\\"node2\\"\\\\ is | lost"}}': 1,
-        f'hbcore_rule{{{of},group="shop",kind="ban",node="{NODE2}"}}': 1,
-        f'hbcore_node_state{{{of},node="{NODE2}",state="offline"}}': 1,
-        f'hbcore_node_state{{{of},node="{NODE2}",state="online"}}': 0,
-        f'hbcore_node_network_up{{{of},node="{NODE1}"}}': 1,
-        f'hbcore_fence_device_up{{agent="fence_ipmilan",{of},node="{NODE2}"}}': 0,
-        f'hbcore_link_state{{{of},link="eth0",peer="{NODE2}",state="down"}}': 1,
-        f'hbcore_link_silence_seconds{{{of},link="eth0",peer="{NODE2}"}}': 4,
-        f'hbcore_link_late_beats{{{of},link="eth0",peer="{NODE2}"}}': 3,
-        f'hbcore_ping_round_trip_seconds{{{of},ping="192.168.100.254"}}': 0.00025,
-        f'hbcore_group_state{{{of},group="shop",state="started"}}': 1,
-        f'hbcore_group_wanted{{{of},group="shop"}}': 1,
-        f'hbcore_group_here{{{of},group="shop",node="{NODE1}"}}': 1,
-        f'hbcore_resource_failures{{{of},group="shop",resource="httpd"}}': 0,
-        f'hbcore_balancer_active{{{of},file="ldirectord.cf"}}': 1,
-        f'hbcore_real_server_up{{{of},server="192.168.100.3:80",service="192.168.100.100:80"}}': 1,
-        f'hbcore_real_server_up{{{of},server="192.168.100.4:80",service="192.168.100.100:80"}}': 0,
-        f'hbcore_real_server_connections{{{of},server="192.168.100.3:80",service="192.168.100.100:80"}}': 12,
+        f'hbcore_info{{{cluster_label},node="{NODE1}",software="hbcore"}}': 1,
+        f"hbcore_quorum_votes{{{cluster_label}}}": 2,
+        f'hbcore_datagrams_total{{class="accepted",{cluster_label}}}': 7,
+        f'hbcore_alarms{{{cluster_label},severity="critical"}}': 1,
+        f'hbcore_alarm{{about="shop",{cluster_label},code="alarm-lost",severity="critical",'
+        'text="\\"node2\\"\\\\ is | lost"}': 1,
+        f'hbcore_rule{{{cluster_label},group="shop",kind="ban",node="{NODE2}"}}': 1,
+        f'hbcore_node_state{{{cluster_label},node="{NODE2}",state="offline"}}': 1,
+        f'hbcore_node_state{{{cluster_label},node="{NODE2}",state="online"}}': 0,
+        f'hbcore_node_network_up{{{cluster_label},node="{NODE1}"}}': 1,
+        f'hbcore_fence_device_up{{agent="fence_ipmilan",{cluster_label},node="{NODE2}"}}': 0,
+        f'hbcore_link_state{{{cluster_label},link="eth0",peer="{NODE2}",state="down"}}': 1,
+        f'hbcore_link_silence_seconds{{{cluster_label},link="eth0",peer="{NODE2}"}}': 4,
+        f'hbcore_link_late_beats{{{cluster_label},link="eth0",peer="{NODE2}"}}': 3,
+        f'hbcore_ping_round_trip_seconds{{{cluster_label},ping="192.168.100.254"}}': 0.00025,
+        f'hbcore_group_state{{{cluster_label},group="shop",state="started"}}': 1,
+        f'hbcore_group_wanted{{{cluster_label},group="shop"}}': 1,
+        f'hbcore_group_here{{{cluster_label},group="shop",node="{NODE1}"}}': 1,
+        f'hbcore_resource_failures{{{cluster_label},group="shop",resource="httpd"}}': 0,
+        f'hbcore_balancer_active{{{cluster_label},file="ldirectord.cf"}}': 1,
+        f'hbcore_real_server_up{{{cluster_label},server="192.168.100.3:80",service="192.168.100.100:80"}}': 1,
+        f'hbcore_real_server_up{{{cluster_label},server="192.168.100.4:80",service="192.168.100.100:80"}}': 0,
+        f'hbcore_real_server_connections{{{cluster_label},server="192.168.100.3:80",service="192.168.100.100:80"}}': 12,
     }
-    assert {series: found.get(series) for series in want} == want
-    unasked = ("hbcore_node_network_up", "hbcore_fence_device_up", "hbcore_real_server_up")
-    assert [sum(series.startswith(name) for series in found) for name in unasked] == [1, 1, 2]
+    assert {series: values.get(series) for series in expected} == expected
+    omitted_if_unknown = ("hbcore_node_network_up", "hbcore_fence_device_up", "hbcore_real_server_up")
+    assert [sum(series.startswith(name) for series in values) for name in omitted_if_unknown] == [1, 1, 2]
 
 
-def test_each_metric_is_explained_and_each_explanation_used() -> None:
-    told = {metric.name for metric in prometheus.build_metrics(full(), [balancer()])}
-    assert {f"metric-{name}" for name in told} == {code for code in CATALOG if code.startswith("metric-")}
+def test_metrics_and_help_texts_match_one_to_one() -> None:
+    names = {metric.name for metric in prometheus.build_metrics(full_status(), [sample_director()])}
+    assert {f"metric-{name}" for name in names} == {code for code in CATALOG if code.startswith("metric-")}
 
 
-def test_names_from_outside_break_no_line_and_no_series_comes_twice() -> None:
-    bad = 'a"} 1\nhbcore_up 0 # \\'
-    twice = Metric("hbcore_alarm", [Sample({"text": bad}, 1), Sample({"text": bad}, 0), Sample({"text": "é" * 999}, 1)])
-    assert list(read(prometheus.format_metrics([twice])).values()) == [1, 1]
+def test_label_values_are_escaped_and_duplicate_series_are_dropped() -> None:
+    malicious = 'a"} 1\nhbcore_up 0 # \\'
+    metric = Metric(
+        "hbcore_alarm", [Sample({"text": malicious}, 1), Sample({"text": malicious}, 0), Sample({"text": "é" * 999}, 1)]
+    )
+    assert list(parse_metrics(prometheus.format_metrics([metric])).values()) == [1, 1]
 
 
-def test_a_named_cluster_keeps_its_name() -> None:
-    assert prometheus.get_cluster_label(replace(full(), cluster="shop")) == "shop"
-    assert prometheus.get_cluster_label(replace(full(), nodes=full().nodes[::-1])) == NODE1, (
-        "both nodes have to say the same"
+def test_cluster_label_is_the_configured_name_or_independent_of_node_order() -> None:
+    assert prometheus.get_cluster_label(replace(full_status(), cluster="shop")) == "shop"
+    assert prometheus.get_cluster_label(replace(full_status(), nodes=full_status().nodes[::-1])) == NODE1, (
+        "both nodes must use the same label"
     )
 
 
-def test_hbctl_prints_them_and_puts_them_into_a_file(served: ServerThread) -> None:
-    done = served.hbctl("metrics")
-    assert done.returncode == 0 and done.stderr == ""
-    assert read(done.stdout)["hbcore_up"] == 1
-    assert abs(read(done.stdout)["hbcore_data_timestamp_seconds"] - time.time()) < 60
+def test_metrics_are_printed_or_written_to_a_file(served: ServerThread) -> None:
+    result = served.hbctl("metrics")
+    assert result.returncode == 0 and result.stderr == ""
+    assert parse_metrics(result.stdout)["hbcore_up"] == 1
+    assert abs(parse_metrics(result.stdout)["hbcore_data_timestamp_seconds"] - time.time()) < 60
     file = served.runtime / "hbtui.prom"
     file.write_text("old")
-    done = served.hbctl("metrics", "--output", str(file))
-    assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
-    assert read(file.read_text())["hbcore_up"] == 1 and file.stat().st_mode & 0o777 == 0o644
+    result = served.hbctl("metrics", "--output", str(file))
+    assert (result.returncode, result.stdout, result.stderr) == (0, "", "")
+    assert parse_metrics(file.read_text())["hbcore_up"] == 1 and file.stat().st_mode & 0o777 == 0o644
     assert sorted(path.name for path in served.runtime.iterdir()) == ["hbcore.sock", "hbtui.prom"]
     assert {"name": "hbcore_up", "kind": "gauge", "samples": [{"labels": {}, "value": 1}]} in json.loads(
         served.hbctl("metrics", "--json").stdout
     )
-    done = served.hbctl("metrics", "--output", str(served.runtime / "none/x.prom"))
-    assert done.returncode == 1 and "none" in done.stderr and "Traceback" not in done.stderr
+    result = served.hbctl("metrics", "--output", str(served.runtime / "none/x.prom"))
+    assert result.returncode == 1 and "none" in result.stderr and "Traceback" not in result.stderr
 
 
-def test_no_daemon_is_an_answer(runtime: Path) -> None:
-    done = subprocess.run(
+def test_missing_daemon_is_exported_as_hbcore_up_0(runtime: Path) -> None:
+    result = subprocess.run(
         [*HBCTL, "metrics", "--socket", str(runtime / "x.sock")],
         capture_output=True,
         text=True,
         timeout=60,
         check=False,
     )
-    assert done.returncode == 0 and done.stderr == ""
-    found = read(done.stdout)
-    assert found["hbcore_up"] == 0 and abs(found["hbcore_data_timestamp_seconds"] - time.time()) < 60
+    assert result.returncode == 0 and result.stderr == ""
+    values = parse_metrics(result.stdout)
+    assert values["hbcore_up"] == 0 and abs(values["hbcore_data_timestamp_seconds"] - time.time()) < 60
 
 
 @contextmanager
-def listening(served: ServerThread, address: str = "127.0.0.1:0") -> Iterator[tuple[str, str]]:
-    """The address that it tells, and all that it said before."""
+def run_exporter(served: ServerThread, address: str = "127.0.0.1:0") -> Iterator[tuple[str, str]]:
+    """Run `hbctl metrics --listen`, and yield its URL and its stderr up to that URL."""
     argv = [*HBCTL, "metrics", "--listen", address]
     with subprocess.Popen(argv, env=served.env, stderr=subprocess.PIPE, text=True) as process:
         assert process.stderr is not None
-        said = ""
+        stderr = ""
         try:
-            while not (url := re.search(r"http://\S+", said)):
-                said += process.stderr.readline() or pytest.fail(said)
-            yield url[0], said
+            while not (url := re.search(r"http://\S+", stderr)):
+                stderr += process.stderr.readline() or pytest.fail(stderr)
+            yield url[0], stderr
         finally:
             process.send_signal(signal.SIGINT)
             process.wait(60)
 
 
-def visit(url: str, path: str = "/metrics", method: str = "GET") -> tuple[int, str]:
-    link = http.client.HTTPConnection(url.split("/")[2], timeout=30)
-    link.request(method, path)
-    answer = link.getresponse()
-    return answer.status, answer.read().decode()
+def http_request(url: str, path: str = "/metrics", method: str = "GET") -> tuple[int, str]:
+    connection = http.client.HTTPConnection(url.split("/")[2], timeout=30)
+    connection.request(method, path)
+    response = connection.getresponse()
+    return response.status, response.read().decode()
 
 
-async def test_however_many_ask_the_daemon_is_asked_once() -> None:
-    asked, answered = [], asyncio.Event()
+async def test_concurrent_scrapes_share_one_daemon_query() -> None:
+    queries, answered = [], asyncio.Event()
 
-    async def ask() -> list[Metric]:
-        asked.append(1)
+    async def query() -> list[Metric]:
+        queries.append(1)
         await answered.wait()
         return prometheus.build_down_metrics(1.0)
 
-    door = MetricsServer(ask)
-    visits = [asyncio.create_task(door.get_metrics_text()) for _ in range(50)]
-    await asyncio.sleep(0)  # each of them waits now
+    server = MetricsServer(query)
+    scrapes = [asyncio.create_task(server.get_metrics_text()) for _ in range(50)]
+    await asyncio.sleep(0)  # let all scrapes start waiting
     answered.set()
-    assert len(set(await asyncio.gather(*visits))) == len(asked) == 1
+    assert len(set(await asyncio.gather(*scrapes))) == len(queries) == 1
 
 
-def test_an_address_serves_the_metrics_and_nothing_else(served: ServerThread) -> None:
-    with listening(served) as (url, said):
-        assert said.count("\n") == 1, "nothing to warn of"
-        code, text = visit(url)
-        assert code == 200 and read(text)["hbcore_up"] == 1
-        assert visit(url, method="HEAD") == (200, "")
-        assert [visit(url, path)[0] for path in ("/metrics?x=1", "/", "/etc/passwd")] == [200, 404, 404]
-        assert visit(url, method="POST")[0] == 405
+def test_exporter_serves_only_get_and_head_of_metrics(served: ServerThread) -> None:
+    with run_exporter(served) as (url, stderr):
+        assert stderr.count("\n") == 1, "no warning expected on loopback"
+        code, text = http_request(url)
+        assert code == 200 and parse_metrics(text)["hbcore_up"] == 1
+        assert http_request(url, method="HEAD") == (200, "")
+        assert [http_request(url, path)[0] for path in ("/metrics?x=1", "/", "/etc/passwd")] == [200, 404, 404]
+        assert http_request(url, method="POST")[0] == 405
 
 
-def test_whoever_holds_its_visits_open_keeps_nobody_away(served: ServerThread) -> None:
-    with listening(served) as (url, _):
+def test_idle_and_oversized_requests_do_not_block_scrapes(served: ServerThread) -> None:
+    with run_exporter(served) as (url, _):
         port = int(url.split(":")[2].split("/")[0])
-        silent = [socket.create_connection(("127.0.0.1", port)) for _ in range(40)]
-        endless = socket.create_connection(("127.0.0.1", port))
-        endless.sendall(b"GET /metrics HTTP/1.1\r\nX: " + b"x" * 20_000)
-        assert read(visit(url)[1])["hbcore_up"] == 1
-        assert select.select([endless], [], [], 30)[0], "it was hung up on"
-        for one in (*silent, endless):
-            one.close()
+        idle = [socket.create_connection(("127.0.0.1", port)) for _ in range(40)]
+        oversized = socket.create_connection(("127.0.0.1", port))
+        oversized.sendall(b"GET /metrics HTTP/1.1\r\nX: " + b"x" * 20_000)
+        assert parse_metrics(http_request(url)[1])["hbcore_up"] == 1
+        assert select.select([oversized], [], [], 30)[0], "the server must close the connection"
+        for sock in (*idle, oversized):
+            sock.close()
 
 
-def test_an_address_for_others_comes_with_a_warning(served: ServerThread) -> None:
-    with listening(served, "0.0.0.0:0") as (_, said):
-        assert "Whoever reaches 0.0.0.0" in said
+def test_non_loopback_listen_address_causes_a_warning(served: ServerThread) -> None:
+    with run_exporter(served, "0.0.0.0:0") as (_, stderr):
+        assert "Whoever reaches 0.0.0.0" in stderr
 
 
-def test_an_address_that_is_taken_or_none_is_told(served: ServerThread) -> None:
+def test_busy_or_invalid_listen_address_is_reported(served: ServerThread) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
-        done = served.hbctl("metrics", "--listen", f"127.0.0.1:{taken.getsockname()[1]}")
-    assert done.returncode == 1 and "in use" in done.stderr
-    for wrong in ("9694", "localhost:1", "127.0.0.1:99999", "[::1]"):
-        done = served.hbctl("metrics", "--listen", wrong)
-        assert done.returncode == 2 and "127.0.0.1:9694" in done.stderr
+        result = served.hbctl("metrics", "--listen", f"127.0.0.1:{taken.getsockname()[1]}")
+    assert result.returncode == 1 and "in use" in result.stderr
+    for invalid in ("9694", "localhost:1", "127.0.0.1:99999", "[::1]"):
+        result = served.hbctl("metrics", "--listen", invalid)
+        assert result.returncode == 2 and "127.0.0.1:9694" in result.stderr

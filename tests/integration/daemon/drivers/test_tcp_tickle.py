@@ -1,6 +1,7 @@
-"""The daemon's share of old connections against the real kernel: on loopback, in a network namespace for each case.
+"""Test that `ConnectionResetter` resets the clients of a previous owner, with real connections on loopback.
 
-The server's end of a connection is closed in silence (TCP_REPAIR), as by a loss of power; the new owner is this host.
+Each case runs in its own network namespace. TCP_REPAIR closes the server's end of a connection without sending a
+packet, as in a power failure. This host then acts as the new owner, and the case checks whether the client is reset.
 """
 
 from __future__ import annotations
@@ -34,7 +35,15 @@ pytestmark = pytest.mark.system
 
 
 class Host:
-    """An OldConnections and what it says. `held`: what it holds; `silenced`: what the guard shuts."""
+    """A `ConnectionResetter` with fake callbacks. `silenced` returns True for an address whose gate is closed.
+
+    Attributes:
+        held: The addresses that this node holds.
+        sent: The connection lists that were sent to the peer.
+        told: The logged events, as (code, arguments, severity).
+        here: Whether addresses are reported as present on lo.
+        old: The resetter under test.
+    """
 
     def __init__(self, silenced: Callable[[str], bool] = lambda ip: False) -> None:
         self.held: set[str] = set()
@@ -42,7 +51,12 @@ class Host:
         self.told: list[tuple[str, Mapping[str, str], str]] = []
         self.here = True
         self.old = ConnectionResetter(
-            [SERVER4, SERVER6], lambda: self.held, self._send, lambda *note: self.told.append(note), self._has, silenced
+            [SERVER4, SERVER6],
+            lambda: self.held,
+            self._send,
+            lambda *event: self.told.append(event),
+            self._has,
+            silenced,
         )
 
     def _send(self, message: ClientFlows) -> None:
@@ -53,43 +67,43 @@ class Host:
 
     @asynccontextmanager
     async def watching(self) -> AsyncIterator[None]:
-        watching = asyncio.create_task(self.old.watch())
+        watch_task = asyncio.create_task(self.old.watch())
         yield
-        watching.cancel()
+        watch_task.cancel()
 
 
-def orphan(server: TcpServer) -> tuple[socket.socket, Flow]:
-    """A client that waits, whose server's end is no more."""
-    theirs, ours = server.connect(SERVER4, CLIENT4)
-    ours.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
-    ours.close()
-    theirs.setblocking(False)
-    return theirs, server.flow(theirs)
+def make_orphaned_client(server: TcpServer) -> tuple[socket.socket, Flow]:
+    """Return a client socket, and its flow, whose server end was closed silently."""
+    client, accepted = server.connect(SERVER4, CLIENT4)
+    accepted.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
+    accepted.close()
+    client.setblocking(False)
+    return client, server.flow(client)
 
 
-def nft(words: str) -> None:
-    subprocess.run(["nft", words], check=True, timeout=10)
+def nft(command: str) -> None:
+    subprocess.run(["nft", command], check=True, timeout=10)
 
 
-async def ended(theirs: socket.socket, seconds: float) -> bool:
-    """Whether it was reset within this time."""
+async def wait_for_reset(client: socket.socket, timeout_s: float) -> bool:
+    """Return True if the client's connection is reset within `timeout_s`."""
     try:
-        assert not await asyncio.wait_for(asyncio.get_running_loop().sock_recv(theirs, 1), seconds)
+        assert not await asyncio.wait_for(asyncio.get_running_loop().sock_recv(client, 1), timeout_s)
     except ConnectionResetError:
         return True
     except TimeoutError:
         return False
-    raise AssertionError("closed")
+    raise AssertionError("the connection was closed instead of reset")
 
 
-# -- in a world of their own -------------------------------------------------------------------------------------------
+# -- Cases, each run in its own network namespace ----------------------------------------------------------------------
 
 
 async def nothing_is_sent_before_the_gate_is_open() -> None:
-    """What is sent before would be lost."""
+    """Tickles wait until the gate is open, because a closed gate would drop them."""
     connection_reset.TICKLE_SCHEDULE_S = (0.0,)
     add_loopback_addresses(SERVER4, CLIENT4)
-    theirs, flow = orphan(TcpServer())
+    client, flow = make_orphaned_client(TcpServer())
     web = GroupDef("web", ("a", "b"), (Resource(SERVER4, "address", "IPaddr2", (), Address(SERVER4)),), Weight.LIGHT)
     gates = GateManager(Timing(), lambda: (web,), lambda ips: None)
     gates.on_guard_status("")
@@ -97,89 +111,94 @@ async def nothing_is_sent_before_the_gate_is_open() -> None:
     host, guard = Host(gates.is_silenced), Guard()
     host.old.on_peer_flows(((SERVER4, (flow,)),))
     host.old.announce("lo", [SERVER4])
-    assert not await ended(theirs, 0.7) and not host.told
+    assert not await wait_for_reset(client, 0.7) and not host.told
     begin_renewal(guard, [SERVER4], 60_000 * MS)
     commit_renewal(guard, [SERVER4], 60_000 * MS, fresh=True)
-    begun = time.monotonic()
-    assert await ended(theirs, 30)
-    print(f"reset {(time.monotonic() - begun) * 1000:.0f} ms after the gate opened")
+    started = time.monotonic()
+    assert await wait_for_reset(client, 30)
+    print(f"reset {(time.monotonic() - started) * 1000:.0f} ms after the gate opened")
     await async_until(lambda: [code for code, *_ in host.told] == ["clients-told"])
     assert "1" in format_message(*host.told[0][:1], **host.told[0][1])
 
 
 async def it_is_repeated_for_who_is_away_and_forgotten_afterwards() -> None:
+    """Tickles are repeated for a client that missed them, and the flows are forgotten after the last round."""
     connection_reset.TICKLE_SCHEDULE_S = (0.0, 1000, 2000, 2000)
     add_loopback_addresses(SERVER4, CLIENT4)
-    theirs, flow = orphan(TcpServer())
+    client, flow = make_orphaned_client(TcpServer())
     nft("table ip away { chain out { type filter hook output priority 0; ip saddr 10.1.1.1 drop; }; }")
     host = Host()
     host.old.on_peer_flows(((SERVER4, (flow,)), ("10.9.9.9", (flow,))))
     host.old.announce("lo", [SERVER4])
-    assert not await ended(theirs, 0.15)
+    assert not await wait_for_reset(client, 0.15)
     nft("delete table ip away")
     advance_loop_clock(1000)
-    assert await ended(theirs, 30)
+    assert await wait_for_reset(client, 30)
     advance_loop_clock(10_000)
     await async_until(lambda: all(reset.done() for reset in host.old._resets.values()))
-    again, same = orphan(TcpServer())
+    new_client, new_flow = make_orphaned_client(TcpServer())
     host.old.announce("lo", [SERVER4])
-    assert not await ended(again, 0.3) and same.port, "nobody told of this one"
+    assert not await wait_for_reset(new_client, 0.3) and new_flow.port, "an unreported connection must not be reset"
     assert [args["count"] for _, args, _ in host.told] == ["1"]
 
 
 async def an_address_that_is_gone_sends_nothing() -> None:
+    """No tickle is sent if announcements were stopped, or if the address is reported absent or was deleted."""
     add_loopback_addresses(SERVER4, CLIENT4)
-    for how in ("hushed", "not here", "gone"):
-        theirs, flow = orphan(TcpServer())
+    for scenario in ("hushed", "not here", "gone"):
+        client, flow = make_orphaned_client(TcpServer())
         host = Host()
         host.old.on_peer_flows(((SERVER4, (flow,)),))
-        host.here = how != "not here"
-        if how == "gone":
+        host.here = scenario != "not here"
+        if scenario == "gone":
             ip("addr", "del", f"{SERVER4}/32", "dev", "lo")
         host.old.announce("lo", [SERVER4])
-        if how == "hushed":
+        if scenario == "hushed":
             host.old.stop_announcing([SERVER4])
-        assert not await ended(theirs, 0.2), how
+        assert not await wait_for_reset(client, 0.2), scenario
         assert not host.told
 
 
 async def what_the_other_node_does_not_name_stays() -> None:
+    """A peer's report replaces the flows of only those addresses that it lists."""
     add_loopback_addresses(SERVER4, CLIENT4)
-    theirs, flow = orphan(TcpServer())
+    client, flow = make_orphaned_client(TcpServer())
     host = Host()
     host.old.on_peer_flows(((SERVER4, (flow,)),))
-    host.old.on_peer_flows(((SERVER6, ()),))  # it gave FOUR away
+    host.old.on_peer_flows(((SERVER6, ()),))  # the peer released SERVER4
     host.old.announce("lo", [SERVER4])
-    assert await ended(theirs, 30)
-    theirs, flow = orphan(TcpServer())
+    assert await wait_for_reset(client, 30)
+    client, flow = make_orphaned_client(TcpServer())
     host.old.on_peer_flows(((SERVER4, (flow,)),))
-    host.old.on_peer_flows(((SERVER4, ()),))  # it has FOUR, and the connection ended
+    host.old.on_peer_flows(((SERVER4, ()),))  # the peer holds SERVER4, and the connection has closed
     host.old.announce("lo", [SERVER4])
-    assert not await ended(theirs, 0.2)
+    assert not await wait_for_reset(client, 0.2)
 
 
 async def what_is_held_is_told_and_once_more_when_it_goes() -> None:
+    """The flows of a held address are sent to the peer, and once more when the address is released."""
     add_loopback_addresses(SERVER4, CLIENT4, SERVER6)
     server, host = TcpServer(), Host()
-    first, kept = server.connect(SERVER4, CLIENT4)
+    first, accepted = server.connect(SERVER4, CLIENT4)
     async with host.watching():
         await asyncio.sleep(0.1)
     assert host.sent == [], "nothing is held"
     host.held = {SERVER4, "10.7.7.7"}
-    connection_reset.MIN_POLL_INTERVAL_S = connection_reset.MAX_POLL_INTERVAL_S = 3600  # no look comes by itself
+    connection_reset.MIN_POLL_INTERVAL_S = connection_reset.MAX_POLL_INTERVAL_S = 3600  # disable periodic polling
     async with host.watching():
         await async_until(lambda: host.sent)
         assert host.sent == [((SERVER4, (server.flow(first),)),)]
-        second, kept2 = server.connect(SERVER4, CLIENT4)
+        second, accepted2 = server.connect(SERVER4, CLIENT4)
         host.held = set()
         host.old.stop_announcing([SERVER4])
         await async_until(lambda: host.sent[1:])
     assert host.sent[1:] == [((SERVER4, (server.flow(first), server.flow(second))),)]
-    assert kept and kept2
+    assert accepted and accepted2
 
 
 async def a_kernel_that_lists_nothing_is_told_of_once() -> None:
-    tcp_tickle._SOCK_DIAG = 31  # a netlink family that no kernel has: its own refusal
+    """A kernel without sock_diag support causes a single warning."""
+    tcp_tickle._SOCK_DIAG = 31  # an unused netlink family, so that the kernel itself returns the error
     add_loopback_addresses(SERVER4)
     host = Host()
     host.held = {SERVER4}
@@ -205,12 +224,12 @@ CASES: list[Callable[[], Coroutine[None, None, None]]] = [
 
 @pytest.mark.needs("ip", "unshare", "nft")
 @pytest.mark.parametrize("name", [case.__name__ for case in CASES])
-def test_old_connections(name: str) -> None:
-    world = ["unshare", *([] if os.geteuid() == 0 else ["-Ur"]), "-n"]
-    world += [sys.executable, "-m", module_name(__file__), name]
-    run = subprocess.run(world, cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
-    print(run.stdout)
-    assert run.returncode == 0, run.stderr
+def test_connection_reset(name: str) -> None:
+    argv = ["unshare", *([] if os.geteuid() == 0 else ["-Ur"]), "-n"]
+    argv += [sys.executable, "-m", module_name(__file__), name]
+    result = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
+    print(result.stdout)
+    assert result.returncode == 0, result.stderr
 
 
 if __name__ == "__main__":

@@ -1,4 +1,7 @@
-"""A new Python of the distribution is noticed before a daemon dies, not when."""
+"""Test the installation checks: whether Python can still import hbcore, and whether auditd logs netfilter changes.
+
+An upgrade of Python that breaks the installation must be noticed before a daemon has to be restarted.
+"""
 
 from __future__ import annotations
 
@@ -12,26 +15,28 @@ from hbcore.admin.doctor import collect
 from hbcore.daemon.monitors.installation import check_imports
 from tests.support.paths import ROOT
 
-REAL = os.path.realpath(sys.executable)
+REAL_PYTHON = os.path.realpath(sys.executable)
 
 
-async def test_what_could_start_again_has_no_fault(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_working_installation_has_no_import_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PYTHONPATH", str(ROOT))
     assert await check_imports() == ""
 
 
-async def test_a_python_that_lacks_our_packages_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """As after an upgrade: the virtual environment's python is there, and its packages belong to another version."""
+async def test_python_without_hbcore_or_missing_python_is_reported(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """After an upgrade, the virtual environment's python exists, but its packages belong to another version."""
     monkeypatch.delenv("PYTHONPATH", raising=False)
     python = tmp_path / "python"
-    python.write_text(f'#!/bin/sh\nexec {REAL} -I -S "$@"\n')
+    python.write_text(f'#!/bin/sh\nexec {REAL_PYTHON} -I -S "$@"\n')
     python.chmod(0o755)
     assert await check_imports(str(python)) == "ModuleNotFoundError: No module named 'hbcore'"
     python.unlink()
     assert "No such file" in await check_imports(str(python))
 
 
-def test_auditd_without_a_rule_that_leaves_the_packet_filter_out(tmp_path: Path) -> None:
+def test_netfilter_is_audited_if_auditd_runs_without_an_exclude_rule(tmp_path: Path) -> None:
     rules = tmp_path / "etc/audit/rules.d"
     rules.mkdir(parents=True)
     (rules / "audit.rules").write_text("-D\n-b 8192\n")

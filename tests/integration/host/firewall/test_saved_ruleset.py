@@ -37,8 +37,8 @@ MANY = tuple(f"10.9.1.{n}" for n in range(1, 9))  # enough addresses to share on
 
 
 def load(text: str) -> None:
-    done = subprocess.run([NFT, "-f", "-"], input=text, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
+    result = subprocess.run([NFT, "-f", "-"], input=text, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stderr
 
 
 def without_expiry(text: str) -> list[str]:
@@ -46,8 +46,8 @@ def without_expiry(text: str) -> list[str]:
     return sorted(re.sub(r"expires \w+|,", " ", text).split())
 
 
-def reload_after_reboot_and_with_flush(world: GuardTestbed) -> None:
-    with world.node:
+def reload_after_reboot_and_with_flush(testbed: GuardTestbed) -> None:
+    with testbed.node:
         saved = ruleset()
         nft(FLUSH)
         for text in (saved, FLUSH + saved):
@@ -57,57 +57,57 @@ def reload_after_reboot_and_with_flush(world: GuardTestbed) -> None:
 
 @in_namespace
 def test_reloaded_ruleset_filters_the_same_packets() -> None:
-    world = GuardTestbed()
-    guard = install_guard(world, *map(Gate, (V4, V6, OTHER4, *MANY)))
-    world.add_addresses(V4, V6, OTHER4)
-    with world.node:
+    testbed = GuardTestbed()
+    guard = install_guard(testbed, *map(Gate, (V4, V6, OTHER4, *MANY)))
+    testbed.add_addresses(V4, V6, OTHER4)
+    with testbed.node:
         nft(FIREWALL)
-    reload_after_reboot_and_with_flush(world)
-    sniffer = world.sniff()
+    reload_after_reboot_and_with_flush(testbed)
+    sniffer = testbed.sniff()
     for address in (V4, V6):
-        world.send_from(address)
+        testbed.send_from(address)
     assert sniffer.read_packets() == set()
-    assert world.answered_probes() == set()
+    assert testbed.answered_probes() == set()
 
     open_gates(guard, V4, V6, *MANY)
-    reload_after_reboot_and_with_flush(world)
-    assert_observed(all_probes(V4, V6), lambda: world.answered_probes(V4, V6, OTHER4))
+    reload_after_reboot_and_with_flush(testbed)
+    assert_observed(all_probes(V4, V6), lambda: testbed.answered_probes(V4, V6, OTHER4))
 
     assert renew_gates(guard, V4, V6, *MANY) is RenewalResult.DONE  # moves the addresses to the shared lease
-    reload_after_reboot_and_with_flush(world)
-    assert_observed(all_probes(V4, V6), lambda: world.answered_probes(V4, V6, OTHER4))
-    with world.node:
+    reload_after_reboot_and_with_flush(testbed)
+    assert_observed(all_probes(V4, V6), lambda: testbed.answered_probes(V4, V6, OTHER4))
+    with testbed.node:
         nft("flush set inet hbcore_guard alive; flush set arp hbcore_guard alive")
-    assert world.answered_probes() == set()
+    assert testbed.answered_probes() == set()
 
 
 @in_namespace
 def test_reloaded_ruleset_still_blocks_neighbor_discovery_alone() -> None:
     """For a load balancer's address only the Neighbor Discovery rules apply, so no other rule can hide a fault."""
-    world = GuardTestbed()
-    guard = install_guard(world, Gate(V6, neighbor_only=True))
-    world.add_addresses(V6)
-    reload_after_reboot_and_with_flush(world)
-    assert_observed(all_probes(V6) - {(V6, "neighbour")}, lambda: world.answered_probes(V6))
+    testbed = GuardTestbed()
+    guard = install_guard(testbed, Gate(V6, neighbor_only=True))
+    testbed.add_addresses(V6)
+    reload_after_reboot_and_with_flush(testbed)
+    assert_observed(all_probes(V6) - {(V6, "neighbour")}, lambda: testbed.answered_probes(V6))
     open_gates(guard, V6)
-    assert_observed(all_probes(V6), lambda: world.answered_probes(V6))
+    assert_observed(all_probes(V6), lambda: testbed.answered_probes(V6))
 
 
 @in_namespace
 def test_restored_lease_expires_and_the_address_can_be_acquired_again() -> None:
-    world = GuardTestbed()
-    open_gates(install_guard(world), V4, V6, ns=1000 * MS)
-    with world.node:
+    testbed = GuardTestbed()
+    open_gates(install_guard(testbed), V4, V6, ns=1000 * MS)
+    with testbed.node:
         load(FLUSH + ruleset())
-    world.add_addresses()
-    after_reboot = install_guard(world)
+    testbed.add_addresses()
+    after_reboot = install_guard(testbed)
     until(lambda: after_reboot.read_remaining_ns(V4) is None and after_reboot.read_remaining_ns(V6) is None)
-    assert world.answered_probes() == set()
+    assert testbed.answered_probes() == set()
     assert renew_gates(after_reboot, V4, V6) is RenewalResult.EXPIRED
     open_gates(after_reboot, V4, V6)
-    assert_observed(all_probes(V4, V6), world.answered_probes)
+    assert_observed(all_probes(V4, V6), testbed.answered_probes)
     assert after_reboot.remove_gates([V4, V6]) == ""
-    with world.node:
+    with testbed.node:
         assert ruleset() == ""
 
 
@@ -130,7 +130,7 @@ def test_renewals_do_not_prolong_a_restored_shared_lease() -> None:
 
 
 @in_namespace
-def test_heartbeat_process_revokes_a_restored_lease() -> None:
+def test_pulse_revokes_a_restored_lease() -> None:
     pulse, kernel = guard_renewal.make_renewer(), Guard()
     assert guard_renewal.renew_lease(pulse, fresh=True) is RenewalResult.DONE
     saved = ruleset()

@@ -1,7 +1,7 @@
-"""The address agent and ARP against the real kernel: two machines on a wire, made of network namespaces.
+"""Test IPv4 address management and ARP against the real kernel, with two hosts connected by a veth pair.
 
-Each case is a coroutine that runs in namespaces of its own: this file runs itself there as a program (`unshare`; an
-ordinary user gets a user namespace, too). Our host has eth0, the peer has p0 at the other end; both end with the case.
+Each case is a coroutine, for which this file is run as a program in new namespaces (`unshare`, with a user namespace if
+not root). The local host has eth0 and the peer has p0. Both disappear when the case ends.
 """
 
 from __future__ import annotations
@@ -76,202 +76,203 @@ def case(function: Case) -> Case:
     return function
 
 
-# --- the two machines ---------------------------------------------------------------------------------------------
+# -- Helpers -----------------------------------------------------------------------------------------------------------
 
 
-def read_only(path: str) -> None:
+def remount_read_only(path: str) -> None:
     subprocess.run(["mount", "--bind", path, path], check=True)
     subprocess.run(["mount", "-o", "remount,ro,bind", path], check=True)
 
 
-def ask_for(address: str, inside: Sequence[str] = ()) -> None:
-    """Make a kernel ask by ARP for an address, as any client would."""
+def trigger_arp_request(address: str, nsenter: Sequence[str] = ()) -> None:
+    """Make the kernel send an ARP request for an address, as it would for any client."""
     body = f"import socket; socket.socket(2, 2).sendto(b'x', ('{address}', 9))"
-    subprocess.run([*inside, sys.executable, "-c", body], check=True)
+    subprocess.run([*nsenter, sys.executable, "-c", body], check=True)
 
 
-# --- addresses -----------------------------------------------------------------------------------------------------
+# -- Addresses ---------------------------------------------------------------------------------------------------------
 
 
 @case
 async def add_and_remove_are_idempotent() -> None:
-    async with local_host() as here:
-        here.add_base_address()
+    async with local_host() as host:
+        host.add_base_address()
         vip = Address(VIP)
-        assert await here.run_operation(vip, "look") == ("stopped", "address-absent")
-        assert await here.run_operation(vip) == ("ok", "address-up")
-        assert here.list_addresses() == {f"{BASE_IP}/24": "eth0", f"{VIP}/24": "eth0:0"}
+        assert await host.run_operation(vip, "look") == ("stopped", "address-absent")
+        assert await host.run_operation(vip) == ("ok", "address-up")
+        assert host.list_addresses() == {f"{BASE_IP}/24": "eth0", f"{VIP}/24": "eth0:0"}
         assert "brd 192.168.100.255 scope global secondary eth0:0" in ip("addr", "show", "dev", "eth0")
-        assert await here.run_operation(vip, "look") == ("running", "address-present")
-        assert await here.run_operation(vip) == ("ok", "address-adopted")
-        assert len(here.list_addresses()) == 2
-        assert await here.run_operation(vip, "down") == ("ok", "address-down")
-        assert here.list_addresses() == {f"{BASE_IP}/24": "eth0"}
-        assert await here.run_operation(vip, "down") == ("ok", "address-absent")
+        assert await host.run_operation(vip, "look") == ("running", "address-present")
+        assert await host.run_operation(vip) == ("ok", "address-adopted")
+        assert len(host.list_addresses()) == 2
+        assert await host.run_operation(vip, "down") == ("ok", "address-down")
+        assert host.list_addresses() == {f"{BASE_IP}/24": "eth0"}
+        assert await host.run_operation(vip, "down") == ("ok", "address-absent")
 
 
 @case
 async def refusals() -> None:
-    async with local_host() as here:
-        assert await here.run_operation(Address(VIP)) == ("unready", "address-no-subnet")
-        here.add_base_address()
-        assert await here.run_operation(Address(VIP, 24, "eth9")) == ("unready", "address-no-device")
-        assert await here.run_operation(Address(VIP, 24, "eth0"), "down") == ("ok", "address-absent")
-        late = await here.up(Address(VIP), clock.now_ns() - 1)
+    """An address is not added without a matching subnet, without a usable interface, or after its deadline."""
+    async with local_host() as host:
+        assert await host.run_operation(Address(VIP)) == ("unready", "address-no-subnet")
+        host.add_base_address()
+        assert await host.run_operation(Address(VIP, 24, "eth9")) == ("unready", "address-no-device")
+        assert await host.run_operation(Address(VIP, 24, "eth0"), "down") == ("ok", "address-absent")
+        late = await host.up(Address(VIP), clock.now_ns() - 1)
         assert late[:2] == (OperationOutcome.LATE, "address-late")
         ip("link", "set", "eth0", "down")
-        assert await here.run_operation(Address(VIP, 24, "eth0")) == ("unready", "address-device-down")
-        assert VIP + "/24" not in here.list_addresses()
+        assert await host.run_operation(Address(VIP, 24, "eth0")) == ("unready", "address-device-down")
+        assert VIP + "/24" not in host.list_addresses()
 
 
 @case
 async def labels_are_first_free_and_kept() -> None:
-    async with local_host() as here:
-        here.add_base_address()
+    async with local_host() as host:
+        host.add_base_address()
         ip("addr", "add", "192.168.100.50/24", "dev", "eth0", "label", "eth0:0")  # an administrator's own alias
         for address in (VIP, OTHER_VIP):
-            await here.run_operation(Address(address))
-        assert here.list_addresses()[f"{VIP}/24"] == "eth0:1"
-        assert here.list_addresses()[f"{OTHER_VIP}/24"] == "eth0:2"
-        await here.run_operation(Address(VIP), "down")
-        await here.run_operation(Address(OTHER_VIP))
-        assert here.list_addresses()[f"{OTHER_VIP}/24"] == "eth0:2"
-        await here.run_operation(Address(VIP))
-        assert here.list_addresses()[f"{VIP}/24"] == "eth0:1"
+            await host.run_operation(Address(address))
+        assert host.list_addresses()[f"{VIP}/24"] == "eth0:1"
+        assert host.list_addresses()[f"{OTHER_VIP}/24"] == "eth0:2"
+        await host.run_operation(Address(VIP), "down")
+        await host.run_operation(Address(OTHER_VIP))
+        assert host.list_addresses()[f"{OTHER_VIP}/24"] == "eth0:2"
+        await host.run_operation(Address(VIP))
+        assert host.list_addresses()[f"{VIP}/24"] == "eth0:1"
 
 
 @case
 async def removing_one_never_removes_another() -> None:
-    """No base address in the subnet and promote_secondaries 0: the kernel would take the second one along."""
+    """With promote_secondaries 0 and no base address in the subnet, the kernel would remove the secondary too."""
     first, second = Address(VIP, 24, "eth0"), Address(OTHER_VIP, 24, "eth0")
-    async with local_host() as here:
+    async with local_host() as host:
         for key in ("all", "eth0"):
             set_sysctl(key, "promote_secondaries", 0)
         ip("addr", "add", f"{VIP}/24", "dev", "eth0")
         ip("addr", "add", f"{OTHER_VIP}/24", "dev", "eth0")
         ip("addr", "del", f"{VIP}/24", "dev", "eth0")
-        assert here.list_addresses() == {}, "the kernel does not do what this test is about"
+        assert host.list_addresses() == {}, "precondition: the kernel removes secondaries with their primary"
 
-        for one, other in ((first, second), (second, first)):
+        for primary, secondary in ((first, second), (second, first)):
             set_sysctl("eth0", "promote_secondaries", 0)
-            await here.run_operation(one)
-            await here.run_operation(other)
-            assert await here.run_operation(one, "down") == ("ok", "address-down")
-            assert list(here.list_addresses()) == [f"{other.ip}/24"]
-            await here.run_operation(other, "down")
+            await host.run_operation(primary)
+            await host.run_operation(secondary)
+            assert await host.run_operation(primary, "down") == ("ok", "address-down")
+            assert list(host.list_addresses()) == [f"{secondary.ip}/24"]
+            await host.run_operation(secondary, "down")
 
         set_sysctl("eth0", "promote_secondaries", 0)
-        await here.run_operation(first)
-        here.add_base_address()  # the base address came after the VIP, so it hangs on it
-        await here.run_operation(second)
-        await here.run_operation(first, "down")
-        assert sorted(here.list_addresses()) == [f"{BASE_IP}/24", f"{OTHER_VIP}/24"]
+        await host.run_operation(first)
+        host.add_base_address()  # added after the VIP, so it is a secondary
+        await host.run_operation(second)
+        await host.run_operation(first, "down")
+        assert sorted(host.list_addresses()) == [f"{BASE_IP}/24", f"{OTHER_VIP}/24"]
 
 
 @case
 async def removing_one_with_proc_read_only() -> None:
-    """A container's /proc/sys: the setting cannot be had, so what the kernel takes along is put back."""
-    async with local_host() as here:
+    """If promote_secondaries cannot be set, as in a container, secondaries that the kernel removes are restored."""
+    async with local_host() as host:
         for key in ("all", "eth0"):
             set_sysctl(key, "promote_secondaries", 0)
-        read_only("/proc/sys")
+        remount_read_only("/proc/sys")
         assert not sysctl.ensure_promote_secondaries("eth0")
-        await here.run_operation(Address(VIP, 24, "eth0"))
-        await here.run_operation(Address(OTHER_VIP, 24, "eth0"))
-        assert await here.run_operation(Address(VIP, 24, "eth0"), "down") == ("ok", "address-down")
-        assert here.list_addresses() == {f"{OTHER_VIP}/24": "eth0:1"}
+        await host.run_operation(Address(VIP, 24, "eth0"))
+        await host.run_operation(Address(OTHER_VIP, 24, "eth0"))
+        assert await host.run_operation(Address(VIP, 24, "eth0"), "down") == ("ok", "address-down")
+        assert host.list_addresses() == {f"{OTHER_VIP}/24": "eth0:1"}
 
 
 @case
 async def one_place_only() -> None:
-    """Found with another netmask or on another card, it ends up where it belongs, once."""
-    async with local_host() as here:
-        here.add_base_address()
+    """An address found with another netmask or on another interface ends up only where it is configured."""
+    async with local_host() as host:
+        host.add_base_address()
         ip("link", "add", "eth1", "type", "bridge")
         ip("link", "set", "eth1", "up")
         ip("addr", "add", f"{VIP}/32", "dev", "eth0")
         ip("addr", "add", f"{VIP}/24", "dev", "eth1")
-        ip("addr", "add", f"{VIP}/32", "dev", "lo")  # a director's: not ours to touch
-        assert await here.run_operation(Address(VIP), "look") == ("running", "address-present")
-        await here.run_operation(Address(VIP))
-        assert (here.list_addresses(), here.list_addresses("eth1")) == (
+        ip("addr", "add", f"{VIP}/32", "dev", "lo")  # used for load balancing; must be left alone
+        assert await host.run_operation(Address(VIP), "look") == ("running", "address-present")
+        await host.run_operation(Address(VIP))
+        assert (host.list_addresses(), host.list_addresses("eth1")) == (
             {f"{BASE_IP}/24": "eth0", f"{VIP}/24": "eth0:0"},
             {},
         )
-        await here.run_operation(Address(VIP), "down")
-        assert here.list_addresses() == {f"{BASE_IP}/24": "eth0"}
-        assert f"{VIP}/32" in here.list_addresses("lo")
-        assert await here.run_operation(Address(VIP), "look") == ("stopped", "address-absent")
+        await host.run_operation(Address(VIP), "down")
+        assert host.list_addresses() == {f"{BASE_IP}/24": "eth0"}
+        assert f"{VIP}/32" in host.list_addresses("lo")
+        assert await host.run_operation(Address(VIP), "look") == ("stopped", "address-absent")
 
 
 @case
 async def facts_of_the_host() -> None:
-    async with local_host() as here:
-        here.add_base_address()
+    """The service interface, default gateway, neighbors, sysctls and address placement are read correctly."""
+    async with local_host() as host:
+        host.add_base_address()
         ip("route", "add", "default", "via", "192.168.100.254", "dev", "eth0", "metric", "200")
         ip("route", "add", "default", "via", "192.168.100.253", "dev", "eth0", "metric", "100")
-        (service,) = (await here.addresses.read_interfaces()).list_service_interfaces(
+        (interface,) = (await host.addresses.read_interfaces()).list_service_interfaces(
             [Address(VIP), Address(OTHER_VIP)]
         )
         (link,) = json.loads(ip("-j", "link", "show", "eth0"))
-        assert (service.mac.hex(":"), service.ip) == (link["address"], BASE_IP)
-        assert service.mac in (await here.addresses.read_interfaces()).macs
+        assert (interface.mac.hex(":"), interface.ip) == (link["address"], BASE_IP)
+        assert interface.mac in (await host.addresses.read_interfaces()).macs
         assert find_default_gateway("eth0") == "192.168.100.253"
         assert find_default_gateway("lo") == ""
-        assert await here.addresses.list_neighbors("eth0") == []
-        ask_for("192.168.100.77")  # nobody: the kernel keeps it as failed
-        ip("neigh", "replace", PEER_IP, "lladdr", here.peer.mac.hex(":"), "dev", "eth0", "nud", "stale")
-        assert [(n.ip, n.mac) for n in await here.addresses.list_neighbors("eth0")] == [(PEER_IP, here.peer.mac)]
-        assert await here.addresses.list_neighbors("eth9") == []
+        assert await host.addresses.list_neighbors("eth0") == []
+        trigger_arp_request("192.168.100.77")  # no reply, so the kernel keeps a failed entry
+        ip("neigh", "replace", PEER_IP, "lladdr", host.peer.mac.hex(":"), "dev", "eth0", "nud", "stale")
+        assert [(n.ip, n.mac) for n in await host.addresses.list_neighbors("eth0")] == [(PEER_IP, host.peer.mac)]
+        assert await host.addresses.list_neighbors("eth9") == []
         assert sysctl.get_effective("eth0", "arp_ignore") != 8
         set_sysctl("all", "arp_ignore", 8)
         assert sysctl.get_effective("eth0", "arp_ignore") == 8
-        assert isinstance((await here.addresses.read_interfaces()).resolve(Address(VIP)), VipPlacement)
-        assert isinstance((await here.addresses.read_interfaces()).resolve(Address("203.0.113.1")), PlacementFailure)
+        assert isinstance((await host.addresses.read_interfaces()).resolve(Address(VIP)), VipPlacement)
+        assert isinstance((await host.addresses.read_interfaces()).resolve(Address("203.0.113.1")), PlacementFailure)
 
 
 @case
 async def fast() -> None:
-    """Target: 3 ms each. The limit of the test is wider, since the machine has other work."""
-    async with local_host() as here:
-        here.add_base_address()
-        here.addresses.announcers = ()
+    """Adding and removing should each take 3 ms. The limit is higher because the machine may be busy."""
+    async with local_host() as host:
+        host.add_base_address()
+        host.addresses.announcers = ()
         up, down = [], []
         for _ in range(100):
-            begun = time.perf_counter()
-            await here.run_operation(Address(VIP))
+            started = time.perf_counter()
+            await host.run_operation(Address(VIP))
             between = time.perf_counter()
-            await here.run_operation(Address(VIP), "down")
-            up.append((between - begun) * 1000)
+            await host.run_operation(Address(VIP), "down")
+            up.append((between - started) * 1000)
             down.append((time.perf_counter() - between) * 1000)
-        for name, figures in (("up", up), ("down", down)):
-            figures.sort()
-            print(f"{name}: median {figures[50]:.2f} ms, worst {figures[-1]:.2f} ms")
-            assert figures[10] < 6  # that it can be so; how it usually is, is printed
+        for name, durations in (("up", up), ("down", down)):
+            durations.sort()
+            print(f"{name}: median {durations[50]:.2f} ms, worst {durations[-1]:.2f} ms")
+            assert durations[10] < 6  # the 10th percentile, which load hardly affects
 
 
 @case
 async def emergency_removal_by_pulse() -> None:
-    async with local_host() as here:
+    async with local_host() as host:
         set_sysctl("eth0", "promote_secondaries", 0)
         (link,) = json.loads(ip("-j", "link", "show", "eth0"))
         ip("addr", "add", f"{VIP}/24", "dev", "eth0", "label", "eth0:0")
         ip("addr", "add", f"{OTHER_VIP}/24", "dev", "eth0", "label", "eth0:1")
         sock = rtnetlink.open_socket()
         assert rtnetlink.delete_addresses(sock, [rtnetlink.InterfaceAddress(link["ifindex"], VIP, 24)]) == [0]
-        assert here.list_addresses() == {f"{OTHER_VIP}/24": "eth0:1"}
+        assert host.list_addresses() == {f"{OTHER_VIP}/24": "eth0:1"}
         assert_fast_removal(rtnetlink.InterfaceAddress(link["ifindex"], VIP, 24))
-        assert rtnetlink.delete_addresses(sock, [rtnetlink.InterfaceAddress(link["ifindex"], VIP, 24)]) == [
-            0
-        ]  # gone is gone
+        # Deleting an absent address succeeds.
+        assert rtnetlink.delete_addresses(sock, [rtnetlink.InterfaceAddress(link["ifindex"], VIP, 24)]) == [0]
         assert rtnetlink.delete_addresses(sock, [rtnetlink.InterfaceAddress(9999, VIP, 24)]) == [0]
-        assert here.list_addresses() == {f"{OTHER_VIP}/24": "eth0:1"}
+        assert host.list_addresses() == {f"{OTHER_VIP}/24": "eth0:1"}
         sock.close()
 
 
 @case
 async def refused_without_the_right_to() -> None:
-    """Both ways of changing an address say EPERM instead of success."""
+    """Without CAP_NET_ADMIN, both `VipManager` and `rtnetlink` report EPERM."""
     body = (
         "import asyncio\n"
         "from hbcore.host.netlink import rtnetlink\n"
@@ -283,265 +284,273 @@ async def refused_without_the_right_to() -> None:
         f"    (up,) = await addresses.add([(Address({OTHER_VIP!r}), 0, None)])\n"
         f"    (down,) = await addresses.remove([Address({VIP!r})])\n"
         "    print(up[0].value, up[2]['why'], down[0].value, down[2]['why'])\n"
-        f"    print(*rtnetlink.delete_addresses(rtnetlink.open_socket(), [rtnetlink.InterfaceAddress(2, {VIP!r}, 24)]))\n"
+        f"    print(*rtnetlink.delete_addresses(rtnetlink.open_socket(), "
+        f"[rtnetlink.InterfaceAddress(2, {VIP!r}, 24)]))\n"
         "asyncio.run(main())\n"
     )
-    async with local_host() as here:
-        here.add_base_address()
-        await here.run_operation(Address(VIP))
+    async with local_host() as host:
+        host.add_base_address()
+        await host.run_operation(Address(VIP))
         drop = ["setpriv", "--bounding-set=-net_admin", "--inh-caps=-net_admin"]
-        run = await asyncio.create_subprocess_exec(*drop, sys.executable, "-c", body, stdout=subprocess.PIPE, cwd=ROOT)
-        said, _ = await run.communicate()
-        assert said.decode().split() == ["failed", "EPERM", "failed", "EPERM", "1"], said
-        assert f"{VIP}/24" in here.list_addresses()
+        process = await asyncio.create_subprocess_exec(
+            *drop, sys.executable, "-c", body, stdout=subprocess.PIPE, cwd=ROOT
+        )
+        output, _ = await process.communicate()
+        assert output.decode().split() == ["failed", "EPERM", "failed", "EPERM", "1"], output
+        assert f"{VIP}/24" in host.list_addresses()
 
 
 @case
 async def a_broken_socket_is_replaced() -> None:
-    async with local_host() as here:
-        here.add_base_address()
-        runner = here.make_runner()
+    async with local_host() as host:
+        host.add_base_address()
+        runner = host.make_runner()
         vip = Resource(VIP, "address", "IPaddr", address=Address(VIP))
 
-        async def ask(operation: str) -> OperationFinished:
-            (done,) = await runner.run_addresses([RunOperation(1, "", vip, operation, SECOND)], {"": None})
-            return done
+        async def run_operation(operation: str) -> OperationFinished:
+            (result,) = await runner.run_addresses([RunOperation(1, "", vip, operation, SECOND)], {"": None})
+            return result
 
-        await ask("status")
-        asked = here.netlink._dumper._sock
-        assert asked is not None
-        asked.close()
-        broken = await ask("start")
+        await run_operation("status")
+        dump_sock = host.netlink._dumper._sock
+        assert dump_sock is not None
+        dump_sock.close()
+        broken = await run_operation("start")
         assert (broken.outcome, "could not be asked" in broken.detail) == (OperationOutcome.UNKNOWN, True), broken
-        assert (await ask("start")).outcome is OperationOutcome.OK
-        looking = [
-            asyncio.create_task(here.addresses.filter_present({VIP: ""})) for _ in range(20)
-        ]  # at once, some given up
+        assert (await run_operation("start")).outcome is OperationOutcome.OK
+        # Concurrent queries, half of which are canceled.
+        queries = [asyncio.create_task(host.addresses.filter_present({VIP: ""})) for _ in range(20)]
         await asyncio.sleep(0)
-        for task in looking[::2]:
+        for task in queries[::2]:
             task.cancel()
-        done = await asyncio.gather(*looking, return_exceptions=True)
-        assert done[1::2] == [{VIP}] * 10
+        result = await asyncio.gather(*queries, return_exceptions=True)
+        assert result[1::2] == [{VIP}] * 10
 
 
 @case
 async def reports_of_the_kernel() -> None:
-    async with local_host() as here:
-        here.add_base_address()
-        set_sysctl("eth0", "disable_ipv6", 1, family=6)  # or one comes once its DAD is over
-        heard: list[NetlinkEvent] = []
+    """Address and interface changes are reported as events; lifetime refreshes and MTU changes are not."""
+    async with local_host() as host:
+        host.add_base_address()
+        set_sysctl("eth0", "disable_ipv6", 1, family=6)  # avoids an event for the link-local address after DAD
+        events: list[NetlinkEvent] = []
 
         async def listen() -> None:
-            async for reports in here.addresses.watch_events():
-                heard.extend(reports)
+            async for batch in host.addresses.watch_events():
+                events.extend(batch)
 
-        listening = asyncio.create_task(listen())
+        listen_task = asyncio.create_task(listen())
 
         async def wait_for(count: int) -> None:
-            await async_until(lambda: len(heard) >= count)
+            await async_until(lambda: len(events) >= count)
 
         await wait_for(1)
-        assert isinstance(heard[0], NetlinkOverrun)
-        await here.run_operation(Address(VIP))
+        assert isinstance(events[0], NetlinkOverrun)
+        await host.run_operation(Address(VIP))
         await wait_for(2)
-        assert isinstance(heard[1], AddressEvent)
-        assert (heard[1].added, heard[1].ip, heard[1].label, heard[1].self_initiated) == (True, VIP, "eth0:0", True)
+        assert isinstance(events[1], AddressEvent)
+        assert (events[1].added, events[1].ip, events[1].label, events[1].self_initiated) == (True, VIP, "eth0:0", True)
         with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as pulse:
             pulse.bind((os.getppid(), 0))
-            where = rtnetlink.InterfaceAddress(socket.if_nametoindex("eth0"), VIP, 24)
-            assert rtnetlink.refresh_addresses(pulse, [where], 5) == [0], "which is no news"
+            address = rtnetlink.InterfaceAddress(socket.if_nametoindex("eth0"), VIP, 24)
+            assert rtnetlink.refresh_addresses(pulse, [address], 5) == [0], "the refresh failed"
         ip("addr", "del", f"{VIP}/24", "dev", "eth0")
-        for _ in range(10):  # turns of the loop, none of which waits: the kernel told it before `ip` had ended
+        for _ in range(10):  # no need to wait: the kernel queued the event before `ip` exited
             await asyncio.sleep(0)
-        assert len(heard) == 3
-        assert isinstance(heard[2], AddressEvent)
-        assert (heard[2].added, heard[2].ip, heard[2].self_initiated) == (False, VIP, False)
-        here.peer.ip("link", "set", "p0", "down")  # carrier
+        assert len(events) == 3
+        assert isinstance(events[2], AddressEvent)
+        assert (events[2].added, events[2].ip, events[2].self_initiated) == (False, VIP, False)
+        host.peer.ip("link", "set", "p0", "down")  # carrier
         await wait_for(4)
-        assert isinstance(heard[3], InterfaceEvent)
-        assert (heard[3].device, heard[3].up) == ("eth0", False)
-        here.peer.ip("link", "set", "p0", "up")
+        assert isinstance(events[3], InterfaceEvent)
+        assert (events[3].device, events[3].up) == ("eth0", False)
+        host.peer.ip("link", "set", "p0", "up")
         await wait_for(5)
-        assert isinstance(heard[4], InterfaceEvent)
-        assert heard[4].up
-        ip("link", "set", "eth0", "address", "02:00:00:00:00:77")  # a bridge lost the port that it had its address of
+        assert isinstance(events[4], InterfaceEvent)
+        assert events[4].up
+        ip("link", "set", "eth0", "address", "02:00:00:00:00:77")  # as when a bridge loses the port whose MAC it used
         await wait_for(6)
-        assert isinstance(heard[5], InterfaceEvent)
-        assert heard[5].up and heard[5].mac_changed
-        ip("link", "set", "eth0", "mtu", "1400")  # neither carrier nor name: nothing to say
+        assert isinstance(events[5], InterfaceEvent)
+        assert events[5].up and events[5].mac_changed
+        ip("link", "set", "eth0", "mtu", "1400")  # causes no event
         ip("link", "del", "eth0")
         await wait_for(7)
-        last = next(r for r in heard[6:] if isinstance(r, InterfaceEvent))
+        last = next(r for r in events[6:] if isinstance(r, InterfaceEvent))
         assert not last.up
-        listening.cancel()
+        listen_task.cancel()
         with suppress(asyncio.CancelledError):
-            await listening
+            await listen_task
 
 
 @case
 async def lost_reports_are_reported() -> None:
-    """A burst the socket cannot hold while the loop is busy: an Overrun comes, and the reports after it are heard."""
-    async with local_host() as here:
+    """A burst that overflows the socket while the loop is blocked yields `NetlinkOverrun`. Later events arrive."""
+    async with local_host() as host:
         ip("link", "add", "eth5", "type", "bridge")
         ip("link", "set", "eth5", "up")
-        heard: list[NetlinkEvent] = []
+        events: list[NetlinkEvent] = []
 
         async def listen() -> None:
-            async for reports in here.addresses.watch_events():
-                heard.extend(reports)
+            async for batch in host.addresses.watch_events():
+                events.extend(batch)
 
-        listening = asyncio.create_task(listen())
-        await async_until(lambda: bool(heard))
+        listen_task = asyncio.create_task(listen())
+        await async_until(lambda: bool(events))
         lines = "".join(f"addr add 10.9.{n // 250}.{n % 250 + 1}/32 dev eth5\n" for n in range(6000))
-        ip_batch(lines)  # blocks the loop, on purpose
-        await async_until(lambda: sum(isinstance(r, NetlinkOverrun) for r in heard) == 2)
+        ip_batch(lines)  # blocks the loop on purpose
+        await async_until(lambda: sum(isinstance(r, NetlinkOverrun) for r in events) == 2)
         ip("addr", "add", "10.10.10.10/32", "dev", "eth5")
-        await async_until(lambda: any(isinstance(r, AddressEvent) and r.ip == "10.10.10.10" for r in heard))
-        listening.cancel()
+        await async_until(lambda: any(isinstance(r, AddressEvent) and r.ip == "10.10.10.10" for r in events))
+        listen_task.cancel()
         with suppress(asyncio.CancelledError):
-            await listening
+            await listen_task
 
 
-# --- ARP -----------------------------------------------------------------------------------------------------------
+# -- ARP ---------------------------------------------------------------------------------------------------------------
 
 
 @case
 async def probe_of_a_living_peer() -> None:
-    async with local_host() as here:
-        here.add_base_address()
-        here.peer.ip("addr", "add", f"{VIP}/24", "dev", "p0")
-        mac = here.peer.mac
+    async with local_host() as host:
+        host.add_base_address()
+        host.peer.ip("addr", "add", f"{VIP}/24", "dev", "p0")
+        mac = host.peer.mac
 
         async def probe(source: str) -> ProbeResult:
-            found = await here.arp.probe("eth0", [VIP, PEER_IP, OTHER_VIP], source, confirm_macs=[mac])
-            assert found.error == ""
-            assert found.replies[OTHER_VIP] == []
+            result = await host.arp.probe("eth0", [VIP, PEER_IP, OTHER_VIP], source, confirm_macs=[mac])
+            assert result.error == ""
+            assert result.replies[OTHER_VIP] == []
             for target in (VIP, PEER_IP):
-                (answer,) = found.replies[target]
-                assert (answer.mac, answer.confirmed) == (mac, True)
-                assert found.started_ns <= answer.at_ns < found.ended_ns - 5 * MS, "when it came, not when it was read"
-            return found
+                (reply,) = result.replies[target]
+                assert (reply.mac, reply.confirmed) == (mac, True)
+                assert result.started_ns <= reply.at_ns < result.ended_ns - 5 * MS, (
+                    "the timestamp must reflect the arrival, not the read"
+                )
+            return result
 
         for source in (BASE_IP, ""):
             await assert_probe_within(160, partial(probe, source))
-        (foreign,) = (await here.arp.probe("eth0", [VIP], BASE_IP)).replies[VIP]
+        (foreign,) = (await host.arp.probe("eth0", [VIP], BASE_IP)).replies[VIP]
         assert (foreign.mac, foreign.confirmed) == (mac, False)
 
 
 @case
 async def probe_finds_silence_in_95_ms() -> None:
-    async with local_host() as here:
-        here.add_base_address()
+    async with local_host() as host:
+        host.add_base_address()
 
         async def probe() -> ProbeResult:
-            found = await here.arp.probe("eth0", [VIP, OTHER_VIP], BASE_IP)
-            assert found.replies == {VIP: [], OTHER_VIP: []}
-            assert found.error == ""
-            return found
+            result = await host.arp.probe("eth0", [VIP, OTHER_VIP], BASE_IP)
+            assert result.replies == {VIP: [], OTHER_VIP: []}
+            assert result.error == ""
+            return result
 
         await assert_probe_within(115, probe)
 
 
 @case
 async def a_switch_that_answers_for_a_dead_machine_is_not_confirmed() -> None:
-    """Broadcast questions are answered with the dead machine's MAC; unicast ones reach nobody."""
-    async with local_host() as here:
-        here.add_base_address()
-        ghost = bytes.fromhex(FOREIGN_MAC.replace(":", ""))
+    """A switch answers broadcast requests with the dead host's MAC, but unicast requests get no reply."""
+    async with local_host() as host:
+        host.add_base_address()
+        dead_mac = bytes.fromhex(FOREIGN_MAC.replace(":", ""))
         for source in (BASE_IP, ""):
-            async with here.peer.spawn("suppress", VIP, FOREIGN_MAC):
-                (answer,) = (await here.arp.probe("eth0", [VIP], source, confirm_macs=[ghost])).replies[VIP]
-            assert (answer.mac, answer.confirmed) == (ghost, False)
+            async with host.peer.spawn("suppress", VIP, FOREIGN_MAC):
+                (reply,) = (await host.arp.probe("eth0", [VIP], source, confirm_macs=[dead_mac])).replies[VIP]
+            assert (reply.mac, reply.confirmed) == (dead_mac, False)
 
 
 @case
 async def our_own_cards_are_nobody() -> None:
-    """The VIP is on a second card of ours on the same wire."""
-    async with local_host() as here:
-        here.add_base_address()
-        here.peer.add_second_link()
+    """A reply from a second local interface on the same network is ignored."""
+    async with local_host() as host:
+        host.add_base_address()
+        host.peer.add_second_link()
         ip("addr", "add", f"{VIP}/32", "dev", "eth1")
-        assert len((await here.arp.probe("eth0", [VIP], "")).replies[VIP]) == 1  # it does answer itself
-        here.arp.local_macs = (await here.addresses.read_interfaces()).macs
-        assert (await here.arp.probe("eth0", [VIP], "")).replies[VIP] == []
+        assert len((await host.arp.probe("eth0", [VIP], "")).replies[VIP]) == 1  # the host answers its own probe
+        host.arp.local_macs = (await host.addresses.read_interfaces()).macs
+        assert (await host.arp.probe("eth0", [VIP], "")).replies[VIP] == []
 
 
 @case
 async def a_probe_that_cannot_leave_says_so() -> None:
-    async with local_host() as here:
-        here.add_base_address()
+    """A probe reports an error if its interface is down or missing."""
+    async with local_host() as host:
+        host.add_base_address()
         ip("link", "set", "eth0", "down")
-        assert (await here.arp.probe("eth0", [VIP], BASE_IP)).error == "ENETDOWN"
+        assert (await host.arp.probe("eth0", [VIP], BASE_IP)).error == "ENETDOWN"
         ip("link", "set", "eth0", "up")
-        cards = ((ip, "eth0"), (here.peer.ip, "p0"))
-        await async_until(lambda: all("state UP" in at("link", "show", card) for at, card in cards))
-        here.peer.ip("addr", "add", f"{VIP}/24", "dev", "p0")
-        found = await here.arp.probe("eth0", [VIP], BASE_IP)
-        assert (found.error, len(found.replies[VIP])) == ("", 1)  # the same socket hears again
-        assert (await here.arp.probe("eth9", [VIP], BASE_IP)).error == "ENODEV"
+        interfaces = ((ip, "eth0"), (host.peer.ip, "p0"))
+        await async_until(lambda: all("state UP" in run_ip("link", "show", device) for run_ip, device in interfaces))
+        host.peer.ip("addr", "add", f"{VIP}/24", "dev", "p0")
+        result = await host.arp.probe("eth0", [VIP], BASE_IP)
+        assert (result.error, len(result.replies[VIP])) == ("", 1)  # the same socket receives again
+        assert (await host.arp.probe("eth9", [VIP], BASE_IP)).error == "ENODEV"
 
 
 @case
 async def listening_survives_a_new_card_of_the_same_name() -> None:
-    async with local_host() as here:
-        here.add_base_address()
-        here.arp.watch({"eth0": [VIP]})
+    """Watching and probing still work after the interface is deleted and created again."""
+    async with local_host() as host:
+        host.add_base_address()
+        host.arp.watch({"eth0": [VIP]})
         ip("link", "set", "eth0", "name", "old0")
         ip("link", "del", "old0")
-        here.peer.close()
-        here.peer = PeerHost()
-        here.add_base_address()
-        here.peer.ip("addr", "add", f"{VIP}/24", "dev", "p0")
-        assert here.arp.watch({"eth0": [VIP], "eth9": [OTHER_VIP]}) == {"eth9": "ENODEV"}
-        async with here.peer.spawn("say", VIP, FOREIGN_MAC, "1"):
-            await async_until(lambda: len(here.observed) == 1)
-        (answer,) = (await here.arp.probe("eth0", [VIP], BASE_IP)).replies[VIP]
-        assert answer.mac == here.peer.mac
+        host.peer.close()
+        host.peer = PeerHost()
+        host.add_base_address()
+        host.peer.ip("addr", "add", f"{VIP}/24", "dev", "p0")
+        assert host.arp.watch({"eth0": [VIP], "eth9": [OTHER_VIP]}) == {"eth9": "ENODEV"}
+        async with host.peer.spawn("say", VIP, FOREIGN_MAC, "1"):
+            await async_until(lambda: len(host.observed) == 1)
+        (reply,) = (await host.arp.probe("eth0", [VIP], BASE_IP)).replies[VIP]
+        assert reply.mac == host.peer.mac
 
 
 @case
 async def who_hides_behind_arp_ignore() -> None:
-    """A probe from our base address is answered as long as arp_ignore is not 8 (what `hbctl check` warns of)."""
-    async with local_host() as here:
-        here.add_base_address()
-        here.peer.ip("addr", "add", f"{VIP}/24", "dev", "p0")
+    """A probe from the base address is answered unless arp_ignore is 8, about which `hbctl check` warns."""
+    async with local_host() as host:
+        host.add_base_address()
+        host.peer.ip("addr", "add", f"{VIP}/24", "dev", "p0")
         answered = {}
         for value in (0, 1, 2, 3, 8):
-            here.peer.sysctl("all/arp_ignore", value)
-            found = (await here.arp.probe("eth0", [VIP], BASE_IP, confirm_macs=[here.peer.mac])).replies[VIP]
-            answered[value] = [a.confirmed for a in found]
+            host.peer.sysctl("all/arp_ignore", value)
+            replies = (await host.arp.probe("eth0", [VIP], BASE_IP, confirm_macs=[host.peer.mac])).replies[VIP]
+            answered[value] = [a.confirmed for a in replies]
         assert answered == {0: [True], 1: [True], 2: [True], 3: [True], 8: []}
 
 
 @case
 async def announcing() -> None:
-    async with local_host() as here:
-        here.add_base_address()
-        await assert_peer_cache_updated(here, VIP)
-        heard = await assert_announce_schedule(here, VIP)
-        assert {(f["to"], f["target"]) for f in heard} == {("ff:ff:ff:ff:ff:ff", VIP)}
-        assert len(heard) <= 10 and [f["op"] for f in heard] == [1, 2] * (len(heard) // 2), heard
+    """Gratuitous ARP updates the peer's cache, follows the schedule, and alternates requests and replies."""
+    async with local_host() as host:
+        host.add_base_address()
+        await assert_peer_cache_updated(host, VIP)
+        frames = await assert_announce_schedule(host, VIP)
+        assert {(f["to"], f["target"]) for f in frames} == {("ff:ff:ff:ff:ff:ff", VIP)}
+        assert len(frames) <= 10 and [f["op"] for f in frames] == [1, 2] * (len(frames) // 2), frames
 
 
 @case
 async def no_announcement_after_the_address_went() -> None:
-    """It went by our own hand, or by somebody else's: not one more frame."""
-    async with local_host() as here:
-        here.add_base_address()
+    """Announcements stop as soon as the address is removed, whether by the agent or by another process."""
+    async with local_host() as host:
+        host.add_base_address()
 
-        async def ours() -> None:
-            await here.run_operation(Address(VIP), "down")
+        async def remove_by_agent() -> None:
+            await host.run_operation(Address(VIP), "down")
             assert not any(task.get_name().startswith("announce") for task in asyncio.all_tasks())
 
-        async def theirs() -> None:
+        async def remove_externally() -> None:
             ip("addr", "del", f"{VIP}/24", "dev", "eth0")
 
-        for remove in (ours, theirs):
-            await assert_silent_after_removal(here, VIP, remove)
+        for remove in (remove_by_agent, remove_externally):
+            await assert_silent_after_removal(host, VIP, remove)
 
 
-class Late(socket.socket):
-    """The kernel's first answer comes after its reader gave up."""
+class LateReplySocket(socket.socket):
+    """A socket whose first `recv` times out, leaving the kernel's reply queued."""
 
     given_up = False
 
@@ -554,10 +563,11 @@ class Late(socket.socket):
 
 @case
 async def a_late_answer_is_not_the_next_ones() -> None:
-    async with local_host() as here:
-        here.add_base_address()
+    """A reply that arrives after its timeout is not matched to the next request."""
+    async with local_host() as host:
+        host.add_base_address()
         (link,) = json.loads(ip("-j", "link", "show", "eth0"))
-        with Late(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as sock:
+        with LateReplySocket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as sock:
             with suppress(TimeoutError):
                 rtnetlink.delete_addresses(sock, [rtnetlink.InterfaceAddress(link["ifindex"], VIP, 24)])
             assert sock.given_up
@@ -568,169 +578,182 @@ async def a_late_answer_is_not_the_next_ones() -> None:
 
 @case
 async def no_announcement_while_the_guard_shuts_it() -> None:
-    """A packet socket passes every gate, so whoever was stopped in the middle of its round has to ask. Open again, it
-    goes on."""
-    async with local_host() as here:
-        here.add_base_address()
+    """Announcements pause while the gate is closed, and resume when it reopens.
+
+    Packet sockets bypass the guard, so a daemon that stalled during its announcements must check the gate itself.
+    """
+    async with local_host() as host:
+        host.add_base_address()
         guard = Guard()
         web = GroupDef("web", ("a", "b"), (Resource(VIP, "address", "IPaddr2", (), Address(VIP)),), Weight.LIGHT)
         gates = GateManager(Timing(), lambda: (web,), lambda ips: None)
         gates.on_guard_status("")
-        here.arp = NeighborService(
-            here.addresses.filter_present, here.observed.extend, PROBE_MARK, is_silenced=gates.is_silenced
+        host.arp = NeighborService(
+            host.addresses.filter_present, host.observed.extend, PROBE_MARK, is_silenced=gates.is_silenced
         )
-        here.addresses.announcers = (here.arp,)
+        host.addresses.announcers = (host.arp,)
 
-        def opened(ns: int) -> None:
+        def open_gate(ns: int) -> None:
             assert begin_renewal(guard, [VIP], 30 * SECOND) is RenewalResult.DONE
             assert commit_renewal(guard, [VIP], ns, fresh=True) is RenewalResult.DONE
 
         gates.install_gates([VIP])
-        opened(30 * SECOND)
-        async with capture_frames(here) as heard:
-            await here.run_operation(Address(VIP))
-            await async_until(lambda: len(frames_from(heard, VIP)) >= 4)  # at once, and after 50 ms
-            opened(10 * MS)
+        open_gate(30 * SECOND)
+        async with capture_frames(host) as frames:
+            await host.run_operation(Address(VIP))
+            await async_until(lambda: len(frames_from(frames, VIP)) >= 4)  # at once, and after 50 ms
+            open_gate(10 * MS)
             await async_until(lambda: gates.is_silenced(VIP))
-            shut = time.time()
-            await asyncio.sleep(0.4)  # more than 200 ms after it came
-            again = time.time()
-            opened(30 * SECOND)
-            await async_until(lambda: bool(frames_from(heard, VIP, again)))
-        assert not [frame for frame in frames_from(heard, VIP, shut) if frame["at"] < again], heard
+            closed_at = time.time()
+            await asyncio.sleep(0.4)  # covers the announcement due at 200 ms
+            reopened_at = time.time()
+            open_gate(30 * SECOND)
+            await async_until(lambda: bool(frames_from(frames, VIP, reopened_at)))
+        assert not [frame for frame in frames_from(frames, VIP, closed_at) if frame["at"] < reopened_at], frames
         guard.close()
         gates.close()
 
 
 @case
 async def who_was_stopped_after_putting_it_on_asks_before_the_first_announcement_too() -> None:
-    class Stopped(NetlinkClient):
+    """A daemon that stalls past the deadline after adding an address checks the gate before its first announcement."""
+
+    class StallingClient(NetlinkClient):
         def apply_changes(self, changes: Sequence[AddAddressRequest | HostAddress]) -> list[int]:
             codes = super().apply_changes(changes)
             time.sleep(max(0, not_after_ns - clock.now_ns()) / 1e9 + 0.01)
             return codes
 
-    asked: list[str] = []
+    checked_ips: list[str] = []
 
     def silenced(ip: str) -> bool:
-        asked.append(ip)
+        checked_ips.append(ip)
         return True
 
     for late in (False, True):
-        async with local_host() as here:
-            here.add_base_address()
-            asked.clear()
-            arp = NeighborService(here.addresses.filter_present, here.observed.extend, PROBE_MARK, is_silenced=silenced)
-            netlink = Stopped() if late else NetlinkClient()
+        async with local_host() as host:
+            host.add_base_address()
+            checked_ips.clear()
+            arp = NeighborService(host.addresses.filter_present, host.observed.extend, PROBE_MARK, is_silenced=silenced)
+            netlink = StallingClient() if late else NetlinkClient()
             addresses = VipManager(netlink, [VIP], [arp])
-            async with capture_frames(here) as heard:
+            async with capture_frames(host) as frames:
                 not_after_ns = clock.now_ns() + (SECOND if late else 30 * SECOND)
                 ((outcome, *_),) = await addresses.add([(Address(VIP), not_after_ns, None)])
-                await async_until(lambda: bool(asked))  # who was in time asks after 50 ms
-            assert outcome is OperationOutcome.OK and bool(frames_from(heard, VIP)) is not late, heard
+                await async_until(lambda: bool(checked_ips))  # without a stall, the first check comes after 50 ms
+            assert outcome is OperationOutcome.OK and bool(frames_from(frames, VIP)) is not late, frames
             arp.close()
             netlink.close()
 
 
 @case
 async def nothing_is_put_on_whose_gate_the_kernel_refuses() -> None:
-    async with local_host() as here:
-        here.add_base_address()
+    """An address is not added if its gate cannot be installed."""
+    async with local_host() as host:
+        host.add_base_address()
         web = GroupDef("web", ("a", "b"), (Resource(VIP, "address", "IPaddr2", (), Address(VIP)),), Weight.LIGHT)
         gates = GateManager(Timing(), lambda: (web,), lambda ips: None)
         gates.on_guard_status("")
-        addresses = VipManager(here.netlink, [VIP], gates=gates)
+        addresses = VipManager(host.netlink, [VIP], gates=gates)
         both = [(Address(VIP), 0, None), (Address(OTHER_VIP), 0, None)]
         with foreign_guard_table():
             for (outcome, code, args), ip in zip(await addresses.add(both), (VIP, OTHER_VIP), strict=True):
                 assert (outcome, code, args["ip"]) == (OperationOutcome.FAILED, "address-ungated", ip)
                 assert format_message(code, **args)
             assert not await addresses.filter_present({VIP: "", OTHER_VIP: ""})
-        assert {found[0] for found in await addresses.add(both)} == {OperationOutcome.OK} and gates.is_silenced(VIP)
+        assert {result[0] for result in await addresses.add(both)} == {OperationOutcome.OK} and gates.is_silenced(VIP)
         gates.close()
 
 
 @case
 async def what_another_files_daemon_left_goes_before_its_gate() -> None:
-    """All of hbcored was killed, and the files changed before the next start: the other node may have it by now. What
-    an administrator put there stays.
+    """A leftover address that is no longer configured is removed before its gate.
+
+    All of hbcored was killed and the configuration changed before the next start, so the peer may hold the address by
+    now. An address that an administrator added is left alone.
     """
-    async with local_host() as here:
-        here.add_base_address()
+    async with local_host() as host:
+        host.add_base_address()
         vip, other = Address(VIP, 24, "eth0"), Address(OTHER_VIP, 24, "eth0")
-        web = GroupDef("web", ("a", "b"), tuple(Resource(a.ip, "address", "IPaddr2", (), a) for a in (vip, other)),
-                       Weight.LIGHT)  # fmt: skip
-        uses = [web]
-        gates = GateManager(Timing(), lambda: tuple(uses), lambda ips: None)
+        web = GroupDef(
+            "web", ("a", "b"), tuple(Resource(a.ip, "address", "IPaddr2", (), a) for a in (vip, other)), Weight.LIGHT
+        )
+        definitions = [web]
+        gates = GateManager(Timing(), lambda: tuple(definitions), lambda ips: None)
         gates.on_guard_status("")
-        addresses = VipManager(here.netlink, [VIP, OTHER_VIP], gates=gates)
-        assert {found[0] for found in await addresses.add([(vip, 0, 90), (other, 0, 90)])} == {OperationOutcome.OK}
-        uses[0] = replace(web, resources=web.resources[:1])
+        addresses = VipManager(host.netlink, [VIP, OTHER_VIP], gates=gates)
+        assert {result[0] for result in await addresses.add([(vip, 0, 90), (other, 0, 90)])} == {OperationOutcome.OK}
+        definitions[0] = replace(web, resources=web.resources[:1])
         await addresses.remove_stale_gates([vip, other])
-        assert here.list_addresses().keys() == {f"{BASE_IP}/24", f"{VIP}/24"} and gates.is_silenced(VIP)
+        assert host.list_addresses().keys() == {f"{BASE_IP}/24", f"{VIP}/24"} and gates.is_silenced(VIP)
         ip("addr", "add", f"{OTHER_VIP}/24", "dev", "eth0")
         await addresses.remove_stale_gates([vip, other])
-        assert f"{OTHER_VIP}/24" in here.list_addresses()
+        assert f"{OTHER_VIP}/24" in host.list_addresses()
         gates.close()
 
 
 @case
 async def sightings() -> None:
-    async with local_host() as here:
-        here.add_base_address()
-        here.arp.local_macs = (await here.addresses.read_interfaces()).macs
-        here.arp.watch({"eth0": [VIP, OTHER_VIP]})
-        await assert_reports_rate_limited(here, VIP)
-        here.peer.ip("neigh", "flush", "dev", "p0")
-        ask_for(OTHER_VIP, here.peer.nsenter)
-        await async_until(lambda: bool(here.observed))
-        assert {(s.ip, s.mac, s.kind) for s in here.observed} == {(OTHER_VIP, here.peer.mac, "question")}
-        here.observed.clear()
-        here.arp.announce("eth0", [VIP])  # our own words are no sighting, nor are those about other addresses
-        here.peer.ip("addr", "add", "192.168.100.77/24", "dev", "p0")
-        await here.arp.probe("eth0", ["192.168.100.77"], BASE_IP)
-        assert {s.ip for s in here.observed} <= {OTHER_VIP}, "whose question the peer's kernel repeats after a second"
+    """Other hosts' announcements of and requests for watched addresses are reported."""
+    async with local_host() as host:
+        host.add_base_address()
+        host.arp.local_macs = (await host.addresses.read_interfaces()).macs
+        host.arp.watch({"eth0": [VIP, OTHER_VIP]})
+        await assert_reports_rate_limited(host, VIP)
+        host.peer.ip("neigh", "flush", "dev", "p0")
+        trigger_arp_request(OTHER_VIP, host.peer.nsenter)
+        await async_until(lambda: bool(host.observed))
+        assert {(s.ip, s.mac, s.kind) for s in host.observed} == {(OTHER_VIP, host.peer.mac, "question")}
+        host.observed.clear()
+        host.arp.announce("eth0", [VIP])  # local announcements and other addresses are not reported
+        host.peer.ip("addr", "add", "192.168.100.77/24", "dev", "p0")
+        await host.arp.probe("eth0", ["192.168.100.77"], BASE_IP)
+        assert {s.ip for s in host.observed} <= {OTHER_VIP}, (
+            "only the peer's repeated request for OTHER_VIP may be reported"
+        )
 
 
 @case
 async def a_node_of_the_cluster_is_told_from_a_client_by_its_questions() -> None:
-    async with local_host() as here:
-        here.add_base_address()
-        here.arp.watch({"eth0": [VIP]})
+    """The probe mark distinguishes a cluster node's ARP requests from a client's."""
+    async with local_host() as host:
+        host.add_base_address()
+        host.arp.watch({"eth0": [VIP]})
         for mark, kind in ((PROBE_MARK, "probe"), (b"others", "question")):
-            async with here.peer.spawn("ask", VIP, PEER_IP, mark.decode()):
-                await async_until(lambda: bool(here.observed))
-            await asyncio.sleep(0.02)  # what it still asked is read and told
-            assert {(s.ip, s.mac, s.kind) for s in here.observed} == {(VIP, here.peer.mac, kind)}
-            here.observed.clear()
+            async with host.peer.spawn("ask", VIP, PEER_IP, mark.decode()):
+                await async_until(lambda: bool(host.observed))
+            await asyncio.sleep(0.02)  # let the remaining requests be reported
+            assert {(s.ip, s.mac, s.kind) for s in host.observed} == {(VIP, host.peer.mac, kind)}
+            host.observed.clear()
 
 
 @case
 async def a_flood_of_sightings_is_bounded() -> None:
-    async with local_host() as here:
-        here.add_base_address()
-        here.arp.watch({"eth0": [VIP]})
-        begun_ns = clock.now_ns()
-        async with here.peer.spawn("flood", VIP, "3000") as flooding:
+    """Reports of an ARP flood are rate-limited."""
+    async with local_host() as host:
+        host.add_base_address()
+        host.arp.watch({"eth0": [VIP]})
+        started_ns = clock.now_ns()
+        async with host.peer.spawn("flood", VIP, "3000") as flooding:
             assert flooding.stdout is not None
             await flooding.stdout.readline()  # all were sent
-            await async_until(lambda: here.arp.suppressed > 0 and len(here.observed) >= 64)
-        assert len(here.observed) <= 65 * (1 + (clock.now_ns() - begun_ns) // (100 * MS))
-        mine = (await here.arp.probe("eth0", [PEER_IP], BASE_IP)).replies[PEER_IP]
-        assert len(mine) == 1  # and a probe still works
+            await async_until(lambda: host.arp.suppressed > 0 and len(host.observed) >= 64)
+        assert len(host.observed) <= 65 * (1 + (clock.now_ns() - started_ns) // (100 * MS))
+        replies = (await host.arp.probe("eth0", [PEER_IP], BASE_IP)).replies[PEER_IP]
+        assert len(replies) == 1  # and a probe still works
 
 
 @case
 async def the_runner_starts_and_stops_an_address() -> None:
-    async with local_host() as here:
-        here.add_base_address()
-        runner = here.make_runner()
+    async with local_host() as host:
+        host.add_base_address()
+        runner = host.make_runner()
         vip = Resource(VIP, "address", "IPaddr", address=Address(VIP, 24, "eth0", "192.168.100.255"))
-        said = []
+        output = []
         for operation in ("status", "start", "status", "stop", "status"):
-            (done,) = await runner.run_addresses([RunOperation(1, "", vip, operation, SECOND)], {"": None})
-            said.append((done.outcome.value, done.detail))
-        assert said == [
+            (result,) = await runner.run_addresses([RunOperation(1, "", vip, operation, SECOND)], {"": None})
+            output.append((result.outcome.value, result.detail))
+        assert output == [
             ("stopped", f"{VIP} is not on this node"),
             ("ok", f"{VIP}/24 eth0:0"),
             ("running", f"{VIP}/24 eth0:0"),
@@ -741,7 +764,7 @@ async def the_runner_starts_and_stops_an_address() -> None:
 
 @case
 async def memory_and_time_of_the_import() -> None:
-    """Each node pays for it at each start of a daemon."""
+    """Importing and using the address modules takes less than 5 MB, a cost that every daemon pays at startup."""
     body = (
         "import sys, time, asyncio\n"
         "def pss(): return next(int(l.split()[1]) for l in open('/proc/self/smaps_rollup') if l.startswith('Pss:'))\n"
@@ -754,10 +777,10 @@ async def memory_and_time_of_the_import() -> None:
         "asyncio.run(main())\n"
         "print(pss() - before, len(sys.modules) - modules, round((time.perf_counter() - begun) * 1000))\n"
     )
-    run = await asyncio.create_subprocess_exec(sys.executable, "-c", body, stdout=subprocess.PIPE, cwd=ROOT)
-    said, _ = await run.communicate()
-    assert run.returncode == 0
-    kilobytes, modules, ms = map(int, said.split())
+    process = await asyncio.create_subprocess_exec(sys.executable, "-c", body, stdout=subprocess.PIPE, cwd=ROOT)
+    output, _ = await process.communicate()
+    assert process.returncode == 0
+    kilobytes, modules, ms = map(int, output.split())
     print(f"address agent and ARP: {kilobytes} kB, {modules} modules, {ms} ms")
     assert kilobytes < 5_000
 
@@ -765,11 +788,11 @@ async def memory_and_time_of_the_import() -> None:
 @pytest.mark.system
 @pytest.mark.needs("ip", "unshare", "nsenter", "setpriv", "nft")
 @pytest.mark.parametrize("name", sorted(CASES))
-def test_addresses(name: str) -> None:
+def test_ipv4_vips(name: str) -> None:
     run_case(__file__, name)
 
 
-# --- this file as a program ----------------------------------------------------------------------------------------
+# -- Entry point in the namespace --------------------------------------------------------------------------------------
 
 
 if __name__ == "__main__":

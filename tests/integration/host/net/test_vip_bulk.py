@@ -1,4 +1,4 @@
-"""Five hundred addresses together, against the real kernel: as test_vip.py does it."""
+"""Test operations on 500 virtual IPs at once against the real kernel. The setup is that of test_vip.py."""
 
 from __future__ import annotations
 
@@ -29,146 +29,158 @@ def case(function: Case) -> Case:
     return function
 
 
-def wanted(ips: list[str] = MANY) -> list[VipRequest]:
-    return [(Address(one, 16, "eth0"), 0, None) for one in ips]
+def make_requests(ips: list[str] = MANY) -> list[VipRequest]:
+    return [(Address(vip, 16, "eth0"), 0, None) for vip in ips]
 
 
-def outcomes(found: list[VipResult]) -> Counter[tuple[str, str]]:
-    return Counter((outcome.value, code) for outcome, code, _ in found)
+def count_outcomes(results: list[VipResult]) -> Counter[tuple[str, str]]:
+    return Counter((outcome.value, code) for outcome, code, _ in results)
 
 
 @case
 async def they_come_and_go_together() -> None:
-    async with vip_testbed.local_host(MANY) as here:
-        addresses = here.addresses
-        here.add_base_address()
-        assert outcomes(await addresses.add(wanted())) == {("ok", "address-up"): 500}
-        labels = here.list_addresses()
-        assert {f"{one}/16" for one in MANY} | {f"{BASE_IP}/24"} == labels.keys()
-        assert set(labels.values()) == {"eth0", *(f"eth0:{n}" for n in range(500))}, "each has a label of its own"
-        assert outcomes(await addresses.add(wanted())) == {("ok", "address-adopted"): 500}
-        every = [Address(one) for one in MANY]
-        assert outcomes(await addresses.query(every)) == {("running", "address-present"): 500}
-        assert outcomes(await addresses.remove(every[:-1])) == {("ok", "address-down"): 499}
-        assert here.list_addresses().keys() == {f"{BASE_IP}/24", f"{MANY[-1]}/16"}, (
-            "the first one was the others' primary address"
+    """Addresses are added, adopted, queried and removed in bulk."""
+    async with vip_testbed.local_host(MANY) as host:
+        addresses = host.addresses
+        host.add_base_address()
+        assert count_outcomes(await addresses.add(make_requests())) == {("ok", "address-up"): 500}
+        labels = host.list_addresses()
+        assert {f"{vip}/16" for vip in MANY} | {f"{BASE_IP}/24"} == labels.keys()
+        assert set(labels.values()) == {"eth0", *(f"eth0:{n}" for n in range(500))}, (
+            "each address must have its own label"
         )
-        assert outcomes(await addresses.remove(every)) == {("ok", "address-down"): 1, ("ok", "address-absent"): 499}
+        assert count_outcomes(await addresses.add(make_requests())) == {("ok", "address-adopted"): 500}
+        all_addresses = [Address(vip) for vip in MANY]
+        assert count_outcomes(await addresses.query(all_addresses)) == {("running", "address-present"): 500}
+        assert count_outcomes(await addresses.remove(all_addresses[:-1])) == {("ok", "address-down"): 499}
+        assert host.list_addresses().keys() == {f"{BASE_IP}/24", f"{MANY[-1]}/16"}, (
+            "removing the primary address must not remove its secondaries"
+        )
+        assert count_outcomes(await addresses.remove(all_addresses)) == {
+            ("ok", "address-down"): 1,
+            ("ok", "address-absent"): 499,
+        }
 
 
 @case
 async def each_has_its_own_answer() -> None:
-    """Refused by the kernel, late, without a place, found elsewhere: no other one suffers."""
-    async with vip_testbed.local_host([*MANY, "fd00:20::1"]) as here:
+    """An address that is rejected, late, without an interface or misplaced does not affect the others."""
+    async with vip_testbed.local_host([*MANY, "fd00:20::1"]) as host:
         set_sysctl("eth0", "disable_ipv6", 1, family=6)
         ip("link", "add", "eth1", "type", "bridge")
         ip("addr", "add", f"{MANY[7]}/32", "dev", "eth1")
         ip("addr", "add", f"{MANY[8]}/24", "dev", "eth0")
-        asked = wanted()
-        asked[100] = Address("fd00:20::1", 64, "eth0"), 0, None
-        asked[200] = Address(MANY[200], 16, "eth0"), clock.now_ns() - 1, None
-        asked[300] = Address(MANY[300], 16, "eth9"), 0, None
-        found = await here.addresses.add(asked)
-        odd = {
-            100: ("failed", "address-ipv6-off"), 200: ("late", "address-late"), 300: ("unready", "address-no-device"),
-        }  # fmt: skip
-        assert {n: (found[n][0].value, found[n][1]) for n in odd} == odd
-        assert outcomes(found)["ok", "address-up"] == 497
-        assert here.list_addresses().keys() == {f"{one}/16" for n, one in enumerate(MANY) if n not in odd}
-        assert here.list_addresses("eth1") == {}
+        requests = make_requests()
+        requests[100] = Address("fd00:20::1", 64, "eth0"), 0, None
+        requests[200] = Address(MANY[200], 16, "eth0"), clock.now_ns() - 1, None
+        requests[300] = Address(MANY[300], 16, "eth9"), 0, None
+        results = await host.addresses.add(requests)
+        failures = {
+            100: ("failed", "address-ipv6-off"),
+            200: ("late", "address-late"),
+            300: ("unready", "address-no-device"),
+        }
+        assert {n: (results[n][0].value, results[n][1]) for n in failures} == failures
+        assert count_outcomes(results)["ok", "address-up"] == 497
+        assert host.list_addresses().keys() == {f"{vip}/16" for n, vip in enumerate(MANY) if n not in failures}
+        assert host.list_addresses("eth1") == {}
 
 
 @case
 async def their_ends_and_those_of_others() -> None:
-    """Some stay, some have an end, in one call."""
-    async with vip_testbed.local_host(MANY) as here:
-        asked = [(address, 0, 90 if n % 2 else None) for n, (address, *_) in enumerate(wanted(MANY[:10]))]
-        assert {found[0] for found in await here.addresses.add(asked)} == {OperationOutcome.OK}
-        ends = {a.ip: a.expires for a in await here.netlink.list_addresses() if a.ip in MANY}
-        assert ends == {one: bool(n % 2) for n, one in enumerate(MANY[:10])}
+    """One call adds both permanent and expiring addresses."""
+    async with vip_testbed.local_host(MANY) as host:
+        requests = [(address, 0, 90 if n % 2 else None) for n, (address, *_) in enumerate(make_requests(MANY[:10]))]
+        assert {result[0] for result in await host.addresses.add(requests)} == {OperationOutcome.OK}
+        expires = {a.ip: a.expires for a in await host.netlink.list_addresses() if a.ip in MANY}
+        assert expires == {vip: bool(n % 2) for n, vip in enumerate(MANY[:10])}
 
 
 @case
 async def all_are_announced() -> None:
-    async with vip_testbed.local_host(MANY) as here:
-        due = {(one, op) for one in MANY for op in (1, 2)}
-        async with capture_frames(here) as heard:
-            await here.addresses.add(wanted())
-            await async_until(lambda: {(f["sender"], f["op"]) for f in heard} >= due)
-        first = {f["sender"]: f["at"] for f in reversed(heard) if f["sender"] in MANY}.values()
+    async with vip_testbed.local_host(MANY) as host:
+        expected = {(vip, op) for vip in MANY for op in (1, 2)}
+        async with capture_frames(host) as frames:
+            await host.addresses.add(make_requests())
+            await async_until(lambda: {(f["sender"], f["op"]) for f in frames} >= expected)
+        first = {f["sender"]: f["at"] for f in reversed(frames) if f["sender"] in MANY}.values()
         print(f"the first announcement of all was out within {(max(first) - min(first)) * 1000:.0f} ms")
 
 
 @case
 async def who_has_them_is_asked_and_every_answer_is_read() -> None:
-    async with vip_testbed.local_host(MANY) as here:
-        here.add_base_address()
+    """A probe of all addresses collects a confirmed reply for each one that the peer holds."""
+    async with vip_testbed.local_host(MANY) as host:
+        host.add_base_address()
         half = MANY[::2]
-        ip_batch("".join(f"addr add {one}/16 dev p0\n" for one in half), here.peer.nsenter)
-        mac = here.peer.mac
-        here.arp.watch({"eth0": MANY})
-        found = await here.arp.probe("eth0", MANY, BASE_IP, confirm_macs=[mac])
-        print(f"probe of {len(MANY)}: {(found.ended_ns - found.started_ns) / 1e6:.0f} ms")
-        assert found.error == "" and found.replies.keys() == set(MANY)
-        answered = {one: [(a.mac, a.confirmed) for a in answers] for one, answers in found.replies.items() if answers}
-        assert answered == {one: [(mac, True)] for one in half}
+        ip_batch("".join(f"addr add {vip}/16 dev p0\n" for vip in half), host.peer.nsenter)
+        mac = host.peer.mac
+        host.arp.watch({"eth0": MANY})
+        result = await host.arp.probe("eth0", MANY, BASE_IP, confirm_macs=[mac])
+        print(f"probe of {len(MANY)}: {(result.ended_ns - result.started_ns) / 1e6:.0f} ms")
+        assert result.error == "" and result.replies.keys() == set(MANY)
+        answered = {vip: [(a.mac, a.confirmed) for a in replies] for vip, replies in result.replies.items() if replies}
+        assert answered == {vip: [(mac, True)] for vip in half}
 
 
 @case
 async def what_the_kernel_tells_of_many_comes_together() -> None:
-    async with vip_testbed.local_host(MANY) as here:
-        set_sysctl("eth0", "disable_ipv6", 1, family=6)  # or its own address is told of once its DAD is over
-        heard: list[list[NetlinkEvent]] = []
+    """Address events that queue up while the loop is blocked arrive in one batch."""
+    async with vip_testbed.local_host(MANY) as host:
+        set_sysctl("eth0", "disable_ipv6", 1, family=6)  # avoids an event for the link-local address after DAD
+        batches: list[list[NetlinkEvent]] = []
 
         async def listen() -> None:
-            async for reports in here.addresses.watch_events():
-                heard.append(reports)
+            async for batch in host.addresses.watch_events():
+                batches.append(batch)
 
-        listening = asyncio.create_task(listen())
-        await async_until(lambda: bool(heard))
-        await here.addresses.add(wanted())
-        await async_until(lambda: sum(map(len, heard)) > len(MANY))
-        heard.clear()
-        ip_batch("".join(f"addr del {one}/16 dev eth0\n" for one in reversed(MANY)))  # holds up the loop, on purpose
-        await async_until(lambda: bool(heard))
-        assert {r.ip for r in heard[0] if isinstance(r, AddressEvent) and not r.self_initiated} == set(MANY)
-        listening.cancel()
+        listen_task = asyncio.create_task(listen())
+        await async_until(lambda: bool(batches))
+        await host.addresses.add(make_requests())
+        await async_until(lambda: sum(map(len, batches)) > len(MANY))
+        batches.clear()
+        ip_batch("".join(f"addr del {vip}/16 dev eth0\n" for vip in reversed(MANY)))  # blocks the loop on purpose
+        await async_until(lambda: bool(batches))
+        assert {r.ip for r in batches[0] if isinstance(r, AddressEvent) and not r.self_initiated} == set(MANY)
+        listen_task.cancel()
         with suppress(asyncio.CancelledError):
-            await listening
+            await listen_task
 
 
 @case
 async def operations_that_meet_wait_for_each_other() -> None:
-    """Two that share addresses, each with them in another order; what comes later is done later."""
-    async with vip_testbed.local_host(MANY) as here:
-        runner = here.make_runner()
+    """Concurrent operations that list the same addresses in different orders run in the order of submission."""
+    async with vip_testbed.local_host(MANY) as host:
+        runner = host.make_runner()
 
         async def run(operation: str, ips: list[str]) -> set[OperationOutcome]:
-            resources = [Resource(one, "address", "IPaddr", address=Address(one, 16, "eth0")) for one in ips]
+            resources = [Resource(vip, "address", "IPaddr", address=Address(vip, 16, "eth0")) for vip in ips]
             runs = [RunOperation(n, "web", resource, operation, 9 * SECOND) for n, resource in enumerate(resources)]
-            dones = await runner.run_addresses(runs, {"web": None})
-            assert [done.op for done in dones] == list(range(len(ips)))
-            return {done.outcome for done in dones}
+            results = await runner.run_addresses(runs, {"web": None})
+            assert [result.op for result in results] == list(range(len(ips)))
+            return {result.outcome for result in results}
 
-        some = MANY[:50]
-        orders = [run(operation, some[:: 1 if n % 3 else -1]) for n, operation in enumerate(["start", "stop"] * 5)]
-        assert await asyncio.gather(*orders) == [{OperationOutcome.OK}] * 10
-        assert here.list_addresses() == {}
+        subset = MANY[:50]
+        operations = [
+            run(operation, subset[:: 1 if n % 3 else -1]) for n, operation in enumerate(["start", "stop"] * 5)
+        ]
+        assert await asyncio.gather(*operations) == [{OperationOutcome.OK}] * 10
+        assert host.list_addresses() == {}
 
 
-def test_no_more_leave_in_one_go_than_a_switch_bears() -> None:
-    pace = announcer.FrameRateLimiter()
-    begun = clock.now_ns()
-    left = 0
-    while left < 1000:
-        left += pace.try_acquire()
-    assert clock.now_ns() - begun >= 8 * announcer.BURST_INTERVAL_S * SECOND
+def test_frame_rate_limiter_spreads_frames_over_bursts() -> None:
+    limiter = announcer.FrameRateLimiter()
+    started = clock.now_ns()
+    sent = 0
+    while sent < 1000:
+        sent += limiter.try_acquire()
+    assert clock.now_ns() - started >= 8 * announcer.BURST_INTERVAL_S * SECOND
 
 
 @pytest.mark.system
 @pytest.mark.needs("ip", "unshare", "nsenter")
 @pytest.mark.parametrize("name", sorted(CASES))
-def test_addresses_many(name: str) -> None:
+def test_bulk_vips(name: str) -> None:
     vip_testbed.run_case(__file__, name)
 
 

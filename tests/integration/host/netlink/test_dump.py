@@ -1,4 +1,4 @@
-"""What we read from the kernel is what pyroute2 reads from it."""
+"""Test `NetlinkDumper` by comparing its results with those of pyroute2."""
 
 from __future__ import annotations
 
@@ -12,44 +12,44 @@ from hbcore.host.netlink.dump import NetlinkDumper
 from tests.support.net.netns import in_namespace, ip
 
 
-async def _ours() -> tuple[list[HostInterface], list[HostAddress]]:
-    dumps = NetlinkDumper()
+async def _dump() -> tuple[list[HostInterface], list[HostAddress]]:
+    dumper = NetlinkDumper()
     try:
-        return await dumps.list_interfaces(), await dumps.list_addresses()
+        return await dumper.list_interfaces(), await dumper.list_addresses()
     finally:
-        dumps.close()
+        dumper.close()
 
 
-def _told(message: Any, name: str) -> Any:
+def _get_attr(message: Any, name: str) -> Any:
     return message.get_attr(name)
 
 
 @in_namespace
-def test_links_and_addresses_are_those_that_pyroute2_finds() -> None:
+def test_interfaces_and_addresses_match_pyroute2() -> None:
     ip("link add br0 type bridge")
     ip("link add eth0 type veth peer name eth1")
     ip("link set eth0 master br0")
     ip("address add 10.1.2.3/24 dev br0 label br0:7")
     ip("address add 10.1.2.4/24 dev br0 valid_lft 60 preferred_lft 60")
     ip("address add fd00::7/64 dev br0 nodad")
-    links, addresses = asyncio.run(_ours())
+    links, addresses = asyncio.run(_dump())
     with IPRoute() as kernel:
-        theirs = {
+        expected_links = {
             (
-                one["index"],
-                _told(one, "IFLA_IFNAME"),
-                bytes.fromhex(_told(one, "IFLA_ADDRESS").replace(":", "")),
-                _told(one, "IFLA_MASTER") or 0,
+                entry["index"],
+                _get_attr(entry, "IFLA_IFNAME"),
+                bytes.fromhex(_get_attr(entry, "IFLA_ADDRESS").replace(":", "")),
+                _get_attr(entry, "IFLA_MASTER") or 0,
             )
-            for one in kernel.get_links()
+            for entry in kernel.get_links()
         }
-        assert {(one.index, one.name, one.mac, one.master_index) for one in links} == theirs
-        found = {
-            (one["index"], _told(one, "IFA_LOCAL") or _told(one, "IFA_ADDRESS"), one["prefixlen"])
-            for one in kernel.get_addr()
+        assert {(entry.index, entry.name, entry.mac, entry.master_index) for entry in links} == expected_links
+        expected_addresses = {
+            (entry["index"], _get_attr(entry, "IFA_LOCAL") or _get_attr(entry, "IFA_ADDRESS"), entry["prefixlen"])
+            for entry in kernel.get_addr()
         }
-        assert {(one.ifindex, one.ip, one.prefix) for one in addresses} == found
-    assert {one.ip: (one.label, one.expires) for one in addresses if one.prefix == 24} == {
+        assert {(entry.ifindex, entry.ip, entry.prefix) for entry in addresses} == expected_addresses
+    assert {entry.ip: (entry.label, entry.expires) for entry in addresses if entry.prefix == 24} == {
         "10.1.2.3": ("br0:7", False),
         "10.1.2.4": ("br0", True),
     }

@@ -1,4 +1,4 @@
-"""What takes our words may fail or hold them: that is never our end, and never a reason to wait."""
+"""Test that failing or blocked output neither terminates nor blocks the process that writes it."""
 
 from __future__ import annotations
 
@@ -15,26 +15,26 @@ import pytest
 from hbcore.host.process import async_writer
 
 LINE = b"x" * 1023 + b"\n"
-MOST = async_writer.MAX_QUEUED_BYTES // len(LINE)
+MAX_LINES = async_writer.MAX_QUEUED_BYTES // len(LINE)
 
 
-def test_what_finds_no_room_is_counted_and_told_in_its_place() -> None:
-    """A reader that begins late, as a disk does that stood still."""
+def test_lines_dropped_from_a_full_queue_are_replaced_by_a_count() -> None:
+    """The output blocks at first, like a stalled disk."""
     reader, writer = os.pipe()
-    begins = threading.Event()
+    unblocked = threading.Event()
 
     def write(line: bytes) -> None:
-        begins.wait()
+        unblocked.wait()
         async_writer.write_all(writer, line)
 
     out = async_writer.AsyncWriter(write, lambda count: b"%d lost\n" % count)
-    for _ in range(MOST + 7):
+    for _ in range(MAX_LINES + 7):
         out.put(LINE)
     assert not out.flush(0)
-    begins.set()
+    unblocked.set()
     with open(reader, "rb") as pipe:
-        read = [pipe.readline() for _ in range(MOST + 1)]
-        assert read == [LINE] * MOST + [b"7 lost\n"]
+        lines = [pipe.readline() for _ in range(MAX_LINES + 1)]
+        assert lines == [LINE] * MAX_LINES + [b"7 lost\n"]
         assert out.flush(60)
         out.put(b"again\n")
         assert pipe.readline() == b"again\n"
@@ -42,20 +42,20 @@ def test_what_finds_no_room_is_counted_and_told_in_its_place() -> None:
     os.close(writer)
 
 
-def test_a_descriptor_that_somebody_made_non_blocking_gets_all() -> None:
+def test_write_all_writes_everything_to_a_non_blocking_descriptor() -> None:
     reader, writer = os.pipe()
     os.set_blocking(writer, False)
-    sent = threading.Thread(target=async_writer.write_all, args=(writer, LINE * 500))
-    sent.start()
+    sender = threading.Thread(target=async_writer.write_all, args=(writer, LINE * 500))
+    sender.start()
     with open(reader, "rb") as pipe:
         assert pipe.read(len(LINE) * 500) == LINE * 500
-    sent.join()
+    sender.join()
     os.close(writer)
 
 
-# -- a process that goes on talking ------------------------------------------------------------------------------------
+# -- Asynchronous stderr in a real process -----------------------------------------------------------------------------
 
-TALKS = """
+NOISY_PROGRAM = """
 import logging, os, sys, warnings
 from hbcore.host.process import async_writer
 async_writer.install_async_stderr(str)
@@ -70,7 +70,7 @@ raise ValueError("the last word")
 
 @contextmanager
 def gone() -> Iterator[int]:
-    """A pipe without a reader: EPIPE, as a journald that was stopped."""
+    """Yield a pipe without a reader, as after journald has stopped. Writes fail with EPIPE."""
     reader, writer = os.pipe()
     os.close(reader)
     yield writer
@@ -79,7 +79,7 @@ def gone() -> Iterator[int]:
 
 @contextmanager
 def hung_up() -> Iterator[int]:
-    """A terminal whose SSH session is lost: EIO."""
+    """Yield a terminal whose SSH session has been lost. Writes fail with EIO."""
     master, slave = pty.openpty()
     os.close(master)
     yield slave
@@ -88,40 +88,42 @@ def hung_up() -> Iterator[int]:
 
 @contextmanager
 def full() -> Iterator[int]:
-    """A full disk: ENOSPC (full(4))."""
+    """Yield /dev/full, which simulates a full disk. Writes fail with ENOSPC (full(4))."""
     with open("/dev/full", "wb", buffering=0) as file:
         yield file.fileno()
 
 
 @contextmanager
 def unread() -> Iterator[int]:
-    """A pipe that nobody reads, and that waits."""
+    """Yield a blocking pipe that is never read."""
     reader, writer = os.pipe()
     yield writer
-    assert os.get_blocking(writer), "the others who have it would be surprised"
+    assert os.get_blocking(writer), "O_NONBLOCK would affect other processes that share the pipe"
     os.close(writer)
     os.close(reader)
 
 
 @pytest.mark.parametrize("stderr", [gone, hung_up, full, unread], ids=lambda made: made.__name__)
-def test_a_process_outlives_its_standard_error(stderr: Callable[[], AbstractContextManager[int]]) -> None:
-    """Also its exit status is its own, and it ends in time."""
+def test_process_survives_broken_or_blocked_stderr(stderr: Callable[[], AbstractContextManager[int]]) -> None:
+    """It also exits in time and with its own exit status."""
     with stderr() as fd:
-        argv = [sys.executable, "-c", TALKS]
-        done = subprocess.run(argv, stdout=subprocess.PIPE, stderr=fd, timeout=60, check=False)
-    assert (done.stdout, done.returncode) == (b"alive", 1)
+        argv = [sys.executable, "-c", NOISY_PROGRAM]
+        result = subprocess.run(argv, stdout=subprocess.PIPE, stderr=fd, timeout=60, check=False)
+    assert (result.stdout, result.returncode) == (b"alive", 1)
 
 
-def test_all_ways_to_speak_lead_there() -> None:
-    done = subprocess.run([sys.executable, "-c", TALKS], capture_output=True, text=True, timeout=60, check=False)
-    lines = done.stderr.splitlines()
+def test_print_logging_warnings_and_tracebacks_all_reach_stderr() -> None:
+    result = subprocess.run(
+        [sys.executable, "-c", NOISY_PROGRAM], capture_output=True, text=True, timeout=60, check=False
+    )
+    lines = result.stderr.splitlines()
     assert [int(line.split()[-1]) for line in lines[:3000]] == list(range(3000))
     assert "by logging" in lines and any("by warnings" in line for line in lines)
     assert lines[-1] == "ValueError: the last word"
 
 
-def test_a_closed_standard_error_is_nobody_elses_number() -> None:
-    """Python has no sys.stderr then, and the first socket would get descriptor 2."""
+def test_closed_stderr_is_reopened_as_dev_null() -> None:
+    """Otherwise Python has no sys.stderr, and the first socket would get descriptor 2."""
     code = (
         "from hbcore.host.process import async_writer; import os; async_writer.install_async_stderr(str); "
         "print(os.readlink('/proc/self/fd/2'))"

@@ -1,4 +1,4 @@
-"""Durable files on a real disk: whole or not at all, refused where they cannot be trusted."""
+"""Test on a real file system that state files are replaced atomically, and rejected if they are damaged."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class State(msgspec.Struct, frozen=True):
     names: list[str] = []
 
 
-def test_round_trip_and_mode(tmp_path: Path) -> None:
+def test_written_file_reads_back_and_has_mode_0600(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
     assert atomic_file.read(path, 1, State) is None
     atomic_file.write(path, 1, State(7, ["web"]))
@@ -40,8 +40,7 @@ def test_unsynced_replacement_sets_the_mode_and_leaves_no_temporary_file(tmp_pat
     assert sorted(tmp_path.iterdir()) == [directory, path]
 
 
-def test_a_crash_between_leaves_the_old_content(tmp_path: Path) -> None:
-    """What an unfinished write leaves behind neither is read nor stands in the way."""
+def test_leftover_temporary_file_affects_neither_read_nor_write(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
     atomic_file.write(path, 1, State(1))
     (tmp_path / ".engine.json.new").write_bytes(b'{"format": 1, "chec')
@@ -50,7 +49,7 @@ def test_a_crash_between_leaves_the_old_content(tmp_path: Path) -> None:
     assert atomic_file.read(path, 1, State) == State(2)
 
 
-def test_a_newer_format_is_refused_by_name_and_left_alone(tmp_path: Path) -> None:
+def test_newer_format_is_rejected_and_left_unchanged(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
     atomic_file.write(path, 3, {"from": "the future"})
     before = path.read_bytes()
@@ -62,7 +61,7 @@ def test_a_newer_format_is_refused_by_name_and_left_alone(tmp_path: Path) -> Non
 
 
 @pytest.mark.parametrize("where", range(8))
-def test_any_flipped_bit_of_the_payload_is_noticed(tmp_path: Path, where: int) -> None:
+def test_flipped_payload_bit_is_detected(tmp_path: Path, where: int) -> None:
     path = tmp_path / "engine.json"
     atomic_file.write(path, 1, State(7, ["web", "db"]))
     data = bytearray(path.read_bytes())
@@ -76,21 +75,21 @@ def test_any_flipped_bit_of_the_payload_is_noticed(tmp_path: Path, where: int) -
 @pytest.mark.parametrize(
     "text", ["", "{", "[]", "null", '{"format": 1}', '{"format": "1", "checksum": "", "payload": {}}', "\x00" * 50]
 )
-def test_what_is_no_envelope_is_damaged_not_absent(tmp_path: Path, text: str) -> None:
+def test_invalid_envelope_is_damaged_not_absent(tmp_path: Path, text: str) -> None:
     path = tmp_path / "engine.json"
     path.write_text(text)
     with pytest.raises(atomic_file.DamagedFileError):
         atomic_file.read(path, 1, State)
 
 
-def test_a_payload_of_another_shape_is_damaged(tmp_path: Path) -> None:
+def test_payload_of_the_wrong_type_is_damaged(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
     atomic_file.write(path, 1, {"epoch": "seven"})
     with pytest.raises(atomic_file.DamagedFileError):
         atomic_file.read(path, 1, State)
 
 
-def test_too_large_is_refused_both_ways(tmp_path: Path) -> None:
+def test_oversized_file_is_rejected_on_write_and_read(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
     with pytest.raises(ValueError, match="bytes"):
         atomic_file.write(path, 1, "x" * atomic_file.MAX_BYTES)
@@ -99,7 +98,7 @@ def test_too_large_is_refused_both_ways(tmp_path: Path) -> None:
         atomic_file.read(path, 1, State)
 
 
-def test_a_folder_in_its_place_is_unreadable_not_absent(tmp_path: Path) -> None:
+def test_directory_at_the_path_is_unreadable_not_absent(tmp_path: Path) -> None:
     with pytest.raises(atomic_file.UnreadableFileError) as caught:
         atomic_file.read(tmp_path, 1, State)
     assert caught.value.code == "state-unreadable"
@@ -112,7 +111,7 @@ def test_unknown_older_format_is_rejected(tmp_path: Path) -> None:
         atomic_file.read(path, 1, State)
 
 
-def test_a_full_disk_leaves_the_old_file(tmp_path: Path) -> None:
+def test_full_disk_leaves_the_old_file_intact(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
     atomic_file.write(path, 1, State(1))
     body = (
@@ -121,14 +120,14 @@ def test_a_full_disk_leaves_the_old_file(tmp_path: Path) -> None:
         "try: atomic_file.write(Path(sys.argv[1]), 1, {'epoch': 2, 'names': ['x' * 1000]})\n"
         "except OSError as error: print(error.errno)\n"
     )
-    run = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", body, str(path)], capture_output=True, text=True, check=True, timeout=30
     )
-    assert run.stdout == "27\n"  # EFBIG, as ENOSPC would come
+    assert result.stdout == "27\n"  # EFBIG, in place of ENOSPC
     assert atomic_file.read(path, 1, State) == State(1)
 
 
-def test_kill_minus_nine_at_any_moment_leaves_a_whole_file(tmp_path: Path) -> None:
+def test_sigkill_during_writes_leaves_a_complete_file(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
     body = (
         "import sys; from pathlib import Path; from hbcore.host.storage import atomic_file\n"
@@ -148,10 +147,10 @@ def test_kill_minus_nine_at_any_moment_leaves_a_whole_file(tmp_path: Path) -> No
         writer.stdout.close()
         state = atomic_file.read(path, 1, State)
         assert state is not None
-        assert state.epoch >= max(confirmed, default=1)  # what was confirmed is there
+        assert state.epoch >= max(confirmed, default=1)  # no confirmed write is lost
 
 
-def test_writers_in_threads_do_not_tear_each_other(tmp_path: Path) -> None:
+def test_concurrent_writers_leave_a_consistent_file(tmp_path: Path) -> None:
     path = tmp_path / "engine.json"
     threads = [threading.Thread(target=atomic_file.write, args=(path, 1, State(n, ["y" * n * 100]))) for n in range(20)]
     for thread in threads:

@@ -1,4 +1,4 @@
-"""Which file systems are called full, by what df and the kernel say of them."""
+"""Test the detection of full file systems, with sample df output and with a real tmpfs."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ a\x0bb /mnt/odd fuse rw 0 0
 a\x0cb
 """
 FULL = ["/srv/data", "/srv/many small files", "/srv/my files"]
-INSIDE = """
+FILL_TMPFS = """
 import asyncio, subprocess, sys
 from hbcore.host.storage.free_space import find_full_filesystems
 place = sys.argv[1]
@@ -44,14 +44,14 @@ print(place in asyncio.run(find_full_filesystems()))
 """
 
 
-def test_what_nobody_can_write_to_or_counts_no_inodes_is_not_full() -> None:
+def test_read_only_tiny_and_inodeless_file_systems_are_not_reported_as_full() -> None:
     assert parse_full_filesystems(DF, MOUNTS) == FULL
     assert parse_full_filesystems("", MOUNTS) == parse_full_filesystems(DF, "") == []
 
 
 @pytest.mark.needs("unshare", "mount", "df")
-def test_a_real_one_that_fills_up(tmp_path: Path) -> None:
-    root = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
-    inside = ["unshare", *root, "--mount", sys.executable, "-c", INSIDE, str(tmp_path)]
-    done = subprocess.run(inside, check=True, capture_output=True, text=True, timeout=60)
-    assert done.stdout.split() == ["False", "True"], done.stderr
+def test_real_file_system_is_reported_once_it_fills_up(tmp_path: Path) -> None:
+    userns_args = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
+    argv = ["unshare", *userns_args, "--mount", sys.executable, "-c", FILL_TMPFS, str(tmp_path)]
+    result = subprocess.run(argv, check=True, capture_output=True, text=True, timeout=60)
+    assert result.stdout.split() == ["False", "True"], result.stderr

@@ -1,4 +1,7 @@
-"""Databases and directories: real servers judge how we ask them."""
+"""MySQL, PostgreSQL and LDAP health checks, judged by their result codes.
+
+Real servers verify the protocol and authentication. Fake servers send malformed and hostile replies.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +27,8 @@ from tests.support.programs import find_program
 
 
 @contextmanager
-def running(port: int, *argv: str | Path, end: signal.Signals = signal.SIGTERM) -> Iterator[None]:
-    """Until it takes connections, and then until the end of the test."""
+def running_server(port: int, *argv: str | Path, end: signal.Signals = signal.SIGTERM) -> Iterator[None]:
+    """Start a server, wait until it accepts connections, and stop it with the signal `end` on exit."""
     with subprocess.Popen([find_program(str(argv[0])) or argv[0], *argv[1:]], stdout=-3, stderr=-3) as daemon:
         try:
             while daemon.poll() is None:
@@ -61,7 +64,9 @@ def mariadb() -> Iterator[int]:
         options = ["--no-defaults", f"--datadir={data}", "--user=root", "--innodb-log-file-size=16M"]
         run("mariadb-install-db", *options, "--auth-root-authentication-method=normal", "--skip-test-db")
         run("mariadbd", *options, "--bootstrap", text=TABLES)
-        with running(port, "mariadbd", *options, f"--port={port}", "--bind-address=127.0.0.1", f"--socket={data}/s"):
+        with running_server(
+            port, "mariadbd", *options, f"--port={port}", "--bind-address=127.0.0.1", f"--socket={data}/s"
+        ):
             yield port
 
 
@@ -77,27 +82,27 @@ def mariadb() -> Iterator[int]:
         ('request="SELECT 1"\n passwd=wrong', "server-said"),
     ],
 )
-async def test_a_row_makes_a_mysql_server_healthy(mariadb: int, text: str, said: str) -> None:
-    answer = await run_check(make_check(f"service=mysql\n login=me\n {text}", mariadb, timeout=60))
-    assert answer.code == said, answer
+async def test_mysql_check_passes_only_if_the_query_returns_a_row(mariadb: int, text: str, said: str) -> None:
+    result = await run_check(make_check(f"service=mysql\n login=me\n {text}", mariadb, timeout=60))
+    assert result.code == said, result
 
 
-async def test_a_damaged_answer_is_no_row() -> None:
-    """The library itself ends with an AssertionError."""
+async def test_malformed_mysql_reply_fails_the_check() -> None:
+    """The client library raises AssertionError on this reply."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         greeting = b"\x0a5.5.5-10.11.6-MariaDB\0" + bytes(4) + b"abcdefgh\0\xfe\xf7\x2d\x02\0\xff\x81\x15"
         greeting += bytes(6) + b"\x1d\0\0\0ijklmnopqrst\0mysql_native_password\0"
-        done = b"\0\0\0\2\0\0\0"
-        for replies in ((0, greeting),), ((2, done),), ((1, done),), ((1, b"\1"), (2, b"\3def\x64\0\0\1")):
+        ok_packet = b"\0\0\0\2\0\0\0"
+        for replies in ((0, greeting),), ((2, ok_packet),), ((1, ok_packet),), ((1, b"\1"), (2, b"\3def\x64\0\0\1")):
             for number, reply in replies:
                 writer.write(len(reply).to_bytes(3, "little") + bytes([number]) + reply)
-            heard.append(await reader.read(1000))
+            requests.append(await reader.read(1000))
 
-    heard: list[bytes] = []
+    requests: list[bytes] = []
     async with listening(serve) as port:
-        answer = await run_check(make_check('service=mysql\n login=me\n request="SELECT 1"', port))
-    assert answer.code == "server-foreign" and b"SELECT 1" in heard[2]
+        result = await run_check(make_check('service=mysql\n login=me\n request="SELECT 1"', port))
+    assert result.code == "server-foreign" and b"SELECT 1" in requests[2]
 
 
 # PostgreSQL
@@ -146,62 +151,62 @@ HOSTILE_SERVERS = {
 async def test_hostile_postgresql_server_fails_the_check(name: str) -> None:
     server, code = HOSTILE_SERVERS[name]
     async with listening(server) as port:
-        answer = await run_check(make_check(PGSQL, port, timeout=60))
-    assert answer.code == code and "hunter2" not in repr(answer), answer
+        result = await run_check(make_check(PGSQL, port, timeout=60))
+    assert result.code == code and "hunter2" not in repr(result), result
 
 
-LOGINS = "host all me,other 127.0.0.1/32 scram-sha-256\n" + "".join(
-    f"host all {way} 127.0.0.1/32 {way}\n" for way in ("password", "md5", "trust")
+PG_HBA = "host all me,other 127.0.0.1/32 scram-sha-256\n" + "".join(
+    f"host all {method} 127.0.0.1/32 {method}\n" for method in ("password", "md5", "trust")
 )
 ROLES = "SET password_encryption = md5; " + "".join(
-    f"CREATE ROLE {way} LOGIN PASSWORD 'hunter2'; " for way in ("password", "md5", "trust")
+    f"CREATE ROLE {method} LOGIN PASSWORD 'hunter2'; " for method in ("password", "md5", "trust")
 )
 
 
 @pytest.fixture
 def postgres() -> Iterator[int]:
-    (programs,) = sorted(Path("/usr/lib/postgresql").glob("*/bin"))[-1:]
+    (bin_dir,) = sorted(Path("/usr/lib/postgresql").glob("*/bin"))[-1:]
     user = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"] if os.geteuid() == 0 else ["env"]
-    with reserved_port() as port, tempfile.TemporaryDirectory() as place:
-        data, passwd = Path(place) / "data", Path(place) / "passwd"
+    with reserved_port() as port, tempfile.TemporaryDirectory() as directory:
+        data, passwd = Path(directory) / "data", Path(directory) / "passwd"
         passwd.write_text("hunter2\n")
         if os.geteuid() == 0:
-            shutil.chown(place, "postgres")
-        run(*user, programs / "initdb", "-D", data, "-U", "me", f"--pwfile={passwd}", "-A", "scram-sha-256")
-        (data / "pg_hba.conf").write_text(LOGINS)
-        making = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
-        run(*user, *making, "-subj", "/CN=x", "-keyout", data / "server.key", "-out", data / "server.crt")
+            shutil.chown(directory, "postgres")
+        run(*user, bin_dir / "initdb", "-D", data, "-U", "me", f"--pwfile={passwd}", "-A", "scram-sha-256")
+        (data / "pg_hba.conf").write_text(PG_HBA)
+        openssl_req = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
+        run(*user, *openssl_req, "-subj", "/CN=x", "-keyout", data / "server.key", "-out", data / "server.crt")
         options = [f"--port={port}", "--listen_addresses=127.0.0.1", "--unix_socket_directories=", "--ssl=on"]
-        # after SIGTERM it would wait until the last client is gone
-        with running(port, *user, programs / "postgres", "-D", data, *options, end=signal.SIGINT):
+        # On SIGTERM, PostgreSQL would wait for all clients to disconnect.
+        with running_server(port, *user, bin_dir / "postgres", "-D", data, *options, end=signal.SIGINT):
             yield port
 
 
 @pytest.mark.slow
 @pytest.mark.needs("pg_virtualenv")
-async def test_a_row_makes_a_postgresql_server_healthy(postgres: int) -> None:
-    async def said(request: str, login: str = "me", passwd: str = "hunter2") -> str:
+async def test_postgresql_check_passes_only_if_the_query_returns_a_row(postgres: int) -> None:
+    async def query(request: str, login: str = "me", passwd: str = "hunter2") -> str:
         text = f'service=pgsql\n login={login}\n passwd={passwd}\n database=postgres\n request="{request}"'
-        answer = await run_check(make_check(text, postgres, timeout=60))
-        return answer.code if answer.code != "server-said" else answer.args[0][1]
+        result = await run_check(make_check(text, postgres, timeout=60))
+        return result.code if result.code != "server-said" else result.args[0][1]
 
-    while (first := await said("SELECT 1")) == "the database system is starting up":
+    while (first := await query("SELECT 1")) == "the database system is starting up":
         pass
     assert first == "server-well"
-    assert await said("SELECT 1 FROM pg_stat_ssl WHERE pid = pg_backend_pid() AND ssl") == "server-well"
-    assert await said("SELECT 1 WHERE false") == "server-empty"
-    assert await said("SELECT repeat('x', 9000000)") == "server-endless"
-    assert await said("SELECT repeat('x', 1000) FROM generate_series(1, 100000)") == "server-well"
-    assert await said("SHOW transaction_read_only") == "server-well"
-    assert await said("SET statement_timeout = 5000; SELECT 1 WHERE false") == "server-empty"
+    assert await query("SELECT 1 FROM pg_stat_ssl WHERE pid = pg_backend_pid() AND ssl") == "server-well"
+    assert await query("SELECT 1 WHERE false") == "server-empty"
+    assert await query("SELECT repeat('x', 9000000)") == "server-endless"
+    assert await query("SELECT repeat('x', 1000) FROM generate_series(1, 100000)") == "server-well"
+    assert await query("SHOW transaction_read_only") == "server-well"
+    assert await query("SET statement_timeout = 5000; SELECT 1 WHERE false") == "server-empty"
     slow_query = 'service=pgsql\n login=me\n passwd=hunter2\n database=postgres\n request="SELECT pg_sleep(60)"'
     assert (await run_check(make_check(slow_query, postgres, timeout=1))).code == "server-silent"
-    assert "syntax error" in await said("SELEC")
-    assert "authentication failed" in await said("SELECT 1", passwd="wrong")
-    assert await said(ROLES + "SELECT 1") == "server-well"
-    for way in ("password", "md5", "trust"):
-        assert await said("SELECT 1", way) == "server-well"
-    assert "authentication failed" in await said("SELECT 1", "md5", "wrong")
+    assert "syntax error" in await query("SELEC")
+    assert "authentication failed" in await query("SELECT 1", passwd="wrong")
+    assert await query(ROLES + "SELECT 1") == "server-well"
+    for method in ("password", "md5", "trust"):
+        assert await query("SELECT 1", method) == "server-well"
+    assert "authentication failed" in await query("SELECT 1", "md5", "wrong")
 
 
 # LDAP
@@ -220,11 +225,14 @@ ENTRY = "dn: dc=example,dc=com\nobjectClass: dcObject\nobjectClass: organization
 
 @pytest.fixture(scope="module")
 def slapd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
-    place = tmp_path_factory.mktemp("slapd")
-    conf = place / "slapd.conf"
-    conf.write_text(SLAPD.format(place=place))
+    directory = tmp_path_factory.mktemp("slapd")
+    conf = directory / "slapd.conf"
+    conf.write_text(SLAPD.format(place=directory))
     run("slapadd", "-f", conf, text=ENTRY)
-    with reserved_port() as port, running(port, "slapd", "-d", "0", "-f", conf, "-h", f"ldap://127.0.0.1:{port}"):
+    with (
+        reserved_port() as port,
+        running_server(port, "slapd", "-d", "0", "-f", conf, "-h", f"ldap://127.0.0.1:{port}"),
+    ):
         yield port
 
 
@@ -242,5 +250,5 @@ def slapd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
         ("request=nonsense", "server-status"),
     ],
 )
-async def test_an_entry_makes_a_directory_server_healthy(slapd: int, text: str, said: str) -> None:
+async def test_ldap_check_passes_only_if_the_search_returns_a_matching_entry(slapd: int, text: str, said: str) -> None:
     assert (await run_check(make_check(f"service=ldap\n {text}", slapd, timeout=60))).code == said

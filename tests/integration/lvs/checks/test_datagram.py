@@ -1,4 +1,7 @@
-"""What is asked by single packets: names, telephones, and the ping."""
+"""DNS, SIP and ping health checks.
+
+DNS and SIP run against fake servers over UDP and TCP, and ping against a host in another network namespace.
+"""
 
 from __future__ import annotations
 
@@ -25,8 +28,8 @@ pytestmark = pytest.mark.system
 Reply = Callable[[bytes], list[bytes]]
 
 
-class Answering(asyncio.DatagramProtocol):
-    """The first packet is lost, as packets are."""
+class LossyUdpServer(asyncio.DatagramProtocol):
+    """A UDP server that drops the first request, so that the check must retransmit."""
 
     def __init__(self, reply: Reply) -> None:
         self.reply, self.asked = reply, 0
@@ -42,16 +45,16 @@ class Answering(asyncio.DatagramProtocol):
 
 
 @asynccontextmanager
-async def answering(reply: Reply, port: int = 0) -> AsyncIterator[int]:
+async def udp_server(reply: Reply, port: int = 0) -> AsyncIterator[int]:
     loop = asyncio.get_running_loop()
-    transport, _ = await loop.create_datagram_endpoint(lambda: Answering(reply), ("127.0.0.1", port))
+    transport, _ = await loop.create_datagram_endpoint(lambda: LossyUdpServer(reply), ("127.0.0.1", port))
     try:
         yield transport.get_extra_info("sockname")[1]
     finally:
         transport.close()
 
 
-# names
+# DNS
 
 RECORDS = {
     ("www.example.com.", "A"): ["www.example.com. 9 IN CNAME web.example.com.", "web.example.com. 9 IN A 10.1.2.3"],
@@ -61,14 +64,14 @@ RECORDS = {
 }
 
 
-def named(wire: bytes) -> bytes:
-    question = dns.message.from_wire(wire)
-    reply = dns.message.make_response(question)
-    (asked,) = question.question
-    key = (str(asked.name), dns.rdatatype.to_text(asked.rdtype))
+def dns_response(wire: bytes) -> bytes:
+    query = dns.message.from_wire(wire)
+    reply = dns.message.make_response(query)
+    (question,) = query.question
+    key = (str(question.name), dns.rdatatype.to_text(question.rdtype))
     for record in RECORDS.get(key, []):
-        name, ttl, kind, rdtype, data = record.split()
-        reply.answer.append(dns.rrset.from_text(name, int(ttl), kind, rdtype, data))
+        name, ttl, rdclass, rdtype, data = record.split()
+        reply.answer.append(dns.rrset.from_text(name, int(ttl), rdclass, rdtype, data))
     if key[0] == "refused.":
         reply.set_rcode(dns.rcode.REFUSED)
     return reply.to_wire()
@@ -88,82 +91,83 @@ def named(wire: bytes) -> bytes:
         ("request=a..b", False),
     ],
 )
-async def test_a_name_server_has_to_know_an_address(text: str, healthy: bool, protocol: str) -> None:
-    """With ldirectord 4.12 no name server was ever healthy without `receive`."""
+async def test_dns_check_requires_a_matching_record(text: str, healthy: bool, protocol: str) -> None:
+    """In ldirectord 4.12, a DNS check without `receive` always failed."""
 
-    async def by_tcp(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def serve_tcp(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         (size,) = struct.unpack("!H", await reader.readexactly(2))
-        reply = named(await reader.readexactly(size))
+        reply = dns_response(await reader.readexactly(size))
         writer.write(struct.pack("!H", len(reply)) + reply)
 
-    async with listening(by_tcp) as port, answering(lambda wire: [b"x", b"other", named(wire)], port):
+    async with listening(serve_tcp) as port, udp_server(lambda wire: [b"x", b"other", dns_response(wire)], port):
         assert (
             await run_check(make_check(f"service=dns\n protocol={protocol}\n {text}", port, timeout=20))
         ).ok is healthy
 
 
-async def test_what_is_too_long_for_a_datagram_is_asked_by_tcp() -> None:
-    def cut(wire: bytes) -> list[bytes]:
+async def test_truncated_dns_response_is_retried_over_tcp() -> None:
+    def truncated_response(wire: bytes) -> list[bytes]:
         return [wire[:2] + bytes([wire[2] | 0x82]) + wire[3:]]
 
-    async def by_tcp(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        reply = named((await reader.read(1000))[2:])
+    async def serve_tcp(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        reply = dns_response((await reader.read(1000))[2:])
         writer.write(struct.pack("!H", len(reply)) + reply)
 
-    async with listening(by_tcp) as port, answering(cut, port):
+    async with listening(serve_tcp) as port, udp_server(truncated_response, port):
         text = "service=dns\n protocol=udp\n request=www.example.com\n receive=10.1.2.3"
         assert (await run_check(make_check(text, port, timeout=20))).ok
 
 
-# telephones
+# SIP
 
 
 @pytest.mark.parametrize(("status", "healthy"), [("200 OK", True), ("503 Service Unavailable", False)])
-async def test_a_telephone_server_answers_options(status: str, healthy: bool) -> None:
-    """By UDP and by TCP, each as it is balanced; a provisional answer comes first."""
+async def test_sip_check_uses_the_final_response_to_options(status: str, healthy: bool) -> None:
+    """The check uses the virtual service's protocol, UDP or TCP. The server sends a provisional response first."""
 
-    def reply(question: bytes) -> list[bytes]:
-        head, *fields = question.decode().split("\r\n")
+    def reply(request: bytes) -> list[bytes]:
+        head, *fields = request.decode().split("\r\n")
         assert head == f"OPTIONS sip:127.0.0.1:{port} SIP/2.0" and "CSeq: 1 OPTIONS" in fields
-        via = next(one for one in fields if one.startswith("Via: "))
-        return [f"SIP/2.0 {one}\r\n{via}\r\n\r\n".encode() for one in ("100 Trying", status)]
+        via = next(line for line in fields if line.startswith("Via: "))
+        return [f"SIP/2.0 {line}\r\n{via}\r\n\r\n".encode() for line in ("100 Trying", status)]
 
-    async def by_tcp(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def serve_tcp(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.writelines(reply(await reader.readuntil(b"\r\n\r\n")))
         await reader.read()
 
-    async with listening(by_tcp) as port, answering(reply, port):
+    async with listening(serve_tcp) as port, udp_server(reply, port):
         for protocol in ("udp", "tcp"):
-            answer = await run_check(make_check(f"service=sip\n protocol={protocol}", port, timeout=20))
-            assert answer.ok is healthy, protocol
+            result = await run_check(make_check(f"service=sip\n protocol={protocol}", port, timeout=20))
+            assert result.ok is healthy, protocol
 
 
-# ping
+# Ping
 
 
 @in_namespace
-def test_a_machine_is_healthy_while_it_answers_a_ping() -> None:
-    here, there = namespace_pair()
-    with there:
+def test_ping_check_passes_only_while_the_host_replies() -> None:
+    director, real_server = namespace_pair()
+    with real_server:
         ip("address add fd00::2/64 dev eth0 nodad")
-    with here:
+    with director:
         ip("address add fd00::1/64 dev eth0 nodad")
 
-        def up(*ips: str, timeout: int, kind: str = "ping") -> set[str]:
-            async def asked() -> list[bool]:
-                async with CheckRunner() as asker:
+        def healthy_hosts(*ips: str, timeout: int, kind: str = "ping") -> set[str]:
+            async def run_checks() -> list[bool]:
+                async with CheckRunner() as runner:
                     checks = [HealthCheck(ip, 0, kind, 0, 1, timeout, 3, 1, protocol="udp") for ip in ips]
-                    return [answer.ok for answer in await asyncio.gather(*map(asker.run, checks))]
+                    return [result.ok for result in await asyncio.gather(*map(runner.run, checks))]
 
-            return {ip for ip, ok in zip(ips, asyncio.run(asked()), strict=True) if ok}
+            return {ip for ip, ok in zip(ips, asyncio.run(run_checks()), strict=True) if ok}
 
-        for allowed in ("1 0", "0 0"):  # a raw socket, and one that needs no right
+        for allowed in ("1 0", "0 0"):  # a raw socket, then an unprivileged one
             Path("/proc/sys/net/ipv4/ping_group_range").write_text(allowed)
-            assert up("10.0.0.2", "fd00::2", timeout=20) == {"10.0.0.2", "fd00::2"}
-        assert up("10.0.0.2", timeout=60, kind="connect") == {"10.0.0.2"}  # UDP takes no connections
-        assert up("10.0.0.2", "10.0.0.9", "192.0.2.1", "fd00::9", timeout=3) == {"10.0.0.2"}
-        assert len(up(*(f"127.0.{n // 200}.{n % 200 + 1}" for n in range(2000)), timeout=20)) == 2000
-    with there:
+            assert healthy_hosts("10.0.0.2", "fd00::2", timeout=20) == {"10.0.0.2", "fd00::2"}
+        # a connect check of a UDP service falls back to ping
+        assert healthy_hosts("10.0.0.2", timeout=60, kind="connect") == {"10.0.0.2"}
+        assert healthy_hosts("10.0.0.2", "10.0.0.9", "192.0.2.1", "fd00::9", timeout=3) == {"10.0.0.2"}
+        assert len(healthy_hosts(*(f"127.0.{n // 200}.{n % 200 + 1}" for n in range(2000)), timeout=20)) == 2000
+    with real_server:
         Path("/proc/sys/net/ipv4/icmp_echo_ignore_all").write_text("1")
-    with here:
-        assert up("10.0.0.2", timeout=1) == set()
+    with director:
+        assert healthy_hosts("10.0.0.2", timeout=1) == set()

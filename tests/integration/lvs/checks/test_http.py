@@ -1,4 +1,4 @@
-"""Web servers and proxies: which page makes one healthy."""
+"""HTTP and HTTP proxy health checks against a fake server: the request they send and the responses they accept."""
 
 from __future__ import annotations
 
@@ -10,15 +10,18 @@ from tests.support.lvs.checks import make_check, run_check
 from tests.support.lvs.servers import ConnectionHandler, listening
 
 
-def pages(replies: dict[str, str], heard: list[str]) -> ConnectionHandler:
-    """By the first line of the request; `heard` gets the whole of each."""
+def http_handler(replies: dict[str, str], requests: list[str]) -> ConnectionHandler:
+    """Return a handler that serves canned responses and appends each request's header block to `requests`.
+
+    `replies` maps "METHOD TARGET" to "STATUS|BODY" or "STATUS|HEADERS|BODY".
+    """
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         head = (await reader.readuntil(b"\r\n\r\n")).decode()
-        heard.append(head)
+        requests.append(head)
         status, _, rest = replies.get(head.split(" HTTP")[0], "404 None|").partition("|")
-        extra, _, body = rest.rpartition("|")
-        writer.write(f"HTTP/1.1 {status}\r\n{extra}Content-Length: {len(body)}\r\n\r\n{body}".encode())
+        headers, _, body = rest.rpartition("|")
+        writer.write(f"HTTP/1.1 {status}\r\n{headers}Content-Length: {len(body)}\r\n\r\n{body}".encode())
 
     return serve
 
@@ -36,26 +39,26 @@ def pages(replies: dict[str, str], heard: list[str]) -> ConnectionHandler:
         ("request=login\n receive=Elsewhere", False),
     ],
 )
-async def test_the_page_tells_whether_a_web_server_is_healthy(text: str, healthy: bool) -> None:
-    """With ldirectord 4.12 a redirect to another machine made a server healthy by that machine's page."""
-    heard: list[str] = []
+async def test_http_check_evaluates_status_and_body(text: str, healthy: bool) -> None:
+    """By contrast, ldirectord 4.12 followed a redirect to another host, and judged the server by that host's page."""
+    requests: list[str] = []
     replies = {
         "GET /index.html": "200 OK|Test Page",
         "GET /busy": "503 Busy|",
         "GET /login": "302 Found|Location: http://elsewhere.example/welcome\r\n|",
         "GET /welcome": "200 OK|Welcome",
     }
-    async with listening(pages(replies, heard)) as port:
+    async with listening(http_handler(replies, requests)) as port:
         assert (await run_check(make_check(f"service=http\n virtualhost=www.example.com\n {text}", port))).ok is healthy
-        assert "Host: www.example.com\r\n" in heard[0], "clients know the port of the virtual service"
+        assert "Host: www.example.com\r\n" in requests[0], "Host must not contain the real server's port"
 
 
-async def test_a_proxy_is_asked_for_the_whole_address_and_gets_the_login() -> None:
-    heard: list[str] = []
-    async with listening(pages({"GET http://www.example.com/a": "200 OK|Test Page"}, heard)) as port:
+async def test_proxy_check_sends_absolute_url_and_proxy_credentials() -> None:
+    requests: list[str] = []
+    async with listening(http_handler({"GET http://www.example.com/a": "200 OK|Test Page"}, requests)) as port:
         text = "service=http_proxy\n request=http://www.example.com/{}\n receive=Test\n login=me\n passwd=hunter2"
         assert (await run_check(make_check(text.format("a"), port))).ok
         assert not (await run_check(make_check(text.format("b"), port))).ok
-    assert "Host: www.example.com\r\n" in heard[0]
-    assert "Proxy-Authorization: Basic bWU6aHVudGVyMg==\r\n" in heard[0]
-    assert "\r\nAuthorization" not in heard[0]
+    assert "Host: www.example.com\r\n" in requests[0]
+    assert "Proxy-Authorization: Basic bWU6aHVudGVyMg==\r\n" in requests[0]
+    assert "\r\nAuthorization" not in requests[0]

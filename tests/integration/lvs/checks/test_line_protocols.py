@@ -1,4 +1,7 @@
-"""Services that speak in lines of text, as their RFCs have it: who is healthy, and who is not."""
+"""Health checks for line-based protocols: SMTP, POP3, IMAP, NNTP, Redis, simpletcp and FTP.
+
+Scripted servers send the success and failure replies that each protocol's specification defines.
+"""
 
 from __future__ import annotations
 
@@ -42,27 +45,27 @@ REDIS = {'AUTH "me" "hun ter\\\\2"': "+OK\r\n", "PING": "+PONG\r\n"}
         ("service=redis" + LOGIN, "", {"AUTH": "-ERR unknown command AUTH with hun ter\\2\r\n"}, False),
     ],
 )
-async def test_a_server_is_healthy_if_it_says_so(
+async def test_check_follows_the_server_reply_and_hides_the_password(
     text: str, greeting: str, replies: dict[str, str], healthy: bool
 ) -> None:
     async with listening(scripted_handler(greeting, replies)) as port:
-        answer = await run_check(make_check(text, port))
-    assert answer.ok is healthy, answer
-    assert "hun ter" not in format_message(answer.code, **dict(answer.args))
+        result = await run_check(make_check(text, port))
+    assert result.ok is healthy, result
+    assert "hun ter" not in format_message(result.code, **dict(result.args))
 
 
 @pytest.fixture
 def certificate(tmp_path: Path) -> ssl.SSLContext:
-    """One that nobody else knows."""
-    key, own = tmp_path / "key", tmp_path / "own"
-    making = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
-    subprocess.run([*making, "-subj", "/CN=x", "-keyout", key, "-out", own], check=True, capture_output=True)
+    """Return a server context with a self-signed certificate."""
+    key, cert = tmp_path / "key", tmp_path / "own"
+    openssl_req = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
+    subprocess.run([*openssl_req, "-subj", "/CN=x", "-keyout", key, "-out", cert], check=True, capture_output=True)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(own, key)
+    context.load_cert_chain(cert, key)
     return context
 
 
-async def test_encrypted_mail_is_not_taken_for_plain_mail(certificate: ssl.SSLContext) -> None:
+async def test_tls_mail_server_passes_only_the_tls_check(certificate: ssl.SSLContext) -> None:
     for service, greeting in (("imaps", "* OK\r\n"), ("pops", "+OK\r\n")):
         async with listening(scripted_handler(greeting, {}), certificate) as port:
             assert (await run_check(make_check(f"service={service}", port))).ok
@@ -72,39 +75,39 @@ async def test_encrypted_mail_is_not_taken_for_plain_mail(certificate: ssl.SSLCo
 # simpletcp
 
 
-async def once(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """Hangs up as soon as the other side has ended its half, and never ends its own line."""
-    asked = await reader.readline()
-    ended = asyncio.create_task(reader.read())
+async def echo_unless_half_closed(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    """Echo the request without a trailing newline, unless the client has half-closed the connection."""
+    request = await reader.readline()
+    eof = asyncio.create_task(reader.read())
     await asyncio.sleep(0.05)
-    if not ended.done():
-        writer.write(b"you said " + asked.strip())
-        await ended
+    if not eof.done():
+        writer.write(b"you said " + request.strip())
+        await eof
 
 
 @pytest.mark.parametrize(("receive", "healthy"), [("said /status$", True), ("said status", False), ("", True)])
-async def test_a_simple_request_goes_out_as_written_and_our_side_stays_open(receive: str, healthy: bool) -> None:
-    """With ldirectord 4.12 it lost its first slash, and the end of our side followed."""
-    async with listening(once) as port:
+async def test_simpletcp_sends_the_request_verbatim_without_half_closing(receive: str, healthy: bool) -> None:
+    """By contrast, ldirectord 4.12 stripped the leading slash and then half-closed the connection."""
+    async with listening(echo_unless_half_closed) as port:
         text = f'service=simpletcp\n request="/status\\n"\n {f"receive={receive}" if receive else ""}'
         assert (await run_check(make_check(text, port, timeout=60 if healthy else 1))).ok is healthy
 
 
-async def test_a_server_that_says_nothing_is_not_healthy_without_receive() -> None:
-    """ldirectord 4.12 took a dead server for healthy then."""
+async def test_server_that_closes_without_a_reply_fails_even_without_receive() -> None:
+    """By contrast, ldirectord 4.12 considered such a server healthy."""
     async with listening(closing_handler) as port:
         for service in ("simpletcp", "ftp\n request=index.txt"):
             assert not (await run_check(make_check(f"service={service}", port))).ok
 
 
-# ftp
+# FTP
 
 
-def files(data: int, heard: list[str]) -> ConnectionHandler:
-    place = f"227 Passive (10,9,9,9,{data // 256},{data % 256}).\r\n"
-    replies = {"USER anonymous": "331-hm\r\n 230 not yet\r\n331 and?\r\n", "PASS": "230 in\r\n", "PASV": place}
+def ftp_handler(data_port: int, commands: list[str]) -> ConnectionHandler:
+    passive_reply = f"227 Passive (10,9,9,9,{data_port // 256},{data_port % 256}).\r\n"
+    replies = {"USER anonymous": "331-hm\r\n 230 not yet\r\n331 and?\r\n", "PASS": "230 in\r\n", "PASV": passive_reply}
     return scripted_handler(
-        "220 hello\r\n", replies | {"RETR /index.txt": "150-a file\r\n150 here\r\n226-all\r\n226 sent\r\n"}, heard
+        "220 hello\r\n", replies | {"RETR /index.txt": "150-a file\r\n150 here\r\n226-all\r\n226 sent\r\n"}, commands
     )
 
 
@@ -118,19 +121,19 @@ def files(data: int, heard: list[str]) -> ConnectionHandler:
         ("request=other.txt", False),
     ],
 )
-async def test_a_file_comes_by_ftp(text: str, healthy: bool) -> None:
-    """From the server itself, whatever address it names."""
+async def test_ftp_check_downloads_and_matches_the_file(text: str, healthy: bool) -> None:
+    """The data connection goes to the checked server, regardless of the address in the PASV reply."""
 
-    async def sent(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def send_file(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"Test Page")
 
-    heard: list[str] = []
-    async with listening(sent) as data, listening(files(data, heard)) as port:
+    commands: list[str] = []
+    async with listening(send_file) as data_port, listening(ftp_handler(data_port, commands)) as port:
         assert (await run_check(make_check(f"service=ftp\n {text}", port))).ok is healthy
-    assert heard[0] == "USER anonymous"
+    assert commands[0] == "USER anonymous"
 
 
-async def test_an_empty_file_is_no_answer() -> None:
-    """ldirectord 4.12 was content with it."""
-    async with listening(closing_handler) as data, listening(files(data, [])) as port:
+async def test_empty_ftp_file_fails_the_check() -> None:
+    """By contrast, ldirectord 4.12 accepted an empty file."""
+    async with listening(closing_handler) as data_port, listening(ftp_handler(data_port, [])) as port:
         assert not (await run_check(make_check("service=ftp\n request=index.txt", port))).ok

@@ -1,4 +1,7 @@
-"""Each way to ask a real server, against servers that do not behave: whatever they do becomes an answer, in time."""
+"""`CheckRunner` with every supported service, against misbehaving servers.
+
+Each check must return a result with a known message code, in bounded time and memory.
+"""
 
 from __future__ import annotations
 
@@ -22,10 +25,10 @@ from tests.support.lvs.servers import (
     silent_handler,
 )
 
-ASKED = sorted({*SERVICE_BY_PORT.values(), "simpletcp"} - {*UNSUPPORTED_SERVICES})
-WORDS = 'login="me"\n passwd="hunter2"\n request="http://x/"\n receive="never said"\n checkcommand=false\n'
+SERVICES = sorted({*SERVICE_BY_PORT.values(), "simpletcp"} - {*UNSUPPORTED_SERVICES})
+OPTIONS = 'login="me"\n passwd="hunter2"\n request="http://x/"\n receive="never said"\n checkcommand=false\n'
 NOISE = random.Random(7).randbytes(3000)
-MANNERS: dict[str, ConnectionHandler] = {
+MISBEHAVING_SERVERS: dict[str, ConnectionHandler] = {
     "leaves": closing_handler,
     "is silent": silent_handler,
     "speaks something else": fixed_reply_handler(b"HELP, WHAT IS THIS?\r\n" * 3),
@@ -38,47 +41,53 @@ MANNERS: dict[str, ConnectionHandler] = {
 }
 
 
-@pytest.mark.parametrize("manner", MANNERS)
-async def test_whatever_a_server_does_becomes_an_answer_in_time(manner: str) -> None:
-    """Of ldirectord 4.12's checks some had no end, died, or took a dead server for healthy."""
-    async with CheckRunner() as asker, listening(MANNERS[manner]) as port:
+@pytest.mark.parametrize("manner", MISBEHAVING_SERVERS)
+async def test_misbehaving_server_fails_every_check_in_time(manner: str) -> None:
+    """Some checks of ldirectord 4.12 hung, crashed, or reported a dead server as healthy."""
+    async with CheckRunner() as runner, listening(MISBEHAVING_SERVERS[manner]) as port:
         texts = [
-            f"service={service}\n protocol={protocol}\n {WORDS}" for service in ASKED for protocol in ("tcp", "udp")
+            f"service={service}\n protocol={protocol}\n {OPTIONS}"
+            for service in SERVICES
+            for protocol in ("tcp", "udp")
         ]
-        answers = await asyncio.gather(*(asker.run(make_check(text, port, timeout=1)) for text in texts))
-    for text, answer in zip(texts, answers, strict=True):
-        assert not answer.ok, text
-        assert answer.code in CATALOG, (text, answer)
-        assert "hunter2" not in format_message(answer.code, **dict(answer.args))
+        results = await asyncio.gather(*(runner.run(make_check(text, port, timeout=1)) for text in texts))
+    for text, result in zip(texts, results, strict=True):
+        assert not result.ok, text
+        assert result.code in CATALOG, (text, result)
+        assert "hunter2" not in format_message(result.code, **dict(result.args))
 
 
 @pytest.mark.parametrize("kind", CHECK_TYPES)
-async def test_what_the_parser_lets_through_is_known(kind: str) -> None:
-    async with CheckRunner() as asker:
-        for service in (*ASKED, "none"):
+async def test_every_check_type_accepted_by_the_parser_is_implemented(kind: str) -> None:
+    async with CheckRunner() as runner:
+        for service in (*SERVICES, "none"):
             async with listening(closing_handler) as port:
-                answer = await asker.run(make_check(f"checktype={kind}\n service={service}\n {WORDS}", port))
-            assert answer.code in CATALOG
+                result = await runner.run(make_check(f"checktype={kind}\n service={service}\n {OPTIONS}", port))
+            assert result.code in CATALOG
 
 
-async def test_servers_that_hang_hold_up_no_other() -> None:
-    """With five hung servers ldirectord 4.12 asked the others ten times as seldom."""
-    async with CheckRunner() as asker, listening(silent_handler) as hung, listening(fixed_reply_handler(b"OK")) as well:
-        texts = [f"service={service}\n {WORDS}" for service in ASKED for _ in range(20)]
-        waiting = [asyncio.create_task(asker.run(make_check(text, hung, timeout=60))) for text in texts]
+async def test_hung_servers_do_not_delay_other_checks() -> None:
+    """With five hung servers, ldirectord 4.12 checked the others only a tenth as often."""
+    async with (
+        CheckRunner() as runner,
+        listening(silent_handler) as hung,
+        listening(fixed_reply_handler(b"OK")) as healthy,
+    ):
+        texts = [f"service={service}\n {OPTIONS}" for service in SERVICES for _ in range(20)]
+        waiting = [asyncio.create_task(runner.run(make_check(text, hung, timeout=60))) for text in texts]
         await asyncio.sleep(0)  # all have begun
-        assert (await asker.run(make_check("service=simpletcp\n receive=OK\n request=x", well, timeout=60))).ok
+        assert (await runner.run(make_check("service=simpletcp\n receive=OK\n request=x", healthy, timeout=60))).ok
         assert not any(task.done() for task in waiting)
         for task in waiting:
             task.cancel()
         await asyncio.gather(*waiting, return_exceptions=True)
 
 
-async def test_a_server_that_never_stops_costs_little_memory() -> None:
+async def test_endless_reply_uses_bounded_memory() -> None:
     tracemalloc.start()
     for service in ("mysql", "pgsql", "ldap", "ftp", "simpletcp"):
         async with listening(flooding_handler(b"R\x3f\xff\xff\xff" + bytes(1 << 20))) as port:
-            assert not (await run_check(make_check(f"service={service}\n {WORDS}", port))).ok
-    _, most = tracemalloc.get_traced_memory()
+            assert not (await run_check(make_check(f"service={service}\n {OPTIONS}", port))).ok
+    _, peak = tracemalloc.get_traced_memory()
     tracemalloc.stop()
-    assert most < 50 << 20
+    assert peak < 50 << 20

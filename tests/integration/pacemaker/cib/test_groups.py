@@ -1,4 +1,7 @@
-"""Groups in Pacemaker's configuration: words, changes, rules. Each result is one that Pacemaker itself accepts."""
+"""Editing groups in the CIB: resource specs, members and constraints.
+
+The tests inspect the edited XML, and validate it with Pacemaker's crm_verify.
+"""
 
 from __future__ import annotations
 
@@ -24,33 +27,33 @@ SHOP = (IP, DISK, DUMMY)
 
 
 def xml(text: str) -> Element:
-    found = parse_xml(text)
-    assert found is not None
-    return found
+    element = parse_xml(text)
+    assert element is not None
+    return element
 
 
-def advice(_: PrimitiveSpec) -> Mapping[str, int]:
+def recommended_timeouts(_: PrimitiveSpec) -> Mapping[str, int]:
     return {"start": 60, "stop": 20}
 
 
 @pytest.fixture
 def cib() -> Element:
-    """With the website, and the group `shop`."""
-    made = xml(CIB_TEMPLATE.format(address=SERVICE_ADDRESS, fencing="false", agent="fence_lab"))
-    assert groups.add(made, SHOP, CibGroupSettings(name="shop"), advice) == "shop"
-    return made
+    """Return a CIB with the groups `website` and `shop`."""
+    root = xml(CIB_TEMPLATE.format(address=SERVICE_ADDRESS, fencing="false", agent="fence_lab"))
+    assert groups.add(root, SHOP, CibGroupSettings(name="shop"), recommended_timeouts) == "shop"
+    return root
 
 
-def shown(cib: Element, name: str) -> list[str]:
+def describe(cib: Element, name: str) -> list[str]:
     return groups.describe_all(cib)[name]
 
 
-def accept(cib: Element, folder: Path) -> None:
-    """Pacemaker's own judgement."""
+def assert_valid(cib: Element, folder: Path) -> None:
+    """Assert that crm_verify accepts the CIB."""
     path = folder / "cib.xml"
     path.write_text(ElementTree.tostring(cib, encoding="unicode"))
-    done = subprocess.run(["crm_verify", "--xml-file", path, "-V"], capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stderr) == (0, "")
+    result = subprocess.run(["crm_verify", "--xml-file", path, "-V"], capture_output=True, text=True, check=False)
+    assert (result.returncode, result.stderr) == (0, "")
 
 
 @pytest.mark.parametrize(
@@ -75,10 +78,10 @@ def accept(cib: Element, folder: Path) -> None:
         ("stonith:fence_ipmilan::ip=10.0.0.9::username=admin", ""),
     ],
 )
-def test_a_word_is_a_primitive_and_the_same_word_again(word: str, again: str) -> None:
-    wanted = primitives.parse(word)
-    assert primitives.from_element(primitives.build_element("x", wanted, {})) == wanted
-    assert primitives.format_spec(wanted) == (again or word)
+def test_resource_spec_round_trips_through_a_primitive(word: str, again: str) -> None:
+    spec = primitives.parse(word)
+    assert primitives.from_element(primitives.build_element("x", spec, {})) == spec
+    assert primitives.format_spec(spec) == (again or word)
 
 
 @pytest.mark.parametrize(
@@ -90,25 +93,37 @@ def test_a_word_is_a_primitive_and_the_same_word_again(word: str, again: str) ->
         ("ocf:heartbeat:Dummy::/run/x", "pcmk-word-named"),
     ],
 )
-def test_a_word_that_is_none_is_refused(word: str, code: str) -> None:
-    with pytest.raises(ControlError) as refused:
+def test_invalid_resource_spec_is_rejected(word: str, code: str) -> None:
+    with pytest.raises(ControlError) as caught:
         primitives.parse(word)
-    assert refused.value.code == code
+    assert caught.value.code == code
 
 
 @pytest.mark.needs("crm_verify")
-def test_a_new_group_has_names_times_and_rules(cib: Element, tmp_path: Path) -> None:
-    ties = {"starts-after": ["website"], "never-with": ["website"], "home": ["node2"]}
-    name = groups.add(cib, ["192.168.100.102", "httpd"], CibGroupSettings(note="for people", relations=ties), advice)
+def test_new_group_gets_ids_timeouts_and_constraints(cib: Element, tmp_path: Path) -> None:
+    relations = {"starts-after": ["website"], "never-with": ["website"], "home": ["node2"]}
+    name = groups.add(
+        cib,
+        ["192.168.100.102", "httpd"],
+        CibGroupSettings(note="for people", relations=relations),
+        recommended_timeouts,
+    )
     assert (name, list(groups.get_members(cib, name))) == ("httpd", ["httpd-ip", "httpd-service"])
-    assert shown(cib, name) == [
-        "# for people", "httpd-ip: 192.168.100.102", "    times: start 60s", "httpd-service: httpd",
-        "    times: start 60s", "httpd starts after website.", "httpd never runs where website runs.",
+    assert describe(cib, name) == [
+        "# for people",
+        "httpd-ip: 192.168.100.102",
+        "    times: start 60s",
+        "httpd-service: httpd",
+        "    times: start 60s",
+        "httpd starts after website.",
+        "httpd never runs where website runs.",
         "httpd prefers node2.",
-    ]  # fmt: skip
-    assert groups.add(cib, [DUMMY], CibGroupSettings(), advice) == "dummy", "one resource stands alone"
+    ]
+    assert groups.add(cib, [DUMMY], CibGroupSettings(), recommended_timeouts) == "dummy", (
+        "a single resource is not wrapped in a group"
+    )
     assert groups.find_element(cib, "dummy").tag == "primitive"
-    accept(cib, tmp_path)
+    assert_valid(cib, tmp_path)
 
 
 @pytest.mark.parametrize(
@@ -127,58 +142,64 @@ def test_a_new_group_has_names_times_and_rules(cib: Element, tmp_path: Path) -> 
     ],
 )  # fmt: skip
 @pytest.mark.needs("crm_verify")
-def test_a_group_changes_as_wanted_and_nothing_else(
+def test_member_edit_leaves_other_groups_and_constraints_unchanged(
     cib: Element, wanted: CibMemberEdits, words: Sequence[str], tmp_path: Path
 ) -> None:
     website = ElementTree.tostring(groups.find_element(cib, "website"))
     constraint_edit.write_relations(cib, "shop", "starts-after", ["website"])
-    assert groups.edit(cib, "shop", wanted, CibGroupSettings(), advice) == "shop"
-    assert [primitives.format_spec(one) for one in groups.get_members(cib, "shop").values()] == words
+    assert groups.edit(cib, "shop", wanted, CibGroupSettings(), recommended_timeouts) == "shop"
+    assert [primitives.format_spec(element) for element in groups.get_members(cib, "shop").values()] == words
     assert ElementTree.tostring(groups.find_element(cib, "website")) == website
     assert constraint_edit.read_relations(cib, "shop")["starts-after"] == ["website"]
-    accept(cib, tmp_path)
+    assert_valid(cib, tmp_path)
 
 
-def test_a_resource_that_only_moves_stays_the_same(cib: Element) -> None:
-    """A new one in its place would be stopped and started."""
+def test_reordered_resource_keeps_its_id(cib: Element) -> None:
+    """A new ID would make Pacemaker stop and start the resource."""
     groups.edit(
-        cib, "shop", CibMemberEdits(dropped=["shop-ip"], added=[("shop-dummy", IP)]), CibGroupSettings(), advice
+        cib,
+        "shop",
+        CibMemberEdits(dropped=["shop-ip"], added=[("shop-dummy", IP)]),
+        CibGroupSettings(),
+        recommended_timeouts,
     )
     assert list(groups.get_members(cib, "shop")) == ["shop-disk", "shop-dummy", "shop-ip"]
 
 
 @pytest.mark.needs("crm_verify")
-def test_rules_follow_a_new_name_and_go_with_the_group(cib: Element, tmp_path: Path) -> None:
+def test_constraints_follow_group_rename_and_deletion(cib: Element, tmp_path: Path) -> None:
     constraint_edit.write_relations(cib, "website", "runs-with", ["shop"])
-    assert groups.edit(cib, "shop", CibMemberEdits(), CibGroupSettings(name="store"), advice) == "store"
-    assert "website runs where store runs." in shown(cib, "website")
-    accept(cib, tmp_path)
+    assert groups.edit(cib, "shop", CibMemberEdits(), CibGroupSettings(name="store"), recommended_timeouts) == "store"
+    assert "website runs where store runs." in describe(cib, "website")
+    assert_valid(cib, tmp_path)
     groups.delete(cib, "store")
     assert groups.list_names(cib) == ["website", "power"]
-    assert not any("store" in line for line in shown(cib, "website"))
-    accept(cib, tmp_path)
+    assert not any("store" in line for line in describe(cib, "website"))
+    assert_valid(cib, tmp_path)
 
 
 @pytest.mark.needs("crm_verify")
-def test_one_resource_alone_becomes_a_group_when_another_comes(cib: Element, tmp_path: Path) -> None:
-    groups.add(cib, [DUMMY], CibGroupSettings(name="alone", relations={"home": ["node1"]}), advice)
-    name = groups.edit(cib, "alone", CibMemberEdits(added=[("alone", "httpd")]), CibGroupSettings(), advice)
+def test_standalone_primitive_becomes_a_group_when_a_member_is_added(cib: Element, tmp_path: Path) -> None:
+    groups.add(cib, [DUMMY], CibGroupSettings(name="alone", relations={"home": ["node1"]}), recommended_timeouts)
+    name = groups.edit(
+        cib, "alone", CibMemberEdits(added=[("alone", "httpd")]), CibGroupSettings(), recommended_timeouts
+    )
     assert (name, list(groups.get_members(cib, name))) == ("alone-group", ["alone", "alone-group-httpd"])
     assert constraint_edit.read_relations(cib, name)["home"] == ["node1"]
-    accept(cib, tmp_path)
+    assert_valid(cib, tmp_path)
 
 
-def test_a_rule_with_more_to_it_is_neither_shown_nor_touched(cib: Element) -> None:
-    place = cib.find(constraint_edit.CONSTRAINTS_PATH)
-    assert place is not None
+def test_complex_constraints_are_neither_listed_nor_modified(cib: Element) -> None:
+    parent = cib.find(constraint_edit.CONSTRAINTS_PATH)
+    assert parent is not None
     for text in (
         '<rsc_order id="a" first="website" then="shop" kind="Optional"/>',
         '<rsc_colocation id="b" rsc="shop" with-rsc="website" score="200"/>',
         '<rsc_order id="c"><resource_set id="s"><resource_ref id="website"/><resource_ref id="shop"/></resource_set>'
         "</rsc_order>",
     ):
-        place.append(xml(text))
-    before = ElementTree.tostring(place)
+        parent.append(xml(text))
+    before = ElementTree.tostring(parent)
     assert constraint_edit.read_relations(cib, "shop") == {
         "starts-after": [],
         "runs-with": [],
@@ -187,65 +208,74 @@ def test_a_rule_with_more_to_it_is_neither_shown_nor_touched(cib: Element) -> No
     }
     for kind in constraint_edit.RELATION_FORMS:
         constraint_edit.write_relations(cib, "shop", kind, [])
-    assert ElementTree.tostring(place) == before
+    assert ElementTree.tostring(parent) == before
 
 
 @pytest.mark.parametrize(
     ("name", "code"), [("shop", "pcmk-name-used"), ("2nd", "pcmk-name"), ("a b", "pcmk-name"), ("ä", "pcmk-name")]
 )
-def test_a_name_that_cannot_be_is_refused(cib: Element, name: str, code: str) -> None:
-    with pytest.raises(ControlError) as refused:
-        groups.add(cib, SHOP, CibGroupSettings(name=name), advice)
-    assert refused.value.code == code
+def test_invalid_or_duplicate_group_name_is_rejected(cib: Element, name: str, code: str) -> None:
+    with pytest.raises(ControlError) as caught:
+        groups.add(cib, SHOP, CibGroupSettings(name=name), recommended_timeouts)
+    assert caught.value.code == code
 
 
-def test_nothing_is_left_without_a_resource(cib: Element) -> None:
-    with pytest.raises(ControlError) as refused:
+def test_removing_all_members_is_rejected(cib: Element) -> None:
+    with pytest.raises(ControlError) as caught:
         groups.edit(
-            cib, "shop", CibMemberEdits(dropped=["shop-ip", "shop-disk", "shop-dummy"]), CibGroupSettings(), advice
+            cib,
+            "shop",
+            CibMemberEdits(dropped=["shop-ip", "shop-disk", "shop-dummy"]),
+            CibGroupSettings(),
+            recommended_timeouts,
         )
-    assert refused.value.code == "group-last-resource"
+    assert caught.value.code == "group-last-resource"
 
 
 @pytest.mark.needs("crm_verify")
-def test_each_new_part_has_a_name_of_its_own(cib: Element, tmp_path: Path) -> None:
-    """A parameter may be called as a rule is, and a renamed group leaves its rules' names behind."""
+def test_generated_ids_are_unique(cib: Element, tmp_path: Path) -> None:
+    """A parameter may have the same name as a relation, and a renamed group keeps its old constraint IDs."""
     oracle = "ocf:heartbeat:oracle::sid=X::home=/opt/oracle"
-    groups.add(cib, [oracle], CibGroupSettings(relations={"home": ["node1"]}), advice)
+    groups.add(cib, [oracle], CibGroupSettings(relations={"home": ["node1"]}), recommended_timeouts)
     constraint_edit.write_relations(cib, "shop", "starts-after", ["website"])
-    groups.edit(cib, "shop", CibMemberEdits(), CibGroupSettings(name="store"), advice)
-    groups.add(cib, [IP, DUMMY], CibGroupSettings(name="shop", relations={"starts-after": ["website"]}), advice)
-    accept(cib, tmp_path)
+    groups.edit(cib, "shop", CibMemberEdits(), CibGroupSettings(name="store"), recommended_timeouts)
+    groups.add(
+        cib, [IP, DUMMY], CibGroupSettings(name="shop", relations={"starts-after": ["website"]}), recommended_timeouts
+    )
+    assert_valid(cib, tmp_path)
 
 
 def insert(cib: Element, path: str, text: str) -> None:
-    place = cib.find(path)
-    assert place is not None
-    place.append(xml(text))
+    parent = cib.find(path)
+    assert parent is not None
+    parent.append(xml(text))
 
 
 @pytest.mark.needs("crm_verify")
-def test_what_else_names_a_group_follows_it_and_goes_with_it(cib: Element, tmp_path: Path) -> None:
+def test_tags_and_fencing_levels_follow_rename_and_deletion(cib: Element, tmp_path: Path) -> None:
     insert(cib, "configuration", '<tags><tag id="t"><obj_ref id="shop"/><obj_ref id="website"/></tag></tags>')
-    insert(cib, "configuration", '<fencing-topology><fencing-level id="l" target="node1" index="1" devices="power"/>'
-                                 "</fencing-topology>")  # fmt: skip
-    groups.edit(cib, "shop", CibMemberEdits(), CibGroupSettings(name="store"), advice)
-    accept(cib, tmp_path)
+    insert(
+        cib,
+        "configuration",
+        '<fencing-topology><fencing-level id="l" target="node1" index="1" devices="power"/></fencing-topology>',
+    )
+    groups.edit(cib, "shop", CibMemberEdits(), CibGroupSettings(name="store"), recommended_timeouts)
+    assert_valid(cib, tmp_path)
     groups.delete(cib, "store")
-    assert "The fencing level l uses power." in shown(cib, "power")
+    assert "The fencing level l uses power." in describe(cib, "power")
     groups.delete(cib, "power")
     assert cib.find("configuration/fencing-topology/*") is None
-    accept(cib, tmp_path)
+    assert_valid(cib, tmp_path)
 
 
-def test_a_rule_that_is_lost_with_a_resource_is_shown(cib: Element) -> None:
+def test_constraint_lost_with_a_replaced_member_disappears_from_the_description(cib: Element) -> None:
     insert(cib, constraint_edit.CONSTRAINTS_PATH, '<rsc_order id="o" first="shop-dummy" then="website"/>')
-    assert "website starts after shop-dummy." in shown(cib, "website")
-    groups.edit(cib, "shop", CibMemberEdits(changed={"shop-dummy": "httpd"}), CibGroupSettings(), advice)
-    assert "website starts after shop-dummy." not in shown(cib, "website")
+    assert "website starts after shop-dummy." in describe(cib, "website")
+    groups.edit(cib, "shop", CibMemberEdits(changed={"shop-dummy": "httpd"}), CibGroupSettings(), recommended_timeouts)
+    assert "website starts after shop-dummy." not in describe(cib, "website")
 
 
-def test_another_home_keeps_the_second_best_node(cib: Element) -> None:
+def test_changing_the_preferred_node_keeps_the_old_one_as_second_choice(cib: Element) -> None:
     for node, score in (("node1", 200), ("node2", 100)):
         text = f'<rsc_location id="{node}" rsc="shop" node="{node}" score="{score}"/>'
         insert(cib, constraint_edit.CONSTRAINTS_PATH, text)
@@ -255,31 +285,37 @@ def test_another_home_keeps_the_second_best_node(cib: Element) -> None:
         '<rsc_location id="r" rsc="shop" node="node3" score="300" role="Promoted"/>',
     )
     constraint_edit.write_relations(cib, "shop", "home", ["node2"])
-    place = cib.find(constraint_edit.CONSTRAINTS_PATH)
-    assert place is not None
-    assert [(one.get("node"), one.get("score")) for one in place] == [
-        ("node2", "200"), ("node1", "100"), ("node3", "300")
-    ]  # fmt: skip
+    parent = cib.find(constraint_edit.CONSTRAINTS_PATH)
+    assert parent is not None
+    assert [(element.get("node"), element.get("score")) for element in parent] == [
+        ("node2", "200"),
+        ("node1", "100"),
+        ("node3", "300"),
+    ]
 
 
-def test_what_a_resource_shares_stays(cib: Element) -> None:
-    """Agent and parameters of a template; and what the tools of Pacemaker put into sets of their own."""
+def test_edit_rejects_templated_resource_and_reuses_existing_nvpairs(cib: Element) -> None:
+    """A template's agent and parameters are shared. Pacemaker's tools put parameters into their own attribute sets."""
     insert(cib, groups.RESOURCES_PATH, '<primitive id="made" template="t"/>')
-    with pytest.raises(ControlError) as refused:
-        groups.edit(cib, "made", CibMemberEdits(changed={"made": DUMMY}), CibGroupSettings(), advice)
-    assert refused.value.code == "pcmk-template"
-    dummy = next(one for one in cib.iter("primitive") if one.get("id") == "shop-dummy")
+    with pytest.raises(ControlError) as caught:
+        groups.edit(cib, "made", CibMemberEdits(changed={"made": DUMMY}), CibGroupSettings(), recommended_timeouts)
+    assert caught.value.code == "pcmk-template"
+    dummy = next(element for element in cib.iter("primitive") if element.get("id") == "shop-dummy")
     dummy.append(xml('<instance_attributes id="b"><nvpair id="x" name="state" value="/run/x"/></instance_attributes>'))
-    word = f"{DUMMY}::state=/run/y::fake=1"
-    groups.edit(cib, "shop", CibMemberEdits(changed={"shop-dummy": word}), CibGroupSettings(), advice)
-    assert [one.get("id") for one in dummy.iter("nvpair")] == ["x", "shop-dummy-fake"]
+    spec_text = f"{DUMMY}::state=/run/y::fake=1"
+    groups.edit(
+        cib, "shop", CibMemberEdits(changed={"shop-dummy": spec_text}), CibGroupSettings(), recommended_timeouts
+    )
+    assert [element.get("id") for element in dummy.iter("nvpair")] == ["x", "shop-dummy-fake"]
 
 
-def test_comments_stay_where_they_are(cib: Element) -> None:
-    """A patch counts them: a resource would come to another place."""
+def test_xml_comments_keep_their_position(cib: Element) -> None:
+    """Positions in a CIB patch count comments, so dropping one would misplace a resource."""
     group = groups.find_element(cib, "shop")
     group.insert(0, Comment("one"))
-    groups.edit(cib, "shop", CibMemberEdits(added=[("shop-ip", "192.168.100.104")]), CibGroupSettings(), advice)
-    assert [one.get("id") for one in group] == [None, "shop-ip", "shop-ip-2", "shop-disk", "shop-dummy"]
-    again = parse_xml(ElementTree.tostring(cib, encoding="unicode"))
-    assert again is not None and len(groups.find_element(again, "shop")) == 5
+    groups.edit(
+        cib, "shop", CibMemberEdits(added=[("shop-ip", "192.168.100.104")]), CibGroupSettings(), recommended_timeouts
+    )
+    assert [element.get("id") for element in group] == [None, "shop-ip", "shop-ip-2", "shop-disk", "shop-dummy"]
+    reparsed = parse_xml(ElementTree.tostring(cib, encoding="unicode"))
+    assert reparsed is not None and len(groups.find_element(reparsed, "shop")) == 5
