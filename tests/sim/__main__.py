@@ -1,9 +1,9 @@
-"""One seed, told and made short.
+"""Run one seed of the two-node simulator and print its faults and violations.
 
     python -m tests.sim SEED [--shrink] [--all]
 
-Owns what a person types to look into a run. `--shrink`: the shortest plan that fails the same way; `--all`: the tale to
-its end, also where nothing broke. Must not know how runs are made.
+`--shrink` first reduces the plan to the shortest one that fails in the same way. `--all` prints the whole event log,
+even if no invariant was violated.
 """
 
 from __future__ import annotations
@@ -32,7 +32,8 @@ def main() -> int:
     print(f"groups {[(g.name, g.prefer) for g in config.groups]} links {[link.device for link in config.links]}")
     print(f"ping {config.pings} deadtime {config.timing.deadtime_ns // 10**6} ms, failback {config.auto_failback}")
     print(
-        f"boots {seed_plan.boot_times_ns} ppm {seed_plan.ppm} noise {seed_plan.noise} neighbours {seed_plan.has_neighbors} capable {seed_plan.supports_guard}"
+        f"boots {seed_plan.boot_times_ns} ppm {seed_plan.ppm} noise {seed_plan.noise} "
+        f"neighbours {seed_plan.has_neighbors} capable {seed_plan.supports_guard}"
     )
     print(*drill_transcript.format_faults(seed_plan), sep="\n")
     events: list[SimLogEntry] = worlds[0].log

@@ -1,4 +1,4 @@
-"""Simulated runs are recorded, and played again by engines that begin in the middle: they decide the same."""
+"""Engine checkpoints: an engine resumed in the middle of a recorded simulation must produce the same effects."""
 
 from __future__ import annotations
 
@@ -22,47 +22,49 @@ from hbcore.sim.scenario import draw_plan
 
 pytestmark = pytest.mark.system
 
-EVERY = 97  # steps; a run has some thousands
-STEP = Engine.step
+CHECKPOINT_STEPS = 97  # a run has several thousand
+ORIGINAL_STEP = Engine.step
 
 
-def recorded(happens: Callable[[], object]) -> list[list[RecordingHeader | RecordedStep]]:
-    """What each engine was told and decided meanwhile; again and again it begins anew."""
-    tapes: dict[Engine, list[RecordingHeader | RecordedStep]] = {}
+def record_engines(run: Callable[[], object]) -> list[list[RecordingHeader | RecordedStep]]:
+    """Call `run` and return each engine's recorded steps, with a checkpoint every `CHECKPOINT_STEPS` steps."""
+    recordings: dict[Engine, list[RecordingHeader | RecordedStep]] = {}
 
     def step(engine: Engine, now_ns: int, *events: Event) -> list[Effect]:
-        tape = tapes.setdefault(engine, [])
-        if len(tape) % EVERY == 0:
+        recording = recordings.setdefault(engine, [])
+        if len(recording) % CHECKPOINT_STEPS == 0:
             state = msgspec.Raw(checkpoint.encode(engine.checkpoint()))
-            tape.append(RecordingHeader("", engine.state.node_name, 0, state))
-        effects = STEP(engine, now_ns, *events)
-        tape.append(RecordedStep(now_ns, events, effects))
+            recording.append(RecordingHeader("", engine.state.node_name, 0, state))
+        effects = ORIGINAL_STEP(engine, now_ns, *events)
+        recording.append(RecordedStep(now_ns, events, effects))
         return effects
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Engine, "step", step)
-        happens()
-    return list(tapes.values())
+        run()
+    return list(recordings.values())
 
 
-def assert_the_same(happens: Callable[[], object], path: Path) -> None:
-    kinds: Counter[str] = Counter()
-    for tape in recorded(happens):
-        for part in split_by_file(tape):
+def assert_replay_is_identical(run: Callable[[], object], path: Path) -> None:
+    effect_counts: Counter[str] = Counter()
+    for recording in record_engines(run):
+        for part in split_by_file(recording):
             path.write_bytes(RecordingEncoder().encode(part))
-            played = replay_recording(path)
-            assert played.is_identical, played.first or played.broke
-            kinds.update(type(one).__name__ for step in part if isinstance(step, RecordedStep) for one in step.effects)
-    assert kinds["PublishReport"] and kinds["RunOperation"] and kinds["PersistState"]
+            result = replay_recording(path)
+            assert result.is_identical, result.first or result.broke
+            effect_counts.update(
+                type(effect).__name__ for step in part if isinstance(step, RecordedStep) for effect in step.effects
+            )
+    assert effect_counts["PublishReport"] and effect_counts["RunOperation"] and effect_counts["PersistState"]
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_two_nodes(seed: int, tmp_path: Path) -> None:
-    assert_the_same(lambda: run_plan(draw_plan(seed)), tmp_path / "it.gz")
+def test_two_node_run_replays_identically_from_checkpoints(seed: int, tmp_path: Path) -> None:
+    assert_replay_is_identical(lambda: run_plan(draw_plan(seed)), tmp_path / "it.gz")
 
 
 @pytest.mark.parametrize("nodes", (3, 5))
-def test_a_majority(nodes: int, tmp_path: Path) -> None:
-    assert_the_same(
+def test_majority_run_replays_identically_from_checkpoints(nodes: int, tmp_path: Path) -> None:
+    assert_replay_is_identical(
         lambda: run_cluster(with_fence_devices(build_cluster(nodes, groups=2, heavy=1)), nodes), tmp_path / "it.gz"
     )

@@ -1,4 +1,4 @@
-"""Health and alerts of simulated clusters, judged against what really runs."""
+"""Health states and alerts of simulated clusters, compared with what is actually running."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.support.daemon.incidents import IncidentCollector
 from tests.support.sim.health_observer import HealthObserver, status_of
 
 
-def booted(config: ClusterConfig) -> SimWorld:
+def boot_cluster(config: ClusterConfig) -> SimWorld:
     world = SimWorld(
         config, MajorityChecker(), seed=1, ppm=(0.0,) * len(config.nodes), offset_ns=(0,) * len(config.nodes)
     )
@@ -29,84 +29,84 @@ def booted(config: ClusterConfig) -> SimWorld:
     return world
 
 
-def settled(config: ClusterConfig) -> SimWorld:
-    world = booted(config)
+def start_healthy_cluster(config: ClusterConfig) -> SimWorld:
+    world = boot_cluster(config)
     world.run(5)
-    assert [result.state for result in results(world)] == ["ok"] * len(config.nodes)
+    assert [result.state for result in health_by_node(world)] == ["ok"] * len(config.nodes)
     return world
 
 
-def results(world: SimWorld) -> list[ClusterHealth]:
+def health_by_node(world: SimWorld) -> list[ClusterHealth]:
     return [evaluate_health(status) for machine in world.machines if (status := status_of(machine))]
 
 
-def codes(result: ClusterHealth) -> set[tuple[str, str]]:
+def problem_codes(result: ClusterHealth) -> set[tuple[str, str]]:
     return {(problem.code, problem.about) for problem in result.problems}
 
 
-def alerts(world: SimWorld, seconds: int, planned: tuple[str, ...] = (), sender: int = 0) -> list[Incident]:
-    """Run the cluster, and return the alerts that machine number `sender` sends meanwhile."""
-    watch, sent = IncidentCollector(planned), list[Incident]()
+def collect_alerts(world: SimWorld, seconds: int, planned: tuple[str, ...] = (), sender: int = 0) -> list[Incident]:
+    """Run the cluster and return the alerts that the machine with index `sender` sends during that time."""
+    collector, sent = IncidentCollector(planned), list[Incident]()
     for _ in range(seconds):
         world.run(1)
         if status := status_of(world.machines[sender]):
-            sent += [incident for _, incident in watch.observe(status, 1)]
+            sent += [incident for _, incident in collector.observe(status, 1)]
     return sent
 
 
 def test_failed_witness_disk_is_a_warning_on_every_node() -> None:
-    world = settled(with_fence_devices(build_cluster(3, witnesses=1, heavy=1)))
+    world = start_healthy_cluster(with_fence_devices(build_cluster(3, witnesses=1, heavy=1)))
     world.machines[2].disk_full = True
     world.run(2)
-    assert [(r.state, codes(r)) for r in results(world)] == [("warning", {("alarm-disk", "node3")})] * 3
-    assert [incident.alarms[0].code for incident in alerts(world, 8)] == ["alarm-disk"]
+    assert [(r.state, problem_codes(r)) for r in health_by_node(world)] == [("warning", {("alarm-disk", "node3")})] * 3
+    assert [incident.alarms[0].code for incident in collect_alerts(world, 8)] == ["alarm-disk"]
     world.machines[2].disk_full = False
     world.run(2)
-    assert [result.state for result in results(world)] == ["ok"] * 3
+    assert [result.state for result in health_by_node(world)] == ["ok"] * 3
 
 
 def test_lost_standby_is_a_warning_and_lost_owner_is_critical() -> None:
-    world = settled(build_cluster(3, witnesses=1, heavy=1))
-    assert results(world)[0].manual_failover == ["mysqld0"], "without fencing, an operator confirms a takeover"
+    world = start_healthy_cluster(build_cluster(3, witnesses=1, heavy=1))
+    assert health_by_node(world)[0].manual_failover == ["mysqld0"], "without fencing, an operator confirms a takeover"
     world.machines[1].power_off()
     world.run(2)
-    for result in results(world):
-        assert result.state == "warning" and ("failover-no-standby", "mysqld0") in codes(result)
+    for result in health_by_node(world):
+        assert result.state == "warning" and ("failover-no-standby", "mysqld0") in problem_codes(result)
     world.machines[1].boot()
     world.run(5)
     world.machines[0].power_off()
     world.run(2)
-    assert [result.state for result in results(world)] == ["critical"] * 2
+    assert [result.state for result in health_by_node(world)] == ["critical"] * 2
 
 
 def test_witness_ignores_ping_nodes() -> None:
-    world = settled(with_ping_node(build_cluster(3, witnesses=1)))
+    world = start_healthy_cluster(with_ping_node(build_cluster(3, witnesses=1)))
     world.network.pings_cut.add(2)
     world.run(world.config.timing.deadping_ns / SECOND + 2)
-    assert [result.state for result in results(world)] == ["ok"] * 3
+    assert [result.state for result in health_by_node(world)] == ["ok"] * 3
     world.network.pings_cut.add(1)
     world.run(world.config.timing.deadping_ns / SECOND + 2)
-    assert ("peer-alarm-ping", "node2") in codes(results(world)[0])
+    assert ("peer-alarm-ping", "node2") in problem_codes(health_by_node(world)[0])
 
 
 def test_group_that_runs_nowhere_sends_an_alert_without_any_alarm() -> None:
-    world = settled(build_cluster(3, witnesses=1, heavy=1))
+    world = start_healthy_cluster(build_cluster(3, witnesses=1, heavy=1))
     assert world.machines[0].run_command("standby", "node2") == ""
     world.run(1)
     world.machines[0].request_shutdown()
-    (incident,) = alerts(world, 30, planned=("node2",), sender=1)
+    (incident,) = collect_alerts(world, 30, planned=("node2",), sender=1)
     assert world.active_nodes("mysqld0") == []
     assert (incident.subject, [alarm.code for alarm in incident.alarms]) == ("mysqld0", [GROUP_DOWN])
 
 
 @pytest.mark.system
 def test_slow_start_and_planned_move_send_no_alert() -> None:
-    world = booted(majority_scenario.with_constraint(build_cluster(3, groups=2, heavy=2), "after"))
+    world = boot_cluster(majority_scenario.with_constraint(build_cluster(3, groups=2, heavy=2), "after"))
     for machine in world.machines:
         machine.agents["mysqld0", "mysqld"] = AgentBehavior(start_ns=25 * SECOND)
-    assert alerts(world, 32) == [] and world.active_nodes("mysqld1")
+    assert collect_alerts(world, 32) == [] and world.active_nodes("mysqld1")
     world.machines[0].run_command("group-move", "node3", "mysqld0")
-    assert alerts(world, 32) == [] and world.active_nodes("mysqld0") == [2]
+    assert collect_alerts(world, 32) == [] and world.active_nodes("mysqld0") == [2]
 
 
 @pytest.mark.timeout(1800)
@@ -115,14 +115,14 @@ def test_slow_start_and_planned_move_send_no_alert() -> None:
 def test_health_is_not_ok_while_a_service_is_down_or_duplicated(mode: str, runs: int) -> None:
     observers: list[HealthObserver] = []
 
-    def watch(world: SimWorld) -> None:
+    def attach_observer(world: SimWorld) -> None:
         observers.append(HealthObserver(world))
 
     for seed in range(runs):
         if mode == "majority":
-            majority_scenario.run_seed(seed, watch)
+            majority_scenario.run_seed(seed, attach_observer)
         else:
-            run_plan(scenario.draw_plan(seed), on_start=watch)
+            run_plan(scenario.draw_plan(seed), on_start=attach_observer)
     assert [(seed, observer.violations) for seed, observer in enumerate(observers) if observer.violations] == []
     counts = sum((observer.counts for observer in observers), Counter[str]())
     assert counts["ok"] and counts["faulty"], counts

@@ -1,4 +1,7 @@
-"""A group at rest is not looked at: the cluster decides as one whose engines look at every group with every event."""
+"""Skipping idle groups must not change the engine's decisions.
+
+Each seed's event log is compared with that of engines that evaluate every group on every event.
+"""
 
 from __future__ import annotations
 
@@ -15,28 +18,28 @@ pytestmark = pytest.mark.system
 SEEDS = [pytest.param(seed, marks=pytest.mark.system if seed >= 3 else ()) for seed in range(24)]
 
 
-def _happened(seed: int) -> list[object]:
+def _run_event_log(seed: int) -> list[object]:
     worlds: list[SimWorld] = []
     run_plan(draw_plan(seed), on_start=worlds.append)
     return list(worlds[0].log)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_it_decides_the_same(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    looks = [0, 0]
-    awake = Engine._awake_groups
+def test_skipping_idle_groups_does_not_change_the_event_log(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    evaluations = [0, 0]
+    awake_groups = Engine._awake_groups
 
-    def seldom(engine: Engine, named: set[str], now_ns: int) -> list[Group]:
-        found = awake(engine, named, now_ns)
-        looks[0] += len(found)
-        return found
+    def select_awake(engine: Engine, named: set[str], now_ns: int) -> list[Group]:
+        groups = awake_groups(engine, named, now_ns)
+        evaluations[0] += len(groups)
+        return groups
 
-    def always(engine: Engine, named: set[str], now_ns: int) -> list[Group]:
-        looks[1] += len(engine.state.groups)
+    def select_all(engine: Engine, named: set[str], now_ns: int) -> list[Group]:
+        evaluations[1] += len(engine.state.groups)
         return list(engine.state.groups.values())
 
-    monkeypatch.setattr(Engine, "_awake_groups", seldom)
-    rested = _happened(seed)
-    monkeypatch.setattr(Engine, "_awake_groups", always)
-    assert rested == _happened(seed)
-    assert looks[0] < looks[1]
+    monkeypatch.setattr(Engine, "_awake_groups", select_awake)
+    log_with_skipping = _run_event_log(seed)
+    monkeypatch.setattr(Engine, "_awake_groups", select_all)
+    assert log_with_skipping == _run_event_log(seed)
+    assert evaluations[0] < evaluations[1]

@@ -1,7 +1,7 @@
-"""Recorded incidents, played again: the engine decides the same, every time.
+"""Replay recorded incidents: the engine must reproduce the recorded decisions every time.
 
-Each folder of tests/data/incidents is one; all recordings in it are played. Where a decision was changed on purpose:
-`python -m tests.tools.record_incidents --accept FILE`, or without `--accept` to record the ten of the lab anew.
+Each directory in tests/data/incidents holds the recordings of one incident. After an intended change of behavior, run
+`python -m tests.tools.record_incidents --accept FILE`, or omit `--accept` to record the ten lab incidents again.
 """
 
 from __future__ import annotations
@@ -13,16 +13,21 @@ from tests.tools.record_incidents import INCIDENTS, INCIDENTS_DIR, replay_record
 NAMES = sorted(path.name for path in INCIDENTS_DIR.iterdir())
 
 
-def test_there_are_ten_at_least() -> None:
+def test_all_ten_lab_incidents_are_recorded() -> None:
     assert set(INCIDENTS) <= set(NAMES) and len(INCIDENTS) == 10
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_the_same_decisions_every_time(name: str) -> None:
-    first = replay_recordings(INCIDENTS_DIR / name)
-    for path, one in first.items():
-        assert one.is_identical, f"{name}/{path}: {one.first or one.broke}"
-    assert replay_recordings(INCIDENTS_DIR / name) == first
+def test_replay_reproduces_the_recorded_decisions(name: str) -> None:
+    results = replay_recordings(INCIDENTS_DIR / name)
+    for path, result in results.items():
+        assert result.is_identical, f"{name}/{path}: {result.first or result.broke}"
+    assert replay_recordings(INCIDENTS_DIR / name) == results
     if incident := INCIDENTS.get(name):
-        decided = [one.code for path, told in first.items() if path.startswith(incident.node) for one in told.decisions]
-        assert incident.code in decided
+        codes = [
+            decision.code
+            for path, result in results.items()
+            if path.startswith(incident.node)
+            for decision in result.decisions
+        ]
+        assert incident.code in codes

@@ -1,4 +1,7 @@
-"""Random runs with configuration edits, services at boot, failing stops and rolled-back disks."""
+"""Random runs with configuration edits, services started at boot, failing stops and rolled-back disks.
+
+The simulator's invariant checker must report no violation.
+"""
 
 from __future__ import annotations
 
@@ -10,10 +13,10 @@ from hbcore.sim import lifecycle_scenario
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("runs", [pytest.param(6, marks=pytest.mark.system), pytest.param(200, marks=pytest.mark.slow)])
 def test_database_never_runs_twice_and_the_cluster_converges(runs: int) -> None:
-    broken = {
-        seed: played.violations[0] for seed in range(runs) if (played := lifecycle_scenario.run_seed(seed)).violations
+    violations = {
+        seed: result.violations[0] for seed in range(runs) if (result := lifecycle_scenario.run_seed(seed)).violations
     }
-    assert broken == {}
+    assert violations == {}
 
 
 @pytest.mark.system

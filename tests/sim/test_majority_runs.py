@@ -1,4 +1,4 @@
-"""Drawn runs of three to seven nodes: never two owners, and one again when all is mended."""
+"""Random runs of three to seven nodes: never two owners, and one owner again after all faults are repaired."""
 
 from __future__ import annotations
 
@@ -18,17 +18,24 @@ from hbcore.sim.majority_scenario import FAULTS, MajorityRunResult
     "runs", [2, pytest.param(24, marks=pytest.mark.system), pytest.param(200, marks=pytest.mark.slow)]
 )
 @pytest.mark.parametrize("play", [majority_scenario.run_seed, membership_scenario.run_seed], ids=["many", "changes"])
-def test_one_owner_whatever_breaks(play: Callable[[int], MajorityRunResult], runs: int) -> None:
-    """`python -m hbcore.sim.majority_scenario SEED` replays one run. `changes`: the node list changes too."""
+def test_majority_cluster_keeps_a_single_owner_under_random_faults(
+    play: Callable[[int], MajorityRunResult], runs: int
+) -> None:
+    """The "changes" variant also adds and removes nodes.
+
+    `python -m hbcore.sim.majority_scenario SEED` replays one run.
+    """
     counts = Counter[str]()
-    broken = list[str]()
+    violations = list[str]()
     with ProcessPoolExecutor(len(os.sched_getaffinity(0)) if runs > 100 else 1) as pool:
-        for played in pool.map(play, range(runs), chunksize=4):
-            counts += played.counts
-            broken += [f"seed {played.seed}, {played.nodes} nodes: {one}" for one in played.violations[:1]]
-    assert broken == []
+        for result in pool.map(play, range(runs), chunksize=4):
+            counts += result.counts
+            violations += [
+                f"seed {result.seed}, {result.nodes} nodes: {violation}" for violation in result.violations[:1]
+            ]
+    assert violations == []
     assert play is majority_scenario.run_seed or counts["went on"] > 10 * counts["stopped and started"] > -1, counts
-    struck = [kind.__name__[1:] for kind in FAULTS]
+    fault_names = [kind.__name__[1:] for kind in FAULTS]
     assert runs < 100 or all(
-        counts[f"fault {kind}"] >= runs / (40 if play is membership_scenario.run_seed else 20) for kind in struck
+        counts[f"fault {kind}"] >= runs / (40 if play is membership_scenario.run_seed else 20) for kind in fault_names
     ), counts

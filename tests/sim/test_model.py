@@ -1,5 +1,7 @@
-"""The model check: what fits into a minute of it, proof that it can fail, and that it speaks of the same engine as the
-simulator. The whole of it is `python -m tests.sim.model`.
+"""The quick searches of the model check, and tests of the checker itself.
+
+The searches may find only the documented protection gaps. Mutants show that the check can fail, and comparisons with
+live nodes and the simulator show that it models the real engine. `python -m tests.sim.model` runs all searches.
 """
 
 from __future__ import annotations
@@ -29,83 +31,86 @@ from tests.sim.model.runs import QUICK_SEARCHES, SearchSpec, build_specs
 from tests.sim.model.search import Finding, SearchResult
 
 
-def found(result: SearchResult) -> list[str]:
+def format_findings(result: SearchResult) -> list[str]:
     return [f"{f.hole or 'NO HOLE'} {f.what}: " + " ".join(f"t{t} {e}" for t, e in f.path) for f in result.findings]
 
 
-# -- what is found -----------------------------------------------------------------------------------------------------
+# -- Searches ----------------------------------------------------------------------------------------------------------
 
 
 @pytest.fixture(scope="module")
 def asked() -> dict[object, TransitionCache]:
-    """What the searches of a family asked of the engine, as it is."""
+    """Return the transition caches of the unmodified engine, by search family."""
     return defaultdict(TransitionCache)
 
 
-def tier(run: SearchSpec) -> list[pytest.MarkDecorator]:
-    """Searches with two faults take much longer, so `make test-system` runs them for one topology only."""
+def search_marks(run: SearchSpec) -> list[pytest.MarkDecorator]:
+    """Return a search's marks. Two faults take much longer, so `make test-system` searches them on T1 only."""
     return [pytest.mark.system if run.faults <= 1 or run.topology == "T1" else pytest.mark.slow]
 
 
 @pytest.mark.parametrize(
     "run",
-    [pytest.param(run, marks=tier(run)) for run in QUICK_SEARCHES],
+    [pytest.param(run, marks=search_marks(run)) for run in QUICK_SEARCHES],
     ids=[run.name for run in QUICK_SEARCHES],
 )
-def test_only_the_holes_are_found(run: SearchSpec, asked: dict[object, TransitionCache]) -> None:
+def test_search_finds_only_documented_protection_gaps(run: SearchSpec, asked: dict[object, TransitionCache]) -> None:
     result = run.search(asked[run.family])
     assert result.states > 700
-    assert {f.hole for f in result.findings} <= run.excused_gaps, found(result)
+    assert {f.hole for f in result.findings} <= run.excused_gaps, format_findings(result)
     if run.kind != "light" and run.faults == 2:
-        assert {"H1", "H4"} <= {f.hole for f in result.findings}, "the known holes must be seen"
+        assert {"H1", "H4"} <= {f.hole for f in result.findings}, "the search must find the known protection gaps"
 
 
 @pytest.mark.slow
-def test_what_is_given_away_unheard_is_not_taken_back_before_the_other_can_notice() -> None:
-    result = GIVEN_UNHEARD.search()
-    assert not result.findings, found(result)
+def test_unheard_release_is_not_reclaimed_before_the_peer_can_notice() -> None:
+    result = UNHEARD_RELEASE_SEARCH.search()
+    assert not result.findings, format_findings(result)
 
 
-GIVEN_UNHEARD = replace(
+UNHEARD_RELEASE_SEARCH = replace(
     SearchSpec("T1", "web", 2, 1), allowed=frozenset({"break wire A>B", "break card A", "heal card A"})
 )
 CUTS = frozenset({"break wire A>B", "break wire B>A", "break pair"})
 
 
 @pytest.mark.system
-def test_three_cuts_split_a_light_group_and_that_is_h2() -> None:
-    """All direct paths cut while both reach the ping node."""
+def test_three_cuts_split_a_non_exclusive_group_in_gap_h2() -> None:
+    """All direct paths are cut while both nodes still reach the ping node."""
     result = replace(SearchSpec("T1", "light", 3, 0), allowed=CUTS).search()
-    assert {f.hole for f in result.findings} == {"H2"}, found(result)
+    assert {f.hole for f in result.findings} == {"H2"}, format_findings(result)
 
 
 @pytest.mark.system
-def test_without_a_ping_node_a_full_cut_splits_and_that_is_h3() -> None:
+def test_partition_without_ping_node_splits_the_group_in_gap_h3() -> None:
     for run in build_specs("light", 2, 0, has_ping_node=False):
         result = run.search()
-        assert {f.hole for f in result.findings} == {"H3"}, found(result)
+        assert {f.hole for f in result.findings} == {"H3"}, format_findings(result)
 
 
-# -- a checker that cannot fail is worthless ---------------------------------------------------------------------------
+# -- Mutants: the check must be able to fail ---------------------------------------------------------------------------
 
 
-def without(*rows: str) -> Callable[[pytest.MonkeyPatch], None]:
+def remove_rows(*rows: str) -> Callable[[pytest.MonkeyPatch], None]:
     def patch(monkeypatch: pytest.MonkeyPatch) -> None:
-        for half in ("OWNER_ROWS", "NON_OWNER_ROWS"):
+        for table in ("OWNER_ROWS", "NON_OWNER_ROWS"):
             monkeypatch.setattr(
-                two_node_table, half, tuple(r for r in getattr(two_node_table, half) if r.name not in rows)
+                two_node_table, table, tuple(r for r in getattr(two_node_table, table) if r.name not in rows)
             )
 
     return patch
 
 
-def no_control_asked(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each backs the other: who has no control does not ask, so it never learns that the address is free (row S0)."""
-    without("S4")(monkeypatch)
+def ignore_connectivity(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Remove both row S4 and the probe suppression, because each makes up for the other.
+
+    A node without connectivity does not probe, so it never learns that the address is free and waits in row S0.
+    """
+    remove_rows("S4")(monkeypatch)
     monkeypatch.setattr(Engine, "_is_probing_suppressed", lambda engine, group, now_ns: False)
 
 
-def never_claims(monkeypatch: pytest.MonkeyPatch) -> None:
+def disable_claims(monkeypatch: pytest.MonkeyPatch) -> None:
     rows = (
         DecisionRow(r.name, r.condition, TableAction.WAIT) if r.name == "S5" else r
         for r in two_node_table.NON_OWNER_ROWS
@@ -113,56 +118,62 @@ def never_claims(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(two_node_table, "NON_OWNER_ROWS", tuple(rows))
 
 
-def taken_back_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def disable_release_hold_off(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ownership_transfer, "VETO_INTERVAL_NS", -address_probe.ROUND_NS)
 
 
-def lease_without_end(monkeypatch: pytest.MonkeyPatch) -> None:
-    def until(now_ns: int, length_ns: int, evidence: LeaseEvidence, *, alone: bool, has_ping_target: bool) -> int:
+def disable_lease_expiry(monkeypatch: pytest.MonkeyPatch) -> None:
+    def always_renew(
+        now_ns: int, length_ns: int, evidence: LeaseEvidence, *, alone: bool, has_ping_target: bool
+    ) -> int:
         return now_ns + length_ns
 
-    monkeypatch.setattr(leases, "compute_lease_expiry", until)
+    monkeypatch.setattr(leases, "compute_lease_expiry", always_renew)
 
 
-def gate_always_open(monkeypatch: pytest.MonkeyPatch) -> None:
+def disable_gate(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(SimKernel, "is_answering", lambda kernel, group, ip, now_ns: ip in kernel.addresses)
 
 
-MENDED = CUTS | {"heal wire A>B", "heal wire B>A"}
+CUTS_AND_REPAIRS = CUTS | {"heal wire A>B", "heal wire B>A"}
 MUTANTS = {
-    "no O2": (without("O2"), replace(SearchSpec("T1", "light", 3, 2, failback=False), allowed=MENDED), "two-for-ever"),
-    "no O3": (without("O3"), SearchSpec("T1", "light", 1, 0), "idle"),
-    "no O4": (without("O4"), SearchSpec("T1", "light", 1, 0), "idle"),
-    "no S4": (no_control_asked, SearchSpec("T2", "light", 1, 0), "outage"),
-    "no S6": (without("S6"), SearchSpec("T3b", "light", 2, 0), "two-apart"),
-    "no S7": (without("S7"), SearchSpec("T2", "bare", 1, 0), "two-visible"),
-    "S5 waits": (never_claims, SearchSpec("T1", "light", 1, 0), "idle"),
-    "taken back at once": (taken_back_at_once, GIVEN_UNHEARD, "restless"),
-    "lease without end": (lease_without_end, SearchSpec("T3b", "light", 2, 0), "two-apart"),
-    "gate always open": (gate_always_open, SearchSpec("T1", "light", 2, 0), "two-apart"),
+    "no O2": (
+        remove_rows("O2"),
+        replace(SearchSpec("T1", "light", 3, 2, failback=False), allowed=CUTS_AND_REPAIRS),
+        "two-for-ever",
+    ),
+    "no O3": (remove_rows("O3"), SearchSpec("T1", "light", 1, 0), "idle"),
+    "no O4": (remove_rows("O4"), SearchSpec("T1", "light", 1, 0), "idle"),
+    "no S4": (ignore_connectivity, SearchSpec("T2", "light", 1, 0), "outage"),
+    "no S6": (remove_rows("S6"), SearchSpec("T3b", "light", 2, 0), "two-apart"),
+    "no S7": (remove_rows("S7"), SearchSpec("T2", "bare", 1, 0), "two-visible"),
+    "S5 waits": (disable_claims, SearchSpec("T1", "light", 1, 0), "idle"),
+    "taken back at once": (disable_release_hold_off, UNHEARD_RELEASE_SEARCH, "restless"),
+    "lease without end": (disable_lease_expiry, SearchSpec("T3b", "light", 2, 0), "two-apart"),
+    "gate always open": (disable_gate, SearchSpec("T1", "light", 2, 0), "two-apart"),
 }
 
 
 @pytest.mark.system
 @pytest.mark.parametrize("name", MUTANTS)
-def test_a_rule_taken_away_is_missed(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
-    patch, run, what = MUTANTS[name]
+def test_search_finds_a_violation_when_a_rule_is_removed(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
+    patch, run, verdict = MUTANTS[name]
     patch(monkeypatch)
-    bad = run.find_first_violation()
-    assert bad is not None and bad.what == what, bad
+    finding = run.find_first_violation()
+    assert finding is not None and finding.what == verdict, finding
 
 
-# -- the states that are written down are those of the engine ----------------------------------------------------------
+# -- The encoded states match the engine's -----------------------------------------------------------------------------
 
 
-def test_no_field_of_the_engine_is_forgotten() -> None:
-    assert not find_unknown_fields(), "say in tests/sim/model/fields.py how it is written down"
+def test_every_engine_field_has_an_encoding() -> None:
+    assert not find_unknown_fields(), "declare the encoding of these fields in tests/sim/model/fields.py"
 
 
-def test_the_timing_is_one_that_the_lease_accepts_and_a_tick_is_a_beat() -> None:
+def test_model_timing_is_valid_and_timeouts_fall_between_ticks() -> None:
     lease = compute_lease_timing(TIMING)
     assert lease.keepalive_ns == TICK_NS and lease.lease_ns % TICK_NS and lease.deadtime_ns % TICK_NS
-    assert (lease.lease_ns // TICK_NS, lease.deadtime_ns // TICK_NS) == (2, 4)  # the first tick after each: 3 and 5
+    assert (lease.lease_ns // TICK_NS, lease.deadtime_ns // TICK_NS) == (2, 4)  # they expire in ticks 3 and 5
 
 
 @pytest.mark.slow
@@ -170,70 +181,75 @@ def test_the_timing_is_one_that_the_lease_accepts_and_a_tick_is_a_beat() -> None
     "run",
     [SearchSpec("T1", "light", 0, 0), SearchSpec("T2", "heavy", 0, 0, first_node=1), SearchSpec("T3b", "bare", 0, 0)],
 )
-def test_a_pair_made_anew_each_tick_does_what_a_living_pair_does(run: SearchSpec) -> None:
-    """Both play the same random faults: after each tick the living nodes, written down, are the states of the model."""
+def test_pair_decoded_on_each_tick_matches_a_live_pair(run: SearchSpec) -> None:
+    """Both get the same random faults. After each tick, the encoded live nodes must equal the model's states."""
     with run.build_settings().patch_engine():
         pair = run.build_pair()
         for seed in range(25):
-            _walk(pair, random.Random(seed))
+            _compare_random_walk(pair, random.Random(seed))
 
 
-def _walk(pair: PairModel, chance: random.Random, ticks: int = 120) -> None:
+def _compare_random_walk(pair: PairModel, rng: random.Random, ticks: int = 120) -> None:
     nodes, now, state = pair.settle(), NOW_NS, pair.start
-    said = list(nodes[1 - pair.first_node].sent)
-    stopped = [0, 0]
+    in_flight = list(nodes[1 - pair.first_node].sent)
+    frozen_ticks = [0, 0]
     for _ in range(ticks):
-        event = _event(pair, state, chance, stopped)
+        event = _pick_event(pair, state, rng, frozen_ticks)
         if event is not None:
             state = pair.apply_event(state, event)
-            said = _strike(pair, nodes, event, now, said)
+            in_flight = _apply_to_live_nodes(pair, nodes, event, now, in_flight)
         state = pair.tick(state)
         now += TICK_NS
-        tick_nodes(nodes, now, pair.first_node, pair.topology.reachability(state.broken), said)
-        said = list(nodes[1 - pair.first_node].sent)
-        for number, node in enumerate(nodes):
+        tick_nodes(nodes, now, pair.first_node, pair.topology.reachability(state.broken), in_flight)
+        in_flight = list(nodes[1 - pair.first_node].sent)
+        for index, node in enumerate(nodes):
             code, _ = pair.codec.encode(node)
-            assert code == pair.codes[state[number]]
-            stopped[number] = stopped[number] + 1 if node.run_state is RunState.FROZEN else 0
+            assert code == pair.codes[state[index]]
+            frozen_ticks[index] = frozen_ticks[index] + 1 if node.run_state is RunState.FROZEN else 0
 
 
-def _event(pair: PairModel, state: pairs.PairState, chance: random.Random, stopped: list[int]) -> FaultEvent | None:
-    """None is kept stopped for so long that it only counts as long."""
-    for number, length in enumerate(stopped):
-        if length > MAX_AGE_TICKS - 4:
-            return FaultEvent("thaw", number)
-    if chance.random() > 0.12:
+def _pick_event(
+    pair: PairModel, state: pairs.PairState, rng: random.Random, frozen_ticks: list[int]
+) -> FaultEvent | None:
+    """Pick a random event or None. A frozen node is thawed before its ages reach the encoding's cap."""
+    for index, ticks in enumerate(frozen_ticks):
+        if ticks > MAX_AGE_TICKS - 4:
+            return FaultEvent("thaw", index)
+    if rng.random() > 0.12:
         return None
-    return chance.choice([*pair.possible_faults(state), *pair.possible_heals(state), *pair.possible_heals(state)])
+    return rng.choice([*pair.possible_faults(state), *pair.possible_heals(state), *pair.possible_heals(state)])
 
 
-def _strike(
-    pair: PairModel, nodes: tuple[ModelNode, ModelNode], event: FaultEvent, now: int, said: list[Heartbeat]
+def _apply_to_live_nodes(
+    pair: PairModel, nodes: tuple[ModelNode, ModelNode], event: FaultEvent, now: int, in_flight: list[Heartbeat]
 ) -> list[Heartbeat]:
-    what, which = event
-    if what in ("break", "heal"):
-        return said
-    node, other = nodes[which], nodes[1 - which]
-    if what == "off":
+    action, target = event
+    if action in ("break", "heal"):
+        return in_flight
+    node, peer = nodes[target], nodes[1 - target]
+    if action == "off":
         node.power_off()
-    elif what == "boot":
+    elif action == "boot":
         node.boot(now)
-        if other.pulse is not None:
-            pair.codec.apply_peer_reboot(other)
-        if which == pair.first_node:  # what is on its way speaks to the life before
-            return [replace(b, header=replace(b.header, echoes=tuple(map(_before, b.header.echoes)))) for b in said]
+        if peer.pulse is not None:
+            pair.codec.apply_peer_reboot(peer)
+        if target == pair.first_node:  # heartbeats in flight echo the previous incarnation
+            return [
+                replace(b, header=replace(b.header, echoes=tuple(map(_echo_of_previous_incarnation, b.header.echoes))))
+                for b in in_flight
+            ]
     else:
-        node.run_state = {"freeze": RunState.FROZEN, "thaw": RunState.PULSE_FIRST}.get(what, RunState.DAEMON_FIRST)
-    return said
+        node.run_state = {"freeze": RunState.FROZEN, "thaw": RunState.PULSE_FIRST}.get(action, RunState.DAEMON_FIRST)
+    return in_flight
 
 
-def _before(echo: Echo) -> Echo:
+def _echo_of_previous_incarnation(echo: Echo) -> Echo:
     return replace(echo, nonce=echo.nonce - 10)
 
 
-# -- and what is found happens in the simulator, too -------------------------------------------------------------------
+# -- The findings also occur in the simulator --------------------------------------------------------------------------
 
-PLAYED = [
+REPLAYED_SEARCHES = [
     (
         replace(SearchSpec("T1", "heavy", 2, 0), allowed=frozenset({"freeze A", "break pair", "break card A"})),
         {"H1", "H4"},
@@ -246,37 +262,42 @@ PLAYED = [
 @pytest.mark.system
 @pytest.mark.parametrize(
     ("run", "holes"),
-    [pytest.param(run, holes, marks=pytest.mark.slow if run.topology == "T2" else ()) for run, holes in PLAYED],
-    ids=[run.name for run, _ in PLAYED],
+    [
+        pytest.param(run, holes, marks=pytest.mark.slow if run.topology == "T2" else ())
+        for run, holes in REPLAYED_SEARCHES
+    ],
+    ids=[run.name for run, _ in REPLAYED_SEARCHES],
 )
-def test_a_path_to_each_hole_splits_the_simulated_cluster(run: SearchSpec, holes: set[str]) -> None:
-    """At one of ten moments between two beats: a tick of the model is all that time. The last event may have to come a
-    tick sooner: an urgent beat is heard at once there, and in the next tick here.
+def test_path_to_each_protection_gap_causes_two_owners_in_the_simulator(run: SearchSpec, holes: set[str]) -> None:
+    """Each path is tried at ten offsets, because one tick of the model covers a whole heartbeat interval.
+
+    The last event is also tried one tick earlier: an urgent heartbeat arrives immediately in the simulator, but in the
+    next tick in the model.
     """
     splits = [f for f in run.search().findings if f.what.startswith("two")]
-    moments = [(early, tenth) for early in (0, 1) for tenth in range(10)]
-    assert {f.hole for f in splits if any(_overlaps(run, f, *moment) for moment in moments)} == holes
+    timings = [(early, tenth) for early in (0, 1) for tenth in range(10)]
+    assert {f.hole for f in splits if any(_causes_excused_overlap(run, f, *moment) for moment in timings)} == holes
 
 
-def _overlaps(run: SearchSpec, finding: Finding, early: int, tenth: int) -> bool:
+def _causes_excused_overlap(run: SearchSpec, finding: Finding, early: int, tenth: int) -> bool:
     *before, (tick, event) = finding.path
-    _, judge = replay_path(run, [*before, (tick - early, event)], offset_ns=tenth * TICK_NS // 10, seconds=6)
-    return bool(judge.overlaps) and not judge.violations
+    _, checker = replay_path(run, [*before, (tick - early, event)], offset_ns=tenth * TICK_NS // 10, seconds=6)
+    return bool(checker.overlaps) and not checker.violations
 
 
-def test_who_has_the_key_can_forge_a_release_and_that_is_h7() -> None:
-    """The nonces can be heard on the wire, so a key that can be broken is no protection: for a moment both run it."""
-    world, judge = scenario_file.run_scenario(*scenario_file.parse_scenario("cluster heavy\nlinks eth1\nends 10\n"))
+def test_release_forged_with_the_key_causes_two_owners_in_gap_h7() -> None:
+    """Nonces are visible on the wire, so anyone who breaks the key can briefly cause two owners."""
+    world, checker = scenario_file.run_scenario(*scenario_file.parse_scenario("cluster heavy\nlinks eth1\nends 10\n"))
     owner, victim = (machine.pulse for machine in world.machines)
     assert world.active_nodes("heavy0") == [0] and owner is not None and victim is not None
     link, last = victim.accepted_heartbeats[-1]
-    words = tuple(
+    forged_groups = tuple(
         replace(w, ownership=OwnershipState.RELEASED, epoch=w.epoch + 1, state=GroupRunState.STOPPED, ready=False)
         for w in last.report.groups
     )
-    frame = replace(last.header, seq=owner.core.export_state().seq + 3)  # hides the next real heartbeats
-    victim.receive_heartbeat(link, replace(last, header=frame, report=replace(last.report, groups=words)))
+    header = replace(last.header, seq=owner.core.export_state().seq + 3)  # hides the next real heartbeats
+    victim.receive_heartbeat(link, replace(last, header=header, report=replace(last.report, groups=forged_groups)))
     world.run(3)
-    judge.observe()
-    assert [o.group for o in judge.overlaps] == ["heavy0"] and judge.overlaps[0].until_ns
+    checker.observe()
+    assert [o.group for o in checker.overlaps] == ["heavy0"] and checker.overlaps[0].until_ns
     assert len(world.active_nodes("heavy0")) == 1

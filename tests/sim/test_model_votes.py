@@ -1,4 +1,4 @@
-"""The rules of a vote, searched through: together they hold, and none can be left out."""
+"""Exhaustive search of the voting rules: together they are safe, and each one is necessary."""
 
 from __future__ import annotations
 
@@ -9,22 +9,22 @@ from tests.sim.model.votes import HEAVY_RULES, LEASE_TICKS, LIGHT_RULES, check_h
 pytestmark = pytest.mark.system
 
 
-def test_no_voter_votes_for_another_node_while_the_first_one_counts_its_vote() -> None:
-    states, broken = check_light()
-    assert states > 50_000 and broken == []
-    states, broken = check_heavy()
-    assert states > 50_000 and broken == []
+def test_vote_is_never_granted_to_another_node_while_its_holder_counts_it() -> None:
+    states, counterexample = check_light()
+    assert states > 50_000 and counterexample == []
+    states, counterexample = check_heavy()
+    assert states > 50_000 and counterexample == []
 
 
 @pytest.mark.parametrize("rule", LIGHT_RULES)
-def test_without_this_rule_a_light_group_runs_twice(rule: str) -> None:
+def test_non_exclusive_group_can_run_twice_if_a_rule_is_omitted(rule: str) -> None:
     assert check_light({rule})[1] != []
 
 
 @pytest.mark.parametrize("rule", HEAVY_RULES)
-def test_without_this_rule_a_heavy_group_runs_twice(rule: str) -> None:
+def test_exclusive_group_can_run_twice_if_a_rule_is_omitted(rule: str) -> None:
     assert check_heavy({rule})[1] != []
 
 
-def test_a_deadtime_shorter_than_lease_and_ticket_is_too_short() -> None:
+def test_deadtime_shorter_than_lease_plus_renewal_token_is_unsafe() -> None:
     assert check_light(deadtime=LEASE_TICKS)[1] != []

@@ -1,4 +1,7 @@
-"""What a window makes of the statuses of a simulated cluster: takeovers raise nothing, a real cut does, in time."""
+"""The TUI's split-brain detection on simulated clusters.
+
+Ordinary takeovers must raise no alarm, and a real partition must be reported in time.
+"""
 
 from __future__ import annotations
 
@@ -22,78 +25,83 @@ from tests.support.sim.status_observer import MAX_DELAY_NS, StatusObserver
 
 pytestmark = pytest.mark.system
 
-EACH = 25  # takeovers of a run, and a little more
+TAKEOVERS_PER_RUN = 25  # a run may slightly exceed this
 
 
-class Course(Struct):
-    """`seen`: contradictions of a moment; `sure`: those that were told."""
+class TakeoverRun(Struct):
+    """The result of one run. `seen` counts all contradictions, even transient ones; `sure` lists the confirmed ones."""
 
     takeovers: int
     seen: int
     sure: list[str]
 
 
-def _takeover(world: SimWorld, s: RandomStream, owner: SimMachine, other: SimMachine) -> None:
+def _takeover(world: SimWorld, rng: RandomStream, owner: SimMachine, peer: SimMachine) -> None:
     group = world.config.groups[0].name
-    other.run_command("takeover", other.name)
-    world.run(s.uniform(3, 6))
-    other.run_command("group-clear", "", group)
+    peer.run_command("takeover", peer.name)
+    world.run(rng.uniform(3, 6))
+    peer.run_command("group-clear", "", group)
 
 
-def _standby(world: SimWorld, s: RandomStream, owner: SimMachine, other: SimMachine) -> None:
+def _standby(world: SimWorld, rng: RandomStream, owner: SimMachine, peer: SimMachine) -> None:
     owner.run_command("standby", owner.name)
-    world.run(s.uniform(3, 6))
+    world.run(rng.uniform(3, 6))
     owner.run_command("online", owner.name)
 
 
-def _power(world: SimWorld, s: RandomStream, owner: SimMachine, other: SimMachine) -> None:
+def _power_cycle(world: SimWorld, rng: RandomStream, owner: SimMachine, peer: SimMachine) -> None:
     owner.power_off()
-    world.run(s.uniform(1, 6))
+    world.run(rng.uniform(1, 6))
     owner.boot()
 
 
-def _freeze(world: SimWorld, s: RandomStream, owner: SimMachine, other: SimMachine) -> None:
+def _freeze(world: SimWorld, rng: RandomStream, owner: SimMachine, peer: SimMachine) -> None:
     owner.freeze()
-    world.run(s.uniform(0.3, 5))
+    world.run(rng.uniform(0.3, 5))
     owner.thaw()
 
 
-def _leave(world: SimWorld, s: RandomStream, owner: SimMachine, other: SimMachine) -> None:
+def _shut_down(world: SimWorld, rng: RandomStream, owner: SimMachine, peer: SimMachine) -> None:
     owner.request_shutdown()
-    world.run(s.uniform(3, 6))
+    world.run(rng.uniform(3, 6))
     if owner.pulse is None:
         owner.start_hbcored()
 
 
-def _daemon(world: SimWorld, s: RandomStream, owner: SimMachine, other: SimMachine) -> None:
+def _kill_daemon(world: SimWorld, rng: RandomStream, owner: SimMachine, peer: SimMachine) -> None:
     owner.kill_daemon()
 
 
 CAUSES: list[tuple[Callable[[SimWorld, RandomStream, SimMachine, SimMachine], None], float]] = [
-    (_takeover, 3.0), (_standby, 3.0), (_power, 3.0), (_freeze, 2.0), (_leave, 1.0), (_daemon, 0.5),
-]  # fmt: skip
+    (_takeover, 3.0),
+    (_standby, 3.0),
+    (_power_cycle, 3.0),
+    (_freeze, 2.0),
+    (_shut_down, 1.0),
+    (_kill_daemon, 0.5),
+]
 
 
-def ordinary(seed: int) -> Course:
-    """A cluster whose groups go to and fro, for all reasons but a cut of the network."""
-    s = RandomStream(seed, "ordinary")
-    kinds, script_ms = s.choice(("light", "heavy", "light heavy", "bare")), int(s.uniform(5, 900))
+def run_takeovers(seed: int) -> TakeoverRun:
+    """Run a cluster through repeated takeovers, with every cause except a network partition."""
+    rng = RandomStream(seed, "ordinary")
+    kinds, script_ms = rng.choice(("light", "heavy", "light heavy", "bare")), int(rng.uniform(5, 900))
     plan, _ = scenario_file.parse_scenario(f"cluster {kinds}\nlinks eth0 eth1\nscripts {script_ms}\n")
     world = build_world(plan, InvariantChecker(check_accuracy=False))
     for number, at in enumerate(plan.boot_times_ns):
         world.schedule(at, partial(boot_machine, world, number))
-    window = StatusObserver(world, seed)
+    observer = StatusObserver(world, seed)
     world.run(8)
     takeovers = 0
     group = plan.config.groups[0].name
-    while takeovers < EACH:
+    while takeovers < TAKEOVERS_PER_RUN:
         owners = world.active_nodes(group)
         owner = world.machines[owners[0] if owners else 0]
-        s.weighted_choice(CAUSES)(world, s, owner, owner.peer)
-        moved = world.active_nodes(group)
-        world.run(s.uniform(2, 5))
-        takeovers += (moved != owners) + (world.active_nodes(group) != moved)
-    return Course(takeovers, window.seen_count, [f"seed {seed}: {key}" for key in window.confirmed])
+        rng.weighted_choice(CAUSES)(world, rng, owner, owner.peer)
+        new_owners = world.active_nodes(group)
+        world.run(rng.uniform(2, 5))
+        takeovers += (new_owners != owners) + (world.active_nodes(group) != new_owners)
+    return TakeoverRun(takeovers, observer.seen_count, [f"seed {seed}: {key}" for key in observer.confirmed])
 
 
 @pytest.mark.timeout(3600)
@@ -101,34 +109,38 @@ def ordinary(seed: int) -> Course:
 def test_ordinary_takeovers_raise_no_alarm(runs: int, soak: bool) -> None:
     runs *= 5 if soak else 1  # a thousand takeovers in `make soak`
     with ProcessPoolExecutor(len(os.sched_getaffinity(0)) if soak else 1) as pool:
-        courses = list(pool.map(ordinary, range(runs)))
-    assert sum(one.takeovers for one in courses) >= runs * EACH
-    assert sum(one.seen for one in courses) > runs * EACH // 2, "the statuses differ in each takeover"
-    assert [key for one in courses for key in one.sure] == []
+        results = list(pool.map(run_takeovers, range(runs)))
+    assert sum(result.takeovers for result in results) >= runs * TAKEOVERS_PER_RUN
+    assert sum(result.seen for result in results) > runs * TAKEOVERS_PER_RUN // 2, (
+        "the statuses differ in each takeover"
+    )
+    assert [key for result in results for key in result.sure] == []
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_a_cut_is_told_in_time(seed: int) -> None:
-    """Hole H2: every path between two nodes is cut, and both run the group then."""
+def test_partition_and_second_owner_are_reported_in_time(seed: int) -> None:
+    """Protection gap H2: every path between the two nodes is cut, so both run the group."""
     plan, _ = scenario_file.parse_scenario("cluster light\nlinks eth0 eth1\n10.0 all-beats\n10.0 pair eth0\n")
-    windows: list[StatusObserver] = []
-    world, _ = scenario_file.run_scenario(plan, 20, on_start=lambda world: windows.append(StatusObserver(world, seed)))
-    (window,) = windows
+    observers: list[StatusObserver] = []
+    world, _ = scenario_file.run_scenario(
+        plan, 20, on_start=lambda world: observers.append(StatusObserver(world, seed))
+    )
+    (observer,) = observers
     cut_ns = world.started_ns + 10 * SECOND
     bound_ns = cut_ns + plan.config.timing.deadtime_ns + 2 * SECOND
-    told = {kind: at for (kind, _, _), at in window.confirmed.items()}
-    assert cut_ns < told["cut"] <= bound_ns
-    assert cut_ns < told["owners"] <= bound_ns + SECOND // 2, "the second owner starts half a deadtime later"
+    confirmed_ns = {kind: at for (kind, _, _), at in observer.confirmed.items()}
+    assert cut_ns < confirmed_ns["cut"] <= bound_ns
+    assert cut_ns < confirmed_ns["owners"] <= bound_ns + SECOND // 2, "the second owner starts half a deadtime later"
 
 
-def test_of_five_nodes_those_that_are_cut_off_are_one_side() -> None:
+def test_five_node_partition_reports_exactly_the_separated_pairs() -> None:
     config = majority_scenario.build_cluster(5)
     world = SimWorld(config, MajorityChecker(), seed=1)
-    window = StatusObserver(world, 1)
+    observer = StatusObserver(world, 1)
     for machine in world.machines:
         machine.boot()
     world.run(10)
-    assert not window.confirmed
+    assert not observer.confirmed
     for machine in world.machines:
         for other in machine.peers:
             if (machine.index < 2) != (other.index < 2):
@@ -136,14 +148,17 @@ def test_of_five_nodes_those_that_are_cut_off_are_one_side() -> None:
                     (device, machine.index, other.index) for device in world.network.link_interfaces
                 }
     world.run(config.timing.deadtime_ns / SECOND + 2 + MAX_DELAY_NS / SECOND)
-    assert {nodes for kind, nodes, _ in window.confirmed if kind == "cut"} == {
-        (f"node{one}", f"node{other}") for one in (1, 2) for other in (3, 4, 5)
+    assert {nodes for kind, nodes, _ in observer.confirmed if kind == "cut"} == {
+        (f"node{left}", f"node{right}") for left in (1, 2) for right in (3, 4, 5)
     }
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_whatever_broke_nobody_contradicts_once_all_is_mended(seed: int) -> None:
-    """Runs of three nodes and more with all kinds of faults."""
-    windows: list[StatusObserver] = []
-    majority_scenario.run_seed(seed, lambda world: windows.append(StatusObserver(world, seed)))
-    assert windows[0].views and [one for one in windows[0].contradictions if one.confirmed] == []
+def test_no_confirmed_contradiction_remains_after_faults_are_repaired(seed: int) -> None:
+    """Random runs of three or more nodes, with all kinds of faults."""
+    observers: list[StatusObserver] = []
+    majority_scenario.run_seed(seed, lambda world: observers.append(StatusObserver(world, seed)))
+    assert (
+        observers[0].views
+        and [contradiction for contradiction in observers[0].contradictions if contradiction.confirmed] == []
+    )

@@ -1,4 +1,4 @@
-"""The stories: each tells today what it told when a person last read it. `make stories` tells them anew."""
+"""Each story's scenario must reproduce its reviewed transcript. `make stories` regenerates the transcripts."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ STORIES = {path.stem: path.read_text() for path in sorted(STORIES_DIR.glob("*.st
 
 
 @pytest.mark.parametrize("text", [scenario_param(*story) for story in STORIES.items()])
-def test_a_story_is_told_as_it_was_read(text: str) -> None:
-    assert render_story(text) == text, "the tale changed: `make stories`, then read `git diff tests/sim/stories`"
+def test_story_matches_its_transcript(text: str) -> None:
+    assert render_story(text) == text, "the transcript changed: run `make stories` and review the diff"
 
 
 @pytest.mark.parametrize("name", STORIES)
-def test_two_owners_are_only_told_where_a_hole_is(name: str) -> None:
-    hole = re.match(r"hole_(H\d)", name)
-    found = set(re.findall(r"^two owners of .*: (.*)$", STORIES[name], re.MULTILINE))
-    assert found <= ({hole[1], "H4"} if hole else set())
+def test_two_owners_appear_only_in_stories_about_a_protection_gap(name: str) -> None:
+    expected_gap = re.match(r"hole_(H\d)", name)
+    gaps = set(re.findall(r"^two owners of .*: (.*)$", STORIES[name], re.MULTILINE))
+    assert gaps <= ({expected_gap[1], "H4"} if expected_gap else set())
     assert "BROKEN" not in STORIES[name]

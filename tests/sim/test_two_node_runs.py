@@ -1,4 +1,8 @@
-"""Simulated runs: nothing breaks outside the printed holes, and enough happens to mean something."""
+"""Simulated two-node runs.
+
+No invariant may be violated outside the documented protection gaps, and the random runs must reach the minimum count of
+each kind of event.
+"""
 
 from __future__ import annotations
 
@@ -17,31 +21,34 @@ from tests.support.sim.batch import run_batch
 @pytest.mark.parametrize(
     "runs", [3, pytest.param(20, marks=pytest.mark.system), pytest.param(300, marks=pytest.mark.slow)]
 )
-def test_drawn_runs(runs: int) -> None:
+def test_random_runs_violate_no_invariant_and_reach_minimum_coverage(runs: int) -> None:
     batch = run_batch(range(runs))
     print(f"{batch.runs} runs, {batch.hours:.1f} simulated hours, {batch.speed:.0f} x real time")
-    assert not batch.violations, "`python -m tests.sim SEED` tells and shortens it"
+    assert not batch.violations, "`python -m tests.sim SEED --shrink` prints a minimal failing run"
     assert not batch.below_minimum()
 
 
-def test_a_daemon_that_dies_ten_times_is_silent_by_rule_and_lost_rightly() -> None:
-    """After the tenth life in a minute pulse waits longer than it vouches for one: no breach of L3 (seed 9907)."""
-    dies = tuple(FaultSpec(at * SECOND, "daemon", 1) for at in (15, 16, 17, 18, 20, 23, 28, 33, 38, 43))
-    quiet = RunPlan(seed=1, config=draw_plan(1).config, faults=dies, check_accuracy=True)
+def test_node_lost_after_ten_daemon_crashes_does_not_violate_l3() -> None:
+    """After ten crashes in a minute, pulse's restart delay outlasts the time for which it reports the daemon alive.
+
+    The peer is then right to declare the node lost (seed 9907).
+    """
+    crashes = tuple(FaultSpec(at * SECOND, "daemon", 1) for at in (15, 16, 17, 18, 20, 23, 28, 33, 38, 43))
+    plan = RunPlan(seed=1, config=draw_plan(1).config, faults=crashes, check_accuracy=True)
     worlds: list[SimWorld] = []
-    result = run_plan(quiet, on_start=worlds.append)
+    result = run_plan(plan, on_start=worlds.append)
     assert result.violations == []
-    assert [h.node for h in worlds[0].log if h.code == "peer-lost"] == ["node1"]
+    assert [entry.node for entry in worlds[0].log if entry.code == "peer-lost"] == ["node1"]
 
 
-def test_a_machine_that_is_paused_in_the_middle_of_its_claim_is_hole_h5() -> None:
-    """No time has passed for it when it goes on, so what it found silent before is silent to it still (seed 9964)."""
+def test_machine_paused_during_its_claim_causes_an_overlap_in_gap_h5() -> None:
+    """No time passes for a paused machine, so it still trusts its unanswered probes when it resumes (seed 9964)."""
     groups = (build_group(0, "light", NODE_NAMES), build_group(1, "light", NODE_NAMES[::-1]))
     faults = (FaultSpec(10_210 * MS, "freeze", 1, duration_ns=890 * MS), FaultSpec(10_920 * MS, "pause", 0))
-    paused = RunPlan(
+    plan = RunPlan(
         seed=9964, config=replace(draw_plan(1).config, groups=groups), faults=faults, boot_times_ns=(130_273_126, 0)
     )
-    result = run_plan(paused)
+    result = run_plan(plan)
     assert result.violations == []
     assert {(o.group, o.gap) for o in result.overlaps} == {("light0", "H5"), ("light1", "H5")}
 
@@ -67,7 +74,7 @@ def test_a_machine_that_is_paused_in_the_middle_of_its_claim_is_hole_h5() -> Non
     ],
     ids=["slower than a deadtime is cut (seed 3221)", "cut while both had the ping node (seed 4498)"],
 )
-def test_a_hole_is_one_when_the_takeover_was_licensed(
+def test_overlap_is_attributed_to_the_gap_that_allowed_the_takeover(
     pings: tuple[str, ...], groups: tuple[GroupDef, ...], faults: tuple[FaultSpec, ...], holes: set[str]
 ) -> None:
     config = replace(draw_plan(1).config, pings=pings, groups=groups)
@@ -78,20 +85,20 @@ def test_a_hole_is_one_when_the_takeover_was_licensed(
 
 
 @pytest.mark.system
-def test_a_run_is_a_function_of_its_seed() -> None:
-    one, two = run_plan(draw_plan(8)), run_plan(draw_plan(8))
-    assert one.counts == two.counts and one.plan == two.plan
+def test_same_seed_gives_the_same_run() -> None:
+    first, second = run_plan(draw_plan(8)), run_plan(draw_plan(8))
+    assert first.counts == second.counts and first.plan == second.plan
 
 
 @pytest.mark.system
-def test_a_fault_taken_out_changes_nothing_before_it() -> None:
-    """Shrinking depends on it: what else is drawn while a run goes on is drawn from streams of its own."""
-    whole = draw_plan(8)
-    last = max(whole.faults, key=lambda fault: fault.at_ns)
-    without = replace(whole, faults=tuple(fault for fault in whole.faults if fault is not last))
+def test_removing_a_fault_does_not_change_earlier_events() -> None:
+    """Shrinking depends on this. All other randomness in a run comes from separate streams."""
+    full_plan = draw_plan(8)
+    last = max(full_plan.faults, key=lambda fault: fault.at_ns)
+    reduced_plan = replace(full_plan, faults=tuple(fault for fault in full_plan.faults if fault is not last))
     worlds: list[SimWorld] = []
-    run_plan(whole, on_start=worlds.append)
-    run_plan(without, on_start=worlds.append)
-    tales = [[h for h in world.log if h.at_ns - world.started_ns < last.at_ns] for world in worlds]
-    assert len(tales[0]) > 5 and tales[0] == tales[1]
+    run_plan(full_plan, on_start=worlds.append)
+    run_plan(reduced_plan, on_start=worlds.append)
+    logs = [[entry for entry in world.log if entry.at_ns - world.started_ns < last.at_ns] for world in worlds]
+    assert len(logs[0]) > 5 and logs[0] == logs[1]
     assert worlds[0].log != worlds[1].log

@@ -45,7 +45,7 @@ disk speed. The database appends to a ledger that all nodes share, so two writer
 
 
 class Round:
-    """One cluster and its faults. A fault repairs nothing, and raises Refused if it cannot be injected."""
+    """One cluster and its faults. A fault method repairs nothing, and raises `LabError` if it is not applicable."""
 
     def __init__(self, cluster: DatabaseCluster, rng: random.Random) -> None:
         self.cluster, self.rng = cluster, rng
@@ -150,14 +150,30 @@ class Round:
 
 
 FAULTS: tuple[Callable[[Round, str], None], ...] = (
-    Round.power_loss, Round.pause, Round.freeze, Round.kill, Round.unplug, Round.one_way_link, Round.drop_input,
-    Round.packet_loss, Round.gateway_down, Round.slow_stop, Round.failing_stop, Round.slow_disk, Round.full_disk,
-    Round.read_only_disk, Round.rolled_back_disk, Round.service_at_boot, Round.move, Round.edit, Round.rename,
-)  # fmt: skip
+    Round.power_loss,
+    Round.pause,
+    Round.freeze,
+    Round.kill,
+    Round.unplug,
+    Round.one_way_link,
+    Round.drop_input,
+    Round.packet_loss,
+    Round.gateway_down,
+    Round.slow_stop,
+    Round.failing_stop,
+    Round.slow_disk,
+    Round.full_disk,
+    Round.read_only_disk,
+    Round.rolled_back_disk,
+    Round.service_at_boot,
+    Round.move,
+    Round.edit,
+    Round.rename,
+)
 
 
 def run_round(seed: int) -> Result:
-    """Play one round and return its record."""
+    """Run one round and return its record."""
     rng, started = random.Random(seed), time.monotonic()
     topology = TOPOLOGIES[seed % len(TOPOLOGIES)]
     faults, refused, problems = [], [], []
@@ -192,13 +208,20 @@ def run_round(seed: int) -> Result:
     if problems:
         (RAW_RESULTS / f"chaos-{seed}.log").write_text(logs)
     return {
-        "seed": seed, "commit": current_commit(), "topology": topology.name, "seconds": round(time.monotonic() - started),
-        "faults": faults, "refused": refused, "starts": len(set(records)), "fences": fences, "problems": problems,
-    }  # fmt: skip
+        "seed": seed,
+        "commit": current_commit(),
+        "topology": topology.name,
+        "seconds": round(time.monotonic() - started),
+        "faults": faults,
+        "refused": refused,
+        "starts": len(set(records)),
+        "fences": fences,
+        "problems": problems,
+    }
 
 
 def run_rounds(results: list[Result], minutes: float, clusters: int) -> Iterator[Result]:
-    """Play new seeds on `clusters` clusters at a time, and add them to `results` until those amount to `minutes`."""
+    """Run new seeds on `clusters` clusters at a time, and add them to `results` until those amount to `minutes`."""
     used_seeds = {result["seed"] for result in results}
     seeds = (seed for seed in itertools.count() if seed not in used_seeds)
     running = set[Future[Result]]()

@@ -1,7 +1,7 @@
-"""`make debian13`: the tests of Pacemaker with the one of Debian 13, into build/measurements/debian13.txt.
+"""Run the Pacemaker tests against Debian 13's Pacemaker: `make debian13`.
 
-Owns a Debian 13 in a folder, made once, and the way into it: a mount namespace of its own, whose root that folder is.
-Must not know the tests.
+A Debian 13 tree is bootstrapped once in build/debian13 and becomes the root of a private mount namespace. The summary
+goes to build/measurements/debian13.txt.
 """
 
 from __future__ import annotations
@@ -17,12 +17,27 @@ CHROOT = ROOT / "build/debian13"
 RESULT_FILE = ROOT / "build/measurements/debian13.txt"
 MIRROR = "deb http://deb.debian.org/debian trixie main"
 PACKAGES = (
-    "apache2", "ca-certificates", "corosync", "e2fsprogs", "iproute2", "kmod", "libapache2-mod-php", "lighttpd",
-    "mariadb-server", "mount", "nftables", "pacemaker", "pacemaker-cli-utils", "php-mysql", "procps", "python3-venv",
-    "resource-agents", "tmux",
-)  # fmt: skip
+    "apache2",
+    "ca-certificates",
+    "corosync",
+    "e2fsprogs",
+    "iproute2",
+    "kmod",
+    "libapache2-mod-php",
+    "lighttpd",
+    "mariadb-server",
+    "mount",
+    "nftables",
+    "pacemaker",
+    "pacemaker-cli-utils",
+    "php-mysql",
+    "procps",
+    "python3-venv",
+    "resource-agents",
+    "tmux",
+)
 TESTS = ("tests/cluster/pacemaker/test_backend.py", "tests/cluster/pacemaker/test_groups.py")
-TERMINAL_TEST = "tests/cluster/terminal/test_pacemaker.py"  # the tutorial's site, by keys
+TERMINAL_TEST = "tests/cluster/terminal/test_pacemaker.py"  # builds the tutorial's site through the TUI
 ENTER_SCRIPT = """
 mount --make-rprivate /
 mount --bind "$0" "$0"

@@ -1,7 +1,4 @@
-"""Which source a result is about.
-
-Owns the digest that results are kept under. Invariant: the same files give the same digest. Must not know whose.
-"""
+"""Identify the source code that a measurement belongs to, by content digest and by commit."""
 
 from __future__ import annotations
 
@@ -15,7 +12,13 @@ RAW_RESULTS = ROOT / "build/measurements"  # not tracked; the summaries are in d
 
 
 def digest_sources(patterns: Iterable[str]) -> str:
-    """12 hex digits of all files that these globs find below the checkout, in their order."""
+    """Return a digest (12 hex digits) of the files that match these globs, relative to the repository root.
+
+    The order of the patterns matters.
+
+    Raises:
+        FileNotFoundError: A pattern matches no file.
+    """
     hasher = hashlib.sha256()
     for pattern in patterns:
         paths = sorted(ROOT.glob(pattern))
@@ -27,6 +30,6 @@ def digest_sources(patterns: Iterable[str]) -> str:
 
 
 def current_commit() -> str:
-    """Short, "" where there is no repository."""
+    """Return the abbreviated hash of HEAD, or "" outside a Git repository."""
     argv = ["git", "rev-parse", "--short", "HEAD"]
     return subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, check=False).stdout.strip()

@@ -1,10 +1,10 @@
-"""Sixty faults made on purpose in a running cluster, and what an administrator reads first of each.
+"""Inject sixty faults into a running cluster and record the first message that an administrator sees for each.
 
-    python -m tests.tools.fault_catalog [WORD]     writes docs/guide/troubleshooting.md (WORD: only prints those that
-    contain it)
+    python -m tests.tools.fault_catalog [WORD]
 
-Owns the table of faults and the page made of it. Invariant: each fault is made for real, and mended before the next;
-a sentence counts as naming the cause where it has the fault's own word. Must not know how hbcored finds anything out.
+This writes docs/guide/troubleshooting.md. With WORD, it runs only the faults whose description contains it, and only
+prints the results. Each fault is real, and is repaired before the next one. A message counts as naming the cause if it
+matches the fault's `cause` pattern.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ CHECK = ("hbctl", "check")
 
 
 def write_httpd(**commands: str) -> str:
-    """A shell line that writes another httpd. `lines`: by operation."""
+    """Return a shell command that replaces the httpd script. `commands` has the shell code for each operation."""
     cases = {"start": "exit 0", "stop": "exit 0", "status": "echo running", **commands}
     text = "".join(f"{operation}) {command} ;;\n" for operation, command in cases.items())
     return f"cat >{HTTPD} <<'END'\n#!/bin/sh\ncase $1 in\n{text}esac\nEND\n"
@@ -53,7 +53,7 @@ def edit_file(path: str, *expressions: str) -> str:
 
 
 def block_port(port: int, protocol: str = "udp") -> str:
-    """The firewall drops what comes in to that port; WALL takes the rule away."""
+    """Return shell commands that drop incoming traffic to a port. `UNBLOCK` removes the rule."""
     rules = (
         "table inet w",
         "chain inet w i { type filter hook input priority 0; }",
@@ -63,7 +63,7 @@ def block_port(port: int, protocol: str = "udp") -> str:
 
 
 def relaunch(*options: str) -> str:
-    """hbcored anew, in the place of the one that runs."""
+    """Return a shell command that terminates hbcored and starts it again with these options."""
     return "pkill hbcored; sleep 1; setsid " + " ".join((*HBCORED, *options)) + " </dev/null >/dev/null 2>&1 &"
 
 
@@ -76,9 +76,17 @@ The third is the first finding of `hbctl doctor`.
 
 
 class Fault(NamedTuple):
-    """`make`: a shell line on `node`, or "lab:" and a command of the lab. `cause`: a pattern that a sentence has which
-    names it. `ask`: the node where one looks. `by`: what one types, where that is not `hbctl status`. `undo`: beyond
-    the files, which are put back always.
+    """A fault, and how to inject, observe and undo it.
+
+    Attributes:
+        kind: The section of the page.
+        description: The fault as the page describes it.
+        inject: A shell command, or "lab:" followed by a lab command and its JSON arguments.
+        cause: A regular expression that matches a message which names the cause.
+        node: The node on which `inject` and `undo` run, or `BOTH`.
+        observer: The node on which the messages are read.
+        command: The command whose output is read.
+        undo: Additional cleanup, in the format of `inject`. The configuration files are always restored.
     """
 
     kind: str
@@ -103,7 +111,8 @@ MOUNT = f"echo 'node1.xiaofei.com Filesystem::/dev/sdq1::{{}}::ext4' >>{HARESOUR
 ADD_LINK = f"echo 'mcast eth0 225.100.0.1 695 1 0' >>{HA_CF}; hbctl restart; sleep 6\n"
 ECHO_GROUP = "echo 'node2.xiaofei.com 192.168.100.101/24/eth0'"
 FAULTS = [
-    Fault("service", "It does not start on any node.", write_httpd(start=SYNTAX_ERROR, status="exit 3"), "Syntax error", BOTH),
+    Fault("service", "It does not start on any node.", write_httpd(start=SYNTAX_ERROR, status="exit 3"),
+          "Syntax error", BOTH),
     Fault("service", "It does not start on node1.", write_httpd(start=SYNTAX_ERROR, status="exit 3"), "Syntax error"),
     Fault("service", "It is killed, again and again.", write_httpd(status="exit 3"), "httpd failed", BOTH),
     Fault("service", "Its start hangs.", write_httpd(start="sleep 60", status="exit 3"), "killed after 3 s", BOTH),
@@ -129,7 +138,8 @@ FAULTS = [
           undo="ip link set eth0 up"),
     Fault("link", "The firewall of node2 drops heartbeats.", block_port(694), "firewall", "node2", "node2",
           undo=UNBLOCK),
-    Fault("link", "The second of two paths is silent.", ADD_LINK + block_port(695), "[Nn]o heartbeat of", BOTH, undo=UNBLOCK),
+    Fault("link", "The second of two paths is silent.", ADD_LINK + block_port(695), "[Nn]o heartbeat of", BOTH,
+          undo=UNBLOCK),
     Fault("link", "The ping node is off.", "lab:ping_off {}", "192.168.100.254", undo="lab:ping_on {}"),
     Fault("link", "node2 loses its power.", 'lab:power_off {"node": "node2"}', "lost"),
     Fault("link", "node1, which runs the service, loses its power.", 'lab:power_off {"node": "node1"}', "lost",
@@ -145,8 +155,8 @@ FAULTS = [
     Fault("link", "Somebody removes the kernel's rules.", "nft flush ruleset", "kernel", command=("hbctl", "events")),
     Fault("key", "authkeys differs on node2.", edit_file(AUTHKEYS, "s/6b1f/0000/") + "pkill -HUP -x hbcored",
           "signed with a key", "node2"),
-    Fault("key", "node2 signs with a number that node1 does not have.", edit_file(AUTHKEYS, "s/^1 /7 /", "s/auth 1/auth 7/")
-          + "pkill -HUP -x hbcored", "key 7", "node2"),
+    Fault("key", "node2 signs with a number that node1 does not have.",
+          edit_file(AUTHKEYS, "s/^1 /7 /", "s/auth 1/auth 7/") + "pkill -HUP -x hbcored", "key 7", "node2"),
     Fault("key", "authkeys is readable for all.", f"chmod 644 {AUTHKEYS}", "chmod 600", command=RESTART),
     Fault("key", "authkeys is empty.", f": >{AUTHKEYS}", "key", command=RESTART),
     Fault("key", "authkeys is missing.", f"rm {AUTHKEYS}", "authkeys", command=RESTART),
@@ -159,11 +169,14 @@ FAULTS = [
     Fault("file", "ha.cf is missing.", f"rm {HA_CF}", "ha.cf", command=RESTART),
     Fault("file", "A value is missing.", f"echo deadtime >>{HA_CF}", "has no value", command=RESTART),
     Fault("file", "A unit is wrong.", f"echo 'deadtime 2s' >>{HA_CF}", "no unit", command=RESTART),
-    Fault("file", "A group names an unknown node.", f"echo 'nod1 192.168.100.101' >>{HARESOURCES}", "nod1", command=RESTART),
-    Fault("file", "An address has a typing error.", edit_file(HARESOURCES, "s/100.100/100.300/"), "300", command=RESTART),
-    Fault("file", "The script's name has a typing error.", edit_file(HARESOURCES, "s/httpd/htpd/"), "httpd", command=RESTART),
-    Fault("file", "Another address was put in front.", edit_file(HARESOURCES, "s/192/192.168.100.101 192/"), "named after its",
-          command=CHECK),
+    Fault("file", "A group names an unknown node.", f"echo 'nod1 192.168.100.101' >>{HARESOURCES}", "nod1",
+          command=RESTART),
+    Fault("file", "An address has a typing error.", edit_file(HARESOURCES, "s/100.100/100.300/"), "300",
+          command=RESTART),
+    Fault("file", "The script's name has a typing error.", edit_file(HARESOURCES, "s/httpd/htpd/"), "httpd",
+          command=RESTART),
+    Fault("file", "Another address was put in front.", edit_file(HARESOURCES, "s/192/192.168.100.101 192/"),
+          "named after its", command=CHECK),
     Fault("file", "The running group was deleted from haresources.", f"{ECHO_GROUP} >{HARESOURCES}",
           "192.168.100.100", command=RESTART),
     Fault("file", "hbcore.yaml is no YAML.", f"echo 'x: [' >>{YAML}", "YAML", command=RESTART),
@@ -175,7 +188,8 @@ FAULTS = [
           "127.0.1.1", undo="sed -i /127.0.1.1/d /etc/hosts"),
     Fault("name", "node2 is started with node1's name.", relaunch("--node", HOST["node1"]), "this node's name", "node2",
           undo="pkill hbcored"),
-    Fault("name", "The device of the address is misspelt.", edit_file(HARESOURCES, "s/eth0/eht0/") + "hbctl restart", "eht0"),
+    Fault("name", "The device of the address is misspelt.", edit_file(HARESOURCES, "s/eth0/eht0/") + "hbctl restart",
+          "eht0"),
     Fault("disk", "The disk of the state is full.", "mount -t tmpfs -o size=4k none /var/lib/hbcore; "
           "cat /dev/zero >/var/lib/hbcore/x 2>/dev/null; hbctl standby node2 --no-wait", "No space left",
           undo="umount /var/lib/hbcore; hbctl online node2 --yes"),
@@ -193,7 +207,7 @@ FAULTS = [
 
 
 class Diagnosis(NamedTuple):
-    """`first`: what the command says first, `doctor`: what doctor does."""
+    """The first message from the fault's command, and the first finding of `hbctl doctor`."""
 
     fault: Fault
     first_message: str
@@ -219,9 +233,9 @@ def main(keyword: str = "") -> None:
 
 
 def diagnose_fault(cluster: Cluster, fault: Fault, config: Path) -> Diagnosis:
-    """Makes it, reads, and mends it."""
+    """Inject a fault, read the messages about it, and repair the cluster."""
     print(fault.description, flush=True)
-    time.sleep(2 * MONITOR_S)  # a status is believed once it has said that the service runs
+    time.sleep(2 * MONITOR_S)  # a status script is trusted only after it has reported the service as running
     for node in HOST if fault.node == BOTH else (fault.node,):
         run_step(cluster, node, fault.inject)
     deadline = time.monotonic() + DIAGNOSIS_TIMEOUT_S
@@ -235,7 +249,7 @@ def diagnose_fault(cluster: Cluster, fault: Fault, config: Path) -> Diagnosis:
 def read_first_message(cluster: Cluster, fault: Fault) -> str:
     if fault.command != ("hbctl", "status"):
         text = run_shell(cluster, fault.observer, " ".join(fault.command))
-        if fault.command == ("hbctl", "events"):  # the newest is what one looks at
+        if fault.command == ("hbctl", "events"):  # an administrator reads the newest event first
             return next((line for line in reversed(text.splitlines()) if re.search(fault.cause, line)), "-")
         lines = [line for line in text.splitlines() if "note: " not in line]
         return next((line for line in lines if re.search(fault.cause, line)), lines[0] if lines else "-")
@@ -243,11 +257,15 @@ def read_first_message(cluster: Cluster, fault: Fault) -> str:
         return extract_status_message(cluster.status(fault.observer))
     except (OSError, ConnectionError):
         text = run_shell(cluster, fault.observer, "hbctl status").strip()
-        return text if text.startswith("hbctl: ") else "-"  # it came back in that moment
+        return text if text.startswith("hbctl: ") else "-"  # the daemon has just come back
 
 
 def extract_status_message(status: dict[str, Any]) -> str:
-    """What stands out: the first alarm, in the window the red line; else why a group or a node is as it is."""
+    """Return the most prominent message of a status.
+
+    This is the first alarm, which the TUI shows as a red banner, or else the first reason for a group's or node's
+    state.
+    """
     messages = [alarm["text"] for alarm in status["alarms"]]
     messages += [reason["text"] for group in status["groups"] for reason in group["why"]]
     messages += [reason["text"] for node in status["nodes"] for reason in node["why"]]
@@ -269,7 +287,7 @@ def run_shell(cluster: Cluster, node: str, line: str) -> str:
 
 
 def restore_cluster(cluster: Cluster, fault: Fault, config: Path) -> None:
-    """All as before: the files, hbcored where it is gone, the service at home."""
+    """Undo a fault: restore the configuration, start hbcored where needed, and return the service to node1."""
     for node in HOST if fault.node == BOTH else (fault.node,):
         run_step(cluster, node, fault.undo)
     repair(cluster)
@@ -291,7 +309,7 @@ def restore_cluster(cluster: Cluster, fault: Fault, config: Path) -> None:
             run_shell(cluster, node, "pkill -HUP -x hbcored; hbctl restart")
     try:
         reset_cluster(cluster)
-    except (AssertionError, OSError):  # two of one name refuse each other until they are started anew
+    except (AssertionError, OSError):  # nodes with a duplicate name reject each other until they restart
         for node in HOST:
             run_shell(cluster, node, relaunch())
         reset_cluster(cluster)
@@ -302,7 +320,7 @@ def _read_content_and_mode(path: Path) -> tuple[bytes, int]:
 
 
 def format_cause_sources(row: Diagnosis) -> str:
-    """Which of the two names the cause."""
+    """Return which of the two messages name the cause: "first", "doctor", "first and doctor" or "NEITHER"."""
     sources = [
         name
         for name, text in (("first", row.first_message), ("doctor", row.doctor_finding))
@@ -312,7 +330,7 @@ def format_cause_sources(row: Diagnosis) -> str:
 
 
 def _extract_first_finding(text: str, default: str) -> str:
-    """The first finding with its way out; a note is none."""
+    """Return the first error or warning with its suggested fix, or `default`. Notes are ignored."""
     lines = text.splitlines()
     index = next((n for n, line in enumerate(lines) if ": error: " in line or ": warning: " in line), None)
     if index is None:
@@ -329,7 +347,10 @@ def render_page(rows: list[Diagnosis]) -> Iterator[str]:
         sum("first" in format_cause_sources(r) for r in rows),
         sum(format_cause_sources(r) != "NEITHER" for r in rows),
     )
-    yield f"The first sentence names the cause in {first_count} of {len(rows)} faults; it or doctor's does in {either_count}."
+    yield (
+        f"The first sentence names the cause in {first_count} of {len(rows)} faults; "
+        f"it or doctor's does in {either_count}."
+    )
     kind = ""
     for row in rows:
         if row.fault.kind != kind:

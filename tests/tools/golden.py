@@ -1,7 +1,7 @@
 """Golden files that pin the formats which other nodes, other processes and later releases read.
 
 `make golden` rewrites tests/data/golden; tests/repo/test_golden.py compares. No Python name appears in those files
-unless it is serialised, so a rename changes them only if it changes a format.
+unless it is serialized, so a rename changes them only if it changes a format.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ import msgspec
 from msgspec import inspect
 from msgspec.structs import replace
 
+from hbcore.alerts.dispatcher import AlertState
 from hbcore.engine.checkpoint import Checkpoint
 from hbcore.engine.operator.overrides import OverrideSet
 from hbcore.history import recording_format
@@ -117,7 +118,7 @@ CONFIG = ClusterConfig(
 
 
 def build_example(kind: Any) -> Any:
-    """Build a value of a type with every field filled. Each value is derived from the field's serialised key."""
+    """Build a value of a type with every field filled. Each value is derived from the field's serialized key."""
     return _build_example(inspect.type_info(kind), "")
 
 
@@ -194,7 +195,8 @@ def digests() -> Iterator[str]:
     yield f"group-defaults {default_group.digest():08x}"
     yield f"group-guard-off {replace(default_group, guard=GuardMode.OFF).digest():08x}"
     yield f"overrides {OverrideSet(OVERRIDES).digest():08x}"
-    yield f"files {config_versions.compute_shared_digest({name: name.encode() for name in config_versions.VERSIONED_FILES})}"
+    files = {name: name.encode() for name in config_versions.VERSIONED_FILES}
+    yield f"files {config_versions.compute_shared_digest(files)}"
 
 
 def ipc() -> Iterator[str]:
@@ -225,7 +227,7 @@ def _generate_state_file(name: str) -> Iterator[str]:
 
 
 def schema() -> Iterator[str]:
-    """Yield every serialised key with its type. Covers what examples miss: enumerations, and optional keys."""
+    """Yield every serialized key with its type. Covers what examples miss: enumerations, and optional keys."""
     roots = {
         "state.json": StoredState,
         "state-envelope": atomic_file.FileEnvelope,
@@ -233,6 +235,7 @@ def schema() -> Iterator[str]:
         "config-version": config_versions.StoredVersion,
         **index_by_tag(protocol.IpcMessage | Event | Effect),
         "checkpoint": Checkpoint,
+        "alert-state": AlertState,
         "tunnel-setup": TunnelSetup,
         "tunnel-addresses": PeerAddresses,
         "tunnel-error": TunnelProblem,

@@ -1,10 +1,12 @@
-"""Sections 10.3 and 10.4 of our notes on heartbeat, case by case: what it did, what is done here, which tests show it.
+"""Generate docs/reference/heartbeat-cases.md from tests/data/heartbeat-cases.txt.
 
-    python -m tests.tools.heartbeat_cases      writes docs/reference/heartbeat-cases.md of
-    tests/data/heartbeat-cases.txt
+    python -m tests.tools.heartbeat_cases
 
-Owns the shape of that text and of the page. In the text a case is `- CASE`, `heartbeat: ...`, `here: ...`, and lines
-`FOLDER/FILE TEST ...` or `story NAME`. Must not know what a test does.
+The page compares heartbeat's behavior with hbcore's, case by case, and names the tests for each. The cases come from
+sections 10.3 and 10.4 of the project's notes on heartbeat.
+
+In the source file, `== HEADING` starts a section. A case consists of the lines `- TITLE`, `heartbeat: ...` and `here:
+...`, followed by lines of the form `DIRECTORY/FILE TEST ...` or `story NAME`.
 """
 
 from __future__ import annotations
@@ -16,7 +18,7 @@ from msgspec import Struct
 from tests.support.paths import ROOT
 
 CASES_FILE, PAGE = ROOT / "tests/data/heartbeat-cases.txt", ROOT / "docs/reference/heartbeat-cases.md"
-STORY_TEST_ID = "tests/sim/test_stories.py::test_a_story_is_told_as_it_was_read[{}]"
+STORY_TEST_ID = "tests/sim/test_stories.py::test_story_matches_its_transcript[{}]"
 HEADER = """# What heartbeat did in each case, and what is done here
 
 The rows of heartbeat's own BasicSanityCheck (B) and the cases that our notes on it derive from its source (E1 to E16),
@@ -26,7 +28,7 @@ Made of `tests/data/heartbeat-cases.txt` by `python -m tests.tools.heartbeat_cas
 
 
 class Case(Struct, frozen=True):
-    """`part`: "E5". `tests`: as pytest names them, with or without an id."""
+    """One case. `section` is a label such as "E5"; `tests` are pytest node IDs, with or without parameters."""
 
     section: str
     title: str
@@ -36,7 +38,11 @@ class Case(Struct, frozen=True):
 
 
 def parse_cases(text: str) -> dict[str, list[Case]]:
-    """The cases of each heading, in order. Raises ValueError for a line or a case that is not of the shape."""
+    """Return the cases under each heading, in file order.
+
+    Raises:
+        ValueError: A case or one of its lines is malformed.
+    """
     sections: dict[str, list[Case]] = {}
     for block in re.split(r"^== ", text, flags=re.MULTILINE)[1:]:
         heading, _, body = block.partition("\n")
@@ -69,7 +75,8 @@ def render_page(sections: dict[str, list[Case]]) -> str:
         reference_title = "there" if heading.startswith("R ") else "heartbeat"
         lines += [f"## {heading}\n", f"| case | {reference_title} | here | shown by |", "|---|---|---|---|"]
         lines += [
-            f"| {case.title} | {case.heartbeat_behavior} | {_emphasize_status(case.hbcore_behavior)} | {_format_tests(case.tests)} |"
+            f"| {case.title} | {case.heartbeat_behavior} | "
+            f"{_emphasize_status(case.hbcore_behavior)} | {_format_tests(case.tests)} |"
             for case in cases
         ]
         lines.append("")
@@ -81,11 +88,11 @@ def _emphasize_status(behavior: str) -> str:
 
 
 def _format_tests(tests: tuple[str, ...]) -> str:
-    """By file, without what all have in common."""
+    """Format test IDs grouped by file, without their common prefixes and suffixes."""
     files: dict[str, list[str]] = {}
     for test in tests:
         file, _, name = test.partition("::")
-        if name.startswith("test_a_story_is_told"):
+        if name.startswith("test_story_matches_its_transcript"):
             files.setdefault("story", []).append(name.partition("[")[2].rstrip("]"))
         else:
             files.setdefault(file.removeprefix("tests/").removesuffix(".py"), []).append(name.removeprefix("test_"))

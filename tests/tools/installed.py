@@ -1,7 +1,7 @@
-"""`make installed`: the packages on clean systems, by the README's commands, into build/measurements/package-*.txt.
+"""Install, upgrade and remove the packages on clean systems, using the README's commands: `make installed`.
 
-Owns two systems in folders, each with its own systemd, on a network that exists only here, and a client of the service.
-Needs root. Must not know how the packages are made.
+Two containers, each with its own systemd, share a private network with an HTTP client. The results go to
+build/measurements/package-*.txt. Requires root.
 """
 
 from __future__ import annotations
@@ -31,11 +31,12 @@ MAIN_PID = "systemctl show -P MainPID hbcored"
 Reporter = Callable[[str], None]
 ADDRESS = "192.168.100.100"
 HOSTS = "127.0.0.1 localhost\n192.168.100.1 node1\n192.168.100.2 node2\n"
-FIRST_PAGE_TIMEOUT_S = 900  # meant to take under 300; how long apt needs is this machine's affair
+FIRST_PAGE_TIMEOUT_S = 900  # the target is 300 s, but apt's speed depends on the machine
 UPGRADE_VERSION = "0.1.999"
 ALARM_CODES = {"peer-lost", "peer-one-way", "peer-restarted", "taken-over", "moving", "claiming", "lapsed"}
 
-# The first program of a system: its own root, devices and control groups, then systemd. $0: the folder, $1: its name.
+# A container's first process: sets up the root, devices and cgroups, then executes systemd. $0 is the container's
+# directory, $1 its host name, and $2 the base system.
 BOOT_SCRIPT = """
 mount --make-rprivate /
 cd "$0"
@@ -74,7 +75,7 @@ ip link set eth0 up
 ip route add default via 192.168.100.254
 """
 
-# Fetches the page without pause until its input ends; prints what it missed.
+# Fetches the page continuously until stdin is closed, then prints its statistics.
 CLIENT_SCRIPT = """
 import json, select, sys, time, urllib.request
 pages, lost, longest, last = 0, 0, 0.0, time.monotonic()
@@ -91,19 +92,19 @@ print(json.dumps({"pages": pages, "lost": lost, "longest_ms": round(longest * 10
 
 
 class PackageManager(NamedTuple):
-    """How a family of systems installs, replaces and removes a package."""
+    """The shell commands with which a distribution family installs, upgrades and removes a package."""
 
-    suites: tuple[str, str]  # of the two nodes
-    prepare: str  # what makes a clean system one of that family
+    suites: tuple[str, str]  # the Debian release of each node
+    prepare: str  # turns a clean Debian into a system of this family
     install: str
     upgrade: str
-    replace_python: str  # brings another Python, or the same anew
+    replace_python: str  # replaces or reinstalls the system's Python
     remove: str
-    leftovers: str  # what may stay
+    leftovers: str  # the paths and groups that remain after removal
 
 
-# No system of the Red Hat family can be had where this runs. Its tools, from Debian's packages, stand in for it: they
-# have a database of their own, in which the system's own packages are missing.
+# No Red Hat system is available where this runs, so Debian's dnf and rpm substitute for one. Their database does not
+# list the system's own packages, so a dummy package provides the dependencies.
 DNF = "dnf -q -y --disablerepo=* --releasever=9"
 RPM_SETUP = """
 apt-get update -q && apt-get install -q -y --no-install-recommends python3 dnf rpm
@@ -112,7 +113,8 @@ printf '%s\\n' 'Name: base' 'Version: 9' 'Release: 1' 'Summary: the system' 'Lic
     '%description' '%files' >base.spec
 rpmbuild -bb --quiet --define '_rpmdir /root' base.spec && rpm -i --nodeps noarch/base-*.rpm
 """
-# The system's Python goes, and its next version comes; then that one goes again. Debian has one only, so it plays both.
+# Replaces the system's Python with the next version, and then reverts that. Debian has only one version, so the same
+# binary is used for both.
 SWAP_PYTHON = r"""
 set -e
 cd /root
@@ -134,18 +136,28 @@ chosen /usr/bin/python3.11
 """
 PACKAGE_MANAGERS = {
     "deb": PackageManager(
-        ("bookworm", "trixie"), "apt-get update -q", "apt-get install -q -y {}", "dpkg -i {}",
-        "apt-get install -q -y --reinstall python3-minimal", "apt-get purge -q -y hbtui", "",
+        ("bookworm", "trixie"),
+        "apt-get update -q",
+        "apt-get install -q -y {}",
+        "dpkg -i {}",
+        "apt-get install -q -y --reinstall python3-minimal",
+        "apt-get purge -q -y hbtui",
+        "",
     ),
     "rpm": PackageManager(
-        ("bookworm", "bookworm"), RPM_SETUP, f"{DNF} install {{}}", f"{DNF} upgrade {{}}", SWAP_PYTHON,
-        f"{DNF} remove hbtui", "/var/lib/hbcore haclient haviewer",
+        ("bookworm", "bookworm"),
+        RPM_SETUP,
+        f"{DNF} install {{}}",
+        f"{DNF} upgrade {{}}",
+        SWAP_PYTHON,
+        f"{DNF} remove hbtui",
+        "/var/lib/hbcore haclient haviewer",
     ),
-}  # fmt: skip
+}
 
 
 class Container:
-    """A Debian with its own systemd. Changes go into a folder of its own, which each start begins anew."""
+    """A Debian system with its own systemd. Changes go to an overlay directory that is emptied at each start."""
 
     def __init__(self, name: str, suite: str) -> None:
         self.name, self.suite = name, suite
@@ -162,8 +174,10 @@ class Container:
         with (directory / "console").open("wb") as console:
             self._process = subprocess.Popen(
                 ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', str(self._cgroup), *argv],
-                stdin=subprocess.DEVNULL, stdout=console, stderr=subprocess.STDOUT,
-            )  # fmt: skip
+                stdin=subprocess.DEVNULL,
+                stdout=console,
+                stderr=subprocess.STDOUT,
+            )
         wait_until(self._find_init_pid, f"{name} begins")
         self.pid = self._find_init_pid()
         wait_until(
@@ -176,7 +190,7 @@ class Container:
         return int(children[0]) if ready else 0
 
     def run(self, script: str, *, check: bool = True, internet: bool = False) -> str:
-        """As root there; `internet`: by this machine's network, for apt."""
+        """Run a shell script as root and return its stdout. With `internet`, use the host's network (for apt)."""
         namespaces = ["--mount", "--uts", "--ipc", "--pid", "--cgroup", *([] if internet else ["--net"])]
         clean_env = [
             "env",
@@ -193,7 +207,7 @@ class Container:
         return result.stdout
 
     def upload(self, package: Path) -> str:
-        """Copies it there; its path."""
+        """Copy a package into the container and return its path there."""
         with suppress(shutil.SameFileError):
             shutil.copy(package, f"/proc/{self.pid}/root/root/{package.name}")
         return f"/root/{package.name}"
@@ -220,7 +234,10 @@ def wait_until(condition: Callable[[], object], description: str, timeout_s: flo
 
 @contextmanager
 def bridged_network(systems: Sequence[Container]) -> Iterator[int]:
-    """All on one switch, beside a machine that stands for the router and for clients; the number of its process."""
+    """Connect the containers to a bridge, and yield the PID of a process in the bridge's network namespace.
+
+    That namespace acts as both the router and the client.
+    """
     with subprocess.Popen(["unshare", "--net", "sleep", "infinity"]) as switch:
         try:
             wait_until(
@@ -237,7 +254,7 @@ def bridged_network(systems: Sequence[Container]) -> Iterator[int]:
 
 @contextmanager
 def http_client(switch_pid: int, stats: dict[str, int]) -> Iterator[None]:
-    """Fetches the page without pause; then `found` has what it saw."""
+    """Fetch the page continuously while the context is active, then store the client's statistics in `stats`."""
     argv = ["nsenter", f"--target={switch_pid}", "--net", sys.executable, "-c", CLIENT_SCRIPT, ADDRESS]
     with subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         try:
@@ -285,7 +302,7 @@ def main(kind: str) -> None:
 
 
 def build_package(kind: str, *version: str) -> Path:
-    """The package of this tree."""
+    """Build a package from the working tree and return its path."""
     argv = [sys.executable, "scripts/package.py", kind, *version]
     result = subprocess.run(argv, cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True)
     return ROOT / result.stdout.split()[0]
@@ -295,7 +312,7 @@ def check_install(
     pair: Sequence[Container], switch_pid: int, manager: PackageManager, package: Path, report: Reporter
 ) -> None:
     node1, node2 = pair
-    # Whoever has both machines can log in from one to the other.
+    # Assume that the administrator can log in from one node to the other.
     keygen = "mkdir -p -m 700 /root/.ssh; cd /root/.ssh; ssh-keygen -q -t ed25519 -N '' -f id_ed25519"
     public_key = node1.run(f"{keygen}; echo StrictHostKeyChecking accept-new >config; cat id_ed25519.pub").strip()
     node2.run(f"mkdir -p -m 700 /root/.ssh; echo '{public_key}' >/root/.ssh/authorized_keys")
@@ -366,7 +383,7 @@ def format_client_stats(stats: Mapping[str, int]) -> str:
 
 
 def check_removal(pair: Sequence[Container], switch_pid: int, manager: PackageManager, report: Reporter) -> None:
-    """From the node that serves."""
+    """Remove the package from the active node, and check the failover and the files that remain."""
     stats: dict[str, int] = {}
     with http_client(switch_pid, stats):
         pair[0].run(manager.remove)
@@ -375,7 +392,8 @@ def check_removal(pair: Sequence[Container], switch_pid: int, manager: PackageMa
     leftovers = pair[0].run(f"ls -d {package_paths}; getent group haclient haviewer | cut -d: -f1", check=False).split()
     config_files = pair[0].run("ls /etc/ha.d").split()
     report(
-        f"removed where it served: {format_client_stats(stats)}; left: {' '.join(leftovers) or 'nothing'}; kept: {' '.join(config_files)}"
+        f"removed where it served: {format_client_stats(stats)}; "
+        f"left: {' '.join(leftovers) or 'nothing'}; kept: {' '.join(config_files)}"
     )
     assert " ".join(leftovers) == manager.leftovers and "haresources" in config_files
 

@@ -1,10 +1,10 @@
-"""Incidents of real daemons, recorded by them: what `tests/data/incidents` has, and how it is made.
+"""Record the incidents in tests/data/incidents with real daemons.
 
-    python -m tests.tools.record_incidents [NAME ...]        record them anew (root; 15 s each)
-    python -m tests.tools.record_incidents --accept FILE ... keep the events, and what the engine decides by them now
+    python -m tests.tools.record_incidents [NAME ...]
+    python -m tests.tools.record_incidents --accept FILE ...
 
-Owns what is done to the cluster in each of the ten, and the decision by which one knows it. Must not know how a
-recording is played.
+The first form records incidents again; it requires root and takes 15 s for each. The second keeps a recording's events
+and replaces its effects with those of the current engine.
 """
 
 from __future__ import annotations
@@ -31,7 +31,13 @@ INCIDENTS_DIR = ROOT / "tests/data/incidents"
 
 
 class Incident(Struct, frozen=True):
-    """`happens`: returns when all is over. `node` decided `code` then."""
+    """A fault to record, and the decision that identifies it.
+
+    Attributes:
+        inject: Causes the incident and returns when it is over.
+        node: The node that makes the decision.
+        code: The decision's event code.
+    """
 
     inject: Callable[[Cluster], object]
     node: str
@@ -65,9 +71,8 @@ def _cut_heartbeats(cluster: Cluster) -> None:
 
 
 def _kill_service(cluster: Cluster) -> None:
-    until(
-        lambda: any(output["outcome"] == "running" for output in _query_status_outputs(cluster))
-    )  # else its script is not believed
+    # A status script is trusted only after it has reported the service as running.
+    until(lambda: any(output["outcome"] == "running" for output in _query_status_outputs(cluster)))
     cluster.kill("node1", "web")
     wait_event(cluster, "node1", "resource-failed", timeout=20)
     cluster.wait_served(by="node1")
@@ -123,16 +128,15 @@ INCIDENTS = {
 
 
 def record_incident(name: str, directory: Path) -> None:
-    """Let it happen to a new cluster, and put there what its daemons recorded."""
+    """Cause an incident in a new cluster, and replace `directory` with its daemons' recordings."""
     incident = INCIDENTS[name]
     with Cluster() as cluster:
         cluster.start()
         cluster.wait_served(by="node1", timeout=40)
         wait_two_way(cluster)
         incident.inject(cluster)
-        until(
-            lambda: incident.code in collect_decision_codes(_list_recordings(cluster, incident.node)), 20
-        )  # a second after it was decided
+        # A decision reaches the recording up to a second after it was made.
+        until(lambda: incident.code in collect_decision_codes(_list_recordings(cluster, incident.node)), 20)
         shutil.rmtree(directory, ignore_errors=True)
         directory.mkdir(parents=True)
         for node in HOST:
@@ -145,7 +149,7 @@ def _list_recordings(cluster: Cluster, node: str) -> list[Path]:
 
 
 def replay_recordings(directory: Path) -> dict[str, ReplayResult]:
-    """Each of its recordings, by name."""
+    """Replay each recording in a directory and return the results by file name."""
     return {path.name: replay_recording(path) for path in sorted(directory.glob("*.gz"))}
 
 
@@ -154,7 +158,7 @@ def collect_decision_codes(paths: list[Path]) -> set[str]:
 
 
 def accept_recording(path: Path) -> None:
-    """What is decided now is right: the recording has it from now on."""
+    """Replace a recording's effects with those that the current engine produces for its events."""
     header, steps = read_recording(path)
     engine = Engine.resume(checkpoint.decode(bytes(header.checkpoint)))
     records: list[RecordingHeader | RecordedStep] = [header]

@@ -202,8 +202,9 @@ class Recorder:
         if time.monotonic() - self.last_progress >= PROGRESS_INTERVAL_S:
             self.last_progress = time.monotonic()
             self._print(
-                f"{len(self.finished)} of {len(self.pending)} tests after {(self.last_progress - self.started) / 60:.0f}"
-                f" min, {len(self.not_passed)} failed or skipped; now in {report.location[0]}"
+                f"{len(self.finished)} of {len(self.pending)} tests after "
+                f"{(self.last_progress - self.started) / 60:.0f} min, "
+                f"{len(self.not_passed)} failed or skipped; now in {report.location[0]}"
             )
 
     @pytest.hookimpl(trylast=True)  # other plugins may change the exit status

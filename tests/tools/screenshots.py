@@ -1,7 +1,8 @@
-"""The README's pictures, from a real run: `python -m tests.tools.screenshots [FOLDER]` rewrites docs/pictures.
+"""Take the README's screenshots.
 
-Owns which moments are shown. Invariant: each picture is what tmux had on its screen while real daemons ran in the lab;
-nothing is drawn or retouched. Must not know hbtui's insides.
+    python -m tests.tools.screenshots [DIRECTORY]
+
+Each is an unedited capture of a tmux screen while real daemons run in the lab. The default directory is docs/pictures.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from tests.support.cluster.harness import Cluster
 from tests.support.paths import ROOT
 from tests.support.tui.tmux import NARROW, WIDE, Tmux
 
-CHART_WARMUP_S = 40.0  # so that the curves of latency have something to show
+CHART_WARMUP_S = 40.0  # lets the latency charts collect data
 
 
 def _parse_rgb(color: str | None) -> tuple[int, int, int]:
@@ -29,22 +30,22 @@ def _parse_rgb(color: str | None) -> tuple[int, int, int]:
 
 
 def render_svg(screen: str, size: tuple[int, int]) -> str:
-    """`screen`: text with colours as ANSI sequences."""
+    """Render text with ANSI color sequences as an SVG image of `size` (columns, rows)."""
     console = Console(width=size[0], height=size[1], record=True, file=io.StringIO(), force_terminal=True)
     console.print(Text.from_ansi(screen.rstrip("\n")), crop=True, no_wrap=True, overflow="crop")
     theme = TerminalTheme(_parse_rgb(DARK.background), _parse_rgb(DARK.foreground), [_parse_rgb(DARK.foreground)] * 8)
     svg = console.export_svg(title="hbtui", theme=theme)
-    return svg.replace("<svg ", '<svg xml:space="preserve" ', 1)  # else some viewers drop blanks that begin a text
+    return svg.replace("<svg ", '<svg xml:space="preserve" ', 1)  # otherwise some viewers drop leading spaces
 
 
 def take_screenshots(directory: Path) -> None:
     def capture(tmux: Tmux, name: str) -> None:
-        time.sleep(1.2)  # all that moved has been painted
+        time.sleep(1.2)  # wait for pending repaints
         (directory / f"{name}.svg").write_text(render_svg(tmux.screen(colors=True), tmux.size))
         print(f"{name}: {tmux.size[0]}x{tmux.size[1]}")
 
     with Cluster() as cluster:
-        sockets = [cluster.socket("node2"), cluster.socket("node1")]  # node2 is looked at: it lives on
+        sockets = [cluster.socket("node2"), cluster.socket("node1")]  # show node2, which stays up
         with (
             Tmux(sockets, WIDE) as wide,
             Tmux(sockets, NARROW) as narrow,

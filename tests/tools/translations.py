@@ -1,10 +1,10 @@
-"""Maintain the Chinese gettext catalog: `make translations`, or `python -m tests.tools.translations [FILE]`.
+r"""Maintain the Chinese gettext catalog: `make translations`, or `python -m tests.tools.translations [FILE]`.
 
 It extracts the messages and labels, merges them into hbtui.po, compiles hbtui.mo, and lists what needs a translation
 as lines of code, TAB, English, TAB, outdated translation. A reworded text keeps its translation, marked as fuzzy, and
 is shown in English until that mark is removed.
 
-FILE has lines of code, TAB, Chinese to import; `\\n` is a line break. The code of a label is "=" followed by the label.
+FILE has lines of code, TAB, Chinese to import; `\n` is a line break. The code of a label is "=" followed by the label.
 docs/zh/terms.md has the terminology.
 """
 
@@ -31,25 +31,35 @@ PO_FILE = ROOT / f"hbcore/messages/locale/zh/LC_MESSAGES/{i18n.DOMAIN}.po"
 MO_FILE = PO_FILE.with_suffix(".mo")
 HEADER_DATE = datetime(2026, 1, 1, tzinfo=UTC)  # fixed, so that the output depends only on the messages
 
-LABELS = {  # function -> which of its arguments a person reads
-    "_": (0,), "Column": (0,), "StateStyle": (2,), "KeyBinding": (2, 4), "WizardResourceKind": (1,),
-    "FormField": (1, 2), "GroupTemplate": (1, 2), "labeled_line": (0,), "message_lines": (0,), "Button": (0,),
-    "CommandEquivalent": (2,), "_render_section": (0,), "Binding": (2,),
-}  # fmt: skip
+LABELS = {  # function -> positions of its user-visible arguments
+    "_": (0,),
+    "Column": (0,),
+    "StateStyle": (2,),
+    "KeyBinding": (2, 4),
+    "WizardResourceKind": (1,),
+    "FormField": (1, 2),
+    "GroupTemplate": (1, 2),
+    "labeled_line": (0,),
+    "message_lines": (0,),
+    "Button": (0,),
+    "CommandEquivalent": (2,),
+    "_render_section": (0,),
+    "Binding": (2,),
+}
 
-HINT = re.compile(r"[a-z]|Esc|Enter|Del|F\d( F\d)?")  # a key, and behind it in a tuple what it does
-EXAMPLE = re.compile(r"[\d/:]")  # it shows how something is written
-ONLY_ENGLISH = ("cl-", "send-arp-", "metric-")  # old scripts read what these say, and Prometheus
+HINT = re.compile(r"[a-z]|Esc|Enter|Del|F\d( F\d)?")  # a key name, as in a (key, description) tuple
+EXAMPLE = re.compile(r"[\d/:]")  # an example of a syntax, which is not translated
+ONLY_ENGLISH = ("cl-", "send-arp-", "metric-")  # legacy scripts and Prometheus parse these texts
 
 
 def extract_labels() -> dict[str, str]:
     """Return the labels in the source by code. They are recognized by their position in the calls in LABELS."""
     files = [
         path
-        for room in ("hbtui", "screens", "hbcore/cli", "hbcore/admin", "hbcore/alerts")
-        for path in sorted((ROOT / room).rglob("*.py"))
+        for package in ("hbtui", "screens", "hbcore/cli", "hbcore/admin", "hbcore/alerts")
+        for path in sorted((ROOT / package).rglob("*.py"))
     ]
-    found: dict[str, str] = {}
+    labels: dict[str, str] = {}
     unused = set(LABELS)
     for path in [*files, ROOT / "hbcore/messages/command_aliases.py"]:
         for node in ast.walk(ast.parse(path.read_text("utf-8"))):
@@ -59,23 +69,23 @@ def extract_labels() -> dict[str, str]:
                 and path.relative_to(ROOT).parts[0] != "hbcore"
                 and HINT.fullmatch("".join(_texts(node.elts[0])))
             ):
-                found |= {f"={text}": text for text in _texts(node.elts[1])}
+                labels |= {f"={text}": text for text in _texts(node.elts[1])}
             name = getattr(node.func, "attr", getattr(node.func, "id", "")) if isinstance(node, ast.Call) else ""
-            if isinstance(node, ast.Call) and any(word.arg == "show" for word in node.keywords):
-                continue  # a binding that nobody reads
+            if isinstance(node, ast.Call) and any(keyword.arg == "show" for keyword in node.keywords):
+                continue  # a hidden key binding
             unused.discard(name)
-            for place in LABELS.get(name, ()):
-                if isinstance(node, ast.Call) and place < len(node.args):
-                    found |= {f"={text}": text for text in _texts(node.args[place])}
-            for word in node.keywords if isinstance(node, ast.Call) and name == "FormField" else ():
-                if word.arg == "hint":
-                    found |= {f"={text}": text for text in _texts(word.value) if EXAMPLE.search(text) is None}
+            for position in LABELS.get(name, ()):
+                if isinstance(node, ast.Call) and position < len(node.args):
+                    labels |= {f"={text}": text for text in _texts(node.args[position])}
+            for keyword in node.keywords if isinstance(node, ast.Call) and name == "FormField" else ():
+                if keyword.arg == "hint":
+                    labels |= {f"={text}": text for text in _texts(keyword.value) if EXAMPLE.search(text) is None}
     assert not unused, f"LABELS names functions that were renamed or removed: {sorted(unused)}"
-    return {code: text for code, text in found.items() if code not in CATALOG}
+    return {code: text for code, text in labels.items() if code not in CATALOG}
 
 
 def _texts(node: ast.expr) -> Iterator[str]:
-    """The whole strings in an expression such as `"a" if x else "b"`."""
+    """Yield the string literals that an expression such as `"a" if x else "b"` can evaluate to."""
     if isinstance(node, ast.Constant) and isinstance(node.value, str) and any(map(str.isalpha, node.value)):
         yield node.value
     elif isinstance(node, ast.IfExp):

@@ -1,4 +1,4 @@
-"""The model check: searches all that can happen to two nodes, and writes down what was found.
+"""Run the model check, an exhaustive search of two-node fault sequences, and write its report.
 
     python -m tests.sim.model [--only TEXT] [--fresh] [--table] [--jobs N]
 

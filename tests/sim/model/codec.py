@@ -1,9 +1,11 @@
-"""A node's state written down: a tuple, equal for two states that behave alike.
+"""Encode a node's state as a tuple that is equal for states that behave the same.
 
-Owns how a whole node is taken apart and put together. Invariant: a node is always made anew from its tuple, so nothing
-that the tuple leaves out can have an effect. Times are relative to now, an old one is only old; epochs are relative to
-the least the node knows; numbers of beats to the tick, of lives to the present one. Left out is what only a person
-reads (notes, status, trace). Must not know the search.
+A node is always rebuilt from its tuple, so anything that the tuple omits cannot influence the search. Output that only
+people read (log, status, trace) is omitted. Values are normalized:
+
+- Times are relative to now, and ages are capped once they exceed every timeout that they are compared with.
+- Epochs are relative to the base epoch, the lowest epoch that the node knows.
+- Heartbeat sequence numbers are relative to the tick, and incarnations to the current one.
 """
 
 from __future__ import annotations
@@ -49,11 +51,14 @@ from tests.sim.model.node import (
     RunState,
 )
 
-MAX_OLD_INCARNATIONS = 2  # so many earlier lives of the peer are remembered
+MAX_OLD_INCARNATIONS = 2  # previous incarnations of the peer that are remembered
 
 
 class NodeCodec:
-    """For one cluster; `settled`: its two nodes, running and in agreement, from which is taken what never changes."""
+    """The encoder and decoder for the nodes of one cluster.
+
+    `settled` is the cluster's two nodes in steady state. Fields that never change are copied from them.
+    """
 
     def __init__(self, settings: ModelSettings, settled: tuple[ModelNode, ModelNode]) -> None:
         self.settings = settings
@@ -66,10 +71,10 @@ class NodeCodec:
         self._stored_templates = (settled[0].kernel.stored, settled[1].kernel.stored)
         self._wire_id = engines[0].state.groups[settings.group.name].wire_id
 
-    # -- a whole node --------------------------------------------------------------------------------------------------
+    # -- Whole node ----------------------------------------------------------------------------------------------------
 
     def encode(self, node: ModelNode) -> tuple[Encoded, int]:
-        """The tuple, and the least epoch the node knows."""
+        """Return the encoded state and the node's base epoch."""
         (stored,) = node.kernel.stored.groups
         if node.pulse is None or node.engine is None:
             return ("off", stored.assigned, stored.manual_failback, len(stored.failbacks)), stored.epoch
@@ -98,7 +103,10 @@ class NodeCodec:
         return code, base_epoch
 
     def decode(self, code: Encoded, index: int) -> ModelNode:
-        """A node as it was, at NOW, with EPOCH for the least epoch. "new": it was off and boots now."""
+        """Rebuild node `index` at `NOW_NS`, with `BASE_EPOCH` as its base epoch.
+
+        A code that starts with "off" gives a powered-off node. With "new" instead, that node is booted.
+        """
         node = ModelNode(self.settings, index)
         node.now = NOW_NS
         if code[0] in ("off", "new"):
@@ -126,7 +134,7 @@ class NodeCodec:
         return replace(template, groups=(group,))
 
     def apply_peer_reboot(self, node: ModelNode) -> None:
-        """The peer has begun another life: what was its present one is now the one before."""
+        """Renumber the peer's incarnations after its reboot, so that the current one becomes the previous one."""
         session, peer = _get_peer_session(node), _get_engine(node).state.peer
         session.incarnations = OrderedDict(
             (self._previous_key(node, key), incarnation) for key, incarnation in session.incarnations.items()
@@ -157,7 +165,7 @@ class NodeCodec:
     def _previous_key(self, node: ModelNode, key: tuple[int, int, int]) -> tuple[int, int, int]:
         return self._incarnation_key(node.index, key[0] - INCARNATION - 1)
 
-    # -- pulse ---------------------------------------------------------------------------------------------------------
+    # -- Pulse ---------------------------------------------------------------------------------------------------------
 
     def _encode_pulse(self, node: ModelNode, pulse: PulseCore, base_epoch: int) -> Encoded:
         now, tick = node.now, node.now // TICK_NS
@@ -167,7 +175,7 @@ class NodeCodec:
             for k in session.incarnations
             if k == session.current or k[0] >= INCARNATION - MAX_OLD_INCARNATIONS
         ]
-        newest = seq_to_tick(next(reversed(pulse._send_times), 0))  # of a stopped node that of its last tick
+        newest = seq_to_tick(next(reversed(pulse._send_times), 0))  # for a frozen node, the last tick in which it ran
         return (
             (
                 encode_fields(PulseCore, pulse, now),
@@ -200,9 +208,8 @@ class NodeCodec:
         pulse.duplicate_detector = decode_fields(DuplicateNameDetector, generic[1], template.duplicate_detector)
         session: PeerSession = decode_fields(PeerSession, generic[2], template.peers[1 - index])
         pulse.peers = {1 - index: session}
-        due = (
-            NOW_NS + TICK_NS if run_state is RunState.RUNNING else NOW_NS
-        )  # or long overdue, which makes no difference
+        # After a freeze the timers are overdue; by how much makes no difference.
+        due = NOW_NS + TICK_NS if run_state is RunState.RUNNING else NOW_NS
         pulse.pings = decode_fields(PingSchedule, (), template.pings)
         pulse.pings.due_ns = dict.fromkeys(settings.config.pings, due)
         pulse.pings.last_answered_ns = {} if ping_age is None else {settings.ping_target: decode_time(ping_age)}
@@ -271,7 +278,7 @@ class NodeCodec:
         leases = () if undetermined else tuple(r.spec for r in pulse.leases.by_group.values())
         engine._last_leases = SetLeases(leases, (group.name,) if undetermined else ())
 
-    # -- the kernel, and what is under way -----------------------------------------------------------------------------
+    # -- Kernel and pending work ---------------------------------------------------------------------------------------
 
     def _encode_kernel(self, node: ModelNode) -> Encoded:
         kernel, name = node.kernel, self.settings.group.name
@@ -295,9 +302,8 @@ class NodeCodec:
     def _encode_pending(self, node: ModelNode, engine: Engine, base_epoch: int) -> Encoded:
         now = node.now
         probe = None if node.pending_probe is None else node.pending_probe[0]
-        events = dict.fromkeys(
-            _encode_event(e, now, engine._operation_seq) for e in node.events
-        )  # the same twice is once
+        # Duplicate events count once.
+        events = dict.fromkeys(_encode_event(e, now, engine._operation_seq) for e in node.events)
         return (
             None if probe is None else (probe.neighbours, probe.targets, probe.confirm),
             tuple(_encode_operation(run, now, engine._operation_seq) for run in node.operations),
@@ -354,7 +360,10 @@ def _get_pulse(node: ModelNode) -> PulseCore:
 
 
 def _encode_incarnation(key: tuple[int, int, int], incarnation: PeerIncarnation, now: int) -> Encoded:
-    """However old, its number is below that of a beat that still waits to be heard."""
+    """Encode an incarnation of the peer.
+
+    Its sequence number is clamped, but stays below that of any heartbeat that is still queued.
+    """
     max_seq_lag = (MAX_AGE_TICKS + 1) * SEQS_PER_TICK - 1
     return (
         key[0] - INCARNATION,
@@ -369,7 +378,7 @@ def _encode_operation(run: RunOperation, now: int, last_op: int) -> Encoded:
 
 
 def _encode_event(event: Event, now: int, last_op: int) -> Encoded:
-    """One that waits for a stopped daemon."""
+    """Encode an event that is queued for a frozen daemon."""
     match event:
         case OperationFinished(op, outcome):
             return "done", op - last_op, outcome

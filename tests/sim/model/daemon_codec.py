@@ -1,6 +1,6 @@
-"""The daemon's half of a node's tuple: the engine with all that it knows.
+"""Encode and decode the daemon's part of a node's state: the engine.
 
-Owns how an Engine is taken apart and put together. Invariant: as codec.py's. Must not know pulse or the kernel.
+The normalization rules of codec.py apply.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from tests.sim.model.fields import (
 from tests.sim.model.heartbeats import HeartbeatCodec
 from tests.sim.model.node import INCARNATION, TICK_NS, EagerEngine, ModelSettings
 
-GRACE_TICKS = 6  # ticks: longer than an isolated heavy group is left running (O7)
+GRACE_TICKS = 6  # longer than an isolated exclusive group keeps running (row O7)
 STOP_PHASES = (GroupPhase.STOPPING, GroupPhase.SUSPENDED, GroupPhase.BLOCKED)
 
 
@@ -49,9 +49,8 @@ class DaemonCodec:
         peer = state.peer
         connectivity = state.connectivity.get(self._settings.ping_target)
         ping_answered = connectivity is None or connectivity.last_success_ns
-        startup_over = bool(
-            peer.heard_ns and peer.two_way_ns and ping_answered
-        )  # then its own birth is not asked for any more
+        # Once startup is over, the engine no longer reads pulse's start time.
+        startup_over = bool(peer.heard_ns and peer.two_way_ns and ping_answered)
         assert peer.pulse_started_ns == peer.created_ns and (
             connectivity is None or connectivity.started_ns == peer.pulse_started_ns
         )
@@ -152,7 +151,7 @@ class DaemonCodec:
         group.ownership = decode_fields(Ownership, ownership[0], template.ownership)
         group.ownership.epoch, group.ownership.hold_off_until_ns = BASE_EPOCH + ownership[1], decode_time(ownership[2])
         group.failback = decode_fields(FailbackLimiter, failback[0], template.failback)
-        group.failback.history_s = (state.unix_s(NOW_NS),) * failback[1]  # ten minutes are longer than any path
+        group.failback.history_s = (state.unix_s(NOW_NS),) * failback[1]  # no path outlasts the ten-minute window
         group.claim = decode_fields(TakeoverClaim, (), template.claim)
         group.claim.started_ns, group.claim.backoff_until_ns = decode_time(claim[0]), decode_time(claim[1])
         group.lifecycle = self._decode_lifecycle(lifecycle, template.lifecycle, group.log)

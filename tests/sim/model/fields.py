@@ -1,7 +1,7 @@
-"""Which fields of the engine's objects count for what comes next, and how each is written down.
+"""Declare how each field of the engine's objects is encoded in the model's states.
 
-Owns the lists. Invariant: every field of every class stands in exactly one list; one that is new is refused
-(`unknown_fields`) until somebody said what it is. Must not know how a whole node is put together.
+Every field of every class must appear in exactly one category of its `FieldSpec`. `find_unknown_fields` reports a new
+field until it has been classified here.
 """
 
 from __future__ import annotations
@@ -32,22 +32,31 @@ from hbcore.engine.state import ConfigSync, EngineState, LocalMembership, PulseS
 from hbcore.model.config import NEVER
 from tests.sim.model.node import TICK_NS, EagerEngine, ModelNode, ModelSettings
 
-NOW_NS = 100_000 * TICK_NS  # when a node is that is made from what was written down
-BASE_EPOCH = 100  # ... and the least epoch it then knows
-BASE_ID = 1000  # ... and the last operation it began
+NOW_NS = 100_000 * TICK_NS  # the current time of a decoded node
+BASE_EPOCH = 100  # the lowest epoch that a decoded node knows
+BASE_ID = 1000  # the ID of a decoded node's latest operation and probe
 
-LEASE_TICKS = 4  # ticks; a proof that is older proves nothing
+LEASE_TICKS = 4  # older evidence cannot renew a lease
 DEAD_TICKS = 6
-MAX_AGE_TICKS = 12  # more than two deadtimes and what is compared with them
-STARTUP_TICKS = 16  # ... and initdead
-PEER_ONLY_TICKS = 21  # ... and for how long one may be answered alone (hbcore.engine.membership.connectivity)
+MAX_AGE_TICKS = 12  # exceeds two deadtimes and the intervals that are compared with them
+STARTUP_TICKS = 16  # also exceeds initdead
+# Also exceeds the time for which a ping target may answer only the peer (hbcore.engine.membership.connectivity).
+PEER_ONLY_TICKS = 21
 
 Encoded = tuple[Any, ...]
 
 
 class FieldSpec(Struct, frozen=True):
-    """`ages`: times, with the ticks after which they are only old. `plain`: as they are. `same`: constant in a search,
-    or for a person only. `reset`: of no effect, or always so between two ticks. `hand`: see codec.py."""
+    """The fields of one class, by how they are encoded.
+
+    Attributes:
+        ages: Timestamps, each with the number of ticks at which its age is capped.
+        verbatim: Fields that are stored unchanged.
+        constant: Fields that are copied from a template, because they are constant during a search or only displayed.
+        reset: Fields that have no effect or always have the same value between ticks, each with a factory for the
+            value.
+        custom: Fields that codec.py or daemon_codec.py encodes itself.
+    """
 
     ages: dict[str, int]
     verbatim: tuple[str, ...]
@@ -60,9 +69,13 @@ class FieldSpec(Struct, frozen=True):
 
 
 def _field_spec(
-    *, constant: str = "", verbatim: str = "", custom: str = "", ages: dict[str, int] | None = None,
+    *,
+    constant: str = "",
+    verbatim: str = "",
+    custom: str = "",
+    ages: dict[str, int] | None = None,
     reset: dict[str, Callable[[], Any]] | None = None,
-) -> FieldSpec:  # fmt: skip
+) -> FieldSpec:
     return FieldSpec(ages or {}, tuple(verbatim.split()), tuple(constant.split()), reset or {}, tuple(custom.split()))
 
 
@@ -70,7 +83,8 @@ FIELDS: dict[type, FieldSpec] = {
     PulseCore: _field_spec(
         constant="lease_timing _timing _elections _uses_majority _steady_state",
         ages={"_last_received_ns": 1},
-        custom="leases duplicate_detector peers pings daemon _last_header _send_times _next_heartbeat_ns _stall_detector",
+        custom="leases duplicate_detector peers pings daemon _last_header _send_times _next_heartbeat_ns"
+        " _stall_detector",
         reset={
             "released_epochs": dict,
             "_last_sent_ns": int,
@@ -224,9 +238,8 @@ FIELDS: dict[type, FieldSpec] = {
     ),
     TakeoverClaim: _field_spec(
         custom="started_ns backoff_until_ns",
-        reset={
-            "contended_since_ns": int
-        },  # a back-off that is over is forgotten here, so the next is always the first of a row
+        # The model forgets an expired backoff, so the next one is always the first of a series.
+        reset={"contended_since_ns": int},
     ),
     GroupLog: _field_spec(constant="group", reset={"pending": list}),
     GroupLifecycle: _field_spec(
@@ -234,12 +247,12 @@ FIELDS: dict[type, FieldSpec] = {
         ages={"expired_ns": MAX_AGE_TICKS, "opened_ns": MAX_AGE_TICKS + 1},
         custom="log resources after_stop stop_reason",
         reset={
-            "resumed": bool,  # it only counts for a status that says yes to everything, and there is none here
+            "resumed": bool,  # matters only if a status script always reports "running"; none does here
             "failed": bool,
             "failed_earlier": bool,
             "failed_since_ns": int,
             "failure_streak": int,
-            "has_started": bool,  # only a majority asks
+            "has_started": bool,  # read only under majority voting
             "since_ns": int,
         },
     ),
@@ -284,11 +297,11 @@ FIELDS: dict[type, FieldSpec] = {
         },
     ),
 }
-EXPIRING_AGES = (LEASE_TICKS, LEASE_TICKS + 1, DEAD_TICKS + 1)  # ages after which a time is as good as never
+EXPIRING_AGES = (LEASE_TICKS, LEASE_TICKS + 1, DEAD_TICKS + 1)  # a time older than one of these caps means "never"
 
 
 def find_unknown_fields() -> set[str]:
-    """What the engine keeps and no list speaks of, or the other way round."""
+    """Return the fields that are missing from `FIELDS`, are listed twice, or no longer exist."""
     node = ModelNode(ModelSettings("light", "eth1"), 0)
     node.boot(NOW_NS)
     assert node.pulse is not None and node.engine is not None
@@ -303,8 +316,10 @@ def find_unknown_fields() -> set[str]:
 
 
 def encode_age(value: int, now: int, max_ticks: int) -> int | None:
-    """In whole ticks: heartbeats of one moment differ by a nanosecond. 0 is never; so is a proof that proves nothing
-    any more.
+    """Return a timestamp as nanoseconds relative to `now`, with its age capped at `max_ticks`.
+
+    The result is rounded down to whole ticks, because simultaneous heartbeats differ by a nanosecond. None means
+    "never": the timestamp is 0, or it is evidence that has expired (see `EXPIRING_AGES`).
     """
     if not value or (max_ticks in EXPIRING_AGES and value - now < -max_ticks * TICK_NS):
         return None
@@ -312,7 +327,7 @@ def encode_age(value: int, now: int, max_ticks: int) -> int | None:
 
 
 def encode_deadline(value: int, now: int) -> int | None:
-    """A moment to come, in whole microseconds; what is over is as good as never."""
+    """Return the nanoseconds until a deadline, rounded down to microseconds, or None if it has passed."""
     return (value - now) // 1000 * 1000 if value > now else None
 
 
@@ -321,7 +336,7 @@ def decode_time(code: int | None) -> int:
 
 
 def encode_fields(cls: type, obj: Any, now: int) -> Encoded:
-    """Its ages and plain fields."""
+    """Encode the `ages` and `verbatim` fields of an object."""
     spec = FIELDS[cls]
     return (
         *[encode_age(getattr(obj, name), now, ticks) for name, ticks in spec.ages.items()],
@@ -330,7 +345,10 @@ def encode_fields(cls: type, obj: Any, now: int) -> Encoded:
 
 
 def decode_fields(cls: type, code: Encoded, template: Any) -> Any:
-    """A new one; what is the same for all is taken from `like`, the fields by hand are missing."""
+    """Build an instance of `cls`, copying its `constant` fields from `template`.
+
+    The caller must set the `custom` fields.
+    """
     spec = FIELDS[cls]
     obj: Any = cls(*[None] * len(cls.__struct_fields__)) if issubclass(cls, Struct) else object.__new__(cls)
     index = 0

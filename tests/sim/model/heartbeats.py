@@ -1,7 +1,8 @@
-"""Beats and their words as tuples, relative to the tick they were sent in and to the least epoch the writer knows.
+"""Encode heartbeats and node reports as tuples.
 
-Owns that shape. Invariant: a beat read back says the same to whoever hears it; lives are counted back from the present
-one (0), which is LIFE. Must not know who hears it.
+Sequence numbers are relative to the tick in which the heartbeat was sent, epochs to the sender's base epoch, and
+incarnations to the current one (0 stands for `INCARNATION`). A decoded heartbeat has the same effect on its receiver as
+the original.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from tests.sim.model.node import INCARNATION, SEQS_PER_TICK, TICK_NS, ModelSetti
 
 
 class EncodedReport(NamedTuple):
-    """Words of a cluster with one group, without what never changes."""
+    """The variable fields of a node report in a cluster with one group."""
 
     mode: NodeMode
     ownership: OwnershipState
@@ -37,7 +38,16 @@ class EncodedReport(NamedTuple):
 
 
 class EncodedHeartbeat(NamedTuple):
-    """One beat. `ago`: ticks since it was sent; `seq` of its tick; `echo`: relative to that; `your`: whose nonce."""
+    """The variable fields of a heartbeat.
+
+    Attributes:
+        tick_offset: The tick in which it was sent, relative to the current one; zero or negative.
+        seq: Its sequence number within that tick.
+        incarnation: The sender's incarnation, relative to its current one.
+        echo_incarnation: The incarnation of the receiver whose nonce is echoed, relative to its current one. None if
+            there is no echo.
+        echo_seq: The echoed sequence number, with the same base as `seq`.
+    """
 
     tick_offset: int
     seq: int
@@ -51,17 +61,20 @@ class EncodedHeartbeat(NamedTuple):
         return self._replace(report=self.report._replace(epoch=self.report.epoch + delta)) if delta else self
 
     def after_receiver_reboot(self) -> EncodedHeartbeat:
-        """Its receiver has begun another life since."""
+        """Return this heartbeat with its echo renumbered for a receiver that has rebooted since."""
         return self._replace(echo_incarnation=None if self.echo_incarnation is None else self.echo_incarnation - 1)
 
 
 def seq_to_tick(seq: int) -> int:
-    """In which a beat of this number was sent."""
+    """Return the tick in which the heartbeat with this sequence number was sent."""
     return (seq - 1) // SEQS_PER_TICK
 
 
 class HeartbeatCodec:
-    """`like`: words of the two nodes, from which is taken what never changes."""
+    """The encoder and decoder for heartbeats.
+
+    `templates` is a report of each node. Fields that never change are copied from them.
+    """
 
     def __init__(self, settings: ModelSettings, templates: tuple[NodeReport, NodeReport]) -> None:
         self._settings, self._templates = settings, templates
@@ -80,22 +93,28 @@ class HeartbeatCodec:
             None if echo is None else (echo.nonce - 1) // 10 - INCARNATION,
             None if echo is None else max(echo.seq - base_seq, -(DEAD_TICKS + 2) * SEQS_PER_TICK),
             self.encode_report(heartbeat.report, base_epoch),
-            heartbeat.ping_ages_ms[0]
-            if group.connectivity is Connectivity.OK
-            else AGE_MAX_MS,  # else it is not asked for
+            # The receiver reads the ping age only while connectivity is OK.
+            heartbeat.ping_ages_ms[0] if group.connectivity is Connectivity.OK else AGE_MAX_MS,
         )
 
     def decode(self, code: EncodedHeartbeat, sender: int, now: int) -> Heartbeat:
         settings = self._settings
         base_seq = (now // TICK_NS + code.tick_offset) * SEQS_PER_TICK
         peer = 1 - sender
-        echoes = () if code.echo_incarnation is None or code.echo_seq is None else (
-            Echo(peer, settings.nonce(peer, INCARNATION + code.echo_incarnation), base_seq + code.echo_seq),
-        )  # fmt: skip
+        echoes = (
+            ()
+            if code.echo_incarnation is None or code.echo_seq is None
+            else (Echo(peer, settings.nonce(peer, INCARNATION + code.echo_incarnation), base_seq + code.echo_seq),)
+        )
         header = HeartbeatHeader(
-            settings.config.cluster_id, sender, INCARNATION + code.incarnation, 0, base_seq + code.seq,
-            settings.nonce(sender, INCARNATION + code.incarnation), echoes,
-        )  # fmt: skip
+            settings.config.cluster_id,
+            sender,
+            INCARNATION + code.incarnation,
+            0,
+            base_seq + code.seq,
+            settings.nonce(sender, INCARNATION + code.incarnation),
+            echoes,
+        )
         return Heartbeat(header, self.decode_report(code.report, sender), (code.ping_age_ms,))
 
     def encode_report(self, report: NodeReport, base_epoch: int) -> EncodedReport:
@@ -110,8 +129,12 @@ class HeartbeatCodec:
         if report is None:
             template = self._templates[sender]
             group = replace(
-                template.groups[0], ownership=code.ownership, epoch=BASE_EPOCH + code.epoch, state=code.state, ready=code.ready,
+                template.groups[0],
+                ownership=code.ownership,
+                epoch=BASE_EPOCH + code.epoch,
+                state=code.state,
+                ready=code.ready,
                 connectivity=code.connectivity,
-            )  # fmt: skip
+            )
             report = self._reports[sender, code] = replace(template, mode=code.mode, groups=(group,))
         return report

@@ -1,10 +1,11 @@
-"""One node in lockstep: the real PulseCore and Engine over the simulator's kernel, one tick at a time.
+"""Run one node in lockstep: the real `PulseCore` and `Engine` on the simulator's kernel, one tick at a time.
 
-Owns the order in which a tick carries things between pulse, daemon and kernel, as hbcore/sim/cluster/machine.py does,
-but without a heap of closures, so that a state can be written down (codec.py). Invariant: all that is under way is data
-here; a frozen node does nothing, its queues fill. Must not know the other node, faults or what is right.
+A tick passes messages between pulse, the daemon and the kernel as hbcore/sim/cluster/machine.py does. Pending work is
+plain data instead of scheduled closures, so that codec.py can encode it. A frozen node does nothing while its queues
+fill.
 
-A tick is a keepalive. Probe rounds, starts and stops take one; a ping, the disk and a status none; of beats see pair.
+A tick is one keepalive interval. A probe round, a start and a stop each take one tick. Pings, disk writes and status
+checks take no time. For heartbeat latency, see pair.py.
 """
 
 from __future__ import annotations
@@ -82,26 +83,31 @@ from hbcore.model.timing import compute_lease_timing
 from hbcore.sim.cluster.kernel import SimKernel
 
 TICK_NS = 100 * MS
-# Off the grid of ticks, so that < and <= mean the same.
+# No timeout is a multiple of the tick, so that < and <= give the same result.
 TIMING = Timing(TICK_NS, 250 * MS, 490 * MS, 790 * MS, 490 * MS, grace_ns=490 * MS, stop_allowance_ns=0)
 NODE_NAMES = ("node1", "node2")
 VIP = "192.168.100.100"
 PING = "192.168.100.254"
-INCARNATION = 1000  # incarnation of a node's present life; its earlier ones are below
+INCARNATION = 1000  # a node's current incarnation; earlier ones are lower
 WALL_CLOCK_NS = 1_700_000_000 * SECOND
-SEQS_PER_TICK = 6  # numbers of beats a tick may use; even, since a new life of the peer is echoed by every other number
-INBOX_TICKS = 6  # ticks: a frozen process' socket keeps all beats of so long, and the newest
+# Sequence numbers reserved for each tick. Must be even, because every second heartbeat echoes a new peer incarnation.
+SEQS_PER_TICK = 6
+INBOX_TICKS = 6  # a frozen process's socket keeps the heartbeats of this many ticks, and always the newest
 MAX_STEPS_PER_TICK = 24
 DISABLED_INTERVAL_NS = 3600 * SECOND
 
 
 class ModelSettings:
-    """What does not change in a search: the cluster and its one group.
+    """The cluster configuration of a search, with its single group.
 
-    `kind`: "light" (an address) | "web" (with a service that may run twice) | "heavy" (with one that may not) | "bare"
-    (such a service, no address).
-
-    `paced`: nodes without need ask now and then, as they do; else not at all, so that a pair at rest stays as it is.
+    Args:
+        kind: "light" (an address), "web" (an address and a non-exclusive service), "heavy" (an address and an exclusive
+            service) or "bare" (an exclusive service without an address).
+        device: The interface of the heartbeat link.
+        has_ping_node: Whether a ping node is configured.
+        periodic_probes: Whether nodes also probe the address periodically, as in production. Without these probes, an
+            idle pair stays in one state.
+        failback: The `auto_failback` setting.
     """
 
     def __init__(
@@ -130,7 +136,7 @@ class ModelSettings:
 
     @contextmanager
     def patch_engine(self) -> Iterator[None]:
-        """The engine's paces are its module's; within this they are as `paced` says.
+        """Patch the engine's module-level probe intervals according to `periodic_probes`.
 
         An unfenced takeover does not wait for the owner's stop here, which would multiply the states by the ticks of
         that wait. tests/unit/engine/test_grace_period.py covers it.
@@ -158,7 +164,10 @@ class ModelSettings:
 
 
 class RunState(IntEnum):
-    """How our two processes run; the last two: they were let go on in this very moment, and who gets the processor."""
+    """The scheduling state of pulse and the daemon.
+
+    `PULSE_FIRST` and `DAEMON_FIRST` mean that both have just been thawed, and name the process that runs first.
+    """
 
     RUNNING = 0
     FROZEN = 1
@@ -167,8 +176,16 @@ class RunState(IntEnum):
 
 
 class TickInput(Struct):
-    """What reaches a node in one tick. `answered`: the ping node did; `vip`, `base`: the other node's answers to the
-    question asked in the tick before; `neighbour`: anybody's; `asked`: the other one asked for the address."""
+    """The input of a node in one tick.
+
+    Attributes:
+        heartbeats: Heartbeats from the peer.
+        ping_replied: The ping node replies.
+        vip_replied: The peer answers the previous tick's probe for the virtual IP.
+        base_ip_replied: The peer answers that probe for its own address.
+        neighbor_replied: Some other host answers that probe.
+        peer_probed: The peer has probed for the virtual IP.
+    """
 
     heartbeats: list[Heartbeat] = field(default_factory=list)
     ping_replied: bool = False
@@ -179,8 +196,9 @@ class TickInput(Struct):
 
 
 class EagerEngine(Engine):
-    """It looks at the group with every event, and shows life each time, so that the search has fewer states. That one
-    that rests decides the same is shown by test_idle_groups.py.
+    """An engine that evaluates the group and reports to pulse on every step, which reduces the number of states.
+
+    test_idle_groups.py shows that skipping idle groups does not change any decision.
     """
 
     def step(self, now_ns: int, *events: Event) -> list[Effect]:
@@ -192,7 +210,11 @@ class EagerEngine(Engine):
 
 
 class ModelNode:
-    """`heart` None: off. What is under way: `probe`, `runs`; what waits for a frozen process: `inbox`, `events`."""
+    """One node of the model.
+
+    `pulse` and `engine` are None while it is powered off. `pending_probe` and `operations` are work in progress.
+    `inbox` and `events` queue the input of pulse and the daemon while they are frozen.
+    """
 
     def __init__(self, settings: ModelSettings, index: int) -> None:
         self.settings, self.index, self.name = settings, index, NODE_NAMES[index]
@@ -211,7 +233,7 @@ class ModelNode:
         self.log: list[LogEvent] = []
         self._to_pulse: deque[PublishReport | SetLeases | ReportEvidence] = deque()
 
-    # -- life ----------------------------------------------------------------------------------------------------------
+    # -- Power ---------------------------------------------------------------------------------------------------------
 
     def boot(self, now: int) -> None:
         settings, config = self.settings, self.settings.config
@@ -245,7 +267,7 @@ class ModelNode:
         for queue in (self.operations, self.inbox, self.events):
             queue.clear()
 
-    # -- what is true --------------------------------------------------------------------------------------------------
+    # -- Actual state --------------------------------------------------------------------------------------------------
 
     @property
     def answers_vip(self) -> bool:
@@ -255,16 +277,16 @@ class ModelNode:
     def runs_service(self) -> bool:
         return bool(self.kernel.services)
 
-    # -- one tick ------------------------------------------------------------------------------------------------------
+    # -- Ticks ---------------------------------------------------------------------------------------------------------
 
     def tick(self, now: int, inputs: TickInput) -> None:
-        """On by one; what leaves is in `sent` and `asks`."""
+        """Advance by one tick, leaving the node's output in `sent` and `probed_vip`."""
         self.now = now
         self.sent, self.probed_vip, self._ping_replied = [], False, inputs.ping_replied
         pulse = self.pulse
         if pulse is None:
             return
-        seq = max(pulse._last_header.seq, now // TICK_NS * SEQS_PER_TICK)  # a number says in which tick it was sent
+        seq = max(pulse._last_header.seq, now // TICK_NS * SEQS_PER_TICK)  # the number identifies the tick
         pulse._last_header = replace(pulse._last_header, seq=seq)
         self._finish_scripts()
         self._finish_probe(inputs)
@@ -285,7 +307,7 @@ class ModelNode:
         self._deliver_to_pulse()
         self._run_timer(pulse)
         self._drain_queues()
-        pulse._next_heartbeat_ns = now + TICK_NS  # after a stop its rhythm would run between the ticks
+        pulse._next_heartbeat_ns = now + TICK_NS  # realign the schedule with the ticks after a freeze
         pulse.pings.due_ns = dict.fromkeys(pulse.pings.due_ns, now + TICK_NS)
         pulse.next_deadline(now)
 
@@ -313,10 +335,10 @@ class ModelNode:
         self.events.clear()
         dispatch_effects(self.engine.step(self.now, *waiting), self)
 
-    # -- pulse ---------------------------------------------------------------------------------------------------------
+    # -- Pulse ---------------------------------------------------------------------------------------------------------
 
     def _run_timer(self, pulse: PulseCore) -> None:
-        """As pulse's loop does: the next time is what tells a stop of this node."""
+        """Run pulse's timer and then arm its stall detector, as the real loop does."""
         self._execute_pulse_effects(pulse.on_timer(self.now))
         pulse.next_deadline(self.now)
 
@@ -351,7 +373,8 @@ class ModelNode:
                     self.events += [AddressRemoved(ip, self.now) for ip in sorted(self.kernel.addresses)]
                     self.kernel.addresses.clear()
                 case RefreshAddresses():
-                    pass  # the slow second layer is not modelled: all must be right without it
+                    # address lifetimes, the slow second safeguard, are not modeled: safety must not depend on them
+                    pass
 
     def _renew_lease(self, renewal: LeaseRenewal) -> RenewalResults:
         if renewal.open_gate:
@@ -369,7 +392,7 @@ class ModelNode:
             except StopIteration as done:
                 return dict(done.value)
 
-    # -- the daemon ----------------------------------------------------------------------------------------------------
+    # -- Daemon --------------------------------------------------------------------------------------------------------
 
     def send_to_pulse(self, message: PublishReport | SetLeases | ReportEvidence) -> None:
         self._to_pulse.append(message)
@@ -418,7 +441,7 @@ class ModelNode:
         return bool(self.kernel.services)
 
     def _finish_scripts(self) -> None:
-        """A script goes on while we are stopped."""
+        """Complete the pending script operations. Scripts keep running while the daemon is frozen."""
         for run in [r for r in self.operations if r.resource.address is None]:
             self.operations.remove(run)
             if run.operation == "start":
@@ -428,7 +451,7 @@ class ModelNode:
             self.events.append(OperationFinished(run.op, OperationOutcome.OK))
 
     def _finish_address_operations(self) -> None:
-        """By the daemon's own hand."""
+        """Complete the pending address operations. The daemon performs these itself, so it must be running."""
         for run in self.operations:
             assert run.resource.address is not None
             outcome = OperationOutcome.OK

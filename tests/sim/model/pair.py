@@ -1,9 +1,10 @@
-"""Two nodes and the network between them, as numbers: a tick of the pair is two look-ups in tables.
+"""Model two nodes and their network with interned states, so that a tick of the pair is two table lookups.
 
-Owns what a node does in each of its states with each input: the real engine is asked once for each, the answer kept,
-also for the next search. Invariant: what comes next depends on the pair's state and the event alone. In a tick one node
-moves first: a beat takes no time to the second, and a tick back. Must not know what is right, nor how many events there
-are.
+The real engine runs once for each combination of node state and input. The result is cached, also for later searches.
+The next state depends only on the pair's state and the event.
+
+In each tick, one node runs first. Its heartbeats reach the second node in the same tick, and the second node's
+heartbeats arrive in the next.
 """
 
 from __future__ import annotations
@@ -20,13 +21,20 @@ from tests.sim.model.heartbeats import EncodedHeartbeat
 from tests.sim.model.node import TICK_NS, ModelNode, ModelSettings, RunState, TickInput
 from tests.sim.model.topology import Reachability, Topology
 
-SETTLE_TICKS = 60  # ticks from boot until both agree
-LEAD_BIAS = 16  # added to a difference of epochs, so that it is not negative
+SETTLE_TICKS = 60  # from boot to the steady state
+LEAD_BIAS = 16  # added to a difference of epochs to make it nonnegative
 
 
 class PairState(NamedTuple):
-    """`a`, `b`: numbers of the nodes' states. `beats`: number of what the second one said in the last tick. `lead`: the
-    least epoch a knows less that of b. `broken`: mask of the topology's faults."""
+    """The state of both nodes and the network.
+
+    Attributes:
+        a: The ID of node A's state.
+        b: The ID of node B's state.
+        heartbeats: The ID of the heartbeats that the second node sent in the previous tick.
+        lead: A's base epoch minus B's.
+        broken: The bit mask of the topology's active faults.
+    """
 
     a: int
     b: int
@@ -36,7 +44,10 @@ class PairState(NamedTuple):
 
 
 class NodeView(Struct, frozen=True):
-    """What shows of a node's state. `probing`: a probe round of its is under way."""
+    """The observable part of a node's state.
+
+    `probing` is true while a probe round is in progress. `row` is the decision table row that matched last.
+    """
 
     powered: bool
     frozen: bool
@@ -48,14 +59,19 @@ class NodeView(Struct, frozen=True):
 
 
 class FaultEvent(NamedTuple):
-    """`what`: break | heal (`which`: bit of the fault) | off | boot | freeze | thaw | thaw-late (`which`: the node)."""
+    """A fault or a repair.
+
+    Attributes:
+        action: "break" or "heal" for the network; "off", "boot", "freeze", "thaw" or "thaw-late" for a node.
+        target: The fault's bit number, or the node's index.
+    """
 
     action: str
     target: int
 
 
 class TransitionCache(Struct):
-    """What was asked of the engine: the numbers of nodes' states and of messages, and what follows on each."""
+    """The interned node states and heartbeats, and the transitions that have been computed for them."""
 
     codes: list[Encoded] = field(default_factory=list)
     views: list[NodeView] = field(default_factory=list)
@@ -67,8 +83,15 @@ class TransitionCache(Struct):
 
 
 class PairModel:
-    """`first`: which node moves first in a tick. `known`: of pairs with these settings and this first, on networks
-    that do the same while they are whole. `start`: both at rest."""
+    """The transition system of two nodes. `start` is its initial state, in which both are idle.
+
+    Args:
+        settings: The cluster configuration.
+        topology: The network.
+        first_node: The node that runs first in each tick.
+        cache: May be shared by pairs with the same settings and `first_node` whose networks behave the same without
+            faults.
+    """
 
     def __init__(
         self, settings: ModelSettings, topology: Topology, first_node: int = 0, cache: TransitionCache | None = None
@@ -76,7 +99,7 @@ class PairModel:
         self.settings, self.topology, self.first_node = settings, topology, first_node
         nodes = self.settle()
         self.codec = NodeCodec(settings, nodes)
-        self.engine_ticks = 0  # how often the engine was
+        self.engine_ticks = 0  # ticks computed by the real engine, not taken from the cache
         self.cache = cache = cache or TransitionCache()
         self.codes, self.views, self._state_ids = cache.codes, cache.views, cache.state_ids
         self._heartbeats, self._heartbeat_ids = cache.heartbeats, cache.heartbeat_ids
@@ -92,7 +115,7 @@ class PairModel:
         self.start = PairState(a, b, self._intern_heartbeats(tuple(sent)), codes[0][1] - codes[1][1], 0)
 
     def settle(self) -> tuple[ModelNode, ModelNode]:
-        """Both booted, and long at rest."""
+        """Boot two nodes and run them until they are in steady state."""
         nodes = ModelNode(self.settings, 0), ModelNode(self.settings, 1)
         reach = self.topology.reachability(0)
         now = NOW_NS - SETTLE_TICKS * TICK_NS
@@ -103,7 +126,7 @@ class PairModel:
             tick_nodes(nodes, now, self.first_node, reach, nodes[1 - self.first_node].sent)
         return nodes
 
-    # -- numbers -------------------------------------------------------------------------------------------------------
+    # -- Interning -----------------------------------------------------------------------------------------------------
 
     def _intern_state(self, index: int, code: Encoded, node: ModelNode | None = None) -> int:
         key = index, code
@@ -121,7 +144,7 @@ class PairModel:
             self._heartbeats.append(heartbeats)
         return batch_id
 
-    # -- a tick --------------------------------------------------------------------------------------------------------
+    # -- Ticks ---------------------------------------------------------------------------------------------------------
 
     def tick(self, state: PairState) -> PairState:
         a, b, heartbeats, lead, broken = state
@@ -139,7 +162,11 @@ class PairModel:
     def _tick_node(
         self, index: int, state_id: int, peer_id: int, heartbeats: int, lead: int, reach: Reachability
     ) -> tuple[int, int, int]:
-        """One node; `lead`: the other's least epoch less mine. Its new number, what it says, its least epoch's rise."""
+        """Advance one node by a tick, using the cache. `lead` is the peer's base epoch minus this node's.
+
+        Returns:
+            The ID of its new state, the ID of the heartbeats that it sent, and the increase of its base epoch.
+        """
         view = self.views[state_id]
         if not view.powered:
             return state_id, 0, 0
@@ -155,7 +182,7 @@ class PairModel:
         return transition
 
     def _run_engine(self, index: int, state_id: int, heartbeats: int, lead: int, bits: int) -> tuple[int, int, int]:
-        """The real engine."""
+        """Compute an uncached transition for `_tick_node` with the real engine."""
         assert abs(lead) < LEAD_BIAS
         self.engine_ticks += 1
         codec, now = self.codec, NOW_NS + TICK_NS
@@ -174,7 +201,7 @@ class PairModel:
         )
         return self._intern_state(index, code, node), encoded, base_epoch - BASE_EPOCH
 
-    # -- events --------------------------------------------------------------------------------------------------------
+    # -- Events --------------------------------------------------------------------------------------------------------
 
     def possible_faults(self, state: PairState) -> Iterator[FaultEvent]:
         for bit in range(len(self.topology.faults)):
@@ -214,7 +241,7 @@ class PairModel:
         return PairState(nodes[0], nodes[1], self._intern_heartbeats(in_flight), lead + rises[0] - rises[1], broken)
 
     def _apply_node_event(self, action: str, index: int, state_id: int) -> tuple[int, int]:
-        """Its new number, and how its least epoch rose."""
+        """Return the ID of the node's state after the event, and the increase of its base epoch."""
         key = action, state_id
         transition = self._changes.get(key)
         if transition is None:
@@ -245,7 +272,10 @@ class PairModel:
 def tick_nodes(
     nodes: tuple[ModelNode, ModelNode], now: int, first_node: int, reach: Reachability, in_flight: list[Heartbeat]
 ) -> None:
-    """One tick of two nodes as they are. `said`: by the second one in the tick before."""
+    """Advance two live nodes by one tick, without encoding them.
+
+    `in_flight` holds the heartbeats that the second node sent in the previous tick.
+    """
     for index in (first_node, 1 - first_node):
         node, peer = nodes[index], nodes[1 - index]
         heartbeats = in_flight if index == first_node else peer.sent
@@ -267,6 +297,11 @@ def _build_view(node: ModelNode) -> NodeView:
     if node.engine is not None:
         row = node.engine.state.groups[node.settings.group.name].decision
     return NodeView(
-        node.pulse is not None, node.run_state is RunState.FROZEN, node.answers_vip, node.runs_service, node.probed_vip,
-        node.pending_probe is not None, row,
-    )  # fmt: skip
+        node.pulse is not None,
+        node.run_state is RunState.FROZEN,
+        node.answers_vip,
+        node.runs_service,
+        node.probed_vip,
+        node.pending_probe is not None,
+        row,
+    )

@@ -1,6 +1,7 @@
-"""A path of the model, played in the simulator: times to the nanosecond, agents that take theirs, its own judge.
+"""Replay a path of the model in the simulator.
 
-Owns the translation. Invariant: nothing of the model but names of events is used. Must not know what to expect.
+The simulator has nanosecond timing, agents that take time, and its own invariant checker. Only the events' names and
+ticks are taken from the model's path, so a replay confirms a finding independently.
 """
 
 from __future__ import annotations
@@ -22,7 +23,10 @@ SETTLED_NS = 20 * SECOND
 def replay_path(
     run: SearchSpec, path: Iterable[Sequence[Any]], *, offset_ns: int = 0, seconds: float = 10
 ) -> tuple[SimWorld, InvariantChecker]:
-    """The world some seconds after the last event. `offset_ns`: how far after node 1's beats the events are."""
+    """Replay a path and return the world and its checker, `seconds` after the last event.
+
+    `offset_ns` is how long after a heartbeat of node1 each event occurs.
+    """
     topology = TOPOLOGIES[run.topology]
     settings = run.build_settings(topology.link)
     checker = InvariantChecker(check_accuracy=False)

@@ -1,7 +1,4 @@
-"""docs/internals/model.md: what was searched and what was found, for a person.
-
-Owns the page. Invariant: it is made of the book alone. Must not search.
-"""
+"""Generate docs/internals/model.md from the stored search results and the template tests/sim/model/model.md."""
 
 from __future__ import annotations
 
@@ -55,7 +52,7 @@ FINDING_TEXTS = {
 
 
 def format_path(steps: Iterable[Sequence[Any]]) -> str:
-    """In words, with the time since the first event."""
+    """Describe a path of (tick, event) steps, with times in seconds since the first event."""
     steps = list(steps)
     return "; ".join(f"{(tick - steps[0][0]) * TICK_S:.1f} s {_format_event(event)}" for tick, event in steps)
 
@@ -93,18 +90,20 @@ def write(records: list[Record], planned: int) -> Path:
 def _format_search_row(record: Record) -> str:
     gaps = sorted({f["hole"] or "NONE" for f in record["findings"]})
     return (
-        f"| {record['run']} | {record['states']:,} | {record['depth']} | {record['engine_ticks']:,} | {record['seconds']:.0f} | "
+        f"| {record['run']} | {record['states']:,} | {record['depth']} | {record['engine_ticks']:,} | "
+        f"{record['seconds']:.0f} | "
         f"{' '.join(gaps) or '-'} |"
     )
 
 
 def _format_gap_rows(findings: list[tuple[Record, dict[str, Any]]]) -> list[str]:
-    """The shortest path of each hole, by kind of group and what came of it."""
+    """Return a table row with the shortest path for each protection gap, kind of group and verdict."""
     shortest: dict[tuple[str, str, str], tuple[Record, dict[str, Any]]] = {}
     for record, f in sorted(findings, key=lambda item: (item[1]["faults"] + item[1]["heals"], item[1]["ticks"])):
         if f["hole"]:
             shortest.setdefault((f["hole"], record["kind"], f["what"]), (record, f))
     return [
-        f"| {gap} | {kind} | {record['topology']} | {FINDING_TEXTS[verdict]} | {format_path(f['path'])} | {f['ticks'] * TICK_S:.1f} s |"
+        f"| {gap} | {kind} | {record['topology']} | {FINDING_TEXTS[verdict]} | "
+        f"{format_path(f['path'])} | {f['ticks'] * TICK_S:.1f} s |"
         for (gap, kind, verdict), (record, f) in sorted(shortest.items())
     ]

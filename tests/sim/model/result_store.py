@@ -1,6 +1,6 @@
-"""Results of searches, a line each, the newest of each search.
+"""Store the latest result of each search as one line of build/measurements/model.jsonl.
 
-Owns build/measurements/model.jsonl. Invariant: no reader sees half of it. Must not know how they are shown.
+The file is replaced atomically.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def save_record(run: SearchSpec, result: SearchResult, digest: str, commit: str)
     record |= msgspec.to_builtins(result)
     RESULTS_FILE.parent.mkdir(parents=True, exist_ok=True)
     with Path(__file__).open() as lock_file:
-        fcntl.flock(lock_file, fcntl.LOCK_EX)  # two processes may be done at once
+        fcntl.flock(lock_file, fcntl.LOCK_EX)  # two processes may finish at the same time
         others = [old for old in load_records() if old["run"] != run.name]
         text = "".join(json.dumps(entry, separators=(",", ":")) + "\n" for entry in [*others, record])
         temporary = RESULTS_FILE.with_suffix(".new")
@@ -43,7 +43,7 @@ def save_record(run: SearchSpec, result: SearchResult, digest: str, commit: str)
 
 
 def list_violations(record: Record) -> list[dict[str, Any]]:
-    """Findings that no hole excuses."""
+    """Return the findings that no protection gap excuses."""
     gaps = list_excused_gaps(record["kind"], record["faults"], has_ping_node="no-ping" not in record["run"])
     return [f for f in record["findings"] if f["hole"] not in gaps]
 

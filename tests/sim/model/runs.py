@@ -1,6 +1,6 @@
-"""The searches that are made: which network, which group, how many faults and heals.
+"""List the searches of the model check: topology, kind of group, and number of faults and repairs.
 
-Owns the list. Invariant: a run's name says all that it depends on but the code. Must not know what is found.
+A search's name contains all of its parameters, so the name and the source digest identify a result.
 """
 
 from __future__ import annotations
@@ -27,8 +27,20 @@ SOURCE_PATTERNS = (
 
 
 class SearchSpec(Struct, frozen=True):
-    """`first`: who moves first in a tick. `paced`: nodes also probe without need. `controlled`: there is a ping node;
-    `neighbours`: and others, too. `failback`: auto_failback. `allowed`: only these events."""
+    """The parameters of one search.
+
+    Attributes:
+        topology: A key of `TOPOLOGIES`.
+        kind: The kind of group; see `ModelSettings`.
+        faults: The maximum number of faults.
+        heals: The maximum number of repairs.
+        first_node: The node that runs first in each tick.
+        periodic_probes: Whether idle nodes also probe the address.
+        has_ping_node: Whether there is a ping node.
+        has_neighbors: Whether there are other hosts on the service network.
+        failback: The `auto_failback` setting.
+        allowed: The names of the events that may occur; None allows all.
+    """
 
     topology: str
     kind: str
@@ -54,11 +66,11 @@ class SearchSpec(Struct, frozen=True):
 
     @property
     def excused_gaps(self) -> frozenset[str]:
-        """The holes that may show; what has no such excuse is a fault of the rules."""
+        """The protection gaps that this search may find. Any other finding is a defect."""
         return list_excused_gaps(self.kind, self.faults, has_ping_node=self.has_ping_node)
 
     def build_settings(self, link: str = WIRE) -> ModelSettings:
-        """`link`: the simulator's network has to know it; to the engine any is the same."""
+        """Return the cluster settings. `link` matters only to the simulator's network, not to the engine."""
         return ModelSettings(
             self.kind,
             link,
@@ -69,7 +81,7 @@ class SearchSpec(Struct, frozen=True):
 
     @property
     def family(self) -> tuple[object, ...]:
-        """Runs in which a node does the same in the same state: the same question to the same engine."""
+        """A key that is equal for searches whose nodes behave the same, so that they can share a cache."""
         return self.kind, self.first_node, self.periodic_probes, self.has_ping_node, self.has_neighbors, self.failback
 
     def build_pair(self, cache: TransitionCache | None = None) -> PairModel:
@@ -83,12 +95,12 @@ class SearchSpec(Struct, frozen=True):
     def search(
         self, cache: TransitionCache | None = None, *, progress: Callable[[str], None] | None = None
     ) -> SearchResult:
-        """`known`: of searches of this family; it grows."""
+        """Run the search. It uses and extends `cache`, which must belong to the same family."""
         with self.build_settings().patch_engine():
             return Search(self.build_pair(cache), self.faults, self.heals, allowed=self.allowed).run(progress=progress)
 
     def find_first_violation(self) -> Finding | None:
-        """The first that is not excused, where there is one."""
+        """Search until the first finding that no protection gap excuses, and return it, or None."""
         with self.build_settings().patch_engine():
             try:
                 _FailFastSearch(self).run()
@@ -115,7 +127,12 @@ class _FailFastSearch(Search):
 
 
 def list_excused_gaps(kind: str, faults: int, *, has_ping_node: bool) -> frozenset[str]:
-    """safety.md: up to two faults a light group is never split; heavy and address-less ones by H1, H4 only."""
+    """Return the protection gaps that safety.md permits for a search.
+
+    With a ping node and up to two faults, a non-exclusive group never runs twice. An exclusive group, with or without
+    an address, does so only in H1 and H4, and row S7 may block its takeover. A third fault adds H2. Without a ping
+    node, H3 applies instead.
+    """
     network_gaps = {"H2"} if faults > 2 else set()
     if not has_ping_node:
         network_gaps = {"H3"}
@@ -123,7 +140,7 @@ def list_excused_gaps(kind: str, faults: int, *, has_ping_node: bool) -> frozens
 
 
 def build_specs(kinds: str, faults: int, heals: int, **options: bool | int) -> list[SearchSpec]:
-    """On every network, with groups of these kinds."""
+    """Return a search for each topology and each of the space-separated kinds of group."""
     return [
         replace(SearchSpec(t.name, kind, faults, heals), **options) for kind in kinds.split() for t in (T1, T2, T3B)
     ]
@@ -143,5 +160,5 @@ FULL_SEARCHES = [
 
 
 def source_digest() -> str:
-    """Digest of all that a result depends on."""
+    """Return a digest of all source files that the results depend on."""
     return digest_sources(SOURCE_PATTERNS)

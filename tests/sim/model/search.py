@@ -1,8 +1,8 @@
-"""Breadth first over all that can happen to a pair, and what must not be found there.
+"""Search the states of a node pair breadth first for safety and liveness violations.
 
-Owns the order of the search and its verdicts, read from kernels and network only. Invariant: every state that so many
-faults and heals can lead to, one at a tick at most, at any tick, is looked at once; the first path found is a shortest.
-Must not know why the engine does what it does.
+Each state that is reachable with the given number of faults and repairs is visited once. An event may occur at any
+tick, but at most one per tick. The first path found to a state is a shortest one. Verdicts are based on the kernels and
+the network, not on what the engines report.
 """
 
 from __future__ import annotations
@@ -16,17 +16,36 @@ from msgspec import Struct, field
 from tests.sim.model.pair import LEAD_BIAS, FaultEvent, NodeView, PairModel, PairState
 from tests.sim.model.topology import Reachability
 
-# ticks for which a hole may show after the world stopped being as it says (as hbcore/sim/invariants/checker.py: 3 s)
+# A protection gap still excuses an overlap that begins this long after the gap closed (3 s, as in
+# hbcore/sim/invariants/checker.py).
 GAP_LOOKBACK_TICKS = 30
-MAX_SETTLE_TICKS = 400  # ticks within which a pair that is left alone must repeat itself
+MAX_SETTLE_TICKS = 400  # an undisturbed pair must repeat a state within this many ticks
 FAULT_ACTIONS = ("break", "off", "freeze")
 
 
 class Finding(Struct):
-    """`what`: "two-visible" | "two-apart" (clients do not reach both); and where the pair comes to rest: "two-for-ever"
-    (though they hear each other), "outage" (after one fault), "unserved" (all is healed), "idle" (a healthy node could
-    serve), "blocked" (one waits for the operator), "restless" (no rest). `hole`: of safety.md 4, "S7" for its block,
-    "" = nothing excuses it. `path`: the shortest, (tick, event)."""
+    """A class of bad states, with the shortest path to one of them.
+
+    The verdicts for two owners are "two-visible" (clients reach both) and "two-apart" (they do not). The others
+    describe the steady state that follows an event:
+
+    - "two-for-ever": two owners remain although they have two-way contact.
+    - "outage": the group is down after a single fault.
+    - "unserved": the group is down although all faults are repaired.
+    - "idle": the group is down although a healthy node could serve it.
+    - "blocked": a node waits for the operator.
+    - "restless": the pair reaches no steady state.
+
+    Attributes:
+        what: The verdict.
+        faults: The number of faults on the path.
+        heals: The number of repairs on the path.
+        hole: The protection gap of safety.md 4 that applies, "S7" if that row blocks a takeover, or "" if there is
+            none.
+        path: The events, as (tick, name).
+        ticks: The length of the path.
+        states: How many states have this finding.
+    """
 
     what: str
     faults: int
@@ -52,23 +71,26 @@ class SearchResult(Struct):
 
 
 class Search:
-    """`allowed`: only these events (by name, as paths show them); None: all."""
+    """One search with at most `faults` faults and `heals` repairs.
+
+    `allowed` restricts it to the events with these names, as they appear in paths. None allows all events.
+    """
 
     def __init__(self, pair: PairModel, faults: int, heals: int, *, allowed: frozenset[str] | None = None) -> None:
         self.pair, self.faults, self.heals, self.allowed = pair, faults, heals, allowed
-        self.parents: dict[int, int] = {}  # state and what may still come -> the one before
+        self.parents: dict[int, int] = {}  # packed state and remaining budget -> its predecessor
         self.findings: dict[tuple[str, int, int, str], Finding] = {}
         self._verdicts: dict[int, str] = {}
-        self._gaps: dict[int, str] = {}  # of states with two owners
+        self._gaps: dict[int, str] = {}  # the protection gap of each state with two owners
         self._gated = pair.settings.gated
         self._address_only = all(r.agent == "address" for r in pair.settings.group.resources)
 
-    # -- the search ----------------------------------------------------------------------------------------------------
+    # -- Search --------------------------------------------------------------------------------------------------------
 
     def run(self, *, progress: Callable[[str], None] | None = None) -> SearchResult:
-        """`tell`: called with a line now and then."""
+        """Run the search, calling `progress` with a status line once a minute."""
         gc_enabled = gc.isenabled()
-        gc.disable()  # nothing here is a circle, and millions of tuples are long to look through
+        gc.disable()  # there are no reference cycles, and scanning millions of tuples is slow
         try:
             return self._run(progress)
         finally:
@@ -97,7 +119,8 @@ class Search:
             if progress is not None and now - reported_at > 60:
                 reported_at = now
                 progress(
-                    f"tick {depth}: {len(self.parents)} states, {len(frontier)} new, {pair.engine_ticks} ticks of the engine"
+                    f"tick {depth}: {len(self.parents)} states, {len(frontier)} new, "
+                    f"{pair.engine_ticks} ticks of the engine"
                 )
         result = SearchResult(pair.topology.name, pair.settings.kind, pair.first_node, self.faults, self.heals)
         result.states, result.depth = len(self.parents), depth
@@ -107,7 +130,7 @@ class Search:
         return result
 
     def _collect_node_states(self) -> set[int]:
-        """States of one node that came up."""
+        """Return the IDs of all node states that the search visited."""
         return {node for key in self.parents for node in _unpack(key)[0][:2]}
 
     def _filter_allowed(self, events: Iterator[FaultEvent]) -> Iterator[FaultEvent]:
@@ -135,10 +158,13 @@ class Search:
                 self._record_finding(verdict, key, faults, heals, gap)
 
     def _is_active(self, view: NodeView) -> bool:
-        """As hbcore/sim/cluster/world.py: an address that answers, or, of a group that is not gated, a service."""
+        """True if the node answers on the address, or runs the service of an ungated group.
+
+        This is the definition of hbcore/sim/cluster/world.py.
+        """
         return view.powered and (view.answers_vip or (not self._gated and view.runs_service))
 
-    # -- verdicts ------------------------------------------------------------------------------------------------------
+    # -- Verdicts ------------------------------------------------------------------------------------------------------
 
     def _record_finding(self, verdict: str, state_key: int, faults: int, heals: int, gap: str) -> None:
         key = verdict, self.faults - faults, self.heals - heals, gap
@@ -149,7 +175,7 @@ class Search:
         finding.states += 1
 
     def _evaluate_steady_state(self, state: PairState) -> str:
-        """What is wrong where the pair comes to rest when nothing more happens, "" = nothing."""
+        """Run the pair without further events and return the verdict on its steady state, or "" if it is fine."""
         pair = self.pair
         trail: list[int] = []
         seen: dict[int, int] = {}
@@ -172,7 +198,10 @@ class Search:
         return verdict
 
     def _evaluate_state(self, state: PairState) -> str:
-        """At rest."""
+        """Return the verdict on one state of a steady-state cycle, or "" if it is fine.
+
+        A protection gap that applies follows the verdict after a space.
+        """
         reach = self.pair.topology.reachability(state.broken)
         views = self.pair.views[state.a], self.pair.views[state.b]
         healthy = [view.powered and not view.frozen for view in views]
@@ -189,7 +218,8 @@ class Search:
             may_take_over = not other.powered or (other.frozen and self._gated) or two_way
             if healthy[n] and reach.client[n] and reach.ping[n] and may_take_over:
                 return f"idle {gap}"
-        gap = gap or ("" if self.pair.topology.has_ping_node else "H3")  # nothing tells a node of its own dead card
+        # Without a ping node, a node cannot detect that its own interface has failed.
+        gap = gap or ("" if self.pair.topology.has_ping_node else "H3")
         return f"down {gap}" if any(is_healthy and reach.client[n] for n, is_healthy in enumerate(healthy)) else ""
 
     def _is_serving(self, view: NodeView) -> bool:
@@ -197,8 +227,8 @@ class Search:
         return view.powered and (view.answers_vip or not has_address) and (view.runs_service or self._address_only)
 
     def _find_gap(self, key: int) -> str:
-        """Which hole of safety.md 4 the world was in, now or shortly before (as the simulator checks it)."""
-        heavy, seen = not self._gated, set()
+        """Return the protection gap of safety.md 4 that is open or was open recently, as the simulator would."""
+        ungated, seen = not self._gated, set()
         for _ in range(GAP_LOOKBACK_TICKS):
             state, _, _ = _unpack(key)
             reach = self.pair.topology.reachability(state.broken)
@@ -208,10 +238,10 @@ class Search:
             if parent == key:
                 break
             key = parent
-        priority = ("H4", "H1", "H2", "H3") if heavy else ("H2", "H3")
+        priority = ("H4", "H1", "H2", "H3") if ungated else ("H2", "H3")
         return next((gap for gap in priority if gap in seen), "")
 
-    # -- paths ---------------------------------------------------------------------------------------------------------
+    # -- Paths ---------------------------------------------------------------------------------------------------------
 
     def format_event(self, event: FaultEvent) -> str:
         if event.action in ("break", "heal"):
@@ -225,7 +255,7 @@ class Search:
         return ticks
 
     def trace_path(self, key: int) -> list[tuple[int, str]]:
-        """The events that lead there, each with its tick."""
+        """Return the events that lead to a state, as (tick, name)."""
         events: list[str] = []
         while (parent := self.parents[key]) != key:
             events.append(self._find_event_between(parent, key))
@@ -245,7 +275,7 @@ def _list_open_gaps(reach: Reachability, views: tuple[NodeView, NodeView], has_p
     gaps = set()
     frozen = any(view.frozen for view in views)
     if all(view.powered for view in views) and not reach.lan and (frozen or not all(reach.heartbeat)):
-        gaps.add("H1")  # it lives, and nothing of it is heard, nor does its machine answer
+        gaps.add("H1")  # the peer is alive, but sends neither heartbeats nor ARP replies that arrive
         if not has_ping_node:
             gaps.add("H3")
         elif all(reach.ping) and not all(reach.heartbeat):

@@ -1,7 +1,6 @@
-"""A family of searches, one after the other: what the engine was asked in one is not asked again in the next.
+"""Run a family of searches in sequence, sharing one transition cache.
 
-Owns what a process of its own does. Invariant: a result is in the book before the next search begins. Must not know
-which searches there are.
+Each result is saved before the next search begins.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ from tests.sim.model.runs import SearchSpec
 
 
 def group_by_family(runs: Iterable[SearchSpec]) -> list[list[SearchSpec]]:
-    """In the order in which they came first."""
+    """Group searches by `SearchSpec.family`, in order of first appearance."""
     by_family: dict[tuple[object, ...], list[SearchSpec]] = {}
     for run in runs:
         by_family.setdefault(run.family, []).append(run)
@@ -23,7 +22,7 @@ def group_by_family(runs: Iterable[SearchSpec]) -> list[list[SearchSpec]]:
 
 
 def search_family(family: list[SearchSpec], digest: str, commit: str) -> None:
-    """One after the other, in a process of its own."""
+    """Run the searches, and save and print each result. This is the body of a worker process."""
     cache = TransitionCache()
     for run in family:
         result = run.search(cache, progress=partial(print, "   ", f"{run.name}:", flush=True))

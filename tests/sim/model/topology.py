@@ -1,7 +1,6 @@
-"""The three networks that are searched, their parts that can break, and who reaches whom while some are broken.
+"""Define the three network topologies of the model check and their faults.
 
-Owns the names of the faults. Invariant: reach is asked of the simulator's own Network; a path found here plays there.
-Must not know engines.
+Reachability is computed by the simulator's `SimNetwork`, so that any path of the model can be replayed there.
 """
 
 from __future__ import annotations
@@ -12,23 +11,36 @@ from msgspec import Struct, field
 
 from hbcore.sim.cluster.network import SimNetwork
 
-SERVICE, WIRE = "eth0", "eth1"  # WIRE: a cross-over cable in T1, the management switch in T3b
+SERVICE, WIRE = "eth0", "eth1"  # WIRE is a crossover cable in T1 and the management switch in T3b
 FaultSpec = tuple[str, ...]
 
 
 class Reachability(Struct, frozen=True):
-    """Pairs are by node: `beat[0]` is from node 0 to the other one; `client[0]`: clients reach node 0."""
+    """What each node can reach under a set of faults. The pairs are indexed by node.
+
+    Attributes:
+        heartbeat: The node's heartbeats reach its peer.
+        client: Clients reach the node.
+        ping: The node reaches the ping node.
+        neighbor: The node reaches another host on the service network.
+        arp: The node's ARP requests reach its peer.
+        lan: The nodes can exchange ARP in both directions.
+    """
 
     heartbeat: tuple[bool, bool]
     client: tuple[bool, bool]
     ping: tuple[bool, bool]
     neighbor: tuple[bool, bool]
-    arp: tuple[bool, bool]  # its ARP question is heard by the other one
+    arp: tuple[bool, bool]
     lan: bool
 
 
 class Topology(Struct, frozen=True):
-    """`breaks`: name of a fault -> what breaks; a set of faults is a bit mask in this order."""
+    """A network and the faults that can occur in it.
+
+    `fault_specs` maps each fault's name to a key of `INJECTORS` and its arguments. A set of faults (`broken`) is a bit
+    mask in the order of `fault_specs`.
+    """
 
     name: str
     link: str
@@ -88,11 +100,16 @@ def _stop_ping_node(network: SimNetwork) -> None:
 
 
 INJECTORS: dict[str, Callable[..., None]] = {
-    "beats": _cut_heartbeats, "card": _break_interface, "switch": _break_switch, "pair": _cut_pair, "ping": _stop_ping_node,
-}  # fmt: skip
+    "beats": _cut_heartbeats,
+    "card": _break_interface,
+    "switch": _break_switch,
+    "pair": _cut_pair,
+    "ping": _stop_ping_node,
+}
 
 T1 = Topology(
-    "T1", WIRE,
+    "T1",
+    WIRE,
     {
         "wire A>B": ("beats", WIRE, "0", "1"),
         "wire B>A": ("beats", WIRE, "1", "0"),
@@ -102,9 +119,10 @@ T1 = Topology(
         "switch": ("switch", SERVICE),
         "pair": ("pair", SERVICE),
     },
-)  # fmt: skip
+)
 T2 = Topology(
-    "T2", SERVICE,
+    "T2",
+    SERVICE,
     {
         "beats A>B": ("beats", SERVICE, "0", "1"),
         "beats B>A": ("beats", SERVICE, "1", "0"),
@@ -115,9 +133,10 @@ T2 = Topology(
         "ping": ("ping",),
         "switch": ("switch", SERVICE),
     },
-)  # fmt: skip
+)
 T3B = Topology(
-    "T3b", WIRE,
+    "T3b",
+    WIRE,
     {
         "management A": ("card", "0", WIRE, "silent"),
         "management B": ("card", "1", WIRE, "silent"),
@@ -127,5 +146,5 @@ T3B = Topology(
         "switch": ("switch", SERVICE),
         "gateway": ("ping",),
     },
-)  # fmt: skip
+)
 TOPOLOGIES = {t.name: t for t in (T1, T2, T3B)}

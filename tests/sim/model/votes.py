@@ -1,10 +1,11 @@
-"""One voter and one node that wants a group: everything that can happen between them, and the rules that keep it safe.
+"""Model-check the voting rules of decision 0021 with one voter and one node that requests a group.
 
-Two majorities share a voter. So there are never two owners in a cluster of any size, if no voter gives its vote to
-another node while the first one still counts it. That is searched here, breadth first: messages are lost, late and out
-of order, and both sides restart at any time. Rules are left out by name, to see what each is good for.
+Any two majorities share a voter. A cluster of any size therefore never has two owners, provided that no voter grants
+its vote to another node while the first one still counts it. A breadth-first search checks this property. Messages can
+be lost, delayed and reordered, and both sides can restart at any time. Rules can be omitted by name, to show that each
+one is necessary.
 
-Owns the two models of decision 0021. Must not know the engine: the simulator plays that.
+These abstract models do not use the engine, which the simulator tests.
 """
 
 from __future__ import annotations
@@ -13,18 +14,18 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterator
 from typing import NamedTuple, TypeVar
 
-LEASE_TICKS, TOKEN_TICKS, DEAD_TICKS = 3, 1, 4  # ticks
-STALE = LEASE_TICKS + 1  # an age that proves nothing
-MAX_IN_FLIGHT = 2  # heartbeats on their way, at most, in each direction
-MAX_RESTARTS = 2  # restarts of the node
-NOBODY, NODE, ANOTHER = range(3)  # whom the voter votes for
+LEASE_TICKS, TOKEN_TICKS, DEAD_TICKS = 3, 1, 4
+STALE = LEASE_TICKS + 1  # an echo of this age cannot renew a lease
+MAX_IN_FLIGHT = 2  # heartbeats in each direction
+MAX_RESTARTS = 2  # of the node
+NOBODY, NODE, ANOTHER = range(3)  # the holder of the vote
 
 State = TypeVar("State")
 Transitions = Callable[[State], Iterator[tuple[str, State]]]
 
 
 def search(start: State, transitions: Transitions[State], is_unsafe: Callable[[State], bool]) -> tuple[int, list[str]]:
-    """How many states there are, and the shortest way to a wrong one, [] where there is none."""
+    """Return the number of states visited and the shortest path to an unsafe state, or [] if there is none."""
     parents: dict[State, tuple[State, str] | None] = {start: None}
     queue = deque([start])
     while queue:
@@ -51,16 +52,22 @@ def _drop_message(in_flight: tuple[tuple[int, ...], ...], index: int) -> tuple[t
     return in_flight[:index] + in_flight[index + 1 :]
 
 
-# -- a light group: a vote ends by time --------------------------------------------------------------------------------
+# -- Non-exclusive groups: a vote expires ------------------------------------------------------------------------------
 
 
 class LightState(NamedTuple):
-    """`wants`: the node votes for itself. `counts`: so long it still counts the voter's vote, its ticket included.
+    """A state of the model for non-exclusive groups. Times are in ticks.
 
-    Of the voter: its `vote`; `silent`, how long it has not heard the node; `sent`, how long ago the node sent the
-    newest heartbeat it has, and `said`, whether it wanted the group then; `mute`, so long it gives no vote after it
-    restarted.
-    `up`: heartbeats of the node (age, wants). `down`: of the voter (it votes for the node, age of the one it echoes).
+    Attributes:
+        wants: Whether the node votes for itself.
+        valid_for: How long the node still counts the voter's vote, including the renewal token.
+        vote: The holder of the voter's vote.
+        silent: The time since the voter last heard the node.
+        heard_age: The time since the node sent the latest heartbeat that the voter has received.
+        requested: Whether the node requested the group in that heartbeat.
+        abstain: How long the voter still abstains after a restart.
+        up: The node's heartbeats in flight, as (age, wants).
+        down: The voter's heartbeats in flight, as (vote granted, age of the echoed heartbeat).
     """
 
     wants: int = 0
@@ -86,14 +93,20 @@ LIGHT_RULES = {
 
 
 def check_light(omitted: Collection[str] = (), deadtime: int = DEAD_TICKS) -> tuple[int, list[str]]:
-    """`left_out`: of LIGHT_RULES."""
+    """Search the model for non-exclusive groups without the `omitted` keys of `LIGHT_RULES`; see `search`."""
 
     def transitions(s: LightState) -> Iterator[tuple[str, LightState]]:
-        yield "time passes", s._replace(
-            valid_for=max(0, s.valid_for - 1), silent=min(s.silent + 1, deadtime), heard_age=min(s.heard_age + 1, STALE),
-            abstain=max(0, s.abstain - 1), up=tuple((min(age + 1, STALE), wants) for age, wants in s.up),
-            down=tuple((granted, min(age + 1, STALE)) for granted, age in s.down),
-        )  # fmt: skip
+        yield (
+            "time passes",
+            s._replace(
+                valid_for=max(0, s.valid_for - 1),
+                silent=min(s.silent + 1, deadtime),
+                heard_age=min(s.heard_age + 1, STALE),
+                abstain=max(0, s.abstain - 1),
+                up=tuple((min(age + 1, STALE), wants) for age, wants in s.up),
+                down=tuple((granted, min(age + 1, STALE)) for granted, age in s.down),
+            ),
+        )
         if s.wants:
             yield "the node gives up", s._replace(wants=0, valid_for=s.valid_for if "stop first" in omitted else 0)
         elif "since" in omitted:
@@ -134,16 +147,26 @@ def check_light(omitted: Collection[str] = (), deadtime: int = DEAD_TICKS) -> tu
     return search(LightState(), transitions, lambda s: s.valid_for > 0 and s.vote == ANOTHER)
 
 
-# -- a heavy group: a vote ends by word or by proof --------------------------------------------------------------------
+# -- Exclusive groups: a vote ends with a release or a fence -----------------------------------------------------------
 
 
 class HeavyState(NamedTuple):
-    """Without time. Of the node: whether it is `on`, its `life`, whether it `wants` the group, and `runs` it.
+    """A state of the model for exclusive groups, which has no time.
 
-    Of the voter, on its disk: its `vote`, and the newest life it was `given` to. In its memory: what the node `said`
-    (None: nothing yet), in which life, and whether that was of its `present` claim. `off`: the newest life that was
-    proved to be over. `up`: (life, wants, of the present claim). `down`: (it votes for the node, it echoes the present
-    claim).
+    Attributes:
+        powered: Whether the node is powered on.
+        incarnation: The node's incarnation.
+        wants: Whether the node requests the group.
+        runs: Whether the node runs the group.
+        vote: The holder of the voter's vote. Persistent.
+        granted_to: The latest incarnation that the vote was granted to. Persistent.
+        requested: Whether the last heartbeat received requested the group; None if there was none since the voter
+            started.
+        requested_in: The incarnation that sent this heartbeat.
+        current: Whether this heartbeat belongs to the node's current claim.
+        fenced: The latest incarnation that is confirmed to be powered off.
+        up: The node's heartbeats in flight, as (incarnation, wants, belongs to the current claim).
+        down: The voter's heartbeats in flight, as (vote granted, echoes the current claim).
     """
 
     powered: int = 1
@@ -169,7 +192,7 @@ HEAVY_RULES = {
 
 
 def check_heavy(omitted: Collection[str] = ()) -> tuple[int, list[str]]:
-    """`left_out`: of HEAVY_RULES."""
+    """Search the model for exclusive groups without the `omitted` keys of `HEAVY_RULES`; see `search`."""
 
     def transitions(s: HeavyState) -> Iterator[tuple[str, HeavyState]]:
         if s.powered:

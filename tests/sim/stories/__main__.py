@@ -1,8 +1,9 @@
-"""`make stories`: tells every story anew and writes it below its scenario, for a person to read the difference.
+"""Regenerate the expected transcript of each story: `make stories`.
 
     python -m tests.sim.stories [NAME ...]
 
-Owns the files' shape: the scenario, a line `---`, the tale. Invariant: the scenario is never touched.
+A story file holds a scenario, a `---` line and the transcript. The scenario is never modified. Review the changed
+transcripts with `git diff`.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ def extract_scenario(text: str) -> str:
 
 
 def render_story(text: str) -> str:
-    """The scenario and its tale."""
+    """Run a story's scenario and return the file's text with a new transcript."""
     scenario_text = extract_scenario(text)
     plan, seconds = scenario_file.parse_scenario(scenario_text)
     world, checker = scenario_file.run_scenario(plan, seconds)

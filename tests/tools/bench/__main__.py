@@ -1,9 +1,9 @@
-"""`make bench`: the performance targets, the idle cost of a node, and how fast many addresses move.
+"""Measure the performance targets, a node's idle cost and the failover time of many addresses: `make bench`.
 
     python -m tests.tools.bench [--only WORD] [--seconds N] [--runs N] [--keep NAME] [--json]
 
-Owns the list of what is measured. Invariant: what cannot be measured is a result too, with its reason, and the next one
-is measured all the same. Must not know the engine. The exit status is 1 if a target is missed or not measured.
+A measurement that fails is recorded with its reason, and the remaining ones still run. The exit status is 1 if a target
+is missed or could not be measured.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ IDLE_LAYOUTS = (
 )
 FAILOVER_CASES = (
     ("hbcored", GroupLayout(1, 500)),
-    ("hbcored", GroupLayout(8, 500)),  # the fewest groups that it takes them in
+    ("hbcored", GroupLayout(8, 500)),  # the fewest groups in which hbcored accepts 500 addresses
     ("hbcored", GroupLayout(50, 500)),
     ("keepalived", GroupLayout(1, 500)),
     ("keepalived", GroupLayout(50, 500)),
@@ -42,7 +42,7 @@ Measure = Callable[[], result_store.Record]
 
 
 def plan_measurements(seconds: float, runs: int) -> dict[str, tuple[str, Measure]]:
-    """What is measured, its kind, and how."""
+    """Return the kind and the function of each measurement, by name."""
 
     def measure_idle(layout: GroupLayout) -> result_store.Record:
         return {"seconds": seconds, **{role: asdict(usage) for role, usage in idle.measure(layout, seconds).items()}}
@@ -73,14 +73,14 @@ def main() -> int:
     options = parser.parse_args()
     if os.geteuid() != 0:
         parser.error("only root may look into the lab's networks")
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # the lab and busy loops are put away, as on Ctrl-C
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up the lab and busy loops, as on Ctrl-C
     records = []
     for scenario, (kind, measure) in plan_measurements(options.seconds, options.runs).items():
         if options.only not in scenario:
             continue
         print_progress(scenario)
         try:
-            with redirect_stdout(sys.stderr):  # where a lab that ends early prints its logs
+            with redirect_stdout(sys.stderr):  # a lab that fails prints its logs to stdout
                 outcome: result_store.Record = {"figures": measure()}
         except (MeasurementError, LabError, AssertionError, OSError, TimeoutError) as error:
             outcome = {"error": str(error)[:300] or type(error).__name__}

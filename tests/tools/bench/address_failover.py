@@ -1,7 +1,7 @@
-"""How fast many addresses start, and move when their owner loses its power, on a machine that has other work.
+"""Measure how fast many addresses start, and fail over after a power loss, on a busy machine.
 
-Owns the play, which is the same for hbcored and keepalived. Invariant: times are those of answers on the network; of
-the daemon's words only the moment of its decision is taken, after all was measured. Must not know how it is kept.
+The procedure is the same for hbcored and keepalived. Times are those of replies on the network. Only the time of
+hbcored's decision to start comes from its event log, which is read after the start has been measured.
 """
 
 from __future__ import annotations
@@ -22,21 +22,27 @@ from tests.tools.bench.pair import (
 )
 
 BUSY_LOOPS = 2
-DECISION_CODES = ("claiming", "taken-over", "peer-two-way")  # two that boot together start once they hear each other
+# Nodes that boot together start their groups as soon as they have two-way contact.
+DECISION_CODES = ("claiming", "taken-over", "peer-two-way")
 Metrics = dict[str, Any]
 
 
 def read_decision_time(pair: BenchCluster) -> float:
-    """When node1 decided to start, by CLOCK_MONOTONIC."""
+    """Return when node1 decided to start, in seconds on CLOCK_MONOTONIC."""
     events: Any = pair.cluster.call_api("node1", "events", timeout=20, limit=2000)
     first: float = min(event["at"] for event in events if event["code"] in DECISION_CODES)
     return first - time.time() + time.monotonic()
 
 
 def measure_once(program: str, layout: GroupLayout) -> Metrics:
-    """One first start and one loss of power. Raises NotMeasured."""
+    """Measure one cold start, in seconds, and one failover after a power loss, in milliseconds.
+
+    Raises:
+        MeasurementError: The addresses did not answer, or the cluster did not become idle, in time.
+    """
     with cpu_load(BUSY_LOOPS), bench_cluster(program, layout) as pair:
-        boot_together = program == "hbcored"  # of keepalived's, who boots late may leave the other one some instances
+        # If two keepalived nodes boot together, the later one may leave some instances to the other.
+        boot_together = program == "hbcored"
         booted_at = pair.cluster.start(*(() if boot_together else ("node1",)))["at"]
         with AddressProber(pair, "node1") as prober:
             prober.wait()
@@ -56,13 +62,17 @@ def measure_once(program: str, layout: GroupLayout) -> Metrics:
         times = {"first": answered[0], "median": statistics.median(answered), "last": answered[-1]}
         times["announced"] = announced[-1]
         metrics: Metrics = {**start, **{name: round((at - power_off_at) * 1000) for name, at in times.items()}}
-        if program == "hbcored":  # that the other one is lost is told rightly
+        if program == "hbcored":  # "peer-lost" is expected after the power loss
             metrics["errors"] = sum(count for code, count in pair.count_errors().items() if code != "peer-lost")
         return metrics
 
 
 def measure(program: str, layout: GroupLayout, runs: int) -> Metrics:
-    """The medians of so many runs, and these. Raises NotMeasured where already the first one comes to nothing."""
+    """Return the medians of `runs` runs, along with the individual results and failures.
+
+    Raises:
+        MeasurementError: The program is not installed, or the first run failed.
+    """
     if program == "keepalived":
         require_program(program)
     results: list[Metrics] = []

@@ -1,9 +1,13 @@
-"""Asks many addresses at one machine, until each has answered: when did it, and when was it announced?
+"""Ping many addresses on one machine, and report when each was first answered and first announced.
 
-Run in a network of the lab as `python -m tests.tools.bench.address_prober MAC OWN ADDRESS...`; OWN is an address that
-the machine has anyway. One JSON line each 100 ms: {"there": whether OWN answers, "answered": {address: time},
-"announced": {...}}, what is new since the last line, by CLOCK_MONOTONIC. Invariant: questions are pings to that card
-alone, which no daemon gets to read, unlike ARP; and who has answered is asked no more. Must not know who is asked.
+    python -m tests.tools.bench.address_prober MAC BASE_IP ADDRESS...
+
+Run it in a network namespace of the lab. BASE_IP is a permanent address of the machine. Every 100 ms it prints a JSON
+line with what is new since the previous one: `{"t": now, "there": whether BASE_IP answered, "answered": {address:
+time}, "announced": {address: time}}`. Times are seconds on CLOCK_MONOTONIC.
+
+The probes are pings sent directly to MAC, because the daemons would have to read ARP requests. An address is no longer
+probed once it has answered.
 """
 
 from __future__ import annotations
@@ -21,24 +25,24 @@ from hbcore.host.neighbor import arp_frames
 from hbcore.lab.machines.syscalls import raise_priority
 from hbcore.lab.probes.pcap import SO_RCVBUFFORCE
 
-ROUND_INTERVAL_S = 0.02  # a turn: a part of all that are missing is asked
-ROUNDS_PER_SWEEP = 2  # so many turns ask everyone: a tenth of a processor for 500
+ROUND_INTERVAL_S = 0.02  # each round probes some of the addresses that have not answered
+ROUNDS_PER_SWEEP = 2  # rounds to probe every address once; 500 addresses take a tenth of a core
 REPORT_INTERVAL_S = 0.1
-RECEIVE_BUFFER_BYTES = 8 << 20  # five announcements each of 500 addresses may come at once
+RECEIVE_BUFFER_BYTES = 8 << 20  # five announcements for each of 500 addresses may arrive at once
 IPV4, ECHO_REPLY = 0x0800, 0
 _IP = struct.Struct("!BBHHHBBH4s4s")
 _ICMP = struct.Struct("!BBHHH")
 
 
 def compute_checksum(data: bytes) -> int:
-    """The Internet checksum of an even number of bytes."""
+    """Return the Internet checksum of an even number of bytes."""
     total: int = sum(struct.unpack(f"!{len(data) // 2}H", data))
     total = (total & 0xFFFF) + (total >> 16)
     return ~(total + (total >> 16)) & 0xFFFF
 
 
 def build_ping(target_mac: bytes, source_mac: bytes, source_ip: str, target_ip: str) -> bytes:
-    """An ICMP echo request as a frame for one card, whatever ARP would say."""
+    """Return an Ethernet frame with an ICMP echo request, addressed to `target_mac` regardless of ARP."""
     icmp = _ICMP.pack(8, 0, compute_checksum(_ICMP.pack(8, 0, 0, 1, 1)), 1, 1)
     fields = (0x45, 0, _IP.size + len(icmp), 0, 0, 64, socket.IPPROTO_ICMP)
     addresses = (socket.inet_aton(source_ip), socket.inet_aton(target_ip))
@@ -68,7 +72,7 @@ def main(mac: str, base_ip: str, *addresses: str) -> None:
     ip_sock, arp_sock = open_packet_socket(IPV4), open_packet_socket(arp_frames.ETHERTYPE)
     local_mac = ip_sock.getsockname()[4]
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
-        sock.connect((base_ip, 9))  # sends nothing, tells my own address
+        sock.connect((base_ip, 9))  # sends nothing, but selects the local address
         local_ip = sock.getsockname()[0]
     missing = {ip: build_ping(target_mac, local_mac, local_ip, ip) for ip in addresses}
     unannounced = set(addresses)

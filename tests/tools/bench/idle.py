@@ -1,7 +1,6 @@
-"""What a member at rest costs: processor time and memory of all its processes.
+"""Measure the CPU time and memory of all processes of an idle node.
 
-Owns the counting. Invariant: what a process that ended had used is counted with whoever waited for it. Must not know
-what the member runs.
+The CPU time of a process that has exited is counted with the parent that reaped it.
 """
 
 from __future__ import annotations
@@ -19,14 +18,21 @@ from tests.support.cluster.harness import Cluster
 from tests.tools.bench.pair import AddressProber, GroupLayout, bench_cluster, print_progress
 
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
-# A minute after its start, and then each ten minutes, a daemon tries whether another one could start. That is 0.3 s of
-# work, 0.05 % of a core, but 1 % of the half minute in which it falls.
+# A minute after its start, and then every ten minutes, the daemon checks that a new daemon could start. This takes 0.3
+# s of CPU time: 0.05 % of a core on average, but 1 % of a 30-second measurement that includes it.
 WARMUP_S = installation.FIRST_CHECK_DELAY_S + 10
-PROCESSES = ("pulse", "daemon")  # named each by itself; all else together
+PROCESSES = ("pulse", "daemon")  # reported separately; other processes count only toward the total
 
 
 class NodeUsage(Struct, frozen=True):
-    """Percent of one core: all together, and of these the two processes themselves. Memory in MB (PSS)."""
+    """A node's resource usage.
+
+    Attributes:
+        cpu: All processes together, in percent of one core.
+        pulse: The part of `cpu` that pulse itself used.
+        daemon: The part of `cpu` that the daemon itself used.
+        memory: The PSS of all processes, in MB.
+    """
 
     cpu: float
     pulse: float
@@ -35,7 +41,7 @@ class NodeUsage(Struct, frozen=True):
 
 
 class CpuTicks(Struct, frozen=True):
-    """`whole`: with the children that ended."""
+    """The CPU time of a process, in clock ticks. `total` includes the children that it has reaped."""
 
     kind: str
     own: int
@@ -43,10 +49,10 @@ class CpuTicks(Struct, frozen=True):
 
 
 def read_cpu_ticks(cluster: Cluster, node: str) -> dict[int, CpuTicks]:
-    """What each process of the node has used so far. The lab's own echo in it does not count."""
+    """Return the CPU time of the node's processes by PID, except for the lab's echo server."""
     ticks = {}
     for pid in cluster.pids(node, "all"):
-        with suppress(OSError):  # it ended meanwhile
+        with suppress(OSError):  # the process has exited
             cmdline = Path(f"/proc/{pid}/cmdline").read_bytes()
             if not cmdline.endswith(f"\0{ECHO_PORT}\0".encode()):
                 stat = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
@@ -78,7 +84,11 @@ def compute_usage(before: dict[int, CpuTicks], after: dict[int, CpuTicks], secon
 
 
 def measure(layout: GroupLayout, seconds: float) -> dict[str, NodeUsage]:
-    """Of the owner and of the one that stands by. Raises NotMeasured."""
+    """Return the idle usage of the "owner" and the "standby" over `seconds`.
+
+    Raises:
+        MeasurementError: The addresses did not answer, or the cluster did not become idle, in time.
+    """
     with bench_cluster("hbcored", layout) as pair:
         booted_at = time.monotonic()
         pair.cluster.start()

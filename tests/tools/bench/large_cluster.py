@@ -1,9 +1,9 @@
-"""Thirty-one nodes in one process: what the daemon of the thirty-second costs at rest.
+"""Measure the idle cost of one node in a large cluster (32 nodes by default).
 
     python -m tests.tools.bench.large_cluster [NODES] [GROUPS] [SECONDS]
 
-Owns the play of the others: their real pulse cores, which all vote for the second node, on one socket in a machine of
-the lab. Must not know what is measured for two nodes.
+One process on a lab machine emulates all other nodes. It runs their real pulse cores on a single socket, and they all
+vote for the second node.
 """
 
 from __future__ import annotations
@@ -46,35 +46,48 @@ MCAST_GROUP, PORT, OWNER = "225.100.0.1", 694, 1
 
 
 def build_report(config: ClusterConfig, node: int) -> NodeReport:
-    """That node has joined; the groups run on the second one, and all vote for it."""
+    """Return the report of an online node. The second node runs all groups and has all votes."""
     is_owner = node == OWNER
     groups = tuple(
         GroupReport(
-            zlib.crc32(g.name.encode()), OwnershipState.HOLDS if is_owner else OwnershipState.NONE, 1, g.digest(), False,
-            GroupRunState.STARTED if is_owner else GroupRunState.STOPPED, True, Connectivity.NONE, OWNER + 1,
+            zlib.crc32(g.name.encode()),
+            OwnershipState.HOLDS if is_owner else OwnershipState.NONE,
+            1,
+            g.digest(),
+            False,
+            GroupRunState.STARTED if is_owner else GroupRunState.STOPPED,
+            True,
+            Connectivity.NONE,
+            OWNER + 1,
         )
         for g in config.groups
-    )  # fmt: skip
+    )
     interfaces = (InterfaceInfo(bytes((2, 0, 0, 1, 0, node)), ""),)
     return NodeReport(NodeMode.ONLINE, config.digest(), groups, interfaces, OverrideSet().digest(), (), "0.1.0", 500)
 
 
 def play(directory: str) -> None:
-    """In a node of the lab, until it is ended: all nodes but the first."""
+    """Emulate all nodes except the first until killed. Runs on a lab machine."""
     loaded = load_config(Path(directory))
     config, keys = loaded.config, loaded.keys
     assert config is not None and keys is not None
     count, now = len(config.nodes), clock.now_ns()
     cores = [
         PulseCore(
-            node_index=n, cluster=config.cluster_id, incarnation=int(time.time()), generation=0, nonce=n + 1,
-            timing=config.timing, ping_targets=(), now_ns=now, node_count=count,
+            node_index=n,
+            cluster=config.cluster_id,
+            incarnation=int(time.time()),
+            generation=0,
+            nonce=n + 1,
+            timing=config.timing,
+            ping_targets=(),
+            now_ns=now,
+            node_count=count,
         )
         for n in range(1, count)
-    ]  # fmt: skip
-    offsets = [
-        n * config.timing.keepalive_ns // count for n in range(1, count)
-    ]  # each machine counts from its own boot
+    ]
+    # The clocks differ, because each machine's clock starts at its own boot.
+    offsets = [n * config.timing.keepalive_ns // count for n in range(1, count)]
     sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     sock.bind((MCAST_GROUP, PORT))
@@ -85,7 +98,7 @@ def play(directory: str) -> None:
     published_ns = 0
     while True:
         now = clock.now_ns()
-        if now - published_ns > SECOND:  # each one's daemon lives
+        if now - published_ns > SECOND:  # emulate a live daemon on each node
             published_ns = now
             for n, (core, offset) in enumerate(zip(cores, offsets, strict=True), 1):
                 core.handle_daemon_message(now + offset, PublishReport(build_report(config, n)))
@@ -121,7 +134,7 @@ def main() -> None:
         cluster.run("node2", "sh", "-c", f"{sys.executable} -c '{peer_script}' >/var/log/player.log 2>&1 &")
         cluster.run("node1", "sh", "-c", f"{sys.executable} -m hbcore.cli.hbcored >/var/log/hbcored.err 2>&1 &")
         until(lambda: cluster.status("node1")["quorum"]["votes"] == nodes)
-        time.sleep(idle.WARMUP_S)  # by then the channel tries nodes that nobody plays for it only now and then
+        time.sleep(idle.WARMUP_S)  # by then the tunnel rarely retries its connections to the emulated nodes
         before, started = idle.read_cpu_ticks(cluster, "node1"), time.monotonic()
         time.sleep(seconds)
         usage = idle.compute_usage(before, idle.read_cpu_ticks(cluster, "node1"), time.monotonic() - started)

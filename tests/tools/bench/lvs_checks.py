@@ -1,9 +1,10 @@
-"""How often a director asks its real servers: `python -m tests.tools.bench.lvs_checks [COUNT [HUNG [SECONDS]]]`, as
-root.
+"""Measure how often a director checks its real servers. Requires root.
 
-Both programs run by the same ldirectord.cf, one after the other: ours, and ldirectord where it is installed. Who was
-asked, and when, is counted at the servers. They are addresses of the loopback device behind one process; HUNG of them
-take connections and never answer. ldirectord gets an ipvsadm that does nothing.
+    python -m tests.tools.bench.lvs_checks [COUNT [HUNG [SECONDS]]]
+
+`hbcore.lvs` and, if it is installed, ldirectord run in turn with the same ldirectord.cf. Checks are counted at the real
+servers, which are loopback addresses served by one process. HUNG of them accept connections but never respond.
+ldirectord gets an ipvsadm that does nothing.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 
 
 class RealServers:
-    """`asked`: by address, when."""
+    """The emulated real servers. `check_times` has the times of the connections to each healthy address."""
 
     def __init__(self) -> None:
         self.check_times: defaultdict[str, list[float]] = defaultdict(list)
@@ -59,7 +60,7 @@ class HttpResponder(asyncio.Protocol):
 
 
 def read_usage(pid: int) -> tuple[float, int]:
-    """Seconds of processor time with its children's, and KiB of memory."""
+    """Return the CPU seconds of a process and its reaped children, and its RSS in KiB."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     pages = int(Path(f"/proc/{pid}/statm").read_text().split()[1])
     return sum(map(int, fields[11:15])) / TICKS_PER_SECOND, pages * resource.getpagesize() // 1024

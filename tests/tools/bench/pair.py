@@ -1,9 +1,9 @@
-"""Two machines of the lab with many addresses, under hbcored or keepalived, and what is seen of them from outside.
+"""Run hbcored or keepalived with many addresses on two lab machines, and observe them from outside.
 
-Owns their files and the wait for all addresses. Invariant: from its start on nobody asks the daemons anything, and the
-lab's own client, which asks for one address five hundred times a second, stands still. Must not know what is measured.
+To avoid disturbing a measurement, the daemons are not queried while it runs, and the lab's own client, which sends 500
+requests per second to one address, is suspended.
 
-The addresses lie in 10.0.0.0/16: node N has 10.0.100.N there, the ping node (the lab's client) 10.0.100.200.
+The addresses are in 10.0.0.0/16. Node N has 10.0.100.N, and the ping node (the lab's client) has 10.0.100.200.
 """
 
 from __future__ import annotations
@@ -41,11 +41,11 @@ IDLE_S, IDLE_TIMEOUT_S = 5.0, 60.0
 
 
 class MeasurementError(Exception):
-    """It did not come so far; the words say how far."""
+    """A measurement could not be completed. The message describes how far it got."""
 
 
 class GroupLayout(Struct, frozen=True):
-    """So many addresses in so many groups."""
+    """A total number of addresses, divided evenly among a number of groups."""
 
     groups: int
     addresses: int
@@ -57,14 +57,14 @@ class GroupLayout(Struct, frozen=True):
         return f"{self.groups} {nouns[0]} of {size} {nouns[1]}"
 
     def addresses_by_group(self) -> list[list[str]]:
-        """The addresses of each group; so short that 500 of them fit into a line of haresources."""
+        """Return the addresses of each group. They are short enough for 500 to fit on one line of haresources."""
         addresses = [f"10.0.{number // 50}.{10 + number % 50}" for number in range(self.addresses)]
         bounds = [self.addresses * number // self.groups for number in range(self.groups + 1)]
         return [addresses[start:end] for start, end in itertools.pairwise(bounds)]
 
 
 def write_hbcored_config(directory: Path, layout: GroupLayout) -> Path:
-    """The tutorial's files with these addresses, all on node1."""
+    """Write the tutorial's configuration with these addresses, all preferring node1, and return its directory."""
     config = copy_with_strong_key(directory, TUTORIAL)
     text = (config / "ha.cf").read_text().replace("192.168.100.254", PING)
     (config / "ha.cf").write_text(text)
@@ -75,32 +75,43 @@ def write_hbcored_config(directory: Path, layout: GroupLayout) -> Path:
 
 
 def write_keepalived_config(directory: Path, layout: GroupLayout) -> Path:
-    """An instance for each group. An advertisement names 255 addresses at most, so all but the first are excluded from
-    it. Both nodes have this file, and leave out the lines that begin with the other one's name."""
+    """Write a keepalived.conf with one VRRP instance per group, and return its directory.
+
+    An advertisement holds at most 255 addresses, so all but the first are excluded from it. Both nodes use the same
+    file and skip the lines that start with the other node's name.
+    """
     config = directory / "ha.d"
     config.mkdir()
     lines = ["global_defs {\n  vrrp_version 3\n}"]
     for number, addresses in enumerate(layout.addresses_by_group(), 1):
         first, *others = [f"    {ip}/16 dev eth0" for ip in addresses]
         lines += [
-            f"vrrp_instance V{number} {{", "  state BACKUP", "  interface eth0", f"  virtual_router_id {number}",
-            f"  @{HOST['node1']} priority 150", f"  @{HOST['node2']} priority 100", "  advert_int 0.1",
-            "  virtual_ipaddress {", first, "  }",
-            *(["  virtual_ipaddress_excluded {", *others, "  }"] if others else []), "}",
-        ]  # fmt: skip
+            f"vrrp_instance V{number} {{",
+            "  state BACKUP",
+            "  interface eth0",
+            f"  virtual_router_id {number}",
+            f"  @{HOST['node1']} priority 150",
+            f"  @{HOST['node2']} priority 100",
+            "  advert_int 0.1",
+            "  virtual_ipaddress {",
+            first,
+            "  }",
+            *(["  virtual_ipaddress_excluded {", *others, "  }"] if others else []),
+            "}",
+        ]
     (config / "keepalived.conf").write_text("\n".join([*lines, ""]))
     return config
 
 
 class AddressTimes(Struct):
-    """When each address answered, and when it was announced, by CLOCK_MONOTONIC."""
+    """When each address first answered and was first announced, in seconds on CLOCK_MONOTONIC."""
 
     answered: dict[str, float] = field(default_factory=dict)
     announced: dict[str, float] = field(default_factory=dict)
 
 
 class AddressProber:
-    """Asks one node for all addresses while inside; see address_prober.py."""
+    """A context manager that probes one node for all addresses; see address_prober.py."""
 
     def __init__(self, pair: BenchCluster, node: str) -> None:
         self._pair = pair
@@ -108,7 +119,8 @@ class AddressProber:
         self.times = AddressTimes()
 
     def __enter__(self) -> AddressProber:
-        net = f"--net=/proc/{self._pair.probe_pids[-1]}/ns/net"  # the observer's: its questions are not the client's
+        # Use the observer's network namespace, to keep the probes apart from the client's traffic.
+        net = f"--net=/proc/{self._pair.probe_pids[-1]}/ns/net"
         machine = self._pair.cluster.ready["nodes"][self._node]
         addresses = [ip for group in self._pair.layout.addresses_by_group() for ip in group]
         argv = [
@@ -133,7 +145,7 @@ class AddressProber:
         self._process.wait()
 
     def read(self) -> dict[str, Any]:
-        """The next tenth of a second."""
+        """Read the prober's next report, which covers 100 ms, and add it to `times`."""
         assert self._process.stdout is not None
         report: dict[str, Any] = json.loads(self._process.stdout.readline())
         self.times.answered |= report["answered"]
@@ -141,7 +153,11 @@ class AddressProber:
         return report
 
     def wait(self, timeout_s: float = ANSWER_TIMEOUT_S) -> None:
-        """Returns when every address has answered, and was announced. Raises NotMeasured."""
+        """Wait until every address has answered and has been announced.
+
+        Raises:
+            MeasurementError: The timeout expired, or hbcored rejected its configuration.
+        """
         deadline, wanted, reported_at = time.monotonic() + timeout_s, self._pair.layout.addresses, time.monotonic()
         while min(len(self.times.answered), len(self.times.announced)) < wanted:
             now = self.read()["t"]
@@ -158,7 +174,7 @@ class AddressProber:
 
 
 class BenchCluster:
-    """Both nodes, running."""
+    """The two lab nodes of a benchmark, with access to their logs."""
 
     def __init__(self, cluster: Cluster, layout: GroupLayout) -> None:
         self.cluster = cluster
@@ -166,24 +182,28 @@ class BenchCluster:
         self.probe_pids = find_probe_pids(cluster.ready["pid"])
 
     def read_startup_error(self) -> str:
-        """Why hbcored did not start at all: the first error that it found in its files; "" where it runs."""
+        """Return the first configuration error that kept hbcored from starting, or "" if there is none."""
         log = (self.cluster.directory("node1", "log") / "hbcored.err").read_text(errors="replace")
         match = re.search(r"^/etc/ha\.d/\S+ error: (.*)$", log, re.M)
         return match[1] if match else ""
 
     def _read_logs(self) -> list[str]:
-        """Of both nodes; what keepalived says is in the same file."""
+        """Return the logs of both nodes. keepalived's output goes to the same file as hbcored's."""
         directories = [self.cluster.directory(node, "log") for node in HOST]
         return [path.read_text(errors="replace") for directory in directories for path in sorted(directory.glob("h*"))]
 
     def count_errors(self) -> dict[str, int]:
-        """Each error that hbcored told, and how often."""
+        """Return how often hbcored logged each error code."""
         files = [self.cluster.directory(node, "log") / "ha-log" for node in HOST]
         log = "".join(file.read_text(errors="replace") for file in files if file.exists())
         return dict(Counter(re.findall(r" error: ([\w-]+): ", log)))
 
     def wait_idle(self) -> None:
-        """Returns when no log has grown for a while. Raises NotMeasured."""
+        """Wait until no log has grown for `IDLE_S`.
+
+        Raises:
+            MeasurementError: The logs were still growing after `IDLE_TIMEOUT_S`.
+        """
         started = changed_at = time.monotonic()
         old_sizes = list(map(len, self._read_logs()))
         while time.monotonic() < changed_at + IDLE_S:
@@ -196,7 +216,7 @@ class BenchCluster:
 
 @contextmanager
 def bench_cluster(program: str, layout: GroupLayout) -> Iterator[BenchCluster]:
-    """Both machines, off; `program`: hbcored or keepalived."""
+    """Yield two powered-off nodes that are configured for `program`, "hbcored" or "keepalived"."""
     command, write_config = (
         (HBCORED, write_hbcored_config) if program == "hbcored" else (KEEPALIVED, write_keepalived_config)
     )
@@ -211,7 +231,7 @@ def bench_cluster(program: str, layout: GroupLayout) -> Iterator[BenchCluster]:
 
 
 def find_probe_pids(lab_pid: int) -> list[int]:
-    """The processes of the lab's client and observer, in the order of EYES."""
+    """Return the PIDs of the lab's client and observer processes, in the order of `PROBE_MODULES`."""
     pid_namespace = os.stat(f"/proc/{lab_pid}/ns/pid_for_children").st_ino
     pids: dict[str, int] = {}
     for name in filter(str.isdigit, os.listdir("/proc")):
@@ -223,7 +243,7 @@ def find_probe_pids(lab_pid: int) -> list[int]:
 
 
 def require_program(program: str) -> None:
-    """Raise NotMeasured if the program is not installed."""
+    """Raise `MeasurementError` if the program is not installed."""
     if shutil.which(program, path=f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin") is None:
         raise MeasurementError(f"{program} is not installed: run scripts/setup bench")
 

@@ -1,7 +1,7 @@
-"""Store the results of `make bench` in build/measurements/bench.jsonl and summarize them in
-docs/internals/measurements/bench.md.
+"""Store and summarize the results of `make bench`.
 
-The summary has one row per scenario and name. A new measurement replaces its own row and leaves the others as they are.
+Results go to build/measurements/bench.jsonl. The summary, docs/internals/measurements/bench.md, has one row per
+scenario and name. A new measurement replaces only its own row.
 """
 
 from __future__ import annotations
@@ -62,14 +62,14 @@ is not tracked. Lab nodes (two, unless stated) on one machine, default timing (k
 
 
 def collect_metadata(name: str) -> Record:
-    """What a result is to be read with. The load is that of the last minute."""
+    """Return the conditions of a measurement. `load` is the one-minute load average."""
     timestamp = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
     load = round(os.getloadavg()[0], 1)
     return {"name": name, "at": timestamp, "commit": current_commit(), "machine": describe_machine(), "load": load}
 
 
 def save_record(record: Record) -> None:
-    """Durable when it returns, and in the page."""
+    """Append a record durably and update its row in the summary."""
     RESULTS_FILE.parent.mkdir(parents=True, exist_ok=True)
     with RESULTS_FILE.open("a") as file:
         file.write(json.dumps(record) + "\n")
@@ -99,7 +99,7 @@ def format_row(record: Record) -> str:
 
 
 def misses_target(record: Record) -> bool:
-    """True if the line is a target that was missed or could not be measured."""
+    """True if the record is for a target that was missed or could not be measured."""
     return record["kind"] == "target" and ("error" in record or not record["figures"].get("met", True))
 
 

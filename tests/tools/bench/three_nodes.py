@@ -1,8 +1,8 @@
-"""Three nodes: how long the address is silent when its owner loses its power, and when a person moves it.
+"""Measure the outage of an address in a three-node cluster, after a power loss and during a manual move.
 
     python -m tests.tools.bench.three_nodes [RUNS]
 
-Owns the order of both. Must not know how an outage is seen: the lab's client asks for the page all the time.
+Outages are measured by the lab's client, which sends requests continuously.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ GROUP = "192.168.100.100"
 
 
 def wait_for_all_nodes(cluster: Cluster) -> None:
-    """All nodes have joined, and node1 serves."""
+    """Wait until all nodes have joined and node1 serves the address."""
     cluster.wait_served(by="node1")
     until(lambda: all(cluster.status(node)["quorum"]["votes"] == 3 for node in NODES))
     time.sleep(1.0)

@@ -1,9 +1,10 @@
-"""`python -m tests.tools.bench.tui`: how quick the window is on a big cluster, beside the targets.
+"""Measure the TUI's latency and resource usage on a large cluster, and compare them with the targets.
 
-64 nodes and 2,000 resources, all news once a second: a process plays the node, hbtui runs on a terminal of its own.
+    python -m tests.tools.bench.tui
 
-Owns the measuring. Key to paint: from the key's byte on its way in to the bytes of the row that the cursor went to.
-Invariant: keys come at any moment of the second, so that some meet the news. Must not know the window's insides.
+A fake node sends the status of 64 nodes and 2,000 resources once a second to hbtui, which runs on its own terminal. Key
+latency is the time from sending a key to receiving the repainted cursor row. Keys are sent at random times, so that
+some coincide with a status update.
 """
 
 from __future__ import annotations
@@ -39,19 +40,19 @@ LABELS = {
 class TuiMetrics(Struct, frozen=True):
     key_ms: float
     key_p95_ms: float
-    key_cpu_ms: float  # what a busy machine does not make longer
+    key_cpu_ms: float  # unaffected by other load on the machine
     cpu: float
     bytes_s: float
     memory: float
 
 
 def read_cpu_ticks(pid: int) -> int:
-    """Processor time of the process."""
+    """Return the CPU time of a process, in clock ticks."""
     return sum(map(int, Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]))
 
 
 def read_cpu_ms(pid: int) -> float:
-    """The same of its main thread, finer."""
+    """Return the CPU time of a process's main thread, in milliseconds. This is more precise than clock ticks."""
     return int(Path(f"/proc/{pid}/task/{pid}/schedstat").read_text().split()[0]) / 1e6
 
 
@@ -61,7 +62,7 @@ def read_rss_mb(pid: int) -> float:
 
 
 def measure_idle(terminal: Terminal, seconds: float) -> tuple[float, float]:
-    """Processor time and bytes while nobody types."""
+    """Return the CPU usage in percent of a core, and the output in bytes per second, while no key is pressed."""
     before, offset, started = read_cpu_ticks(terminal.process.pid), len(terminal.out), time.monotonic()
     while time.monotonic() - started < seconds:
         terminal.read(0.5)
@@ -72,7 +73,7 @@ def measure_idle(terminal: Terminal, seconds: float) -> tuple[float, float]:
 
 
 def measure_keys(terminal: Terminal, count: int) -> tuple[list[float], list[float]]:
-    """Milliseconds from each key to its row, and for how many of them the window had a processor."""
+    """Press `count` keys and return the latency and the TUI's CPU time for each, in milliseconds."""
     latencies, cpu_times = list[float](), list[float]()
     pid = terminal.process.pid
     terminal.type("2g")
@@ -92,7 +93,7 @@ def measure_keys(terminal: Terminal, count: int) -> tuple[list[float], list[floa
 def measure(seconds: float, count: int) -> TuiMetrics:
     with fake_node("big") as (socket, _), Terminal(str(socket), size=WIDE, COLORTERM="truecolor") as terminal:
         terminal.until(b"group-001", 30.0)
-        measure_idle(terminal, 5.0)  # all is loaded
+        measure_idle(terminal, 5.0)  # warm up
         cpu, bytes_s = measure_idle(terminal, seconds)
         latencies, cpu_times = measure_keys(terminal, count)
         p95, cpu_p95 = (quantiles(samples, n=20)[-1] for samples in (latencies, cpu_times))
@@ -100,7 +101,7 @@ def measure(seconds: float, count: int) -> TuiMetrics:
 
 
 def main() -> int:
-    """Exit status 1 where a target was missed."""
+    """Print the measurements. Return 1 if a target was missed."""
     parser = argparse.ArgumentParser(prog="python -m tests.tools.bench.tui", description=__doc__)
     parser.add_argument("--seconds", type=float, default=20, help="how long it is looked at while nobody types")
     parser.add_argument("--keys", type=int, default=200, help="how many are pressed")

@@ -1,4 +1,7 @@
-"""`make kernel61`: the leases and the guard's tests on Debian 12's own kernel, into build/measurements/kernel61.txt."""
+"""Run the lease and guard tests on Debian 12's Linux 6.1: `make kernel61`.
+
+The output goes to build/measurements/kernel61.txt.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Debian 12's own kernel, 6.1, in an emulated machine, with one program of this tree.
+"""Boot Debian 12's Linux 6.1 in QEMU and run one Python program from this repository.
 
-The machine gets this tree's Python files and as much of Debian's Python as those tests load. Owns build/kernel61, where
-the kernel's package is taken apart, never installed. Invariant: nothing is written elsewhere, and the machine has
-neither disk nor network. Must not know what is run.
+The guest gets the repository's Python files and the parts of Debian's Python that the tests import. It has no disk and
+no network. The kernel package is unpacked in build/kernel61, never installed, and all other files are written there
+too.
 """
 
 from __future__ import annotations
@@ -30,7 +30,12 @@ _PRINT_MODULE_FILES = "print(*{m.__file__ for m in sys.modules.values() if getat
 
 
 def fetch_kernel() -> Path:
-    """The package's files, downloaded once. Raises CalledProcessError; LookupError where this is not Debian 12."""
+    """Return the directory of the unpacked kernel package, downloading it if necessary.
+
+    Raises:
+        subprocess.CalledProcessError: The package could not be found, downloaded or unpacked.
+        LookupError: The distribution's kernel is not 6.1, so this is not Debian 12.
+    """
     for cached in sorted(CACHE.glob("linux-image-6.1.*")):
         return cached
     if os.geteuid() == 0:  # the package lists may be missing, or name a kernel that the mirror no longer has
@@ -48,7 +53,7 @@ def fetch_kernel() -> Path:
 
 
 def resolve_modules(tree: Path, wanted: Iterable[str]) -> list[Path]:
-    """These and what they depend on, in the order to load them."""
+    """Return the files of the `wanted` kernel modules and their dependencies, in load order."""
     available = {path.stem.replace("-", "_"): path for path in tree.glob("lib/modules/*/kernel/**/*.ko")}
     load_order: dict[str, Path] = {}
 
@@ -65,7 +70,7 @@ def resolve_modules(tree: Path, wanted: Iterable[str]) -> list[Path]:
 
 
 def list_python_files(module: str) -> set[str]:
-    """The files of Debian's Python that this module loads, outside this tree, and the libraries those need."""
+    """Return the interpreter, the third-party and standard files that `module` imports, and their shared libraries."""
     command = [PYTHON, "-c", f"import {_BASE_IMPORTS}, {module}\n{_PRINT_MODULE_FILES}"]
     env = {**os.environ, "PYTHONPATH": SITE_PACKAGES}
     loaded = subprocess.run(command, check=True, capture_output=True, text=True, cwd=ROOT, env=env).stdout.splitlines()
@@ -81,7 +86,7 @@ def list_libraries(programs: Collection[str]) -> set[str]:
 
 
 def build_initramfs(tree: Path, arguments: Iterable[str], programs: Collection[str]) -> bytes:
-    """A cpio archive ("newc"), gzipped."""
+    """Return the guest's initramfs as a gzipped cpio archive in "newc" format."""
     module_paths = resolve_modules(tree, MODULES)
     files = {"init": (ROOT / "tests/tools/kernel61/init.py", 0o755)}
     host_files = list_python_files("tests.tools.kernel61.suite") | set(programs) | list_libraries(programs)
@@ -102,20 +107,33 @@ def build_initramfs(tree: Path, arguments: Iterable[str], programs: Collection[s
 
 
 def _encode_cpio(contents: dict[str, tuple[bytes, int]]) -> Iterator[bytes]:
-    for number, name in enumerate(sorted(contents), 1):  # a directory sorts before what is in it
+    for number, name in enumerate(sorted(contents), 1):  # a directory sorts before its contents
         yield _encode_cpio_entry(number, name, *contents[name])
     yield _encode_cpio_entry(0, "TRAILER!!!", b"", 0)
 
 
 def _encode_cpio_entry(number: int, name: str, data: bytes, mode: int) -> bytes:
-    """Of a cpio archive: "070701", 13 fields of 8 hex digits, the name, the data; each to a multiple of 4."""
+    """Encode one cpio entry: "070701", 13 fields of 8 hex digits, the name and the data.
+
+    The name and the data are each padded to a 4-byte boundary.
+    """
     fields = (number, mode, 0, 0, 1, 0, len(data), 0, 0, 0, 0, len(name) + 1, 0)
     header = b"070701" + b"".join(b"%08x" % field for field in fields) + name.encode() + b"\0"
     return header + bytes(-len(header) % 4) + data + bytes(-len(data) % 4)
 
 
 def boot(arguments: Iterable[str], programs: Collection[str] = ()) -> str:
-    """What the machine wrote until it ended, at most TIMEOUT_S. It wrote "status N" where it came to its end."""
+    """Run Python with `arguments` in the guest and return the console output.
+
+    If the guest ran to completion, the output has a line "status N" with Python's exit status.
+
+    Args:
+        arguments: The interpreter's command-line arguments.
+        programs: Paths of additional host programs to copy into the guest.
+
+    Raises:
+        subprocess.TimeoutExpired: The guest was still running after `TIMEOUT_S`.
+    """
     tree = fetch_kernel()
     (image,) = tree.glob("boot/vmlinuz-*")
     with tempfile.NamedTemporaryFile(dir=CACHE) as archive:

@@ -1,8 +1,7 @@
 #!/usr/bin/python3 -IS
-"""The first and only process of the emulated machine: loads modules, runs what it was told to, turns the machine off.
+"""The guest's init process: mount /proc, /sys and /tmp, load the kernel modules, and run the requested program.
 
-Owns the guest's /proc and /sys. Invariant: whatever happens, the last line is "status N" and the machine ends.
-Must not know the guard.
+It always ends by printing "status N" and shutting the machine down.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ import time
 import traceback
 
 _FINIT_MODULE = 313  # x86-64
-_RB_AUTOBOOT = 0x1234567  # qemu -no-reboot: the end
+_RB_AUTOBOOT = 0x1234567  # with -no-reboot, QEMU exits instead
 
 _libc = ctypes.CDLL(None, use_errno=True)
 

@@ -1,8 +1,10 @@
-"""Ten leases of renewals through the Guard, on whatever kernel this runs: `python -m tests.tools.kernel61.leases`.
+"""Take ten leases through opening, renewal and expiry with the real `Guard` on the running kernel.
 
-Owns the lines "OK ..." and "NOT ..."; ends with status 0 where all are OK. Invariant: what is open is told by packets
-as well as by the guard. Must not know that its machine is an emulated one, only that it may be slow: a pause is
-measured, and one that the machine made longer than meant is made again.
+    python -m tests.tools.kernel61.leases
+
+Each check prints "OK ..." or "NOT ...", and the exit status is 0 if all pass. The state of a gate is verified with
+packets as well as by querying the guard. The machine may be slow, so delays are measured, and a check that an
+unintended delay has disturbed is repeated.
 """
 
 from __future__ import annotations
@@ -34,7 +36,7 @@ def check(passed: bool, description: str) -> None:
 
 
 def add_addresses() -> None:
-    """Both addresses, on the loopback: its packets pass the same hooks."""
+    """Add both addresses to the loopback interface, whose packets pass the same netfilter hooks."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock4:
         for name, address in ((b"lo", "127.0.0.1"), (b"lo:1", V4)):
             fcntl.ioctl(
@@ -47,14 +49,14 @@ def add_addresses() -> None:
 
 
 def is_reachable(address: str) -> bool:
-    """Whether a datagram to it arrives."""
+    """True if a datagram sent to this local address arrives."""
     with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as sock:
         sock.bind((address, 0))
-        sock.settimeout(0.1)  # a busy kernel hands it over later, in ksoftirqd
+        sock.settimeout(0.1)  # a busy kernel defers delivery to ksoftirqd
         try:
             sock.sendto(b"?", sock.getsockname())
             return sock.recv(1) == b"?"
-        except (PermissionError, TimeoutError):  # dropped on its way out, or in
+        except (PermissionError, TimeoutError):  # dropped on output or on input
             return False
 
 
@@ -72,7 +74,7 @@ def open_lease(guard: Guard, lease_ns: int) -> RenewalResult:
 
 
 def renew_after_pause(guard: Guard, pause_ns: int, lease_ns: int) -> tuple[RenewalResult, int]:
-    """The answer, and what really passed between the ticket and the swap."""
+    """Renew with a pause between adding the token and committing. Return the result and the elapsed nanoseconds."""
     started_ns = time.monotonic_ns()
     guard.begin_renewal([BOTH], TOKEN_NS)
     time.sleep(pause_ns / 1e9)
@@ -83,7 +85,7 @@ def renew_after_pause(guard: Guard, pause_ns: int, lease_ns: int) -> tuple[Renew
 def check_renewals(guard: Guard) -> bool:
     """Renew a lease for twice its length, and return whether it stayed open.
 
-    A slow machine can miss a renewal, which says nothing about the kernel. The lease is then doubled.
+    A slow machine can miss a renewal, which is not the kernel's fault. The check is then repeated with a doubled lease.
     """
     for lease_ns in (LEASE_NS << doublings for doublings in range(5)):
         first_ns = renewed_ns = time.monotonic_ns()
@@ -126,7 +128,11 @@ def check_lease(guard: Guard, number: int) -> None:
 
 
 def measure_granularity(guard: Guard) -> str:
-    """How long an element of so many ms really lives, the longest of some; by packets."""
+    """Measure with packets how long a gate really stays open for various timeouts.
+
+    Returns:
+        "requested->longest" pairs in milliseconds, each from eight samples.
+    """
     results = []
     for requested_ms in (1, 2, 3, 5, 9, 10, 50):
         longest_ns = 0

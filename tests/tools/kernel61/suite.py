@@ -1,8 +1,9 @@
-"""The leases, then all of the guard's tests that ask a kernel, on this one: `python -m tests.tools.kernel61.suite
-[WORD]`.
+"""Run the lease checks and the guard's integration tests on the running kernel, without pytest.
 
-Owns the lines "OK ..." and "NOT ...". Invariant: each test has a process and a network namespace of its own, as
-`in_namespace` gives it. Must not know what is tested.
+    python -m tests.tools.kernel61.suite [WORD]
+
+WORD selects tests by name. Each test runs in its own process and network namespace, as under `in_namespace`, and prints
+"OK ..." or "NOT ...".
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ def run_isolated(body: Callable[[], None]) -> bool:
     pid = os.fork()
     if pid == 0:
         try:
-            NetNamespace().__enter__()  # for good: a test may have given up the right to leave
+            NetNamespace().__enter__()  # never exited: a test may drop the privileges needed for that
             body()
         except BaseException:
             traceback.print_exc()

@@ -1,10 +1,10 @@
-"""`make soak`: measures what is promised, as often as promised, and writes it down.
+"""Repeat each failure scenario the required number of times and check the promised limits: `make soak`.
 
     python -m tests.tools.soak [--fresh] [--only KIND] [--count N] [--table]
 
-Owns build/measurements/soak.jsonl (a line a run) and docs/internals/measurements.md (made of it). Invariant: each
-result is on disk before the next run begins, a run that went wrong is a result too, and what is in the file is not run
-again while the source is the same; so it can be stopped at any time. Must not know the engine.
+Each run, passed or failed, is appended to build/measurements/soak.jsonl before the next one starts. Recorded runs are
+not repeated while the source is unchanged, so the soak test can be interrupted at any time. The summary goes to
+docs/internals/measurements.md.
 """
 
 from __future__ import annotations
@@ -36,8 +36,8 @@ def main() -> int:
     parser.add_argument("--count", type=int, help="so many of each (default: as promised)")
     parser.add_argument("--table", action="store_true", help="run nothing, only write the table anew")
     options = parser.parse_args()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # hogs and clusters are put away, as on Ctrl-C
-    signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell's "&" has it ignored
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up load processes and clusters, as on Ctrl-C
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell starts background jobs with SIGINT ignored
     if not options.table:
         result_store.prune_records(discard_all=options.fresh)
     for kind, (required, run_scenario) in SCENARIOS.items():

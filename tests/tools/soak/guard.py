@@ -1,7 +1,8 @@
-"""What the guard costs on this machine's kernel: `python -m tests.tools.soak.guard` writes
-docs/internals/measurements/guard.md.
+"""Measure the cost of the guard's operations on the running kernel.
 
-Owns that page. Invariant: all of it comes from one run, in a network namespace of its own. Must not know who renews.
+    python -m tests.tools.soak.guard
+
+All figures come from one run in a private network namespace. They go to docs/internals/measurements/guard.md.
 """
 
 from __future__ import annotations
@@ -61,7 +62,7 @@ def time_close(guard: Guard) -> float:
 
 
 def time_refused_renewal(guard: Guard) -> float:
-    """A renewal of what lapsed: the kernel undoes what it had begun, and waits for a grace period."""
+    """Time the renewal of an expired lease. The kernel rolls the transaction back and waits for a grace period."""
     open_gates(guard, V4)
     subprocess.run(["nft", f"delete element inet hbcore_guard open4 {{ {V4[0]} }}"], check=True)
     assert begin_renewal(guard, V4, 1_000 * MS) is RenewalResult.DONE
@@ -91,7 +92,10 @@ def measure_operations(guard: Guard) -> Iterator[Row]:
 
 
 def measure_scaling(guard: Guard) -> Iterator[str]:
-    """What it costs to renew so much ten times a second, as pulse does it: all leases of a turn together."""
+    """Yield a table row per entry of `SCALES` with the CPU cost of renewing and verifying the leases.
+
+    As in pulse, all leases are renewed in one batch. The percentage assumes ten renewals per second.
+    """
     for groups, addresses in SCALES:
         group_size = addresses // groups
         ips = [f"10.{16 + n // 250}.{n % 250}.7" for n in range(addresses)]
@@ -116,11 +120,11 @@ def measure_scaling(guard: Guard) -> Iterator[str]:
 
 
 def measure_contention(guard: Guard) -> Iterator[Row]:
-    """How long one renewal waits while somebody loads or deletes 200,000 elements, in each way that nft does it.
+    """Yield the slowest renewal times while nft loads or deletes 200,000 elements, for each way of loading them.
 
-    nft has a real-time priority, too, so that it is the kernel's work that is measured and not what else runs here.
+    nft also runs with real-time priority, so that the result reflects the kernel's work and not other load.
     """
-    # three apart, so that an interval set has 200,000 intervals
+    # The addresses are not adjacent, so that an interval set keeps 200,000 intervals.
     elements = ",".join(f"11.{n >> 16}.{n >> 8 & 255}.{n & 255}" for n in range(0, 3 * ELEMENTS, 3))
     declared = "table ip big {{\n set s {{\n type ipv4_addr\n{}elements = {{ {} }}\n}}\n}}\n"
     added = "add table ip big\nadd set ip big s {{ type ipv4_addr; }}\nadd element ip big s {{ {} }}\n"

@@ -1,9 +1,9 @@
-"""A running cluster on a machine that is kept busy: no lapse, nobody called lost. In slices, each a line.
+"""Check that CPU or disk load causes no lease expiry and no lost peer in a running cluster.
 
-    python -m tests.tools.soak.load cpu|disk SECONDS     one slice, printed and not written down
+    python -m tests.tools.soak.load cpu|disk SECONDS
 
-Owns the hogs. Invariant: they end with their slice; what happened is read from both nodes' events and from the client.
-Must not know limits or files of results.
+This command prints the result of one run without recording it. A run is judged by both nodes' events and by the lab's
+client. The load processes end with the run.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ from tests.support.cluster.queries import HOST, events, last_event_id, reset_clu
 from tests.tools.soak.result_store import Record
 
 RUN_S = 300.0
-DISK_DIR = "/var/tmp"  # of the machine's own disk, not of memory
-BUSY_LOOPS_PER_CORE = 4  # busy processes a processor
+DISK_DIR = "/var/tmp"  # on a real disk, not tmpfs
+BUSY_LOOPS_PER_CORE = 4
 WRITERS = 4
 LEASE_EXPIRY_CODES = frozenset({"lapsed", "lapsed-late"})
 PEER_LOSS_CODES = frozenset({"peer-lost", "peer-one-way"})
 
 BUSY_SCRIPT = "while True: pass"
-# Writes pieces of a file in place and waits for the disk each time, as a database does.
+# Overwrites blocks of a file and calls fsync after each one, as a database does.
 WRITER_SCRIPT = """import os, random, sys
 fd = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
 piece = os.urandom(256 << 10)
@@ -54,8 +54,10 @@ def background_load(kind: str, directory: Path) -> Iterator[list[subprocess.Pope
 
 
 def run_under_load(kind: str, seconds: float) -> Record:
-    """On a fresh cluster, whose state lies on the disk that is hogged. `stalled`: the longest ms in which nothing ran
-    on the machine at all.
+    """Run a new cluster under "cpu" or "disk" load and return the run's record.
+
+    The nodes keep their state on the loaded disk. The record's "stalled" is the longest stall of the whole machine, in
+    milliseconds.
     """
     with tempfile.TemporaryDirectory(dir=DISK_DIR) as directory:
         disk = Path(directory) / "nodes"
@@ -75,11 +77,18 @@ def run_under_load(kind: str, seconds: float) -> Record:
     owners = sorted({owner["node"] for owner in report["owners"]})
     passed = expiries == losses == 0 and owners == ["node1"] and not capture["two_owners"]
     record: Record = {
-        "ok": passed, "seconds": round(seconds), "lapses": expiries, "deaths": losses, "gap": report["echo"]["ms"],
+        "ok": passed,
+        "seconds": round(seconds),
+        "lapses": expiries,
+        "deaths": losses,
+        "gap": report["echo"]["ms"],
         "page": report["page"]["ms"],
-        "lost": report["lost"], "sent": report["sent"], "stalled": report["machine_ms"], "hogged": round(load, 1),
+        "lost": report["lost"],
+        "sent": report["sent"],
+        "stalled": report["machine_ms"],
+        "hogged": round(load, 1),
         "realtime": realtime,
-    }  # fmt: skip
+    }
     return record if passed else {**record, "error": f"{owners}, {sorted(set(codes))}"[:300]}
 
 

@@ -1,7 +1,7 @@
-"""Store the results of `make soak` in build/measurements/soak.jsonl and summarize them in
-docs/internals/measurements.md.
+"""Store and summarize the results of `make soak`.
 
-The summary has one section per kind of run. A section without results for the current source is left as it is.
+Results go to build/measurements/soak.jsonl. The summary, docs/internals/measurements.md, has one section per kind of
+run. A section without results for the current source is left unchanged.
 """
 
 from __future__ import annotations
@@ -44,7 +44,10 @@ Record = dict[str, Any]
 
 
 class Metric(Struct, frozen=True):
-    """A figure: `field` of the lines of a kind, in ms. `limit`: promised for the `share` of them that must keep it."""
+    """A measured time: `field` in the records of `kind`, in milliseconds.
+
+    If `limit` is set, the `statistic` of all values must not exceed it.
+    """
 
     kind: str
     field: str
@@ -87,14 +90,14 @@ TITLES = {
 
 @cache
 def source_digest(kind: str) -> str:
-    """Digest of the source that a result of this kind is about: one of another source counts for nothing."""
+    """Return a digest of the source that this kind of run depends on. Results for another digest are ignored."""
     return digest_sources(
         f"hbcore/{package}/**/*.py" for package in (SIM_PACKAGES if kind == "sim" else DAEMON_PACKAGES)
     )
 
 
 def load_records(kind: str) -> list[Record]:
-    """The results of the source as it is."""
+    """Return the records of this kind that were measured with the current source."""
     if not RESULTS_FILE.exists():
         return []
     records = map(json.loads, RESULTS_FILE.read_text().splitlines())
@@ -102,7 +105,7 @@ def load_records(kind: str) -> list[Record]:
 
 
 def append_record(kind: str, record: Record) -> None:
-    """Durable when it returns."""
+    """Append a record durably, together with the conditions of its run."""
     RESULTS_FILE.parent.mkdir(parents=True, exist_ok=True)
     timestamp = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
     metadata = {
@@ -120,7 +123,7 @@ def append_record(kind: str, record: Record) -> None:
 
 
 def prune_records(*, discard_all: bool) -> None:
-    """What was measured of another source, or everything."""
+    """Delete the records that were measured with a different source, or all of them with `discard_all`."""
     if not RESULTS_FILE.exists():
         return
     lines = RESULTS_FILE.read_text().splitlines()
@@ -138,14 +141,18 @@ def format_record(record: Record) -> str:
 
 
 def quantile(values: Sequence[float], fraction: float) -> float:
-    """By nearest rank: a value that was measured. Raises ValueError where there is none."""
+    """Return the nearest-rank quantile, which is always one of the values.
+
+    Raises:
+        ValueError: `values` is empty.
+    """
     if not values:
         raise ValueError("no values")
     return sorted(values)[max(0, math.ceil(fraction * len(values)) - 1)]
 
 
 def is_within_limit(metric: Metric, values: Sequence[float]) -> bool:
-    """Whether the promise was kept; what is not promised always is."""
+    """True if the values meet the metric's limit, or if it has none."""
     measured = quantile(values, 0.99) if metric.statistic == "p99" else max(values)
     return metric.limit is None or measured <= metric.limit
 
@@ -175,9 +182,11 @@ def write_sections(page: Path, header: str, sections: Mapping[str, str]) -> None
 def update_summary(
     required_runs: Mapping[str, int], sim_summary: Sequence[str] = (), *, sim_passed: bool = True
 ) -> bool:
-    """Update the summary, adding `more` to the simulator's section.
+    """Update the summary page, with `sim_summary` as the body of the simulator's section.
 
-    Return whether the current source met every limit in at least the `promised` number of runs of each kind.
+    Returns:
+        True if `sim_passed` and, for the current source, each kind has at least its `required_runs`, all runs passed
+        and all limits were met.
     """
     by_kind = {kind: load_records(kind) for kind in required_runs}
     passed = all(

@@ -1,7 +1,6 @@
-"""What is played over and over: fresh failovers under rotation, planned moves, frozen owners, kills of the demo.
+"""The soak scenarios with real daemons: failovers, planned moves, freezes, ruleset flushes and kills of the demo.
 
-Owns the plays; each yields one line a run. Invariant: a play that fails yields the line that says so, and goes on with
-the next run. Must not know limits or files of results.
+Each yields one record per run. A failed run yields a record with the error, and the next run still takes place.
 """
 
 from __future__ import annotations
@@ -40,7 +39,7 @@ def failure_record(error: BaseException) -> Record:
 
 
 def run_failovers(count: int) -> Iterator[Record]:
-    """Each on a freshly started cluster: keys rotated, power off, takeover, power on, failback."""
+    """Rotate the keys, power off the owner, and fail over and back, each time on a new cluster."""
     for _ in range(count):
         try:
             with Cluster() as cluster:
@@ -54,7 +53,7 @@ def run_failovers(count: int) -> Iterator[Record]:
 
 
 def run_moves(count: int) -> Iterator[Record]:
-    """On one cluster, by every order in turn; a new one only where a move failed."""
+    """Move the group with each switchover command in turn. The cluster is replaced only after a failure."""
     remaining = count
     while remaining:
         try:
@@ -76,12 +75,12 @@ def run_moves(count: int) -> Iterator[Record]:
 
 
 def run_freezes(count: int) -> Iterator[Record]:
-    """Everything of ours on the owner, for a while that may be longer than the kernel keeps its address."""
+    """Freeze hbcored on the owner for a random time, which may exceed the address's lifetime in the kernel."""
     yield from repeat_on_cluster(count, lambda cluster: asdict(freeze_and_thaw(cluster, random.uniform(1.2, 7.0))))
 
 
 def run_flushes(count: int) -> Iterator[Record]:
-    """The guard's rules are removed; a second later everything of ours is frozen."""
+    """Flush the guard's rules on the owner, and freeze its hbcored one second later."""
 
     def run_once(cluster: Cluster) -> Record:
         impact = remove_guard(cluster, "nft flush ruleset")
@@ -97,7 +96,10 @@ def run_flushes(count: int) -> Iterator[Record]:
 
 
 def repeat_on_cluster(count: int, run_once: Callable[[Cluster], Record]) -> Iterator[Record]:
-    """So many plays, each from home; a new cluster only where one failed. `stalled`: what the machine itself stood."""
+    """Call `run_once` `count` times, resetting the cluster before each run and replacing it after a failure.
+
+    Each record's "stalled" is the longest stall of the whole machine, in milliseconds.
+    """
     remaining = count
     while remaining:
         try:
@@ -115,8 +117,7 @@ def repeat_on_cluster(count: int, run_once: Callable[[Cluster], Record]) -> Iter
 
 
 def run_demo_kills(count: int) -> Iterator[Record]:
-    """The demo in a terminal, killed at a random moment of its first seconds; what was there before must be all that
-    is there afterwards."""
+    """Kill the demo at a random time in its first six seconds, and check that it leaves nothing behind."""
     rng = random.Random()
     for _ in range(count):
         before = snapshot_host()
@@ -143,13 +144,13 @@ def run_demo_kills(count: int) -> Iterator[Record]:
 
 
 def drain_terminal(pty_fd: int) -> threading.Thread:
-    """Takes whatever the demo draws until its terminal is hung up, as a terminal does."""
+    """Start a thread that discards the demo's output until its terminal is closed."""
 
     def read() -> None:
         try:
             while select.select([pty_fd], [], [], 30)[0] and os.read(pty_fd, 65536):
                 pass
-        except OSError:  # EIO: the last one who had it is gone
+        except OSError:  # EIO: the last process has closed the terminal
             pass
 
     thread = threading.Thread(target=read, daemon=True)

@@ -1,7 +1,6 @@
-"""Ten thousand simulated runs, a hundred a line.
+"""Run the soak test's 10,000 two-node simulations, with one record per batch of 100.
 
-Owns the slicing: the lines before say which seeds come next, so it can be stopped at any time. Invariant: every seed is
-played once. Must not know how runs are made.
+The number of stored records determines the next seeds, so an interrupted soak test resumes without repeating a seed.
 """
 
 from __future__ import annotations
@@ -13,11 +12,11 @@ from tests.support.sim.batch import MIN_COUNTS, Batch, run_batch
 from tests.tools.soak.result_store import Record, load_records
 
 BATCH_SIZE = 100
-MIN_SPEEDUP = 200  # x real time, on all processors
+MIN_SPEEDUP = 200  # relative to real time, using all cores
 
 
 def run_simulations(count: int) -> Iterator[Record]:
-    """So many lines more."""
+    """Run the next `count` batches and yield a record for each."""
     first_seed = len(load_records("sim")) * BATCH_SIZE
     for number in range(count):
         start_seed = first_seed + number * BATCH_SIZE
@@ -43,7 +42,7 @@ def run_simulations(count: int) -> Iterator[Record]:
 
 
 def merge_batches(records: Sequence[Record]) -> Batch:
-    """All slices as one; of what broke the seeds are in the lines."""
+    """Sum the records into one batch. A failed record becomes one violation, whose text names the seeds."""
     batch = Batch(runs=len(records) * BATCH_SIZE)
     for record in records:
         batch.counts += Counter(record["counts"])
@@ -54,18 +53,21 @@ def merge_batches(records: Sequence[Record]) -> Batch:
 
 
 def meets_targets(batch: Batch) -> bool:
-    """Nothing broke, enough happened, and it was as fast as promised."""
+    """True if there was no violation, all minimum event counts were reached, and the speed target was met."""
     return not batch.violations and not batch.below_minimum() and batch.speed >= MIN_SPEEDUP
 
 
 def render_summary(batch: Batch) -> Iterator[str]:
-    """What they came to, as lines of a page."""
+    """Yield the lines of the simulator's section in the summary page."""
     if not batch.runs:
         return
     faults = sum(n for name, n in batch.counts.items() if name.startswith("fault "))
     yield f"{batch.runs:,} runs of 120 simulated seconds by the engine that runs (seeds 0 to {batch.runs - 1:,}):"
     yield f"{batch.hours:,.0f} simulated hours with {faults:,} faults, {batch.speed:.0f} x real time"
-    yield f"(promised: {MIN_SPEEDUP} x), {batch.speed_per_cpu:.0f} x on one of the processors. Slices in which something broke"
+    yield (
+        f"(promised: {MIN_SPEEDUP} x), {batch.speed_per_cpu:.0f} x on one of the processors. "
+        "Slices in which something broke"
+    )
     yield f"outside the printed holes: {len(batch.violations)}."
     yield ""
     gaps = {name.removeprefix("hole "): n for name, n in batch.counts.items() if name.startswith("hole ")}

@@ -29,7 +29,7 @@ TOTALS_FILE = PAGE.with_suffix(".json")
 RUNS, BATCH_SIZE = 10_000, 100
 GC_THRESHOLD = 200_000  # at the default, garbage collection takes a quarter of the time
 ScenarioRunner = Callable[[int, Callable[[SimWorld], None]], majority_scenario.MajorityRunResult | run.TwoNodeRunResult]
-SCENARIOS: dict[str, tuple[int, ScenarioRunner]] = {  # runs per batch, and the function that plays one seed
+SCENARIOS: dict[str, tuple[int, ScenarioRunner]] = {  # runs per batch, and the function that runs one seed
     "lifecycle": (80, lifecycle_scenario.run_seed),
     "two-node": (10, lambda seed, watch: run.run_plan(scenario.draw_plan(seed), on_start=watch)),
     "majority": (5, majority_scenario.run_seed),
@@ -64,7 +64,7 @@ class Outcome(Struct, frozen=True):
 
 
 def run_seed(name: str, seed: int, revision: str) -> Outcome:
-    """Play one seed of a scenario under the health invariant."""
+    """Run one seed of a scenario, also checking the health invariant."""
     worlds, observers = list[SimWorld](), list[HealthObserver]()
 
     def watch(world: SimWorld) -> None:
