@@ -1,4 +1,4 @@
-"""docs/reference/api.json is the promise to programs written against this API: it changes by addition only."""
+"""Test that the API schema changes only by addition, compared with the published docs/reference/api.json."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ API = ROOT / "docs/reference/api.json"
 Schema = dict[str, Any]
 
 
-def test_nothing_that_programs_rely_on_has_changed() -> None:
+def test_schema_is_compatible_with_the_published_file() -> None:
     assert find_breaking_changes(json.loads(API.read_text()), export_schema()) == []
 
 
-def test_the_exported_file_is_complete() -> None:
+def test_published_file_is_up_to_date() -> None:
     assert find_breaking_changes(export_schema(), json.loads(API.read_text())) == [], (
         "run: python -m hbcore.api.json_schema docs/reference/api.json"
     )
@@ -68,16 +68,22 @@ def _forget(schema: Schema) -> None:
 @pytest.mark.parametrize(
     ("change", "word"),
     [
-        (_drop, "NodeStatus.heard"), (_rename, "GroupStatus.node"), (_retype, "ClusterEvent.at"), (_reword, "NodeStatus.state"),
-        (_require, "Action.token"), (_loosen, "ClusterStatus.groups"), (_remove, "settled"), (_raise_role, "act"),
+        (_drop, "NodeStatus.heard"),
+        (_rename, "GroupStatus.node"),
+        (_retype, "ClusterEvent.at"),
+        (_reword, "NodeStatus.state"),
+        (_require, "Action.token"),
+        (_loosen, "ClusterStatus.groups"),
+        (_remove, "settled"),
+        (_raise_role, "act"),
         (_forget, "event"),
     ],
-)  # fmt: skip
-def test_each_incompatible_change_is_named(change: Callable[[Schema], None], word: str) -> None:
+)
+def test_breaking_change_is_reported_unless_major_version_changes(change: Callable[[Schema], None], word: str) -> None:
     new = copy.deepcopy(export_schema())
     change(new)
-    (found,) = find_breaking_changes(export_schema(), new)
-    assert word in found
+    (message,) = find_breaking_changes(export_schema(), new)
+    assert word in message
     new["api"] = "2.0"
     assert find_breaking_changes(export_schema(), new) == []
 
@@ -91,7 +97,7 @@ def test_additions_are_compatible() -> None:
     assert find_breaking_changes(export_schema(), new) == []
 
 
-def test_the_file_is_not_overwritten_by_a_breaking_schema(tmp_path: Path) -> None:
+def test_export_refuses_to_overwrite_with_a_breaking_schema(tmp_path: Path) -> None:
     old = copy.deepcopy(export_schema())
     old["types"]["NodeStatus"]["properties"]["mood"] = {"type": "string"}
     path = tmp_path / "api.json"

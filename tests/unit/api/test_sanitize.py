@@ -1,4 +1,4 @@
-"""What outside text may still contain after the one boundary, and that nothing sent to it can raise anything else."""
+"""Test that decoding untrusted input yields bounded, printable text or raises only `MalformedMessageError`."""
 
 from __future__ import annotations
 
@@ -21,16 +21,16 @@ HARMFUL = "\x00\x07\x1b\n\r\t\x7f\x80\x9b\x9d\u061c\u200e\u200f\u2028\u2029\u202
 
 
 @given(st.text(), st.integers(4, 300))
-def test_clean_leaves_no_control_and_keeps_the_bound(text: str, limit: int) -> None:
-    after = sanitize_text(text, limit)
-    assert not any(c in HARMFUL or unicodedata.category(c) == "Cc" for c in after)
-    assert len(after.encode("utf-8", "replace")) <= limit
-    assert sanitize_text(after, limit) == after
+def test_sanitized_text_is_bounded_and_has_no_control_characters(text: str, limit: int) -> None:
+    sanitized = sanitize_text(text, limit)
+    assert not any(c in HARMFUL or unicodedata.category(c) == "Cc" for c in sanitized)
+    assert len(sanitized.encode("utf-8", "replace")) <= limit
+    assert sanitize_text(sanitized, limit) == sanitized
 
 
 @pytest.mark.parametrize("char", HARMFUL)
 @pytest.mark.parametrize("escape", [True, False])
-def test_every_harmful_character_is_gone_whichever_way_it_was_written(char: str, escape: bool) -> None:
+def test_harmful_character_is_removed_whether_escaped_or_literal(char: str, escape: bool) -> None:
     if not escape and char in "\x00\x07\x1b\n\r\t":
         with pytest.raises(MalformedMessageError):
             decode(f'{{"code":"a{char}b","text":"t"}}'.encode(), Message)
@@ -39,24 +39,24 @@ def test_every_harmful_character_is_gone_whichever_way_it_was_written(char: str,
     assert decode(line, Message).code == "a b"
 
 
-def test_ordinary_text_passes_unchanged_in_any_script() -> None:
+def test_ordinary_unicode_text_is_unchanged() -> None:
     text = 'naïve "quoted" 节点一 ✔ → é ½ ö'
     assert decode(msgspec.json.encode(Message(code="x", text=text)), Message).text == text
 
 
 @pytest.mark.parametrize("text", ["x" * (MAX_TEXT_BYTES + 1), '"' * 5000, "é" * 5000])
-def test_no_string_is_longer_than_the_bound(text: str) -> None:
-    said = decode(msgspec.json.encode(Message(code="x", text=text)), Message)
-    assert 0 < len(said.text.encode()) <= MAX_TEXT_BYTES
+def test_long_string_is_truncated_to_the_limit(text: str) -> None:
+    message = decode(msgspec.json.encode(Message(code="x", text=text)), Message)
+    assert 0 < len(message.text.encode()) <= MAX_TEXT_BYTES
 
 
-def test_a_file_that_is_sent_is_no_text_and_stays_whole() -> None:
-    """ha_propagate cut a configuration after 3 KiB."""
+def test_file_content_is_not_sanitized_or_truncated() -> None:
+    """Regression test: ha_propagate truncated a configuration after 3 KiB."""
     offer = FileOffer([OfferedFile("haresources", bytes(range(256)) * 256)])
     assert decode(msgspec.json.encode(offer), FileOffer) == offer
 
 
-def test_both_ways_of_decoding_agree() -> None:
+def test_plain_and_escaped_json_decode_to_the_same_status() -> None:
     plain = msgspec.json.encode(sample_status())
     assert decode(plain, ClusterStatus) == decode(plain.replace(b'"web"', b'"w\\u0065b"'), ClusterStatus)
 
@@ -64,13 +64,13 @@ def test_both_ways_of_decoding_agree() -> None:
 @pytest.mark.parametrize(
     "line", [b"[" * 100_000, b'{"a":' * 100_000, b'"\xff"', b'"\\ud800"', b"", b"nul", b"1e999999"]
 )
-def test_what_is_no_message_is_malformed_and_nothing_worse(line: bytes) -> None:
+def test_invalid_json_raises_malformed_message_error(line: bytes) -> None:
     with pytest.raises(MalformedMessageError):
         decode(line, ClusterStatus)
 
 
 @given(st.binary(max_size=400))
-def test_bytes_of_any_kind_are_a_message_or_malformed(line: bytes) -> None:
+def test_arbitrary_bytes_decode_or_raise_malformed_message_error(line: bytes) -> None:
     try:
         decode(line, ClusterEvent)
     except MalformedMessageError:
@@ -93,12 +93,12 @@ LINE = msgspec.json.encode(sample_status())
 
 
 @given(st.lists(st.tuples(st.integers(0, len(LINE) - 1), st.integers(0, 255)), min_size=1, max_size=4))
-def test_a_status_with_bytes_changed_is_a_status_or_malformed(changes: list[tuple[int, int]]) -> None:
+def test_corrupted_status_is_sanitized_or_rejected(changes: list[tuple[int, int]]) -> None:
     line = bytearray(LINE)
-    for place, byte in changes:
-        line[place] = byte
+    for offset, byte in changes:
+        line[offset] = byte
     try:
-        found = decode(bytes(line), ClusterStatus)
+        status = decode(bytes(line), ClusterStatus)
     except MalformedMessageError:
         return
-    assert not any(set(text) & set(HARMFUL) for text in _strings(msgspec.to_builtins(found)))
+    assert not any(set(text) & set(HARMFUL) for text in _strings(msgspec.to_builtins(status)))

@@ -1,4 +1,4 @@
-"""The door: directories in every state, authkeys' rights, bounds; and authkeys itself, whose keys never show."""
+"""Test `load_config` on real directories: missing and special files, permissions, limits and authkeys."""
 
 from __future__ import annotations
 
@@ -27,29 +27,29 @@ def directory(tmp_path: Path) -> Path:
     return write_config(tmp_path / "ha.d", BASE)
 
 
-def test_a_good_directory_loads(directory: Path) -> None:
+def test_valid_directory_loads(directory: Path) -> None:
     loaded = load_config(directory, "NODE2")
     assert loaded.config is not None
     assert loaded.keys is not None
     assert errors(loaded) == []
 
 
-def test_my_own_name_must_be_there(directory: Path) -> None:
+def test_local_node_must_be_listed_in_ha_cf(directory: Path) -> None:
     loaded = load_config(directory, "node2.example.com")
     assert errors(loaded) == [("ha.cf", 7, "node-not-here")]
     assert loaded.config is None
     assert loaded.keys is not None
 
 
-def test_no_directory(tmp_path: Path) -> None:
+def test_missing_directory_is_an_error(tmp_path: Path) -> None:
     assert errors(load_config(tmp_path / "nowhere")) == [(str(tmp_path / "nowhere"), 0, "directory-missing")]
 
 
-def test_an_empty_directory_lacks_three_files(tmp_path: Path) -> None:
+def test_empty_directory_reports_three_missing_files(tmp_path: Path) -> None:
     assert errors(load_config(tmp_path)) == [(name, 0, "file-missing") for name in ("authkeys", "ha.cf", "haresources")]
 
 
-def test_a_file_under_a_near_name_is_named(directory: Path) -> None:
+def test_missing_file_error_suggests_a_similar_filename(directory: Path) -> None:
     (directory / "haresources").rename(directory / "haresource")
     loaded = load_config(directory)
     assert errors(loaded) == [("haresources", 0, "file-missing-near")]
@@ -57,7 +57,7 @@ def test_a_file_under_a_near_name_is_named(directory: Path) -> None:
 
 
 @pytest.mark.parametrize("mode", [0o640, 0o604, 0o620, 0o602, 0o610, 0o644, 0o666, 0o601])
-def test_keys_that_others_may_touch_are_refused(directory: Path, mode: int) -> None:
+def test_authkeys_accessible_to_group_or_others_is_rejected(directory: Path, mode: int) -> None:
     (directory / "authkeys").chmod(mode)
     loaded = load_config(directory)
     assert errors(loaded) == [("authkeys", 0, "authkeys-mode")]
@@ -67,13 +67,13 @@ def test_keys_that_others_may_touch_are_refused(directory: Path, mode: int) -> N
 
 
 @pytest.mark.parametrize("mode", [0o600, 0o400, 0o700])
-def test_keys_of_one_user_are_taken(directory: Path, mode: int) -> None:
+def test_authkeys_accessible_only_to_its_owner_is_accepted(directory: Path, mode: int) -> None:
     (directory / "authkeys").chmod(mode)
     assert load_config(directory).keys is not None
 
 
-def test_keys_of_another_user_are_refused(directory: Path) -> None:
-    """As root another user's file is made; an ordinary user has root's files to look at, which are taken."""
+def test_authkeys_owned_by_another_user_is_rejected(directory: Path) -> None:
+    """Only root can change the owner. For other users, the test checks only that their own file is accepted."""
     if os.geteuid() != 0:
         assert load_config(directory).keys is not None
         return
@@ -81,12 +81,12 @@ def test_keys_of_another_user_are_refused(directory: Path) -> None:
     assert errors(load_config(directory)) == [("authkeys", 0, "authkeys-owner")]
 
 
-def test_a_file_that_all_may_write_is_warned_of(directory: Path) -> None:
+def test_world_writable_file_gives_a_warning(directory: Path) -> None:
     (directory / "haresources").chmod(0o666)
     assert [(p.location.file, p.code) for p in load_config(directory).problems] == [("haresources", "file-writable")]
 
 
-def test_what_is_no_file_is_refused_without_waiting(directory: Path) -> None:
+def test_fifo_directory_and_bad_symlink_are_rejected_without_blocking(directory: Path) -> None:
     (directory / "ha.cf").unlink()
     os.mkfifo(directory / "ha.cf")
     assert errors(load_config(directory)) == [("ha.cf", 0, "file-not-regular")]
@@ -101,14 +101,14 @@ def test_what_is_no_file_is_refused_without_waiting(directory: Path) -> None:
     assert errors(load_config(directory)) == [("ha.cf", 0, "file-unreadable")]
 
 
-def test_the_size_of_a_file_is_bounded(directory: Path) -> None:
+def test_oversized_file_is_rejected(directory: Path) -> None:
     text = BASE["ha.cf"] + "#" * (MAX_FILE_BYTES - len(BASE["ha.cf"])) + "\n"
     (directory / "ha.cf").write_text(text)
     assert errors(load_config(directory)) == [("ha.cf", 0, "file-too-large")]
 
 
 @pytest.mark.system
-def test_the_number_of_problems_is_bounded(directory: Path) -> None:
+def test_number_of_reported_problems_is_limited(directory: Path) -> None:
     (directory / "ha.cf").write_text("x\n" * (MAX_FILE_BYTES // 2))
     problems = [p for p in load_config(directory).problems if p.location.file == "ha.cf"]
     assert len(problems) == MAX_PROBLEMS + 1
@@ -116,7 +116,7 @@ def test_the_number_of_problems_is_bounded(directory: Path) -> None:
     assert dict(more.args)["count"] == str(MAX_FILE_BYTES // 2 - MAX_PROBLEMS)
 
 
-def test_encodings(directory: Path) -> None:
+def test_utf16_is_rejected_but_gbk_comments_and_crlf_are_accepted(directory: Path) -> None:
     (directory / "ha.cf").write_bytes(BASE["ha.cf"].encode("utf-16"))
     assert errors(load_config(directory)) == [("ha.cf", 1, "utf16")]
     gbk = BASE["ha.cf"] + "# 心跳\n"
@@ -128,7 +128,7 @@ def test_encodings(directory: Path) -> None:
     assert load_config(directory).config == loaded.config
 
 
-def test_cluster_yaml_is_not_read_yet(directory: Path, tmp_path: Path) -> None:
+def test_cluster_yaml_is_rejected_as_unsupported(directory: Path, tmp_path: Path) -> None:
     (directory / "cluster.yaml").write_text("schema: 1\n")
     assert errors(load_config(directory)) == [("cluster.yaml", 0, "cluster-yaml-both")]
     alone = tmp_path / "alone"
@@ -137,25 +137,25 @@ def test_cluster_yaml_is_not_read_yet(directory: Path, tmp_path: Path) -> None:
     assert ("cluster.yaml", 0, "cluster-yaml-later") in errors(load_config(alone))
 
 
-def test_hbcore_yaml_is_read_beside_them(directory: Path) -> None:
-    (directory / "hbcore.yaml").write_text("schema: 1\ngroups:\n  192.168.100.101: {weight: heavy}\n")
+def test_hbcore_yaml_is_loaded_from_the_same_directory(directory: Path) -> None:
+    (directory / "hbcore.yaml").write_text("schema: 1\ngroups:\n  192.168.100.101: {exclusive: true}\n")
     config = load_config(directory).config
     assert config is not None
-    assert [g.weight for g in config.groups] == ["light", "heavy"]
+    assert [g.exclusive for g in config.groups] == [False, True]
 
 
 def test_problems_are_sorted_by_file_and_line(directory: Path) -> None:
     (directory / "ha.cf").write_text("x\n" + BASE["ha.cf"] + "y\n")
     (directory / "haresources").write_text("node9 httpd\n")
     (directory / "authkeys").write_text("auth 1\n1 md6 x\n")
-    places = [(p.location.file, p.location.line) for p in load_config(directory).problems]
-    assert places == [("authkeys", 2), ("ha.cf", 1), ("ha.cf", 11), ("haresources", 1)]
+    locations = [(p.location.file, p.location.line) for p in load_config(directory).problems]
+    assert locations == [("authkeys", 2), ("ha.cf", 1), ("ha.cf", 11), ("haresources", 1)]
 
 
 # -- authkeys ------------------------------------------------------------------------------------------------------
 
 
-def test_every_listed_key_verifies_and_one_signs() -> None:
+def test_authkeys_yields_all_keys_and_the_signing_key_id() -> None:
     text = f"# keys\n\n auth  3\r\n1 crc\n  2 md5 a#b # behind it\n3\tsha256\t{HEX}{HEX}\n0 sha1 {HEX}\n"
     keys, _ = authkeys.parse(text)
     assert keys == Keyring(
@@ -170,23 +170,23 @@ def test_every_listed_key_verifies_and_one_signs() -> None:
 
 
 @pytest.mark.parametrize("text", [f"'{HEX}", f"{HEX}'", f'"{HEX}', f"`{HEX}`"])
-def test_a_key_with_a_quote_at_either_end_is_refused(text: str) -> None:
+def test_key_with_a_leading_or_trailing_quote_is_rejected(text: str) -> None:
     assert [p.code for p in authkeys.parse(f"auth 1\n1 sha1 {text}\n")[1]] == ["key-quotes"]
 
 
 @pytest.mark.parametrize("number, taken", [(0, True), (15, True), (16, False)])
-def test_the_numbers_of_keys(number: int, taken: bool) -> None:
+def test_key_id_must_be_between_0_and_15(number: int, taken: bool) -> None:
     assert (authkeys.parse(f"auth {number}\n{number} sha1 {HEX}\n")[0] is not None) is taken
 
 
-def test_the_length_of_a_key_is_bounded() -> None:
+def test_key_longer_than_256_characters_is_rejected() -> None:
     assert authkeys.parse("auth 1\n1 sha1 " + "x" * 256 + "\n")[0] is not None
     keys, problems = authkeys.parse("auth 1\n1 sha1 " + "x" * 257 + "\n")
     assert keys is None
     assert [(p.location.line, p.code) for p in problems] == [(2, "key-long")]
 
 
-def test_weak_keys_are_warned_of_in_their_lines() -> None:
+def test_weak_keys_give_warnings_on_their_lines() -> None:
     text = f"auth 1\n1 crc\n2 sha1 {HEX}\n3 sha1 {HEX}{HEX}\n4 sha1 {'x' * 22}\n5 md5 {'x' * 21}\n"
     _, problems = authkeys.parse(text)
     assert [(p.location.line, p.code, dict(p.args).get("bits")) for p in problems] == [
@@ -199,17 +199,34 @@ def test_weak_keys_are_warned_of_in_their_lines() -> None:
 @pytest.mark.parametrize(
     "line",
     [
-        "{key}", "1 {key}", "1 sha1 {key} {key}", "1 sha1 '{key}'", "1 sha1 #{key}", "1 crc {key}", "sha1 {key}",
-        "key {key}", "auth 1 sha1 {key}", "auth {key}", "1 sha9 {key}", "1 {key} sha1", "99 sha1 {key}",
-        "1 sha1 {key}\u201d", "1 sha1 \u00a0{key}", "{key} {key}", "\\#1 sha1 {key}", "//1 sha1 {key}",
-        "1 sha1 {key}\x00", "auth={key}", "1={key}",
+        "{key}",
+        "1 {key}",
+        "1 sha1 {key} {key}",
+        "1 sha1 '{key}'",
+        "1 sha1 #{key}",
+        "1 crc {key}",
+        "sha1 {key}",
+        "key {key}",
+        "auth 1 sha1 {key}",
+        "auth {key}",
+        "1 sha9 {key}",
+        "1 {key} sha1",
+        "99 sha1 {key}",
+        "1 sha1 {key}\u201d",
+        "1 sha1 \u00a0{key}",
+        "{key} {key}",
+        "\\#1 sha1 {key}",
+        "//1 sha1 {key}",
+        "1 sha1 {key}\x00",
+        "auth={key}",
+        "1={key}",
     ],
-)  # fmt: skip
+)
 @pytest.mark.parametrize("key", [HEX, "correct-horse", "sha1secret", "s3cr3t", "shadow1", "crcodile"])
-def test_keys_never_show(line: str, key: str, directory: Path) -> None:
+def test_key_never_appears_in_errors_or_repr(line: str, key: str, directory: Path) -> None:
     (directory / "authkeys").write_text("auth 1\n" + line.format(key=key) + "\n")
     loaded = load_config(directory)
-    told = " ".join(format_problems(loaded.problems)) + repr(loaded)
+    output = " ".join(format_problems(loaded.problems)) + repr(loaded)
     assert errors(loaded) != []
-    assert key not in told
-    assert key[2:] not in told
+    assert key not in output
+    assert key[2:] not in output

@@ -1,6 +1,6 @@
-"""Clusters of up to 32 nodes, their witnesses, and who takes a group: real files, read as `hbctl check` does.
+"""Test configurations of up to 32 nodes: witnesses, preference order and ucast lines.
 
-Must not know how anything is read. `many` lifts the one bound that may keep a version to two nodes.
+The tests write real files and load them as `hbctl check` does.
 """
 
 from __future__ import annotations
@@ -26,64 +26,65 @@ WEB = "node1 10.0.0.100/24 httpd\n"
 
 @pytest.fixture
 def many(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Allow as many nodes as the heartbeat format supports."""
     monkeypatch.setattr(members, "MAX_CLUSTER_NODES", MAX_NODES)
 
 
-def names(count: int) -> list[str]:
+def node_names(count: int) -> list[str]:
     return [f"node{number}" for number in range(1, count + 1)]
 
 
-def files(ha_cf: str, yaml: str = "", haresources: str = WEB) -> dict[str, str]:
+def config_files(ha_cf: str, yaml: str = "", haresources: str = WEB) -> dict[str, str]:
     return {**BASE, "ha.cf": ha_cf, "haresources": haresources, "hbcore.yaml": "schema: 1\n" + yaml}
 
 
-def cluster(count: int, yaml: str = "", haresources: str = WEB, media: str = MCAST) -> dict[str, str]:
-    """One line `node` for each, before the media."""
-    return files("".join(f"node {name}\n" for name in names(count)) + media, yaml, haresources)
+def cluster_files(count: int, yaml: str = "", haresources: str = WEB, media: str = MCAST) -> dict[str, str]:
+    """Return the files of a cluster whose ha.cf has `count` `node` lines followed by `media`."""
+    return config_files("".join(f"node {name}\n" for name in node_names(count)) + media, yaml, haresources)
 
 
-def told(loaded: LoadResult) -> list[str]:
+def messages(loaded: LoadResult) -> list[str]:
     return [line for line in format_problems(loaded.problems) if not line.startswith("authkeys")]
 
 
-def read(directory: Path, given: dict[str, str], me: str | None = None) -> ClusterConfig:
-    loaded = load_config(write_config(directory, given), me)
-    assert loaded.config is not None, told(loaded)
+def load_valid(directory: Path, contents: dict[str, str], local_node: str | None = None) -> ClusterConfig:
+    loaded = load_config(write_config(directory, contents), local_node)
+    assert loaded.config is not None, messages(loaded)
     return loaded.config
 
 
-# -- as long as the engine runs two ----------------------------------------------------------------------------------
+# -- node limit --------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("media", [MCAST, MCAST + "baud 115200\nserial /dev/ttyS0\n", "ucast eth0 10.0.0.2\n"])
 @pytest.mark.parametrize("yaml", ["", "witness: [node3]\n", "witness: [node9]\ngroups: {10.0.0.100: {prefer: [x]}}\n"])
-def test_more_nodes_than_the_engine_runs_are_refused_by_one_sentence(
+def test_exceeding_the_node_limit_gives_a_single_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, media: str, yaml: str
 ) -> None:
     monkeypatch.setattr(members, "MAX_CLUSTER_NODES", 2)
-    examined = run_preflight(write_config(tmp_path / "ha.d", cluster(4, yaml, media=media)), check_host=False)
-    assert examined.config is None
-    assert format_problems(p for p in examined.problems if p.severity is Severity.ERROR) == [
+    result = run_preflight(write_config(tmp_path / "ha.d", cluster_files(4, yaml, media=media)), check_host=False)
+    assert result.config is None
+    assert format_problems(p for p in result.problems if p.severity is Severity.ERROR) == [
         "ha.cf:3: error: node3 makes 4 nodes, but this version runs at most 2: remove the others"
     ]
 
 
-# -- what is accepted ------------------------------------------------------------------------------------------------
+# -- valid configurations ----------------------------------------------------------------------------------------------
 
 
 @pytest.mark.usefixtures("many")
 @pytest.mark.parametrize("count", [2, 3, 5, 32])
-def test_each_number_of_nodes_loads_in_one_line_or_in_many(tmp_path: Path, count: int) -> None:
-    lines = read(tmp_path / "lines", cluster(count), f"NODE{count}")
-    one = read(tmp_path / "one", files(f"node {' '.join(names(count))}\n" + MCAST))
-    assert lines.nodes == one.nodes == tuple(names(count)) and lines.digest() == one.digest()
-    assert (lines.uses_majority, lines.resource_nodes, lines.witnesses) == (count > 2, lines.nodes, ())
-    assert lines.groups[0].prefer == lines.nodes
+def test_nodes_on_one_line_or_separate_lines_are_equivalent(tmp_path: Path, count: int) -> None:
+    separate = load_valid(tmp_path / "lines", cluster_files(count), f"NODE{count}")
+    combined = load_valid(tmp_path / "one", config_files(f"node {' '.join(node_names(count))}\n" + MCAST))
+    assert separate.nodes == combined.nodes == tuple(node_names(count)) and separate.digest() == combined.digest()
+    assert (separate.uses_majority, separate.resource_nodes, separate.witnesses) == (count > 2, separate.nodes, ())
+    assert separate.groups[0].prefer == separate.nodes
 
 
 @pytest.mark.usefixtures("many")
-def test_33_nodes_are_too_many(tmp_path: Path) -> None:
-    assert told(load_config(write_config(tmp_path / "ha.d", cluster(33)))) == [
+def test_33_nodes_are_rejected(tmp_path: Path) -> None:
+    assert messages(load_config(write_config(tmp_path / "ha.d", cluster_files(33)))) == [
         "ha.cf:33: error: node33 makes 33 nodes, but this version runs at most 32: remove the others"
     ]
 
@@ -103,40 +104,43 @@ def test_33_nodes_are_too_many(tmp_path: Path) -> None:
         ("node3", "witness:\n", "3 1 2 4 5"),
     ],
 )
-def test_who_takes_a_group(tmp_path: Path, home: str, yaml: str, order: str) -> None:
-    config = read(tmp_path / "ha.d", cluster(5, yaml, f"{home} 10.0.0.100/24 httpd\n"))
+def test_preference_order_is_preferred_node_then_prefer_list_then_ha_cf(
+    tmp_path: Path, home: str, yaml: str, order: str
+) -> None:
+    config = load_valid(tmp_path / "ha.d", cluster_files(5, yaml, f"{home} 10.0.0.100/24 httpd\n"))
     assert config.groups[0].prefer == tuple(f"node{number}" for number in order.split())
     assert set(config.groups[0].prefer) == set(config.resource_nodes)
     assert set(config.witnesses) == set(config.nodes) - set(config.resource_nodes)
 
 
-def examples() -> Iterator[dict[str, str]]:
-    """Each section of docs/guide/quorum.md that has files: a whole directory of them, by name."""
+def documented_examples() -> Iterator[dict[str, str]]:
+    """Yield the example files, by name, of each section of docs/guide/quorum.md that has any."""
     for section in (ROOT / "docs/guide/quorum.md").read_text().split("\n## ")[1:]:
         if files := {f[2]: f[1] for f in re.finditer(r"```\n(# /etc/ha\.d/([\w.]+).*?)```", section, re.DOTALL)}:
             yield files
 
 
 @pytest.mark.usefixtures("many")
-def test_the_documents_examples_are_right(tmp_path: Path) -> None:
-    three, witness = examples()
+def test_quorum_guide_examples_are_valid(tmp_path: Path) -> None:
+    three, witness = documented_examples()
     assert sorted(three) == sorted(witness) == sorted(BASE)
-    for name, given in (("three", three), ("witness", witness)):
-        assert told(load_config(write_config(tmp_path / name, given), "node3")) == []
+    for name, contents in (("three", three), ("witness", witness)):
+        assert messages(load_config(write_config(tmp_path / name, contents), "node3")) == []
         problems = run_preflight(tmp_path / name, "node2", check_host=False).problems
         assert [p.code for p in problems if p.severity is not Severity.NOTE] == ["key-weak"], (
-            "the key is to be replaced"
+            "the example key is a placeholder"
         )
     config = load_config(tmp_path / "three").config
     assert config is not None and [group.prefer for group in config.groups] == [
-        ("node1", "node3", "node2"), ("node2", "node1", "node3"),
-    ]  # fmt: skip
+        ("node1", "node3", "node2"),
+        ("node2", "node1", "node3"),
+    ]
     config = load_config(tmp_path / "witness").config
     assert config is not None and (config.witnesses, config.resource_nodes) == (("node3",), ("node1", "node2"))
     assert config.groups[0].prefer == config.resource_nodes
 
 
-# -- what is told ----------------------------------------------------------------------------------------------------
+# -- errors, warnings and notes ----------------------------------------------------------------------------------------
 
 PREFER = "groups:\n  10.0.0.100:\n    prefer: "
 MISTAKES = {
@@ -179,34 +183,34 @@ MISTAKES = {
 
 @pytest.mark.usefixtures("many")
 @pytest.mark.parametrize("name", MISTAKES)
-def test_a_mistake_is_told_once_in_its_line(tmp_path: Path, name: str) -> None:
-    count, yaml, sentence = MISTAKES[name]
-    loaded = load_config(write_config(tmp_path / "ha.d", cluster(count, yaml)))
-    assert told(loaded) == [sentence]
-    assert (loaded.config is None) is ("error" in sentence)
+def test_invalid_witness_or_prefer_setting_is_reported_once_on_its_line(tmp_path: Path, name: str) -> None:
+    count, yaml, expected = MISTAKES[name]
+    loaded = load_config(write_config(tmp_path / "ha.d", cluster_files(count, yaml)))
+    assert messages(loaded) == [expected]
+    assert (loaded.config is None) is ("error" in expected)
 
 
 @pytest.mark.usefixtures("many")
-def test_a_serial_line_is_for_two_nodes(tmp_path: Path) -> None:
+def test_serial_link_is_rejected_with_more_than_two_nodes(tmp_path: Path) -> None:
     media = MCAST + "baud 115200\nserial /dev/ttyS0\n"
-    assert told(load_config(write_config(tmp_path / "two", cluster(2, media=media)))) == []
-    assert told(load_config(write_config(tmp_path / "three", cluster(3, media=media)))) == [
+    assert messages(load_config(write_config(tmp_path / "two", cluster_files(2, media=media)))) == []
+    assert messages(load_config(write_config(tmp_path / "three", cluster_files(3, media=media)))) == [
         "ha.cf:6: error: /dev/ttyS0 joins only two machines, but there are 3 nodes: write mcast or bcast, which "
         "reach all"
     ]
 
 
 @pytest.mark.usefixtures("many")
-def test_a_faulty_line_of_a_node_does_not_make_its_groups_faulty(tmp_path: Path) -> None:
-    given = cluster(3, "witness: [node2]\n", "node3 10.0.0.100/24 httpd\n")
+def test_invalid_node_line_causes_no_errors_in_its_groups(tmp_path: Path) -> None:
+    contents = cluster_files(3, "witness: [node2]\n", "node3 10.0.0.100/24 httpd\n")
     for name, line in (("blank", "node\u00a0node3"), ("word", "nodes node3")):
-        wrong = {**given, "ha.cf": given["ha.cf"].replace("node node3", line)}
-        assert [line.partition(": ")[0] for line in told(load_config(write_config(tmp_path / name, wrong)))] == [
+        invalid = {**contents, "ha.cf": contents["ha.cf"].replace("node node3", line)}
+        assert [line.partition(": ")[0] for line in messages(load_config(write_config(tmp_path / name, invalid)))] == [
             "ha.cf:3"
         ]
 
 
-VOTES = "nodes need {} for a majority, so they survive no more failures than {} do: "
+EVEN_VOTES_NOTE = "nodes need {} for a majority, so they survive no more failures than {} do: "
 
 
 @pytest.mark.usefixtures("many")
@@ -216,21 +220,25 @@ VOTES = "nodes need {} for a majority, so they survive no more failures than {} 
         (2, "", ""),
         (3, "", ""),
         (3, "witness: [node3]\n", ""),
-        (4, "", "ha.cf:4: note: 4 " + VOTES.format(3, 3) + "add a witness"),
-        (4, "witness: [node2]\n", "ha.cf:4: note: 4 " + VOTES.format(3, 3) + "remove the witness node2, or add a node"),
-        (30, "", "ha.cf:30: note: 30 " + VOTES.format(16, 29) + "add a witness"),
-        (32, "", ""),  # there is no room for one more
+        (4, "", "ha.cf:4: note: 4 " + EVEN_VOTES_NOTE.format(3, 3) + "add a witness"),
+        (
+            4,
+            "witness: [node2]\n",
+            "ha.cf:4: note: 4 " + EVEN_VOTES_NOTE.format(3, 3) + "remove the witness node2, or add a node",
+        ),
+        (30, "", "ha.cf:30: note: 30 " + EVEN_VOTES_NOTE.format(16, 29) + "add a witness"),
+        (32, "", ""),  # no node can be added
     ],
 )
-def test_an_even_number_of_votes_is_noted(tmp_path: Path, count: int, yaml: str, note: str) -> None:
-    loaded = load_config(write_config(tmp_path / "ha.d", cluster(count, yaml)))
-    assert told(loaded) == [note] * bool(note) and loaded.config is not None
+def test_even_number_of_votes_gives_a_note(tmp_path: Path, count: int, yaml: str, note: str) -> None:
+    loaded = load_config(write_config(tmp_path / "ha.d", cluster_files(count, yaml)))
+    assert messages(loaded) == [note] * bool(note) and loaded.config is not None
 
 
-# -- ucast lines, which reach one machine each -----------------------------------------------------------------------
+# -- ucast lines -------------------------------------------------------------------------------------------------------
 
 HOSTS = "127.0.0.1 localhost\n10.0.0.1 node1.example.com node1\n10.0.0.2 Node2 # the second\n10.0.0.3 node3\n"
-FEW = "ha.cf:{}: error: {} ucast lines leave out one of the 3 nodes: write one for each node, on each device"
+TOO_FEW_UCAST = "ha.cf:{}: error: {} ucast lines leave out one of the 3 nodes: write one for each node, on each device"
 
 
 @pytest.mark.usefixtures("many")
@@ -238,46 +246,46 @@ FEW = "ha.cf:{}: error: {} ucast lines leave out one of the 3 nodes: write one f
     ("targets", "own", "error"),
     [
         ("eth0 1, eth0 2, eth0 3", "10.0.0.1", ""),  # the same file on all nodes
-        ("eth0 1, eth0 2, eth0 3", "", ""),  # this node's device has no address yet
+        ("eth0 1, eth0 2, eth0 3", "", ""),  # this node's interface has no address yet
         ("eth0 2, eth0 3", "10.0.0.1", ""),  # written for this node
-        ("eth1 2, eth2 3", "10.0.0.1", ""),  # a cable to each
+        ("eth1 2, eth2 3", "10.0.0.1", ""),  # a direct cable to each peer
         ("eth0 2", "10.0.0.1", "ha.cf:4: error: no ucast line names node3: write `ucast eth0 ADDRESS` for each node "
                                "that is missing"),
         ("eth0 1, eth0 3", "10.0.0.1", "ha.cf:5: error: no ucast line names node2: write `ucast eth0 ADDRESS` for each "
                                        "node that is missing"),
-        ("eth0 1, eth0 2, eth0 3, eth1 8, eth1 9", "10.0.0.1", FEW.format(8, 5)),
-        ("eth1 9", "", FEW.format(4, 1).replace("lines leave", "line leaves")),
+        ("eth0 1, eth0 2, eth0 3, eth1 8, eth1 9", "10.0.0.1", TOO_FEW_UCAST.format(8, 5)),
+        ("eth1 9", "", TOO_FEW_UCAST.format(4, 1).replace("lines leave", "line leaves")),
     ],
 )  # fmt: skip
 def test_each_node_needs_a_ucast_line(tmp_path: Path, targets: str, own: str, error: str) -> None:
     (tmp_path / "hosts").write_text(HOSTS)
     media = re.sub(r"(eth\d) (\d),? ?", r"ucast \1 10.0.0.\2\n", targets)
-    config = read(tmp_path / "ha.d", cluster(3, media=media))
+    config = load_valid(tmp_path / "ha.d", cluster_files(3, media=media))
     assert format_problems(unicast.find_problems(config, "node1", {own}, tmp_path / "hosts")) == [error] * bool(error)
 
 
 @pytest.mark.usefixtures("many")
-def test_check_refuses_files_whose_ucast_lines_leave_out_a_node(tmp_path: Path) -> None:
-    directory = write_config(tmp_path / "ha.d", cluster(3, media="ucast eth0 10.0.0.2\n"))
-    examined = run_preflight(directory, check_host=False)
-    assert examined.config is None and "ucast-few" in [p.code for p in examined.problems]
+def test_check_rejects_ucast_lines_that_omit_a_node(tmp_path: Path) -> None:
+    directory = write_config(tmp_path / "ha.d", cluster_files(3, media="ucast eth0 10.0.0.2\n"))
+    result = run_preflight(directory, check_host=False)
+    assert result.config is None and "ucast-few" in [p.code for p in result.problems]
     assert (
         run_preflight(
-            write_config(tmp_path / "two", cluster(2, media="ucast eth0 10.0.0.2\n")), check_host=False
+            write_config(tmp_path / "two", cluster_files(2, media="ucast eth0 10.0.0.2\n")), check_host=False
         ).config
         is not None
     )
 
 
-# -- on the machine itself -------------------------------------------------------------------------------------------
+# -- host checks -------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.usefixtures("many")
-def test_a_witness_needs_no_scripts_and_no_network_for_groups(tmp_path: Path) -> None:
+def test_witness_needs_no_resource_scripts_or_vip_subnet(tmp_path: Path) -> None:
     web = "node1 203.0.113.77 httpd no-such-script\n"
     directory = write_config(
-        tmp_path / "ha.d", cluster(3, "witness: [node3]\nguard: auto\n", web, MCAST.replace("eth0", "lo"))
+        tmp_path / "ha.d", cluster_files(3, "witness: [node3]\nguard: auto\n", web, MCAST.replace("eth0", "lo"))
     )
-    here = {node: {p.code for p in run_preflight(directory, node).problems} for node in ("node2", "node3")}
-    assert here["node2"] - here["node3"] == {"script-missing", "vip-no-subnet"}
+    codes = {node: {p.code for p in run_preflight(directory, node).problems} for node in ("node2", "node3")}
+    assert codes["node2"] - codes["node3"] == {"script-missing", "vip-no-subnet"}
     assert run_preflight(directory, "node3").config is not None and run_preflight(directory, "node2").config is None

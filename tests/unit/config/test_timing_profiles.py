@@ -1,6 +1,6 @@
-"""Times and guards from two files: who may say what, and that what `check` offers instead is then accepted.
+"""Test timing profiles, times split between ha.cf and hbcore.yaml, and guard modes.
 
-Must not know how a lease is worked out: only what is accepted, and what is said.
+Every value that `hbctl check` suggests in an error must itself be accepted.
 """
 
 from __future__ import annotations
@@ -21,32 +21,40 @@ from tests.support.config.profiles import config_errors, parse_config, parse_val
 
 
 @pytest.mark.parametrize("profile", PROFILES)
-def test_a_profile_gives_all_times_and_is_named(profile: str) -> None:
+def test_profile_sets_all_times_and_is_named_in_applied_defaults(profile: str) -> None:
     config = parse_valid("", f"profile: {profile}\n")
     assert config.timing == PROFILES[profile]
-    assert {c.profile for c in config.applied_defaults} == {profile}
-    assert [c.option for c in config.applied_defaults] == [
-        "keepalive", "warntime", "deadtime", "initdead", "deadping", "auto_failback",
-    ]  # fmt: skip
+    assert {default.profile for default in config.applied_defaults} == {profile}
+    assert [default.option for default in config.applied_defaults] == [
+        "keepalive",
+        "warntime",
+        "deadtime",
+        "initdead",
+        "deadping",
+        "auto_failback",
+    ]
 
 
-def test_without_one_it_is_standard() -> None:
+def test_default_profile_is_standard() -> None:
     assert parse_valid("", "").timing == PROFILES["standard"] == Timing()
-    assert {c.profile for c in parse_valid("", "").applied_defaults} == {"standard"}
+    assert {default.profile for default in parse_valid("", "").applied_defaults} == {"standard"}
     assert parse_valid("", "").digest() == parse_valid("", "profile: standard\n").digest()
 
 
-def test_the_files_may_refine_a_profile_and_say_its_own_times() -> None:
-    times = parse_valid("keepalive 20ms\ninitdead 30\n", "profile: fast\ntiming: {warntime: 60ms, deadping: 1}\n")
+def test_configuration_may_repeat_a_profiles_keepalive_and_override_other_times() -> None:
+    config = parse_valid("keepalive 20ms\ninitdead 30\n", "profile: fast\ntiming: {warntime: 60ms, deadping: 1}\n")
     fast = PROFILES["fast"]
-    assert (times.timing.warntime_ns, times.timing.initdead_ns, times.timing.deadping_ns) == (
-        60 * MS, 30 * SECOND, SECOND,
-    )  # fmt: skip
-    assert (times.timing.keepalive_ns, times.timing.deadtime_ns) == (fast.keepalive_ns, fast.deadtime_ns)
-    assert (times.timing.token_ns, times.timing.slack_ns, times.timing.max_lease_ns) == (15 * MS, 10 * MS, 50 * MS)
-    assert times.applied_defaults == (
-        AppliedDefault("deadtime", "100 ms", "30 s", "fast"), AppliedDefault("auto_failback", "on", "legacy", "fast"),
-    )  # fmt: skip
+    assert (config.timing.warntime_ns, config.timing.initdead_ns, config.timing.deadping_ns) == (
+        60 * MS,
+        30 * SECOND,
+        SECOND,
+    )
+    assert (config.timing.keepalive_ns, config.timing.deadtime_ns) == (fast.keepalive_ns, fast.deadtime_ns)
+    assert (config.timing.token_ns, config.timing.slack_ns, config.timing.max_lease_ns) == (15 * MS, 10 * MS, 50 * MS)
+    assert config.applied_defaults == (
+        AppliedDefault("deadtime", "100 ms", "30 s", "fast"),
+        AppliedDefault("auto_failback", "on", "legacy", "fast"),
+    )
 
 
 @pytest.mark.parametrize(
@@ -59,16 +67,18 @@ def test_the_files_may_refine_a_profile_and_say_its_own_times() -> None:
         ("keepalive 1ms\ninitdead 1ms\n", "profile: standard\n", 2, "keepalive 1ms (ha.cf:4)"),
     ],
 )
-def test_another_keepalive_or_deadtime_beside_a_profile_is_one_error(
+def test_keepalive_or_deadtime_conflicting_with_the_profile_is_one_error(
     times: str, yaml: str, line: int, theirs: str
 ) -> None:
     (text,) = config_errors(times, yaml)
     assert text.startswith(f"hbcore.yaml:{line}: error: profile ") and theirs in text
 
 
-@pytest.mark.parametrize("profile, near", [("fst", "fast"), ("Fast", "fast"), ("vn", "vm"), ("standart", "standard"),
-                                           ("", "standard"), ("lan", "wan")])  # fmt: skip
-def test_an_unknown_profile_is_refused_with_the_nearest(profile: str, near: str) -> None:
+@pytest.mark.parametrize(
+    "profile, near",
+    [("fst", "fast"), ("Fast", "fast"), ("vn", "vm"), ("standart", "standard"), ("", "standard"), ("lan", "wan")],
+)
+def test_unknown_profile_error_suggests_the_nearest_name(profile: str, near: str) -> None:
     (text,) = config_errors("", f"profile: {profile}\n")
     assert text.startswith("hbcore.yaml:2: error: profile cannot be ") and f"did you mean {near}?" in text
 
@@ -76,20 +86,20 @@ def test_an_unknown_profile_is_refused_with_the_nearest(profile: str, near: str)
 # -- times in either file ----------------------------------------------------------------------------------------------
 
 
-def test_times_may_stand_in_either_file() -> None:
+def test_times_may_be_set_in_either_file() -> None:
     both = parse_valid("keepalive 200ms\n", "timing:\n  deadtime: 2\n  initdead: 20\n")
     assert both.timing == parse_valid("keepalive 200ms\ndeadtime 2\ninitdead 20\n", "").timing
     assert both.digest() == parse_valid("", "timing: {keepalive: 200ms, deadtime: 2, initdead: 20}\n").digest()
-    assert [c.option for c in both.applied_defaults] == ["warntime", "deadping", "auto_failback"]
+    assert [default.option for default in both.applied_defaults] == ["warntime", "deadping", "auto_failback"]
 
 
-def test_a_time_is_said_in_one_file() -> None:
+def test_time_set_in_both_files_is_rejected() -> None:
     assert config_errors("deadtime 2\n", "timing:\n  deadtime: 2\n") == [
         "hbcore.yaml:3: error: deadtime already stands in ha.cf:4, and only one place can count: remove one of the two"
     ]
 
 
-def test_what_does_not_go_together_is_told_in_the_file_that_says_it() -> None:
+def test_inconsistent_time_is_reported_in_the_file_that_sets_it() -> None:
     (deadtime,) = config_errors("keepalive 400ms\n", "timing: {deadtime: 500ms}\n")
     assert deadtime.startswith("hbcore.yaml:2: error: deadtime 500ms must be more than twice keepalive 400ms")
     (initdead,) = config_errors("deadtime 20\n", "timing: {initdead: 10}\n")
@@ -98,25 +108,32 @@ def test_what_does_not_go_together_is_told_in_the_file_that_says_it() -> None:
     assert deadping.startswith("ha.cf:4: error: deadping 100ms")
 
 
-def test_the_figures_of_profile_fast_alone_are_refused_by_the_word_that_gives_them() -> None:
+def test_fast_times_without_the_profile_are_rejected_with_a_hint() -> None:
     (text,) = config_errors("keepalive 20ms\ndeadtime 100ms\n", "")
     assert "deadtime 190ms or more" in text and "`profile: fast`" in text
     assert parse_valid("keepalive 20ms\ndeadtime 100ms\n", "profile: fast\n").timing == PROFILES["fast"]
 
 
-# -- what check offers ----------------------------------------------------------------------------------------------
+# -- suggested values --------------------------------------------------------------------------------------------------
 
-TIMES = st.one_of(
-    st.integers(1, 2_000), st.integers(1_000, 100_000), st.integers(100_000, 86_400_000)
-).map(lambda ms: ms * MS)  # fmt: skip
-BOUND = {"keepalive-short": ("keepalive", "least"), "keepalive-long": ("keepalive", "most"),
-         "deadtime-long": ("deadtime", "most")}  # fmt: skip
+TIMES = st.one_of(st.integers(1, 2_000), st.integers(1_000, 100_000), st.integers(100_000, 86_400_000)).map(
+    lambda ms: ms * MS
+)
+LIMIT_ARGS = {
+    "keepalive-short": ("keepalive", "least"),
+    "keepalive-long": ("keepalive", "most"),
+    "deadtime-long": ("deadtime", "most"),
+}
 
 
-def written(keepalive: int, deadtime: int, place: str) -> tuple[str, str]:
-    said = {"keepalive": values.format_config_time(keepalive), "deadtime": values.format_config_time(deadtime)}
-    in_ha = "".join(f"{option} {word}\n" for option, word in said.items() if place in ("ha.cf", option))
-    in_yaml = "".join(f"  {option}: {word}\n" for option, word in said.items() if place not in ("ha.cf", option))
+def format_times(keepalive: int, deadtime: int, place: str) -> tuple[str, str]:
+    """Return the ha.cf and hbcore.yaml text that sets both times, given in nanoseconds.
+
+    `place` is "ha.cf" or "yaml" to put both in that file, or the name of the one option that goes in ha.cf.
+    """
+    options = {"keepalive": values.format_config_time(keepalive), "deadtime": values.format_config_time(deadtime)}
+    in_ha = "".join(f"{option} {word}\n" for option, word in options.items() if place in ("ha.cf", option))
+    in_yaml = "".join(f"  {option}: {word}\n" for option, word in options.items() if place not in ("ha.cf", option))
     return in_ha + "initdead 86400\n", f"timing:\n{in_yaml}" if in_yaml else ""
 
 
@@ -128,43 +145,44 @@ def written(keepalive: int, deadtime: int, place: str) -> tuple[str, str]:
 @example(1000 * SECOND, 100 * MS, "yaml")
 @example(1796 * SECOND, 3600 * SECOND, "ha.cf")
 @given(TIMES, TIMES, st.sampled_from(["ha.cf", "yaml", "keepalive", "deadtime"]))
-def test_what_check_offers_is_accepted_and_nothing_else_is_wrong_then(
-    keepalive: int, deadtime: int, place: str
-) -> None:
-    config, problems = parse_config(*written(keepalive, deadtime, place))
+def test_suggested_times_are_accepted_without_further_problems(keepalive: int, deadtime: int, place: str) -> None:
+    config, problems = parse_config(*format_times(keepalive, deadtime, place))
     errors = [p for p in problems if p.severity is Severity.ERROR]
     if not errors:
         assert config is not None
-        assert (config.timing.keepalive_ns, config.timing.deadtime_ns) == (keepalive, deadtime)  # kept as written
+        assert (config.timing.keepalive_ns, config.timing.deadtime_ns) == (keepalive, deadtime)  # not adjusted
         return
-    asked = {"keepalive": keepalive, "deadtime": deadtime}
-    ways: list[tuple[str, str]] = []
+    requested = {"keepalive": keepalive, "deadtime": deadtime}
+    suggestions: list[tuple[str, str]] = []
     for problem in errors:
         args = dict(problem.args)
-        if problem.code in BOUND:
-            option, name = BOUND[problem.code]
-            asked[option] = time(args[name])
+        if problem.code in LIMIT_ARGS:
+            option, name = LIMIT_ARGS[problem.code]
+            requested[option] = parse_time(args[name])
         else:
-            ways += [(option, args[name]) for option, name in (("deadtime", "longer"), ("keepalive", "shorter"))
-                     if name in args]  # fmt: skip
+            suggestions += [
+                (option, args[name])
+                for option, name in (("deadtime", "longer"), ("keepalive", "shorter"))
+                if name in args
+            ]
         assert all(
             args[name] in format_problems([problem])[0]
             for name in ("longer", "shorter", "least", "most")
             if name in args
         )
-    for offered in [{**asked, option: time(word)} for option, word in ways] or [asked]:
-        config, problems = parse_config(*written(offered["keepalive"], offered["deadtime"], place))
+    for suggested in [{**requested, option: parse_time(word)} for option, word in suggestions] or [requested]:
+        config, problems = parse_config(*format_times(suggested["keepalive"], suggested["deadtime"], place))
         assert problems == () and config is not None
 
 
 @pytest.mark.parametrize("deadtime", [30, 162, 169])
-def test_a_deadtime_alone_is_offered_with_the_keepalive_it_would_take(deadtime: int) -> None:
-    (said,) = [text for text in config_errors(f"deadtime {deadtime}ms\n", "") if "deadtime" in text]
-    assert "170ms or more" in said
+def test_suggested_deadtime_accounts_for_the_derived_keepalive(deadtime: int) -> None:
+    (message,) = [text for text in config_errors(f"deadtime {deadtime}ms\n", "") if "deadtime" in text]
+    assert "170ms or more" in message
     assert parse_valid("deadtime 170ms\n", "").timing.keepalive_ns == 10 * MS
 
 
-def time(word: str) -> int:
+def parse_time(word: str) -> int:
     ns = values.parse_time_ns(word)
     assert isinstance(ns, int)
     return ns
@@ -172,44 +190,46 @@ def time(word: str) -> int:
 
 # -- the guard ------------------------------------------------------------------------------------------------------
 
-MIXED = "node1 10.0.0.1 httpd\nnode2 10.0.0.2 mysql\nnode1 named\n"  # light, heavy, without an address
+MIXED = "node1 10.0.0.1 httpd\nnode2 10.0.0.2 mysql\nnode1 named\n"  # non-exclusive, exclusive, no address
 
 
-def guards(yaml: str, groups: str = MIXED) -> list[GuardMode]:
+def guard_modes(yaml: str, groups: str = MIXED) -> list[GuardMode]:
     return [g.guard for g in parse_valid("", yaml, groups).groups]
 
 
-def test_a_guard_is_used_where_it_can_unless_another_is_asked_for() -> None:
+def test_guard_defaults_to_auto_and_group_setting_overrides_global() -> None:
     auto, required, off = GuardMode.AUTO, GuardMode.REQUIRED, GuardMode.OFF
-    assert guards("") == guards("guard: auto\n") == [auto, auto, auto]
-    assert guards("guard: required\n") == [required, auto, auto]  # the others cannot be gated
-    assert guards("guard: off\n") == [off, off, off]
-    assert guards("groups:\n  10.0.0.1: {guard: required}\n") == [required, auto, auto]
-    assert guards("guard: off\ngroups:\n  10.0.0.1: {guard: auto}\n") == [auto, off, off]
-    assert guards("guard: required\ngroups:\n  10.0.0.1: {guard: off}\n  10.0.0.2: {weight: light}\n") == [
-        off, required, auto,
-    ]  # fmt: skip
+    assert guard_modes("") == guard_modes("guard: auto\n") == [auto, auto, auto]
+    assert guard_modes("guard: required\n") == [required, auto, auto]  # the others cannot be gated
+    assert guard_modes("guard: off\n") == [off, off, off]
+    assert guard_modes("groups:\n  10.0.0.1: {guard: required}\n") == [required, auto, auto]
+    assert guard_modes("guard: off\ngroups:\n  10.0.0.1: {guard: auto}\n") == [auto, off, off]
+    assert guard_modes("guard: required\ngroups:\n  10.0.0.1: {guard: off}\n  10.0.0.2: {exclusive: false}\n") == [
+        off,
+        required,
+        auto,
+    ]
 
 
 @pytest.mark.parametrize(
     "yaml, line, word",
     [
         ("groups:\n  10.0.0.2: {guard: required}\n", 3, "only light groups"),
-        ("groups:\n  10.0.0.1:\n    weight: heavy\n    guard: required\n", 5, "only light groups"),
+        ("groups:\n  10.0.0.1:\n    exclusive: true\n    guard: required\n", 5, "only light groups"),
         ("groups:\n  named: {guard: required}\n", 3, "no address"),
-        ("guard: required\ngroups:\n  10.0.0.1: {weight: heavy}\n", 2, "nothing to guard"),
+        ("guard: required\ngroups:\n  10.0.0.1: {exclusive: true}\n", 2, "nothing to guard"),
     ],
 )
-def test_a_guard_that_cannot_work_is_refused(yaml: str, line: int, word: str) -> None:
+def test_required_guard_is_rejected_where_it_cannot_work(yaml: str, line: int, word: str) -> None:
     (text,) = config_errors("", yaml, MIXED)
     assert text.startswith(f"hbcore.yaml:{line}: ") and word in text and text.endswith("write `guard: auto`")
 
 
-def test_a_guard_is_part_of_the_definition() -> None:
+def test_guard_mode_changes_the_config_and_group_digests() -> None:
     def digests(yaml: str) -> tuple[int, int]:
         config = parse_valid("", yaml)
         return config.digest(), config.groups[0].digest()
 
-    found = [digests(f"guard: {guard}\n") for guard in GuardMode]
-    assert all(a[0] != b[0] and a[1] != b[1] for a, b in itertools.combinations(found, 2))
+    by_mode = [digests(f"guard: {guard}\n") for guard in GuardMode]
+    assert all(a[0] != b[0] and a[1] != b[1] for a, b in itertools.combinations(by_mode, 2))
     assert digests("") == digests("guard: auto\n")

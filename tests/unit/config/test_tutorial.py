@@ -1,7 +1,4 @@
-"""The real files: the tutorial's, byte for byte, mean what they say; its pasted text gets one line a fault.
-
-Must not know how anything is parsed: files in, configuration and printed lines out.
-"""
+"""Test that the tutorial's unmodified files load as intended, and that its pasted ha.cf gets clear messages."""
 
 from __future__ import annotations
 
@@ -13,12 +10,12 @@ import pytest
 
 from hbcore.admin.check.preflight import format_problems, problems_to_json, run_preflight
 from hbcore.config.load import load_config
-from hbcore.model.config import MS, SECOND, Address, AppliedDefault, Media, Timing, Weight
+from hbcore.model.config import MS, SECOND, Address, AppliedDefault, Media, Timing
 from hbcore.model.keys import AuthMethod
 from tests.support.paths import ROOT
 
 TUTORIAL = ROOT / "tests/data/tutorial"
-SUMS = {
+CHECKSUMS = {
     "0-annotated/ha.cf": "797b66b4d7c37fb15269fd83523a0dd29eadc0dcc0167c0cbd4ecb7581d67d9c",
     "1-httpd/ha.d/authkeys": "04e653563dff1f15eb2172dc7cc4a42d7b664bfe9797f068b1f2d8c8c69ac147",
     "1-httpd/ha.d/ha.cf": "d91761e77bad4fcbc88ad1cbd04a764c5f4a5a6afdcbd6d59b31bf15d181ce69",
@@ -36,31 +33,31 @@ SUMS = {
 }
 
 
-def tutorial(name: str, to: Path, *scripts: str) -> Path:
-    """A copy of a tutorial directory with the scripts it needs and the mode authkeys needs."""
-    shutil.copytree(TUTORIAL / name, to)
-    if (to / "authkeys").exists():
-        (to / "authkeys").chmod(0o600)
-    (to / "resource.d").mkdir()
+def copy_tutorial(name: str, destination: Path, *scripts: str) -> Path:
+    """Copy a tutorial directory, add stubs for `scripts` and give authkeys mode 0600."""
+    shutil.copytree(TUTORIAL / name, destination)
+    if (destination / "authkeys").exists():
+        (destination / "authkeys").chmod(0o600)
+    (destination / "resource.d").mkdir()
     for script in scripts:
-        (to / "resource.d" / script).write_text("#!/bin/sh\n")
-        (to / "resource.d" / script).chmod(0o755)
-    return to
+        (destination / "resource.d" / script).write_text("#!/bin/sh\n")
+        (destination / "resource.d" / script).chmod(0o755)
+    return destination
 
 
-@pytest.mark.parametrize("name", SUMS)
-def test_the_copies_are_byte_for_byte(name: str) -> None:
-    assert hashlib.sha256((TUTORIAL / name).read_bytes()).hexdigest() == SUMS[name]
+@pytest.mark.parametrize("name", CHECKSUMS)
+def test_tutorial_files_match_their_checksums(name: str) -> None:
+    assert hashlib.sha256((TUTORIAL / name).read_bytes()).hexdigest() == CHECKSUMS[name]
 
 
-def test_nothing_else_is_among_the_copies() -> None:
-    assert sorted(str(p.relative_to(TUTORIAL)) for p in TUTORIAL.rglob("*") if p.is_file()) == sorted(SUMS)
+def test_every_tutorial_file_has_a_checksum() -> None:
+    assert sorted(str(p.relative_to(TUTORIAL)) for p in TUTORIAL.rglob("*") if p.is_file()) == sorted(CHECKSUMS)
 
 
-def test_httpd_means_what_it_says(tmp_path: Path) -> None:
-    directory = tutorial("1-httpd/ha.d", tmp_path / "ha.d", "httpd")
-    examined = run_preflight(directory, "node2.xiaofei.com", check_host=False)
-    config, keys = examined.config, examined.keys
+def test_httpd_example_loads_with_the_expected_values(tmp_path: Path) -> None:
+    directory = copy_tutorial("1-httpd/ha.d", tmp_path / "ha.d", "httpd")
+    result = run_preflight(directory, "node2.xiaofei.com", check_host=False)
+    config, keys = result.config, result.keys
     assert config is not None
     assert keys is not None
     assert config.nodes == ("node1.xiaofei.com", "node2.xiaofei.com")
@@ -73,11 +70,11 @@ def test_httpd_means_what_it_says(tmp_path: Path) -> None:
     assert (link.port, link.ttl, link.loop, link.location.line) == (694, 1, False, 2)
     (group,) = config.groups
     assert (group.name, group.prefer) == ("192.168.100.100", ("node1.xiaofei.com", "node2.xiaofei.com"))
-    assert (group.weight, group.weight_why) == (Weight.LIGHT, "weight-known-light")
+    assert (group.exclusive, group.exclusive_reason) == (False, "weight-known-light")
     address, httpd = group.resources
     assert address.address == Address("192.168.100.100", 24, "eth0", "192.168.100.255")
     assert (httpd.name, httpd.agent, httpd.kind, httpd.args) == ("httpd", "script", "httpd", ())
-    assert examined.scripts == {"httpd": directory / "resource.d" / "httpd"}
+    assert result.scripts == {"httpd": directory / "resource.d" / "httpd"}
     assert (keys.signing_key_id, keys.signing_key.method, keys.signing_key.secret) == (
         2,
         AuthMethod.SHA1,
@@ -85,10 +82,10 @@ def test_httpd_means_what_it_says(tmp_path: Path) -> None:
     )
 
 
-def test_httpd_says_which_values_are_ours(tmp_path: Path) -> None:
-    examined = run_preflight(tutorial("1-httpd/ha.d", tmp_path / "ha.d", "httpd"), check_host=False)
-    assert examined.config is not None
-    assert examined.config.applied_defaults == (
+def test_httpd_example_reports_defaults_that_differ_from_heartbeats(tmp_path: Path) -> None:
+    result = run_preflight(copy_tutorial("1-httpd/ha.d", tmp_path / "ha.d", "httpd"), check_host=False)
+    assert result.config is not None
+    assert result.config.applied_defaults == (
         AppliedDefault("keepalive", "100 ms", "1 s"),
         AppliedDefault("warntime", "250 ms", "15 s"),
         AppliedDefault("deadtime", "500 ms", "30 s"),
@@ -96,69 +93,68 @@ def test_httpd_says_which_values_are_ours(tmp_path: Path) -> None:
         AppliedDefault("deadping", "500 ms", "30 s"),
         AppliedDefault("auto_failback", "on", "legacy"),
     )
-    told = format_problems(examined.problems)
+    messages = format_problems(result.problems)
     assert any(
         line.startswith("ha.cf: note: these are") and "deadtime 500 ms (30 s)" in line and "(legacy)" in line
-        for line in told
+        for line in messages
     )
-    assert any(line.startswith("authkeys:2: warning: key 2 (sha1) has 64 bits") for line in told)
-    assert any(line.startswith("haresources:1: note: group 192.168.100.100 is light") for line in told)
+    assert any(line.startswith("authkeys:2: warning: key 2 (sha1) has 64 bits") for line in messages)
+    assert any(line.startswith("haresources:1: note: group 192.168.100.100 is non-exclusive") for line in messages)
 
 
 @pytest.mark.parametrize(
-    "name, script, weight",
-    [("2-nfs", "httpd", (Weight.LIGHT, "192.168.100.1")), ("3-mysql", "mysql", (Weight.HEAVY, "mysql"))],
+    "name, script, expected",
+    [("2-nfs", "httpd", (False, "192.168.100.1")), ("3-mysql", "mysql", (True, "mysql"))],
 )
-def test_a_share_is_made_for_several_and_a_database_on_it_is_not(
-    name: str, script: str, weight: tuple[Weight, str], tmp_path: Path
+def test_nfs_mount_is_non_exclusive_but_a_database_on_it_is_exclusive(
+    name: str, script: str, expected: tuple[bool, str], tmp_path: Path
 ) -> None:
-    directory = tutorial(f"{name}/ha.d", tmp_path / "ha.d", script, "Filesystem")
+    directory = copy_tutorial(f"{name}/ha.d", tmp_path / "ha.d", script, "Filesystem")
     config = run_preflight(directory, check_host=False).config
     assert config is not None
     (group,) = config.groups
-    assert (group.weight, group.weight_of) == weight
+    assert (group.exclusive, group.exclusive_source) == expected
     assert group.resources[1].args[0].startswith("192.168.100.9:/data/")
     assert len(group.resources[1].args) == 3
 
 
-def test_crm_is_refused_by_name(tmp_path: Path) -> None:
-    examined = run_preflight(tutorial("4-crm/ha.d", tmp_path / "ha.d"), check_host=False)
-    assert examined.config is None
+def test_crm_example_is_rejected_with_a_pointer_to_pacemaker(tmp_path: Path) -> None:
+    result = run_preflight(copy_tutorial("4-crm/ha.d", tmp_path / "ha.d"), check_host=False)
+    assert result.config is None
     assert any(
-        line.startswith("ha.cf:13: error: crm on") and "Pacemaker" in line
-        for line in format_problems(examined.problems)
+        line.startswith("ha.cf:13: error: crm on") and "Pacemaker" in line for line in format_problems(result.problems)
     )
-    assert examined.keys is not None
-    assert examined.keys.signing_key.secret == b"9fe252b0cf5ba0d3"  # what follows the key begins with #
+    assert result.keys is not None
+    assert result.keys.signing_key.secret == b"9fe252b0cf5ba0d3"  # the rest of the line is a comment
 
 
-ESCAPED = (23, 25, 27, 31, 33, 35, 37, 39, 47, 49, 55, 59, 61, 63, 65, 67)
-# line of the pasted text -> (severity word, what must stand in the sentence)
-PASTED = {
+MARKDOWN_ESCAPED_LINES = (23, 25, 27, 31, 33, 35, 37, 39, 47, 49, 55, 59, 61, 63, 65, 67)
+# Maps a line of the pasted ha.cf to (severity prefix, expected part of the message).
+EXPECTED_MESSAGES = {
     17: ("note: ", "baud has no effect"),
     51: ("note: ", "apiauth has no effect"),
     53: ("note: ", "pingd is built in"),
     69: ("note: ", "compression has no effect"),
     71: ("", "( in column 24 does not belong to one: write `compression_threshold 2`"),
-    **dict.fromkeys(ESCAPED, ("", "the backslash in column 1 comes from Markdown")),
+    **dict.fromkeys(MARKDOWN_ESCAPED_LINES, ("", "the backslash in column 1 comes from Markdown")),
 }
 
 
-def test_pasted_text_gets_one_useful_line_a_fault(tmp_path: Path) -> None:
-    directory = tutorial("1-httpd/ha.d", tmp_path / "ha.d", "httpd")
+def test_pasted_ha_cf_gets_one_message_per_problem(tmp_path: Path) -> None:
+    directory = copy_tutorial("1-httpd/ha.d", tmp_path / "ha.d", "httpd")
     text = (TUTORIAL / "0-annotated" / "ha.cf").read_bytes()
     (directory / "ha.cf").write_bytes(text)
     (directory / "haresources").write_text("node1.magedu.com 192.168.100.100/24/eth0/192.168.100.255 httpd\n")
-    told = [line for line in format_problems(load_config(directory).problems) if line.startswith("ha.cf:")]
-    expected = [f"ha.cf:{line}: {PASTED[line][0]}" for line in sorted(PASTED)]
-    assert len(told) == len(expected)
-    for line, start, number in zip(told, expected, sorted(PASTED), strict=True):
+    messages = [line for line in format_problems(load_config(directory).problems) if line.startswith("ha.cf:")]
+    expected = [f"ha.cf:{line}: {EXPECTED_MESSAGES[line][0]}" for line in sorted(EXPECTED_MESSAGES)]
+    assert len(messages) == len(expected)
+    for line, start, number in zip(messages, expected, sorted(EXPECTED_MESSAGES), strict=True):
         assert line.startswith(start)
-        assert PASTED[number][1] in line
+        assert EXPECTED_MESSAGES[number][1] in line
 
 
-def test_json_says_the_same(tmp_path: Path) -> None:
-    problems = run_preflight(tutorial("4-crm/ha.d", tmp_path / "ha.d"), check_host=False).problems
+def test_json_output_lists_the_same_problems(tmp_path: Path) -> None:
+    problems = run_preflight(copy_tutorial("4-crm/ha.d", tmp_path / "ha.d"), check_host=False).problems
     listed = problems_to_json(problems)
     assert len(listed) == len(problems)
     crm = next(entry for entry in listed if entry["code"] == "refused-crm")

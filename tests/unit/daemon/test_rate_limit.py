@@ -1,4 +1,4 @@
-"""What repeats is told a few times, then counted; nothing else is lost by it."""
+"""Test that repeated log events are written a few times and then counted, without displacing other events."""
 
 from __future__ import annotations
 
@@ -25,33 +25,33 @@ def conflict(number: int, about: str = "web") -> LogEvent:
     return LogEvent("vip-conflict", (("group", about), ("mac", mac), ("ip", "10.0.0.1")), "error", "failure", about)
 
 
-def test_a_host_with_ever_new_hardware_addresses_fills_neither_log_nor_memory(
+def test_flood_of_conflicts_with_new_macs_fills_neither_log_nor_memory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    journal = EventLog("node1", str(tmp_path / "ha-log"), lambda event: None)
-    journal.write(LogEvent("leaving"))
+    log = EventLog("node1", str(tmp_path / "ha-log"), lambda event: None)
+    log.write(LogEvent("leaving"))
     for number in range(50_000):
-        journal.write(conflict(number))
-    assert [event.code for event in journal.events] == ["leaving", *["vip-conflict"] * MAX_REPEATS]
+        log.write(conflict(number))
+    assert [event.code for event in log.events] == ["leaving", *["vip-conflict"] * MAX_REPEATS]
     monkeypatch.setattr(event_log, "RATE_LIMIT_PERIOD_S", 0.0)
-    journal.flush_suppressed()
-    last = journal.events[-1]
+    log.flush_suppressed()
+    last = log.events[-1]
     assert (last.code, last.severity, last.about) == ("said-again", "error", "web")
     assert f"said {50_000 - MAX_REPEATS} times more" in last.text and "00:00:00:00:c3:4f" in last.text
     assert async_writer.flush_all(60) and (tmp_path / "ha-log").stat().st_size < 4096
 
 
-def test_an_operator_is_heard_longer_and_each_thing_has_its_own_count() -> None:
-    seen = EventRateLimiter()
-    ours = LogEvent("asked-standby", actor=Actor(uid=0))
-    assert sum(seen.admit(ours, 0.0) for _ in range(2 * MAX_OPERATOR_REPEATS)) == MAX_OPERATOR_REPEATS
+def test_limit_is_per_subject_and_higher_for_operator_events() -> None:
+    limiter = EventRateLimiter()
+    operator_event = LogEvent("asked-standby", actor=Actor(uid=0))
+    assert sum(limiter.admit(operator_event, 0.0) for _ in range(2 * MAX_OPERATOR_REPEATS)) == MAX_OPERATOR_REPEATS
     assert all(
-        seen.admit(conflict(0, f"group{n}"), 0.0) for n in range(MAX_RATE_LIMIT_KEYS - 1) for _ in range(MAX_REPEATS)
+        limiter.admit(conflict(0, f"group{n}"), 0.0) for n in range(MAX_RATE_LIMIT_KEYS - 1) for _ in range(MAX_REPEATS)
     )
-    assert sum(seen.admit(conflict(0, f"stranger{n}"), 0.0) for n in range(MAX_RATE_LIMIT_KEYS)) == MAX_REPEATS
-    assert seen.pop_suppressed(RATE_LIMIT_PERIOD_S - 1) == []
-    assert sorted(count for _, count in seen.pop_suppressed(RATE_LIMIT_PERIOD_S)) == [
+    assert sum(limiter.admit(conflict(0, f"stranger{n}"), 0.0) for n in range(MAX_RATE_LIMIT_KEYS)) == MAX_REPEATS
+    assert limiter.pop_suppressed(RATE_LIMIT_PERIOD_S - 1) == []
+    assert sorted(count for _, count in limiter.pop_suppressed(RATE_LIMIT_PERIOD_S)) == [
         MAX_OPERATOR_REPEATS,
         MAX_RATE_LIMIT_KEYS - MAX_REPEATS,
     ]
-    assert seen.admit(conflict(0), RATE_LIMIT_PERIOD_S)
+    assert limiter.admit(conflict(0), RATE_LIMIT_PERIOD_S)

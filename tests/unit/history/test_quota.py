@@ -1,4 +1,4 @@
-"""History and recordings have one bound together, and leave the disk to others."""
+"""Test the disk quota that the history and the recordings share."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ MB = 1 << 20
 @pytest.mark.parametrize("free", [0, 10 * MB, 100 * MB, 1000 * MB])
 @pytest.mark.parametrize("history", [0, 5 * MB, 50 * MB])
 @pytest.mark.parametrize("others", [0, 60 * MB])
-def test_together_they_have_no_more_than_they_leave_free(free: int, history: int, others: int) -> None:
-    found = split_quota(free, history, others)
-    left = min(history, found[HISTORY_DIR]) + found[RECORDINGS_DIR]
-    assert left <= min(MAX_TOTAL_BYTES, (free + history + others) // 2) and found[HISTORY_DIR] <= MAX_HISTORY_BYTES
+def test_total_quota_never_exceeds_the_space_left_free(free: int, history: int, others: int) -> None:
+    quotas = split_quota(free, history, others)
+    total = min(history, quotas[HISTORY_DIR]) + quotas[RECORDINGS_DIR]
+    assert total <= min(MAX_TOTAL_BYTES, (free + history + others) // 2) and quotas[HISTORY_DIR] <= MAX_HISTORY_BYTES
 
 
-def test_what_history_has_the_recordings_cannot_have(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_history_usage_reduces_the_recordings_quota(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quota, "MAX_TOTAL_BYTES", 1000)
     for name in (HISTORY_DIR, RECORDINGS_DIR):
         (tmp_path / name).mkdir()
@@ -34,10 +34,10 @@ def test_what_history_has_the_recordings_cannot_have(tmp_path: Path, monkeypatch
     assert len(recording_retention.list_recordings(tmp_path / RECORDINGS_DIR)) == 3
     (tmp_path / HISTORY_DIR / "1").write_bytes(bytes(500))
     recording_retention.prune(tmp_path / RECORDINGS_DIR, now)
-    assert len(recording_retention.list_recordings(tmp_path / RECORDINGS_DIR)) == 1, "the newest"
+    assert len(recording_retention.list_recordings(tmp_path / RECORDINGS_DIR)) == 1, "only the newest recording remains"
 
 
-def test_a_full_disk_gets_nothing_more(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_quota_raises_enospc_on_a_full_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quota, "MIN_FREE_BYTES", 1 << 62)
     with pytest.raises(OSError, match="No space left"):
         quota.get_quota_bytes(tmp_path, HISTORY_DIR)

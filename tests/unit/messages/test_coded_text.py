@@ -1,4 +1,4 @@
-"""Messages reach a client as code and arguments, and are translated there."""
+"""Test that messages reach a client as a code with arguments and are translated there."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ ZH = {"LANG": "zh_CN.UTF-8"}
 
 
 def receive(value: T) -> T:
-    """Send a structure to a client that reads Chinese."""
+    """Return `value` as a client in a Chinese locale sees it after encoding, decoding and translation."""
     line = msgspec.json.encode(value)
     with i18n.use_language(ZH):
         return translate(decode(line, type(value)))
@@ -59,7 +59,7 @@ def test_only_messages_are_translated() -> None:
     assert translate(link) is link
 
 
-def test_free_text_stays_even_if_it_reads_like_a_message() -> None:
+def test_free_text_is_not_translated_even_if_it_matches_a_message() -> None:
     assert (
         format_message("link-is-down") in receive(make_message("alert-also", text=format_message("link-is-down"))).text
     )
@@ -81,10 +81,10 @@ def test_event_without_a_reference_loads_and_stays_english() -> None:
 
 
 def test_failure_is_translated_inside_a_later_reason() -> None:
-    journal = EventLog("node1", None, lambda event: None)
+    log = EventLog("node1", None, lambda event: None)
     args = ("group", "web"), ("resource", "httpd"), ("detail", coded("alert-silent", seconds="5"))
-    journal.write(LogEvent("start-failed", args, about="web"))
-    sent = make_message("why-stop-fails", failed_here=journal.failures["node1", "web"])
+    log.write(LogEvent("start-failed", args, about="web"))
+    sent = make_message("why-stop-fails", failed_here=log.failures["node1", "web"])
     assert sent.text.startswith("httpd did not start on node1: no answer within 5 s")
     assert set(re.findall(r"[a-z]\w+", receive(sent).text)) == {"httpd", "node1"}
 

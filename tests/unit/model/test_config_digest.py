@@ -1,4 +1,4 @@
-"""What two nodes compare of their files: the same on every version and machine."""
+"""Test the digests by which nodes compare their configurations, and the node lists derived from one."""
 
 from __future__ import annotations
 
@@ -13,24 +13,28 @@ def test_group_digests_are_distinct_and_fit_32_bits() -> None:
     assert len(set(digests)) == 64 and max(digests) < 2**32 and max(digests) > 2**31
 
 
-def test_what_must_be_equal_changes_it_and_nothing_else() -> None:
-    one = two_node_config()
-    (web,) = one.groups
-    asked = replace(web, guard=GuardMode.REQUIRED)
-    others = (
-        replace(one, nodes=("node1", "node3")), replace(one, timing=Timing(deadtime_ns=600 * MS)),
-        replace(one, auto_failback=False), replace(one, groups=(asked,)), replace(one, groups=()),
-        replace(one, witnesses=("node2",)), replace(one, witnesses=("node1", "node2")),
-    )  # fmt: skip
-    assert len({one.digest(), *(other.digest() for other in others)}) == 1 + len(others)
-    elsewhere = (LinkConfig("eth1", Media.UCAST, "eth1", "10.0.0.2", 694),)
-    same = (replace(one, nodes=one.nodes[::-1]), replace(one, links=elsewhere))
-    assert {other.digest() for other in same} == {one.digest()}
+def test_config_digest_covers_only_settings_that_must_match() -> None:
+    config = two_node_config()
+    (web,) = config.groups
+    guarded = replace(web, guard=GuardMode.REQUIRED)
+    different = (
+        replace(config, nodes=("node1", "node3")),
+        replace(config, timing=Timing(deadtime_ns=600 * MS)),
+        replace(config, auto_failback=False),
+        replace(config, groups=(guarded,)),
+        replace(config, groups=()),
+        replace(config, witnesses=("node2",)),
+        replace(config, witnesses=("node1", "node2")),
+    )
+    assert len({config.digest(), *(other.digest() for other in different)}) == 1 + len(different)
+    other_links = (LinkConfig("eth1", Media.UCAST, "eth1", "10.0.0.2", 694),)
+    equivalent = (replace(config, nodes=config.nodes[::-1]), replace(config, links=other_links))
+    assert {other.digest() for other in equivalent} == {config.digest()}
 
 
-def test_who_runs_groups_and_who_only_votes() -> None:
+def test_witnesses_are_peers_but_not_resource_nodes() -> None:
     two = two_node_config()
     assert (two.uses_majority, two.resource_nodes, two.peers_of("node1")) == (False, two.nodes, ("node2",))
     four = replace(two, nodes=("d", "a", "c", "b"), witnesses=("c", "a"))
     assert (four.uses_majority, four.resource_nodes, four.peers_of("a")) == (True, ("d", "b"), ("d", "c", "b"))
-    assert replace(four, witnesses=("a", "c")).digest() == four.digest(), "in whatever order they are named"
+    assert replace(four, witnesses=("a", "c")).digest() == four.digest(), "the order of the witnesses does not matter"

@@ -1,6 +1,6 @@
-"""What a change of the files means for the groups that run: which are stopped, which only get another name.
+"""Test which groups a configuration change removes or renames, and how group names are resolved.
 
-A group is called by its first resource, so a change of that is another group to the cluster.
+A group is named after its first resource, so the cluster sees a different group when that resource changes.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from hbcore.api.errors import ControlError
 from hbcore.host.storage.config_versions import VersionStore
 
 
-def draft(place: Path, before: str, after: str) -> Changeset:
+def make_changeset(directory: Path, before: str, after: str) -> Changeset:
     texts = [{"ha.cf": b"", "haresources": text.encode(), "hbcore.yaml": None} for text in (before, after)]
-    return Changeset(VersionStore(place), texts[0], texts[1], None, {})
+    return Changeset(VersionStore(directory), texts[0], texts[1], None, {})
 
 
 @pytest.mark.parametrize(
@@ -26,25 +26,26 @@ def draft(place: Path, before: str, after: str) -> Changeset:
         ("n1 10.0.0.1\n", "n1 10.0.0.1\nn1 10.0.0.2\n", [], {"10.0.0.2": ""}),
         ("n1 10.0.0.1\nn1 10.0.0.2\n", "n1 10.0.0.2\n", ["10.0.0.1"], {}),
         ("n1 10.0.0.1 web\nn1 10.0.0.2\n", "n1 10.0.0.9 web\nn1 10.0.0.2\n", ["10.0.0.1"], {"10.0.0.9": "10.0.0.1"}),
-        ("n1 disk::a\n", "n1 disk::a\nn1 disk::b\n", ["disk"], {"disk::a": "disk", "disk::b": ""}),  # now there are two
+        # the short name is no longer unique
+        ("n1 disk::a\n", "n1 disk::a\nn1 disk::b\n", ["disk"], {"disk::a": "disk", "disk::b": ""}),
         ("n1 disk::a\nn1 disk::b\n", "n1 disk::b\n", ["disk::a", "disk::b"], {"disk": "disk::b"}),
     ],
 )
-def test_what_stops_and_what_goes_on_by_another_name(
+def test_changeset_lists_removed_and_renamed_groups(
     before: str, after: str, gone: list[str], renamed: dict[str, str], tmp_path: Path
 ) -> None:
-    made = draft(tmp_path, before, after)
-    assert (made.removed_groups, made.renamed_groups) == (gone, renamed)
+    changeset = make_changeset(tmp_path, before, after)
+    assert (changeset.removed_groups, changeset.renamed_groups) == (gone, renamed)
 
 
-def test_only_a_whole_name_is_enough_to_delete() -> None:
+def test_group_name_prefix_resolves_only_when_allowed() -> None:
     titles = {"10.0.0.10": "web", "10.0.0.100": "", "web": "", "fd00::1": "six", "apache2.service": ""}
     assert (
         name_matching.resolve_group("10.0.0.100", titles)
         == name_matching.resolve_group("10.0.0.100", titles, allow_prefix=False)
         == "10.0.0.100"
     )
-    assert name_matching.resolve_group("web", titles) == "web", "a group's own name comes first"
+    assert name_matching.resolve_group("web", titles) == "web", "a group name takes precedence over a title"
     assert name_matching.resolve_group("FD00:0:0::1", titles, allow_prefix=False) == "fd00::1"
     assert name_matching.resolve_group("apache2", titles, allow_prefix=False) == "apache2.service"
     assert name_matching.resolve_group("si", titles) == "fd00::1"

@@ -1,4 +1,4 @@
-"""Contradictions between nodes: which there are, when one is sure, and what a person is told to do."""
+"""Test split-brain detection and recovery advice on hand-written statuses and a simulated clock."""
 
 from __future__ import annotations
 
@@ -18,37 +18,87 @@ from hbcore.api.analysis.split_brain_advice import (
 )
 from hbcore.api.schema import Acknowledgment, ClusterStatus
 
-LOST, BOTH = "lost", "two-way"
+LOST, TWO_WAY = "lost", "two-way"
 
 
-def said(
-    node: str, heard: Mapping[str, str], groups: Mapping[str, str] = {}, *, at: float = 1000.0, since: float = 900.0,
-    votes: int = 0, weight: str = "heavy", off: str = "", epochs: Mapping[str, int] = {}, control: str = "none",
-) -> ClusterStatus:  # fmt: skip
-    """What `node` says: how it hears the others, and where each group runs. `votes` 0: no majority decides here."""
-    shield = {"level": "address", "holes": []}
+def make_status(
+    node: str,
+    heard: Mapping[str, str],
+    groups: Mapping[str, str] = {},
+    *,
+    at: float = 1000.0,
+    since: float = 900.0,
+    votes: int = 0,
+    exclusive: bool = True,
+    off: str = "",
+    epochs: Mapping[str, int] = {},
+    control: str = "none",
+) -> ClusterStatus:
+    """Return the status that `node` reports.
+
+    `heard` maps each peer to its contact state, and `groups` maps each group to the node that runs it. `off` names a
+    node that was declared powered off. `votes=0` selects two-node mode.
+    """
+    protection = {"level": "address", "holes": []}
     names = sorted([node, *heard])
     why = [{"code": "declared-off", "text": ""}]
     fields = {
-        "api": "1.0", "cluster": "c", "node": node, "coordinator": None, "generation": 1, "protection": shield,
-        "quorum": {"quorate": not votes or votes > len(names) // 2, "votes": votes or 1, "expected": len(names),
-                   "mode": "majority" if votes else "classic"},
+        "api": "1.0",
+        "cluster": "c",
+        "node": node,
+        "coordinator": None,
+        "generation": 1,
+        "protection": protection,
+        "quorum": {
+            "quorate": not votes or votes > len(names) // 2,
+            "votes": votes or 1,
+            "expected": len(names),
+            "mode": "majority" if votes else "classic",
+        },
         "nodes": [
-            {"name": name, "state": "online", "heard": heard.get(name, "self"), "why": why if name == off else [],
-             "control": control if name == node else "none"} for name in names
+            {
+                "name": name,
+                "state": "online",
+                "heard": heard.get(name, "self"),
+                "why": why if name == off else [],
+                "control": control if name == node else "none",
+            }
+            for name in names
         ],
-        "links": [{"name": "eth0", "peer": name, "state": "up", "rtt_ms": 1.0, "reason": None,
-                   "age_ms": 5000.0 if how == LOST else 50.0} for name, how in heard.items()],
-        "groups": [{"name": name, "state": "started", "node": where, "prefer": names, "protection": shield, "why": [],
-                    "resources": [], "since": since, "weight": weight, "epoch": epochs.get(name, 1)}
-                   for name, where in groups.items()],
-        "rules": [], "at": at,
-    }  # fmt: skip
+        "links": [
+            {
+                "name": "eth0",
+                "peer": name,
+                "state": "up",
+                "rtt_ms": 1.0,
+                "reason": None,
+                "age_ms": 5000.0 if contact == LOST else 50.0,
+            }
+            for name, contact in heard.items()
+        ],
+        "groups": [
+            {
+                "name": name,
+                "state": "started",
+                "node": owner,
+                "prefer": names,
+                "protection": protection,
+                "why": [],
+                "resources": [],
+                "since": since,
+                "exclusive": exclusive,
+                "epoch": epochs.get(name, 1),
+            }
+            for name, owner in groups.items()
+        ],
+        "rules": [],
+        "at": at,
+    }
     return msgspec.convert(fields, ClusterStatus)
 
 
-class Reader:
-    """Gets a status of each node once a second, a little after another, and judges four times as often."""
+class FakeClient:
+    """A client that receives each node's status once a second, staggered, and compares them four times a second."""
 
     def __init__(self) -> None:
         self.views: dict[str, NodeView] = {}
@@ -56,10 +106,10 @@ class Reader:
         self.now = 50.0
 
     def hear(self, *statuses: ClusterStatus, seconds: float = 3.0) -> list[tuple[str, str]]:
-        """What is sure at the end."""
+        """Receive these statuses for `seconds`, then return the confirmed contradictions as (kind, group)."""
         for step in range(round(seconds * 4)):
-            for place, status in enumerate(statuses):
-                if step % 4 == place % 4:
+            for index, status in enumerate(statuses):
+                if step % 4 == index % 4:
                     self.views[status.node] = build_node_view(status, self.now)
             self.found = find_contradictions(list(self.views.values()), self.found, self.now)
             self.now += 0.25
@@ -67,141 +117,167 @@ class Reader:
 
     @property
     def sure(self) -> list[tuple[str, str]]:
-        return [(one.kind, one.group) for one in self.found if one.confirmed]
+        return [(contradiction.kind, contradiction.group) for contradiction in self.found if contradiction.confirmed]
 
     @property
     def all(self) -> list[NodeView]:
         return list(self.views.values())
 
 
-AGREED = said("a", {"b": BOTH}, {"db": "a"}), said("b", {"a": BOTH}, {"db": "a"})
-CUT = said("a", {"b": LOST}, {"db": "a"}), said("b", {"a": LOST}, {"db": "a"})
-TWICE = said("a", {"b": LOST}, {"db": "a"}), said("b", {"a": LOST}, {"db": "b"}, since=990.0, epochs={"db": 2})
+CONSISTENT = make_status("a", {"b": TWO_WAY}, {"db": "a"}), make_status("b", {"a": TWO_WAY}, {"db": "a"})
+PARTITIONED = make_status("a", {"b": LOST}, {"db": "a"}), make_status("b", {"a": LOST}, {"db": "a"})
+SPLIT_BRAIN = (
+    make_status("a", {"b": LOST}, {"db": "a"}),
+    make_status("b", {"a": LOST}, {"db": "b"}, since=990.0, epochs={"db": 2}),
+)
 
 
 @pytest.mark.parametrize(
     ("statuses", "found"),
     [
-        (AGREED, []),
-        (CUT, [("cut", "")]),
-        (TWICE, [("owners", "db"), ("cut", "")]),
-        ((said("a", {"b": "one-way"}), said("b", {"a": LOST})), [("deaf", "")]),
-        ((said("a", {"b": BOTH}, {"db": "b"}), said("b", {"a": BOTH}, {"db": "a"})), [("places", "db")] * 2),
-        ((said("a", {"b": BOTH}, {"new": "a"}), said("b", {"a": BOTH})), []),  # b has not loaded the new group yet
-        ((said("a", {"b": "left"}), said("b", {"a": "never"})), []),
+        (CONSISTENT, []),
+        (PARTITIONED, [("cut", "")]),
+        (SPLIT_BRAIN, [("owners", "db"), ("cut", "")]),
+        ((make_status("a", {"b": "one-way"}), make_status("b", {"a": LOST})), [("deaf", "")]),
+        (
+            (make_status("a", {"b": TWO_WAY}, {"db": "b"}), make_status("b", {"a": TWO_WAY}, {"db": "a"})),
+            [("places", "db")] * 2,
+        ),
+        (
+            (make_status("a", {"b": TWO_WAY}, {"new": "a"}), make_status("b", {"a": TWO_WAY})),
+            [],
+        ),  # b has not loaded the new group yet
+        ((make_status("a", {"b": "left"}), make_status("b", {"a": "never"})), []),
     ],
-)  # fmt: skip
-def test_what_two_nodes_say(statuses: Sequence[ClusterStatus], found: list[tuple[str, str]]) -> None:
-    reader = Reader()
-    assert reader.hear(*statuses, seconds=2) == found
-    assert reader.hear(*AGREED, seconds=1) == []
+)
+def test_contradictions_are_confirmed_and_clear_when_nodes_agree(
+    statuses: Sequence[ClusterStatus], found: list[tuple[str, str]]
+) -> None:
+    client = FakeClient()
+    assert client.hear(*statuses, seconds=2) == found
+    assert client.hear(*CONSISTENT, seconds=1) == []
 
 
-def test_a_node_that_says_nothing_contradicts_nobody() -> None:
-    """It died, or the window lost its connection: its last word is of before."""
-    reader = Reader()
-    reader.hear(*AGREED)
-    taken = said("b", {"a": LOST}, {"db": "b"})
-    assert reader.hear(taken, seconds=3600) == []
-    assert reader.found, "it is seen, and not believed"
-    assert reader.hear(said("a", {"b": BOTH}, {"db": "b"}), taken, seconds=0.25) == [], (
-        "its first word when it wakes up"
+def test_stale_status_does_not_confirm_a_contradiction() -> None:
+    """The node died or the TUI lost its connection to it, so its last status predates the takeover."""
+    client = FakeClient()
+    client.hear(*CONSISTENT)
+    taken_over = make_status("b", {"a": LOST}, {"db": "b"})
+    assert client.hear(taken_over, seconds=3600) == []
+    assert client.found, "the contradiction is detected but not confirmed"
+    assert client.hear(make_status("a", {"b": TWO_WAY}, {"db": "b"}), taken_over, seconds=0.25) == [], (
+        "the first status after the node resumes confirms nothing"
     )
 
 
-def test_what_is_sure_stays_when_a_node_falls_silent_until_it_is_switched_off() -> None:
-    reader = Reader()
-    assert reader.hear(*TWICE)
-    assert reader.hear(TWICE[0], seconds=600) == [("owners", "db"), ("cut", "")]
-    off = said("a", {"b": LOST}, {"db": "a"}, off="b")
-    assert reader.hear(off, TWICE[1], seconds=5) == [("owners", "db"), ("cut", "")], "somebody was wrong: it speaks"
-    assert reader.hear(off, seconds=5) == []
+def test_confirmed_contradiction_persists_until_silent_node_is_declared_off() -> None:
+    client = FakeClient()
+    assert client.hear(*SPLIT_BRAIN)
+    assert client.hear(SPLIT_BRAIN[0], seconds=600) == [("owners", "db"), ("cut", "")]
+    declared_off = make_status("a", {"b": LOST}, {"db": "a"}, off="b")
+    assert client.hear(declared_off, SPLIT_BRAIN[1], seconds=5) == [("owners", "db"), ("cut", "")], (
+        "a node that was declared off still responds"
+    )
+    assert client.hear(declared_off, seconds=5) == []
 
 
 @pytest.mark.system
-def test_words_of_a_moment_are_no_alarm_however_they_come() -> None:
-    """A thousand takeovers, each with its own times: when one lets go and the other begins, and how late a word is."""
-    draw = random.Random(1)
+def test_transient_disagreement_during_takeover_is_never_confirmed() -> None:
+    """Run 1,000 takeovers with random release times, start times and status delays."""
+    rng = random.Random(1)
     for _ in range(1000):
-        reader, owner, other = Reader(), "a", "b"
-        stops, takes = draw.uniform(0, 1), draw.uniform(0, 0.3)
-        late = {name: draw.uniform(0, 0.3) for name in "ab"}
-        phase = {name: draw.uniform(0, 1) for name in "ab"}
+        client, owner, other = FakeClient(), "a", "b"
+        released_at, gap = rng.uniform(0, 1), rng.uniform(0, 0.3)
+        delay = {name: rng.uniform(0, 0.3) for name in "ab"}
+        phase = {name: rng.uniform(0, 1) for name in "ab"}
         for tick in range(200):
             now = tick / 50
             for name in "ab":
-                told = now - late[name]
-                place = owner if told < stops else other if told >= stops + takes else None
-                changes = (phase[name], stops, stops + takes)
-                if any(0 <= (told - change) % 1 < 0.0201 for change in changes):
-                    groups = {"db": place} if place else {}
-                    reader.views[name] = build_node_view(said(name, {"b" if name == "a" else "a": BOTH}, groups), now)
-            reader.found = find_contradictions(reader.all, reader.found, now)
-            assert not reader.sure, (stops, takes, late, phase)
+                sampled_at = now - delay[name]
+                location = owner if sampled_at < released_at else other if sampled_at >= released_at + gap else None
+                changes = (phase[name], released_at, released_at + gap)
+                if any(0 <= (sampled_at - change) % 1 < 0.0201 for change in changes):
+                    groups = {"db": location} if location else {}
+                    client.views[name] = build_node_view(
+                        make_status(name, {"b" if name == "a" else "a": TWO_WAY}, groups), now
+                    )
+            client.found = find_contradictions(client.all, client.found, now)
+            assert not client.sure, (released_at, gap, delay, phase)
 
 
-def test_the_sides_of_a_cut_with_the_majority_first() -> None:
-    reader = Reader()
-    far, near = {"d": LOST, "e": LOST}, {"a": LOST, "b": LOST, "c": LOST}
-    three = [said(me, {**{n: BOTH for n in "abc" if n != me}, **far}, votes=3) for me in "abc"]
-    two = [said(me, {**near, "e" if me == "d" else "d": BOTH}, votes=2) for me in "de"]
-    reader.hear(*three, *two)
-    assert [(part.nodes, part.has_majority) for part in find_partitions(reader.all, reader.found)] == [
-        (("a", "b", "c"), True), (("d", "e"), False)
-    ]  # fmt: skip
-    (alarm,) = build_split_brain_alarms(reader.all, reader.found, reader.views["a"])
+def test_partitions_are_listed_majority_first_and_fencing_targets_the_minority() -> None:
+    client = FakeClient()
+    minority_lost, majority_lost = {"d": LOST, "e": LOST}, {"a": LOST, "b": LOST, "c": LOST}
+    majority = [
+        make_status(node, {**{n: TWO_WAY for n in "abc" if n != node}, **minority_lost}, votes=3) for node in "abc"
+    ]
+    minority = [make_status(node, {**majority_lost, "e" if node == "d" else "d": TWO_WAY}, votes=2) for node in "de"]
+    client.hear(*majority, *minority)
+    assert [(part.nodes, part.has_majority) for part in find_partitions(client.all, client.found)] == [
+        (("a", "b", "c"), True),
+        (("d", "e"), False),
+    ]
+    (alarm,) = build_split_brain_alarms(client.all, client.found, client.views["a"])
     assert alarm.text == "CUT: a, b, c | d, e are alive, but do not hear each other" and alarm.severity == "critical"
-    assert "a, b, c should go on" in recommend_survivor(reader.all, reader.found)[1]
-    fence = next(choice for choice in list_recovery_options(reader.all, reader.found) if choice.action is not None)
+    assert "a, b, c should go on" in recommend_survivor(client.all, client.found)[1]
+    fence = next(option for option in list_recovery_options(client.all, client.found) if option.action is not None)
     assert fence.action is not None and fence.action.node in ("d", "e") and fence.via_node == "a"
 
 
-def test_where_no_side_has_a_majority_only_the_network_helps() -> None:
-    reader = Reader()
-    reader.hear(*(said(me, {other: LOST for other in "abc" if other != me}, votes=1) for me in "abc"))
-    assert "no service runs" in recommend_survivor(reader.all, reader.found)[1]
-    assert [choice.action for choice in list_recovery_options(reader.all, reader.found)] == [None, None]
+def test_no_recovery_action_is_offered_without_a_majority() -> None:
+    client = FakeClient()
+    client.hear(*(make_status(node, {other: LOST for other in "abc" if other != node}, votes=1) for node in "abc"))
+    assert "no service runs" in recommend_survivor(client.all, client.found)[1]
+    assert [option.action for option in list_recovery_options(client.all, client.found)] == [None, None]
 
 
-def test_a_missing_way_between_two_of_three_is_no_side() -> None:
-    reader = Reader()
-    statuses = said("a", {"b": LOST, "c": BOTH}), said("b", {"a": LOST, "c": BOTH}), said("c", {"a": BOTH, "b": BOTH})
-    assert reader.hear(*statuses) == [("cut", "")]
-    assert len(find_partitions(reader.all, reader.found)) == 1
-    assert [alarm.code for alarm in build_split_brain_alarms(reader.all, reader.found, reader.views["c"])] == [
+def test_broken_link_between_two_of_three_nodes_is_not_a_partition() -> None:
+    client = FakeClient()
+    statuses = (
+        make_status("a", {"b": LOST, "c": TWO_WAY}),
+        make_status("b", {"a": LOST, "c": TWO_WAY}),
+        make_status("c", {"a": TWO_WAY, "b": TWO_WAY}),
+    )
+    assert client.hear(*statuses) == [("cut", "")]
+    assert len(find_partitions(client.all, client.found)) == 1
+    assert [alarm.code for alarm in build_split_brain_alarms(client.all, client.found, client.views["c"])] == [
         "split-apart"
     ]
 
 
-def test_each_choice_says_what_follows() -> None:
-    reader = Reader()
-    reader.hear(*TWICE)
-    found = list_recovery_options(reader.all, reader.found)
-    assert all(choice.title and choice.consequence for choice in found)
-    assert "b keeps db" in found[0].consequence, "it took it over last"
-    (fence,) = [choice for choice in found if choice.action is not None]
+def test_every_recovery_option_states_its_consequence() -> None:
+    client = FakeClient()
+    client.hear(*SPLIT_BRAIN)
+    options = list_recovery_options(client.all, client.found)
+    assert all(option.title and option.consequence for option in options)
+    assert "b keeps db" in options[0].consequence, "b took the group over last"
+    (fence,) = [option for option in options if option.action is not None]
     assert fence.action is not None and fence.action.node != fence.via_node and fence.action.confirm_off
-    reader = Reader()
-    reader.hear(*AGREED)
-    assert list_recovery_options(reader.all, reader.found) == []
+    client = FakeClient()
+    client.hear(*CONSISTENT)
+    assert list_recovery_options(client.all, client.found) == []
 
 
-def test_who_reaches_the_network_should_go_on() -> None:
-    reader = Reader()
-    reader.hear(
-        said("a", {"b": LOST}, {"db": "a"}, control="no"),
-        said("b", {"a": LOST}, {"db": "b"}, control="ok"),
+def test_node_with_connectivity_is_the_recommended_survivor() -> None:
+    client = FakeClient()
+    client.hear(
+        make_status("a", {"b": LOST}, {"db": "a"}, control="no"),
+        make_status("b", {"a": LOST}, {"db": "b"}, control="ok"),
     )
-    assert recommend_survivor(reader.all, reader.found)[0] == "b"
+    assert recommend_survivor(client.all, client.found)[0] == "b"
 
 
-def test_an_acknowledgement_ends_with_its_alarm() -> None:
-    reader = Reader()
-    reader.hear(*TWICE)
-    alarm = build_split_brain_alarms(reader.all, reader.found, reader.views["a"])[0]
-    seen = Acknowledgment(code=alarm.code, about=alarm.about, by="root", at=alarm.since + 30)
-    status = msgspec.structs.replace(TWICE[1], acknowledged=[seen])
-    assert find_acknowledgment(alarm, [TWICE[0], status]) == seen, "said on either node"
+def test_acknowledgment_applies_only_to_one_occurrence_of_an_alarm() -> None:
+    client = FakeClient()
+    client.hear(*SPLIT_BRAIN)
+    alarm = build_split_brain_alarms(client.all, client.found, client.views["a"])[0]
+    acknowledgment = Acknowledgment(code=alarm.code, about=alarm.about, by="root", at=alarm.since + 30)
+    status = msgspec.structs.replace(SPLIT_BRAIN[1], acknowledged=[acknowledgment])
+    assert find_acknowledgment(alarm, [SPLIT_BRAIN[0], status]) == acknowledgment, (
+        "an acknowledgment on either node counts"
+    )
     assert find_acknowledgment(msgspec.structs.replace(alarm, since=alarm.since + 60), [status]) is None
-    ahead = msgspec.structs.replace(seen, at=alarm.since + 30 * 86400)
-    assert find_acknowledgment(alarm, [msgspec.structs.replace(status, acknowledged=[ahead])]) is None, "a wrong clock"
+    future_dated = msgspec.structs.replace(acknowledgment, at=alarm.since + 30 * 86400)
+    assert find_acknowledgment(alarm, [msgspec.structs.replace(status, acknowledged=[future_dated])]) is None, (
+        "a timestamp from a wrong clock is ignored"
+    )

@@ -1,4 +1,4 @@
-"""A status that is read after others is what it would be alone, and groups that stayed as they were are the same."""
+"""Test that `StatusDecoder` returns the same status as plain decoding and reuses unchanged group objects."""
 
 from __future__ import annotations
 
@@ -11,18 +11,18 @@ from hbcore.api.schema import ClusterStatus
 from tests.support.tui.memory_cluster import degraded_status, large_status
 
 
-def test_what_it_returns_is_what_was_told() -> None:
+def test_decoder_matches_plain_decoding_and_reuses_unchanged_groups() -> None:
     first = large_status(4, 6, 2)
     failed = replace(first.groups[2], state="failed")
     second = replace(first, generation=9, groups=[*first.groups[:2], failed, *first.groups[3:5], first.groups[0]])
     hostile = replace(first, groups=[replace(first.groups[0], title="\x1b[31m \u202e")])
-    recall, before = StatusDecoder(), None
+    decoder, previous = StatusDecoder(), None
     for status in (first, second, hostile, degraded_status(), first):
         line = msgspec.json.encode(status)
-        found = recall.decode(line)
-        assert found == decode(line, ClusterStatus)
+        decoded = decoder.decode(line)
+        assert decoded == decode(line, ClusterStatus)
         if status is second:
-            assert before is not None
-            same = [now is then for now, then in zip(found.groups, before.groups, strict=True)]
+            assert previous is not None
+            same = [new is old for new, old in zip(decoded.groups, previous.groups, strict=True)]
             assert same == [True, True, False, True, True, False]
-        before = found
+        previous = decoded

@@ -1,6 +1,6 @@
-"""Groups are added, changed and deleted in real files, and every other byte stays.
+"""Test that adding, editing and deleting a group leaves the rest of the configuration text unchanged.
 
-Invariant: the meaning is read back by haresources.parse and hbcore_yaml.parse, which know nothing of editing.
+The results are checked with `haresources.parse` and `hbcore_yaml.parse`, which are independent of the editing code.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from hbcore.model.config import Severity
 from tests.support.paths import ROOT
 
 TREES = ROOT / "tests/data/trees"
-OWN = {
+SYNTHETIC_FILES = {
     "tabs-and-notes": "node1 192.168.1.1/24 \\\n      Filesystem::/dev/sdb1::/srv::ext4 \\\n      apache # shop\n"
     "# next\nnode2\t10.0.0.1\tnamed   # dns\n",
     "dos": "# head\r\nnode1 10.0.0.1 \\\r\n   httpd\r\n\r\nnode2 10.0.0.2 nginx\r\n",
@@ -25,60 +25,66 @@ OWN = {
 }
 
 
-def files() -> dict[str, str]:
-    """Every haresources without an error, of real clusters and made up."""
-    found = {path.parent.name: path.read_bytes().decode() for path in sorted(TREES.glob("*/haresources"))}
-    good = {name: text for name, text in (found | OWN).items() if not wrong(text) and haresources.parse(text)[0]}
-    assert len(good) > 25
-    return good
+def valid_files() -> dict[str, str]:
+    """Return the valid, non-empty haresources texts by name, both from real clusters and synthetic."""
+    real_files = {path.parent.name: path.read_bytes().decode() for path in sorted(TREES.glob("*/haresources"))}
+    valid = {
+        name: text
+        for name, text in (real_files | SYNTHETIC_FILES).items()
+        if not has_errors(text) and haresources.parse(text)[0]
+    }
+    assert len(valid) > 25
+    return valid
 
 
-def wrong(text: str) -> bool:
+def has_errors(text: str) -> bool:
     return any(problem.severity is Severity.ERROR for problem in haresources.parse(text)[1])
 
 
-def touched(old: str, new: str) -> tuple[set[int], list[str]]:
-    """The old lines that are gone or changed, and the new ones."""
+def diff_lines(old: str, new: str) -> tuple[set[int], list[str]]:
+    """Return the zero-based numbers of the removed or changed lines, and the text of the new lines."""
     before, after = old.split("\n"), new.split("\n")
-    gone: set[int] = set()
-    come: list[str] = []
+    removed: set[int] = set()
+    added: list[str] = []
     for kind, a, b, c, d in difflib.SequenceMatcher(None, before, after, autojunk=False).get_opcodes():
         if kind != "equal":
-            gone |= set(range(a, b))
-            come += after[c:d]
-    return gone, come
+            removed |= set(range(a, b))
+            added += after[c:d]
+    return removed, added
 
 
-def lines_of(text: str, group: int) -> set[int]:
-    """The lines that a group has, from 0."""
-    found = haresources.parse(text)[0][group]
-    return set(range(found.line - 1, found.resource_lines[-1]))
+def group_line_numbers(text: str, group: int) -> set[int]:
+    """Return the zero-based line numbers of the group at index `group`."""
+    parsed = haresources.parse(text)[0][group]
+    return set(range(parsed.line - 1, parsed.resource_lines[-1]))
 
 
-@pytest.mark.parametrize("name, text", files().items(), ids=files().keys())
-def test_no_byte_beside_the_change_is_touched(name: str, text: str) -> None:
+@pytest.mark.parametrize("name, text", valid_files().items(), ids=valid_files().keys())
+def test_edit_changes_only_the_lines_of_its_group(name: str, text: str) -> None:
     words = haresources_edit.list_words(text)
-    for place, group in enumerate(words):
+    for index, group in enumerate(words):
         for resource in range(len(group) - 1):
-            changed = edit(GroupFiles(text), place, GroupEdit(replaced={resource: "zzz::new"})).haresources
-            assert haresources_edit.list_words(changed)[place][resource + 1] == "zzz::new"
-            assert touched(text, changed)[0] <= lines_of(text, place)
-            more = edit(GroupFiles(text), place, GroupEdit(added=[(resource, "zzz::new")])).haresources
-            assert haresources_edit.list_words(more)[place] == [
+            changed = edit(GroupFiles(text), index, GroupEdit(replaced={resource: "zzz::new"})).haresources
+            assert haresources_edit.list_words(changed)[index][resource + 1] == "zzz::new"
+            assert diff_lines(text, changed)[0] <= group_line_numbers(text, index)
+            extended = edit(GroupFiles(text), index, GroupEdit(added=[(resource, "zzz::new")])).haresources
+            assert haresources_edit.list_words(extended)[index] == [
                 *group[: resource + 2],
                 "zzz::new",
                 *group[resource + 2 :],
             ]
-            assert touched(text, more)[0] <= lines_of(text, place)
-            assert edit(GroupFiles(more), place, GroupEdit(removed=[resource + 1])).haresources.split() == text.split()
+            assert diff_lines(text, extended)[0] <= group_line_numbers(text, index)
+            assert (
+                edit(GroupFiles(extended), index, GroupEdit(removed=[resource + 1])).haresources.split() == text.split()
+            )
             if len(group) > 2:
-                less = edit(GroupFiles(text), place, GroupEdit(removed=[resource])).haresources
-                assert haresources_edit.list_words(less)[place] == group[: resource + 1] + group[resource + 2 :]
-                assert touched(text, less)[0] <= lines_of(text, place)
-        gone = delete(GroupFiles(text), place).haresources
-        assert haresources_edit.list_words(gone) == words[:place] + words[place + 1 :]
-        rest = [line for number, line in enumerate(text.split("\n")) if number not in lines_of(text, place)]
-        lost = [line for line in rest if line.strip() and line not in gone.split("\n")]
+                reduced = edit(GroupFiles(text), index, GroupEdit(removed=[resource])).haresources
+                assert haresources_edit.list_words(reduced)[index] == group[: resource + 1] + group[resource + 2 :]
+                assert diff_lines(text, reduced)[0] <= group_line_numbers(text, index)
+        deleted = delete(GroupFiles(text), index).haresources
+        assert haresources_edit.list_words(deleted) == words[:index] + words[index + 1 :]
+        rest = [line for number, line in enumerate(text.split("\n")) if number not in group_line_numbers(text, index)]
+        lost = [line for line in rest if line.strip() and line not in deleted.split("\n")]
         assert all(line.lstrip().startswith("#") for line in lost), lost
     new = add(GroupFiles(text), [words[0][0], "10.9.9.9/24/eth0", "nginx"], "the note").haresources
     assert new.startswith(text) and haresources_edit.list_words(new)[:-1] == words
@@ -90,8 +96,10 @@ def test_no_byte_beside_the_change_is_touched(name: str, text: str) -> None:
     [
         ("n 10.0.0.1 \\\n  apache   # shop\n", GroupEdit(removed=[1]), "n 10.0.0.1  # shop\n"),
         ("n 10.0.0.1 apache   # shop\n", GroupEdit(added=[(1, "10.0.0.2")]), "n 10.0.0.1 apache 10.0.0.2   # shop\n"),
-        ("n 10.0.0.1 \\\n  fs \\\n  apache\n", GroupEdit(added=[(0, "x")]), "n 10.0.0.1 \\\n  x \\\n  fs \\\n  apache\n"),
-        ("n 10.0.0.1 \\\n  fs \\\n  apache\n", GroupEdit(added=[(2, "x")]), "n 10.0.0.1 \\\n  fs \\\n  apache \\\n  x\n"),
+        ("n 10.0.0.1 \\\n  fs \\\n  apache\n", GroupEdit(added=[(0, "x")]),
+         "n 10.0.0.1 \\\n  x \\\n  fs \\\n  apache\n"),
+        ("n 10.0.0.1 \\\n  fs \\\n  apache\n", GroupEdit(added=[(2, "x")]),
+         "n 10.0.0.1 \\\n  fs \\\n  apache \\\n  x\n"),
         ("n 10.0.0.1 \\\n  fs \\\n  apache\n", GroupEdit(removed=[2]), "n 10.0.0.1 \\\n  fs\n"),
         ("haproxy 10.0.0.1 haproxy\n", GroupEdit(replaced={1: "nginx"}), "haproxy 10.0.0.1 nginx\n"),
         ("haproxy 10.0.0.1 haproxy\n", GroupEdit(preferred_node="n"), "n 10.0.0.1 haproxy\n"),
@@ -103,7 +111,7 @@ def test_no_byte_beside_the_change_is_touched(name: str, text: str) -> None:
          "n 10.0.0.1 " + "a" * 60 + " \\\n  " + "b" * 40 + "\n"),
     ],
 )  # fmt: skip
-def test_what_a_person_would_have_written(before: str, wanted: GroupEdit, after: str) -> None:
+def test_edit_follows_the_existing_layout(before: str, wanted: GroupEdit, after: str) -> None:
     assert edit(GroupFiles(before), 0, wanted).haresources == after
 
 
@@ -115,20 +123,20 @@ def test_what_a_person_would_have_written(before: str, wanted: GroupEdit, after:
         ("m 10.0.0.2 a\n#n 10.0.0.3 b\n# mail\nn 10.0.0.1 postfix\n", 1, "m 10.0.0.2 a\n#n 10.0.0.3 b\n"),
         ("# shop\nn 10.0.0.1\n", 0, ""),
     ],
-)  # fmt: skip
-def test_a_group_takes_its_own_comments_along(before: str, group: int, after: str) -> None:
+)
+def test_delete_removes_only_the_groups_own_comments(before: str, group: int, after: str) -> None:
     assert delete(GroupFiles(before), group).haresources == after
 
 
-def test_a_long_group_has_a_line_for_each_resource() -> None:
+def test_long_group_is_written_with_one_resource_per_line() -> None:
     words = [
         "192.168.100.100/24/eth0",
         "Filesystem::/dev/sdb1::/srv::ext4",
         "ocf:heartbeat:mysql::datadir=/srv/mysql",
         "httpd",
     ]
-    made = add(GroupFiles(""), ["node1", *words], "shop").haresources
-    assert made == (
+    text = add(GroupFiles(""), ["node1", *words], "shop").haresources
+    assert text == (
         "# shop\n"
         "node1 192.168.100.100/24/eth0 \\\n"
         "      Filesystem::/dev/sdb1::/srv::ext4 \\\n"
@@ -137,60 +145,68 @@ def test_a_long_group_has_a_line_for_each_resource() -> None:
     )
 
 
-def cares(files: GroupFiles) -> dict[str, set[str]]:
-    """The resources that hbcore.yaml speaks of; no error stands in it."""
-    said, problems = hbcore_yaml.parse(files.yaml)
+def resources_with_policies(files: GroupFiles) -> dict[str, set[str]]:
+    """Return the resources that have a policy in hbcore.yaml, by group, and assert that they all exist."""
+    parsed, problems = hbcore_yaml.parse(files.yaml)
     assert problems == ()
     names = {
         group.name: {resource.name for resource in group.resources} for group in haresources.parse(files.haresources)[0]
     }
-    told = {tag.group: {cared.resource for cared in tag.policies} for tag in said.groups}
-    assert all(resources <= names[group] for group, resources in told.items())
-    return told
+    by_group = {settings.group: {policy.resource for policy in settings.policies} for settings in parsed.groups}
+    assert all(resources <= names[group] for group, resources in by_group.items())
+    return by_group
 
 
-def test_what_hbcore_yaml_says_follows_the_names() -> None:
+def test_hbcore_yaml_follows_renamed_and_deleted_groups_and_resources() -> None:
     yaml = (
         "schema: 1\nprofile: fast   # it is quick\n\ngroups:\n  # the shop\n  10.0.0.1:\n    resources:\n"
-        "      Filesystem: {stop: 120}   # slow\n      httpd:\n        monitor: 30\n  named: {weight: light}\n"
+        "      Filesystem: {stop: 120}   # slow\n      httpd:\n        monitor: 30\n  named: {exclusive: false}\n"
     )
     first = GroupFiles("n 10.0.0.1 Filesystem::/a::/a httpd\nm named::x\n", yaml)
-    two = edit(first, 0, GroupEdit(added=[(1, "Filesystem::/b::/b")]))  # a bare "Filesystem" would stand for both
-    assert cares(two) == {"10.0.0.1": {"Filesystem::/a", "httpd"}, "named": set()}
+    two = edit(first, 0, GroupEdit(added=[(1, "Filesystem::/b::/b")]))  # a bare "Filesystem" is now ambiguous
+    assert resources_with_policies(two) == {"10.0.0.1": {"Filesystem::/a", "httpd"}, "named": set()}
     assert "{stop: 120}   # slow" in two.yaml and "# it is quick" in two.yaml
     assert edit(two, 0, GroupEdit(removed=[2])) == first
-    third = edit(add(first, ["n", "named::y"]), 2, GroupEdit(weight="heavy"))
-    assert cares(third) == {"10.0.0.1": {"Filesystem", "httpd"}, "named::x": set(), "named::y": set()}
+    third = edit(add(first, ["n", "named::y"]), 2, GroupEdit(exclusive=True))
+    assert resources_with_policies(third) == {"10.0.0.1": {"Filesystem", "httpd"}, "named::x": set(), "named::y": set()}
     moved = edit(first, 0, GroupEdit(replaced={0: "10.0.0.9"}))
-    assert cares(moved) == {"10.0.0.9": {"Filesystem", "httpd"}, "named": set()}
+    assert resources_with_policies(moved) == {"10.0.0.9": {"Filesystem", "httpd"}, "named": set()}
     other = edit(first, 0, GroupEdit(replaced={2: "nginx"}))
-    assert cares(other) == {"10.0.0.1": {"Filesystem"}, "named": set()}
-    gone = delete(first, 0)
-    assert gone.yaml == "schema: 1\nprofile: fast   # it is quick\n\ngroups:\n  named: {weight: light}\n"
-    assert delete(gone, 0).yaml == "schema: 1\nprofile: fast   # it is quick\n\n"
+    assert resources_with_policies(other) == {"10.0.0.1": {"Filesystem"}, "named": set()}
+    deleted = delete(first, 0)
+    assert deleted.yaml == "schema: 1\nprofile: fast   # it is quick\n\ngroups:\n  named: {exclusive: false}\n"
+    assert delete(deleted, 0).yaml == "schema: 1\nprofile: fast   # it is quick\n\n"
 
 
 @pytest.mark.parametrize(
     "yaml",
     [
-        "", "schema: 1", "schema: 1\ngroups:\n", "schema: 1\ngroups:   # none yet\nguard: auto\n",
+        "",
+        "schema: 1",
+        "schema: 1\ngroups:\n",
+        "schema: 1\ngroups:   # none yet\nguard: auto\n",
         "schema: 1\ngroups: ~\n",
-        "schema: 1\ngroups: {}\n", "{schema: 1}", "schema: 1\r\ngroups:\r\n    10.0.0.2:\r\n        weight: light\r\n",
-        "schema: 1\ngroups: {10.0.0.2: {weight: light}}\n",
-        "groups:\n  10.0.0.2:\n    weight: light\n\nschema: 1   # end",
+        "schema: 1\ngroups: {}\n",
+        "{schema: 1}",
+        "schema: 1\r\ngroups:\r\n    10.0.0.2:\r\n        exclusive: false\r\n",
+        "schema: 1\ngroups: {10.0.0.2: {exclusive: false}}\n",
+        "groups:\n  10.0.0.2:\n    exclusive: false\n\nschema: 1   # end",
         "schema: 1\ngroups:\n  10.0.0.2:\n    resources:\n      httpd: {stop: 5}\n\n# the end\n",
     ],
-)  # fmt: skip
-def test_cares_and_a_weight_are_put_into_any_hbcore_yaml_and_taken_out(yaml: str) -> None:
+)
+def test_policies_and_exclusivity_are_added_and_removed_in_any_yaml_layout(yaml: str) -> None:
     before = GroupFiles("n 10.0.0.1 mysql\nn 10.0.0.2 httpd\n", yaml)
-    care = {1: {"start": "120", "stop": "90"}}
-    after = edit(before, 0, GroupEdit(weight="light", policies=care))
-    told = cares(after)
-    assert told.pop("10.0.0.1") == {"mysql"} and told == (cares(before) if yaml else {})
-    assert touched(yaml, after.yaml)[0] <= {
+    policies = {1: {"start": "120", "stop": "90"}}
+    after = edit(before, 0, GroupEdit(exclusive=False, policies=policies))
+    by_group = resources_with_policies(after)
+    assert by_group.pop("10.0.0.1") == {"mysql"} and by_group == (resources_with_policies(before) if yaml else {})
+    assert diff_lines(yaml, after.yaml)[0] <= {
         number for number, line in enumerate(yaml.split("\n")) if "{" in line or "~" in line or not line
     }
-    more = edit(after, 0, GroupEdit(weight="auto", policies={1: {"start": "121", "monitor": "never"}}))
-    assert "start: 121, stop: 90, monitor: never" in more.yaml
-    assert next(tag.weight for tag in hbcore_yaml.parse(more.yaml)[0].groups if tag.group == "10.0.0.1") is None
-    assert cares(delete(after, 0)) == (cares(before) if yaml else {})
+    updated = edit(after, 0, GroupEdit(exclusive="auto", policies={1: {"start": "121", "monitor": "never"}}))
+    assert "start: 121, stop: 90, monitor: never" in updated.yaml
+    assert (
+        next(settings.weight for settings in hbcore_yaml.parse(updated.yaml)[0].groups if settings.group == "10.0.0.1")
+        is None
+    )
+    assert resources_with_policies(delete(after, 0)) == (resources_with_policies(before) if yaml else {})

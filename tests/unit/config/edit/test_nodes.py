@@ -1,4 +1,4 @@
-"""A node's name comes into the files, and goes: nothing else in them changes."""
+"""Test that adding, replacing and removing a node changes only the relevant parts of the configuration text."""
 
 from __future__ import annotations
 
@@ -23,28 +23,28 @@ BOTH = "node node1 node2  # both\nucast eth0 10.0.0.1\nucast eth0 10.0.0.2\n"
         (NodeEdit(remove="node2", old_addresses=("10.0.0.2",)), BOTH, "node node1  # both\nucast eth0 10.0.0.1\n"),
     ],
 )  # fmt: skip
-def test_ha_cf(change: NodeEdit, old: str, new: str) -> None:
-    made = edit_ha_cf(HA_CF, change)
-    assert made == HA_CF.replace(old, new, 1) if old else made == HA_CF
-    assert edit_ha_cf(made, change) == made
+def test_ha_cf_edit_is_minimal_and_idempotent(change: NodeEdit, old: str, new: str) -> None:
+    edited = edit_ha_cf(HA_CF, change)
+    assert edited == HA_CF.replace(old, new, 1) if old else edited == HA_CF
+    assert edit_ha_cf(edited, change) == edited
 
 
-def test_a_node_with_a_line_of_its_own_takes_it_along() -> None:
+def test_removing_the_only_node_on_a_line_removes_the_line() -> None:
     assert edit_ha_cf("node a\nnode B\nnode c\n", NodeEdit(remove="b")) == "node a\nnode c\n"
 
 
-def test_a_name_that_begins_like_another_one_is_another_one() -> None:
+def test_removing_a_node_keeps_names_with_the_same_prefix() -> None:
     assert edit_ha_cf("node node1,node10, node2\n", NodeEdit(remove="node1")) == "node,node10, node2\n"
     assert edit_ha_cf("node node1 node10 node1.example\n", NodeEdit(remove="node1")) == "node node10 node1.example\n"
 
 
-def test_groups_of_a_node_that_is_replaced_are_at_home_on_the_new_one() -> None:
+def test_replacement_node_becomes_the_preferred_node_of_groups() -> None:
     text = "node1 10.0.0.100 httpd\n# mail\nnode2 10.0.0.101\n"
     assert edit_haresources(text, NodeEdit("node9", "node1")) == text.replace("node1", "node9")
     assert edit_haresources(text, NodeEdit(remove="node1")) == text
 
 
-def test_hbcore_yaml() -> None:
+def test_witness_and_prefer_lists_follow_node_changes() -> None:
     witness = edit_yaml("", NodeEdit("node3"), witness=True)
     assert witness == "schema: 1\nwitness: [node3]\n"
     assert edit_yaml(witness, NodeEdit("node4", "node3")) == "schema: 1\nwitness: [node4]\n"
@@ -53,14 +53,14 @@ def test_hbcore_yaml() -> None:
     assert edit_yaml(prefer, NodeEdit(remove="node3")) == prefer.replace(", node3", "")
 
 
-def test_both_have_to_agree_for_a_while() -> None:
+def test_set_majority_adds_and_removes_the_quorum_setting() -> None:
     assert set_majority("", enabled=True) == "schema: 1\nquorum: majority\n"
     assert set_majority("schema: 1\nquorum: majority\n", enabled=False) == "schema: 1\n"
     assert set_majority("", enabled=False) == ""
 
 
 def test_removed_node_loses_its_fence_device() -> None:
-    kept = "schema: 1\nfencing:\n  node1: {agent: fence_lab}\n"
-    both = kept + "  node2:\n    agent: fence_lab\n"
-    assert edit_yaml(both, NodeEdit(remove="node2")) == kept
+    node1_only = "schema: 1\nfencing:\n  node1: {agent: fence_lab}\n"
+    both = node1_only + "  node2:\n    agent: fence_lab\n"
+    assert edit_yaml(both, NodeEdit(remove="node2")) == node1_only
     assert edit_yaml(both, NodeEdit("node3", "node2")) == both

@@ -1,4 +1,4 @@
-"""What `ipvsadm-save` wrote is a load balancer's file, too."""
+"""Test that `ipvsadm-save` output is accepted as a load balancer configuration."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ ipvsadm -a -f 7 -r [2001:db8::5] --ipip
 """
 
 
-def test_a_saved_table_is_read_as_ipvsadm_would() -> None:
+def test_saved_table_is_parsed_with_ipvsadm_semantics() -> None:
     director, problems = parse(SAVED, "rules")
     assert not problems
     web, marked = director.services
@@ -46,6 +46,6 @@ def test_a_saved_table_is_read_as_ipvsadm_would() -> None:
         ('-A -t "192.168.100.101:80', "quote"),
     ],
 )
-def test_a_broken_line_is_named(line: str, word: str) -> None:
-    (told,) = format_problems(parse(f"{SAVED}{line}\n", "rules")[1])
-    assert told.startswith("rules:6: error: ") and word in told
+def test_invalid_line_is_reported_with_its_line_number(line: str, word: str) -> None:
+    (message,) = format_problems(parse(f"{SAVED}{line}\n", "rules")[1])
+    assert message.startswith("rules:6: error: ") and word in message

@@ -1,4 +1,4 @@
-"""`fencing` in hbcore.yaml, and heartbeat's lines that it replaces."""
+"""Test the `fencing` section of hbcore.yaml and the errors for heartbeat's `stonith` directives."""
 
 from __future__ import annotations
 
@@ -12,21 +12,24 @@ from hbcore.model.config import SECOND, FenceDevice
 HEAD = "schema: 1\nfencing:\n"
 
 
-def test_devices_of_two_nodes() -> None:
+def test_devices_are_parsed_with_options_secrets_and_timeouts() -> None:
     text = f"""{HEAD}  node1: {{agent: fence_ipmilan, ip: 10.0.0.11, lanplus: true, password_file: /etc/ha.d/ipmi}}
   node2:
     - {{agent: fence_apc, plug: 4, timeout: 20, action: off}}
     - {{agent: fence_virsh}}
 """
-    said, problems = hbcore_yaml.parse(text)
+    parsed, problems = hbcore_yaml.parse(text)
     assert problems == ()
-    one, two, three = said.fencing
-    assert (one.options, one.secrets) == ((("ip", "10.0.0.11"), ("lanplus", "true")), (("password", "/etc/ha.d/ipmi"),))
-    assert (two.node, two.timeout_ns, two.reboot, two.location.line) == ("node2", 20 * SECOND, False, 5)
-    assert three == FenceDevice("node2", "fence_virsh", location=three.location)
+    ipmi, apc, virsh = parsed.fencing
+    assert (ipmi.options, ipmi.secrets) == (
+        (("ip", "10.0.0.11"), ("lanplus", "true")),
+        (("password", "/etc/ha.d/ipmi"),),
+    )
+    assert (apc.node, apc.timeout_ns, apc.reboot, apc.location.line) == ("node2", 20 * SECOND, False, 5)
+    assert virsh == FenceDevice("node2", "fence_virsh", location=virsh.location)
 
 
-def test_two_power_supplies_belong_together() -> None:
+def test_devices_listed_together_form_one_batch() -> None:
     text = f"""{HEAD}  node1:
     - {{agent: fence_virsh}}
     - together:
@@ -35,25 +38,25 @@ def test_two_power_supplies_belong_together() -> None:
   node2:
     together: [{{agent: fence_apc, plug: 6}}, {{agent: fence_apc, plug: 7}}]
 """
-    said, problems = hbcore_yaml.parse(text)
+    parsed, problems = hbcore_yaml.parse(text)
     assert problems == ()
-    assert [len(one) for one in batch_devices(list(said.fencing))] == [1, 2, 2]
+    assert [len(batch) for batch in batch_devices(list(parsed.fencing))] == [1, 2, 2]
 
 
-def test_each_node_has_a_key_of_its_own_on_a_shared_disk() -> None:
+def test_each_node_gets_a_distinct_scsi_reservation_key() -> None:
     disk = "{agent: fence_scsi, devices: /dev/sda}"
-    said, problems = hbcore_yaml.parse(f"{HEAD}  node1: {disk}\n  node2: {disk}\n")
+    parsed, problems = hbcore_yaml.parse(f"{HEAD}  node1: {disk}\n  node2: {disk}\n")
     assert problems == ()
-    keys = {dict(device.options)["key"] for device in said.fencing if device.is_storage_fence}
+    keys = {dict(device.options)["key"] for device in parsed.fencing if device.is_storage_fence}
     assert len(keys) == 2 and all(len(key) == 8 and key == f"{int(key, 16):x}" for key in keys)
 
 
-def test_two_nodes_with_one_key_are_refused() -> None:
+def test_shared_key_and_second_storage_fence_device_are_rejected() -> None:
     disk = "{agent: fence_mpath, devices: /dev/dm-1, key: 1a}"
     problems = hbcore_yaml.parse(f"{HEAD}  node1: {disk}\n  node2: {disk}\n")[1]
-    assert [(one.code, one.location.line) for one in problems] == [("fencing-key-twice", 4)]
+    assert [(problem.code, problem.location.line) for problem in problems] == [("fencing-key-twice", 4)]
     problems = hbcore_yaml.parse(f"{HEAD}  node1: [{disk}, {disk.replace('1a', '1b')}]\n")[1]
-    assert [one.code for one in problems] == ["fencing-locks-twice"]
+    assert [problem.code for problem in problems] == ["fencing-locks-twice"]
 
 
 @pytest.mark.parametrize(
@@ -73,9 +76,9 @@ def test_two_nodes_with_one_key_are_refused() -> None:
         ("node1: {agent: fence_mpath, devices: /dev/dm-1, key: 0x1A}", "fencing-key"),
     ],
 )
-def test_what_is_wrong_is_told_with_its_line(line: str, code: str) -> None:
+def test_invalid_device_is_reported_with_its_line_number(line: str, code: str) -> None:
     problems = hbcore_yaml.parse(f"{HEAD}  {line}\n")[1]
-    assert [(one.code, one.location.line) for one in problems][:1] == [(code, 3)]
+    assert [(problem.code, problem.location.line) for problem in problems][:1] == [(code, 3)]
 
 
 @pytest.mark.parametrize(
@@ -89,6 +92,6 @@ def test_what_is_wrong_is_told_with_its_line(line: str, code: str) -> None:
         ("stonith", "which fence agent"),
     ],
 )
-def test_heartbeats_lines_are_answered_with_what_replaces_them(line: str, says: str) -> None:
+def test_stonith_directive_error_suggests_a_replacement(line: str, says: str) -> None:
     (problem,) = ha_cf.parse(f"{line}\n")[1]
     assert says in format_message(problem.code, **dict(problem.args))

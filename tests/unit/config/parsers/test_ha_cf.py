@@ -1,4 +1,7 @@
-"""ha.cf as heartbeat reads it: times, order, links, and what is known but idle. Refusals are in invalid_configs.py."""
+"""Test that ha.cf is parsed as heartbeat parses it: times, directive order, links and ignored directives.
+
+Most invalid inputs are in tests/support/config/invalid_configs.py.
+"""
 
 from __future__ import annotations
 
@@ -17,8 +20,8 @@ from tests.support.paths import ROOT
 NODES = "node node1 node2\nmcast eth0 225.0.0.1 694 1 0\n"
 
 
-def read(text: str) -> ha_cf.HaCf:
-    """The file read; it must be without errors."""
+def parse_valid(text: str) -> ha_cf.HaCf:
+    """Parse `text` and assert that it has no errors."""
     parsed, problems = ha_cf.parse(text)
     assert [p for p in problems if p.severity is Severity.ERROR] == []
     return parsed
@@ -45,14 +48,14 @@ def codes(text: str) -> list[tuple[int, str]]:
         ("0", 0),
     ],
 )
-def test_times_as_heartbeat_reads_them(word: str, ns: int) -> None:
+def test_valid_heartbeat_times_are_parsed(word: str, ns: int) -> None:
     assert values.parse_time_ns(word) == ns
 
 
 @pytest.mark.parametrize(
     "word", ["2s", "2sec", "3m", "3min", "1h", "1hr", "2d", "abc", "-5", "1e3", "10,", "", "5msx", "٣"]
 )
-def test_times_that_heartbeat_refuses(word: str) -> None:
+def test_invalid_times_are_rejected(word: str) -> None:
     assert isinstance(values.parse_time_ns(word), values.ParseFailure)
 
 
@@ -60,74 +63,76 @@ def test_times_that_heartbeat_refuses(word: str) -> None:
     "word, write",
     [("2s", "2"), ("3min", "180"), ("1.5s", "1500ms"), (".5m", "30000ms"), ("1H", "3600"), ("1d", "86400")],
 )
-def test_a_unit_that_is_not_read_is_answered_with_one_that_is(word: str, write: str) -> None:
-    fault = values.parse_time_ns(word)
-    assert isinstance(fault, values.ParseFailure)
-    assert dict(fault.args)["write"] == write
+def test_unsupported_time_unit_error_suggests_a_valid_value(word: str, write: str) -> None:
+    failure = values.parse_time_ns(word)
+    assert isinstance(failure, values.ParseFailure)
+    assert dict(failure.args)["write"] == write
     assert isinstance(values.parse_time_ns(write), int)
 
 
 @pytest.mark.parametrize("ns", [MS, 350 * MS, SECOND, 2 * SECOND, 1500 * MS, 1500_000])
-def test_what_is_spelled_reads_back(ns: int) -> None:
+def test_formatted_time_round_trips(ns: int) -> None:
     assert values.parse_time_ns(values.format_config_time(ns)) == ns
 
 
 @pytest.mark.parametrize("word", ["true", "on", "YES", "y", "1"])
-def test_switched_on(word: str) -> None:
-    assert read(NODES + f"auto_failback {word}\n").auto_failback is True
+def test_true_boolean_spellings_are_accepted(word: str) -> None:
+    assert parse_valid(NODES + f"auto_failback {word}\n").auto_failback is True
 
 
 @pytest.mark.parametrize("word", ["false", "OFF", "no", "N", "0"])
-def test_switched_off(word: str) -> None:
-    assert read(NODES + f"auto_failback {word}\n").auto_failback is False
+def test_false_boolean_spellings_are_accepted(word: str) -> None:
+    assert parse_valid(NODES + f"auto_failback {word}\n").auto_failback is False
 
 
-def test_legacy_failback_is_mapped_and_said() -> None:
-    assert read(NODES + "auto_failback legacy\n").auto_failback is True
+def test_legacy_auto_failback_means_on_and_is_reported() -> None:
+    assert parse_valid(NODES + "auto_failback legacy\n").auto_failback is True
     assert codes(NODES + "auto_failback Legacy\n") == [(3, "failback-legacy")]
 
 
-def test_blanks_commas_comments_and_line_ends() -> None:
+def test_whitespace_commas_comments_and_crlf_are_accepted() -> None:
     text = "\tnode  node1,node2 # both\r\n\r\n  # nothing\r\nmcast\teth0 225.0.0.1 694 1 0#close\r\n"
     text += "ping 10.0.0.1, 10.0.0.2\f\n"
-    parsed = read(text)
+    parsed = parse_valid(text)
     assert [(n.word, n.line) for n in parsed.nodes] == [("node1", 1), ("node2", 1)]
     assert [(p.word, p.line) for p in parsed.pings] == [("10.0.0.1", 5), ("10.0.0.2", 5)]
     assert parsed.links[0].location.line == 4
 
 
-def test_names_fold_to_lower_case() -> None:
-    assert [n.word for n in read("node NODE1.Example.COM Node2\nucast eth0 10.0.0.2\n").nodes] == [
+def test_node_names_are_lowercased() -> None:
+    assert [n.word for n in parse_valid("node NODE1.Example.COM Node2\nucast eth0 10.0.0.2\n").nodes] == [
         "node1.example.com",
         "node2",
     ]
 
 
-def test_udpport_counts_from_its_line_on() -> None:
-    links = read("node a b\nudpport 700\nucast eth0 10.0.0.2\nmcast eth1 225.0.0.1 695 1 1\n").links
+def test_udpport_applies_to_later_links_without_their_own_port() -> None:
+    links = parse_valid("node a b\nudpport 700\nucast eth0 10.0.0.2\nmcast eth1 225.0.0.1 695 1 1\n").links
     assert [(link.media, link.port) for link in links] == [(Media.UCAST, 700), (Media.MCAST, 695)]
     assert links[1].loop is True
-    assert read("node a b\nucast eth0 10.0.0.2\n").links[0].port == 694
+    assert parse_valid("node a b\nucast eth0 10.0.0.2\n").links[0].port == 694
 
 
 def test_link_names_are_unique() -> None:
     text = "node a b\nucast eth0 10.0.0.2\nmcast eth0 225.0.0.1 694 1 0\nucast eth0.2 10.0.0.3\nucast eth0 10.0.0.4\n"
-    assert [link.name for link in read(text).links] == ["eth0", "eth0.2", "eth0.2.2", "eth0.3"]
+    assert [link.name for link in parse_valid(text).links] == ["eth0", "eth0.2", "eth0.2.2", "eth0.3"]
 
 
-def test_a_later_line_counts_and_is_said() -> None:
+def test_repeated_directive_uses_the_last_value_and_is_reported() -> None:
     assert codes(NODES + "deadtime 10\ndeadtime 20\n") == [(4, "repeated")]
-    assert read(NODES + "deadtime 10\ndeadtime 20\n").times["deadtime"] == (20 * SECOND, 4)
+    assert parse_valid(NODES + "deadtime 10\ndeadtime 20\n").times["deadtime"] == (20 * SECOND, 4)
 
 
-def test_logging_is_kept() -> None:
-    parsed = read(NODES + "logfile /var/log/ha-log\ndebugfile /var/log/ha-debug\nlogfacility local0\ncluster web\n")
+def test_logging_directives_and_cluster_name_are_parsed() -> None:
+    parsed = parse_valid(
+        NODES + "logfile /var/log/ha-log\ndebugfile /var/log/ha-debug\nlogfacility local0\ncluster web\n"
+    )
     assert (parsed.logfile, parsed.debugfile, parsed.logfacility) == ("/var/log/ha-log", "/var/log/ha-debug", "local0")
     assert parsed.cluster == "web"
-    assert read(NODES + "logfacility none\n").logfacility is None
+    assert parse_valid(NODES + "logfacility none\n").logfacility is None
 
 
-IDLE_VALUES = {
+IGNORED_DIRECTIVE_VALUES = {
     "apiauth": "ipfail uid=hacluster gid=haclient",
     "baud": "19200",
     "compression": "bz2",
@@ -148,8 +153,8 @@ IDLE_VALUES = {
 
 
 @pytest.mark.parametrize("option", sorted(ha_cf_directives.IGNORED))
-def test_idle_directives_are_said_once_and_change_nothing(option: str) -> None:
-    text = NODES + f"{option} {IDLE_VALUES.get(option, 'yes')}\n"
+def test_ignored_directive_is_reported_once_and_has_no_effect(option: str) -> None:
+    text = NODES + f"{option} {IGNORED_DIRECTIVE_VALUES.get(option, 'yes')}\n"
     (problem,) = ha_cf.parse(text)[1]
     assert (problem.location.line, problem.code) == (3, ha_cf_directives.IGNORED[option].code)
     assert problem.severity is not Severity.ERROR
@@ -157,7 +162,7 @@ def test_idle_directives_are_said_once_and_change_nothing(option: str) -> None:
 
 
 @pytest.mark.parametrize("option", sorted(ha_cf_directives.REJECTED))
-def test_refused_directives_say_why_whatever_follows(option: str) -> None:
+def test_rejected_directive_gives_the_same_error_for_any_arguments(option: str) -> None:
     for rest in ("", " x", " /dev/ttyS0 y z"):
         (problem,) = ha_cf.parse(NODES + option + rest + "\n")[1]
         assert (problem.location.line, problem.code, problem.severity) == (
@@ -167,7 +172,7 @@ def test_refused_directives_say_why_whatever_follows(option: str) -> None:
         )
 
 
-def test_the_tables_do_not_overlap_and_are_in_the_manual() -> None:
+def test_directive_tables_are_disjoint_and_documented() -> None:
     assert ha_cf_directives.SUPPORTED & ha_cf_directives.IGNORED.keys() == set()
     assert ha_cf_directives.SUPPORTED & ha_cf_directives.REJECTED.keys() == set()
     assert ha_cf_directives.IGNORED.keys() & ha_cf_directives.REJECTED.keys() == set()
@@ -176,53 +181,56 @@ def test_the_tables_do_not_overlap_and_are_in_the_manual() -> None:
 
 
 @pytest.mark.parametrize("program", ["ipfail", "pingd"])
-def test_what_the_old_children_did_is_built_in(program: str) -> None:
+def test_respawn_of_ipfail_or_pingd_is_reported_as_built_in(program: str) -> None:
     assert codes(NODES + f"respawn hacluster /usr/lib/heartbeat/{program} -x\n") == [(3, "respawn-built-in")]
 
 
 @pytest.mark.parametrize("line", ["crm off", "pacemaker no", "autojoin none", "autojoin None"])
-def test_what_is_off_anyway_is_not_told(line: str) -> None:
+def test_disabling_an_unsupported_feature_is_not_reported(line: str) -> None:
     assert codes(NODES + line + "\n") == []
 
 
-# -- times that are left out ---------------------------------------------------------------------------------------
+# -- default times -----------------------------------------------------------------------------------------------------
 
 
-def timing(**given: int) -> tuple[Timing, dict[str, AppliedDefault], list[str]]:
-    found = ProblemReport("ha.cf")
+def resolve_timing(**given: int) -> tuple[Timing, dict[str, AppliedDefault], list[str]]:
+    """Resolve times given in milliseconds; return the timing, the defaults by option and the problem codes."""
+    report = ProblemReport("ha.cf")
     times = {option: (ms * MS, n) for n, (option, ms) in enumerate(given.items(), 1)}
-    timing, chosen = resolve(TimingSource(times, found), TimingSource({}, ProblemReport("hbcore.yaml")))
-    return timing, {c.option: c for c in chosen}, [p.code for p in found.finish()]
+    timing, defaults = resolve(TimingSource(times, report), TimingSource({}, ProblemReport("hbcore.yaml")))
+    return timing, {default.option: default for default in defaults}, [p.code for p in report.finish()]
 
 
-def test_all_left_out_is_profile_standard() -> None:
-    times, chosen, told = timing()
+def test_omitted_times_default_to_the_standard_profile() -> None:
+    times, defaults, problem_codes = resolve_timing()
     assert times == Timing()
-    assert list(chosen) == ["keepalive", "warntime", "deadtime", "initdead", "deadping"]
-    assert told == []
+    assert list(defaults) == ["keepalive", "warntime", "deadtime", "initdead", "deadping"]
+    assert problem_codes == []
 
 
 @pytest.mark.parametrize("keepalive, deadtime", [(20, 500), (100, 500), (200, 1000), (2000, 10000)])
-def test_keepalive_alone(keepalive: int, deadtime: int) -> None:
-    times, chosen, told = timing(keepalive=keepalive)
+def test_deadtime_and_warntime_are_derived_from_keepalive(keepalive: int, deadtime: int) -> None:
+    times, defaults, problem_codes = resolve_timing(keepalive=keepalive)
     assert (times.keepalive_ns, times.deadtime_ns, times.warntime_ns) == (
         keepalive * MS,
         deadtime * MS,
         deadtime * MS // 2,
     )
-    assert chosen["deadtime"].heartbeat_default == "30 s"
-    assert told == []
+    assert defaults["deadtime"].heartbeat_default == "30 s"
+    assert problem_codes == []
 
 
 @pytest.mark.parametrize(
     "deadtime, keepalive, initdead", [(500, 100, 12000), (10000, 1000, 12000), (30000, 1000, 30000), (200, 25, 12000)]
 )
-def test_deadtime_alone(deadtime: int, keepalive: int, initdead: int) -> None:
-    times, chosen, told = timing(deadtime=deadtime)
+def test_keepalive_initdead_and_deadping_are_derived_from_deadtime(
+    deadtime: int, keepalive: int, initdead: int
+) -> None:
+    times, defaults, problem_codes = resolve_timing(deadtime=deadtime)
     assert (times.keepalive_ns, times.initdead_ns) == (keepalive * MS, initdead * MS)
     assert times.deadping_ns == deadtime * MS
-    assert "deadtime" not in chosen
-    assert told == []
+    assert "deadtime" not in defaults
+    assert problem_codes == []
 
 
 @pytest.mark.parametrize(
@@ -234,30 +242,31 @@ def test_deadtime_alone(deadtime: int, keepalive: int, initdead: int) -> None:
         ({"deadtime": 5000}, "12 s"),
     ],
 )
-def test_heartbeats_own_initdead_is_told_right(given: dict[str, int], theirs: str) -> None:
-    assert timing(**given)[1]["initdead"].heartbeat_default == theirs
+def test_heartbeats_default_initdead_is_reported_correctly(given: dict[str, int], theirs: str) -> None:
+    assert resolve_timing(**given)[1]["initdead"].heartbeat_default == theirs
 
 
-def test_what_is_written_is_kept() -> None:
-    times, chosen, told = timing(keepalive=2000, deadtime=30000, warntime=10000, initdead=120000, deadping=40000)
+def test_explicit_times_are_used_unchanged() -> None:
+    times, defaults, problem_codes = resolve_timing(
+        keepalive=2000, deadtime=30000, warntime=10000, initdead=120000, deadping=40000
+    )
     assert times == Timing(2 * SECOND, 10 * SECOND, 30 * SECOND, 120 * SECOND, 40 * SECOND)
-    assert chosen == {}
-    assert told == []
+    assert defaults == {}
+    assert problem_codes == []
 
 
 @pytest.mark.parametrize("warntime, code", [(500, "warntime-late"), (900, "warntime-late"), (100, "warntime-early")])
-def test_a_useless_warntime_is_warned_of(warntime: int, code: str) -> None:
-    assert timing(warntime=warntime)[2] == [code]
+def test_warntime_outside_the_useful_range_gives_a_warning(warntime: int, code: str) -> None:
+    assert resolve_timing(warntime=warntime)[2] == [code]
 
 
 @pytest.mark.parametrize("keepalive", [10, 20, 50, 100, 333, 1000, 2500, 60000])
 @pytest.mark.parametrize("deadtime", [10, 100, 149, 300, 349, 1000, 5000, 59999])
-def test_the_offered_values_are_accepted_and_the_next_ones_are_not(keepalive: int, deadtime: int) -> None:
-    """`check` offers the nearest deadtime and keepalive: both must hold, and one millisecond nearer must not."""
-    found = ProblemReport("ha.cf")
+def test_suggested_deadtime_and_keepalive_are_the_nearest_valid_values(keepalive: int, deadtime: int) -> None:
+    report = ProblemReport("ha.cf")
     times = {"keepalive": (keepalive * MS, 1), "deadtime": (deadtime * MS, 2), "initdead": (86400 * SECOND, 3)}
-    resolve(TimingSource(times, found), TimingSource({}, ProblemReport("hbcore.yaml")))
-    errors = found.finish()
+    resolve(TimingSource(times, report), TimingSource({}, ProblemReport("hbcore.yaml")))
+    errors = report.finish()
     if not errors:
         compute_lease_timing(Timing(keepalive_ns=keepalive * MS, deadtime_ns=deadtime * MS))
         assert deadtime > 2 * keepalive
@@ -265,13 +274,13 @@ def test_the_offered_values_are_accepted_and_the_next_ones_are_not(keepalive: in
     args = dict(errors[0].args)
     longer = values.parse_time_ns(args["longer"])
     assert isinstance(longer, int)
-    assert timing(keepalive=keepalive, deadtime=longer // MS, initdead=86400_000)[2] == []
-    assert timing(keepalive=keepalive, deadtime=longer // MS - 1, initdead=86400_000)[2] != []
+    assert resolve_timing(keepalive=keepalive, deadtime=longer // MS, initdead=86400_000)[2] == []
+    assert resolve_timing(keepalive=keepalive, deadtime=longer // MS - 1, initdead=86400_000)[2] != []
     if "shorter" in args:
         shorter = values.parse_time_ns(args["shorter"])
         assert isinstance(shorter, int)
-        assert timing(keepalive=shorter // MS, deadtime=deadtime, initdead=86400_000)[2] == []
-        assert timing(keepalive=shorter // MS + 1, deadtime=deadtime, initdead=86400_000)[2] != []
+        assert resolve_timing(keepalive=shorter // MS, deadtime=deadtime, initdead=86400_000)[2] == []
+        assert resolve_timing(keepalive=shorter // MS + 1, deadtime=deadtime, initdead=86400_000)[2] != []
 
 
 @pytest.mark.parametrize(
@@ -304,21 +313,24 @@ def test_the_offered_values_are_accepted_and_the_next_ones_are_not(keepalive: in
         ("stonith_host = * baytech secret", "refused-stonith"),
     ],
 )
-def test_the_rest_of_the_bounds(line: str, code: str) -> None:
+def test_invalid_or_out_of_range_value_is_reported_with_its_code(line: str, code: str) -> None:
     assert codes(NODES + line + "\n") == [(2 + len(line.split("\n")), code)]
 
 
-def test_a_fenced_secret_does_not_show() -> None:
+def test_stonith_password_is_not_in_the_parse_result() -> None:
     for line in ("stonith_host * baytech 10.0.0.3 me hunter2", "stonith_host=* baytech 10.0.0.3 me hunter2"):
         assert "hunter2" not in repr(ha_cf.parse(NODES + line + "\n"))
 
 
-def test_media_of_every_kind_on_one_port() -> None:
-    parsed = read(
+def test_bcast_ipv6_and_serial_links_are_parsed() -> None:
+    parsed = parse_valid(
         "node a b\nudpport 695\nudp eth0\nbcast eth1 eth2\nucast6 eth0 fe80:0::2%eth0\nucast6 eth0 FD00::2\n"
         "mcast6 eth1 ff15:0::694 694 2 1\nbaud 115200\nserial /dev/ttyS0 /dev/ttyUSB0\n"
     )
-    assert [(o.name, o.media, o.device, o.target, o.port, o.ttl, o.loop, o.baud) for o in parsed.links] == [
+    assert [
+        (link.name, link.media, link.device, link.target, link.port, link.ttl, link.loop, link.baud)
+        for link in parsed.links
+    ] == [
         ("eth0", Media.BCAST, "eth0", "", 695, 1, False, 0),
         ("eth1", Media.BCAST, "eth1", "", 695, 1, False, 0),
         ("eth2", Media.BCAST, "eth2", "", 695, 1, False, 0),

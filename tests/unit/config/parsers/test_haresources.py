@@ -1,4 +1,4 @@
-"""haresources as heartbeat reads it: lines, addresses, names, and what a group weighs."""
+"""Test haresources parsing: continuation lines, addresses, names, exclusivity and checks across files."""
 
 from __future__ import annotations
 
@@ -10,27 +10,27 @@ from hbcore.config.parsers.ha_cf import parse as parse_ha_cf
 from hbcore.config.parsers.hbcore_yaml import parse as parse_yaml
 from hbcore.config.syntax import address
 from hbcore.config.syntax.values import ParseFailure
-from hbcore.model.config import Address, Severity, Weight
+from hbcore.model.config import Address, Severity
 from hbcore.model.heartbeat import MAX_NAME
 
 HA_CF = "node node1 node2\nmcast eth0 225.0.0.1 694 1 0\nping 10.0.0.254\n"
 
 
-def read(text: str) -> tuple[haresources.GroupLine, ...]:
+def parse_valid(text: str) -> tuple[haresources.GroupLine, ...]:
     groups, problems = haresources.parse(text)
     assert [p for p in problems if p.severity is Severity.ERROR] == []
     return groups
 
 
 def codes(text: str, ha_cf: str = HA_CF, yaml: str = "schema: 1\n") -> list[tuple[str, int, str]]:
-    """Problems of the files together."""
+    """Parse and cross-check the three files; return each problem as (file, line, code)."""
     ha, ha_problems = parse_ha_cf(ha_cf)
     groups, problems = haresources.parse(text)
-    said, yaml_problems = parse_yaml(yaml)
-    failed = [any(p.severity is Severity.ERROR for p in found) for found in (ha_problems, problems)]
-    _, crossed = assemble(ParsedFiles(ha, groups, said, *failed))
-    every = (*ha_problems, *problems, *yaml_problems, *crossed)
-    return [(p.location.file, p.location.line, p.code) for p in every]
+    settings, yaml_problems = parse_yaml(yaml)
+    failed = [any(p.severity is Severity.ERROR for p in file_problems) for file_problems in (ha_problems, problems)]
+    _, cross_problems = assemble(ParsedFiles(ha, groups, settings, *failed))
+    all_problems = (*ha_problems, *problems, *yaml_problems, *cross_problems)
+    return [(p.location.file, p.location.line, p.code) for p in all_problems]
 
 
 @pytest.mark.parametrize(
@@ -54,7 +54,7 @@ def codes(text: str, ha_cf: str = HA_CF, yaml: str = "schema: 1\n") -> list[tupl
         ("fd00::/127", Address("fd00::", 127)),
     ],
 )
-def test_addresses(spec: str, expected: Address) -> None:
+def test_valid_address_is_parsed(spec: str, expected: Address) -> None:
     assert address.parse(spec) == expected
 
 
@@ -81,19 +81,19 @@ def test_addresses(spec: str, expected: Address) -> None:
         ("255.255.255.255", "ipv4-nobody"),
     ],
 )
-def test_addresses_refused(spec: str, code: str) -> None:
-    read = address.parse(spec)
-    assert isinstance(read, ParseFailure)
-    assert read.code == code
+def test_invalid_address_is_rejected_with_its_code(spec: str, code: str) -> None:
+    result = address.parse(spec)
+    assert isinstance(result, ParseFailure)
+    assert result.code == code
 
 
 @pytest.mark.parametrize("word", ["1.2.3.4", "1.2.3.4.5", "300.1.2.3x", "1.2.3.4/24/eth0", "1.2.3"])
-def test_what_heartbeat_takes_for_an_address(word: str) -> None:
+def test_word_that_heartbeat_treats_as_an_address_looks_like_ipv4(word: str) -> None:
     assert address.looks_like_ipv4(word)
 
 
 @pytest.mark.parametrize("word", ["httpd", "a1.2.3.4", "Filesystem::1.2.3.4:/x", "bind9", "1.2", "v1.2.3"])
-def test_what_heartbeat_does_not_take_for_an_address(word: str) -> None:
+def test_script_name_does_not_look_like_ipv4(word: str) -> None:
     assert not address.looks_like_ipv4(word)
 
 
@@ -108,8 +108,8 @@ def test_what_heartbeat_does_not_take_for_an_address(word: str) -> None:
         ("2001:db8:0:0:0:0:0:5", "IPv6addr", ()),
     ],
 )
-def test_what_follows_ipv6addr_is_read_whole(word: str, kind: str, args: tuple[str, ...]) -> None:
-    (group,) = read(f"node1 {word} httpd\n")
+def test_ipv6_address_is_not_split_at_double_colons(word: str, kind: str, args: tuple[str, ...]) -> None:
+    (group,) = parse_valid(f"node1 {word} httpd\n")
     address = group.resources[0]
     assert (address.kind, address.args, address.agent) == (kind, args, "address")
     assert (group.name, address.name, address.address and address.address.ip) == ("2001:db8::5",) * 3
@@ -117,47 +117,47 @@ def test_what_follows_ipv6addr_is_read_whole(word: str, kind: str, args: tuple[s
 
 
 @pytest.mark.parametrize("word", ["fade::x", "faded::1", "abcdef::0", "dead::beef-x"])
-def test_scripts_with_names_of_hexadecimal_letters_stay_scripts(word: str) -> None:
-    assert read(f"node1 10.0.0.1 {word}\n")[0].resources[1].agent == "script"
+def test_script_with_hexadecimal_name_is_not_an_ipv6_address(word: str) -> None:
+    assert parse_valid(f"node1 10.0.0.1 {word}\n")[0].resources[1].agent == "script"
 
 
-def test_lines_go_on_behind_a_backslash() -> None:
+def test_backslash_continues_a_line() -> None:
     text = "# groups\n\nNODE1 10.0.0.1 \\\n\tFilesystem::/dev/sdb1::/srv::ext4,ro\\\n  httpd # web\n"
     text += "node2  10.0.0.2\t named\r\n"
-    first, second = read(text)
+    first, second = parse_valid(text)
     assert (first.node, first.line, first.resource_lines) == ("node1", 3, (3, 4, 5))
     assert [r.kind for r in first.resources] == ["IPaddr", "Filesystem", "httpd"]
     assert first.resources[1].args == ("/dev/sdb1", "/srv", "ext4,ro")
     assert (second.node, second.resource_lines) == ("node2", (6, 6))
 
 
-def test_a_comment_in_a_continued_line_is_warned_of() -> None:
+def test_comment_on_a_continued_line_gives_a_warning() -> None:
     assert codes("node1 10.0.0.1 \\\n  httpd # web\n") == [("haresources", 2, "continuation-comment")]
     assert codes("node1 10.0.0.1 httpd # web\n") == []
 
 
-def test_one_fault_in_a_continued_group_is_one_line() -> None:
-    """What is left of a faulty group is not read as groups of its own."""
+def test_error_in_a_continued_group_is_reported_once() -> None:
+    """The remaining lines of the invalid group must not be parsed as new groups."""
     assert codes("node1 10.0.0.1 \\\n  ht\u00a0tpd \\\n  named\nnode2 10.0.0.2\n") == [("haresources", 2, "odd-blank")]
     assert codes("node1 10.0.0.1\u00a0 \\\n  httpd \\\n  named\nnode2 10.0.0.2\n") == [("haresources", 1, "odd-blank")]
     assert codes("node1 10.0.0.1 \\ \n  httpd\nnode2 10.0.0.2\n") == [("haresources", 1, "continuation-then-blank")]
     assert codes("node1 10.0.0.1 \\\n\nnode2 10.0.0.2\n") == [("haresources", 1, "continuation-open")]
 
 
-def test_faulty_nodes_are_not_told_again_by_every_group() -> None:
+def test_node_list_error_is_not_repeated_for_each_group() -> None:
     assert codes("node1 10.0.0.1\nnode2 10.0.0.2\n", HA_CF.replace("node1 node2", "node1")) == [
         ("ha.cf", 1, "node-alone")
     ]
 
 
-def test_names() -> None:
+def test_group_and_resource_names_include_arguments_when_ambiguous() -> None:
     text = (
         "node1 10.0.0.1/24 IPaddr2::10.0.0.2/24 Filesystem::/dev/a::/a::ext4 Filesystem::/dev/b::/b::ext4 mysql\n"
         "node1 Filesystem::/dev/c::/c::ext4 named\n"
         "node2 Filesystem::/dev/d::/d::ext4\n"
         "node2 IPaddr::10.0.0.3/24/eth0 httpd\n"
     )
-    groups = read(text)
+    groups = parse_valid(text)
     assert [g.name for g in groups] == [
         "10.0.0.1",
         "Filesystem::/dev/c",
@@ -177,50 +177,53 @@ def test_names() -> None:
     ]
 
 
-def test_a_single_first_script_is_known_by_its_word_alone() -> None:
-    assert [g.name for g in read("node1 Filesystem::/dev/a::/a::ext4 mysql\nnode2 httpd\n")] == ["Filesystem", "httpd"]
+def test_group_with_unique_first_script_is_named_without_arguments() -> None:
+    assert [g.name for g in parse_valid("node1 Filesystem::/dev/a::/a::ext4 mysql\nnode2 httpd\n")] == [
+        "Filesystem",
+        "httpd",
+    ]
 
 
-def test_long_names_are_bounded_and_stay_unique() -> None:
+def test_long_names_are_truncated_and_stay_unique() -> None:
     long = "/very/long" * 10
     text = f"node1 Filesystem::{long}::/a\nnode2 Filesystem::{long}::/b\n"
-    names = [g.name for g in read(text)]
+    names = [g.name for g in parse_valid(text)]
     assert len(set(names)) == 2
     assert all(len(name.encode()) <= MAX_NAME for name in names)
 
 
 @pytest.mark.parametrize(
-    "resources, weight, of",
+    "resources, exclusive, of",
     [
-        ("10.0.0.1", Weight.LIGHT, "10.0.0.1"),
-        ("IPv6addr::2001:db8::5/64", Weight.LIGHT, "2001:db8::5"),
-        ("10.0.0.1 httpd MailTo::a@b.c", Weight.LIGHT, "10.0.0.1"),
-        ("10.0.0.1 mysql httpd", Weight.HEAVY, "mysql"),
-        ("Filesystem::/dev/a::/a 10.0.0.1", Weight.HEAVY, "Filesystem"),
-        ("10.0.0.1 frobnicator", Weight.HEAVY, "frobnicator"),
+        ("10.0.0.1", False, "10.0.0.1"),
+        ("IPv6addr::2001:db8::5/64", False, "2001:db8::5"),
+        ("10.0.0.1 httpd MailTo::a@b.c", False, "10.0.0.1"),
+        ("10.0.0.1 mysql httpd", True, "mysql"),
+        ("Filesystem::/dev/a::/a 10.0.0.1", True, "Filesystem"),
+        ("10.0.0.1 frobnicator", True, "frobnicator"),
     ],
 )
-def test_weights(resources: str, weight: Weight, of: str) -> None:
-    config, _ = assemble(ParsedFiles(parse_ha_cf(HA_CF)[0], read(f"node2 {resources}\n")))
+def test_exclusivity_is_inferred_from_resources(resources: str, exclusive: bool, of: str) -> None:
+    config, _ = assemble(ParsedFiles(parse_ha_cf(HA_CF)[0], parse_valid(f"node2 {resources}\n")))
     assert config is not None
     (group,) = config.groups
-    assert (group.weight, group.weight_of, group.prefer) == (weight, of, ("node2", "node1"))
+    assert (group.exclusive, group.exclusive_source, group.prefer) == (exclusive, of, ("node2", "node1"))
     assert (group.location.file, group.location.line) == ("haresources", 1)
 
 
-def test_a_tag_decides() -> None:
-    tags, _ = parse_yaml("schema: 1\ngroups:\n  2001:db8::5: {weight: light}\n  named:\n    weight: heavy\n")
-    groups = read("node1 2001:db8::5/64 frobnicator\nnode2 named\n")
-    config, problems = assemble(ParsedFiles(parse_ha_cf(HA_CF)[0], groups, tags))
+def test_hbcore_yaml_overrides_inferred_exclusivity() -> None:
+    settings, _ = parse_yaml("schema: 1\ngroups:\n  2001:db8::5: {exclusive: false}\n  named:\n    exclusive: true\n")
+    groups = parse_valid("node1 2001:db8::5/64 frobnicator\nnode2 named\n")
+    config, problems = assemble(ParsedFiles(parse_ha_cf(HA_CF)[0], groups, settings))
     assert problems == ()
     assert config is not None
-    assert [(g.weight, g.weight_why, g.weight_of) for g in config.groups] == [
-        (Weight.LIGHT, "weight-tagged", "hbcore.yaml:3"),
-        (Weight.HEAVY, "weight-tagged", "hbcore.yaml:5"),
+    assert [(g.exclusive, g.exclusive_reason, g.exclusive_source) for g in config.groups] == [
+        (False, "weight-tagged", "hbcore.yaml:3"),
+        (True, "weight-tagged", "hbcore.yaml:5"),
     ]
 
 
-def test_what_groups_share_is_warned_of() -> None:
+def test_script_shared_by_two_groups_gives_a_warning() -> None:
     assert codes("node1 10.0.0.1 httpd\nnode2 10.0.0.2 httpd\n") == [("haresources", 2, "script-shared")]
     assert codes("node1 10.0.0.1 Filesystem::/a::/b\nnode2 10.0.0.2 Filesystem::/c::/d\n") == []
 
@@ -247,35 +250,38 @@ def test_what_groups_share_is_warned_of() -> None:
         ("node1 httpd'", "quotes"),
     ],
 )
-def test_the_rest_of_the_bounds(text: str, code: str) -> None:
+def test_invalid_or_oversized_group_is_reported_with_its_code(text: str, code: str) -> None:
     assert codes(text + "\n") == [("haresources", 1, code)]
 
 
-def test_the_number_of_groups_is_bounded() -> None:
+def test_too_many_groups_are_rejected() -> None:
     assert codes("".join(f"node1 s{n}\n" for n in range(65))) == [("haresources", 65, "group-many")]
 
 
-def test_no_password_is_in_a_name() -> None:
-    """Every viewer sees names, and so does the network."""
-    (group,) = read(
+def test_resource_names_contain_no_passwords() -> None:
+    """Names are visible to every viewer and are sent over the network."""
+    (group,) = parse_valid(
         "n ocf:heartbeat:mysql::passwd=a1::user=x ocf:heartbeat:mysql::passwd=b2::user=y db::s::c3 db::t::d4\n"
     )
     assert [r.name for r in group.resources] == [
-        "ocf:heartbeat:mysql::user=x", "ocf:heartbeat:mysql::user=y", "db::s", "db::t"
-    ]  # fmt: skip
-    (group,) = read("n ocf:heartbeat:mysql::passwd=a1 ocf:heartbeat:mysql::passwd=b2\n")
+        "ocf:heartbeat:mysql::user=x",
+        "ocf:heartbeat:mysql::user=y",
+        "db::s",
+        "db::t",
+    ]
+    (group,) = parse_valid("n ocf:heartbeat:mysql::passwd=a1 ocf:heartbeat:mysql::passwd=b2\n")
     assert [r.name for r in group.resources] == ["ocf:heartbeat:mysql::1", "ocf:heartbeat:mysql::2"]
 
 
-def test_names_that_look_alike_on_the_wire_are_refused() -> None:
+def test_group_names_with_colliding_digests_are_rejected() -> None:
     assert codes("node1 svc1f83d\nnode2 d-172798-x3\n") == [("haresources", 2, "group-digest")]
 
 
-def test_no_group_is_warned_of() -> None:
+def test_file_without_groups_gives_a_warning() -> None:
     assert codes("# nothing yet\n") == [("haresources", 0, "no-group")]
 
 
-def test_the_peers_own_address_is_no_virtual_one() -> None:
+def test_peer_link_address_is_rejected_as_a_vip() -> None:
     assert codes("node1 10.0.0.2/24 httpd\n", HA_CF + "ucast eth1 10.0.0.2\n") == [("haresources", 1, "vip-is-link")]
 
 
@@ -290,31 +296,33 @@ def test_the_peers_own_address_is_no_virtual_one() -> None:
         ("schema: 1\ntwo_node: fenced\n", 2, "yaml-key-later"),
         ("schema: 1\ngruops: {}\n", 2, "yaml-key-unknown"),
         ("schema: 1\ngroups: [a]\n", 2, "yaml-not-mapping"),
-        ("schema: 1\ngroups:\n  10.0.0.1: heavy\n", 3, "yaml-short-weight"),
+        ("schema: 1\ngroups:\n  10.0.0.1: exclusive\n", 3, "yaml-not-mapping"),
         ("schema: 1\ngroups:\n  10.0.0.1: {name: 10.0.0.2}\n", 3, "yaml-title"),
         ("schema: 1\ngroups:\n  10.0.0.1: medium\n", 3, "yaml-not-mapping"),
-        ("schema: 1\ngroups:\n  10.0.0.1:\n    weight: medium\n", 4, "yaml-choice"),
+        ("schema: 1\ngroups:\n  10.0.0.1:\n    exclusive: light\n", 4, "yaml-not-boolean"),
+        ("schema: 1\ngroups:\n  10.0.0.1:\n    exclusive:\n", 4, "yaml-not-boolean"),
+        ("schema: 1\ngroups:\n  10.0.0.1:\n    exclusive: [false]\n", 4, "yaml-not-boolean"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    apart: mail\n", 4, "related-group"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    after: 10.0.0.1\n", 4, "related-itself"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    together: {a: b}\n", 4, "related-word"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    takeover: later\n", 4, "yaml-choice"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    takeover: after tea\n", 4, "time-bad"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    takeover: after 5 parsecs\n", 4, "time-bad"),
-        ("schema: 1\ngroups:\n  10.0.0.1:\n    wieght: heavy\n", 4, "yaml-key-unknown"),
-        ("schema: 1\ngroups:\n  10.0.0.2: {weight: heavy}\n", 3, "yaml-group-near"),
-        ("schema: 1\ngroups:\n\t10.0.0.1: {weight: heavy}\n", 3, "yaml-syntax"),
-        ("schema: 1\ngroups: {a: &x {weight: heavy}, b: *x}\n", 2, "yaml-too-clever"),
+        ("schema: 1\ngroups:\n  10.0.0.1:\n    exlcusive: true\n", 4, "yaml-key-unknown"),
+        ("schema: 1\ngroups:\n  10.0.0.2: {exclusive: true}\n", 3, "yaml-group-near"),
+        ("schema: 1\ngroups:\n\t10.0.0.1: {exclusive: true}\n", 3, "yaml-syntax"),
+        ("schema: 1\ngroups: {a: &x {exclusive: true}, b: *x}\n", 2, "yaml-too-clever"),
         ("schema: 1\ngroups: " + "[" * 5000 + "\n", 2, "yaml-too-clever"),
         ("schema: 1\n# b\x00d\n", 2, "yaml-character"),
         ("schema: 1\n# b\udcf6d\n", 2, "not-utf8"),
-        ("schema: 1\ngroups:\n  ? [a]\n  : {weight: heavy}\n", 3, "yaml-key-not-word"),
+        ("schema: 1\ngroups:\n  ? [a]\n  : {exclusive: true}\n", 3, "yaml-key-not-word"),
     ],
 )
-def test_yaml_mistakes(yaml: str, line: int, code: str) -> None:
+def test_invalid_yaml_is_reported_with_line_and_code(yaml: str, line: int, code: str) -> None:
     assert codes("node1 10.0.0.1 httpd\n", yaml=yaml) == [("hbcore.yaml", line, code)]
 
 
-def test_yaml_tags_make_no_objects() -> None:
+def test_yaml_tags_do_not_construct_python_objects() -> None:
     assert codes("node1 10.0.0.1 httpd\n", yaml="schema: !!python/object/apply:os.getpid []\n") == [
         ("hbcore.yaml", 1, "yaml-schema")
     ]

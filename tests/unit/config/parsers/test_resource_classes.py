@@ -1,4 +1,4 @@
-"""Resources of haresources that name their class: OCF agents, systemd units, LSB scripts."""
+"""Test haresources entries with an explicit class: OCF agents, systemd units and LSB scripts."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ import pytest
 from hbcore.config.exclusivity import classify_group
 from hbcore.config.parsers import haresources
 from hbcore.config.parsers.haresources import format_resource
-from hbcore.model.config import Resource, Weight
+from hbcore.model.config import Resource
 
 
-def resource(word: str) -> Resource:
+def parse_resource(word: str) -> Resource:
     (group,), problems = haresources.parse(f"node1 {word}\n")
     assert problems == ()
-    (found,) = group.resources
-    return found
+    (parsed,) = group.resources
+    return parsed
 
 
 @pytest.mark.parametrize(
@@ -34,27 +34,27 @@ def resource(word: str) -> Resource:
         ("httpd", Resource("httpd", "script", "httpd")),
     ],
 )
-def test_each_class_as_it_is_written(word: str, expected: Resource) -> None:
-    assert resource(word) == expected
+def test_each_resource_class_is_parsed(word: str, expected: Resource) -> None:
+    assert parse_resource(word) == expected
 
 
 @pytest.mark.parametrize(
     "word", ["ocf:heartbeat:Filesystem::device=/dev/sdb1", "systemd:apache2.service", "lsb:mydb::x"]
 )
-def test_it_is_written_back_as_it_was(word: str) -> None:
-    assert format_resource(resource(word)) == word
+def test_formatted_resource_round_trips(word: str) -> None:
+    assert format_resource(parse_resource(word)) == word
 
 
 @pytest.mark.parametrize(
-    ("word", "weight"),
+    ("word", "exclusive"),
     [
-        ("systemd:apache2", Weight.LIGHT),
-        ("ocf:heartbeat:apache", Weight.LIGHT),
-        ("lsb:nginx", Weight.LIGHT),
-        ("systemd:mariadb", Weight.HEAVY),
-        ("ocf:heartbeat:Filesystem::device=/dev/sdb1", Weight.HEAVY),
-        ("apache2.socket", Weight.HEAVY),
+        ("systemd:apache2", False),
+        ("ocf:heartbeat:apache", False),
+        ("lsb:nginx", False),
+        ("systemd:mariadb", True),
+        ("ocf:heartbeat:Filesystem::device=/dev/sdb1", True),
+        ("apache2.socket", True),
     ],
 )
-def test_what_is_light_is_so_in_every_class(word: str, weight: Weight) -> None:
-    assert classify_group([resource(word)])[0] is weight
+def test_exclusivity_is_inferred_for_every_resource_class(word: str, exclusive: bool) -> None:
+    assert classify_group([parse_resource(word)])[0] is exclusive

@@ -1,4 +1,4 @@
-"""How each resource is looked after, as hbcore.yaml says it."""
+"""Test resource policies and the `takeover` and `failback` settings in hbcore.yaml."""
 
 from __future__ import annotations
 
@@ -8,37 +8,39 @@ from hbcore.model.config import DEFAULT_RESOURCE_POLICY, MANUAL_TAKEOVER, SECOND
 from tests.support.config.profiles import config_errors, parse_valid
 
 
-def cares(yaml: str, groups: str = "node1 10.0.0.1 httpd mysql\n") -> list[ResourcePolicy]:
+def parse_policies(yaml: str, groups: str = "node1 10.0.0.1 httpd mysql\n") -> list[ResourcePolicy]:
     (group,) = parse_valid("", yaml, groups).groups
     return [r.policy for r in group.resources if r.address is None]
 
 
-def tagged(care: str) -> str:
-    return f"groups:\n  10.0.0.1:\n    weight: light\n    resources:\n      httpd: {care}\n"
+def yaml_with_policy(policy: str) -> str:
+    return f"groups:\n  10.0.0.1:\n    exclusive: false\n    resources:\n      httpd: {policy}\n"
 
 
-def test_what_is_said_counts_and_the_rest_is_as_it_ever_is() -> None:
-    httpd, mysql = cares(tagged("{monitor: 30, stop: 120, status: 500ms, restarts: 0, forget: 3600, on_fail: move}"))
+def test_policy_applies_to_its_resource_and_others_keep_defaults() -> None:
+    httpd, mysql = parse_policies(
+        yaml_with_policy("{monitor: 30, stop: 120, status: 500ms, restarts: 0, failure_timeout: 3600, on_fail: move}")
+    )
     assert httpd == ResourcePolicy(30 * SECOND, 60 * SECOND, 120 * SECOND, SECOND // 2, 0, 3600 * SECOND, OnFail.MOVE)
     assert mysql == DEFAULT_RESOURCE_POLICY
 
 
-def test_a_resource_that_is_never_asked() -> None:
-    assert cares(tagged("{monitor: never}"))[0] == ResourcePolicy(monitor_ns=0)
+def test_monitor_never_disables_monitoring() -> None:
+    assert parse_policies(yaml_with_policy("{monitor: never}"))[0] == ResourcePolicy(monitor_ns=0)
 
 
-def test_care_alone_is_enough_for_a_group_to_be_named() -> None:
-    assert cares("groups:\n  10.0.0.1:\n    resources: {mysql: {start: 300}}\n")[1].start_ns == 300 * SECOND
+def test_group_entry_with_only_a_resource_policy_is_accepted() -> None:
+    assert parse_policies("groups:\n  10.0.0.1:\n    resources: {mysql: {start: 300}}\n")[1].start_ns == 300 * SECOND
 
 
-def test_care_is_part_of_the_definition_and_none_leaves_it_as_it_was() -> None:
+def test_only_a_non_default_policy_changes_the_group_digest() -> None:
     def digest(yaml: str) -> int:
         (group,) = parse_valid("", yaml, "node1 10.0.0.1 httpd mysql\n").groups
         return group.digest()
 
-    plain = digest("groups:\n  10.0.0.1: {weight: light}\n")
-    assert digest(tagged("{monitor: 10}")) == plain, "said, and as it ever is"
-    assert digest(tagged("{monitor: 11}")) != plain != digest(tagged("{on_fail: ignore}"))
+    plain = digest("groups:\n  10.0.0.1: {exclusive: false}\n")
+    assert digest(yaml_with_policy("{monitor: 10}")) == plain, "an explicit default does not change the digest"
+    assert digest(yaml_with_policy("{monitor: 11}")) != plain != digest(yaml_with_policy("{on_fail: ignore}"))
 
 
 @pytest.mark.parametrize(
@@ -57,15 +59,15 @@ def test_care_is_part_of_the_definition_and_none_leaves_it_as_it_was() -> None:
         ("move", "key: value"),
     ],
 )
-def test_what_is_wrong_is_told_with_its_line(care: str, words: str) -> None:
-    (text,) = config_errors("", tagged(care), "node1 10.0.0.1 httpd mysql\n")
+def test_invalid_policy_is_reported_with_its_line_number(care: str, words: str) -> None:
+    (text,) = config_errors("", yaml_with_policy(care), "node1 10.0.0.1 httpd mysql\n")
     assert text.startswith("hbcore.yaml:6: ") and words in text, text
 
 
-def test_a_resource_the_group_has_not_is_told_with_the_nearest() -> None:
+def test_policy_for_unknown_resource_or_address_is_rejected() -> None:
     yaml = "groups:\n  10.0.0.1:\n    resources:\n      htpd: {monitor: 30}\n      10.0.0.1: {monitor: 30}\n"
-    near, address = config_errors("", yaml)
-    assert near == "hbcore.yaml:5: error: group 10.0.0.1 has no resource htpd; did you mean httpd?"
+    misspelled, address = config_errors("", yaml)
+    assert misspelled == "hbcore.yaml:5: error: group 10.0.0.1 has no resource htpd; did you mean httpd?"
     assert address.startswith("hbcore.yaml:6: error: 10.0.0.1 is an address")
 
 
@@ -79,14 +81,28 @@ def test_a_resource_the_group_has_not_is_told_with_the_nearest() -> None:
         ("after 1.5h", 5400 * SECOND),
     ],
 )
-def test_when_a_group_is_taken_over(said: str, takeover_ns: int) -> None:
+def test_takeover_setting_is_parsed_as_a_delay(said: str, takeover_ns: int) -> None:
     (group,) = parse_valid("", f"groups: {{10.0.0.1: {{takeover: {said}}}}}\n", "node1 10.0.0.1 httpd\n").groups
     assert group.takeover_delay_ns == takeover_ns
 
 
 @pytest.mark.parametrize(("said", "failback"), [("auto", True), ("manual", False)])
-def test_whether_a_group_goes_home(said: str, failback: bool) -> None:
+def test_group_failback_setting_decides_when_auto_failback_is_off(said: str, failback: bool) -> None:
     config = parse_valid(
         "auto_failback off\n", f"groups: {{10.0.0.1: {{failback: {said}}}}}\n", "node1 10.0.0.1 httpd\n"
     )
     assert config.has_auto_failback(config.groups[0]) is failback
+
+
+@pytest.mark.parametrize(
+    ("options", "line", "replacement"),
+    [
+        ("exclusive: false", 4, "`exclusive: false`"),
+        ("exclusive: true", 4, "`exclusive: true`"),
+        ("weight: [light]", 4, "`exclusive: true`"),
+        ("resources:\n      httpd: {forget: 60}", 5, "`failure_timeout: SECONDS`"),
+    ],
+)
+def test_renamed_key_is_rejected_with_its_replacement(options: str, line: int, replacement: str) -> None:
+    (text,) = config_errors("", f"groups:\n  10.0.0.1:\n    {options}\n")
+    assert text.startswith(f"hbcore.yaml:{line}: error: ") and replacement in text, text

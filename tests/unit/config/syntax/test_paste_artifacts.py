@@ -1,7 +1,4 @@
-"""Pasted text: every foreign character is named by its column, and the line that is offered is a good one.
-
-Must not know how it is found: text in, printed lines out.
-"""
+"""Test that paste artifacts are reported by column, with a corrected line that is valid."""
 
 from __future__ import annotations
 
@@ -19,47 +16,62 @@ from hbcore.config.syntax.paste_artifacts import FOREIGN_COMMENT_MARKS, find_art
 from tests.support.config.invalid_configs import BASE, write_config
 from tests.support.paths import ROOT
 
-FOREIGN = {
-    "\u3000": "ideographic space", "\u00a0": "no-break space", "\u2003": "em space", "\u200b": "zero width space",
-    "\u200d": "zero width joiner", "\ufeff": "zero width no-break space", "\u00ad": "soft hyphen",
-    "\u2028": "line separator", "\u201c": "left double quotation mark", "\u2019": "right single quotation mark",
-    "\u00ab": "left-pointing double angle", "\u2013": "en dash", "\u2014": "em dash", "\u2212": "minus sign",
-    "\u2026": "horizontal ellipsis", "\uff11": "fullwidth digit one", "\uff41": "fullwidth latin small letter a",
-    "\uff0c": "fullwidth comma", "\uff1a": "fullwidth colon", "\uff08": "fullwidth left parenthesis",
-    "\uff03": "fullwidth number sign", "\x07": "control",
-}  # fmt: skip
+ARTIFACTS = {
+    "\u3000": "ideographic space",
+    "\u00a0": "no-break space",
+    "\u2003": "em space",
+    "\u200b": "zero width space",
+    "\u200d": "zero width joiner",
+    "\ufeff": "zero width no-break space",
+    "\u00ad": "soft hyphen",
+    "\u2028": "line separator",
+    "\u201c": "left double quotation mark",
+    "\u2019": "right single quotation mark",
+    "\u00ab": "left-pointing double angle",
+    "\u2013": "en dash",
+    "\u2014": "em dash",
+    "\u2212": "minus sign",
+    "\u2026": "horizontal ellipsis",
+    "\uff11": "fullwidth digit one",
+    "\uff41": "fullwidth latin small letter a",
+    "\uff0c": "fullwidth comma",
+    "\uff1a": "fullwidth colon",
+    "\uff08": "fullwidth left parenthesis",
+    "\uff03": "fullwidth number sign",
+    "\x07": "control",
+}
 
 
-@pytest.mark.parametrize("char", FOREIGN, ids=FOREIGN.get)
+@pytest.mark.parametrize("char", ARTIFACTS, ids=ARTIFACTS.get)
 @pytest.mark.parametrize("parse", [ha_cf.parse, haresources.parse], ids=["ha.cf", "haresources"])
-def test_a_foreign_character_is_named_with_its_column(char: str, parse: object) -> None:
+def test_artifact_is_reported_with_its_name_and_column(char: str, parse: object) -> None:
     assert callable(parse)
     _, problems = parse(f"\tnode1 10.0.0.{char}1\n")
-    told = [line for line in format_problems(problems) if "column 15" in line]
-    assert len(told) == 1 and ":1: " in told[0], format_problems(problems)
-    assert f"U+{ord(char):04X}" in told[0] and FOREIGN[char] in told[0]
-    assert char not in told[0] or char.isprintable()
-    assert re.search(r"write `node1 10\.0\.0\.[^`]*`", told[0])
+    messages = [line for line in format_problems(problems) if "column 15" in line]
+    assert len(messages) == 1 and ":1: " in messages[0], format_problems(problems)
+    assert f"U+{ord(char):04X}" in messages[0] and ARTIFACTS[char] in messages[0]
+    assert char not in messages[0] or char.isprintable()
+    assert re.search(r"write `node1 10\.0\.0\.[^`]*`", messages[0])
 
 
-@pytest.mark.parametrize("char", FOREIGN, ids=FOREIGN.get)
-def test_of_a_line_of_authkeys_only_the_column_is_told(char: str) -> None:
+@pytest.mark.parametrize("char", ARTIFACTS, ids=ARTIFACTS.get)
+def test_authkeys_error_gives_the_column_but_not_the_key(char: str) -> None:
     keys, problems = authkeys.parse(f"auth 1\n1 sha256 geheim{char}nis\n")
-    (told,) = format_problems(problems)
+    (message,) = format_problems(problems)
     assert keys is None
-    assert told.startswith("authkeys:2: error: column 16 ") and "geheim" not in told and char not in told
+    assert message.startswith("authkeys:2: error: column 16 ") and "geheim" not in message and char not in message
 
 
-def test_a_comment_may_hold_anything() -> None:
-    comment = "".join(FOREIGN).replace("\u2028", "") + "中文，说明"
+def test_artifacts_in_comments_are_ignored() -> None:
+    comment = "".join(ARTIFACTS).replace("\u2028", "") + "中文，说明"
     for name, parse in (("ha.cf", ha_cf.parse), ("haresources", haresources.parse)):
         text = "".join(f"{line} # {comment}\n" for line in BASE[name].splitlines())
         assert parse(text)[1] == ()
     assert authkeys.parse(f"# {comment}\nauth 1 # {comment}\n1 sha256 {'ab' * 32}   ## {comment}\n")[1] == ()
 
 
-def test_the_offered_line_mends_a_whole_file(tmp_path: Path) -> None:
-    """As a person would: take what is offered for each line, until nothing is offered any more."""
+def test_applying_suggested_lines_fixes_a_pasted_configuration(tmp_path: Path) -> None:
+    """Apply the suggestions in several rounds, as a user would."""
     pasted = {
         "ha.cf": (
             "\\# 日志\n"
@@ -76,25 +88,25 @@ def test_the_offered_line_mends_a_whole_file(tmp_path: Path) -> None:
     }
     directory = write_config(tmp_path / "ha.d", pasted)
     for _ in range(4):
-        found = load_config(directory)
-        for problem in found.problems:
-            offered = re.search(r"write `(.*)`$", format_problems([problem])[0])
+        loaded = load_config(directory)
+        for problem in loaded.problems:
+            suggestion = re.search(r"write `(.*)`$", format_problems([problem])[0])
             path = directory / problem.location.file
             lines = path.read_text(encoding="utf-8").split("\n")
-            if offered:
-                lines[problem.location.line - 1] = offered[1]
+            if suggestion:
+                lines[problem.location.line - 1] = suggestion[1]
                 path.write_text("\n".join(lines), encoding="utf-8")
-    assert found.config is not None
-    assert found.config.nodes == ("node1", "node2")
-    assert found.config.logfile == "/var/log/ha-log"
-    assert [r.name for r in found.config.groups[0].resources] == ["192.168.100.100", "httpd"]
+    assert loaded.config is not None
+    assert loaded.config.nodes == ("node1", "node2")
+    assert loaded.config.logfile == "/var/log/ha-log"
+    assert [r.name for r in loaded.config.groups[0].resources] == ["192.168.100.100", "httpd"]
 
 
-def test_the_manual_shows_what_is_printed() -> None:
-    shown = (ROOT / "docs/reference/ha.cf.md").read_text(encoding="utf-8")
+def test_manual_quotes_the_actual_messages() -> None:
+    manual = (ROOT / "docs/reference/ha.cf.md").read_text(encoding="utf-8")
     for line in ("node\u00a0node1", "\\#mcast eth0 225.0.0.1 694 1 0", "compression_threshold 2(K)"):
-        (sentence,) = [s for s in format_problems(ha_cf.parse(line)[1]) if s.startswith("ha.cf:1: ")]
-        assert sentence.removeprefix("ha.cf:1: ").removeprefix("error: ") in shown
+        (message,) = [s for s in format_problems(ha_cf.parse(line)[1]) if s.startswith("ha.cf:1: ")]
+        assert message.removeprefix("ha.cf:1: ").removeprefix("error: ") in manual
 
 
 @settings(max_examples=300)
@@ -102,7 +114,7 @@ def test_the_manual_shows_what_is_printed() -> None:
     st.lists(
         st.sampled_from(
             [
-                *FOREIGN,
+                *ARTIFACTS,
                 *FOREIGN_COMMENT_MARKS,
                 "\\#",
                 "\\_",
@@ -120,9 +132,9 @@ def test_the_manual_shows_what_is_printed() -> None:
     ).map("".join),
     st.booleans(),
 )
-def test_what_is_offered_has_no_trace_any_more(raw: str, comments: bool) -> None:
-    found = find_artifact(raw, inline_comments=comments)
-    if found is None or not found.corrected_line:
+def test_corrected_line_has_no_artifacts(raw: str, comments: bool) -> None:
+    artifact = find_artifact(raw, inline_comments=comments)
+    if artifact is None or not artifact.corrected_line:
         return
-    assert 1 <= found.column <= len(raw)
-    assert find_artifact(found.corrected_line, inline_comments=comments) is None
+    assert 1 <= artifact.column <= len(raw)
+    assert find_artifact(artifact.corrected_line, inline_comments=comments) is None

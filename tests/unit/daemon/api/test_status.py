@@ -1,4 +1,4 @@
-"""What the status says where two nodes differ, and of groups with many addresses."""
+"""Test the alarms, timestamps and health in the status that the daemon builds from one simulated engine."""
 
 from __future__ import annotations
 
@@ -17,73 +17,74 @@ from tests.support.daemon.incidents import IncidentCollector
 from tests.support.engine.single_node import SingleNode, non_owner_node, owner_node
 
 
-def where(lone: SingleNode) -> str:
+def mismatched_file(node: SingleNode) -> str:
     (text,) = (
         alarm.text
-        for alarm in build_status(lone.engine, StatusInputs(), lone.now).alarms
+        for alarm in build_status(node.engine, StatusInputs(), node.now).alarms
         if alarm.code == "alarm-config"
     )
     return text.partition("(")[2].partition(")")[0]
 
 
-def test_the_file_is_named_in_which_the_other_node_has_more() -> None:
-    lone = owner_node()
-    same = lone.heartbeat(epoch=4)
-    report = replace(same.heartbeat.report, config_digest=1)
-    (word,) = report.groups
-    another = replace(word, group=word.group + 1)
-    for groups, file in (((word,), "ha.cf"), ((word, another), "haresources")):
-        lone.step(
-            replace(same, heartbeat=replace(same.heartbeat, report=replace(report, groups=groups)), at_ns=lone.now)
+def test_config_mismatch_alarm_names_the_file_that_differs() -> None:
+    node = owner_node()
+    event = node.heartbeat(epoch=4)
+    report = replace(event.heartbeat.report, config_digest=1)
+    (group_report,) = report.groups
+    extra_report = replace(group_report, group=group_report.group + 1)
+    for groups, file in (((group_report,), "ha.cf"), ((group_report, extra_report), "haresources")):
+        node.step(
+            replace(event, heartbeat=replace(event.heartbeat, report=replace(report, groups=groups)), at_ns=node.now)
         )
-        assert where(lone) == file
-        lone.now += 100_000_000
-        same = lone.heartbeat(epoch=4)
+        assert mismatched_file(node) == file
+        node.now += 100_000_000
+        event = node.heartbeat(epoch=4)
 
 
-def test_a_group_there_is_told_since_when_it_is_so() -> None:
-    """Not since when this node last had anything to do with it."""
-    lone, extra = non_owner_node(), StatusInputs()
-    build_status(lone.engine, extra, lone.now)
-    kept = extra.remote_groups["web"] = "failed", lone.engine.state.peer.name, 1000.0
-    (group,) = build_status(lone.engine, extra, lone.now).groups
-    assert group.state == "started" and group.since and group.since > 1000.0, "it changed just now"
-    lone.run(200, lone.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
-    assert build_status(lone.engine, extra, lone.now).groups[0].since == group.since != kept[2]
+def test_remote_group_since_is_the_time_of_its_last_state_change() -> None:
+    node, inputs = non_owner_node(), StatusInputs()
+    build_status(node.engine, inputs, node.now)
+    previous = inputs.remote_groups["web"] = "failed", node.engine.state.peer.name, 1000.0
+    (group,) = build_status(node.engine, inputs, node.now).groups
+    assert group.state == "started" and group.since and group.since > 1000.0, "the state changed just now"
+    node.run(200, node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
+    assert build_status(node.engine, inputs, node.now).groups[0].since == group.since != previous[2]
 
 
-def test_a_link_that_was_silent_before_is_not_why_a_node_is_lost() -> None:
-    """Its power went; what is first in the status is also the first line of a message."""
-    lone = owner_node()
-    lone.engine.state.peer.links["eth1"] = PeerLink("eth1", "ucast")
-    lone.run(3000)
+def test_link_alarm_precedes_node_loss_only_if_all_links_lost_carrier() -> None:
+    """Otherwise the peer probably lost power. The first alarm is also the first line of the notification."""
+    node = owner_node()
+    node.engine.state.peer.links["eth1"] = PeerLink("eth1", "ucast")
+    node.run(3000)
     unplugged = {name: ("link-no-carrier", {"device": name}) for name in ("eth0", "eth1")}
     for causes, first in (
         ({"eth1": unplugged["eth1"]}, "alarm-lost"),
         ({**unplugged, "eth0": ("link-none-comes", {"port": "694"})}, "alarm-lost"),
         (unplugged, "alarm-unheard"),
     ):
-        now = build_status(lone.engine, StatusInputs(link_causes=causes), lone.now)
-        assert now.alarms[0].code == first and "alarm-unheard" in [alarm.code for alarm in now.alarms]
-        ((_, told),) = IncidentCollector().observe(now, 5)
-        assert told.alarms[0].code == first
+        status = build_status(node.engine, StatusInputs(link_causes=causes), node.now)
+        assert status.alarms[0].code == first and "alarm-unheard" in [alarm.code for alarm in status.alarms]
+        ((_, incident),) = IncidentCollector().observe(status, 5)
+        assert incident.alarms[0].code == first
 
 
 @pytest.mark.parametrize(
     ("count", "text"), [(0, ""), (1, "a0"), (6, "a0, a1, a2, a3, a4, a5"), (80, "a0, a1, a2, a3, ..., a79 (80)")]
 )
-def test_a_sentence_bears_a_few_names(count: int, text: str) -> None:
+def test_long_name_list_is_abbreviated(count: int, text: str) -> None:
     assert abbreviate_names([f"a{n}" for n in range(count)]) == text
 
 
 def healthy_owner(alarm_flags: int = 0, state: GroupRunState = GroupRunState.STOPPED) -> SingleNode:
-    """Return the owner of a pair whose peer sends these flags and this state of the group."""
-    lone = owner_node()
-    beat = lone.heartbeat(epoch=4, state=state)
-    lone.step(
-        replace(beat, heartbeat=replace(beat.heartbeat, report=replace(beat.heartbeat.report, alarm_flags=alarm_flags)))
+    """Return the owner in a two-node cluster whose peer reports these alarm flags and this group state."""
+    node = owner_node()
+    event = node.heartbeat(epoch=4, state=state)
+    node.step(
+        replace(
+            event, heartbeat=replace(event.heartbeat, report=replace(event.heartbeat.report, alarm_flags=alarm_flags))
+        )
     )
-    return lone
+    return node
 
 
 @pytest.mark.parametrize(
@@ -100,14 +101,14 @@ def test_real_servers_decide_health_on_both_nodes(
     servers: list[Any], serving: bool, expected: str, alert_s: int | None
 ) -> None:
     service = LvsService(place="10.0.0.1:80", servers=[LvsServer(place="10.0.0.2:80", state=s) for s in servers])
-    lone, extra = healthy_owner(), StatusInputs(directors={"lb.cf": LvsDirector(serving=serving, services=[service])})
-    status = build_status(lone.engine, extra, lone.now)
+    owner, inputs = healthy_owner(), StatusInputs(directors={"lb.cf": LvsDirector(serving=serving, services=[service])})
+    status = build_status(owner.engine, inputs, owner.now)
     assert evaluate_health(status).state == expected
     sent = IncidentCollector().observe(
         replace(status, nodes=sorted(status.nodes, key=lambda node: node.heard != "self")), 70
     )
     assert [second - 1 for second, _ in sent] == ([alert_s] if alert_s else [])
-    peer = healthy_owner(compute_alarm_flags(lone.engine.state, extra, lone.now))
+    peer = healthy_owner(compute_alarm_flags(owner.engine.state, inputs, owner.now))
     assert evaluate_health(build_status(peer.engine, StatusInputs(), peer.now)).state == expected
 
 
@@ -115,11 +116,11 @@ def test_real_servers_decide_health_on_both_nodes(
     "extra", [StatusInputs(disk_probed=False), StatusInputs(fencing_probed=False), StatusInputs(directors={"f": None})]
 )
 def test_unverified_precondition_is_unknown(extra: StatusInputs) -> None:
-    lone = healthy_owner()
-    assert evaluate_health(build_status(lone.engine, extra, lone.now)).state == "unknown"
+    node = healthy_owner()
+    assert evaluate_health(build_status(node.engine, extra, node.now)).state == "unknown"
 
 
 def test_group_that_also_runs_on_the_peer_is_critical() -> None:
-    lone = healthy_owner(state=GroupRunState.STARTED)
-    result = evaluate_health(build_status(lone.engine, StatusInputs(), lone.now))
+    node = healthy_owner(state=GroupRunState.STARTED)
+    result = evaluate_health(build_status(node.engine, StatusInputs(), node.now))
     assert (result.state, result.problems[0].code) == ("critical", "alarm-duplicate")

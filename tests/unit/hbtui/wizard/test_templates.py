@@ -1,4 +1,4 @@
-"""The group form's words: what is read from the files is written the same, and each template makes a right group."""
+"""Test the group wizard's data model: resource specs, templates and the hbctl arguments that a form produces."""
 
 from __future__ import annotations
 
@@ -27,94 +27,128 @@ from hbtui.wizard.templates import KINDS, TEMPLATES
         ("ocf:heartbeat:Dummy::state=", "other"),
     ],
 )
-def test_a_word_comes_out_as_it_went_in(word: str, kind: str) -> None:
-    part = templates.parse_spec(word)
-    assert (part.kind.key, part.spec) == (kind, word)
+def test_resource_spec_round_trips_through_the_form(word: str, kind: str) -> None:
+    resource = templates.parse_spec(word)
+    assert (resource.kind.key, resource.spec) == (kind, word)
 
 
-def test_the_templates_make_what_an_administrator_would_have_written() -> None:
-    given = {"address": "10.0.0.5", "device": "/dev/sdb1", "service": "systemd:apache2", "word": "httpd",
-             "servers": "10.0.0.11, 10.0.0.12"}  # fmt: skip
-    made = {}
-    for one in TEMPLATES:
-        parts = [templates.new_resource(kind) for kind in one.kinds]
-        for part in parts:
-            part.values.update({key: value for key, value in given.items() if key in part.values})
-        made[one.key] = GroupFormData("", parts, {"home": "", "note": "the shop"}).args
-    assert made["web"] == ["add", "10.0.0.5", "systemd:apache2", "--note", "the shop"]
-    assert made["balancer"] == [
-        "add", "10.0.0.5", "ldirectord::ldirectord.cf", "--note", "the shop", "--servers", "10.0.0.11, 10.0.0.12",
-    ]  # fmt: skip
-    assert made["web-database"][1:5] == [
-        "10.0.0.5", "Filesystem::/dev/sdb1::/srv/data::ext4",
+def test_templates_produce_the_expected_add_arguments() -> None:
+    values = {
+        "address": "10.0.0.5",
+        "device": "/dev/sdb1",
+        "service": "systemd:apache2",
+        "word": "httpd",
+        "servers": "10.0.0.11, 10.0.0.12",
+    }
+    args_by_template = {}
+    for template in TEMPLATES:
+        resources = [templates.new_resource(kind) for kind in template.kinds]
+        for resource in resources:
+            resource.values.update({key: value for key, value in values.items() if key in resource.values})
+        args_by_template[template.key] = GroupFormData("", resources, {"prefer": "", "note": "the shop"}).args
+    assert args_by_template["web"] == ["add", "10.0.0.5", "systemd:apache2", "--note", "the shop"]
+    assert args_by_template["balancer"] == [
+        "add",
+        "10.0.0.5",
+        "ldirectord::ldirectord.cf",
+        "--note",
+        "the shop",
+        "--servers",
+        "10.0.0.11, 10.0.0.12",
+    ]
+    assert args_by_template["web-database"][1:5] == [
+        "10.0.0.5",
+        "Filesystem::/dev/sdb1::/srv/data::ext4",
         "ocf:heartbeat:mysql::datadir=/srv/data/mysql::log=/var/log/mysql.log",
         "systemd:apache2",
-    ]  # fmt: skip
+    ]
 
 
-def test_a_changed_group_is_said_by_what_differs() -> None:
+def test_edit_arguments_contain_only_the_changes() -> None:
     before = ["10.0.0.5", "Filesystem::/dev/sdb1::/srv::ext4", "httpd"]
-    parts = [templates.parse_spec(word) for word in before]
-    assert GroupFormData("", parts, {}, "10.0.0.5", before).args == ["edit", "10.0.0.5"]
-    parts[1].values["options"] = "noatime"
-    del parts[2]
-    parts.insert(1, templates.new_resource("address"))
-    parts[1].values["address"] = "10.0.0.6"
-    sheet = GroupFormData(
-        "", parts, {"home": "node2", "note": ""}, "10.0.0.5", before, {"home": "node1", "note": "old"}
+    resources = [templates.parse_spec(spec) for spec in before]
+    assert GroupFormData("", resources, {}, "10.0.0.5", before).args == ["edit", "10.0.0.5"]
+    resources[1].values["options"] = "noatime"
+    del resources[2]
+    resources.insert(1, templates.new_resource("address"))
+    resources[1].values["address"] = "10.0.0.6"
+    form = GroupFormData(
+        "", resources, {"prefer": "node2", "note": ""}, "10.0.0.5", before, {"prefer": "node1", "note": "old"}
     )
-    assert sheet.args == [
-        "edit", "10.0.0.5", "--home", "node2", "--note", "", "--drop", "httpd", "--add", "10.0.0.6", "--after",
-        "10.0.0.5", "--set", before[1], f"{before[1]}::noatime",
-    ]  # fmt: skip
-    assert set(KINDS) >= {kind for one in TEMPLATES for kind in one.kinds}
+    assert form.args == [
+        "edit",
+        "10.0.0.5",
+        "--prefer",
+        "node2",
+        "--note",
+        "",
+        "--drop",
+        "httpd",
+        "--add",
+        "10.0.0.6",
+        "--after",
+        "10.0.0.5",
+        "--set",
+        before[1],
+        f"{before[1]}::noatime",
+    ]
+    assert set(KINDS) >= {kind for template in TEMPLATES for kind in template.kinds}
 
 
-def test_an_agents_parameters_are_fields_and_what_it_does_not_know_stays() -> None:
-    def known(name: str, *, required: bool = False) -> AgentParameter:
+def test_agent_parameters_become_fields_and_unknown_ones_are_kept() -> None:
+    def parameter(name: str, *, required: bool = False) -> AgentParameter:
         return AgentParameter(name=name, required=required, type="string", default=None, short="", about="")
 
     text = "ocf:heartbeat:mysql::user=me::datadri=/srv"
-    part = templates.resource_from_agent(text, [known("config", required=True), known("user")])
-    assert part.spec == text
-    assert [(one.key, one.required) for one in part.kind.fields] == [
+    resource = templates.resource_from_agent(text, [parameter("config", required=True), parameter("user")])
+    assert resource.spec == text
+    assert [(field.key, field.required) for field in resource.kind.fields] == [
         ("user", False),
         ("datadri", False),
         ("config", True),
     ]
-    part.values |= {"config": "/etc/my.cnf", "user": ""}
-    assert part.spec == "ocf:heartbeat:mysql::datadri=/srv::config=/etc/my.cnf"
+    resource.values |= {"config": "/etc/my.cnf", "user": ""}
+    assert resource.spec == "ocf:heartbeat:mysql::datadri=/srv::config=/etc/my.cnf"
 
 
-def test_another_order_is_said_by_what_moved() -> None:
+def test_reordering_drops_and_re_adds_the_moved_resource() -> None:
     before = ["10.0.0.5", "httpd", "named"]
-    parts = [templates.parse_spec(word) for word in (before[0], before[2], before[1])]
-    assert GroupFormData("", parts, {}, "10.0.0.5", before).args == [
-        "edit", "10.0.0.5", "--drop", "httpd", "--add", "httpd", "--after", "named",
-    ]  # fmt: skip
+    resources = [templates.parse_spec(spec) for spec in (before[0], before[2], before[1])]
+    assert GroupFormData("", resources, {}, "10.0.0.5", before).args == [
+        "edit",
+        "10.0.0.5",
+        "--drop",
+        "httpd",
+        "--add",
+        "httpd",
+        "--after",
+        "named",
+    ]
 
 
-def test_a_value_leads_to_others() -> None:
+def test_changing_a_field_updates_dependent_defaults() -> None:
     disk, database = templates.new_resource("disk"), templates.new_resource("database")
 
-    def after(key: str, value: str) -> list[tuple[str, str]]:
+    def changes_after(key: str, value: str) -> list[tuple[str, str]]:
         return [(name, new) for _, name, new in templates.dependent_changes([disk, database], disk, key, value)]
 
-    assert after("device", "10.0.0.9:/data") == [("fstype", "nfs")] and after("device", "/dev/sdb1") == []
-    assert after("directory", "/data") == [("datadir", "/data/mysql")]
+    assert (
+        changes_after("device", "10.0.0.9:/data") == [("fstype", "nfs")] and changes_after("device", "/dev/sdb1") == []
+    )
+    assert changes_after("directory", "/data") == [("datadir", "/data/mysql")]
     database.values["datadir"] = "/elsewhere"
-    assert after("directory", "/data") == []
+    assert changes_after("directory", "/data") == []
 
 
-def test_the_web_server_that_all_nodes_have_and_no_group_uses() -> None:
+def test_suggested_web_server_is_unused_and_installed_on_all_nodes() -> None:
     def node(name: str, *words: str) -> NodeInventory:
         return NodeInventory(node=name, services=[ServiceInfo(word=word) for word in words], disks=[])
 
-    both = [
+    inventories = [
         node("node1", "mine", "systemd:apache2", "systemd:nginx"),
         node("node2", "systemd:nginx", "systemd:apache2"),
     ]
-    assert choices.find_web_server(both, set()) == "systemd:apache2"
-    assert choices.find_web_server(both, {"apache2.service"}) == "systemd:nginx"
-    assert choices.find_web_server([both[0], node("node2")], set()) == choices.find_web_server([], set()) == ""
-    assert choices.list_choices("services", both, None, [])[0] == ("mine", "mine   only on node1")
+    assert choices.find_web_server(inventories, set()) == "systemd:apache2"
+    assert choices.find_web_server(inventories, {"apache2.service"}) == "systemd:nginx"
+    assert choices.find_web_server([inventories[0], node("node2")], set()) == choices.find_web_server([], set()) == ""
+    assert choices.list_choices("services", inventories, None, [])[0] == ("mine", "mine   only on node1")

@@ -1,4 +1,4 @@
-"""What pulse has done beside its loop."""
+"""Test `WorkerThread`, which runs blocking calls outside pulse's loop."""
 
 from __future__ import annotations
 
@@ -10,31 +10,31 @@ import pytest
 from hbcore.host.process.worker_thread import WorkerThread
 
 
-def test_nobody_waits_and_of_one_thing_no_more_than_one_does() -> None:
-    beside, held, done = WorkerThread(), threading.Event(), SimpleQueue[str]()
-    begun = threading.Event()
+def test_submit_does_not_block_and_queues_one_job_per_key() -> None:
+    worker, release, done = WorkerThread(), threading.Event(), SimpleQueue[str]()
+    started = threading.Event()
 
-    def stuck() -> None:
-        begun.set()
-        held.wait()
+    def blocking_job() -> None:
+        started.set()
+        release.wait()
         done.put("first")
 
-    beside.submit("look", stuck)
-    assert begun.wait(10)
+    worker.submit("look", blocking_job)
+    assert started.wait(10)
     for name in ("second", "third"):
-        beside.submit("look", lambda name=name: done.put(name))  # type: ignore[misc]
-    beside.submit("refresh", lambda: done.put("other"))
+        worker.submit("look", lambda name=name: done.put(name))  # type: ignore[misc]
+    worker.submit("refresh", lambda: done.put("other"))
     assert done.empty()
-    held.set()
+    release.set()
     assert [done.get(timeout=10) for _ in range(3)] == ["first", "second", "other"]
 
 
-def test_without_a_thread_it_is_done_all_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
-    def refused(_: threading.Thread) -> None:
+def test_job_runs_in_the_caller_if_the_thread_cannot_start(monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail_to_start(_: threading.Thread) -> None:
         raise RuntimeError
 
     done: list[int] = []
     with monkeypatch.context() as patch:
-        patch.setattr(threading.Thread, "start", refused)
+        patch.setattr(threading.Thread, "start", fail_to_start)
         WorkerThread().submit("look", lambda: done.append(1))
     assert done == [1]

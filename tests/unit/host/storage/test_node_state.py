@@ -1,6 +1,6 @@
-"""What a node remembers, damaged in every way: kept aside and told, never a crash, never read as something else.
+"""Test the node's persistent state with real files.
 
-Real files on a real disk.
+A corrupted file must be quarantined and reported. It must never cause a crash or load as a different state.
 """
 
 from __future__ import annotations
@@ -24,37 +24,41 @@ from hbcore.model.heartbeat import Override
 
 NOW = 1_795_698_855  # 2026-11-26T13:14:15Z
 WEB = GroupDef(
-    "192.168.100.100", ("node1", "node2"),
-    (Resource("192.168.100.100", "address", "IPaddr", address=Address("192.168.100.100", 24, "eth0")),
-     Resource("httpd", "script", "httpd", ("x",))),
-    location=SourceLocation("haresources", 1), guard=GuardMode.REQUIRED,
-)  # fmt: skip
+    "192.168.100.100",
+    ("node1", "node2"),
+    (
+        Resource("192.168.100.100", "address", "IPaddr", address=Address("192.168.100.100", 24, "eth0")),
+        Resource("httpd", "script", "httpd", ("x",)),
+    ),
+    location=SourceLocation("haresources", 1),
+    guard=GuardMode.REQUIRED,
+)
 STORED = StoredState(
     (StoredGroup("192.168.100.100", 7, True, False, (1, 2), True, WEB), StoredGroup("named", 3)),
     (Override("mode", "node2", "standby", 9, 1_795_000_000, 0, "root", "a reason"),),
-    (b"\x02hb\x00\x00\x02",), ("192.168.100.2",),
-)  # fmt: skip
+    (b"\x02hb\x00\x00\x02",),
+    ("192.168.100.2",),
+)
 
 
-def whole() -> bytes:
-    """The bytes of a valid state file."""
-    with TemporaryDirectory() as folder:
-        node_state.save(Path(folder), STORED)
-        return (Path(folder) / node_state.STATE_FILE).read_bytes().rstrip()
+def valid_state_bytes() -> bytes:
+    with TemporaryDirectory() as directory:
+        node_state.save(Path(directory), STORED)
+        return (Path(directory) / node_state.STATE_FILE).read_bytes().rstrip()
 
 
-VALID = whole()
-UTC = "20261126T131415Z"
+VALID = valid_state_bytes()
+TIMESTAMP = "20261126T131415Z"
 
 
-def test_what_was_saved_is_loaded_and_nothing_else_is_there(tmp_path: Path) -> None:
+def test_saved_state_round_trips_without_stray_files(tmp_path: Path) -> None:
     assert node_state.load(tmp_path, NOW) == (StoredState(), None)
     node_state.save(tmp_path, STORED)
     assert node_state.load(tmp_path, NOW) == (STORED, None)
     assert sorted(os.listdir(tmp_path)) == [".state.json.new", "state.json"]
 
 
-DEEP = b"[" * 100_000
+DEEP_NESTING = b"[" * 100_000
 DAMAGED = {
     "empty": b"",
     "half": VALID[: len(VALID) // 2],
@@ -65,7 +69,7 @@ DAMAGED = {
     "a flipped bit": VALID.replace(b'"epoch":7', b'"epoch":5'),
     "twice": VALID + VALID,
     "not UTF-8": VALID.replace(b'"checksum":"', b'"checksum":"\xff'),
-    "brackets without end": b'{"format":1,"checksum":"","payload":' + DEEP,
+    "brackets without end": b'{"format":1,"checksum":"","payload":' + DEEP_NESTING,
     "too large": VALID + b" " * atomic_file.MAX_BYTES,
     "a format that never was": VALID.replace(b'"format":1', b'"format":0'),
     "a negative format": VALID.replace(b'"format":1', b'"format":-9999999999999999'),
@@ -73,46 +77,55 @@ DAMAGED = {
 
 
 @pytest.mark.parametrize("name", DAMAGED)
-def test_a_damaged_file_is_kept_aside_and_the_node_knows_nothing(tmp_path: Path, name: str) -> None:
+def test_damaged_file_is_quarantined_and_state_is_empty(tmp_path: Path, name: str) -> None:
     (tmp_path / "state.json").write_bytes(DAMAGED[name])
-    stored, kept = node_state.load(tmp_path, NOW)
+    stored, quarantined = node_state.load(tmp_path, NOW)
     assert stored == StoredState()
-    assert kept is not None and kept.code == "state-damaged" and kept.reason.isprintable()
-    assert (kept.path, kept.moved_to) == (str(tmp_path / "state.json"), f"{tmp_path}/state.json.damaged-{UTC}")
-    assert Path(kept.moved_to).read_bytes() == DAMAGED[name]
-    assert [path.name for path in tmp_path.iterdir()] == [f"state.json.damaged-{UTC}"]
-    sentence = format_message(kept.code, **dict(kept.args))
-    assert kept.path in sentence and kept.moved_to in sentence and "{" not in sentence.replace(kept.reason, "")
+    assert quarantined is not None and quarantined.code == "state-damaged" and quarantined.reason.isprintable()
+    assert (quarantined.path, quarantined.moved_to) == (
+        str(tmp_path / "state.json"),
+        f"{tmp_path}/state.json.damaged-{TIMESTAMP}",
+    )
+    assert Path(quarantined.moved_to).read_bytes() == DAMAGED[name]
+    assert [path.name for path in tmp_path.iterdir()] == [f"state.json.damaged-{TIMESTAMP}"]
+    message = format_message(quarantined.code, **dict(quarantined.args))
+    assert (
+        quarantined.path in message
+        and quarantined.moved_to in message
+        and "{" not in message.replace(quarantined.reason, "")
+    )
     for lost in ("which groups it may run", "settings last agreed", "failbacks"):
-        assert lost in sentence
-    assert node_state.load(tmp_path, NOW) == (StoredState(), None)  # it goes on as one that never had any
+        assert lost in message
+    assert node_state.load(tmp_path, NOW) == (StoredState(), None)  # the next load is like a first start
 
 
-@pytest.mark.parametrize("payload", [b"7}", b'{"groups":' + DEEP + b"]" * len(DEEP) + b"}}", b'"\xff"}'])
-def test_a_payload_whose_checksum_fits_is_looked_at_too(tmp_path: Path, payload: bytes) -> None:
+@pytest.mark.parametrize(
+    "payload", [b"7}", b'{"groups":' + DEEP_NESTING + b"]" * len(DEEP_NESTING) + b"}}", b'"\xff"}']
+)
+def test_invalid_payload_with_a_valid_checksum_is_quarantined(tmp_path: Path, payload: bytes) -> None:
     raw = payload[:-1]
     head = b'{"format":1,"checksum":"' + atomic_file._compute_checksum(raw).encode() + b'","payload":'
     (tmp_path / "state.json").write_bytes(head + payload)
     assert node_state.load(tmp_path, NOW)[1] is not None
 
 
-def test_the_kept_ones_are_never_overwritten_and_five_stay(tmp_path: Path) -> None:
+def test_quarantine_never_overwrites_and_keeps_the_five_latest_files(tmp_path: Path) -> None:
     for number in range(8):
         (tmp_path / "state.json").write_text(str(number))
-        _, kept = node_state.load(tmp_path, NOW + number // 2)  # two in a second
-        assert kept is not None and Path(kept.moved_to).read_text() == str(number)
+        _, quarantined = node_state.load(tmp_path, NOW + number // 2)  # two per second
+        assert quarantined is not None and Path(quarantined.moved_to).read_text() == str(number)
     names = sorted(path.name for path in tmp_path.iterdir())
     assert [(tmp_path / name).read_text() for name in names] == ["3", "4", "5", "6", "7"]
-    (tmp_path / "state.json").write_text("8")  # the clock was reset meanwhile: what is newest is kept all the same
-    _, kept = node_state.load(tmp_path, 0)
-    assert kept is not None and kept.moved_to.endswith("state.json.damaged-19700101T000000Z")
-    assert Path(kept.moved_to).read_text() == "8" and len(list(tmp_path.iterdir())) == 5
+    (tmp_path / "state.json").write_text("8")  # the latest file is kept even after a clock reset
+    _, quarantined = node_state.load(tmp_path, 0)
+    assert quarantined is not None and quarantined.moved_to.endswith("state.json.damaged-19700101T000000Z")
+    assert Path(quarantined.moved_to).read_text() == "8" and len(list(tmp_path.iterdir())) == 5
     (tmp_path / "incarnation.json").write_text("")
     node_state.advance_incarnation(tmp_path, NOW)
     assert len([path for path in tmp_path.iterdir() if path.name.startswith("state.json")]) == 5
 
 
-def test_a_newer_format_and_what_cannot_be_read_are_refused_and_left_as_they_are(tmp_path: Path) -> None:
+def test_newer_format_and_unreadable_file_raise_and_are_left_in_place(tmp_path: Path) -> None:
     newer = VALID.replace(b'"format":1', b'"format":2')
     (tmp_path / "state.json").write_bytes(newer)
     with pytest.raises(atomic_file.NewerFormatError):
@@ -128,8 +141,8 @@ def test_a_newer_format_and_what_cannot_be_read_are_refused_and_left_as_they_are
     assert sorted(os.listdir(tmp_path)) == ["incarnation.json", "state.json"]
 
 
-def test_where_it_cannot_be_kept_aside_nothing_is_lost_in_silence(tmp_path: Path) -> None:
-    """A name too long for the file system with the time behind it stands for a disk that refuses the renaming."""
+def test_failed_quarantine_raises_and_keeps_the_file(tmp_path: Path) -> None:
+    """The rename fails because the timestamp suffix makes the name too long for the file system."""
     path = tmp_path / ("x" * 245)
     path.write_bytes(b"damaged")
     with pytest.raises(OSError, match="too long"):
@@ -137,58 +150,58 @@ def test_where_it_cannot_be_kept_aside_nothing_is_lost_in_silence(tmp_path: Path
     assert path.read_bytes() == b"damaged"
 
 
-def test_the_incarnation_counts_up_and_from_the_clock_where_it_is_lost(tmp_path: Path) -> None:
+def test_incarnation_increments_and_restarts_from_the_clock_if_lost(tmp_path: Path) -> None:
     assert node_state.advance_incarnation(tmp_path, NOW) == (NOW, None)
     assert node_state.advance_incarnation(tmp_path, NOW) == (NOW + 1, None)
     assert node_state.advance_incarnation(tmp_path, NOW - 1000) == (NOW + 2, None)  # the clock was set back
     (tmp_path / "incarnation.json").write_bytes(b"\x00" * 90)
-    again, kept = node_state.advance_incarnation(tmp_path, NOW + 60)
-    assert again == NOW + 60
-    assert kept is not None and kept.code == "incarnation-damaged" and kept.code in CATALOG
-    assert kept.moved_to == f"{tmp_path}/incarnation.json.damaged-20261126T131515Z"
+    incarnation, quarantined = node_state.advance_incarnation(tmp_path, NOW + 60)
+    assert incarnation == NOW + 60
+    assert quarantined is not None and quarantined.code == "incarnation-damaged" and quarantined.code in CATALOG
+    assert quarantined.moved_to == f"{tmp_path}/incarnation.json.damaged-20261126T131515Z"
     assert node_state.advance_incarnation(tmp_path, NOW + 60) == (NOW + 61, None)
 
 
-def test_what_was_lost_is_told_through_the_environment() -> None:
+def test_quarantined_files_round_trip_through_the_environment() -> None:
     environment: dict[str, str] = {}
     assert node_state.get_quarantined(environment) == []
-    lost = [
+    quarantined = [
         atomic_file.QuarantinedFile("/a/state.json", "/a/state.json.damaged-x", "checksum"),
         atomic_file.QuarantinedFile("/b c", '"', "\n"),
     ]
-    node_state.export_quarantined(lost, environment)
-    assert node_state.get_quarantined(environment) == lost
+    node_state.export_quarantined(quarantined, environment)
+    assert node_state.get_quarantined(environment) == quarantined
     node_state.export_quarantined([], environment)
     assert node_state.get_quarantined(environment) == []
 
 
-# -- any damage -----------------------------------------------------------------------------------------------------
+# -- random corruption -------------------------------------------------------------------------------------------------
 
 
-def damaged(seed: int) -> bytes:
-    """A valid file that met with one to three accidents."""
-    dice = random.Random(seed)
+def corrupt_state(seed: int) -> bytes:
+    """Return a valid state file after one to three random corruptions."""
+    rng = random.Random(seed)
     data = bytearray(VALID)
-    for _ in range(dice.randint(1, 3)):
-        at, end = sorted(dice.randrange(len(data) + 1) for _ in range(2))
-        match dice.randrange(8):
-            case 0:  # bits flip, also near the beginning, where the format stands
-                for _ in range(dice.choice((1, 1, 2, 8))):
+    for _ in range(rng.randint(1, 3)):
+        at, end = sorted(rng.randrange(len(data) + 1) for _ in range(2))
+        match rng.randrange(8):
+            case 0:  # bit flips, biased toward the format field at the start
+                for _ in range(rng.choice((1, 1, 2, 8))):
                     if data:
-                        data[dice.randrange(dice.choice((min(16, len(data)), len(data))))] ^= 1 << dice.randrange(8)
-            case 1:  # cut off
+                        data[rng.randrange(rng.choice((min(16, len(data)), len(data))))] ^= 1 << rng.randrange(8)
+            case 1:  # truncation
                 del data[at:]
-            case 2:  # a hole
+            case 2:  # a missing range
                 del data[at:end]
             case 3:  # zeros, as after a power loss on some file systems
                 data[at:end] = bytes(end - at)
-            case 4:  # a part twice
+            case 4:  # a duplicated range
                 data[at:at] = data[at:end]
-            case 5:  # foreign bytes
-                data[at:end] = dice.randbytes(end - at)
-            case 6:  # characters that mean something to JSON
-                data[at:at] = dice.choice([b"{", b"}", b'"', b"[", b",", b":", b"-", b"1", b"null", b"\\u0000"])
-            case 7:  # an editor ended the last line
+            case 5:  # random bytes
+                data[at:end] = rng.randbytes(end - at)
+            case 6:  # JSON syntax
+                data[at:at] = rng.choice([b"{", b"}", b'"', b"[", b",", b":", b"-", b"1", b"null", b"\\u0000"])
+            case 7:  # a trailing newline from an editor
                 data += b"\n"
     return bytes(data)
 
@@ -196,35 +209,35 @@ def damaged(seed: int) -> bytes:
 @settings(max_examples=1000)
 @example(0)
 @given(st.integers(0, 2**32))
-def test_no_damage_crashes_it_or_is_read_as_something_else(seed: int) -> None:
-    data = damaged(seed)
+def test_random_corruption_never_crashes_or_loads_a_different_state(seed: int) -> None:
+    data = corrupt_state(seed)
     with TemporaryDirectory() as name:
-        folder = Path(name)
-        (folder / "state.json").write_bytes(data)
+        directory = Path(name)
+        (directory / "state.json").write_bytes(data)
         try:
-            stored, kept = node_state.load(folder, NOW)
-        except atomic_file.NewerFormatError:  # the number of the format was hit
-            assert (folder / "state.json").read_bytes() == data
+            stored, quarantined = node_state.load(directory, NOW)
+        except atomic_file.NewerFormatError:  # the format number was corrupted
+            assert (directory / "state.json").read_bytes() == data
             assert msgspec.json.decode(data, type=atomic_file.FileEnvelope).format > node_state.STATE_FORMAT
             return
-        if kept is None:
-            assert stored == STORED  # nothing that counts was hit, such as a blank or a repeated key
+        if quarantined is None:
+            assert stored == STORED  # harmless corruption, such as whitespace or a repeated key
         else:
             assert stored == StoredState()
-            assert Path(kept.moved_to).read_bytes() == data
+            assert Path(quarantined.moved_to).read_bytes() == data
 
 
 @pytest.mark.slow
-def test_the_corpus_holds_every_outcome(tmp_path: Path) -> None:
-    """Else the test above would not say much."""
-    folder = tmp_path / "state"
-    seen = set()
+def test_random_corruptions_cover_every_outcome(tmp_path: Path) -> None:
+    """Check that `corrupt_state` exercises every branch of the property test above."""
+    directory = tmp_path / "state"
+    outcomes = set()
     for seed in range(3000):
-        folder.mkdir()
-        (folder / "state.json").write_bytes(damaged(seed))
+        directory.mkdir()
+        (directory / "state.json").write_bytes(corrupt_state(seed))
         try:
-            seen.add("damaged" if node_state.load(folder, NOW)[1] else "harmless")
+            outcomes.add("damaged" if node_state.load(directory, NOW)[1] else "harmless")
         except atomic_file.NewerFormatError:
-            seen.add("newer")
-        shutil.rmtree(folder)
-    assert seen == {"damaged", "newer", "harmless"}
+            outcomes.add("newer")
+        shutil.rmtree(directory)
+    assert outcomes == {"damaged", "newer", "harmless"}

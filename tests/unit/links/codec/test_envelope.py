@@ -1,4 +1,7 @@
-"""The bytes of beats: layout, signatures, bounds, and exactly one class for every datagram."""
+"""Test the heartbeat wire format: layout, signatures, limits and the reason for rejecting a datagram.
+
+The layout is compared with hand-computed bytes. Hypothesis checks round trips and arbitrary input.
+"""
 
 from __future__ import annotations
 
@@ -50,8 +53,8 @@ from tests.support.links.heartbeats import (
 )
 
 
-def read(data: bytes, ring: Keyring = KEYRING) -> Heartbeat | RejectReason:
-    return decode(data, ring, CLUSTER, 2)
+def receive(data: bytes, keyring: Keyring = KEYRING) -> Heartbeat | RejectReason:
+    return decode(data, keyring, CLUSTER, 2)
 
 
 def with_groups(*groups: GroupReport) -> Heartbeat:
@@ -63,7 +66,7 @@ def with_groups(*groups: GroupReport) -> Heartbeat:
 # -- layout ------------------------------------------------------------------------------------------------------------
 
 
-def test_layout_computed_by_hand() -> None:
+def test_encoding_matches_hand_computed_bytes() -> None:
     report = [
         *(1, 0xABCDEF12, 0xABCDEF01, "0.1.0", 500, 0),  # mode, two digests, release, deadtime, grace period
         bytes.fromhex("deadbeef cafebabe 0125 0000 00000007"),
@@ -73,7 +76,7 @@ def test_layout_computed_by_hand() -> None:
     ]
     payload = msgspec.msgpack.encode(
         [
-            *(1, 1_753_000_000, 1, 5, 2**63 + 5, 2),  # the last one: what it reads
+            *(1, 1_753_000_000, 1, 5, 2**63 + 5, 2),  # the last is max_version
             bytes.fromhex("00 400000000000004d 00000005 51a0"),  # 45 ms
             bytes.fromhex("0138"),
             msgspec.msgpack.encode(report),
@@ -84,65 +87,65 @@ def test_layout_computed_by_hand() -> None:
     assert encode(SAMPLE_HEARTBEAT, SHA1) == header + digest + payload
 
 
-def test_a_report_without_news_is_the_same_object() -> None:
-    def heard(beat: Heartbeat) -> Heartbeat:
-        got = read(encode(beat, SHA1))
-        assert isinstance(got, Heartbeat)
-        return got
+def test_unchanged_report_decodes_to_the_same_object() -> None:
+    def round_trip(heartbeat: Heartbeat) -> Heartbeat:
+        decoded = receive(encode(heartbeat, SHA1))
+        assert isinstance(decoded, Heartbeat)
+        return decoded
 
-    first = heard(SAMPLE_HEARTBEAT)
+    first = round_trip(SAMPLE_HEARTBEAT)
     later = replace(SAMPLE_HEARTBEAT, header=replace(SAMPLE_HEARTBEAT.header, seq=6, echoes=()), ping_ages_ms=(7,))
-    assert heard(later) == later and heard(later).report is first.report
-    assert heard(with_groups(replace(GROUP, epoch=8))).report.groups[0].epoch == 8
-    assert heard(SAMPLE_HEARTBEAT).report is first.report, "also after others were heard"
+    assert round_trip(later) == later and round_trip(later).report is first.report
+    assert round_trip(with_groups(replace(GROUP, epoch=8))).report.groups[0].epoch == 8
+    assert round_trip(SAMPLE_HEARTBEAT).report is first.report, "the cache survives other reports"
 
 
 @pytest.mark.parametrize("nodes", [3, 5, 8, 32])
 def test_largest_permitted_heartbeat_fits(nodes: int) -> None:
-    beat, count = largest_heartbeat(), max_groups(nodes)
-    beat = replace(
-        beat,
-        header=replace(beat.header, echoes=beat.header.echoes * (nodes - 1)),
-        report=replace(beat.report, groups=beat.report.groups[:count]),
-        ping_ages_ms=beat.ping_ages_ms[:count],
+    heartbeat, count = largest_heartbeat(), max_groups(nodes)
+    heartbeat = replace(
+        heartbeat,
+        header=replace(heartbeat.header, echoes=heartbeat.header.echoes * (nodes - 1)),
+        report=replace(heartbeat.report, groups=heartbeat.report.groups[:count]),
+        ping_ages_ms=heartbeat.ping_ages_ms[:count],
     )
-    assert len(encode(beat, KEYS[3])) <= MAX_BYTES
+    assert len(encode(heartbeat, KEYS[3])) <= MAX_BYTES
 
 
 @pytest.mark.parametrize(("key", "length"), list(zip(KEYS, (4, 20, 16, 32), strict=True)))
 def test_every_method_signs_and_verifies(key: AuthKey, length: int) -> None:
     data = encode(SAMPLE_HEARTBEAT, key)
     assert len(data) == len(encode(SAMPLE_HEARTBEAT, KEYS[0])) - 4 + length
-    assert read(data) == SAMPLE_HEARTBEAT
+    assert receive(data) == SAMPLE_HEARTBEAT
 
 
 V6 = InterfaceInfo(b"\x02\0\0\0\0\2", "2001:db8::5")
 
 
-def with_services(*services: InterfaceInfo) -> Heartbeat:
-    return replace(SAMPLE_HEARTBEAT, report=replace(SAMPLE_HEARTBEAT.report, interfaces=services))
+def with_interfaces(*interfaces: InterfaceInfo) -> Heartbeat:
+    return replace(SAMPLE_HEARTBEAT, report=replace(SAMPLE_HEARTBEAT.report, interfaces=interfaces))
 
 
-def test_an_interface_with_ipv6_only_computed_by_hand() -> None:
-    beat = with_services(*SAMPLE_HEARTBEAT.report.interfaces, V6)
-    data = encode(beat, SHA1)
-    spelled = bytes.fromhex(
+def test_ipv6_only_interface_matches_hand_computed_bytes() -> None:
+    heartbeat = with_interfaces(*SAMPLE_HEARTBEAT.report.interfaces, V6)
+    data = encode(heartbeat, SHA1)
+    expected = bytes.fromhex(
         "020000000001 0a000001  020000000002 00000000"
         "03 20010db800 00000000  07 0000000000 00000000  0b 0000000000 00000000  0f 0500000000 00000000"
     )
-    assert spelled in data
-    assert read(data) == beat
+    assert expected in data
+    assert receive(data) == heartbeat
 
 
-def test_a_base_address_of_ipv6_goes_where_there_is_room() -> None:
-    four = InterfaceInfo(b"\x02\0\0\0\0\3", "10.0.0.1")
+def test_ipv6_base_address_is_sent_only_if_there_is_room() -> None:
+    ipv4 = InterfaceInfo(b"\x02\0\0\0\0\3", "10.0.0.1")
     bare = InterfaceInfo(V6.mac, "")
-    for sent, due in (
+    for sent, expected in (
         ((V6, V6), (V6, bare)),
-        ((V6, four, four, four), (V6, four, four, four)),
-        ((four, four, four, four, V6), (four, four, four, four, bare)),
+        ((V6, ipv4, ipv4, ipv4), (V6, ipv4, ipv4, ipv4)),
+        ((ipv4, ipv4, ipv4, ipv4, V6), (ipv4, ipv4, ipv4, ipv4, bare)),
     ):
-        assert read(encode(with_services(*sent), SHA1)) == with_services(*due)
+        assert receive(encode(with_interfaces(*sent), SHA1)) == with_interfaces(*expected)
 
 
 def test_crc_is_plain_crc32() -> None:
@@ -150,7 +153,7 @@ def test_crc_is_plain_crc32() -> None:
     assert data[16:20] == zlib.crc32(data[:16] + data[20:]).to_bytes(4, "big")
 
 
-def test_sizes_the_docstring_tells() -> None:
+def test_heartbeat_sizes_match_the_module_docstring() -> None:
     echo = replace(SAMPLE_HEARTBEAT.header.echoes[0], seq=2**31 + 5)
     old = replace(SAMPLE_HEARTBEAT, header=replace(SAMPLE_HEARTBEAT.header, seq=2**31 + 5, echoes=(echo,)))
     assert (len(encode(SAMPLE_HEARTBEAT, SHA1)), len(encode(old, SHA1))) == (132, 136)
@@ -162,17 +165,17 @@ def test_sizes_the_docstring_tells() -> None:
         assert figure in (envelope.__doc__ or "")
 
 
-def test_rotation_both_keys_verify_whoever_signs() -> None:
+def test_either_key_verifies_during_key_rotation() -> None:
     before, after = Keyring(2, KEYS), Keyring(4, KEYS)
-    for signing in (before, after):
-        for reading in (before, after):
-            assert read(encode(SAMPLE_HEARTBEAT, signing.signing_key), reading) == SAMPLE_HEARTBEAT
+    for sender in (before, after):
+        for receiver in (before, after):
+            assert receive(encode(SAMPLE_HEARTBEAT, sender.signing_key), receiver) == SAMPLE_HEARTBEAT
 
 
-# -- one class for every datagram --------------------------------------------------------------------------------------
+# -- rejection reasons -------------------------------------------------------------------------------------------------
 
-GOOD = encode(SAMPLE_HEARTBEAT, SHA1)
-PAYLOAD = GOOD[36:]
+VALID = encode(SAMPLE_HEARTBEAT, SHA1)
+PAYLOAD = VALID[36:]
 
 
 @pytest.mark.parametrize(
@@ -182,20 +185,20 @@ PAYLOAD = GOOD[36:]
         (b">>>\nt=status\n<<<\n", RejectReason.LEGACY_HEARTBEAT),
         (b"###" + b"x" * 5000, RejectReason.LEGACY_HEARTBEAT),
         (b"", RejectReason.TRUNCATED),
-        (GOOD[:3], RejectReason.TRUNCATED),
-        (GOOD[:15], RejectReason.TRUNCATED),
-        (GOOD[:36], RejectReason.TRUNCATED),
-        (GOOD[:-1], RejectReason.TRUNCATED),
-        (GOOD + b"\0", RejectReason.OVERSIZED),
+        (VALID[:3], RejectReason.TRUNCATED),
+        (VALID[:15], RejectReason.TRUNCATED),
+        (VALID[:36], RejectReason.TRUNCATED),
+        (VALID[:-1], RejectReason.TRUNCATED),
+        (VALID + b"\0", RejectReason.OVERSIZED),
         (b"x" * (MAX_BYTES + 1), RejectReason.OVERSIZED),
         (b"x" * MAX_BYTES, RejectReason.BAD_MAGIC),
         (b"##", RejectReason.BAD_MAGIC),
-        (GOOD[:4] + b"\3" + GOOD[5:], RejectReason.VERSION),
+        (VALID[:4] + b"\3" + VALID[5:], RejectReason.VERSION),
         (sign_payload(PAYLOAD, CLUSTER, SHA1, version=VERSION - 1), RejectReason.VERSION),
-        (GOOD[:5] + b"\7" + GOOD[6:], RejectReason.UNKNOWN_KEY),
-        (GOOD[:-1] + bytes([GOOD[-1] ^ 1]), RejectReason.BAD_SIGNATURE),
-        (GOOD[:16] + bytes(20) + PAYLOAD, RejectReason.BAD_SIGNATURE),
-        (GOOD[:8] + b"another1" + GOOD[16:], RejectReason.BAD_SIGNATURE),
+        (VALID[:5] + b"\7" + VALID[6:], RejectReason.UNKNOWN_KEY),
+        (VALID[:-1] + bytes([VALID[-1] ^ 1]), RejectReason.BAD_SIGNATURE),
+        (VALID[:16] + bytes(20) + PAYLOAD, RejectReason.BAD_SIGNATURE),
+        (VALID[:8] + b"another1" + VALID[16:], RejectReason.BAD_SIGNATURE),
         (encode(SAMPLE_HEARTBEAT, AuthKey(2, AuthMethod.SHA1, b"guess")), RejectReason.BAD_SIGNATURE),
         (
             encode(replace(SAMPLE_HEARTBEAT, header=replace(SAMPLE_HEARTBEAT.header, cluster=b"another1")), SHA1),
@@ -211,20 +214,20 @@ PAYLOAD = GOOD[36:]
         (sign_payload(b"\x9a" + PAYLOAD[1:] + b"\xc0", CLUSTER, SHA1, VERSION), RejectReason.MALFORMED),
     ],
 )
-def test_class(data: bytes, reject: RejectReason) -> None:
-    assert read(data) is reject
+def test_invalid_datagram_is_rejected_with_the_expected_reason(data: bytes, reject: RejectReason) -> None:
+    assert receive(data) is reject
 
 
-def test_a_key_of_another_method_does_not_verify() -> None:
-    """Whoever strips the key to crc, which needs none, is refused where crc is not listed under that number."""
-    assert read(encode(SAMPLE_HEARTBEAT, AuthKey(2, AuthMethod.CRC))) in {
+def test_downgrade_to_crc_does_not_verify() -> None:
+    """CRC needs no secret, so it must be rejected unless the key with that ID uses CRC."""
+    assert receive(encode(SAMPLE_HEARTBEAT, AuthKey(2, AuthMethod.CRC))) in {
         RejectReason.TRUNCATED,
         RejectReason.OVERSIZED,
         RejectReason.BAD_SIGNATURE,
     }
 
 
-SPELLED_WRONG = [  # addresses of IPv6 that are no such, or not whole
+BAD_IPV6_ENCODINGS = [  # invalid or incomplete IPv6 addresses
     "ffffffffffff 00000000",
     "03 20010db800 00000000",
     "020000000002 00000000 03 20010db800 00000000",
@@ -234,7 +237,7 @@ SPELLED_WRONG = [  # addresses of IPv6 that are no such, or not whole
     "020000000002 00000000 03 0000000000 0a000001 07 0000000000 00000000 0b 0000000000 00000000 0f 0100000000 00000000",
     "020000000002 00000000 03 0000000000 00000000 07 0000000000 00000000 0b 0000000000 00000000 0f 0100000001 00000000",
 ]
-BAD_RULES = [
+BAD_OVERRIDES = [
     ["role", "node1", "standby", 1, 0, 0, "", ""],
     ["mode", "node1", "asleep", 1, 0, 0, "", ""],
     ["run", "web", "standby", 1, 0, 0, "", ""],
@@ -253,39 +256,45 @@ BAD_RULES = [
 ]
 
 
-def each(field: int, *values: object) -> list[tuple[int, object]]:
+def field_cases(field: int, *values: object) -> list[tuple[int, object]]:
     return [(field, value) for value in values]
 
 
-AGES = (b"\x7c\0", b"\x7e\0", b"\xfc\0", b"\xbc\0")  # without end, no number, below 0
-BITS = (b"\xff\xff", b"\x00\x70")
-BAD_HEAD = [
+BAD_AGES = (b"\x7c\0", b"\x7e\0", b"\xfc\0", b"\xbc\0")  # half precision: infinity, NaN and negative values
+BAD_FLAGS = (b"\xff\xff", b"\x00\x70")
+BAD_HEADER = [
     *((field, value) for field in range(5) for value in (-1, None, "1", 1.0, b"1")),
     *((field, 2**64 - 1) for field in range(4)),
-    *each(0, 256),
-    *each(4, 0),  # a nonce is never 0
-    *each(5, 0, 256, None),
-    *each(6, bytes(15), b"x" * 14, b"\1" * 15 * 32, "x" * 15),
-    *each(6, *(bytes(8) + b"\1" + bytes(4) + age for age in AGES)),
-    *each(7, b"", b"x", b"xxx", b"xxxx", "xx"),
-    *each(8, b"", b"\xc0", b"\xdd\xff\xff\xff\xff", []),
+    *field_cases(0, 256),
+    *field_cases(4, 0),  # a nonce is never 0
+    *field_cases(5, 0, 256, None),
+    *field_cases(6, bytes(15), b"x" * 14, b"\1" * 15 * 32, "x" * 15),
+    *field_cases(6, *(bytes(8) + b"\1" + bytes(4) + age for age in BAD_AGES)),
+    *field_cases(7, b"", b"x", b"xxx", b"xxxx", "xx"),
+    *field_cases(8, b"", b"\xc0", b"\xdd\xff\xff\xff\xff", []),
 ]
 BAD_REPORT = [
-    *each(0, -1, 7, 255, True, "ONLINE"),
-    *each(1, -1, 2**32),
-    *each(2, -1, 2**32),
-    *each(3, "x" * 25, "1\n", "1\x1b[2J", "\u202e1", "\x7f", 1),
-    *each(5, b"x" * 15, bytes(16 * 65), *(bytes(8) + bits + bytes(6) for bits in BITS)),
-    *each(5, b"", bytes(32)),  # another number of groups than of their ages
-    *each(6, b"x" * 9, bytes(90), "x" * 10, *map(bytes.fromhex, SPELLED_WRONG)),
-    *each(7, [["mode", "node1", "standby", 1, 0, 0, "", ""]] * (MAX_OVERRIDES + 1), *([rule] for rule in BAD_RULES)),
+    *field_cases(0, -1, 7, 255, True, "ONLINE"),
+    *field_cases(1, -1, 2**32),
+    *field_cases(2, -1, 2**32),
+    *field_cases(3, "x" * 25, "1\n", "1\x1b[2J", "\u202e1", "\x7f", 1),
+    *field_cases(5, b"x" * 15, bytes(16 * 65), *(bytes(8) + bits + bytes(6) for bits in BAD_FLAGS)),
+    *field_cases(5, b"", bytes(32)),  # the number of groups differs from the number of ping ages
+    *field_cases(6, b"x" * 9, bytes(90), "x" * 10, *map(bytes.fromhex, BAD_IPV6_ENCODINGS)),
+    *field_cases(
+        7,
+        [["mode", "node1", "standby", 1, 0, 0, "", ""]] * (MAX_OVERRIDES + 1),
+        *([override] for override in BAD_OVERRIDES),
+    ),
 ]
 
 
-@pytest.mark.parametrize(("part", "field", "value"), [*((0, *o) for o in BAD_HEAD), *((1, *o) for o in BAD_REPORT)])
-def test_out_of_bounds_is_malformed(part: int, field: int, value: object) -> None:
+@pytest.mark.parametrize(
+    ("part", "field", "value"), [*((0, *case) for case in BAD_HEADER), *((1, *case) for case in BAD_REPORT)]
+)
+def test_out_of_range_field_is_malformed(part: int, field: int, value: object) -> None:
     head: list[object] = msgspec.msgpack.decode(PAYLOAD, type=list[object])
-    assert read(sign_payload(msgspec.msgpack.encode(head), CLUSTER, SHA1, VERSION)) == SAMPLE_HEARTBEAT
+    assert receive(sign_payload(msgspec.msgpack.encode(head), CLUSTER, SHA1, VERSION)) == SAMPLE_HEARTBEAT
     assert isinstance(head[8], bytes)
     report = msgspec.msgpack.decode(head[8], type=list[object])
     if part:
@@ -293,106 +302,109 @@ def test_out_of_bounds_is_malformed(part: int, field: int, value: object) -> Non
         head[8] = msgspec.msgpack.encode(report)
     else:
         head[field] = value
-    for _ in range(2):  # also when it is known
-        assert read(sign_payload(msgspec.msgpack.encode(head), CLUSTER, SHA1, VERSION)) is RejectReason.MALFORMED
+    for _ in range(2):  # the second pass checks the cached case
+        assert receive(sign_payload(msgspec.msgpack.encode(head), CLUSTER, SHA1, VERSION)) is RejectReason.MALFORMED
 
 
-def test_text_that_is_not_utf8_is_malformed() -> None:
+def test_invalid_utf8_is_malformed() -> None:
     assert PAYLOAD.count(b"\xa50.1.0") == 1
     assert (
-        read(sign_payload(PAYLOAD.replace(b"\xa50.1.0", b"\xa5\xff.1.0"), CLUSTER, SHA1, VERSION))
+        receive(sign_payload(PAYLOAD.replace(b"\xa50.1.0", b"\xa5\xff.1.0"), CLUSTER, SHA1, VERSION))
         is RejectReason.MALFORMED
     )
 
 
-# -- what the sender does to stay within bounds ------------------------------------------------------------------------
+# -- limits applied by the sender --------------------------------------------------------------------------------------
 
 
 def test_ages_and_epochs_are_capped() -> None:
-    beat = with_groups(replace(GROUP, epoch=2**63 - 1))
+    heartbeat = with_groups(replace(GROUP, epoch=2**63 - 1))
     echo = replace(SAMPLE_HEARTBEAT.header.echoes[0], age_us=10**15)
-    got = read(encode(replace(beat, header=replace(SAMPLE_HEARTBEAT.header, echoes=(echo,))), SHA1))
-    assert isinstance(got, Heartbeat)
-    assert got.header.echoes[0].age_us == 65_504_000
-    assert got.report.groups[0].epoch == 2**47 - 1
+    decoded = receive(encode(replace(heartbeat, header=replace(SAMPLE_HEARTBEAT.header, echoes=(echo,))), SHA1))
+    assert isinstance(decoded, Heartbeat)
+    assert decoded.header.echoes[0].age_us == 65_504_000
+    assert decoded.report.groups[0].epoch == 2**47 - 1
 
 
-def test_free_text_is_cleaned_not_refused() -> None:
-    rude = replace(OVERRIDE, by="a\x1b[31mb", reason="line\nfeed \u202e" + "x" * 200)
-    got = read(encode(with_overrides(rude), SHA1))
-    assert isinstance(got, Heartbeat)
-    assert got.report.overrides[0].by == "a?[31mb"
-    assert got.report.overrides[0].reason == ("line?feed ?" + "x" * 200)[:MAX_REASON]
+def test_free_text_is_sanitized_and_truncated_when_encoding() -> None:
+    hostile = replace(OVERRIDE, by="a\x1b[31mb", reason="line\nfeed \u202e" + "x" * 200)
+    decoded = receive(encode(with_overrides(hostile), SHA1))
+    assert isinstance(decoded, Heartbeat)
+    assert decoded.report.overrides[0].by == "a?[31mb"
+    assert decoded.report.overrides[0].reason == ("line?feed ?" + "x" * 200)[:MAX_REASON]
 
 
-def test_names_out_of_bounds_are_a_bug_of_ours() -> None:
-    for rule in (
+def test_encoding_an_invalid_override_raises_assertion_error() -> None:
+    for override in (
         replace(OVERRIDE, subject="a b"),
         replace(OVERRIDE, value="asleep"),
         replace(OVERRIDE, subject="x" * 65),
     ):
         with pytest.raises(AssertionError):
-            encode(with_overrides(rule), SHA1)
+            encode(with_overrides(override), SHA1)
 
 
-def test_rules_that_do_not_fit_take_turns_and_keep_their_reasons() -> None:
-    rules = tuple(
+def test_overrides_that_do_not_fit_rotate_and_keep_their_reasons() -> None:
+    all_overrides = tuple(
         replace(OVERRIDE, subject=f"node{i}", version=i, reason=f"{i:02}" + "r" * 118) for i in range(MAX_OVERRIDES)
     )
-    seen: set[Override] = set()
+    received: set[Override] = set()
     for seq in range(200):
-        beat = with_overrides(*rules, seq=seq)
-        data = encode(beat, SHA1)
+        heartbeat = with_overrides(*all_overrides, seq=seq)
+        data = encode(heartbeat, SHA1)
         assert len(data) <= MAX_BYTES
-        got = read(data)
-        assert isinstance(got, Heartbeat)
-        assert set(got.report.overrides) <= set(rules) and got.report.overrides
-        assert replace(got.report, overrides=()) == replace(beat.report, overrides=())
-        seen |= set(got.report.overrides)
-    assert seen == set(rules)
+        decoded = receive(data)
+        assert isinstance(decoded, Heartbeat)
+        assert set(decoded.report.overrides) <= set(all_overrides) and decoded.report.overrides
+        assert replace(decoded.report, overrides=()) == replace(heartbeat.report, overrides=())
+        received |= set(decoded.report.overrides)
+    assert received == set(all_overrides)
 
 
-def test_a_rule_too_long_beside_many_groups_goes_without_its_reason() -> None:
+def test_override_is_sent_without_its_reason_if_groups_leave_no_room() -> None:
     groups = tuple(replace(GROUP, group=i) for i in range(MAX_GROUPS))
-    rule = replace(OVERRIDE, reason="r" * MAX_REASON)
-    beat = with_groups(*groups)
-    got = read(encode(replace(beat, report=replace(beat.report, overrides=(rule,))), SHA1))
-    assert isinstance(got, Heartbeat)
-    assert got.report.groups == groups
-    assert got.report.overrides == (replace(rule, reason=""),)
+    override = replace(OVERRIDE, reason="r" * MAX_REASON)
+    heartbeat = with_groups(*groups)
+    decoded = receive(encode(replace(heartbeat, report=replace(heartbeat.report, overrides=(override,))), SHA1))
+    assert isinstance(decoded, Heartbeat)
+    assert decoded.report.groups == groups
+    assert decoded.report.overrides == (replace(override, reason=""),)
 
 
-def test_the_longest_beat_leaves_its_rules_for_later() -> None:
-    beat = largest_heartbeat()
-    got = decode(
-        encode(replace(beat, report=replace(beat.report, overrides=(OVERRIDE,))), KEYS[3]), KEYRING, CLUSTER, 256
+def test_largest_heartbeat_omits_overrides() -> None:
+    heartbeat = largest_heartbeat()
+    decoded = decode(
+        encode(replace(heartbeat, report=replace(heartbeat.report, overrides=(OVERRIDE,))), KEYS[3]),
+        KEYRING,
+        CLUSTER,
+        256,
     )
-    assert got == beat
+    assert decoded == heartbeat
 
 
-# -- anything within bounds comes back as it went ----------------------------------------------------------------------
+# -- round trips -------------------------------------------------------------------------------------------------------
 
 u16, u32, u47, u63 = (st.integers(0, 2**bits - 1) for bits in (16, 32, 47, 63))
 nonces = st.integers(1, 2**64 - 1)
-plain = st.characters(codec="utf-8", exclude_categories=("Cc", "Cf", "Cs", "Zl", "Zp"))
+printable = st.characters(codec="utf-8", exclude_categories=("Cc", "Cf", "Cs", "Zl", "Zp"))
 names = st.text(st.characters(codec="ascii", min_codepoint=33, max_codepoint=126), min_size=1, max_size=MAX_NAME)
 seconds = st.integers(0, 253402300799)
-rules = st.one_of(
+overrides = st.one_of(
     st.tuples(st.just("mode"), names, st.sampled_from(["online", "standby", ""])),
     st.tuples(st.just("run"), names, st.sampled_from(["started", "stopped", ""])),
     st.tuples(st.just("pin"), names, names | st.just("")),
 ).flatmap(
-    lambda three: st.builds(
+    lambda fields: st.builds(
         Override,
-        *map(st.just, three),
+        *map(st.just, fields),
         u63,
         seconds,
         seconds,
-        st.text(plain, max_size=64),
-        st.text(plain, max_size=MAX_REASON),
+        st.text(printable, max_size=64),
+        st.text(printable, max_size=MAX_REASON),
     )
 )
-group_words = st.builds(
+group_reports = st.builds(
     GroupReport,
     u32,
     st.sampled_from(OwnershipState),
@@ -405,59 +417,61 @@ group_words = st.builds(
     located=st.booleans(),
 )
 macs = st.binary(min_size=6, max_size=6).filter(lambda mac: not mac[0] & 1)
-services = st.builds(
+ipv4_interfaces = st.builds(
     InterfaceInfo, macs, st.just("") | st.ip_addresses(v=4).map(str).filter(lambda ip: ip != "0.0.0.0")
 )
-six = st.builds(InterfaceInfo, macs, st.ip_addresses(v=6).map(lambda ip: inet_ntop(AF_INET6, ip.packed)))
-some = st.lists(services, max_size=MAX_MACS) | st.builds(lambda a, b: [*a, b], st.lists(services, max_size=3), six)
-ages = st.integers(0, 2000).map(lambda ms: ms * 1000)  # what half precision tells exactly
+ipv6_interfaces = st.builds(InterfaceInfo, macs, st.ip_addresses(v=6).map(lambda ip: inet_ntop(AF_INET6, ip.packed)))
+interface_lists = st.lists(ipv4_interfaces, max_size=MAX_MACS) | st.builds(
+    lambda a, b: [*a, b], st.lists(ipv4_interfaces, max_size=3), ipv6_interfaces
+)
+ages = st.integers(0, 2000).map(lambda ms: ms * 1000)  # exact in half precision
 echoes = st.lists(st.builds(Echo, st.just(0), nonces, u32, ages), max_size=1).map(tuple)
-beats = st.builds(
+heartbeats = st.builds(
     Heartbeat,
     st.builds(HeartbeatHeader, st.just(CLUSTER), st.integers(0, 1), u63, u63, u63, nonces, echoes, st.integers(2, 255)),
     st.builds(
         NodeReport,
         st.sampled_from(NodeMode),
         u32,
-        st.lists(group_words, max_size=MAX_GROUPS).map(tuple),
-        some.map(tuple),
+        st.lists(group_reports, max_size=MAX_GROUPS).map(tuple),
+        interface_lists.map(tuple),
         u32,
-        st.lists(rules, max_size=MAX_OVERRIDES).map(tuple),
-        st.text(plain, max_size=24),
+        st.lists(overrides, max_size=MAX_OVERRIDES).map(tuple),
+        st.text(printable, max_size=24),
     ),
 )
 
 
 @pytest.mark.system
-@given(beats, st.sampled_from(KEYS))
+@given(heartbeats, st.sampled_from(KEYS))
 @settings(max_examples=300)
-def test_round_trip(beat: Heartbeat, key: AuthKey) -> None:
-    beat = replace(beat, ping_ages_ms=tuple(word.epoch % 65536 for word in beat.report.groups))
+def test_any_valid_heartbeat_round_trips(beat: Heartbeat, key: AuthKey) -> None:
+    beat = replace(beat, ping_ages_ms=tuple(group.epoch % 65536 for group in beat.report.groups))
     data = encode(beat, key)
     assert len(data) <= MAX_BYTES
-    got = read(data)
-    assert isinstance(got, Heartbeat)
-    assert replace(got, report=replace(got.report, overrides=())) == replace(
+    decoded = receive(data)
+    assert isinstance(decoded, Heartbeat)
+    assert replace(decoded, report=replace(decoded.report, overrides=())) == replace(
         beat, report=replace(beat.report, overrides=())
     )
-    without_reasons = {replace(rule, reason="") for rule in beat.report.overrides}
-    assert set(got.report.overrides) <= set(beat.report.overrides) | without_reasons
+    without_reasons = {replace(override, reason="") for override in beat.report.overrides}
+    assert set(decoded.report.overrides) <= set(beat.report.overrides) | without_reasons
 
 
 @given(st.binary(max_size=2000))
 @settings(max_examples=300)
-def test_any_bytes_get_one_class(data: bytes) -> None:
-    assert isinstance(read(data), RejectReason)
+def test_arbitrary_bytes_are_rejected_with_a_reason(data: bytes) -> None:
+    assert isinstance(receive(data), RejectReason)
 
 
 @given(st.binary(max_size=1300), st.sampled_from(KEYS))
 @settings(max_examples=300)
-def test_any_bytes_rightly_signed_get_one_class(payload: bytes, key: AuthKey) -> None:
-    assert read(sign_payload(payload, CLUSTER, key, VERSION)) in {RejectReason.MALFORMED, RejectReason.UNKNOWN_NODE}
+def test_arbitrary_payload_with_a_valid_signature_is_rejected(payload: bytes, key: AuthKey) -> None:
+    assert receive(sign_payload(payload, CLUSTER, key, VERSION)) in {RejectReason.MALFORMED, RejectReason.UNKNOWN_NODE}
 
 
-def test_of_many_echoes_each_is_found_as_it_was_sent() -> None:
+def test_find_echo_returns_the_echo_of_each_node() -> None:
     echoes = tuple(Echo(node, 2**63 + node, 2**31 + node, node * 1000) for node in range(31))
-    got = read(encode(replace(SAMPLE_HEARTBEAT, header=replace(SAMPLE_HEARTBEAT.header, echoes=echoes)), SHA1))
-    assert isinstance(got, Heartbeat)
-    assert [got.header.find_echo(node) for node in range(32)] == [*echoes, None]
+    decoded = receive(encode(replace(SAMPLE_HEARTBEAT, header=replace(SAMPLE_HEARTBEAT.header, echoes=echoes)), SHA1))
+    assert isinstance(decoded, Heartbeat)
+    assert [decoded.header.find_echo(node) for node in range(32)] == [*echoes, None]

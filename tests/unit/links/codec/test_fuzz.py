@@ -1,6 +1,7 @@
-"""100,000 damaged datagrams, half of them damaged before they were signed with the right key: one class each, no crash.
+"""Fuzz the heartbeat decoder with 100,000 corrupted datagrams, half of them signed after the corruption.
 
-The bounds are written down here a second time, by hand, so that a bound lost in `wire` shows.
+Each must decode to a heartbeat within the limits or be rejected with a reason. `in_bounds` repeats the limits as
+literals, so that the test fails if the codec loses one.
 """
 
 from __future__ import annotations
@@ -29,81 +30,88 @@ KEYS = (
     AuthKey(3, AuthMethod.MD5, b"o"),
     AuthKey(4, AuthMethod.SHA256, b"k"),
 )
-RING = Keyring(2, KEYS)
+KEYRING = Keyring(2, KEYS)
 
 
-def in_bounds(beat: Heartbeat) -> bool:
-    f, w = beat.header, beat.report
+def in_bounds(heartbeat: Heartbeat) -> bool:
+    header, report = heartbeat.header, heartbeat.report
     return (
-        f.cluster == CLUSTER
-        and 0 <= f.node < 2
-        and all(0 <= n < 2**63 for n in (f.incarnation, f.generation, f.seq))
-        and 0 < f.nonce < 2**64
-        and 0 < f.max_version < 256
-        and len(f.echoes) < 32
+        header.cluster == CLUSTER
+        and 0 <= header.node < 2
+        and all(0 <= n < 2**63 for n in (header.incarnation, header.generation, header.seq))
+        and 0 < header.nonce < 2**64
+        and 0 < header.max_version < 256
+        and len(header.echoes) < 32
         and all(
-            0 < e.nonce < 2**64 and 0 <= e.node < 256 and 0 <= e.seq < 2**63 and 0 <= e.age_us < 2**32 for e in f.echoes
+            0 < echo.nonce < 2**64 and 0 <= echo.node < 256 and 0 <= echo.seq < 2**63 and 0 <= echo.age_us < 2**32
+            for echo in header.echoes
         )
-        and isinstance(w.mode, NodeMode)
-        and 0 <= w.config_digest < 2**32
-        and 0 <= w.overrides_digest < 2**32
-        and len(w.release) <= 24
-        and w.release.isprintable()
-        and len(w.groups) <= 64
-        and len(w.groups) == len(beat.ping_ages_ms)
-        and all(0 <= age < 2**16 for age in beat.ping_ages_ms)
-        and len(w.interfaces) <= 8
-        and len(w.overrides) <= 16
+        and isinstance(report.mode, NodeMode)
+        and 0 <= report.config_digest < 2**32
+        and 0 <= report.overrides_digest < 2**32
+        and len(report.release) <= 24
+        and report.release.isprintable()
+        and len(report.groups) <= 64
+        and len(report.groups) == len(heartbeat.ping_ages_ms)
+        and all(0 <= age < 2**16 for age in heartbeat.ping_ages_ms)
+        and len(report.interfaces) <= 8
+        and len(report.overrides) <= 16
         and all(
-            isinstance(g.ownership, OwnershipState)
-            and isinstance(g.state, GroupRunState)
-            and isinstance(g.connectivity, Connectivity)
-            and 0 <= g.epoch < 2**63
-            and all(0 <= n < 2**32 for n in (g.group, g.digest))
-            and {type(g.failed), type(g.ready)} == {bool}
-            for g in w.groups
+            isinstance(group.ownership, OwnershipState)
+            and isinstance(group.state, GroupRunState)
+            and isinstance(group.connectivity, Connectivity)
+            and 0 <= group.epoch < 2**63
+            and all(0 <= n < 2**32 for n in (group.group, group.digest))
+            and {type(group.failed), type(group.ready)} == {bool}
+            for group in report.groups
         )
-        and all(len(s.mac) == 6 and not s.mac[0] & 1 and (not s.ip or ip_address(s.ip)) for s in w.interfaces)
         and all(
-            r.value in {"mode": {"", "online", "standby"}, "run": {"", "started", "stopped"}}.get(r.kind, {r.value})
-            and r.kind in {"mode", "run", "pin"}
-            and 0 < len(r.subject) <= 64
-            and len(r.value) <= 64
-            and len(r.by) <= 64
-            and len(r.reason) <= 120
-            and "\n" not in r.subject + r.value + r.by + r.reason
-            and "\x1b" not in r.subject + r.value + r.by + r.reason
-            and 0 <= r.version < 2**63
-            and all(0 <= n <= 253402300799 for n in (r.at_s, r.expires_s))
-            for r in w.overrides
+            len(interface.mac) == 6 and not interface.mac[0] & 1 and (not interface.ip or ip_address(interface.ip))
+            for interface in report.interfaces
+        )
+        and all(
+            override.value
+            in {"mode": {"", "online", "standby"}, "run": {"", "started", "stopped"}}.get(
+                override.kind, {override.value}
+            )
+            and override.kind in {"mode", "run", "pin"}
+            and 0 < len(override.subject) <= 64
+            and len(override.value) <= 64
+            and len(override.by) <= 64
+            and len(override.reason) <= 120
+            and "\n" not in override.subject + override.value + override.by + override.reason
+            and "\x1b" not in override.subject + override.value + override.by + override.reason
+            and 0 <= override.version < 2**63
+            and all(0 <= n <= 253402300799 for n in (override.at_s, override.expires_s))
+            for override in report.overrides
         )
     )
 
 
 @pytest.mark.system
-def test_one_class_for_each_of_a_hundred_thousand() -> None:
+def test_corrupted_datagrams_decode_within_limits_or_are_rejected() -> None:
     rng = random.Random(694)
     pool = [(encode(random_heartbeat(rng), key), key) for key in KEYS for _ in range(100)]
-    classes: Counter[str] = Counter()
+    outcomes: Counter[str] = Counter()
     for n in range(DATAGRAMS):
-        good, key = rng.choice(pool)
-        rightly = n % 2 == 0
-        if rightly:
-            payload = good[len(good) - int.from_bytes(good[6:8], "big") :]
+        valid, key = rng.choice(pool)
+        signed = n % 2 == 0
+        if signed:
+            payload = valid[len(valid) - int.from_bytes(valid[6:8], "big") :]
             payload = corrupt_fields(payload, rng) if rng.random() < 0.5 else corrupt_bytes(payload, rng)
-            data = sign_payload(payload, CLUSTER if rng.random() < 0.98 else b"another1", key, good[4])
+            data = sign_payload(payload, CLUSTER if rng.random() < 0.98 else b"another1", key, valid[4])
         else:
-            data = unauthenticated_datagram(good, key, rng)
-        got = decode(data, RING, CLUSTER, 2)
-        if isinstance(got, Heartbeat):
-            assert in_bounds(got)
-            # without the key nothing gets through but what was sent before (and crc is no key)
-            assert rightly or data == good or RING.find(data[5]) == KEYS[0]
-            classes["beat, rightly signed" if rightly else "beat, not"] += 1
+            data = unauthenticated_datagram(valid, key, rng)
+        decoded = decode(data, KEYRING, CLUSTER, 2)
+        if isinstance(decoded, Heartbeat):
+            assert in_bounds(decoded)
+            # Without the key, only a replay is accepted. CRC does not authenticate.
+            assert signed or data == valid or KEYRING.find(data[5]) == KEYS[0]
+            outcomes["beat, rightly signed" if signed else "beat, not"] += 1
         else:
-            assert isinstance(got, RejectReason)
-            classes[got] += 1
-    print(dict(classes))
-    assert classes.total() == DATAGRAMS
-    assert all(classes[reject] > 100 for reject in RejectReason)  # each class was met, and often
-    assert classes["beat, rightly signed"] > 1000  # and the damage was not so heavy that bounds were never asked
+            assert isinstance(decoded, RejectReason)
+            outcomes[decoded] += 1
+    print(dict(outcomes))
+    assert outcomes.total() == DATAGRAMS
+    assert all(outcomes[reject] > 100 for reject in RejectReason)  # every reason occurred often
+    assert outcomes["beat, rightly signed"] > 1000  # enough datagrams passed to exercise in_bounds
