@@ -127,8 +127,8 @@ class HbApp(TypeaheadApp):
 
     def get_system_commands(self, screen: Screen[Any]) -> Iterable[SystemCommand]:
         """Yield the built-in Textual commands that are useful in the command palette."""
-        yield SystemCommand(_("theme"), _("choose the colours"), self.action_change_theme)
-        yield SystemCommand(_("screenshot"), _("save the screen as a picture (SVG)"), self.deliver_screenshot)
+        yield SystemCommand(_("theme"), _("choose a color theme"), self.action_change_theme)
+        yield SystemCommand(_("screenshot"), _("save a screenshot (SVG)"), self.deliver_screenshot)
 
     def action_command_palette(self) -> None:
         """Open Textual's command palette with a translated placeholder."""
@@ -355,7 +355,7 @@ class HbApp(TypeaheadApp):
         rows = [Row(name, (cell(name),)) for name in destinations]
         hint = (
             (" Enter", "key"),
-            (f" {_('shows the plan')}", "muted"),
+            (f" {_('show plan')}", "muted"),
             ("   Esc", "key"),
             (f" {_('back')}", "muted"),
         )
@@ -404,7 +404,7 @@ class HbApp(TypeaheadApp):
             rows.append(Row("left", (cell(format_message("tui-form-go-on")), cell(self.form_data.title, "muted"))))
         hint = (
             (" Enter", "key"),
-            (f" {_('takes the line')}", "muted"),
+            (f" {_('select')}", "muted"),
             ("   Esc", "key"),
             (f" {_('back')}", "muted"),
         )
@@ -616,7 +616,7 @@ class HbApp(TypeaheadApp):
             self.open_page(DetailPage(self.model, message.key))
 
     def action_help(self) -> None:
-        columns = (Column("KEY", 5), Column("ALSO", 5), Column("DOES", 0))
+        columns = (Column("KEY", 5), Column("ALSO", 5), Column("ACTION", 0))
         rows = []
         for key in keymap.KEYS:
             enabled = self.check_action(key.action.partition("(")[0], ())
@@ -627,9 +627,9 @@ class HbApp(TypeaheadApp):
                 rows.append(Row(key.id, cells))
         hint = (
             (" Enter", "key"),
-            (f" {_('runs the line')}", "muted"),
+            (f" {_('run')}", "muted"),
             ("   Esc", "key"),
-            (f" {_('closes')}", "muted"),
+            (f" {_('close')}", "muted"),
         )
 
         async def on_pick(key_id: str | None) -> None:

@@ -210,7 +210,7 @@ class Demo:
                 self.notice = None
             return reply.ok
         except (TimeoutError, OSError) as error:
-            self._show_notice(format_message("tui-demo-refused", why=str(error) or _("no answer")), "bad")
+            self._show_notice(format_message("tui-demo-refused", why=str(error) or _("no response")), "bad")
             return False
         finally:
             self._pending.pop(request_id, None)
@@ -261,7 +261,7 @@ class Demo:
     def key_labels(self, short: bool = False) -> dict[str, str]:
         """Return a label for what each demo key would do now, by binding ID. `short` labels fit in 80 columns."""
         powered_off, frozen, direction = self._powered_off_nodes(), self._frozen_nodes(), self._next_cut()
-        restore_label = _("Mend" if short else "Mend beats")
+        restore_label = _("Restore")
         direction_label = f"{direction[0]}>{direction[1]}" if direction else ""
         power_code = ("tui-demo-power-on" if powered_off else "tui-demo-power-off") + ("-short" if short else "")
         ping_label = _("Ping off" if short else "Ping node off")
@@ -269,7 +269,7 @@ class Demo:
             ping_label = _("Ping on" if short else "Ping node on")
         return {
             "demo.power": format_message(power_code, node=powered_off[0] if powered_off else self.owner),
-            "demo.cut": restore_label if self.lab_state.beats_cut else _("Cut" if short else "Cut beats"),
+            "demo.cut": restore_label if self.lab_state.beats_cut else _("Cut" if short else "Cut heartbeats"),
             "demo.oneway": (direction_label if short else format_message("tui-demo-cut", way=direction_label))
             if direction
             else restore_label,
@@ -335,7 +335,7 @@ class Demo:
         elif stats.silent_ms > OUTAGE_THRESHOLD_MS:
             runs += [(format_message("tui-demo-silent", ms=f"{stats.silent_ms:.0f}"), "bad")]
         else:
-            replies_label, page_label = _("answers from" if wide else "answers"), _("page from" if wide else "page")
+            replies_label, page_label = _("replies from" if wide else "replies"), _("page from" if wide else "page")
             runs += [
                 (f"{replies_label} ", "muted"),
                 (stats.node or "?", "ok"),

@@ -26,7 +26,7 @@ class AlarmsPage(InputPage, TextPage):
     MUTATING_ACTIONS = ("acknowledge",)
     BINDINGS = [
         *(Binding(str(number), f"choose({number})", "Choose", id=f"alarms.choice{number}") for number in range(1, 6)),
-        Binding("a", "acknowledge", "Seen", id="alarms.seen"),
+        Binding("a", "acknowledge", "Acknowledge", id="alarms.seen"),
     ]
 
     def __init__(self, model: AppModel) -> None:

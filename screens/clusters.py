@@ -36,7 +36,7 @@ class ClustersPage(InputPage, TablePage):
     PLACEHOLDER_CODE, MAX_INPUT_LENGTH = "tui-fleet-add", 300
     BINDINGS = [
         Binding("a", "add", "Add", id="fleet.add"),
-        Binding("delete", "forget", "Forget", id="fleet.forget"),
+        Binding("delete", "forget", "Remove", id="fleet.forget"),
     ]
 
     def __init__(self, model: AppModel, path: Path) -> None:

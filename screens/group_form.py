@@ -154,7 +154,7 @@ class GroupForm(ModalScreen[bool]):
         focused = self.focused_row
         line = " ".join(
             [
-                self.form_data.options.get("home") or "NODE",
+                self.form_data.options.get("prefer") or "NODE",
                 *(resource.spec or "?" for resource in self.form_data.resources),
             ]
         )
@@ -398,7 +398,7 @@ class GroupForm(ModalScreen[bool]):
         rows = [Row(name, (cell(title or name),)) for name, title in options]
         hint = (
             (" Enter", "key"),
-            (f" {_('takes the line')}", "muted"),
+            (f" {_('select')}", "muted"),
             ("   Esc", "key"),
             (f" {_('back')}", "muted"),
         )

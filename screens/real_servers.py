@@ -27,7 +27,7 @@ class RealServersPage(InputPage, TablePage):
     POLL_INTERVAL_S = 2.0
     MUTATING_ACTIONS = ("drain", "add", "remove")
     BINDINGS = [
-        Binding("d", "drain", "Drain, or put back", id="server.drain"),
+        Binding("d", "drain", "Drain/restore", id="server.drain"),
         Binding("a", "add", "Add", id="server.add"),
         Binding("delete", "remove", "Remove", id="server.remove"),
     ]

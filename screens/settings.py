@@ -62,7 +62,7 @@ class KeyCaptureDialog(ModalScreen[str]):
 
 
 class SettingsPage(TablePage):
-    BINDINGS = [Binding("delete", "reset", "As it was", id="settings.usual")]
+    BINDINGS = [Binding("delete", "reset", "Reset", id="settings.usual")]
     COLUMNS = (Column("", 14), Column("", 0))
 
     def __init__(self, model: AppModel, path: Path) -> None:

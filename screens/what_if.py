@@ -21,8 +21,8 @@ from screens.base import TableDetailPage
 
 class WhatIfPage(TableDetailPage):
     POLL_INTERVAL_S = 3.0  # keeps the forecast current as the cluster changes
-    BINDINGS = [Binding("space", "mark", "This one besides", id="whatif.mark")]
-    COLUMNS = (Column("IF THIS NODE DIES", 0), Column("STATE", 8), Column("RUNS NOW", 40))
+    BINDINGS = [Binding("space", "mark", "Also fail", id="whatif.mark")]
+    COLUMNS = (Column("FAILED NODE", 0), Column("STATE", 8), Column("RUNS NOW", 40))
 
     def __init__(self, model: AppModel, node: str) -> None:
         super().__init__(model, format_message("tui-whatif"), "tui-whatif-asking", format_message("tui-whatif-then"))

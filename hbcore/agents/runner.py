@@ -203,7 +203,7 @@ class ResourceRunner:
         self, runs: Sequence[effects.RunOperation], valid_s: Mapping[str, int | None]
     ) -> list[OperationResult]:
         addresses = [run.resource.address for run in runs if run.resource.address is not None]
-        assert len(addresses) == len(runs), "an address resource has an address"
+        assert len(addresses) == len(runs), "every address resource must have an address"
         match runs[0].operation:
             case "start":
                 limits = [(run.not_after_ns, valid_s[run.group]) for run in runs]

@@ -31,7 +31,7 @@ MANAGER_PATH = "/org/freedesktop/systemd1"
 DBUS_NAME = "org.freedesktop.DBus"  # the bus daemon; no client can send under this name
 DROP_IN_DIR = Path("/run/systemd/system")  # cleared by a reboot, which also stops the units
 DROP_IN_NAME = "50-hbcored.conf"
-DROP_IN_UNIT_SECTION = """# Written by hbcored, which starts, watches and stops this unit.
+DROP_IN_UNIT_SECTION = """# Written by hbcored, which starts, monitors and stops this unit.
 [Unit]
 Before=hbcored.service
 """

@@ -129,7 +129,7 @@ def read_secret_file(path: str) -> str:
     try:
         with open(path, "rb") as file:
             if os.fstat(file.fileno()).st_mode & 0o077:
-                raise PermissionError(1, "others may read it: chmod 600")
+                raise PermissionError(1, "readable by other users: run chmod 600")
             return file.read(MAX_FILE_BYTES).decode("utf-8", "replace")
     except OSError as error:
         raise InvalidAlertTargetError(coded("alert-file", path=path, why=error.strerror)) from None

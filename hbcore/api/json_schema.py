@@ -37,7 +37,7 @@ def export_schema() -> dict[str, Any]:
     }
     return {
         "api": API_VERSION,
-        "envelope": "JSON-RPC 2.0, one message a line; the server speaks first",
+        "envelope": "JSON-RPC 2.0, one message per line; the server sends the first message",
         "error": {"$ref": REF_TEMPLATE.format(name="RpcError")},
         "first line": {"$ref": REF_TEMPLATE.format(name=ServerHello.__name__)},
         "methods": methods,
@@ -60,19 +60,19 @@ def _iter_breaking_changes(old: dict[str, Any], new: dict[str, Any]) -> Iterator
     request_types = _find_referenced_types([m["params"] for m in new["methods"].values()], new["types"])
     for name, method in old["methods"].items():
         if name not in new["methods"]:
-            yield f"method {name} is gone"
+            yield f"method {name} was removed"
         elif method != new["methods"][name]:
             yield f"method {name} changed: {method} -> {new['methods'][name]}"
     for name in old["notifications"].keys() - new["notifications"].keys():
-        yield f"notification {name} is gone"
+        yield f"notification {name} was removed"
     for name, before in old["types"].items():
         after = new["types"].get(name)
         if after is None:
-            yield f"type {name} is gone"
+            yield f"type {name} was removed"
             continue
         for field, field_schema in before.get("properties", {}).items():
             if field not in after.get("properties", {}):
-                yield f"{name}.{field} is gone"
+                yield f"{name}.{field} was removed"
             elif (old_schema := _normalize_schema(field_schema)) != (
                 new_schema := _normalize_schema(after["properties"][field])
             ):
@@ -83,7 +83,7 @@ def _iter_breaking_changes(old: dict[str, Any], new: dict[str, Any]) -> Iterator
                 yield f"{name}.{field} is now required in a request"
         for field in sorted(old_required - required):
             if name not in request_types:
-                yield f"{name}.{field} is no longer always in an answer"
+                yield f"{name}.{field} is now optional in a response"
 
 
 def _normalize_schema(schema: Any) -> Any:
@@ -120,7 +120,11 @@ def main(argv: list[str]) -> int:
     path = Path(argv[0])
     if path.exists() and (breaking_changes := find_breaking_changes(json.loads(path.read_text()), export_schema())):
         sys.stderr.writelines(
-            f"{line}\n" for line in [*breaking_changes, f"raise MAJOR in hbcore.api.schema.API ({API_VERSION})"]
+            f"{line}\n"
+            for line in [
+                *breaking_changes,
+                f"increment the major version in hbcore.api.schema.API_VERSION ({API_VERSION})",
+            ]
         )
         return 1
     path.write_text(text)

@@ -302,9 +302,8 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         prefer: The nodes on which it should run, most preferred first.
         why: Explanations of its state and placement, such as why it cannot start.
         resources: Its resources, in start order.
-        weight: "heavy" for an exclusive group, which must never run on two nodes at once. "light" for a non-exclusive
-            group, which tolerates a short overlap.
-        weight_why: Why the group is classified that way.
+        exclusive: True if it must never run on two nodes at once; false if it tolerates a short overlap.
+        exclusive_reason: Why the group is classified that way.
         epoch: A counter that increases whenever ownership of the group changes.
         since: Unix time of the last state change; null if unknown.
         wanted: The target state. It is "stopped" if an operator has stopped the group.
@@ -325,8 +324,8 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     protection: Protection
     why: list[Message]
     resources: list[ResourceStatus]
-    weight: Literal["light", "heavy"] = "heavy"
-    weight_why: Message | None = None
+    exclusive: bool = True
+    exclusive_reason: Message | None = None
     epoch: int = 0
     since: float | None = None
     wanted: Literal["started", "stopped"] = "started"
@@ -749,7 +748,7 @@ class BackendCapabilities(ApiStruct, frozen=True, kw_only=True):
     edits: list[str] = []
     answers: list[str] = []
     scopes: list[str] = msgspec.field(default_factory=lambda: ["all", "local", "foreign", "failback"])
-    options: list[str] = msgspec.field(default_factory=lambda: ["home", "name", "note"])
+    options: list[str] = msgspec.field(default_factory=lambda: ["prefer", "name", "note"])
 
 
 class ServerHello(ApiStruct, frozen=True, kw_only=True):
@@ -1170,7 +1169,7 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
         home: Its preferred node. With Pacemaker, any number of nodes, separated by spaces.
         resources: Its resources as written in haresources. With hbcored, the first one gives the group its name.
         note: The comment above it in haresources. With Pacemaker, its description.
-        weight: As in `GroupStatus.weight`, or "auto" if that is derived from the resources.
+        exclusive: As in `GroupStatus.exclusive`, or null if that is derived from the resources.
         title: As in `GroupStatus.title`.
         relations: With Pacemaker, its constraints. Each key is the option of `hbctl group` that sets one, such as
             "starts-after", and each value is a list of names separated by spaces.
@@ -1179,7 +1178,7 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
     home: str
     resources: list[str]
     note: str = ""
-    weight: Literal["light", "heavy", "auto"] = "auto"
+    exclusive: bool | None = None
     title: str = ""
     relations: dict[str, str] = {}
 

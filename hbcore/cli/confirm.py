@@ -34,7 +34,7 @@ def review_and_apply(
         ControlError: A file has changed in the meantime, a node refuses the change, or it does not take effect.
     """
     config_dir = Path(args.config).absolute()
-    draft = changeset.prepare(config_dir, versions, before, after, local_only=args.only_here)
+    draft = changeset.prepare(config_dir, versions, before, after, local_only=args.local)
     if not args.json:
         print_preview(draft, config_dir)
     version = 0

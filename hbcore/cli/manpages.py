@@ -84,9 +84,9 @@ def _render_ha_cf() -> Iterator[str]:
         _render_item(name, format_message(ignored.code, option=name))
         for name, ignored in sorted(ha_cf_directives.IGNORED.items())
     )
-    yield _render_section("WITHOUT EFFECT", ignored)
+    yield _render_section("IGNORED DIRECTIVES", ignored)
     yield _render_section(
-        "REFUSED",
+        "REJECTED DIRECTIVES",
         (
             _render_item(name, format_message(code, option=name))
             for name, code in sorted(ha_cf_directives.REJECTED.items())
@@ -99,7 +99,7 @@ def _render_ha_cf() -> Iterator[str]:
 
 
 def _render_title(name: str, section: int, summary: str) -> str:
-    header = f'.TH "{name.upper()}" {section} "" "hbtui {__version__}" "hbtui: heartbeat clusters"\n'
+    header = f'.TH "{name.upper()}" {section} "" "hbtui {__version__}" "hbtui manual"\n'
     return (
         f'.\\" made by hbctl install-service\n{header}.SH NAME\n'
         f"{_escape_roff(name)} \\- {_escape_roff(summary.rstrip('.。'))}\n"

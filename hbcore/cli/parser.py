@@ -266,12 +266,16 @@ def _add_group_commands(parser: HbctlParser, global_options: HbctlParser, config
     for command in (edit, delete):
         command.add_argument("group", metavar="GROUP", help=format_message("help-group-name"))
     for command in (add, edit):
-        command.add_argument("--home", metavar="NODE", help=format_message("help-group-home"))
+        command.add_argument("--prefer", metavar="NODE", help=format_message("help-group-prefer"))
         command.add_argument("--name", metavar="NAME", help=format_message("help-group-title"))
         command.add_argument("--note", metavar="TEXT", help=format_message("help-group-note"))
-        command.add_argument(
-            "--weight", choices=("light", "heavy", "auto"), default="", help=format_message("help-group-weight")
-        )
+        exclusivity = command.add_mutually_exclusive_group()
+        for option, value, help_text in (
+            ("--exclusive", True, format_message("help-group-exclusive")),
+            ("--no-exclusive", False, format_message("help-group-no-exclusive")),
+            ("--auto-exclusive", "auto", format_message("help-group-auto-exclusive")),
+        ):
+            exclusivity.add_argument(option, action="store_const", const=value, dest="exclusive", help=help_text)
         if command is add:
             command.add_argument(
                 "--servers", metavar="SERVER,...", default="", help=format_message("help-group-servers")
@@ -279,7 +283,7 @@ def _add_group_commands(parser: HbctlParser, global_options: HbctlParser, config
         for constraint in CONSTRAINT_OPTIONS:
             command.add_argument(f"--{constraint}", metavar="GROUP", help=format_message(f"help-group-{constraint}"))
         command.add_argument(
-            "--care", metavar="CARE", action="append", default=[], help=format_message("help-group-care")
+            "--policy", metavar="POLICY", action="append", default=[], help=format_message("help-group-policy")
         )
     edit.add_argument(
         "--add", metavar="RESOURCE", action=_AddResourceAction, default=[], help=format_message("help-group-more")
@@ -401,7 +405,7 @@ def _add_edit_options(parser: HbctlParser, config_dir: str) -> HbctlParser:
     """Add the options shared by commands that change the configuration."""
     parser.add_argument("--config", metavar="DIR", default=config_dir, help=format_message("help-drill-config"))
     parser.add_argument("--dry-run", action="store_true", help=format_message("help-dry-write"))
-    parser.add_argument("--only-here", action="store_true", help=format_message("help-only-here"))
+    parser.add_argument("--local", action="store_true", help=format_message("help-local"))
     parser.add_argument("--reason", metavar="TEXT", default="", help=format_message("help-reason-kept"))
     parser.add_argument("--yes", "-y", action="store_true", help=format_message("help-yes"))
     return parser

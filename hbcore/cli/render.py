@@ -28,7 +28,7 @@ from hbcore.api.schema import (
     PlannedEffect,
     ResourceStatus,
 )
-from hbcore.messages import format_message
+from hbcore.messages import format_exclusivity, format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import display_width, pad, wrap_text
 from hbcore.messages.time_format import format_datetime, format_iso_datetime, format_time
@@ -236,8 +236,9 @@ def _format_groups(status: ClusterStatus, colorize: Colorizer) -> list[str]:
         stop_explained = any("stopped-by-operator" in reason.code for reason in group.why)
         notes = [format_message("show-wanted-stopped")] if group.wanted == "stopped" and not stop_explained else []
         notes += [format_message("show-why", text=reason.text) for reason in group.why if reason.text not in alarms]
-        if group.weight_why is not None:
-            notes.append(format_message("show-weight", weight=group.weight, text=group.weight_why.text))
+        if group.exclusive_reason is not None:
+            exclusivity = format_exclusivity(group.exclusive)
+            notes.append(format_message("show-weight", exclusivity=exclusivity, text=group.exclusive_reason.text))
         # Cluster-wide protection gaps have their own section.
         notes += [
             format_message("show-hole", code=gap.code, text=gap.text)

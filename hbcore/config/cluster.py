@@ -33,7 +33,6 @@ from hbcore.model.config import (
     Severity,
     SourceLocation,
     Timing,
-    Weight,
 )
 from hbcore.model.timing import STANDARD
 
@@ -165,15 +164,15 @@ def _build_group(
     file_names: tuple[str, str, str],
     report: ProblemReport,
 ) -> GroupDef:
-    weight, reason, source = exclusivity.classify_group(group.resources)
-    if options is not None and options.weight is not None:
-        weight, reason, source = options.weight, "weight-tagged", f"{file_names[2]}:{options.weight_line}"
+    exclusive, reason, source = exclusivity.classify_group(group.resources)
+    if options is not None and options.exclusive is not None:
+        exclusive, reason, source = options.exclusive, "weight-tagged", f"{file_names[2]}:{options.exclusive_line}"
     resources = group.resources if options is None else _apply_policies(group, options, report)
     return GroupDef(
         group.name,
         prefer,
         resources,
-        weight,
+        exclusive,
         reason,
         source,
         SourceLocation(file_names[1], group.line),
@@ -223,7 +222,7 @@ def _choose_default_timing(links: Sequence[LinkConfig], group_count: int) -> tup
         if link.media is Media.SERIAL and not serial_timing.can_sustain_lease(times, group_count, link.baud):
             minimum = serial_timing.min_timing(times, group_count, link.baud)
             times = replace(times, keepalive_ns=minimum.keepalive_ns, deadtime_ns=minimum.deadtime_ns)
-            name = f"standard, as slow as {link.device} at {link.baud} baud,"
+            name = f"standard, adjusted for {link.device} at {link.baud} baud"
     return times, name
 
 
@@ -368,8 +367,9 @@ def _apply_guard_modes(
         mode = options.guard if options is not None and options.guard is not None else default_mode
         if mode is GuardMode.REQUIRED and not group.can_be_gated:
             if options is not None and options.guard is mode:
-                exclusive = group.weight is Weight.HEAVY
-                report.error(options.guard_line, "guard-heavy" if exclusive else "guard-no-address", group=group.name)
+                report.error(
+                    options.guard_line, "guard-heavy" if group.exclusive else "guard-no-address", group=group.name
+                )
             mode = GuardMode.AUTO
         result.append(replace(group, guard=mode))
     return tuple(result)

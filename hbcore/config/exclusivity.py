@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hbcore.config.mounts import is_network_share
-from hbcore.model.config import Resource, Weight
+from hbcore.model.config import Resource
 
 NON_EXCLUSIVE_SCRIPTS = frozenset(
     {
@@ -20,17 +20,17 @@ NON_EXCLUSIVE_SCRIPTS = frozenset(
 )  # fmt: skip
 
 
-def classify_group(resources: Sequence[Resource]) -> tuple[Weight, str, str]:
+def classify_group(resources: Sequence[Resource]) -> tuple[bool, str, str]:
     """Determine from its resources whether a group is exclusive.
 
     Returns:
-        The classification, the message code of the reason, and the name of the deciding resource. That is the first
-        exclusive resource, or the first resource if none is exclusive.
+        Whether it is exclusive, the message code of the reason, and the name of the deciding resource. That is the
+        first exclusive resource, or the first resource if none is exclusive.
     """
     exclusive = next((r for r in resources if not _is_non_exclusive(r)), None)
     if exclusive is not None:
-        return Weight.HEAVY, "weight-unknown-agent", exclusive.name
-    return Weight.LIGHT, "weight-known-light", resources[0].name if resources else ""
+        return True, "weight-unknown-agent", exclusive.name
+    return False, "weight-known-light", resources[0].name if resources else ""
 
 
 def _is_non_exclusive(resource: Resource) -> bool:

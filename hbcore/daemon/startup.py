@@ -28,7 +28,7 @@ async def _main(sock: socket.socket, argv: list[str]) -> int:
     if not packet:
         return 0  # this daemon was preloaded for a hot restart that was canceled
     hello = protocol.decode(packet)
-    assert isinstance(hello, protocol.PulseHello) and hello.version == protocol.VERSION, "pulse speaks another version"
+    assert isinstance(hello, protocol.PulseHello) and hello.version == protocol.VERSION, "pulse version mismatch"
     arguments = {name: argv[argv.index(f"--{name}") + 1] for name in ("state", "runtime")}
     restart_argv = python_argv(
         "hbcore.cli.hbcored",

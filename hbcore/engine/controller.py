@@ -118,7 +118,7 @@ def find_exclusion_blocker(state: EngineState, group: Group, now_ns: int) -> str
     starts probing later, because its daemon restarted, does not interrupt a start that is under way.
     """
     live_peers = state.live_peers(now_ns)
-    if not group.light:
+    if group.exclusive:
         if any(node in live_peers for node in state.active_nodes(group, now_ns)):
             return Blocker.ACTIVE_ELSEWHERE
         if group.phase in UNSTARTED_PHASES and any(node in live_peers for node in state.unprobed_nodes(group, now_ns)):
@@ -209,7 +209,7 @@ def _probe_stray_resources(state: EngineState, group: Group, now_ns: int) -> Non
     nodes, the probe waits until the peer is heard and holds the group, because a node without votes could otherwise
     adopt the resources. A director's real servers have its addresses by design.
     """
-    if group.light or group.definition.is_director or not group.lifecycle.stopped:
+    if not group.exclusive or group.definition.is_director or not group.lifecycle.stopped:
         group.stray_address = False
     elif group.phase is GroupPhase.IDLE and not group.is_owner:
         inputs = None if state.uses_majority else state.decision_inputs(group, now_ns)
@@ -279,7 +279,7 @@ def _stop_if_unwanted(state: EngineState, group: Group, now_ns: int) -> None:
         return
     if not state.is_enabled(group.name):
         _stop_unowned(state, group, Blocker.STOPPED, now_ns)
-    elif group.takeover_delayed and not group.light:
+    elif group.takeover_delayed and group.exclusive:
         _stop_unowned(state, group, Blocker.TAKEOVER_DELAYED, now_ns)
 
 
@@ -302,7 +302,7 @@ def _shut_down(state: EngineState, group: Group, now_ns: int) -> None:
 
 def _escalate_failed_stop(state: EngineState, group: Group, now_ns: int) -> None:
     """Stop retrying after the grace period if this node can be fenced. Reporting BLOCKED lets a peer do that."""
-    if group.light or group.phase not in (GroupPhase.STOPPING, GroupPhase.RECOVERING):
+    if not group.exclusive or group.phase not in (GroupPhase.STOPPING, GroupPhase.RECOVERING):
         return
     if state.node_name in state.config.fenceable_nodes:
         group.lifecycle.block_if_stop_fails_since(now_ns - state.lease.grace_ns, now_ns)
@@ -335,7 +335,7 @@ def _finish_stop(state: EngineState, group: Group, now_ns: int) -> None:
 
 
 def _release(state: EngineState, group: Group, now_ns: int) -> None:
-    assert group.lifecycle.stopped, "a release tells the other nodes that everything has stopped"
+    assert group.lifecycle.stopped, "a group must be stopped before it is released"
     select_policy(state).release(state, group, now_ns)
     group.failback.record_release()
 
@@ -388,7 +388,7 @@ def on_address_used_by_peer(state: EngineState, group: Group, now_ns: int) -> No
     (`_probe_stray_resources`), which is far cheaper than moving a database.
     """
     probe = group.address_probe
-    peer_cleans_up = not group.light and group.lifecycle.has_started and state.peer.is_in_contact(now_ns)
+    peer_cleans_up = group.exclusive and group.lifecycle.has_started and state.peer.is_in_contact(now_ns)
     if group.definition.is_director or peer_cleans_up:
         group.record_conflict(now_ns, probe.peer_macs[0])
     elif group.phase in (GroupPhase.STARTING, GroupPhase.RUNNING, GroupPhase.RECOVERING):

@@ -260,7 +260,7 @@ class Engine:
             # A server that was reconfigured as a witness may still run the groups that it held.
             if state.is_witness and not group.ownership.assigned and group.election.vote != state.node_name:
                 group.lifecycle.skip_probe()
-            if not resumed and not group.light:  # ownership ends with hbcored: the node may have been fenced since
+            if not resumed and group.exclusive:  # ownership ends with hbcored: the node may have been fenced since
                 group.ownership.lose(group.ownership.epoch)
 
     # -- Event processing ----------------------------------------------------------------------------------------------
@@ -405,7 +405,7 @@ class Engine:
         retry = (
             state.failed_seq == state.persist_seq > state.durable_seq
             and state.uses_majority
-            and not all(group.light for group in state.groups.values())
+            and any(group.exclusive for group in state.groups.values())
             and now_ns >= self._next_report_ns()
         )
         if retry or stored != self._stored or max(awaited_seqs, default=0) > state.persist_seq:

@@ -60,7 +60,7 @@ def snapshot_group(state: EngineState, group: Group, now_ns: int) -> GroupSnapsh
         group.environment.ping_target,
         lease,
         group.phase is GroupPhase.PROBING,
-        not group.light and not (group.lifecycle.fully_probed and group.lifecycle.stopped),
+        group.exclusive and not (group.lifecycle.fully_probed and group.lifecycle.stopped),
     )
 
 
@@ -104,7 +104,7 @@ def urgent_fields(report: NodeReport) -> object:
 
 
 def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupReport:
-    cannot_claim = state.uses_majority and not group.light and not group.is_owner and state.disk_unusable
+    cannot_claim = state.uses_majority and group.exclusive and not group.is_owner and state.disk_unusable
     return GroupReport(
         group=group.wire_id,
         ownership=group.ownership_state,
@@ -129,9 +129,9 @@ def _is_armed(state: EngineState, group: Group) -> bool:
 
     The kernel guard enforces this for a non-exclusive group, and the watchdog for an exclusive one.
     """
-    if not state.uses_majority or (state.quorum_forced and not group.light):  # the watchdog is fed without votes
+    if not state.uses_majority or (state.quorum_forced and group.exclusive):  # the watchdog is fed without votes
         return False
-    return group.gated and not state.pulse.guard_error if group.light else not state.pulse.watchdog_error
+    return not state.pulse.watchdog_error if group.exclusive else group.gated and not state.pulse.guard_error
 
 
 def _build_lease(state: EngineState, group: Group) -> HeldLease | None:
@@ -139,10 +139,10 @@ def _build_lease(state: EngineState, group: Group) -> HeldLease | None:
 
     That is the case for an exclusive group in majority mode without a watchdog: it keeps running without a majority.
     """
-    if state.uses_majority and not group.light and not state.config.watchdog:
+    if state.uses_majority and group.exclusive and not state.config.watchdog:
         return None
     opened_ns = 0 if group.phase in (GroupPhase.FOUND, GroupPhase.CLAIMING) else group.lifecycle.opened_ns
-    removable, grace_ns = group.definition.can_be_gated, 0 if group.light else state.lease.grace_ns
+    removable, grace_ns = group.definition.can_be_gated, state.lease.grace_ns if group.exclusive else 0
     if state.uses_majority:
         return HeldLease(
             group.name,
@@ -153,7 +153,7 @@ def _build_lease(state: EngineState, group: Group) -> HeldLease | None:
             group.gated,
             opened_ns,
             # A watchdog that this pulse has not fed yet may have been armed by its predecessor.
-            needs_majority=group.light or state.pulse.watchdog_usable,
+            needs_majority=not group.exclusive or state.pulse.watchdog_usable,
             grace_ns=grace_ns,
         )
     check = state.connectivity.get(group.environment.ping_target)

@@ -301,7 +301,7 @@ class EngineState:
         These are the nodes that last reported it as active. If there is none, as after a boot, they are the node that
         has this node's vote and the servers that have not been accounted for.
         """
-        if group.light or group.holds_lease:
+        if not group.exclusive or group.holds_lease:
             return []
         reports = self.peer_reports(group).items()
         holders = [self.peers[name] for name, report in reports if report.state in ACTIVE_STATES]
@@ -355,7 +355,7 @@ class EngineState:
         the resource as well. It reports an unknown state instead, which also keeps the other nodes from starting it.
         This applies only if `group` is exclusive. `active_only` ignores resources that it will get at its next start.
         """
-        if group.light:
+        if not group.exclusive:
             return None
         for other in self.groups.values():
             if other is group or (other.is_current and group.is_current) or other.lifecycle.stopped:
@@ -380,7 +380,11 @@ class EngineState:
             return False
         dropped = group.definition.resource_keys - group.configured.resource_keys
         known = {(other.wire_id, other.digest): other.configured for other in self.groups.values()}
-        harmless = {other.wire_id for other in self.groups.values() if other is group or (group.light and other.light)}
+        harmless = {
+            other.wire_id
+            for other in self.groups.values()
+            if other is group or (not group.exclusive and not other.exclusive)
+        }
         for report in peer.report.groups:
             if report.group not in harmless and report.state in ACTIVE_STATES:
                 definition = known.get((report.group, report.digest))
@@ -390,7 +394,7 @@ class EngineState:
 
     def nodes_not_stopped(self, group: Group, now_ns: int) -> list[str]:
         """Return the other nodes on which an exclusive group is not known to be stopped; none for other groups."""
-        return [] if group.light else [*self.active_nodes(group, now_ns), *self.unprobed_nodes(group, now_ns)]
+        return [*self.active_nodes(group, now_ns), *self.unprobed_nodes(group, now_ns)] if group.exclusive else []
 
     def current_incarnation(self, peer: PeerView, now_ns: int) -> int:
         """Return the incarnation that a confirmation must name to show that the peer is off now.
@@ -643,7 +647,7 @@ class EngineState:
             yield Blocker.CONFIG_DIFFERS
         if self.uses_majority and self._is_cut_off(group, now_ns):
             yield Blocker.CUT_OFF
-        if self.uses_majority and not group.light and not group.is_owner:
+        if self.uses_majority and group.exclusive and not group.is_owner:
             if self.unfenced_nodes(now_ns):
                 yield Blocker.UNFENCED
             vote = group.election.vote  # that node is the expected owner, which stops the group before a move
@@ -674,8 +678,8 @@ class EngineState:
         seen_ns = group.address_probe.ping_target_seen_ns
         answers_arp = seen_ns > 0 and now_ns - seen_ns <= self.lease.grace_ns
         if now_ns - check.silent_since_ns < self.lease.grace_ns:
-            return group.light and not answers_arp and not check.is_flapping(now_ns)
-        return group.light or not answers_arp
+            return not group.exclusive and not answers_arp and not check.is_flapping(now_ns)
+        return not group.exclusive or not answers_arp
 
     def _is_cut_off(self, group: Group, now_ns: int) -> bool:
         """True if the group's ping target answers a peer that could run the group, but not this node."""
@@ -700,9 +704,9 @@ class EngineState:
         lost_ns = group.carrier_lost_ns
         if not lost_ns:
             return False
-        active_ns = 2 * self.lease.deadtime_ns if group.light else self.lease.grace_ns
+        active_ns = self.lease.grace_ns if group.exclusive else 2 * self.lease.deadtime_ns
         stable_ns = 0 if group.lifecycle.stopped else active_ns
-        if not group.light and now_ns - lost_ns < stable_ns:
+        if group.exclusive and now_ns - lost_ns < stable_ns:
             return False
         return any(
             peer.report_as_of_ns > lost_ns + self.lease.keepalive_ns
@@ -775,7 +779,7 @@ class EngineState:
             connectivity=self.group_connectivity(group, now_ns),
             vip=self._address_status(group, now_ns),
             peer_host_alive=host_alive,
-            light=group.light,
+            exclusive=group.exclusive,
             has_ownership=group.ownership.assigned,
             peer_released=self.is_released_by_peer(group, now_ns),
             connectivity_stable=stable,
@@ -794,7 +798,7 @@ class EngineState:
             peer_loss_settled=group.settled,
             one_way_for_deadtime=self.peer.not_two_way_ns(now_ns) >= max(self.lease.deadtime_ns, self.peer.deadtime_ns),
             fenced=self.peer.fenced and peer_state is PeerState.LOST,
-            needs_fencing=not group.light
+            needs_fencing=group.exclusive
             and self.peer.state(now_ns) is PeerState.LOST
             and self.peer.name in self.config.fenceable_nodes,
             peer_mac_known=bool(self.peer_macs),

@@ -20,5 +20,5 @@ def read_secret(path: str) -> str:
     """
     with open(path, "rb") as file:
         if os.fstat(file.fileno()).st_mode & 0o077:
-            raise PermissionError(1, "others may read it: chmod 600", path)
+            raise PermissionError(1, "readable by other users: run chmod 600", path)
         return file.readline(MAX_SECRET_BYTES).decode("utf-8", "replace").rstrip("\r\n")

@@ -46,7 +46,7 @@ class Watchdog:
         try:
             if self._fd < 0:
                 if _is_nowayout(self._path):
-                    raise OSError(errno.EPERM, "nothing could stop it again: load its module with nowayout=0")
+                    raise OSError(errno.EPERM, "it could not be disarmed: load its module with nowayout=0")
                 self._fd = os.open(self._path, os.O_WRONLY | os.O_CLOEXEC)
                 self._set_timeout()
             os.write(self._fd, KEEPALIVE)
@@ -62,7 +62,7 @@ class Watchdog:
         (actual_s,) = struct.unpack("i", fcntl.ioctl(self._fd, WDIOC_SETTIMEOUT, struct.pack("i", requested_s)))
         if actual_s > requested_s:
             os.write(self._fd, MAGIC_CLOSE)
-            raise OSError(errno.ERANGE, "it does not take 10 s")
+            raise OSError(errno.ERANGE, "it does not support a 10 s timeout")
 
     def close_armed(self) -> None:
         """Close the device without disarming it. The machine resets unless another process feeds it."""

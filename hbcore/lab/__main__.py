@@ -22,24 +22,24 @@ from hbcore.messages import i18n
 
 
 def parse_args(argv: list[str] | None = None) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="python -m hbcore.lab", description="Real daemons in network namespaces.")
+    parser = argparse.ArgumentParser(prog="python -m hbcore.lab", description="Run a cluster in network namespaces.")
     parser.add_argument(
-        "--once", action="store_true", help="play the failover script, print it, exit 0 if it went well"
+        "--once", action="store_true", help="run the failover scenario and exit with status 0 if it passes"
     )
-    parser.add_argument("--json", action="store_true", help="with --once: one JSON object instead of sentences")
-    parser.add_argument("--patience", type=float, default=STEP_TIMEOUT_S, help="with --once: seconds for each step")
-    parser.add_argument("--nodes", default=",".join(LabSpec().nodes), help="host names, by commas")
-    parser.add_argument("--interfaces", default="", help="interface names of the nodes, by commas (default: eth0)")
-    parser.add_argument("--state-mb", type=int, default=0, help="give each node a state file system of this size")
-    parser.add_argument("--config", type=Path, default=TEMPLATE_DIR, help="what each node gets as /etc/ha.d")
+    parser.add_argument("--json", action="store_true", help="with --once: print the result as JSON")
+    parser.add_argument("--patience", type=float, default=STEP_TIMEOUT_S, help="with --once: timeout per step (s)")
+    parser.add_argument("--nodes", default=",".join(LabSpec().nodes), help="comma-separated host names")
+    parser.add_argument("--interfaces", default="", help="comma-separated interface name per node (default: eth0)")
+    parser.add_argument("--state-mb", type=int, default=0, help="size of each node's state file system, in MB")
+    parser.add_argument("--config", type=Path, default=TEMPLATE_DIR, help="template for each node's /etc/ha.d")
     parser.add_argument(
-        "--command", default=shlex.join(build_hbcored_argv()), help="what each node starts at boot; empty: nothing"
+        "--command", default=shlex.join(build_hbcored_argv()), help="command each node runs at boot (empty: none)"
     )
-    parser.add_argument("--disk", type=Path, help="a folder to keep the nodes' configuration, state and logs in")
+    parser.add_argument("--disk", type=Path, help="directory for the nodes' configuration, state and logs")
     parser.add_argument(
-        "--address", default=LabSpec().address, help="the address that serves, as the configuration has it"
+        "--address", default=LabSpec().address, help="virtual IP to probe; must match the configuration"
     )
-    parser.add_argument("--beat-port", type=int, default=694, help="the UDP port that `cut` cuts")
+    parser.add_argument("--beat-port", type=int, default=694, help="heartbeat UDP port that `cut` blocks")
     parser.add_argument("--demo", action="store_true", help="generate a strong key and add a second web server")
     return parser.parse_args(argv)
 

@@ -15,14 +15,14 @@ import sys
 PDU_ADDRESS, PDU_PORT = "192.168.100.254", 6230
 TIMEOUT_S = 10.0
 METADATA = """<?xml version="1.0"?>
-<resource-agent name="fence_lab" shortdesc="The power switch of hbtui's lab">
-<longdesc>It switches nodes of the lab off and on.</longdesc>
+<resource-agent name="fence_lab" shortdesc="Fence agent for the hbtui lab">
+<longdesc>Powers lab nodes off and on.</longdesc>
 <parameters>
 <parameter name="action" required="1">
-<content type="string" default="reboot"/><shortdesc lang="en">What to do</shortdesc>
+<content type="string" default="reboot"/><shortdesc lang="en">Fencing action</shortdesc>
 </parameter>
 <parameter name="port" required="1">
-<content type="string"/><shortdesc lang="en">The node</shortdesc>
+<content type="string"/><shortdesc lang="en">Node name</shortdesc>
 </parameter>
 </parameters>
 <actions><action name="on"/><action name="off"/><action name="reboot"/><action name="status"/><action name="monitor"/>
@@ -54,9 +54,9 @@ def call_pdu(action: str, node: str) -> str:
     try:
         with socket.create_connection((PDU_ADDRESS, PDU_PORT), TIMEOUT_S) as sock:
             sock.sendall(f"{action} {node}\n".encode())
-            return sock.makefile().readline().strip() or "failed: no answer"
+            return sock.makefile().readline().strip() or "failed: no response"
     except OSError as error:
-        return f"failed: the power switch at {PDU_ADDRESS} does not answer: {error}"
+        return f"failed: the fence device at {PDU_ADDRESS} is unreachable: {error}"
 
 
 if __name__ == "__main__":

@@ -163,7 +163,7 @@ class Pinger:
 
     def fileno(self) -> int:
         """Return the descriptor of the open socket, for polling."""
-        assert self._sock is not None, "open first"
+        assert self._sock is not None, "the socket is not open"
         return self._sock.fileno()
 
     def close(self) -> None:
@@ -183,7 +183,7 @@ class Pinger:
         Returns:
             False if the kernel refused the packet: no route, interface down or buffer full.
         """
-        assert self._sock is not None, "open first"
+        assert self._sock is not None, "the socket is not open"
         cookie = os.urandom(COOKIE_BYTES)
         self._sequence = self._sequence + 1 & 0xFFFF
         try:
@@ -206,7 +206,7 @@ class Pinger:
 
     def drain(self, limit: int = 1000) -> list[PingReply]:
         """Read at most `limit` packets, return the valid replies among them, and update `is_drained`."""
-        assert self._sock is not None, "open first"
+        assert self._sock is not None, "the socket is not open"
         floor_ns = self._clock.now_ns()
         replies: list[PingReply] = []
         self.is_drained = False

@@ -247,7 +247,7 @@ class _UdpSocket:
 
     def open(self) -> LinkError | None:
         """Open the socket. Return the error, which is also recorded in the links' statistics, or None."""
-        assert self._sock is None, "close first"
+        assert self._sock is None, "the socket is already open"
         link = self._links[0]
         try:
             self._ifindex = socket.if_nametoindex(link.device)

@@ -27,8 +27,8 @@ def main() -> int:
     """Run the load balancer and return the exit status: 2 if the file is invalid in standalone mode, otherwise 0."""
     parser = argparse.ArgumentParser(prog="hbcore.lvs", description=__doc__)
     parser.add_argument("file", type=Path)
-    parser.add_argument("--door", type=Path, metavar="SOCKET", help="take orders there, and balance only when told")
-    parser.add_argument("--copy", nargs=2, metavar=("DEVICE", "NUMBER"), help="copy connections to the other director")
+    parser.add_argument("--door", type=Path, metavar="SOCKET", help="control socket; stay in standby until started")
+    parser.add_argument("--copy", nargs=2, metavar=("DEVICE", "NUMBER"), help="sync connections to the other director")
     options = parser.parse_args()
     hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]  # each running check needs a socket
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))

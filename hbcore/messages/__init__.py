@@ -76,3 +76,8 @@ def format_message(code: str, /, **args: object) -> str:
     if template is None:
         return " ".join([code, *(f"{k}={v}" for k, v in args.items())])
     return translate_template(code, template, args).format_map(_TemplateArgs(args))
+
+
+def format_exclusivity(exclusive: bool) -> str:
+    """Return "exclusive" or "non-exclusive", in the user's language."""
+    return format_message("group-exclusive" if exclusive else "group-non-exclusive")

@@ -26,7 +26,7 @@ HEARTBEAT, KEEPALIVED, PACEMAKER, SYSTEMD = "heartbeat", "keepalived", "Pacemake
 
 COMMAND_EQUIVALENTS: dict[str, CommandEquivalent] = {
     "heartbeat": CommandEquivalent(
-        HEARTBEAT, "systemctl start hbcored", "`hbctl install-service` installs the unit once"
+        HEARTBEAT, "systemctl start hbcored", "install the unit first with `hbctl install-service`"
     ),
     "hb_standby": CommandEquivalent(HEARTBEAT, "hbctl standby"),
     "hb_takeover": CommandEquivalent(HEARTBEAT, "hbctl takeover"),
@@ -34,75 +34,77 @@ COMMAND_EQUIVALENTS: dict[str, CommandEquivalent] = {
         HEARTBEAT, "hbctl status", "`hbctl install-compat` installs cl_status for old scripts"
     ),
     "ha_propagate": CommandEquivalent(
-        HEARTBEAT, "hbctl config copy", "it copies the files to the other node, over SSH"
+        HEARTBEAT, "hbctl config copy", "copies the configuration to the other nodes over SSH"
     ),
     "send_arp": CommandEquivalent(
-        HEARTBEAT, "hbctl install-compat", "only old scripts need it: hbcored announces its addresses"
+        HEARTBEAT, "hbctl install-compat", "only old scripts need it: hbcored announces its virtual IPs"
     ),
     "meatclient": CommandEquivalent(HEARTBEAT, "hbctl fence NODE --confirm-off"),
-    "hb_gui": CommandEquivalent(HEARTBEAT, "hbtui", "it runs in the terminal; no password and no port 5560 are needed"),
+    "hb_gui": CommandEquivalent(HEARTBEAT, "hbtui", "a TUI that needs neither a password nor port 5560"),
     "ha_gui": CommandEquivalent(HEARTBEAT, "hbtui"),
     "haclient": CommandEquivalent(HEARTBEAT, "hbtui", "members of the group haclient may operate the cluster"),
-    "hacluster": CommandEquivalent(
-        HEARTBEAT, "usermod -aG haclient USER", "there is no account hacluster and no password to set"
-    ),
-    "mgmtd": CommandEquivalent(HEARTBEAT, "hbtui root@NODE", "SSH is the way in, so no management daemon runs"),
+    "hacluster": CommandEquivalent(HEARTBEAT, "usermod -aG haclient USER", "there is no hacluster account or password"),
+    "mgmtd": CommandEquivalent(HEARTBEAT, "hbtui root@NODE", "remote access uses SSH instead of a management daemon"),
     "vrrp_instance": CommandEquivalent(
-        KEEPALIVED, "hbctl group add ADDRESS", "a group has the address and what belongs to it"
+        KEEPALIVED, "hbctl group add ADDRESS", "a group contains a virtual IP and its services"
     ),
     "virtual_ipaddress": CommandEquivalent(
-        KEEPALIVED, "hbctl group edit GROUP --add ADDRESS", "one more address of a group"
+        KEEPALIVED, "hbctl group edit GROUP --add ADDRESS", "adds a virtual IP to a group"
     ),
     "track_script": CommandEquivalent(
         KEEPALIVED, "hbctl group edit GROUP --add WRAPPER", "see the limits in docs/guide/keepalived.md"
     ),
     "interval": CommandEquivalent(
-        KEEPALIVED, "hbctl group edit GROUP --care SERVICE:monitor=2", "every 10 s where nothing is said"
+        KEEPALIVED, "hbctl group edit GROUP --policy SERVICE:monitor=2", "the default is 10 s"
     ),
     "fall": CommandEquivalent(
         KEEPALIVED,
-        "hbctl group edit GROUP --care SERVICE:on_fail=move",
+        "hbctl group edit GROUP --policy SERVICE:on_fail=move",
         "one failure moves the group; the node is retried later",
     ),
-    "state": CommandEquivalent(KEEPALIVED, "hbctl group edit GROUP --home NODE", "there is no MASTER to write"),
+    "state": CommandEquivalent(
+        KEEPALIVED, "hbctl group edit GROUP --prefer NODE", "the preferred node replaces MASTER"
+    ),
     "router_id": CommandEquivalent(KEEPALIVED, "ha.cf: node NAME"),
     "auth_pass": CommandEquivalent(KEEPALIVED, "hbctl key renew", "the key is in authkeys"),
     "unicast_peer": CommandEquivalent(
-        KEEPALIVED, "ha.cf: ucast DEVICE ADDRESS", "heartbeats go by multicast where nothing is said"
+        KEEPALIVED, "ha.cf: ucast DEVICE ADDRESS", "`hbctl init` uses multicast by default"
     ),
     "notification_email": CommandEquivalent(
-        KEEPALIVED, "hbctl alert test", "`alerts` in hbcore.yaml names who gets a message"
+        KEEPALIVED, "hbctl alert test", "set the recipients under `alerts` in hbcore.yaml"
     ),
     "virtual_router_id": CommandEquivalent(
-        KEEPALIVED, "ha.cf: node NAME", "the names of the nodes tell one cluster from another"
+        KEEPALIVED, "ha.cf: node NAME", "clusters are distinguished by their node names"
     ),
     "vrrp_script": CommandEquivalent(
         KEEPALIVED,
         "hbctl group edit GROUP --add WRAPPER",
-        "never the check script itself: its exit code causes no failover. See docs/guide/keepalived.md",
+        "do not add the check script itself: its exit code causes no failover. See docs/guide/keepalived.md",
     ),
     "notify_master": CommandEquivalent(
         KEEPALIVED,
         "hbctl group edit GROUP --add WRAPPER",
-        "never the notify script itself: it would also run on the standby. See docs/guide/keepalived.md",
+        "do not add the notify script itself: it would also run on the standby. See docs/guide/keepalived.md",
     ),
     "nopreempt": CommandEquivalent(KEEPALIVED, "ha.cf: auto_failback off"),
-    "priority": CommandEquivalent(KEEPALIVED, "hbctl group edit GROUP --home NODE"),
+    "priority": CommandEquivalent(KEEPALIVED, "hbctl group edit GROUP --prefer NODE"),
     "advert_int": CommandEquivalent(KEEPALIVED, "ha.cf: keepalive 100ms"),
     "start": CommandEquivalent(SYSTEMD, "systemctl start hbcored", "`hbctl group start GROUP` starts a group"),
-    "reload": CommandEquivalent(SYSTEMD, "hbctl restart", "it loads the files, and no service is stopped"),
+    "reload": CommandEquivalent(SYSTEMD, "hbctl restart", "reloads the configuration without stopping services"),
     "move": CommandEquivalent(PACEMAKER, "hbctl group move GROUP NODE"),
-    "crm_mon": CommandEquivalent(PACEMAKER, "hbctl status", "`hbtui` is the window, `hbctl watch` goes on"),
+    "crm_mon": CommandEquivalent(PACEMAKER, "hbctl status", "for live updates, use `hbtui` or `hbctl watch`"),
     "crm_standby": CommandEquivalent(PACEMAKER, "hbctl standby NODE"),
     "crm_resource": CommandEquivalent(PACEMAKER, "hbctl group move GROUP NODE"),
     "crm_verify": CommandEquivalent(PACEMAKER, "hbctl check"),
     "cibadmin": CommandEquivalent(
-        PACEMAKER, "hbctl group edit GROUP", "the configuration is haresources and hbcore.yaml, no XML"
+        PACEMAKER, "hbctl group edit GROUP", "the configuration is in haresources and hbcore.yaml, not XML"
     ),
     "crm": CommandEquivalent(PACEMAKER, "hbctl group add RESOURCE...", "`hbctl --help` lists the other commands"),
     "pcs": CommandEquivalent(PACEMAKER, "hbctl group add RESOURCE...", "`hbctl --help` lists the other commands"),
-    "stonith": CommandEquivalent(PACEMAKER, "hbctl fence NODE", "`fencing` in hbcore.yaml names the device"),
-    "stonith_admin": CommandEquivalent(PACEMAKER, "hbctl fence NODE", "`fencing` in hbcore.yaml names the device"),
+    "stonith": CommandEquivalent(PACEMAKER, "hbctl fence NODE", "set the fence device under `fencing` in hbcore.yaml"),
+    "stonith_admin": CommandEquivalent(
+        PACEMAKER, "hbctl fence NODE", "set the fence device under `fencing` in hbcore.yaml"
+    ),
 }
 
 
@@ -112,4 +114,4 @@ def render_markdown_table() -> str:
         f"| `{name}` | {equivalent.software} | `{equivalent.replacement}` | {equivalent.remark} |"
         for name, equivalent in COMMAND_EQUIVALENTS.items()
     ]
-    return "\n".join(("| there | of | here | |", "|---|---|---|---|", *rows)) + "\n"
+    return "\n".join(("| Name | Software | Equivalent | Notes |", "|---|---|---|---|", *rows)) + "\n"

@@ -19,13 +19,6 @@ NEVER = 1 << 62  # later than any timestamp
 DIRECTOR_AGENTS = ("ldirectord", "ipvsadm")
 
 
-class Weight(StrEnum):
-    """Whether a group may briefly run on two nodes: LIGHT is non-exclusive, HEAVY is exclusive (safety.md 1)."""
-
-    LIGHT = "light"
-    HEAVY = "heavy"
-
-
 class GuardMode(StrEnum):
     """Whether the kernel guard blocks a group's addresses when its lease expires (safety.md 6)."""
 
@@ -165,8 +158,8 @@ class ResourcePolicy(Struct, frozen=True):
     start_ns: int = 60 * SECOND  # timeout of the start operation
     stop_ns: int = 60 * SECOND  # timeout of the stop operation
     status_ns: int = 20 * SECOND  # timeout of the status operation
-    restarts: int = 3  # in-place restarts allowed within `forget_ns`; the next failure moves the group
-    forget_ns: int = 600 * SECOND  # how long a failure counts
+    restarts: int = 3  # in-place restarts allowed within `failure_timeout_ns`; the next failure moves the group
+    failure_timeout_ns: int = 600 * SECOND  # how long a failure counts
     on_fail: OnFail = OnFail.RESTART
 
 
@@ -225,9 +218,11 @@ class GroupDef(Struct, frozen=True):
 
     Attributes:
         prefer: The preferred nodes, best first.
-        weight_why: Message code that explains `weight`: "weight-known-light", "weight-unknown-agent" or
+        exclusive: True if the group must never run on two nodes at once; False if a short overlap is harmless
+            (safety.md 1).
+        exclusive_reason: Message code that explains `exclusive`: "weight-known-light", "weight-unknown-agent" or
             "weight-tagged".
-        weight_of: The resource or file that determined `weight`.
+        exclusive_source: The resource or file that determined `exclusive`.
         title: The display name, or "" if the group is only named after its first resource.
         takeover_delay_ns: How long the owner must be lost before another node takes over, or MANUAL_TAKEOVER.
         failback: Whether the group returns to its preferred node automatically. None inherits
@@ -240,9 +235,9 @@ class GroupDef(Struct, frozen=True):
     name: str
     prefer: tuple[str, ...]
     resources: tuple[Resource, ...]
-    weight: Weight = Weight.HEAVY
-    weight_why: str = "weight-unknown-agent"
-    weight_of: str = ""
+    exclusive: bool = True
+    exclusive_reason: str = "weight-unknown-agent"
+    exclusive_source: str = ""
     location: SourceLocation = SourceLocation("")
     guard: GuardMode = GuardMode.AUTO
     title: str = ""
@@ -269,7 +264,7 @@ class GroupDef(Struct, frozen=True):
     @property
     def can_be_gated(self) -> bool:
         """True for a non-exclusive group with an address. The guard never blocks exclusive groups (safety.md 6)."""
-        return self.weight is Weight.LIGHT and bool(self.addresses)
+        return not self.exclusive and bool(self.addresses)
 
     @property
     def is_gated(self) -> bool:
@@ -289,7 +284,7 @@ class GroupDef(Struct, frozen=True):
                 "title": self.title,
                 "preferred-nodes": self.prefer,
                 "resources": [_resource_settings(resource) for resource in self.resources],
-                "exclusive": self.weight is Weight.HEAVY,
+                "exclusive": self.exclusive,
                 "guard": self.guard.value,
                 "takeover-delay-ns": self.takeover_delay_ns,
                 "failback": self.failback,
@@ -313,7 +308,7 @@ def _resource_settings(resource: Resource) -> dict[str, object]:
         "stop-timeout-ns": policy.stop_ns,
         "status-timeout-ns": policy.status_ns,
         "max-restarts": policy.restarts,
-        "failure-timeout-ns": policy.forget_ns,
+        "failure-timeout-ns": policy.failure_timeout_ns,
         "on-fail": policy.on_fail.value,
     }
 
@@ -450,7 +445,7 @@ class ClusterConfig(Struct, frozen=True):
         """True if the exclusive group is taken over on the assumption that its silent owner has stopped it."""
         unfenced = not set(self.nodes) <= set(self.fenceable_nodes)
         automatic = group.takeover_delay_ns != MANUAL_TAKEOVER
-        return group.weight is Weight.HEAVY and unfenced and automatic and not self.uses_majority
+        return group.exclusive and unfenced and automatic and not self.uses_majority
 
     def peers_of(self, node: str) -> tuple[str, ...]:
         return tuple(name for name in self.nodes if name != node)

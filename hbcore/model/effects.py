@@ -37,7 +37,7 @@ class HeldLease(Struct, frozen=True):
         ping_target: The ping node or gateway that checks the group's network, or "" if there is none.
         alone: A reply from any neighbor suffices for renewal, because the peer has been lost for long enough or has
             left, or the connectivity check is suspended. In majority mode: quorum is forced.
-        light: The group is non-exclusive and has addresses. Pulse removes them if the lease expires or no daemon
+        removable: The group is non-exclusive and has addresses. Pulse removes them if the lease expires or no daemon
             manages them anymore.
         gated: The kernel guard protects the group's addresses.
         opened_ns: When opening the gate was last authorized. 0 if the group was found running, in which case the gate
@@ -50,7 +50,7 @@ class HeldLease(Struct, frozen=True):
     wire_id: int
     ping_target: str
     alone: bool
-    light: bool
+    removable: bool
     gated: bool = False
     opened_ns: int = 0
     needs_majority: bool = False

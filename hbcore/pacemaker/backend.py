@@ -71,7 +71,7 @@ ABILITIES = BackendCapabilities(
     scopes=["all"],
     edits=["add", "edit", "delete"],
     answers=["fence-agents"],
-    options=["home", "name", "note", *constraint_edit.RELATION_FORMS],
+    options=["prefer", "name", "note", *constraint_edit.RELATION_FORMS],
 )
 
 

@@ -18,16 +18,16 @@ from hbcore.redact import redact_secrets
 
 # Exit codes of OCF agents (https://github.com/ClusterLabs/OCF-spec, resource agent API 1.1, section 3.6).
 OCF_EXIT_REASONS = {
-    "1": "the agent gives no reason",
-    "2": "wrong parameters",
-    "3": "the agent cannot do that",
-    "4": "not permitted",
-    "5": "a program or file that it needs is missing here",
-    "6": "wrong configuration",
-    "7": "it does not run",
-    "8": "it runs promoted",
-    "9": "it failed while promoted",
-    "189": "it failed while promoted",
+    "1": "unspecified error",
+    "2": "invalid parameters",
+    "3": "action not implemented",
+    "4": "insufficient privileges",
+    "5": "a required program or file is not installed",
+    "6": "invalid configuration",
+    "7": "not running",
+    "8": "running as promoted",
+    "9": "failed while promoted",
+    "189": "connection lost",
 }
 OP_TIMED_OUT = "2"  # op-status: pcmk_exec_status in include/crm/common/results.h
 OP_PENDING, OP_DONE = "-1", "0"
@@ -106,7 +106,7 @@ def _parse_operation(node: str, resource: str, op: Element) -> OperationRecord |
     reason = ""
     if outcome == "failed":
         default_reason = (
-            "it took too long" if status == OP_TIMED_OUT else OCF_EXIT_REASONS.get(exit_code, f"exit code {exit_code}")
+            "timed out" if status == OP_TIMED_OUT else OCF_EXIT_REASONS.get(exit_code, f"exit code {exit_code}")
         )
         reason = redact_secrets(op.get("exit-reason") or default_reason)[:MAX_REASON_CHARS]
     return OperationRecord(

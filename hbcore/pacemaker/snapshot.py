@@ -50,7 +50,7 @@ async def capture() -> PacemakerSnapshot:
     )
     mon_xml, cib_xml = _parse_result(mon), _parse_result(cib)
     if mon_xml.find("nodes/node") is None:
-        raise ControlError("pcmk-stopped", said="it knows no nodes")
+        raise ControlError("pcmk-stopped", said="no nodes found")
     hostname = {LOCAL_HOSTNAME_KEY: os.uname().nodename}
     return PacemakerSnapshot(
         mon_xml,

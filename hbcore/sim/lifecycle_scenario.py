@@ -53,7 +53,7 @@ class ResourceExclusionChecker(MajorityChecker):
     def check_single_owner(self, machine: SimMachine, group: str) -> None:
         hosts = [other.name for other in self.world.machines if DATABASE in other.kernel.services]
         if len(hosts) > 1:
-            self._record_violation("S1", "mysqld", f"{', '.join(hosts)} run the database")
+            self._record_violation("S1", "mysqld", f"the database is running on {', '.join(hosts)}")
 
 
 class LifecycleScenario:

@@ -30,7 +30,6 @@ from hbcore.model.config import (
     Media,
     Resource,
     Timing,
-    Weight,
 )
 from hbcore.sim.cluster.daemon import AgentBehavior
 from hbcore.sim.cluster.machine import SimMachine
@@ -68,14 +67,14 @@ class MajorityRunResult(Struct):
     overlaps: tuple[OwnerOverlap, ...] = ()
 
 
-def build_cluster(nodes: int, groups: int = 1, witnesses: int = 0, heavy: int = 0) -> ClusterConfig:
+def build_cluster(nodes: int, groups: int = 1, witnesses: int = 0, exclusive_groups: int = 0) -> ClusterConfig:
     """Build a cluster with one link and no ping node, in which each group has an address and a service.
 
     Args:
         nodes: The number of nodes, including witnesses.
         groups: The number of groups.
         witnesses: How many of the last nodes only vote.
-        heavy: How many of the last groups are exclusive.
+        exclusive_groups: How many of the last groups are exclusive.
     """
     names = tuple(f"node{number}" for number in range(1, nodes + 1))
     servers, witness_names = names[: nodes - witnesses], names[nodes - witnesses :]
@@ -84,9 +83,9 @@ def build_cluster(nodes: int, groups: int = 1, witnesses: int = 0, heavy: int = 
         ip = f"192.168.100.{100 + number}"
         vip = Resource(ip, "address", ip, (), Address(ip, 24, DEVICE))
         prefer = servers[number % len(servers) :] + servers[: number % len(servers)]
-        light = number < groups - heavy
-        script, weight = ("httpd", Weight.LIGHT) if light else ("mysqld", Weight.HEAVY)
-        definitions.append(GroupDef(f"{script}{number}", prefer, (vip, Resource(script, "script", script)), weight))
+        exclusive = number >= groups - exclusive_groups
+        script = "mysqld" if exclusive else "httpd"
+        definitions.append(GroupDef(f"{script}{number}", prefer, (vip, Resource(script, "script", script)), exclusive))
     link = LinkConfig(DEVICE, Media.MCAST, DEVICE, "225.100.0.1", 694)
     return ClusterConfig("sim", names, (link,), (), tuple(definitions), Timing(), True, witnesses=witness_names)
 
@@ -182,7 +181,7 @@ def repair_and_verify(
             checker._record_violation(
                 "L1",
                 group.name,
-                f"owners {world.active_nodes(group.name)} after all was mended: {checker.describe_state()}",
+                f"expected one owner after repair, found {world.active_nodes(group.name)}: {checker.describe_state()}",
             )
     log = world.log if checker.violations else []
     return MajorityRunResult(
@@ -378,7 +377,7 @@ def print_run(run_scenario: Callable[[int, Callable[[SimWorld], None]], Majority
         f"{violation.invariant} {violation.group}: {violation.text}"
         for violation in result.violations
     ]
-    print(result.nodes, "nodes:", *(violations or ["nothing broke"]), sep="\n")
+    print(result.nodes, "nodes:", *(violations or ["no violations"]), sep="\n")
 
 
 if __name__ == "__main__":

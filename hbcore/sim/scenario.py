@@ -19,7 +19,6 @@ from hbcore.model.config import (
     Media,
     Resource,
     Timing,
-    Weight,
 )
 from hbcore.model.timing import PROFILES
 from hbcore.sim.cluster.daemon import AgentBehavior
@@ -153,10 +152,10 @@ def draw_plan(
 def _draw_config(rng: RandomStream) -> ClusterConfig:
     kinds = rng.weighted_choice(
         [
-            (("light",), 5.0),
-            (("heavy",), 2.5),
-            (("light", "light"), 1.0),
-            (("light", "heavy"), 1.0),
+            (("non-exclusive",), 5.0),
+            (("exclusive",), 2.5),
+            (("non-exclusive", "non-exclusive"), 1.0),
+            (("non-exclusive", "exclusive"), 1.0),
             (("bare",), 0.8),
             (("plain",), 0.4),
         ]
@@ -182,15 +181,14 @@ def _draw_config(rng: RandomStream) -> ClusterConfig:
 def build_group(index: int, kind: str, prefer: tuple[str, ...]) -> GroupDef:
     """Build a group of one of four kinds.
 
-    "light" (non-exclusive) and "heavy" (exclusive) have an address and a service. "plain" (non-exclusive) and "bare"
-    (exclusive) have only a service.
+    "non-exclusive" and "exclusive" have an address and a service. "plain" (non-exclusive) and "bare" (exclusive) have
+    only a service.
     """
-    ip, light = f"192.168.100.{100 + index}", kind in ("light", "plain")
-    script = "httpd" if light else "mysqld"
+    ip, exclusive = f"192.168.100.{100 + index}", kind not in ("non-exclusive", "plain")
+    script = "mysqld" if exclusive else "httpd"
     service = Resource(script, "script", script)
     vip = Resource(ip, "address", "IPaddr", (), Address(ip, 24, SERVICE_INTERFACE))
-    weight = Weight.LIGHT if light else Weight.HEAVY
-    return GroupDef(f"{kind}{index}", prefer, (service,) if kind in ("bare", "plain") else (vip, service), weight)
+    return GroupDef(f"{kind}{index}", prefer, (service,) if kind in ("bare", "plain") else (vip, service), exclusive)
 
 
 # The relative frequency of each kind of fault. A run draws from a random subset of the kinds.

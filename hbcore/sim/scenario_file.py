@@ -2,7 +2,7 @@
 
 The same text always produces the same log, which consists of message codes and arguments. The syntax is:
 
-    cluster light          one word per group: light | heavy | plain | bare (see `scenario.build_group`)
+    cluster exclusive      one word per group: non-exclusive | exclusive | plain | bare (see `scenario.build_group`)
     links eth0             the heartbeat interfaces; addresses, ping node and clients are on eth0
     without ping guard     features to disable: ping, guard, failback
     with neighbours        other hosts on eth0 respond too
@@ -45,7 +45,7 @@ def parse_scenario(text: str) -> tuple[RunPlan, float]:
     Raises:
         ScenarioSyntaxError: A line is invalid.
     """
-    kinds, devices, disabled, duration_s = ["light"], [SERVICE_INTERFACE], set[str](), 30.0
+    kinds, devices, disabled, duration_s = ["non-exclusive"], [SERVICE_INTERFACE], set[str](), 30.0
     has_neighbors, agent, disk_latency_ns = False, AgentBehavior(), MS
     fault_specs: list[FaultSpec] = []
     boot_times_ns = [0, 0]

@@ -95,7 +95,7 @@ class AppModel(Struct):
     def live_source(self) -> StatusSource:
         """The displayed source with its live status. The model always has at least one source."""
         source = self.store.select_source(self.clock())
-        assert source is not None, "the model is made with a target"
+        assert source is not None, "the model always has a target"
         return source
 
     @property

@@ -168,5 +168,5 @@ class TypeaheadApp(App[int]):
 def discard_typeahead(node: DOMNode) -> None:
     """Call `TypeaheadApp.discard_typeahead` on the app of a screen or widget."""
     app: object = node.app
-    assert isinstance(app, TypeaheadApp), "the window's screens live in the window's app"
+    assert isinstance(app, TypeaheadApp), "the screen must belong to a TypeaheadApp"
     app.discard_typeahead()

@@ -85,7 +85,7 @@ def render_page(
                 ),
             )
         )
-        if dual_run.group.weight == "heavy":
+        if dual_run.group.exclusive:
             lines.append(((format_message("tui-past-data"), "text"),))
     if confirmed:
         lines += [

@@ -10,7 +10,7 @@ from hbtui.state.store import StatusSource, sort_alarms
 from hbtui.views import formatting, header
 from hbtui.views.rows import Column, Row, ViewContext, cell, join_messages
 
-COLUMNS = (Column("CLUSTER", 14), Column("HEALTH", 9), Column("NODES", 6), Column("GROUPS", 6), Column("WHAT", 0))
+COLUMNS = (Column("CLUSTER", 14), Column("HEALTH", 9), Column("NODES", 6), Column("GROUPS", 6), Column("SUMMARY", 0))
 
 
 def build_row(name: str, source: StatusSource, is_current: bool, view: ViewContext) -> Row:

@@ -22,7 +22,7 @@ from hbcore.api.schema import (
     Protection,
     ResourceStatus,
 )
-from hbcore.messages import format_message
+from hbcore.messages import format_exclusivity, format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.text_width import pad
 from hbcore.messages.time_format import format_datetime, format_iso_datetime
@@ -133,10 +133,10 @@ def _render_node(status: ClusterStatus, node: NodeStatus, view: ViewContext) -> 
     connectivity_tone, connectivity = CONNECTIVITY_STYLES.get(node.control, ("muted", node.control))
     groups = [g.name for g in status.groups if node.name in g.nodes]
     lines = [heading_line(view.glyphs[style.glyph], style.tone, node.name, (style.label, style.tone))]
-    lines += message_lines("why", node.why)
+    lines += message_lines("cause", node.why)
     lines.append(
         labeled_line(
-            "heard", (_(contact), tone), (f"   {_('control')} ", "muted"), (_(connectivity), connectivity_tone)
+            "heartbeat", (_(contact), tone), (f"   {_('connectivity')} ", "muted"), (_(connectivity), connectivity_tone)
         )
     )
     lines.append(labeled_line("runs", (", ".join(groups) or _("nothing"), "text" if groups else "muted")))
@@ -202,7 +202,7 @@ def _render_link(status: ClusterStatus, link: LinkStatus, view: ViewContext) -> 
     )
     lines = [title]
     if link.reason:
-        lines.append(labeled_line("why", (link.reason, "warn")))
+        lines.append(labeled_line("cause", (link.reason, "warn")))
     lines.append(
         labeled_line("media", (link.media or "-", "text"), (f"   {_('seen by')} ", "muted"), (status.node, "text"))
     )
@@ -212,7 +212,7 @@ def _render_link(status: ClusterStatus, link: LinkStatus, view: ViewContext) -> 
         labeled_line(
             "round trip",
             (rtt, "text"),
-            (f"   {_('last beat')} ", "muted"),
+            (f"   {_('last heartbeat')} ", "muted"),
             (_format_ago(link.age_ms), "text"),
         )
     )
@@ -223,8 +223,8 @@ def _render_link(status: ClusterStatus, link: LinkStatus, view: ViewContext) -> 
 def _render_ping(status: ClusterStatus, ping: PingNodeStatus, view: ViewContext) -> Lines:
     style = get_state_style(PING_STYLES, ping.state)
     lines = [heading_line(view.glyphs[style.glyph], style.tone, ping.name, (style.label, style.tone))]
-    lines.append(labeled_line("use", (format_message("tui-ping-use"), "text")))
-    last_reply_label = (f"   {_('last answer')} ", "muted")
+    lines.append(labeled_line("purpose", (format_message("tui-ping-use"), "text")))
+    last_reply_label = (f"   {_('last reply')} ", "muted")
     lines.append(
         labeled_line(
             "round trip",
@@ -268,13 +268,13 @@ def _render_group(status: ClusterStatus, group: GroupStatus, view: ViewContext) 
             _format_since(status, view, group.since),
         )
     ]
-    lines += message_lines("why", group.why, "warn" if is_displaced(group) or group.state != "started" else "text")
+    lines += message_lines("cause", group.why, "warn" if is_displaced(group) or group.state != "started" else "text")
     lines += [override_line(override) for override in status.rules if override.group == group.name]
-    lines.append(labeled_line("home", (" > ".join(group.prefer) or "-", "text")))
-    policies = [(label, text) for label, text in ((_("wanted"), group.wanted), (_("failback"), group.failback)) if text]
+    lines.append(labeled_line("preferred", (" > ".join(group.prefer) or "-", "text")))
+    policies = [(label, text) for label, text in ((_("target"), group.wanted), (_("failback"), group.failback)) if text]
     lines.append(
         labeled_line(
-            "rules",
+            "policy",
             *(run for label, text in policies for run in ((label + " ", "muted"), (_(text) + "   ", "text"))),
         )
     )
@@ -289,10 +289,8 @@ def _render_group(status: ClusterStatus, group: GroupStatus, view: ViewContext) 
                 (f"  {resource.detail}", "muted"),
             )
         )
-    reason = f"  {group.weight_why.text}" if group.weight_why else ""
-    lines.append(
-        labeled_line("kind" if group.kind else "weight", (group.kind or group.weight, "text"), (reason, "muted"))
-    )
+    reason = f"  {group.exclusive_reason.text}" if group.exclusive_reason else ""
+    lines.append(labeled_line("kind", (group.kind or format_exclusivity(group.exclusive), "text"), (reason, "muted")))
     return lines + _render_gaps(group.protection, view)
 
 
@@ -318,7 +316,7 @@ def _render_resource(status: ClusterStatus, group: GroupStatus, resource: Resour
             _format_since(status, view, resource.since),
         )
     ]
-    lines += message_lines("why", resource.why, "warn")
+    lines += message_lines("cause", resource.why, "warn")
     lines.append(labeled_line("agent", (resource.agent, "text"), (f"   {_('group')} ", "muted"), (group.name, "text")))
     lines.append(labeled_line("detail", (resource.detail or "-", "text")))
     lines.append(labeled_line("failures", (str(resource.failcount), "warn" if resource.failcount else "text")))
@@ -328,22 +326,22 @@ def _render_resource(status: ClusterStatus, group: GroupStatus, resource: Resour
 def _render_event(event: ClusterEvent, view: ViewContext) -> Lines:
     tone = SEVERITY_TONES.get(event.severity, "text")
     glyph = view.glyphs[EVENT_GLYPHS.get(event.kind, "dot")]
-    lines = [heading_line(glyph, tone, event.text), labeled_line("when", (format_datetime(event.at), "text"))]
+    lines = [heading_line(glyph, tone, event.text), labeled_line("time", (format_datetime(event.at), "text"))]
     lines.append(
         labeled_line(
-            "said by",
+            "source",
             (event.node, "text"),
             (f"   {format_message('tui-event-number', code=event.code, id=event.id)}", "muted"),
         )
     )
     if event.about:
-        lines.append(labeled_line("about", (event.about, "text")))
+        lines.append(labeled_line("subject", (event.about, "text")))
     actor = event.actor
     if actor is not None:
         parts = [
             f"{label} {value}" for label, value in (("uid", actor.uid), ("login uid", actor.login)) if value is not None
         ]
-        parts += [f"{label} {value}" for label, value in (("ssh", actor.ssh), ("with", actor.tool)) if value]
+        parts += [f"{label} {value}" for label, value in (("ssh", actor.ssh), ("via", actor.tool)) if value]
         lines.append(labeled_line("by", (actor.name or "?", "calm"), (f"   {', '.join(parts)}", "text")))
         if actor.reason:
             lines.append(labeled_line("reason", (actor.reason, "text")))
@@ -375,7 +373,7 @@ def render_protection(status: ClusterStatus, view: ViewContext) -> Lines:
     if defaults:
         profile = defaults[0].profile
         origin = format_message("tui-values-profile", name=profile) if profile else format_message("tui-values-ours")
-        runs: list[tuple[str, str]] = [(f"{_('ours')}  ", "muted"), (origin + " ", "muted")]
+        runs: list[tuple[str, str]] = [(f"{_('defaults')} ", "muted"), (origin + " ", "muted")]
         for index, setting in enumerate(defaults):
             heartbeat_default = (
                 f" {format_message('tui-heartbeats', value=setting.heartbeats)}" if setting.heartbeats else ""
@@ -385,5 +383,5 @@ def render_protection(status: ClusterStatus, view: ViewContext) -> Lines:
         lines.append(tuple(runs))
     if configured:
         text = "  ".join(f"{setting.option} {setting.value}" for setting in configured)
-        lines.append(((f"{_('files')} ", "muted"), (text, "text")))
+        lines.append(((f"{_('configured')} ", "muted"), (text, "text")))
     return lines

@@ -154,7 +154,7 @@ def render_tiny_line(source: StatusSource, now: float, split_brain_alarms: Seque
     tone, health_label = describe_health(source, now, split_brain_alarms)
     runs: list[TextRun] = [(status.cluster + " ", "strong"), (health_label, tone)]
     if source.phase == "past":
-        runs = [(f"{_('PAST')} {format_time(status.at)} ", "alarm"), *runs]
+        runs = [(f"{_('HISTORY')} {format_time(status.at)} ", "alarm"), *runs]
     if not source.is_fresh(now):
         runs += [(" ", "text"), describe_freshness(source, now)]
     for group in status.groups:
@@ -199,7 +199,7 @@ def render_status_line(status: ClusterStatus, glyphs: Glyphs, width: int) -> Cel
         )
     for setting in status.values:
         if setting.option == "deadtime":
-            default_label = f" {_('ours')}" if setting.source == "ours" else ""
+            default_label = f" {_('default')}" if setting.source == "ours" else ""
             parts.append([("deadtime ", "muted"), (setting.value, "text"), (default_label, "muted")])
     while len(parts) > 1 and sum(line_width(tuple(p)) + 3 for p in parts) - 1 > width:
         parts.pop()

@@ -16,7 +16,7 @@ _EFFECT_STYLES = {
     "start": ("start", "ok"),
     "move": ("move", "busy"),
     "keep": ("keep", "muted"),
-    "rule": ("rule", "calm"),
+    "rule": ("override", "calm"),
     "mode": ("mode", "calm"),
     "blocked": ("BLOCKED", "bad"),
 }

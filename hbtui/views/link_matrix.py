@@ -41,9 +41,9 @@ def build_columns(statuses: StatusByNode, width: int) -> tuple[Column, ...]:
     column_width = max_links + 1 + LATENCY_WIDTH
     if short_names and NAME_WIDTH + len(short_names) * (column_width + 1) <= width:
         node_columns = [Column(name[: column_width - 1], column_width) for name in short_names]
-        return (Column("HEARS", NAME_WIDTH), *node_columns[:-1], Column(node_columns[-1].title, 0))
+        return (Column("RECEIVER", NAME_WIDTH), *node_columns[:-1], Column(node_columns[-1].title, 0))
     header = "".join(str(number % 10).ljust(max_links) for number in range(1, len(short_names) + 1))
-    return (Column("HEARS", NAME_WIDTH), Column(header, 0))
+    return (Column("RECEIVER", NAME_WIDTH), Column(header, 0))
 
 
 def _max_links_per_peer(statuses: StatusByNode) -> int:

@@ -95,7 +95,7 @@ def _iter_state_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
 def build_columns(width: int) -> tuple[Column, ...]:
     """Return the columns for a table that is `width` cells wide. HELD is the age of the override."""
     wide = width >= UNTIL_COLUMN_MIN_WIDTH
-    columns = (Column("OVERRIDE", 0), Column("BY", 12 if wide else 8), Column("HELD", 6, align_right=True))
+    columns = (Column("OVERRIDE", 0), Column("BY", 12 if wide else 8), Column("AGE", 6, align_right=True))
     return (*columns, Column("UNTIL", 16)) if wide else columns
 
 

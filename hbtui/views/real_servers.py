@@ -24,7 +24,7 @@ def build_columns(width: int) -> tuple[Column, ...]:
         Column("SERVER", 0),
         Column("STATE", 8),
         Column("WEIGHT", 6, align_right=True),
-        Column("OPEN", 7, align_right=True),
+        Column("CONNS", 7, align_right=True),
     )
     sparkline_column = (Column("LAST 60 s", SPARKLINE_WIDTH),) if width >= 60 else ()
     return (*columns, *sparkline_column, Column("SINCE", 6, align_right=True))

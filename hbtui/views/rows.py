@@ -21,7 +21,7 @@ from hbcore.api.schema import (
     PingNodeStatus,
     ResourceStatus,
 )
-from hbcore.messages import format_message
+from hbcore.messages import format_exclusivity, format_message
 from hbcore.messages.i18n import _
 from hbcore.messages.time_format import format_iso_datetime, format_time
 from hbtui.state.filter import RowFilter
@@ -150,7 +150,7 @@ def node_columns(width: int) -> tuple[Column, ...]:
     columns = (
         Column("NODE / LINK", 0),
         Column("STATE", 8),
-        Column("HEARD", 8),
+        Column("CONTACT", 8),
         Column("LATENCY 60 s", SPARKLINE_WIDTH),
         Column("LAST", 8, align_right=True),
     )
@@ -267,17 +267,17 @@ def paragraph_rows(key: str, text: str, view: ViewContext, tone: str = "muted") 
 
 
 def group_columns(width: int, names: Iterable[str]) -> tuple[Column, ...]:
-    """Return the columns of the groups pane. ON and HOME are sized to fit the nodes' short `names`, up to a limit."""
+    """Return the columns of the groups pane. ON and PREFERS fit the nodes' short `names`, up to a limit."""
     node_width = min(max([5, *(len(name) for name in names)]), 16 if width >= WIDE_MIN_WIDTH else 8)
     columns = (
         Column("GROUP / RESOURCE", 20 if width >= WIDE_MIN_WIDTH else 0),
         Column("STATE", 9),
         Column("ON", node_width),
-        Column("HOME", node_width + 2),
+        Column("PREFERS", node_width + 2),
         Column("FAIL", 4, align_right=True),
         Column("SINCE", 6, align_right=True),
     )
-    return (*columns, Column("WHAT", 0)) if width >= WIDE_MIN_WIDTH else columns
+    return (*columns, Column("DETAIL", 0)) if width >= WIDE_MIN_WIDTH else columns
 
 
 def group_rows(status: ClusterStatus, view: ViewContext) -> list[Row]:
@@ -375,7 +375,9 @@ def _group_row(status: ClusterStatus, view: ViewContext, group: GroupStatus, sho
         cell(str(failcount), "warn" if failcount else "muted"),
         cell(formatting.format_duration(seconds_since(status, view, group.since)), "muted"),
     )
-    return Row(f"group:{group.name}", _append_description(cells, group.kind or group.weight, view))
+    return Row(
+        f"group:{group.name}", _append_description(cells, group.kind or format_exclusivity(group.exclusive), view)
+    )
 
 
 def _format_location(group: GroupStatus, short_names: Mapping[str, str]) -> str:

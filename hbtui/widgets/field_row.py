@@ -49,7 +49,7 @@ class FieldRow(Horizontal):
         An empty required field is flagged instead.
         """
         if self.is_missing:
-            text, tone = _("needed"), "warn"
+            text, tone = _("required"), "warn"
         list_hint = "F4 " if self.field.choices else ""
         self.query_one(".state", Static).update(Content(list_hint + text))
         for level in ("warn", "bad"):

@@ -14,31 +14,31 @@ from hbtui.wizard.templates import FormField, GroupTemplate, WizardResource
 
 GROUP_FIELDS = (  # each key is an option of `hbctl group`
     FormField(
-        "home",
-        "home",
-        "The node that runs the group while all is well.",
+        "prefer",
+        "preferred node",
+        "The node that normally runs the group.",
         required=False,
         choices="nodes",
         hint="the node with the fewest groups",
     ),
-    FormField("name", "name", "What people call the group, as in `hbctl group move web node2`.", required=False),
-    FormField("note", "note", "A comment above the group, for people.", required=False),
+    FormField("name", "name", "A short name for the group, as in `hbctl group move web node2`.", required=False),
+    FormField("note", "note", "A comment written above the group.", required=False),
     FormField(
         "starts-after",
         "starts after",
-        "It starts only when these groups run, and stops before them.",
+        "Starts after these groups and stops before them.",
         required=False,
         choices="groups",
     ),
     FormField(
         "runs-with",
         "runs with",
-        "It runs on the node of these groups, and nowhere else.",
+        "Runs only on the same node as these groups.",
         required=False,
         choices="groups",
     ),
     FormField(
-        "never-with", "never with", "It never runs on the node of these groups.", required=False, choices="groups"
+        "never-with", "never with", "Never runs on the same node as these groups.", required=False, choices="groups"
     ),
 )
 
@@ -73,7 +73,7 @@ class GroupFormData(Struct):
     @classmethod
     def from_config(cls, group: str, config: GroupConfigInfo) -> GroupFormData:
         """Return the form data for editing an existing group."""
-        options = {"home": config.home, "name": config.title, "note": config.note, **config.relations}
+        options = {"prefer": config.home, "name": config.title, "note": config.note, **config.relations}
         resources = [templates.parse_spec(spec) for spec in config.resources]
         title = format_message("tui-form-edit", group=config.title or group)
         return cls(title, resources, dict(options), group, config.resources, options)
@@ -90,7 +90,7 @@ class GroupFormData(Struct):
 
 
 def _build_add_args(resources: Sequence[WizardResource], group_options: Mapping[str, str]) -> list[str]:
-    """Return the `hbctl group` arguments that add a group. `group_options` is keyed by option, such as "home"."""
+    """Return the `hbctl group` arguments that add a group. `group_options` is keyed by option, such as "note"."""
     all_options = {
         **group_options,
         **{option: value for resource in resources for option, value in resource.options.items()},

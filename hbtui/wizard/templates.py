@@ -93,11 +93,7 @@ ADDRESS = WizardResourceKind(
     "address",
     "address",
     "",
-    (
-        FormField(
-            "address", "address", "The address that clients use. It moves with the group.", hint="192.168.100.101"
-        ),
-    ),
+    (FormField("address", "address", "The virtual IP for clients. It moves with the group.", hint="192.168.100.101"),),
 )
 DISK = WizardResourceKind(
     "disk",
@@ -107,13 +103,13 @@ DISK = WizardResourceKind(
         FormField(
             "device",
             "disk or share",
-            "A disk that both nodes reach, or SERVER:/PATH of NFS.",
+            "A shared disk, or an NFS export (SERVER:/PATH).",
             hint="/dev/sdb1",
             choices="disks",
         ),
-        FormField("directory", "mounted at", "The folder in which its files appear.", DEFAULT_MOUNT_POINT),
+        FormField("directory", "mount point", "The directory to mount it on.", DEFAULT_MOUNT_POINT),
         FormField("fstype", "file system", "ext4, xfs; nfs for a share.", "ext4"),
-        FormField("options", "options", "Of mount(8), such as noatime.", required=False),
+        FormField("options", "options", "mount(8) options, e.g. noatime.", required=False),
     ),
 )
 DATABASE = WizardResourceKind(
@@ -123,14 +119,14 @@ DATABASE = WizardResourceKind(
     (
         FormField(
             "datadir",
-            "data in",
-            "The folder of MariaDB's or MySQL's tables, on the disk above.",
+            "data directory",
+            "The MariaDB or MySQL data directory, on the disk above.",
             f"{DEFAULT_MOUNT_POINT}/mysql",
         ),
         FormField(
             "log",
             "log",
-            "The agent's own choice is in /var/log/mysql, which MariaDB's package does not make.",
+            "The agent defaults to /var/log/mysql, which MariaDB's package does not create.",
             "/var/log/mysql.log",
             required=False,
         ),
@@ -145,7 +141,7 @@ SERVICE = WizardResourceKind(
         FormField(
             "service",
             "service",
-            "A script in resource.d, systemd:UNIT, or an init script. It must not start at boot.",
+            "A resource.d script, systemd:UNIT or init script. It must not start at boot.",
             choices="services",
         ),
     ),
@@ -159,10 +155,10 @@ LOAD_BALANCER = WizardResourceKind(
         FormField(
             "servers",
             "servers",
-            "The machines that do the work, a port behind them if it is not 80.",
+            "The real servers, as ADDRESS or ADDRESS:PORT (default: 80).",
             hint="10.0.0.11, 10.0.0.12",
         ),
-        FormField("file", "its file", "What it works by, on all nodes.", "ldirectord.cf"),
+        FormField("file", "config file", "The load balancer's configuration file on all nodes.", "ldirectord.cf"),
     ),
     option_keys=("servers",),
 )
@@ -174,7 +170,7 @@ OTHER = WizardResourceKind(
         FormField(
             "word",
             "resource",
-            "As in haresources: ocf:PROVIDER:TYPE::NAME=VALUE, or a script. F3 shows its parameters.",
+            "As in haresources: a script or ocf:PROVIDER:TYPE::NAME=VALUE. F3: parameters.",
             hint="ocf:heartbeat:Dummy",
             choices="agents",
         ),
@@ -183,13 +179,13 @@ OTHER = WizardResourceKind(
 
 FENCE_DEVICE = WizardResourceKind(
     "fencing",
-    "fencing device",
+    "fence device",
     "",
     (
         FormField(
             "word",
-            "fencing device",
-            "What switches a lost node off: stonith:AGENT. F3 shows its parameters.",
+            "fence device",
+            "Powers off a failed node: stonith:AGENT. F3 shows its parameters.",
             hint="stonith:fence_ipmilan",
             choices="fence-agents",
         ),
@@ -198,20 +194,18 @@ FENCE_DEVICE = WizardResourceKind(
 
 KINDS = {kind.key: kind for kind in (ADDRESS, DISK, DATABASE, WEB_SERVER, SERVICE, LOAD_BALANCER, OTHER, FENCE_DEVICE)}
 TEMPLATES = (
-    GroupTemplate("web", "web site", "address, web server", ("address", "web")),
+    GroupTemplate("web", "web site", "virtual IP, web server", ("address", "web")),
     GroupTemplate(
         "web-database",
         "web site with database",
-        "address, disk, MariaDB, web server",
+        "virtual IP, disk, MariaDB, web server",
         ("address", "disk", "database", "web"),
     ),
-    GroupTemplate("database", "database", "address, disk, MariaDB", ("address", "disk", "database")),
-    GroupTemplate("address", "address", "an address alone", ("address",)),
-    GroupTemplate(
-        "balancer", "load balancer", "address, and the servers behind it", ("address", "balancer"), "directors"
-    ),
-    GroupTemplate("other", "anything else", "address, and a resource as haresources has it", ("address", "other")),
-    GroupTemplate("fencing", "fencing device", "what switches a lost node off", ("fencing",), "fence-agents"),
+    GroupTemplate("database", "database", "virtual IP, disk, MariaDB", ("address", "disk", "database")),
+    GroupTemplate("address", "address", "virtual IP only", ("address",)),
+    GroupTemplate("balancer", "load balancer", "virtual IP, real servers", ("address", "balancer"), "directors"),
+    GroupTemplate("other", "custom", "virtual IP, any resource", ("address", "other")),
+    GroupTemplate("fencing", "fence device", "powers off a failed node", ("fencing",), "fence-agents"),
 )
 
 
@@ -237,7 +231,7 @@ def resource_from_agent(spec: str, parameters: Sequence[AgentParameter]) -> Wiza
             required=by_name[name].required,
         )
         if name in by_name
-        else FormField(name, name[:LABEL_WIDTH], "The agent does not know this parameter.", required=False)
+        else FormField(name, name[:LABEL_WIDTH], "The agent has no such parameter.", required=False)
         for name in dict.fromkeys([*values, *by_name])
     )
     return WizardResource(

@@ -41,7 +41,7 @@ class HostKeyDialog(ModalScreen[str]):
             with Horizontal(id="buttons"):
                 yield Button(_("Cancel"), id="abort", compact=True)
                 yield Button(_("o Trust once"), id="once", compact=True)
-                yield Button(_("w Write to hbtui's known_hosts"), id="save", compact=True)
+                yield Button(_("w Save to hbtui's known_hosts"), id="save", compact=True)
 
     def on_mount(self) -> None:
         host_key = self.host_key

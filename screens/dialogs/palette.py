@@ -58,11 +58,11 @@ def iter_commands(app: PaletteHost) -> Iterator[PaletteEntry]:
             if model.source.supports(action.verb):
                 yield name, _("shows the plan first"), partial(app.open_plan, action)
     for node in status.nodes:
-        yield f"{_('node')} {node.name}", _("show it"), partial(app.show_object, f"node:{node.name}")
+        yield f"{_('node')} {node.name}", _("go to"), partial(app.show_object, f"node:{node.name}")
         if model.source.supports("if-off"):
-            yield f"what if {node.name} dies", _("changes nothing"), partial(app.open_what_if, node.name)
+            yield f"what if {node.name} fails", _("preview only"), partial(app.open_what_if, node.name)
     for group in status.groups:
-        yield f"{_('group')} {group.display_name}", _("show it"), partial(app.show_object, f"group:{group.name}")
+        yield f"{_('group')} {group.display_name}", _("go to"), partial(app.show_object, f"group:{group.name}")
 
 
 def _iter_actions(status: ClusterStatus) -> Iterator[tuple[str, Action]]:

@@ -272,7 +272,7 @@ class ReviewDialog(ModalScreen[bool]):
 
     async def wait_until_settled(self, ticket: int) -> None:
         """Wait for the backend to report that the change has settled, and show the result."""
-        assert self.sent_at is not None, "it was sent"
+        assert self.sent_at is not None, "the change has been sent"
         try:
             result = await self.model.get_client(self.target).wait_settled(ticket, RELOAD_TIMEOUT_S)
         except ControlError as error:

@@ -2,7 +2,7 @@
 Name: hbtui
 Version: @VERSION@
 Release: 1
-Summary: High availability for Linux: heartbeat, takeover, and a window on it
+Summary: High availability cluster manager with virtual IP failover and a TUI
 License: GPL-2.0-or-later
 AutoReqProv: no
 Requires: ((python3 >= @FIRST@ with python3 < @AFTER@) or python3.11 or python3.12 or python3.13 or python3.14)
@@ -15,9 +15,12 @@ Recommends: nftables, iproute, logrotate
 %global _binary_payload w6.gzdio
 
 %description
-Two machines watch each other, and the address, the web server, the file system or the database of the one that fails
-starts on the other, usually within a second. hbtui reads the files and runs the scripts of Linux-HA heartbeat. The
-package enables and starts nothing: "hbctl init" writes the first files.
+hbtui provides high availability for Linux services. When a node fails, its
+virtual IPs, file systems and services fail over to another node, usually
+within a second. hbtui uses the configuration files and resource scripts of
+Linux-HA heartbeat. Its TUI can also manage Pacemaker clusters.
+
+No service is enabled or started. Run "hbctl init" to create a configuration.
 
 %install
 cp -a @ROOT@/. %{buildroot}

@@ -30,7 +30,7 @@ NOT_IN_DIGEST = {
     *("links", "pings", "ping_groups", "logfile", "debugfile", "logfacility", "respawn", "watchdog", "alerts"),
     *("fencing.secrets", "fencing.timeout_ns", "fencing.reboot"),
     # only record where a setting came from
-    *("applied_defaults", "groups.location", "groups.weight_why", "groups.weight_of", "fencing.location"),
+    *("applied_defaults", "groups.location", "groups.exclusive_reason", "groups.exclusive_source", "fencing.location"),
 }
 
 

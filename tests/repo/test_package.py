@@ -44,4 +44,4 @@ def test_install_service_does_nothing_in_a_packaged_installation(
     monkeypatch.setattr(sys, "prefix", files.PACKAGE_PREFIX)
     assert service.run_install_service(parser.parse_args(["install-service"])) == 0
     output = capsys.readouterr().out
-    assert "brought the service" in output and "systemctl enable --now hbcored" in output
+    assert "already provides the service" in output and "systemctl enable --now hbcored" in output

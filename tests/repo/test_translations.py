@@ -155,4 +155,4 @@ def test_hbcored_logs_in_english_in_a_chinese_locale(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "hbcore.cli.hbcored", "--config", str(tmp_path)]
     clean = {key: value for key, value in os.environ.items() if key not in i18n.LOCALE_VARIABLES}
     result = subprocess.run(command, capture_output=True, text=True, env={**clean, **ZH}, timeout=60, check=False)
-    assert "often is not a time" in result.stderr and result.stderr.isascii()
+    assert "often is not a valid duration" in result.stderr and result.stderr.isascii()

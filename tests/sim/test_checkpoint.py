@@ -66,5 +66,6 @@ def test_two_node_run_replays_identically_from_checkpoints(seed: int, tmp_path: 
 @pytest.mark.parametrize("nodes", (3, 5))
 def test_majority_run_replays_identically_from_checkpoints(nodes: int, tmp_path: Path) -> None:
     assert_replay_is_identical(
-        lambda: run_cluster(with_fence_devices(build_cluster(nodes, groups=2, heavy=1)), nodes), tmp_path / "it.gz"
+        lambda: run_cluster(with_fence_devices(build_cluster(nodes, groups=2, exclusive_groups=1)), nodes),
+        tmp_path / "it.gz",
     )

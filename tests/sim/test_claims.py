@@ -30,4 +30,4 @@ def test_standby_with_failed_interface_does_not_claim_on_unanswered_probes(profi
         plan, seconds = scenario_file.parse_scenario(text)
         world, checker = scenario_file.run_scenario(replace(plan, config=replace(plan.config, timing=timing)), seconds)
         assert not checker.overlaps, tenth
-        assert world.active_nodes("light0") == [0]
+        assert world.active_nodes("non-exclusive0") == [0]

@@ -55,7 +55,7 @@ def collect_alerts(world: SimWorld, seconds: int, planned: tuple[str, ...] = (),
 
 
 def test_failed_witness_disk_is_a_warning_on_every_node() -> None:
-    world = start_healthy_cluster(with_fence_devices(build_cluster(3, witnesses=1, heavy=1)))
+    world = start_healthy_cluster(with_fence_devices(build_cluster(3, witnesses=1, exclusive_groups=1)))
     world.machines[2].disk_full = True
     world.run(2)
     assert [(r.state, problem_codes(r)) for r in health_by_node(world)] == [("warning", {("alarm-disk", "node3")})] * 3
@@ -66,7 +66,7 @@ def test_failed_witness_disk_is_a_warning_on_every_node() -> None:
 
 
 def test_lost_standby_is_a_warning_and_lost_owner_is_critical() -> None:
-    world = start_healthy_cluster(build_cluster(3, witnesses=1, heavy=1))
+    world = start_healthy_cluster(build_cluster(3, witnesses=1, exclusive_groups=1))
     assert health_by_node(world)[0].manual_failover == ["mysqld0"], "without fencing, an operator confirms a takeover"
     world.machines[1].power_off()
     world.run(2)
@@ -90,7 +90,7 @@ def test_witness_ignores_ping_nodes() -> None:
 
 
 def test_group_that_runs_nowhere_sends_an_alert_without_any_alarm() -> None:
-    world = start_healthy_cluster(build_cluster(3, witnesses=1, heavy=1))
+    world = start_healthy_cluster(build_cluster(3, witnesses=1, exclusive_groups=1))
     assert world.machines[0].run_command("standby", "node2") == ""
     world.run(1)
     world.machines[0].request_shutdown()
@@ -101,7 +101,7 @@ def test_group_that_runs_nowhere_sends_an_alert_without_any_alarm() -> None:
 
 @pytest.mark.system
 def test_slow_start_and_planned_move_send_no_alert() -> None:
-    world = boot_cluster(majority_scenario.with_constraint(build_cluster(3, groups=2, heavy=2), "after"))
+    world = boot_cluster(majority_scenario.with_constraint(build_cluster(3, groups=2, exclusive_groups=2), "after"))
     for machine in world.machines:
         machine.agents["mysqld0", "mysqld"] = AgentBehavior(start_ns=25 * SECOND)
     assert collect_alerts(world, 32) == [] and world.active_nodes("mysqld1")

@@ -58,7 +58,7 @@ def test_search_finds_only_documented_protection_gaps(run: SearchSpec, asked: di
     result = run.search(asked[run.family])
     assert result.states > 700
     assert {f.hole for f in result.findings} <= run.excused_gaps, format_findings(result)
-    if run.kind != "light" and run.faults == 2:
+    if run.kind != "non-exclusive" and run.faults == 2:
         assert {"H1", "H4"} <= {f.hole for f in result.findings}, "the search must find the known protection gaps"
 
 
@@ -77,13 +77,13 @@ CUTS = frozenset({"break wire A>B", "break wire B>A", "break pair"})
 @pytest.mark.system
 def test_three_cuts_split_a_non_exclusive_group_in_gap_h2() -> None:
     """All direct paths are cut while both nodes still reach the ping node."""
-    result = replace(SearchSpec("T1", "light", 3, 0), allowed=CUTS).search()
+    result = replace(SearchSpec("T1", "non-exclusive", 3, 0), allowed=CUTS).search()
     assert {f.hole for f in result.findings} == {"H2"}, format_findings(result)
 
 
 @pytest.mark.system
 def test_partition_without_ping_node_splits_the_group_in_gap_h3() -> None:
-    for run in build_specs("light", 2, 0, has_ping_node=False):
+    for run in build_specs("non-exclusive", 2, 0, has_ping_node=False):
         result = run.search()
         assert {f.hole for f in result.findings} == {"H3"}, format_findings(result)
 
@@ -139,18 +139,18 @@ CUTS_AND_REPAIRS = CUTS | {"heal wire A>B", "heal wire B>A"}
 MUTANTS = {
     "no O2": (
         remove_rows("O2"),
-        replace(SearchSpec("T1", "light", 3, 2, failback=False), allowed=CUTS_AND_REPAIRS),
+        replace(SearchSpec("T1", "non-exclusive", 3, 2, failback=False), allowed=CUTS_AND_REPAIRS),
         "two-for-ever",
     ),
-    "no O3": (remove_rows("O3"), SearchSpec("T1", "light", 1, 0), "idle"),
-    "no O4": (remove_rows("O4"), SearchSpec("T1", "light", 1, 0), "idle"),
-    "no S4": (ignore_connectivity, SearchSpec("T2", "light", 1, 0), "outage"),
-    "no S6": (remove_rows("S6"), SearchSpec("T3b", "light", 2, 0), "two-apart"),
+    "no O3": (remove_rows("O3"), SearchSpec("T1", "non-exclusive", 1, 0), "idle"),
+    "no O4": (remove_rows("O4"), SearchSpec("T1", "non-exclusive", 1, 0), "idle"),
+    "no S4": (ignore_connectivity, SearchSpec("T2", "non-exclusive", 1, 0), "outage"),
+    "no S6": (remove_rows("S6"), SearchSpec("T3b", "non-exclusive", 2, 0), "two-apart"),
     "no S7": (remove_rows("S7"), SearchSpec("T2", "bare", 1, 0), "two-visible"),
-    "S5 waits": (disable_claims, SearchSpec("T1", "light", 1, 0), "idle"),
+    "S5 waits": (disable_claims, SearchSpec("T1", "non-exclusive", 1, 0), "idle"),
     "taken back at once": (disable_release_hold_off, UNHEARD_RELEASE_SEARCH, "restless"),
-    "lease without end": (disable_lease_expiry, SearchSpec("T3b", "light", 2, 0), "two-apart"),
-    "gate always open": (disable_gate, SearchSpec("T1", "light", 2, 0), "two-apart"),
+    "lease without end": (disable_lease_expiry, SearchSpec("T3b", "non-exclusive", 2, 0), "two-apart"),
+    "gate always open": (disable_gate, SearchSpec("T1", "non-exclusive", 2, 0), "two-apart"),
 }
 
 
@@ -179,7 +179,11 @@ def test_model_timing_is_valid_and_timeouts_fall_between_ticks() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "run",
-    [SearchSpec("T1", "light", 0, 0), SearchSpec("T2", "heavy", 0, 0, first_node=1), SearchSpec("T3b", "bare", 0, 0)],
+    [
+        SearchSpec("T1", "non-exclusive", 0, 0),
+        SearchSpec("T2", "exclusive", 0, 0, first_node=1),
+        SearchSpec("T3b", "bare", 0, 0),
+    ],
 )
 def test_pair_decoded_on_each_tick_matches_a_live_pair(run: SearchSpec) -> None:
     """Both get the same random faults. After each tick, the encoded live nodes must equal the model's states."""
@@ -251,11 +255,11 @@ def _echo_of_previous_incarnation(echo: Echo) -> Echo:
 
 REPLAYED_SEARCHES = [
     (
-        replace(SearchSpec("T1", "heavy", 2, 0), allowed=frozenset({"freeze A", "break pair", "break card A"})),
+        replace(SearchSpec("T1", "exclusive", 2, 0), allowed=frozenset({"freeze A", "break pair", "break card A"})),
         {"H1", "H4"},
     ),
     (SearchSpec("T2", "bare", 2, 0), {"H4"}),  # its H1 path needs a takeover that does not wait for the owner to stop
-    (replace(SearchSpec("T1", "light", 3, 0), allowed=CUTS), {"H2"}),
+    (replace(SearchSpec("T1", "non-exclusive", 3, 0), allowed=CUTS), {"H2"}),
 ]
 
 
@@ -287,9 +291,11 @@ def _causes_excused_overlap(run: SearchSpec, finding: Finding, early: int, tenth
 
 def test_release_forged_with_the_key_causes_two_owners_in_gap_h7() -> None:
     """Nonces are visible on the wire, so anyone who breaks the key can briefly cause two owners."""
-    world, checker = scenario_file.run_scenario(*scenario_file.parse_scenario("cluster heavy\nlinks eth1\nends 10\n"))
+    world, checker = scenario_file.run_scenario(
+        *scenario_file.parse_scenario("cluster exclusive\nlinks eth1\nends 10\n")
+    )
     owner, victim = (machine.pulse for machine in world.machines)
-    assert world.active_nodes("heavy0") == [0] and owner is not None and victim is not None
+    assert world.active_nodes("exclusive0") == [0] and owner is not None and victim is not None
     link, last = victim.accepted_heartbeats[-1]
     forged_groups = tuple(
         replace(w, ownership=OwnershipState.RELEASED, epoch=w.epoch + 1, state=GroupRunState.STOPPED, ready=False)
@@ -299,5 +305,5 @@ def test_release_forged_with_the_key_causes_two_owners_in_gap_h7() -> None:
     victim.receive_heartbeat(link, replace(last, header=header, report=replace(last.report, groups=forged_groups)))
     world.run(3)
     checker.observe()
-    assert [o.group for o in checker.overlaps] == ["heavy0"] and checker.overlaps[0].until_ns
-    assert len(world.active_nodes("heavy0")) == 1
+    assert [o.group for o in checker.overlaps] == ["exclusive0"] and checker.overlaps[0].until_ns
+    assert len(world.active_nodes("exclusive0")) == 1

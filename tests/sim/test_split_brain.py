@@ -85,7 +85,10 @@ CAUSES: list[tuple[Callable[[SimWorld, RandomStream, SimMachine, SimMachine], No
 def run_takeovers(seed: int) -> TakeoverRun:
     """Run a cluster through repeated takeovers, with every cause except a network partition."""
     rng = RandomStream(seed, "ordinary")
-    kinds, script_ms = rng.choice(("light", "heavy", "light heavy", "bare")), int(rng.uniform(5, 900))
+    kinds, script_ms = (
+        rng.choice(("non-exclusive", "exclusive", "non-exclusive exclusive", "bare")),
+        int(rng.uniform(5, 900)),
+    )
     plan, _ = scenario_file.parse_scenario(f"cluster {kinds}\nlinks eth0 eth1\nscripts {script_ms}\n")
     world = build_world(plan, InvariantChecker(check_accuracy=False))
     for number, at in enumerate(plan.boot_times_ns):
@@ -120,7 +123,7 @@ def test_ordinary_takeovers_raise_no_alarm(runs: int, soak: bool) -> None:
 @pytest.mark.parametrize("seed", range(5))
 def test_partition_and_second_owner_are_reported_in_time(seed: int) -> None:
     """Protection gap H2: every path between the two nodes is cut, so both run the group."""
-    plan, _ = scenario_file.parse_scenario("cluster light\nlinks eth0 eth1\n10.0 all-beats\n10.0 pair eth0\n")
+    plan, _ = scenario_file.parse_scenario("cluster non-exclusive\nlinks eth0 eth1\n10.0 all-beats\n10.0 pair eth0\n")
     observers: list[StatusObserver] = []
     world, _ = scenario_file.run_scenario(
         plan, 20, on_start=lambda world: observers.append(StatusObserver(world, seed))

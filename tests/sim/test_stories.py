@@ -22,4 +22,4 @@ def test_two_owners_appear_only_in_stories_about_a_protection_gap(name: str) -> 
     expected_gap = re.match(r"hole_(H\d)", name)
     gaps = set(re.findall(r"^two owners of .*: (.*)$", STORIES[name], re.MULTILINE))
     assert gaps <= ({expected_gap[1], "H4"} if expected_gap else set())
-    assert "BROKEN" not in STORIES[name]
+    assert "VIOLATION" not in STORIES[name]

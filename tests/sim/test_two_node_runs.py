@@ -43,14 +43,14 @@ def test_node_lost_after_ten_daemon_crashes_does_not_violate_l3() -> None:
 
 def test_machine_paused_during_its_claim_causes_an_overlap_in_gap_h5() -> None:
     """No time passes for a paused machine, so it still trusts its unanswered probes when it resumes (seed 9964)."""
-    groups = (build_group(0, "light", NODE_NAMES), build_group(1, "light", NODE_NAMES[::-1]))
+    groups = (build_group(0, "non-exclusive", NODE_NAMES), build_group(1, "non-exclusive", NODE_NAMES[::-1]))
     faults = (FaultSpec(10_210 * MS, "freeze", 1, duration_ns=890 * MS), FaultSpec(10_920 * MS, "pause", 0))
     plan = RunPlan(
         seed=9964, config=replace(draw_plan(1).config, groups=groups), faults=faults, boot_times_ns=(130_273_126, 0)
     )
     result = run_plan(plan)
     assert result.violations == []
-    assert {(o.group, o.gap) for o in result.overlaps} == {("light0", "H5"), ("light1", "H5")}
+    assert {(o.group, o.gap) for o in result.overlaps} == {("non-exclusive0", "H5"), ("non-exclusive1", "H5")}
 
 
 @pytest.mark.parametrize(
@@ -58,7 +58,7 @@ def test_machine_paused_during_its_claim_causes_an_overlap_in_gap_h5() -> None:
     [
         (
             (),
-            (build_group(0, "light", NODE_NAMES[::-1]), build_group(1, "heavy", NODE_NAMES)),
+            (build_group(0, "non-exclusive", NODE_NAMES[::-1]), build_group(1, "exclusive", NODE_NAMES)),
             (
                 FaultSpec(16 * SECOND, "card", 0, "eth0", 25 * SECOND, 0, "silent"),
                 FaultSpec(17 * SECOND, "noise", 1, "eth1", 4 * SECOND, 826, "slow"),
@@ -67,7 +67,7 @@ def test_machine_paused_during_its_claim_causes_an_overlap_in_gap_h5() -> None:
         ),
         (
             (PING_NODE_IP,),
-            (build_group(0, "light", NODE_NAMES),),
+            (build_group(0, "non-exclusive", NODE_NAMES),),
             (FaultSpec(15 * SECOND, "pair", 0, "eth0"), FaultSpec(15_600 * MS, "card", 0, "eth0", 0, 0, "no-tx")),
             {"H2"},
         ),

@@ -34,7 +34,6 @@ from hbcore.model.config import (
     Resource,
     ResourcePolicy,
     Timing,
-    Weight,
 )
 from hbcore.model.effects import Effect, StoredState
 from hbcore.model.events import Event
@@ -96,7 +95,7 @@ GROUP = GroupDef(
     "web",
     ("node2", "node1"),
     RESOURCES,
-    Weight.LIGHT,
+    exclusive=False,
     guard=GuardMode.REQUIRED,
     title="shop",
     takeover_delay_ns=9,

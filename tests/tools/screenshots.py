@@ -57,7 +57,7 @@ def take_screenshots(directory: Path) -> None:
             wide.open_plan("1", "t", "Takeover by node2")
             wide.confirm()
             cluster.wait_served(by="node2")
-            wide.open_plan("2", "H", "Send 192.168.100.100 home")
+            wide.open_plan("2", "H", "Fail back 192.168.100.100")
             wide.confirm()
             cluster.wait_served(by="node1")
             time.sleep(CHART_WARMUP_S)

@@ -110,7 +110,7 @@ async def test_stale_plan_is_shown_again_instead_of_applied() -> None:
         await tui.shows("Apply")
         tui.cluster.set_node(NODE2, failures=1)  # the state changes while the dialog is open
         await tui.press("y")
-        await tui.shows("The state changed meanwhile", "Apply")
+        await tui.shows("The cluster state changed", "Apply")
         assert tui.cluster.actions == []
         await tui.press("y")
         await tui.shows("Done after")
@@ -127,7 +127,7 @@ async def test_takeover_move_and_return_to_preferred_node() -> None:
         await tui.shows("Done after")
         assert (tui.cluster.actions[0][0].scope, tui.cluster.actions[0][0].node) == ("local", NODE2)
         await tui.press("escape", "2", "H")
-        await tui.shows("home", "node2 > node1")
+        await tui.shows("Fail back", "node2 > node1")
         await tui.press("y")
         await tui.shows("Done after")
         await tui.press("escape", "m")
@@ -140,7 +140,7 @@ async def test_takeover_move_and_return_to_preferred_node() -> None:
 async def test_stop_requires_typing_the_group_name_and_start_does_not() -> None:
     async with running_tui(NARROW) as tui:
         await tui.press("2", "X")
-        await tui.shows("Stop 192.168.100.100", "Type 192.168.100.100 to allow it")
+        await tui.shows("Stop 192.168.100.100", "Type 192.168.100.100 to confirm")
         field = tui.app.screen.query_one("#typed")
         await tui.until(lambda: field.has_focus)
         await tui.press("y")
@@ -183,7 +183,7 @@ def status_with_lost_peer() -> ClusterStatus:
 async def test_reachable_node_is_offered_fencing_instead_of_manual_confirmation() -> None:
     async with running_tui(WIDE) as tui:
         await tui.press("j", "F")
-        await tui.shows("Switch node2 off")
+        await tui.shows("Fence node2")
 
 
 async def test_manual_fence_confirmation_requires_the_name_and_a_delay() -> None:
@@ -192,18 +192,18 @@ async def test_manual_fence_confirmation_requires_the_name_and_a_delay() -> None
         await asyncio.sleep(0.1)
         assert not isinstance(tui.app.screen, PlanDialog), "a node does not fence itself"
         await tui.press("j", "F")
-        await tui.shows("Confirm that node2 is off", "seen that node2 is powered off")
+        await tui.shows("Confirm that node2 is off", "verified that node2 is powered off")
         await tui.press("shift+tab")
         field = tui.app.screen.query_one("#typed")
         field.focus()
         now = tui.app.model.clock()
         tui.app.model.clock = lambda: now  # freeze the countdown, in case the host is slow
         await tui.press(*"node2", "enter", "y")
-        await tui.shows("y works in 3")
+        await tui.shows("y is enabled in 3")
         await asyncio.sleep(0.3)
         assert tui.cluster.actions == []
         tui.app.model.clock = lambda: now + CONFIRM_DELAY_S
-        await tui.hides("y works in")
+        await tui.hides("y is enabled in")
         tui.app.screen.query_one("#apply").focus()
         await tui.press("y")
         await tui.until(lambda: executed_verbs(tui) == ["fence"])

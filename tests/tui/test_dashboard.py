@@ -32,7 +32,7 @@ async def test_wide_layout_shows_all_panes() -> None:
             "live",
             "OK",
             "quorum ✔ 2/2",
-            "protection classic, 4 holes",
+            "protection two-node, 4 risks",
             "pending 0",
             "1 Nodes 2/2",
             "node1",
@@ -44,7 +44,7 @@ async def test_wide_layout_shows_all_panes() -> None:
             "192.168.100.100",
             "httpd",
             "started",
-            "HOME",
+            "PREFERS",
             "FAIL",
             "SINCE",
             "3h07m",
@@ -52,7 +52,7 @@ async def test_wide_layout_shows_all_panes() -> None:
             "3 Detail",
             "4 Events",
             "joined the cluster",
-            "5 Protection: classic, 4 holes",
+            "5 Protection: two-node, 4 risks",
             "H1: a paused or isolated peer",
             "H2:",
             "H6:",
@@ -71,13 +71,13 @@ async def test_wide_layout_shows_all_panes() -> None:
 async def test_narrow_layout_gives_access_to_the_same_information() -> None:
     async with running_tui(NARROW) as tui:
         await tui.shows("0.4 ms")
-        for expected in ("web", "live", "classic, 4 holes", "node2", "two-way", "eth0", "httpd", "4 Events", "? Help"):
+        for expected in ("web", "live", "two-node, 4 risks", "node2", "two-way", "eth0", "httpd", "4 Events", "? Help"):
             assert expected in tui.text, expected
         assert [len(line) for line in tui.lines] == [80] * 24
         await tui.press("5")
-        await tui.shows("H1: a paused", "5 Protection: classic")
+        await tui.shows("H1: a paused", "5 Protection: two-node")
         await tui.press("escape", "2", "enter")
-        await tui.shows("group 192.168.100.100", "home", "all its resources may run twice")
+        await tui.shows("group 192.168.100.100", "preferred", "all its resources may run twice")
         assert "live" in tui.text
         await tui.press("escape")
         await tui.shows("1 Nodes")
@@ -224,7 +224,7 @@ async def test_filter_zoom_fold_and_help() -> None:
     """ClusterLabs/pacemaker#345: many resources did not fit on the screen."""
     async with running_tui(WIDE) as tui:
         await tui.press("slash", *"state:failed")
-        await tui.shows("keeps nothing")
+        await tui.shows("No matches for")
         await tui.press("escape")
         await tui.shows("httpd")
         assert tui.app.model.filter_text == ""
@@ -238,7 +238,7 @@ async def test_filter_zoom_fold_and_help() -> None:
         await tui.shows("Keys", "Move the group to another node")
         await tui.press("escape")
         await tui.press("colon", *"group 192")
-        await tui.shows("show it")
+        await tui.shows("go to")
 
 
 async def test_events_can_be_filtered_by_the_selection() -> None:
@@ -275,7 +275,7 @@ async def test_mouse_selects_a_row_and_input_method_is_detected() -> None:
         await tui.pilot.click("#groups", offset=(6, 3))
         await tui.until(lambda: tui.app.model.selection.startswith("resource:"))
         await tui.press("节")
-        await tui.shows("Input method is on")
+        await tui.shows("An input method is active")
 
 
 async def test_ascii_mode_renders_only_ascii() -> None:

@@ -49,20 +49,20 @@ async def test_history_steps_through_events_and_returns_to_live(size: tuple[int,
     async with running_tui(size) as tui:
         start = record_incident(tui)
         await tui.press("left_square_bracket")
-        await tui.shows("PAST", time.strftime("%H:%M:%S", time.localtime(start + 600)), "it is mended")
+        await tui.shows("HISTORY", time.strftime("%H:%M:%S", time.localtime(start + 600)), "it is mended")
         assert "heard one-way" not in tui.text and "live 0" not in tui.text
         await tui.press("left_square_bracket", "left_square_bracket")  # faster than the repaint
         await tui.shows(time.strftime("%H:%M:%S", time.localtime(start)), "is heard one-way on every link")
         assert "it is mended" not in tui.text, "later events must be hidden"
         await tui.press("left_square_bracket")
-        await tui.shows("Nothing was written down")
+        await tui.shows("No history was recorded")
         await tui.press("right_square_bracket")
         await tui.shows("somebody looked")
         await tui.press("L")
         await tui.shows("live")
-        assert "PAST" not in tui.text
+        assert "HISTORY" not in tui.text
         await tui.press("left_curly_bracket")
-        await tui.shows("PAST", "is heard one-way on every link")
+        await tui.shows("HISTORY", "is heard one-way on every link")
         await tui.press("right_curly_bracket")
         await tui.shows("live")
 
@@ -71,25 +71,27 @@ async def test_palette_jumps_to_a_typed_time() -> None:
     async with running_tui(WIDE) as tui:
         start = record_incident(tui)
         await tui.press("colon", *time.strftime("%Y%m%dT%H%M%S", time.localtime(start + 30)))
-        await tui.shows("the whole window as it was then")
+        await tui.shows("show the cluster at that time")
         await tui.press("enter")
-        await tui.shows("PAST", time.strftime("%H:%M:%S", time.localtime(start + 30)), "is heard one-way on every link")
+        await tui.shows(
+            "HISTORY", time.strftime("%H:%M:%S", time.localtime(start + 30)), "is heard one-way on every link"
+        )
         await tui.press("colon", "9", "9", "d")
-        await tui.shows("the whole window as it was then")
+        await tui.shows("show the cluster at that time")
         await tui.press("enter")
-        await tui.shows("Nothing was written down")
+        await tui.shows("No history was recorded")
 
 
 async def test_actions_are_refused_in_history_mode() -> None:
     async with running_tui(WIDE) as tui:
         record_incident(tui)
         await tui.press("left_square_bracket")
-        await tui.shows("PAST")
+        await tui.shows("HISTORY")
         for key in "stmHSXaecF":
             await tui.press(key)
             assert tui.app.screen is tui.app.dashboard, key
         model = tui.app.model
-        with pytest.raises(ControlError, match="This is the past"):
+        with pytest.raises(ControlError, match="History is read-only"):
             await model.act(model.source.target, Action(verb="standby", node=NODE1))
         assert tui.cluster.actions == []
         await tui.press("escape")
@@ -102,7 +104,7 @@ async def test_timeline_has_a_row_per_node() -> None:
     async with running_tui(WIDE) as tui:
         record_incident(tui)
         await tui.press("left_curly_bracket")
-        await tui.shows("PAST")
+        await tui.shows("HISTORY")
         (line,) = (text for text in tui.lines[2:6] if text.startswith(" node1"))
         assert "!" in line and any(text.startswith(" node2") for text in tui.lines[2:6])
 

@@ -12,7 +12,7 @@ from tests.support.tui.memory_cluster import NODE1, NODE2
 from tests.support.tui.pilot import NARROW, WIDE, running_tui
 
 WEB = "192.168.100.100:80"
-TIMEOUT_TEXT = "It gave no answer within 2 s."
+TIMEOUT_TEXT = "No response within 2 s."
 
 
 def director(node: str, serving: bool, *servers: LvsServer) -> LvsDirector:
@@ -31,8 +31,8 @@ async def test_active_director_is_shown_with_the_standbys_disagreement() -> None
                 director(NODE1, True, first, second),
             ]
             await tui.press("b")
-            await tui.shows(WEB, "shop", "node1 balances", "10.0.0.1:80", "1d01h")
-            await tui.shows("DOWN", TIMEOUT_TEXT, "healthy, so only one")
+            await tui.shows(WEB, "shop", "active on node1", "10.0.0.1:80", "1d01h")
+            await tui.shows("DOWN", TIMEOUT_TEXT, "healthy from")
             (line,) = (line for line in tui.lines if "10.0.0.1:80" in line)
             assert " up " in line and " 5 " in line and " 12 " in line
             await tui.press("escape")
@@ -44,7 +44,7 @@ async def test_director_error_is_shown() -> None:
         error = Message(code="lvs-no-kernel", text="the kernel has no IPVS")
         tui.cluster.lvs_directors = [replace(director(NODE1, False), troubles=[error])]
         await tui.press("b")
-        await tui.shows("the kernel has no IPVS", "no node balances now")
+        await tui.shows("the kernel has no IPVS", "not active on any node")
 
 
 async def test_setup_hint_is_shown_without_a_load_balancer() -> None:

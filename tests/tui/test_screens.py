@@ -33,7 +33,7 @@ async def test_what_if_screen_forecasts_node_failures_for_a_viewer() -> None:
     for size in SIZES:
         async with running_tui(size, two_groups(), role="viewer") as tui:
             await tui.press("D")
-            await tui.shows("What if a node dies", "✖ node1", f"move     {GROUP}", "node1 > node2", "live")
+            await tui.shows("What if a node fails", "✖ node1", f"move     {GROUP}", "node1 > node2", "live")
             await tui.press("j")
             await tui.shows("✖ node2", "No group would move or stop")
             await tui.press("space", "k")
@@ -53,20 +53,20 @@ async def test_overrides_screen_lists_and_clears_overrides() -> None:
             )
             tui.cluster.update_status(groups=[*tui.cluster.current_status.groups, stopped], standing=[override])
             await tui.press("r")
-            await tui.shows("Manual overrides", "db is stopped", "mallory", "disk swap", f"{GROUP} stays on node2")
+            await tui.shows("Manual overrides", "db is stopped", "mallory", "disk swap", f"{GROUP} pinned to node2")
             text = tui.text
-            assert text.index("db is stopped") < text.index("stays on node2"), "the oldest first"
+            assert text.index("db is stopped") < text.index(f"{GROUP} pinned to node2"), "the oldest first"
             assert "kernel update" in text and "Clear" in tui.lines[-1]
             await tui.press("j", "delete")
             await tui.shows("Manual overrides")  # on the dashboard, this key deletes a group
             await tui.press("c")
-            await tui.shows(f"Send {GROUP} home", "node2 > node1")
+            await tui.shows(f"Fail back {GROUP}", "node2 > node1")
             await tui.press("y")
             await tui.shows("Done after")
             assert executed_verbs(tui) == ["group-clear"]
             tui.cluster.update_status(rules=[])
             await tui.press("escape")
-            await tui.hides("stays on node2")
+            await tui.hides(f"{GROUP} pinned to node2")
 
 
 @pytest.mark.system
@@ -77,16 +77,16 @@ async def test_undo_reverts_step_by_step_and_command_log_lists_each_command() ->
             await tui.pilot.pause()
             assert tui.app.screen is tui.app.dashboard, "there is nothing to undo yet"
             await tui.press("j", "t", "y")
-            await tui.shows("Done after", "u takes it back")
+            await tui.shows("Done after", "Press u to undo")
             await tui.press("escape")
             for name in (GROUP, "db"):
                 await tui.press("u")
-                await tui.shows(f"Send {name} home")
+                await tui.shows(f"Fail back {name}")
                 await tui.press("y")
                 await tui.shows("Done after")
                 await tui.press("escape")
             await tui.press("at")
-            await tui.shows("What this window ran", f"hbctl takeover {NODE2}", "hbctl group clear db", "done")
+            await tui.shows("Command log", f"hbctl takeover {NODE2}", "hbctl group clear db", "done")
             assert tui.text.index("clear db") < tui.text.index("takeover"), "the newest first"
             await tui.press("y")
             await tui.pilot.pause()
@@ -100,7 +100,7 @@ async def test_undo_key_works_in_the_dialog_that_offers_it(key: str) -> None:
     async with running_tui(NARROW) as tui:
         tui.app.apply_settings(replace(tui.app.settings, keys={"ui.undo": key}))
         await tui.press("s", "y")
-        await tui.shows("Done after", f"{key} takes it back")
+        await tui.shows("Done after", f"Press {key} to undo")
         await tui.press(key)
         await tui.shows("Online node1", "y Apply")
         await tui.press("y")
@@ -125,7 +125,12 @@ async def test_undo_is_unavailable_after_switching_clusters() -> None:
 
 async def test_screens_fit_a_small_terminal() -> None:
     async with running_tui((50, 14), degraded_status()) as tui:
-        for key, expected in (("r", "stays on node2"), ("D", "✖ node1"), ("x", "HEARS"), ("at", "nothing yet")):
+        for key, expected in (
+            ("r", f"{GROUP} pinned to node2"),
+            ("D", "✖ node1"),
+            ("x", "RECEIVER"),
+            ("at", "No commands"),
+        ):
             await tui.press(key)
             await tui.shows(expected, "Esc")
             assert [len(line) for line in tui.lines] == [50] * 14

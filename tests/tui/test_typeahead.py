@@ -100,7 +100,7 @@ async def test_typeahead_does_not_fill_in_the_confirmation_name() -> None:
     async with running_tui(WIDE) as tui:
         await tui.press("2")
         tui.type("X", "tab", "192.168.100.100", "enter", "y")
-        await tui.shows("Type 192.168.100.100 to allow it")
+        await tui.shows("Type 192.168.100.100 to confirm")
         await wait_until_idle(tui)
         assert tui.app.screen.query_one("#typed", Input).value == ""
         assert tui.cluster.actions == []

@@ -50,7 +50,7 @@ from hbcore.pacemaker.stop_reasons import find_cluster_blocker, strip_clone_suff
 STOP_TIMEOUT_S = 300.0
 AGENT_PATHS = AgentPaths(Path("/nonexistent"))  # Pacemaker does not use resource.d
 _VERIFY_MESSAGE_PATTERN = re.compile(r"\b(?:error|warning) ?: (.+)")
-UNSUPPORTED_OPTIONS = {"weight": "--weight", "care": "--care"}  # these have no equivalent in Pacemaker
+EXCLUSIVITY_OPTIONS = {True: "--exclusive", False: "--no-exclusive", "auto": "--auto-exclusive"}
 
 
 class CibChange(Struct, frozen=True):
@@ -211,9 +211,10 @@ def _edit_cib(args: argparse.Namespace, cib: Element, nodes: Sequence[str]) -> s
     if args.act == "delete":
         groups.delete(cib, name)
         return ""
-    for option, flag in UNSUPPORTED_OPTIONS.items():
-        if getattr(args, option):
-            raise ControlError("pcmk-option", option=flag)
+    if args.exclusive is not None:
+        raise ControlError("pcmk-option", option=EXCLUSIVITY_OPTIONS[args.exclusive])
+    if args.policy:
+        raise ControlError("pcmk-option", option="--policy")
     given = {kind: getattr(args, kind.replace("-", "_")) for kind in constraint_edit.RELATION_FORMS}
     others = [other for other in (*group_names, *groups.map_resources_to_groups(cib)) if other != name]
     relations = {
@@ -221,9 +222,9 @@ def _edit_cib(args: argparse.Namespace, cib: Element, nodes: Sequence[str]) -> s
         for kind, text in given.items()
         if text is not None
     }
-    if args.home is not None:
+    if args.prefer is not None:
         relations[constraint_edit.PREFERRED_NODE] = (
-            [name_matching.resolve_name("node", args.home, nodes)] if args.home else []
+            [name_matching.resolve_name("node", args.prefer, nodes)] if args.prefer else []
         )
     settings = CibGroupSettings(name=args.name, note=args.note, relations=relations)
     if args.act == "add":

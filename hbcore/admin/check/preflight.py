@@ -50,7 +50,7 @@ from hbcore.host.net.procfs_net import (
 )
 from hbcore.host.net.real_server import ARP_SYSCTL_VALUES
 from hbcore.host.process import realtime
-from hbcore.messages import format_message
+from hbcore.messages import format_exclusivity, format_message
 from hbcore.model.config import (
     DEFAULT_RESOURCE_POLICY,
     SECOND,
@@ -213,13 +213,14 @@ def _check_settings(config: ClusterConfig) -> list[Problem]:
         ha_cf.warning(0, "log-no-folder", path=config.logfile, folder=os.path.dirname(config.logfile))
     haresources = ProblemReport("haresources")
     for group in config.groups:
-        reason = format_message(group.weight_why, of=group.weight_of)
-        if group.weight_why == "weight-unknown-agent":
+        reason = format_message(group.exclusive_reason, of=group.exclusive_source)
+        exclusivity = format_exclusivity(group.exclusive)
+        if group.exclusive_reason == "weight-unknown-agent":
             haresources.note(
-                group.location.line, "group-weight-unknown", group=group.name, weight=group.weight, why=reason
+                group.location.line, "group-weight-unknown", group=group.name, exclusivity=exclusivity, why=reason
             )
         else:
-            haresources.note(group.location.line, "group-weight", group=group.name, weight=group.weight, why=reason)
+            haresources.note(group.location.line, "group-weight", group=group.name, exclusivity=exclusivity, why=reason)
         if config.presumes_stop(group):
             lease, allowance_ns = compute_lease_timing(config.timing), config.timing.stop_allowance_ns
             delay = format_time(unfenced_takeover_ns(lease, lease.grace_ns, allowance_ns))

@@ -20,7 +20,7 @@ def format_entries(transcript: Iterable[SimLogEntry]) -> Iterator[str]:
 
 
 def format_entry(entry: SimLogEntry) -> str:
-    args = dict(entry.args)
+    args = {"node": entry.node, **dict(entry.args)}
     if "what" in args and entry.code == "fault-ends":
         args["what"] = format_message(args["what"], **args)
     if "why" in args:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from hbcore.admin.explain import two_node
-from hbcore.admin.explain.model import HEAVY_KINDS, LIGHT_KINDS, ClusterDescription, FaultExplanation, describe_gap
+from hbcore.admin.explain.model import UNFENCED_KINDS, VIP_KINDS, ClusterDescription, FaultExplanation, describe_gap
 from hbcore.admin.explain.monitoring import MessageSpec
 from hbcore.config.syntax.values import format_time
 from hbcore.model.config import SECOND
@@ -25,7 +25,7 @@ def _explain_power_loss(cluster: ClusterDescription) -> FaultExplanation:
     behavior += cluster.describe_groups(
         "m-watched", "watched", after=format_time(deadtime_ns + cluster.lease.grace_ns + WATCHDOG_RESET_NS)
     )
-    behavior += cluster.describe_groups("m-waits", *HEAVY_KINDS)
+    behavior += cluster.describe_groups("m-waits", *UNFENCED_KINDS)
     return FaultExplanation(
         "when-power", (*behavior, *two_node.describe_delayed_takeovers(cluster), *two_node.describe_failback(cluster))
     )
@@ -40,7 +40,7 @@ def _explain_freeze(cluster: ClusterDescription) -> FaultExplanation:
 
 def _explain_minority(cluster: ClusterDescription) -> FaultExplanation:
     behavior = cluster.describe_groups(
-        "m-minority-light", *LIGHT_KINDS, "bare", lease=format_time(cluster.lease.lease_ns), majority=cluster.majority
+        "m-minority-light", *VIP_KINDS, "bare", lease=format_time(cluster.lease.lease_ns), majority=cluster.majority
     )
     behavior += cluster.describe_groups(
         "m-minority-watched",
@@ -49,7 +49,7 @@ def _explain_minority(cluster: ClusterDescription) -> FaultExplanation:
         watchdog=format_time(WATCHDOG_NS),
         majority=cluster.majority,
     )
-    behavior += cluster.describe_groups("m-minority-heavy", *HEAVY_KINDS, "fenced")
+    behavior += cluster.describe_groups("m-minority-heavy", *UNFENCED_KINDS, "fenced")
     return FaultExplanation("when-minority", tuple(behavior))
 
 
@@ -71,7 +71,7 @@ def _explain_interface_failure(cluster: ClusterDescription) -> FaultExplanation:
 
 
 def _explain_pause(cluster: ClusterDescription) -> FaultExplanation:
-    groups = cluster.format_groups(*LIGHT_KINDS, "bare", "watched")
+    groups = cluster.format_groups(*VIP_KINDS, "bare", "watched")
     return FaultExplanation("when-paused", (("m-as-power", {}),), gaps=(describe_gap("H5", groups),) if groups else ())
 
 

@@ -8,11 +8,11 @@ from hbcore.admin.explain.monitoring import MessageSpec
 from hbcore.config.syntax.values import format_time
 from hbcore.config.timing import LEGACY_DEADTIME_NS, LEGACY_KEEPALIVE_NS
 from hbcore.engine.groups.address_probe import ROUND_NS
-from hbcore.model.config import ClusterConfig, GroupDef, Weight
+from hbcore.model.config import ClusterConfig, GroupDef
 from hbcore.model.timing import LeaseTiming, unfenced_takeover_ns
 
-LIGHT_KINDS = ("gated", "open")
-HEAVY_KINDS = ("heavy", "heavy-bare")
+VIP_KINDS = ("gated", "open")  # non-exclusive groups with addresses
+UNFENCED_KINDS = ("unfenced", "unfenced-bare")
 
 
 class ClusterDescription(Struct, frozen=True):
@@ -44,15 +44,15 @@ class ClusterDescription(Struct, frozen=True):
         - "bare": non-exclusive, without addresses.
         - "fenced": exclusive, and every node that can run it can be fenced.
         - "watched": exclusive, and protected by majority voting and a watchdog.
-        - "heavy": exclusive with neither protection, with addresses.
-        - "heavy-bare": the same without addresses.
+        - "unfenced": exclusive with neither protection, with addresses.
+        - "unfenced-bare": the same without addresses.
         """
-        if group.weight is Weight.HEAVY:
+        if group.exclusive:
             if set(self.config.resource_nodes) <= set(self.config.fenceable_nodes):
                 return "fenced"
             if self.config.uses_majority and self.config.watchdog:
                 return "watched"
-            return "heavy" if group.addresses else "heavy-bare"
+            return "unfenced" if group.addresses else "unfenced-bare"
         if not group.addresses:
             return "bare"
         return "gated" if group.is_gated else "open"

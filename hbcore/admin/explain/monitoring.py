@@ -26,7 +26,7 @@ def _get_failure_key(policy: ResourcePolicy) -> Hashable:
     return (
         policy.monitor_ns,
         policy.on_fail,
-        (policy.restarts, policy.forget_ns) if policy.on_fail is OnFail.RESTART else (),
+        (policy.restarts, policy.failure_timeout_ns) if policy.on_fail is OnFail.RESTART else (),
     )
 
 
@@ -35,7 +35,7 @@ def _describe_failure_policy(policy: ResourcePolicy, names: str) -> MessageSpec:
         "who": names,
         "every": format_time(policy.monitor_ns),
         "restarts": policy.restarts,
-        "forget": format_time(policy.forget_ns),
+        "failure_timeout": format_time(policy.failure_timeout_ns),
     }
     if not policy.monitor_ns:
         return "x-service-never", args
@@ -91,7 +91,7 @@ def list_custom_settings(group: GroupDef) -> Iterator[tuple[str, str]]:
 
 def _list_settings(policy: ResourcePolicy) -> Iterator[tuple[str, str, str]]:
     """Yield each setting's name in hbcore.yaml, its value and its default."""
-    for name in ("monitor", "start", "stop", "status", "forget"):
+    for name in ("monitor", "start", "stop", "status", "failure_timeout"):
         value_ns, default_ns = getattr(policy, f"{name}_ns"), getattr(DEFAULT_RESOURCE_POLICY, f"{name}_ns")
         yield name, format_time(value_ns) if value_ns else "never", format_time(default_ns)
     yield "restarts", str(policy.restarts), str(DEFAULT_RESOURCE_POLICY.restarts)

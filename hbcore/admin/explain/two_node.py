@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from hbcore.admin.explain import monitoring
-from hbcore.admin.explain.model import HEAVY_KINDS, LIGHT_KINDS, ClusterDescription, FaultExplanation, describe_gap
+from hbcore.admin.explain.model import UNFENCED_KINDS, VIP_KINDS, ClusterDescription, FaultExplanation, describe_gap
 from hbcore.admin.explain.monitoring import MessageSpec
 from hbcore.config.syntax.values import format_time
 from hbcore.engine.groups.lifecycle import STOP_RETRIES
@@ -21,13 +21,13 @@ from hbcore.model.timing import DAEMON_GRACE_NS, address_lifetime_s
 
 def _describe_split_brain_gap(cluster: ClusterDescription) -> list[MessageSpec]:
     """Return gap H1 for unfenced exclusive groups and for groups that have no address to probe."""
-    groups = cluster.format_groups(*HEAVY_KINDS, "bare")
+    groups = cluster.format_groups(*UNFENCED_KINDS, "bare")
     return [describe_gap("H1", groups)] if groups else []
 
 
 def _describe_unfenced_gap(cluster: ClusterDescription, code: str, ping_nodes: str = "") -> list[MessageSpec]:
     """Return a protection gap that affects every group that is not protected by fencing."""
-    groups = cluster.format_groups(*LIGHT_KINDS, *HEAVY_KINDS, "bare")
+    groups = cluster.format_groups(*VIP_KINDS, *UNFENCED_KINDS, "bare")
     if groups and cluster.format_groups("fenced"):
         return [describe_gap(code, groups, control=ping_nodes)]
     return [] if cluster.format_groups("fenced") else [describe_gap(code, control=ping_nodes)]
@@ -35,11 +35,11 @@ def _describe_unfenced_gap(cluster: ClusterDescription, code: str, ping_nodes: s
 
 def _explain_power_loss(cluster: ClusterDescription) -> FaultExplanation:
     times = {"takeover": cluster.takeover_delay, "deadtime": cluster.deadtime}
-    behavior = cluster.describe_groups("x-power-light", *LIGHT_KINDS, **times) + cluster.describe_groups(
-        "x-power-heavy", "heavy", takeover=cluster.unfenced_takeover_delay
+    behavior = cluster.describe_groups("x-power-light", *VIP_KINDS, **times) + cluster.describe_groups(
+        "x-power-heavy", "unfenced", takeover=cluster.unfenced_takeover_delay
     )
     behavior += cluster.describe_groups("x-power-bare", "bare", **times)
-    behavior += cluster.describe_groups("x-power-bare", "heavy-bare", takeover=cluster.unfenced_takeover_delay)
+    behavior += cluster.describe_groups("x-power-bare", "unfenced-bare", takeover=cluster.unfenced_takeover_delay)
     behavior += cluster.describe_groups("x-fenced", "fenced", grace=cluster.grace)
     behavior += describe_delayed_takeovers(cluster)
     if cluster.config.pings:
@@ -81,11 +81,11 @@ def _explain_freeze(cluster: ClusterDescription) -> FaultExplanation:
     )
     behavior += cluster.describe_groups("x-frozen-open", "open", valid=f"{address_lifetime_s(cluster.lease)} s")
     behavior += cluster.describe_groups("x-frozen-bare", "bare") + cluster.describe_groups(
-        "x-frozen-heavy", *HEAVY_KINDS
+        "x-frozen-heavy", *UNFENCED_KINDS
     )
     behavior += cluster.describe_groups("x-fenced", "fenced", grace=cluster.grace)
-    heavy, unguarded = cluster.format_groups(*HEAVY_KINDS), cluster.format_groups("open")
-    gaps = [describe_gap("H4", heavy)] if heavy else []
+    unfenced, unguarded = cluster.format_groups(*UNFENCED_KINDS), cluster.format_groups("open")
+    gaps = [describe_gap("H4", unfenced)] if unfenced else []
     if unguarded:
         gaps.append(describe_gap("H6", unguarded, error="guard: off", seconds=address_lifetime_s(cluster.lease)))
     return FaultExplanation(
@@ -117,8 +117,8 @@ def explain_one_link_down(cluster: ClusterDescription) -> FaultExplanation:
 
 
 def _explain_all_links_down(cluster: ClusterDescription) -> FaultExplanation:
-    behavior = cluster.describe_groups("x-cut-veto", *LIGHT_KINDS) + cluster.describe_groups("x-cut-heavy", "heavy")
-    behavior += cluster.describe_groups("x-cut-block", "bare", "heavy-bare") + cluster.describe_groups(
+    behavior = cluster.describe_groups("x-cut-veto", *VIP_KINDS) + cluster.describe_groups("x-cut-heavy", "unfenced")
+    behavior += cluster.describe_groups("x-cut-block", "bare", "unfenced-bare") + cluster.describe_groups(
         "x-fenced", "fenced", grace=cluster.grace
     )
     behavior += cluster.describe_groups("x-fenced-both", "fenced", behind=format_time(FENCE_DELAY_NS))

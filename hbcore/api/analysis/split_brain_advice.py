@@ -116,7 +116,7 @@ def _describe_contradiction(
     first, second = contradiction.nodes
     names = {"one": first, "other": second, "group": contradiction.group}
     if contradiction.kind == "owners":
-        code = "split-owners-heavy" if _is_heavy(contradiction.group, views) else "split-owners-light"
+        code = "split-owners-heavy" if _is_exclusive(contradiction.group, views) else "split-owners-light"
         return code, contradiction.group, {**names, "group": group_display_name(contradiction.group, views)}
     if contradiction.kind == "cut" and len(partitions) > 1:
         partition_list = format_message("split-and").join(", ".join(partition.nodes) for partition in partitions)
@@ -135,9 +135,9 @@ def group_display_name(name: str, views: Iterable[NodeView]) -> str:
     return group.display_name if group is not None else name
 
 
-def _is_heavy(name: str, views: Iterable[NodeView]) -> bool:
+def _is_exclusive(name: str, views: Iterable[NodeView]) -> bool:
     group = collect_groups(views).get(name)
-    return group is None or group.weight == "heavy"
+    return group is None or group.exclusive
 
 
 def find_acknowledgment(alarm: Alarm, statuses: Iterable[ClusterStatus]) -> Acknowledgment | None:
@@ -198,7 +198,7 @@ def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contr
         first = min(active_since, key=lambda node: active_since[node])
         code = (
             "split-keep-first"
-            if any(_is_heavy(contradiction.group, views) for contradiction in dual_owned)
+            if any(_is_exclusive(contradiction.group, views) for contradiction in dual_owned)
             else "split-keep-light"
         )
         return first, format_message(code, node=first, group=group_display_name(dual_owned[0].group, views))

@@ -116,7 +116,7 @@ def _link_key(link: LinkStatus) -> str:
 
 def _find_changed(previous: Sequence[T], current: Sequence[T], key: Callable[[T], str]) -> list[T]:
     if [key(item) for item in previous] != [key(item) for item in current]:
-        raise ValueError("another cluster")
+        raise ValueError("the statuses list different items")
     return [new for old, new in zip(previous, current, strict=True) if old != new]
 
 

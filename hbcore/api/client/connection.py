@@ -344,7 +344,7 @@ class ApiClient:
         self._updated.set()
 
     async def _call(self, method: str, params: ApiStruct, result_type: type[T], timeout_s: float = CALL_TIMEOUT_S) -> T:
-        assert method in METHODS, "the client calls what the table has"
+        assert method in METHODS, "unknown API method"
         decode_result = decode_envelope if result_type is msgspec.Raw else decode
         if self._disconnect_error is not None:
             raise self._disconnect_error

@@ -96,7 +96,7 @@ class OpenSshTransport:
         except FileNotFoundError:
             raise ControlError("no-ssh", host=target) from None
         self._process = process
-        assert process.stdout is not None and process.stderr is not None, "both are pipes"
+        assert process.stdout is not None and process.stderr is not None, "stdout and stderr must be pipes"
         reader = asyncio.StreamReader(MAX_REPLY_BYTES)
         self._tasks = [
             asyncio.create_task(self._collect_stderr(process.stderr)),

@@ -156,7 +156,7 @@ class ParamikoTransport:
     def _open_bridge(self) -> paramiko.Channel:
         client = self._connect(self._target, _MAX_HOPS)
         transport = client.get_transport()
-        assert transport is not None, "a connected client has one"
+        assert transport is not None, "a connected client must have a transport"
         channel = transport.open_session(timeout=SSH_CONNECT_TIMEOUT_S)
         channel.exec_command(self._command)
         return channel
@@ -212,7 +212,7 @@ class ParamikoTransport:
             for hop, next_hop in zip(settings.jump_hosts, (*settings.jump_hosts[1:], ""), strict=True):
                 client = self._connect(parse_host(hop), hops_left - 1, channel)
                 transport = client.get_transport()
-                assert transport is not None, "a connected client has one"
+                assert transport is not None, "a connected client must have a transport"
                 next_settings = load_ssh_settings(parse_host(next_hop)) if next_hop else settings
                 channel = transport.open_channel(
                     "direct-tcpip", (next_settings.host, next_settings.port), ("", 0), timeout=SSH_CONNECT_TIMEOUT_S
@@ -312,7 +312,7 @@ class _PublicKeyAuth(AuthStrategy):
             try:
                 key_file = paramiko.PKey.from_path(path)
             except (paramiko.PasswordRequiredException, TypeError):  # cryptography raises TypeError for this
-                self.tried.append(f"{path} (locked: ssh-add it)")
+                self.tried.append(f"{path} (encrypted: load it with ssh-add)")
                 continue
             except Exception as error:  # cryptography raises various exceptions for an invalid key file
                 self.tried.append(f"{path} ({_describe_error(error)})")

@@ -357,7 +357,7 @@ class ClientConnection:
                 case AgentParams(name=name):
                     result = await self._backend.describe_agent(sanitize_text(name, MAX_NAME * 2))
                 case _:
-                    assert isinstance(params, SettleParams), "only those of WAITING wait"
+                    assert isinstance(params, SettleParams), "unhandled method in ASYNC_METHODS"
                     result = await self._backend.wait_settled(
                         params.ticket, max(0.0, min(params.timeout_s, MAX_WAIT_S))
                     )

@@ -80,7 +80,7 @@ def _hold_pidfile(path: Path | None) -> Iterator[None]:
         return
     try:
         if not path.is_absolute():
-            raise OSError(0, "a whole path is needed")
+            raise OSError(0, "the path must be absolute")
         path.parent.mkdir(mode=0o750, parents=True, exist_ok=True)
         _terminate_previous(path)
         fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)

@@ -134,13 +134,12 @@ def read_group_definition(config_dir: Path, versions: VersionStore, name: str) -
     index, group = _find_group(name, files)
     nodes = {line.node for line in haresources.parse(files.haresources)[0]}
     options = next((entry for entry in _parse_group_options(files) if entry.group == group.name), None)
-    weight = "auto" if options is None or options.weight is None else str(options.weight)
     return msgspec.convert(
         {
             "home": group.node,
             "resources": haresources_edit.list_words(files.haresources)[index][1:],
             "note": _replace_invalid_utf8(haresources_edit.get_comment(files.haresources, index, nodes)),
-            "weight": weight,
+            "exclusive": options.exclusive if options else None,
             "title": options.title if options else "",
         },
         GroupConfigInfo,
@@ -165,15 +164,15 @@ def _require_valid_files(config_dir: Path, files: GroupFiles) -> None:
 
 def _add_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], config_dir: Path) -> GroupFiles:
     groups = haresources.parse(old.haresources)[0]
-    if args.home:
-        preferred_node = name_matching.resolve_name("node", args.home, nodes) if nodes else args.home
+    if args.prefer:
+        preferred_node = name_matching.resolve_name("node", args.prefer, nodes) if nodes else args.prefer
     elif nodes:
         preferred_node = min(nodes, key=lambda node: sum(group.node == node for group in groups))
     else:
         raise ControlError("group-home", path=config_dir / "ha.cf")
     new = group_edit.add(old, [preferred_node, *map(_validate_spec, args.resources)], _collapse_whitespace(args.note))
     new = _apply_options(args, new, len(groups), range(len(args.resources)), config_dir)
-    return group_edit.apply_default_failback(new, len(groups), args.weight)
+    return group_edit.apply_default_failback(new, len(groups), args.exclusive)
 
 
 def _edit_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], config_dir: Path) -> GroupFiles:
@@ -190,7 +189,7 @@ def _edit_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str],
         for spec, after in args.add
     ]
     edit = GroupEdit(
-        preferred_node=name_matching.resolve_name("node", args.home, nodes) if args.home else "",
+        preferred_node=name_matching.resolve_name("node", args.prefer, nodes) if args.prefer else "",
         comment=None if args.note is None else _collapse_whitespace(args.note),
         replaced={_find_resource_index(name, group, specs): _validate_spec(spec) for name, spec in args.changed},
         removed=dropped,
@@ -223,7 +222,7 @@ def _validate_title(title: str | None) -> str | None:
 def _apply_options(
     args: argparse.Namespace, files: GroupFiles, index: int, new_indexes: Sequence[int], config_dir: Path
 ) -> GroupFiles:
-    """Apply --name, --weight and --care to the group at `index`.
+    """Apply --name, --exclusive and --policy to the group at `index`.
 
     The resources at `new_indexes` also get the timeouts that their agents recommend, if those exceed the defaults.
     """
@@ -235,14 +234,14 @@ def _apply_options(
         n: _get_advised_timeouts(group.resources[n], config_dir) for n in new_indexes
     }
     specs = haresources_edit.list_words(files.haresources)[index][1:]
-    for text in args.care:
+    for text in args.policy:
         match = _POLICY_OPTION.fullmatch(text)
         if match is None:
             raise ControlError("group-care", given=text)
         policies.setdefault(_find_resource_index(match[1], group, specs), {})[match[2]] = match[3]
     nonempty = {n: policy for n, policy in policies.items() if policy}
     return group_edit.edit(
-        files, index, GroupEdit(weight=args.weight, title=_validate_title(args.name), policies=nonempty)
+        files, index, GroupEdit(exclusive=args.exclusive, title=_validate_title(args.name), policies=nonempty)
     )
 
 

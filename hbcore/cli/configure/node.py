@@ -51,8 +51,8 @@ def run_node_edit(args: argparse.Namespace) -> int:
     current = versions.read_files()
     if current["ha.cf"] is None:
         raise ControlError("node-no-files", path=config_dir / "ha.cf")
-    cluster = None if args.only_here else Rollout.from_config_dir(config_dir)
-    if cluster is None and not args.only_here:
+    cluster = None if args.local else Rollout.from_config_dir(config_dir)
+    if cluster is None and not args.local:
         raise ControlError("node-no-daemon")
     revert = _plan_revert(current, cluster)
     before = _apply_edit(current, revert, witness=False)
@@ -60,9 +60,9 @@ def run_node_edit(args: argparse.Namespace) -> int:
     after = _apply_edit(before, edit, witness=getattr(args, "witness", False))
     if cluster is not None and edit != NodeEdit():
         _check_preconditions(cluster, edit)
-    steps = [(after, edit)] if args.only_here else list(_plan_steps(before, after, edit, revert))
+    steps = [(after, edit)] if args.local else list(_plan_steps(before, after, edit, revert))
     drafts = [
-        changeset.prepare(config_dir, versions, current, texts, local_only=args.only_here, node_change=step_edit)
+        changeset.prepare(config_dir, versions, current, texts, local_only=args.local, node_change=step_edit)
         for texts, step_edit in steps
     ]
     joined = None
@@ -202,10 +202,10 @@ def _execute_steps(
     edit: NodeEdit,
 ) -> bool:
     """Apply the steps in order, and return True if a new node was started and has joined."""
-    copy_to_new_node = bool(edit.add) and not args.only_here and not args.no_copy
+    copy_to_new_node = bool(edit.add) and not args.local and not args.no_copy
     if copy_to_new_node:
         _copy_to_new_node(args, config_dir, steps[-1][0])
-    if edit.remove and not args.only_here:
+    if edit.remove and not args.local:
         _sleep_deadtime(config_dir)  # the node may have left only a moment ago
     for index, (texts, step_edit) in enumerate(steps):
         # The last step from three nodes to two must not require quorum: if it were refused, a pair that has just lost a
@@ -218,7 +218,7 @@ def _execute_steps(
                 versions,
                 current,
                 texts,
-                local_only=args.only_here,
+                local_only=args.local,
                 node_change=step_edit,
                 needs_quorum=needs_quorum,
             )
@@ -311,7 +311,7 @@ def _query_connected_nodes() -> set[str]:
 
 def _format_result(args: argparse.Namespace, nodes: list[str], edit: NodeEdit, *, joined: bool) -> Iterator[str]:
     yield format_message("node-listed", nodes=", ".join(nodes))
-    if args.only_here:
+    if args.local:
         yield format_message("node-only-here")
     elif edit.add and not joined:
         yield format_message("node-start", node=edit.add)

@@ -27,7 +27,7 @@ from hbcore.admin.explain.drill_scenario import DrillSetup, load_drill_setup
 from hbcore.api.errors import ControlError
 from hbcore.cli.operate.status import print_json, print_lines
 from hbcore.lab.machines.syscalls import die_with_parent
-from hbcore.messages import format_message
+from hbcore.messages import format_exclusivity, format_message
 from hbcore.messages.text_width import display_width
 from hbcore.model.config import MS, SECOND
 from hbcore.sim.cluster.world import START_TIME_NS
@@ -197,7 +197,7 @@ def _format_report(
 ) -> Iterator[str]:
     config = setup.config
     timing = config.timing
-    groups = ", ".join(f"{g.name} ({g.weight.value})" for g in config.groups)
+    groups = ", ".join(f"{g.name} ({format_exclusivity(g.exclusive)})" for g in config.groups)
     yield format_message(
         "drill-cluster",
         cluster=config.cluster,

@@ -20,7 +20,7 @@ from hbcore.admin.load_config import load_valid_config
 from hbcore.cli.operate.status import print_json, print_lines
 from hbcore.config.parsers.haresources import format_resource
 from hbcore.config.syntax.values import format_time
-from hbcore.messages import format_message
+from hbcore.messages import format_exclusivity, format_message
 from hbcore.model.config import GroupDef, LinkConfig, Media, Problem
 from hbcore.model.keys import MIN_STRONG_KEY_BITS
 from hbcore.model.serial_timing import frame_bytes, send_interval_ns
@@ -96,11 +96,13 @@ def _describe_link(view: ClusterDescription, link: LinkConfig) -> str:
 
 
 def _describe_group(group: GroupDef) -> tuple[str, ...]:
-    reason = format_message(group.weight_why, of=group.weight_of)
+    reason = format_message(group.exclusive_reason, of=group.exclusive_source)
     preferred, *fallbacks = group.prefer
     if len(fallbacks) > 1:
         preferred = format_message("explain-else", home=preferred, others=", ".join(fallbacks))
-    headline = format_message("explain-group", group=group.name, home=preferred, weight=group.weight, why=reason)
+    headline = format_message(
+        "explain-group", group=group.name, home=preferred, exclusivity=format_exclusivity(group.exclusive), why=reason
+    )
     return (
         headline,
         format_message("explain-resources", resources="  ".join(_describe_resource(r) for r in group.resources)),
@@ -160,7 +162,7 @@ def _to_json(view: ClusterDescription, faults: list[FaultExplanation]) -> dict[s
             {
                 "name": g.name,
                 "home": g.prefer[0],
-                "weight": str(g.weight),
+                "exclusive": g.exclusive,
                 "kind": view.classify_group(g),
                 "why": _describe_group(g)[0],
                 "resources": [_describe_resource(r) for r in g.resources],

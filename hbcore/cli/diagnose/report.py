@@ -226,7 +226,7 @@ def _format_impact(
     # every node reports it, so keep one per group
     split_brains = {event.about: event for event in timeline.split_brain_events}
     for group, event in split_brains.items():
-        non_exclusive = any(item.name == group and item.weight == "light" for item in status.groups)
+        non_exclusive = any(item.name == group and not item.exclusive for item in status.groups)
         code = "report-twice-light" if non_exclusive else "report-twice"
         lines.append(format_message(code, group=labels.get(group, group), at=format_time(event.at)))
     return lines if split_brains or not timeline.faults else [*lines, format_message("report-never-twice")]

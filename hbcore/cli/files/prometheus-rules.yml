@@ -15,8 +15,8 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Two nodes run the group {{ $labels.group }} at once"
-          description: "Data may be damaged now. Switch off the machine whose newest data you can do without."
+          summary: "Split-brain: group {{ $labels.group }} is running on several nodes"
+          description: "Data may be corrupted. Power off the node whose recent changes you can afford to lose."
 
       - alert: HbtuiGroupDown
         expr: |
@@ -25,8 +25,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The group {{ $labels.group }} runs on no node"
-          description: "hbctl status says why, and hbctl output RESOURCE what its script printed."
+          summary: "Group {{ $labels.group }} is not running on any node"
+          description: "Run hbctl status for the cause, and hbctl output RESOURCE for the script output."
 
       - alert: HbtuiAlarm
         expr: max by (cluster, code, about, severity) (hbcore_alarm)
@@ -35,45 +35,45 @@ groups:
           summary: >-
             {{ with printf "hbcore_alarm{code=%q,about=%q}" $labels.code $labels.about | query
             }}{{ . | first | label "text" }}{{ end }}
-          description: "An alarm of the cluster {{ $labels.cluster }}. hbctl status has all that belongs to it."
+          description: "Alarm in cluster {{ $labels.cluster }}. Run hbctl status for details."
 
       - alert: HbtuiClusterSilent
         expr: max by (cluster) (last_over_time(hbcore_info[1d])) unless on (cluster) max by (cluster) (hbcore_info)
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "No node of the cluster {{ $labels.cluster }} answers any more"
-          description: "Its services may all be down. If you have removed or renamed the cluster, this ends after a day."
+          summary: "No node of cluster {{ $labels.cluster }} is responding"
+          description: "All its services may be down. If the cluster was removed or renamed, this alert clears after a day."
 
       - alert: HbtuiNoAnswer
         expr: hbcore_up == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "No cluster daemon answers on {{ $labels.instance }}"
-          description: "This machine takes nothing over. Look there: systemctl status hbcored"
+          summary: "The cluster daemon is not responding on {{ $labels.instance }}"
+          description: "Groups cannot fail over to this node. Run systemctl status hbcored on it."
 
       - alert: HbtuiDataOld
         expr: time() - hbcore_data_timestamp_seconds > 180
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has told nothing new of its cluster for {{ $value | humanizeDuration }}"
-          description: "Look there: systemctl status hbtui-metrics.timer. If its clock is wrong, correct that first."
+          summary: "{{ $labels.instance }} has not updated its cluster metrics for {{ $value | humanizeDuration }}"
+          description: "Check the clock on the node, then run systemctl status hbtui-metrics.timer there."
 
       - alert: HbtuiResourceFailed
         expr: max by (cluster, group, resource) (hbcore_resource_failures) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.resource }} of the group {{ $labels.group }} has failed"
-          description: "It may run again already. hbctl output RESOURCE says why; hbctl cleanup RESOURCE ends this alert."
+          summary: "{{ $labels.resource }} in group {{ $labels.group }} has failed"
+          description: "It may have recovered. See hbctl output RESOURCE, and clear this alert with hbctl cleanup RESOURCE."
 
       - alert: HbtuiMovesOften
         expr: sum by (cluster, group) (max by (cluster, group, node) (changes(hbcore_group_here[1h]))) >= 6
         labels: {severity: warning}
         annotations:
-          summary: "The group {{ $labels.group }} moved three times or more within an hour"
-          description: "hbctl events says why it went each time."
+          summary: "Group {{ $labels.group }} moved at least three times within an hour"
+          description: "Run hbctl events for the cause of each move."
 
       - alert: HbtuiStandbyForgotten
         expr: max by (cluster, node) (hbcore_node_state{state=~"standby|maintenance"}) == 1
@@ -81,12 +81,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} has been in standby or maintenance for a day"
-          description: "It takes nothing over. If the work there is done: hbctl online {{ $labels.node }}"
+          description: "Groups cannot fail over to it. When the work is done, run hbctl online {{ $labels.node }}"
 
       - alert: HbtuiRealServerDown
         expr: hbcore_real_server_up == 0 and on (instance) hbcore_balancer_active == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.server }} behind {{ $labels.service }} fails its checks"
-          description: "The load balancer sends it nothing. hbctl lvs status has its last answer."
+          summary: "Real server {{ $labels.server }} of {{ $labels.service }} is failing its health checks"
+          description: "It receives no new connections. Run hbctl lvs status for the last check result."

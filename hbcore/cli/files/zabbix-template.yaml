@@ -11,13 +11,13 @@ zabbix_export:
     - uuid: 47569c62db4f48e7b8730cabb3f96a64
       template: hbtui by Zabbix agent
       name: hbtui by Zabbix agent
-      description: "Heartbeat clusters: docs/guide/monitoring.md of hbtui. Each node tells how it sees the whole cluster."
+      description: "hbtui high-availability clusters. Each node reports its view of the whole cluster. See docs/guide/monitoring.md."
       groups:
         - name: Templates/Applications
       macros:
         - macro: '{$HBTUI.FILE}'
           value: /var/lib/prometheus/node-exporter/hbtui.prom
-          description: What hbtui-metrics.service writes
+          description: The file that hbtui-metrics.service writes
       items:
         - uuid: 7378f56519f34272b1d4af20c54bec0f
           name: 'hbtui: metrics'
@@ -27,7 +27,7 @@ zabbix_export:
           trends: '0'
           value_type: TEXT
         - uuid: 48d7dbea4a3c448bac9f2c03d2fe109a
-          name: 'hbtui: the daemon answers'
+          name: 'hbtui: daemon up'
           type: DEPENDENT
           key: hbtui.up
           delay: '0'
@@ -41,16 +41,16 @@ zabbix_export:
           triggers:
             - uuid: ed3437e5f5ab4f5b8f3be4f3cecc6c7f
               expression: 'max(/hbtui by Zabbix agent/hbtui.up,#3)=0'
-              name: 'hbtui: no cluster daemon answers on {HOST.NAME}'
+              name: 'hbtui: cluster daemon is not responding on {HOST.NAME}'
               priority: HIGH
-              description: 'This machine takes nothing over. Look there: systemctl status hbcored'
+              description: 'Groups cannot fail over to this node. Run systemctl status hbcored on it.'
             - uuid: 41ce9d83d0994e9c8c64bf86b613920b
               expression: 'nodata(/hbtui by Zabbix agent/hbtui.up,5m)=1'
               name: 'hbtui: {HOST.NAME} has no metrics'
               priority: WARNING
               description: 'On the node: hbctl install-monitoring; systemctl enable --now hbtui-metrics.timer'
         - uuid: 5fa5681177f649189c1a2f3cb97f1c81
-          name: 'hbtui: time of the data'
+          name: 'hbtui: data timestamp'
           type: DEPENDENT
           key: hbtui.time
           delay: '0'
@@ -65,9 +65,9 @@ zabbix_export:
           triggers:
             - uuid: 95fb538b027a4252bec2aba3e37da446
               expression: 'fuzzytime(/hbtui by Zabbix agent/hbtui.time,3m)=0'
-              name: 'hbtui: what {HOST.NAME} says of its cluster is old'
+              name: 'hbtui: cluster metrics from {HOST.NAME} are stale'
               priority: WARNING
-              description: 'Look there: systemctl status hbtui-metrics.timer. If its clock is wrong, correct that first.'
+              description: 'Check the clock on the node, then run systemctl status hbtui-metrics.timer there.'
         - uuid: 02e0e82c28da46c289480cb215bb6a28
           name: 'hbtui: critical alarms'
           type: DEPENDENT
@@ -75,7 +75,7 @@ zabbix_export:
           delay: '0'
           trends: '0'
           value_type: TEXT
-          description: 'Their sentences; "-" where there is none.'
+          description: 'The alarm messages, or "-" if there are none.'
           preprocessing:
             - type: PROMETHEUS_TO_JSON
               parameters: ['hbcore_alarm{severity="critical"}']
@@ -90,7 +90,7 @@ zabbix_export:
               name: 'hbtui: the cluster has a critical alarm'
               event_name: 'hbtui: {?last(/{HOST.HOST}/hbtui.alarms.critical)}'
               priority: HIGH
-              description: 'hbctl status has all that belongs to it.'
+              description: 'Run hbctl status for details.'
         - uuid: 2ac334b49c644982b3414ce1d7f1e315
           name: 'hbtui: warnings'
           type: DEPENDENT
@@ -98,7 +98,7 @@ zabbix_export:
           delay: '0'
           trends: '0'
           value_type: TEXT
-          description: 'Their sentences; "-" where there is none.'
+          description: 'The alarm messages, or "-" if there are none.'
           preprocessing:
             - type: PROMETHEUS_TO_JSON
               parameters: ['hbcore_alarm{severity="warning"}']
@@ -110,10 +110,10 @@ zabbix_export:
           triggers:
             - uuid: 9f1105b9994244d0905f5e5e4f38dd06
               expression: 'last(/hbtui by Zabbix agent/hbtui.alarms.warning)<>"-"'
-              name: 'hbtui: the cluster warns'
+              name: 'hbtui: the cluster has a warning'
               event_name: 'hbtui: {?last(/{HOST.HOST}/hbtui.alarms.warning)}'
               priority: WARNING
-              description: 'hbctl status has all that belongs to it.'
+              description: 'Run hbctl status for details.'
       discovery_rules:
         - uuid: e7ae3378f2574420b8cbba3484ad1bcc
           name: 'hbtui: groups'
@@ -163,10 +163,10 @@ zabbix_export:
           trigger_prototypes:
             - uuid: 5d7786df74a9496e8d8579bb49da1e68
               expression: 'count(/hbtui by Zabbix agent/hbtui.group.state["{#GROUP}"],#3,"ne","started")=3 and last(/hbtui by Zabbix agent/hbtui.group.wanted["{#GROUP}"])=1'
-              name: 'hbtui: the group {#GROUP} runs on no node'
+              name: 'hbtui: group {#GROUP} is not running on any node'
               opdata: '{ITEM.LASTVALUE1}'
               priority: HIGH
-              description: 'hbctl status says why, and hbctl output RESOURCE what its script printed.'
+              description: 'Run hbctl status for the cause, and hbctl output RESOURCE for the script output.'
           master_item:
             key: 'vfs.file.contents["{$HBTUI.FILE}"]'
           lld_macro_paths:

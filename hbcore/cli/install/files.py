@@ -69,7 +69,7 @@ def run_install_compat(args: argparse.Namespace) -> int:
 
     All commands are links to one small script that runs with the current Python interpreter.
     """
-    script = f"#!{sys.executable} -P\n# hbtui: the old names of heartbeat, {MARKER}-compat\n{_COMPAT_SCRIPT}"
+    script = f"#!{sys.executable} -P\n# hbtui: heartbeat-compatible commands, {MARKER}-compat\n{_COMPAT_SCRIPT}"
     unit = InstallFile(LEGACY_UNIT_PATH, link_target=PACKAGED_UNIT_PATH if is_packaged() else UNIT_PATH)
     entries = [
         InstallFile(COMPAT_ENTRY_POINT, script, 0o755),

@@ -8,6 +8,7 @@ values is left to `hbctl check`.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import Literal
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -16,9 +17,10 @@ from hbcore.config import exclusivity
 from hbcore.config.edit import haresources_edit, yaml_edit
 from hbcore.config.parsers import haresources
 from hbcore.config.parsers.haresources import GroupLine
-from hbcore.model.config import Resource, Severity, Weight
+from hbcore.model.config import Resource, Severity
 
 PolicyOptions = Mapping[int, Mapping[str, str]]  # resource index -> hbcore.yaml option -> value
+ExclusiveOption = bool | Literal["auto"] | None  # "auto": the resources decide; None: not given
 
 
 class UnsafeEditError(Exception):
@@ -39,7 +41,7 @@ class GroupEdit(Struct, frozen=True):
 
     Attributes:
         comment: The comment line above the group; "" removes it.
-        weight: "heavy" for an exclusive group, "light" for a non-exclusive one, or "auto" to let its resources decide.
+        exclusive: Whether the group is exclusive; "auto" removes the setting, so that its resources decide.
         title: The display name; "" removes it.
         failback: "auto" or "manual"; "" removes the setting.
         replaced: The new text of resources, by index.
@@ -50,7 +52,7 @@ class GroupEdit(Struct, frozen=True):
 
     preferred_node: str = ""
     comment: str | None = None
-    weight: str = ""
+    exclusive: ExclusiveOption = None
     title: str | None = None
     failback: str | None = None
     replaced: Mapping[int, str] = field(default_factory=dict)
@@ -79,18 +81,18 @@ def add(files: GroupFiles, words: Sequence[str], comment: str = "") -> GroupFile
     return _finish_edit(files, haresources_edit.add_group(files.haresources, words, comment), drafts)
 
 
-def apply_default_failback(files: GroupFiles, group: int, weight: str = "") -> GroupFiles:
+def apply_default_failback(files: GroupFiles, group: int, exclusive: ExclusiveOption = None) -> GroupFiles:
     """Give a new group manual failback if it is exclusive, because each failback would restart its services.
 
-    `group` is its position in haresources, and `weight` its explicit weight, if any. Files with errors are returned
-    unchanged.
+    `group` is its position in haresources, and `exclusive` its explicit setting, if any. Files with errors are
+    returned unchanged.
     """
     groups, problems = haresources.parse(files.haresources)
     if any(problem.severity is Severity.ERROR for problem in problems):
         return files
-    if weight in ("", "auto"):
-        weight = exclusivity.classify_group(groups[group].resources)[0]
-    return edit(files, group, GroupEdit(failback="manual")) if weight == Weight.HEAVY else files
+    if not isinstance(exclusive, bool):
+        exclusive = exclusivity.classify_group(groups[group].resources)[0]
+    return edit(files, group, GroupEdit(failback="manual")) if exclusive else files
 
 
 def delete(files: GroupFiles, group: int, *, keep_comments: bool = False) -> GroupFiles:
@@ -186,8 +188,8 @@ def _finish_edit(
 
 def _apply_yaml_options(yaml: str, group: GroupLine, change: GroupEdit) -> str:
     group_path = ("groups", group.name)
-    values = {"weight": {"": None, "auto": ""}.get(change.weight, change.weight), "name": change.title}
-    values["failback"] = change.failback
+    exclusive = {None: None, "auto": "", True: "true", False: "false"}[change.exclusive]
+    values = {"exclusive": exclusive, "name": change.title, "failback": change.failback}
     for key, value in values.items():
         if value:
             yaml = yaml_edit.set_value(yaml, (*group_path, key), value)

@@ -18,7 +18,7 @@ from hbcore.config.syntax.values import ParseFailure
 
 NEW_FILE_HEADER = "checkinterval=2\nchecktimeout=3\n"  # global options; ldirectord's defaults are 10 s and 5 s
 _REAL_LINE = re.compile(r"(\s*real6?\s*=\s*\S+\s+(?:gate|masq|ipip))(?:\s+(\d+)(?!\S))?(.*)", re.DOTALL)
-_DRAINED_COMMENT = re.compile(r"[ \t]*# drained, weight (\d+) before")
+_DRAINED_COMMENT = re.compile(r"[ \t]*# drained, weight was (\d+)")
 
 
 class LvsEditError(Exception):
@@ -37,7 +37,7 @@ def drain_server(text: str, server: str, service: str = "") -> str:
         if weight == "0":
             return line
         line_end = rest[len(rest.rstrip()) :]
-        return f"{head} 0{rest.rstrip()}  # drained, weight {weight or 1} before{line_end}"
+        return f"{head} 0{rest.rstrip()}  # drained, weight was {weight or 1}{line_end}"
 
     return _edit_server_lines(text, server, service, drain)
 

@@ -61,7 +61,7 @@ def _get_batch_members(entry: yaml.Node) -> list[yaml.Node]:
 
 
 def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemReport) -> FenceDevice | None:
-    entries = parse_mapping(mapping, report, f"fencing of {node}", None, ())
+    entries = parse_mapping(mapping, report, f"the fence device of {node}", None, ())
     line = get_line(mapping)
     agent = _get_scalar(entries.pop("agent", None))
     if AGENT_NAME.fullmatch(agent) is None:

@@ -161,7 +161,7 @@ class _HaCfParser:
                 line.number, "no-value", option=directive, example=EXAMPLES.get(directive, f"{directive} VALUE")
             )
         elif quoted := next((w for w in line.words if w[0] in "\"'`" or w[-1] in "\"'`"), None):
-            self.report.error(line.number, "quotes", word=quoted, write=quoted.strip("\"'`") or "the bare word")
+            self.report.error(line.number, "quotes", word=quoted, write=quoted.strip("\"'`") or "an unquoted value")
         elif directive in ha_cf_directives.IGNORED:
             self._report_ignored(line, directive, ha_cf_directives.IGNORED[directive])
         else:
@@ -306,7 +306,7 @@ def _to_optional_str(value: object) -> str | None:
 
 
 def _get_correction(failure: ParseFailure) -> str:
-    return dict(failure.args).get("write", "the number alone, in seconds")
+    return dict(failure.args).get("write", "SECONDS")
 
 
 def _parse_facility(word: str) -> str | ParseFailure:

@@ -17,7 +17,7 @@ from hbcore.model.serial_timing import BAUD_RATES, DEFAULT_BAUD
 
 MAX_LINKS = 16
 DEFAULT_PORT = 694  # ha-cluster/udp
-MCAST_FIELDS = ("device", "group", "port", "ttl", "loop")
+MCAST_FIELDS = ("interface", "group", "port", "ttl", "loop")
 MCAST_EXAMPLE = ("eth0", "225.0.0.1", "694", "1", "0")
 MCAST6_EXAMPLE = ("eth0", "ff05::694", "694", "1", "0")
 MCAST6_SCOPES = (2, 4, 5, 8)  # as in heartbeat: link-, admin-, site- and organization-local
@@ -78,13 +78,9 @@ class LinkParser:
             return
         device = self._parse_value(line, option, words[0], values.parse_device)
         group = device and self._parse_value(line, option, words[1], _parse_mcast_ipv6 if ipv6 else _parse_mcast_ipv4)
-        port = group and self._parse_value(
-            line, f"the port of {option}", words[2], lambda w: values.parse_int(w, 1, 65535)
-        )
-        ttl = port and self._parse_value(
-            line, f"the ttl of {option}", words[3], lambda w: values.parse_int(w, 1, MAX_TTL)
-        )
-        loop = ttl and self._parse_value(line, f"loop of {option}", words[4], lambda w: values.parse_int(w, 0, 1))
+        port = group and self._parse_value(line, f"{option} port", words[2], lambda w: values.parse_int(w, 1, 65535))
+        ttl = port and self._parse_value(line, f"{option} ttl", words[3], lambda w: values.parse_int(w, 1, MAX_TTL))
+        loop = ttl and self._parse_value(line, f"{option} loop", words[4], lambda w: values.parse_int(w, 0, 1))
         if loop is None or not isinstance(port, int) or not isinstance(ttl, int):
             return
         if str(group).startswith("224.0.0."):
@@ -97,7 +93,7 @@ class LinkParser:
             self._report.error(line, "ucast-port", option=option, word=words[2], write=corrected)
             return
         example = EXAMPLES[option].split()[1:]
-        if not self._check_fields(line, option, words, ("device", "address of the peer"), example):
+        if not self._check_fields(line, option, words, ("interface", "peer address"), example):
             return
         device = self._parse_value(line, option, words[0], values.parse_device)
         parser = _parse_peer_ipv4 if option == "ucast" else lambda word: _parse_peer_ipv6(word, str(device))

@@ -164,7 +164,7 @@ def _parse_group(words: list[ResourceToken], continued_line: int, report: Proble
         return None
     node = values.parse_node_name(first.text)
     if isinstance(node, ParseFailure):
-        report.error(first.line, node.code, option="the node of the group", **dict(node.args))
+        report.error(first.line, node.code, option="node", **dict(node.args))
         return None
     if len(words) == 1:
         report.error(
@@ -178,7 +178,7 @@ def _parse_group(words: list[ResourceToken], continued_line: int, report: Proble
     for word in words[1:]:
         resource = _parse_resource(word.text)
         if isinstance(resource, ParseFailure):
-            report.error(word.line, resource.code, option="the resource", **dict(resource.args))
+            report.error(word.line, resource.code, option="resource", **dict(resource.args))
             return None
         if resource in resources:
             report.error(word.line, "resource-twice", word=word.text)
@@ -195,7 +195,7 @@ def _parse_group(words: list[ResourceToken], continued_line: int, report: Proble
 
 def _parse_resource(word: str) -> Resource | ParseFailure:
     if word[0] in "\"'`" or word[-1] in "\"'`":
-        return make_failure("quotes", word=word, write=word.strip("\"'`") or "the bare word")
+        return make_failure("quotes", word=word, write=word.strip("\"'`") or "an unquoted value")
     kind, *args = word.split("::")
     built_in = next((k for k in ADDRESS_KINDS if k.lower() == kind.partition(":")[0].lower()), None)
     if built_in is not None:

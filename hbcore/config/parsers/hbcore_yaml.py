@@ -9,7 +9,7 @@
     fencing: {node1: {agent: fence_ipmilan, ip: 10.0.0.11}}   # see fence_devices.py
     alerts: {to: [/etc/ha.d/alerts.secret]}  # see alert_targets.py
     groups:
-      192.168.100.100: {name: web, weight: light}   # display name; non-exclusive (light) or exclusive (heavy)
+      192.168.100.100: {name: web, exclusive: false}   # display name; whether it must never run on two nodes at once
       192.168.100.101:
         guard: off
         prefer: [node4, node2]               # takeover order after the node named in haresources
@@ -38,7 +38,14 @@ from hbcore.config.parsers import alert_targets, constraints, fence_devices
 from hbcore.config.parsers.ha_cf import EXAMPLES
 from hbcore.config.parsers.ha_cf_directives import TIMERS
 from hbcore.config.syntax.lines import LocatedWord, ProblemReport
-from hbcore.config.syntax.values import ParseFailure, parse_int, parse_long_time_ns, parse_node_name, parse_time_ns
+from hbcore.config.syntax.values import (
+    ParseFailure,
+    parse_bool,
+    parse_int,
+    parse_long_time_ns,
+    parse_node_name,
+    parse_time_ns,
+)
 from hbcore.config.syntax.yaml_tree import compose_yaml, get_line, is_null, parse_choice, parse_mapping, parse_section
 from hbcore.model.config import (
     DEFAULT_RESOURCE_POLICY,
@@ -51,18 +58,16 @@ from hbcore.model.config import (
     OnFail,
     Problem,
     ResourcePolicy,
-    Weight,
 )
 from hbcore.model.timing import PROFILES
 
 SCHEMA_VERSION = "1"
 TOP_LEVEL_KEYS = ("schema", "profile", "timing", "guard", "witness", "quorum", "fencing", "alerts", "groups")
 TIMING_KEYS = (*TIMERS, "grace", "stop_allowance")
-GROUP_KEYS = ("name", "prefer", "takeover", "failback", *RELATIONS, "weight", "guard", "resources")
-POLICY_TIME_KEYS = ("monitor", "start", "stop", "status", "forget")
+GROUP_KEYS = ("name", "prefer", "takeover", "failback", *RELATIONS, "exclusive", "guard", "resources")
+POLICY_TIME_KEYS = ("monitor", "start", "stop", "status", "failure_timeout")
 POLICY_KEYS = (*POLICY_TIME_KEYS, "restarts", "on_fail")
 RESERVED_KEYS = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "cluster")
-WEIGHT_CHOICES = tuple(w.value for w in Weight)
 GUARD_CHOICES = tuple(g.value for g in GuardMode)
 FAILBACK_CHOICES = ("auto", "manual")
 QUORUM_CHOICES = ("auto", "majority")
@@ -90,8 +95,8 @@ class GroupOptions(Struct, frozen=True):
 
     group: str
     line: int
-    weight: Weight | None = None
-    weight_line: int = 0
+    exclusive: bool | None = None
+    exclusive_line: int = 0
     guard: GuardMode | None = None
     guard_line: int = 0
     policies: tuple[PolicyEntry, ...] = ()
@@ -177,11 +182,9 @@ def _parse_times(entries: dict[str, yaml.Node], report: ProblemReport) -> dict[s
 
 
 def _parse_group(name: str, node: yaml.Node, report: ProblemReport) -> GroupOptions | None:
-    if isinstance(node, yaml.ScalarNode) and node.value in WEIGHT_CHOICES:
-        report.error(get_line(node), "yaml-short-weight", group=name, weight=node.value)
-        return None
+    node = _reject_renamed_key(node, "weight", "exclusive", report, {"light": "false"}, "true")
     entries = parse_mapping(node, report, f"group {name}", GROUP_KEYS, ())
-    weight, weight_line = parse_choice(entries, "weight", WEIGHT_CHOICES, report)
+    exclusive, exclusive_line = _parse_boolean(entries, "exclusive", report)
     guard, guard_line = parse_choice(entries, "guard", GUARD_CHOICES, report)
     resources = parse_section(entries, "resources", None, report)
     policies = tuple(PolicyEntry(r, get_line(n), _parse_policy(r, n, report)) for r, n in resources.items())
@@ -193,7 +196,7 @@ def _parse_group(name: str, node: yaml.Node, report: ProblemReport) -> GroupOpti
     lines = [
         *(entry.line for _, entry in constraint_entries),
         title_line,
-        weight_line,
+        exclusive_line,
         guard_line,
         takeover_line,
         failback_line,
@@ -205,8 +208,8 @@ def _parse_group(name: str, node: yaml.Node, report: ProblemReport) -> GroupOpti
     return GroupOptions(
         name,
         next(filter(None, lines)),
-        Weight(weight) if weight else None,
-        weight_line,
+        exclusive,
+        exclusive_line,
         GuardMode(guard) if guard else None,
         guard_line,
         policies,
@@ -217,6 +220,35 @@ def _parse_group(name: str, node: yaml.Node, report: ProblemReport) -> GroupOpti
         None if failback is None else failback == "auto",
         constraint_entries,
     )
+
+
+def _reject_renamed_key(
+    node: yaml.Node, old: str, new: str, report: ProblemReport, new_values: dict[str, str], default: str
+) -> yaml.Node:
+    """Report the key `old` with the line to write instead, and return the mapping `node` without that key.
+
+    The suggested value is the entry of `new_values` for the old value, or else `default`.
+    """
+    if not isinstance(node, yaml.MappingNode):
+        return node
+    for key, value in node.value:
+        if key.value == old:
+            word = value.value if isinstance(value, yaml.ScalarNode) else ""
+            report.error(get_line(key), "yaml-key-renamed", key=old, new=new, value=new_values.get(word, default))
+    kept = [(key, value) for key, value in node.value if key.value != old]
+    return yaml.MappingNode(node.tag, kept, node.start_mark, node.end_mark)
+
+
+def _parse_boolean(entries: dict[str, yaml.Node], key: str, report: ProblemReport) -> tuple[bool | None, int]:
+    """Return the value of `key` and its line, or (None, 0) if it is omitted or invalid."""
+    node = entries.get(key)
+    if node is None:
+        return None, 0
+    value = parse_bool(node.value if isinstance(node, yaml.ScalarNode) else "")
+    if isinstance(value, ParseFailure):
+        report.error(get_line(node), "yaml-not-boolean", key=key)
+        return None, 0
+    return value, get_line(node)
 
 
 def _parse_title(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[str, int]:
@@ -266,6 +298,7 @@ def _parse_node_list(entries: dict[str, yaml.Node], key: str, report: ProblemRep
 
 
 def _parse_policy(resource: str, node: yaml.Node, report: ProblemReport) -> ResourcePolicy:
+    node = _reject_renamed_key(node, "forget", "failure_timeout", report, {}, "SECONDS")
     entries = parse_mapping(node, report, f"resource {resource}", POLICY_KEYS, ())
     overrides: dict[str, Any] = {}
     monitor = entries.get("monitor")

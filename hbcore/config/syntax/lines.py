@@ -179,6 +179,6 @@ def _report_artifact(
         line_number,
         artifact.code,
         column=artifact.column,
-        write=f"`{corrected}`" if corrected else "nothing in this line",
+        write=f"`{corrected}`" if corrected else "an empty line",
         **artifact.args,
     )

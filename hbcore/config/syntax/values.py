@@ -175,7 +175,7 @@ def parse_host_ipv4(word: str) -> str | ParseFailure:
 def parse_host_ipv6(word: str) -> str | ParseFailure:
     """Parse an IPv6 host address, and return its canonical form (RFC 5952)."""
     if word[:1] == "[" or word[-1:] == "]":
-        return make_failure("ipv6-brackets", word=word, write=word.strip("[]") or "the bare address")
+        return make_failure("ipv6-brackets", word=word, write=word.strip("[]") or "an address without brackets")
     text, percent, zone = word.partition("%")
     try:
         address = ipaddress.IPv6Address(text)

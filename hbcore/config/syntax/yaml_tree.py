@@ -32,7 +32,7 @@ def compose_yaml(text: str, report: ProblemReport) -> yaml.Node | None:
             corrected = f"`{content.translate(dict.fromkeys(map(ord, YAML_ONLY_LINE_BREAKS)))}`"
             code_point = f"U+{ord(content[column - 1]):04X}"
             report.error(
-                number, "invisible-character", name="line end", number=code_point, column=column, write=corrected
+                number, "invisible-character", name="line break", number=code_point, column=column, write=corrected
             )
             return None
     try:
@@ -47,7 +47,7 @@ def compose_yaml(text: str, report: ProblemReport) -> yaml.Node | None:
         report.error(
             _get_mark_line(error.problem_mark or error.context_mark),
             "yaml-syntax",
-            why=error.problem or error.context or "not YAML",
+            why=error.problem or error.context or "syntax error",
         )
     except yaml.reader.ReaderError as error:
         report.error(

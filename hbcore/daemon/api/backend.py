@@ -258,7 +258,8 @@ class DaemonBackend:
             args = dict(plan.refused_args)
             if "why" in args:
                 peer = args.get("other", args.get("node", ""))
-                args["why"] = coded(f"why-{args['why']}", **self._message_args(args.get("group", ""), peer) | args)
+                why_args = self._message_args(args.get("group", ""), peer) | args | {"node": peer}
+                args["why"] = coded(f"why-{args['why']}", **why_args)  # the reason is about the target node
             return self._make_refused_plan(action, make_message(plan.refused, **args))
         effects = []
         for step in plan.steps:

@@ -294,8 +294,8 @@ def _build_group(
         "protection": protection,
         "why": _explain_group(state, group, holder, inputs, now_ns),
         "resources": [_build_resource(state, group, m, holder, since, now_ns) for m in group.lifecycle.resources],
-        "weight": definition.weight.value,
-        "weight_why": make_message(definition.weight_why, of=definition.weight_of),
+        "exclusive": definition.exclusive,
+        "exclusive_reason": make_message(definition.exclusive_reason, of=definition.exclusive_source),
         "epoch": group.ownership.epoch,
         "since": since,
         "wanted": "started" if state.is_enabled(group.name) else "stopped",
@@ -317,7 +317,7 @@ def _needs_operator(state: EngineState, group: Group, owner: str) -> bool:
     config = state.config
     provable = bool(config.watchdog) or (owner or state.preferred_node(group)) in config.fenceable_nodes
     return group.definition.takeover_delay_ns == MANUAL_TAKEOVER or (
-        state.uses_majority and not group.light and not provable
+        state.uses_majority and group.exclusive and not provable
     )
 
 
@@ -595,7 +595,7 @@ def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> li
         _add_peer_alarms(state, peer, inputs, now_ns, alarm)
     if not quorum.is_quorate(state, quorum.two_way_peers(state, now_ns)):
         votes, expected = str(quorum.count_voters(state, now_ns)), str(len(state.config.nodes))
-        alarm("alarm-no-majority", state.node_name, "critical", votes=votes, expected=expected)
+        alarm("alarm-no-majority", state.node_name, "critical", node=state.node_name, votes=votes, expected=expected)
     if forced_node := state.find_forced_node(now_ns):
         alarm("alarm-forced-quorum", forced_node, "warning", node=forced_node)
     if state.config_sync.mismatch:
@@ -651,9 +651,9 @@ def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> li
     for name in _ping_targets(state):
         check = state.connectivity[name]
         if check.is_flapping(now_ns):
-            alarm("alarm-control-restless", name, "warning", control=name)
+            alarm("alarm-control-restless", name, "warning", node=state.node_name, control=name)
         elif not _is_ping_up(state, name, now_ns):
-            alarm("alarm-control", name, "warning", check.last_success_ns, control=name)
+            alarm("alarm-control", name, "warning", check.last_success_ns, node=state.node_name, control=name)
     for group in state.groups.values():
         _add_group_alarms(state, group, inputs, now_ns, alarm)
     for director in inputs.directors.values():
@@ -774,7 +774,7 @@ def _add_group_alarms(
 
 def _running_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
     """Return the nodes that currently report the group as running. An exclusive group counts until it has stopped."""
-    running = (GroupRunState.STARTED,) if group.light else ACTIVE_STATES
+    running = ACTIVE_STATES if group.exclusive else (GroupRunState.STARTED,)
     states = {node: r.state for node, r in state.peer_reports(group).items() if not state.peers[node].is_late(now_ns)}
     states[state.node_name] = group.lifecycle.run_state
     return sorted(node for node, run_state in states.items() if run_state in running)

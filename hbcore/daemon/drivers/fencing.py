@@ -108,7 +108,7 @@ class Fencer:
         errors = []
         for devices in batch_devices([d for d in self.results if d.node == request.node]):
             if request.keep_off and any(device.is_storage_fence or device.is_reset_only for device in devices):
-                errors.append(f"{devices[0].agent}: cannot keep the node off")
+                errors.append(f"{devices[0].agent}: cannot keep the node powered off")
                 continue
             fenced = []
             for device in devices:
@@ -126,7 +126,7 @@ class Fencer:
                     await self._power_on(device)  # also after a partial batch: the node needs all its power supplies
             if fenced == devices:
                 return
-        self._step(FenceFinished(request.node, request.incarnation, join_reasons(errors) or "no device"))
+        self._step(FenceFinished(request.node, request.incarnation, join_reasons(errors) or "no fence device"))
 
     async def _confirm_off(self, request: FenceNode) -> None:
         """Query the devices without switching anything, and report success if the node is already off."""
@@ -141,13 +141,13 @@ class Fencer:
                 for device, error in zip(devices, off_errors, strict=True)
                 if error
             ]
-        self._step(FenceFinished(request.node, request.incarnation, join_reasons(errors) or "no device"))
+        self._step(FenceFinished(request.node, request.incarnation, join_reasons(errors) or "no fence device"))
 
     async def _power_on(self, device: FenceDevice) -> None:
         for _ in range(MAX_ATTEMPTS):
             code, output = await run_fence_agent(device, "on")
             self.results[device] = FenceResult(
-                time.time(), f"it did not switch {device.node} on again: {output}" if code else ""
+                time.time(), f"failed to power {device.node} back on: {output}" if code else ""
             )
             if not code:
                 break
@@ -192,7 +192,7 @@ async def verify_off(device: FenceDevice) -> str:
     code, output = await run_fence_agent(device, "status")
     if code == EXIT_OFF:
         return ""
-    return output if code else "the device says that the node is on"
+    return output if code else "the device reports that the node is still on"
 
 
 async def run_fence_agent(device: FenceDevice, action: str) -> tuple[int, str]:
@@ -204,7 +204,7 @@ async def run_fence_agent(device: FenceDevice, action: str) -> tuple[int, str]:
     """
     path = shutil.which(device.agent, path=SEARCH_PATH)
     if path is None:
-        return 1, f"there is no {device.agent} in {SEARCH_PATH}"
+        return 1, f"{device.agent} not found in {SEARCH_PATH}"
     try:
         secrets = [(option, await asyncio.to_thread(read_secret, file)) for option, file in device.secrets]
     except OSError as error:

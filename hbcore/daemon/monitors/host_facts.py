@@ -20,7 +20,7 @@ from hbcore.host.net import vip
 from hbcore.host.net.interface_table import InterfaceTable
 from hbcore.host.net.vip_placement import HostAddress, VipPlacement, parse_network
 from hbcore.ipc.protocol import AddressBinding
-from hbcore.model.config import ClusterConfig, GroupDef, Weight
+from hbcore.model.config import ClusterConfig, GroupDef
 from hbcore.model.events import GroupEnvironment, InterfacesRead
 from hbcore.model.timing import address_lifetime_s, compute_lease_timing
 
@@ -64,7 +64,7 @@ def gather(
     gateway = functools.cache(vip.find_default_gateway)  # one lookup per interface, however many groups use it
     for group in definitions:
         environment, group_placements = _inspect_group(config, group, host, config_dir, local_ips, gateway)
-        if disk_locked and group.weight is Weight.HEAVY and not environment.problem:
+        if disk_locked and group.exclusive and not environment.problem:
             environment = replace(environment, problem=DISK_LOCKED)
         groups.append(environment)
         placements += group_placements

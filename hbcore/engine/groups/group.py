@@ -15,7 +15,7 @@ from hbcore.engine.groups.lifecycle import GroupLifecycle, GroupPhase
 from hbcore.engine.groups.log_buffer import GroupLog, abbreviate_names
 from hbcore.engine.groups.ownership import Ownership, TakeoverClaim
 from hbcore.engine.groups.vote import ElectionState
-from hbcore.model.config import RELATIONS, SECOND, GroupDef, Weight
+from hbcore.model.config import RELATIONS, SECOND, GroupDef
 from hbcore.model.effects import StoredGroup
 from hbcore.model.events import GroupEnvironment, OperationFinished, OperationOutcome
 from hbcore.model.heartbeat import OwnershipState
@@ -129,9 +129,9 @@ class Group:
         return self.ownership.is_owner
 
     @property
-    def light(self) -> bool:
-        """True if the group is non-exclusive, i.e. it can briefly run on two nodes without harm."""
-        return self.definition.weight is Weight.LIGHT
+    def exclusive(self) -> bool:
+        """True if the group must never run on two nodes at once."""
+        return self.definition.exclusive
 
     @property
     def gated(self) -> bool:
@@ -172,8 +172,8 @@ class Group:
             failback.manual,
             self.last_shared,
             active_definition,
-            "" if self.light else self.election.vote or self.election.unlisted_node,
-            0 if self.light else self.election.incarnation,
+            (self.election.vote or self.election.unlisted_node) if self.exclusive else "",
+            self.election.incarnation if self.exclusive else 0,
             self.lifecycle.failed_earlier,
             self.located_resources,
         )
@@ -189,7 +189,7 @@ class Group:
         self.ownership = Ownership(stored.epoch, stored.assigned)
         self.failback = FailbackLimiter(stored.failbacks, stored.manual_failback)
         self.last_shared = stored.last_shared and self._without_removed_names(stored.last_shared)
-        if not self.light:
+        if self.exclusive:
             self.election.vote, self.election.incarnation = stored.vote, stored.vote_incarnation
         self.lifecycle.failed_earlier = stored.failed_earlier or (stored.failed and not resumed)
         if resumed:

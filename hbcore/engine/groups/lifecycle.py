@@ -236,11 +236,15 @@ class GroupLifecycle:
     def expire_failure(self, now_ns: int) -> None:
         """Let a start or monitor failure expire in two stages, each twice as long for every further failure.
 
-        After FAILURE_BACKOFF_NS the node may run the group again if it is needed. After the resources' `forget_ns`,
+        After FAILURE_BACKOFF_NS the node may run the group again if it is needed. After the failure timeout,
         the group may also fail back to it. A failed stop never expires, because the group does not become idle.
         """
         if not (self.phase is GroupPhase.IDLE and (self.failed or self.failed_earlier)):
-            if self.failure_streak and self.phase is GroupPhase.RUNNING and now_ns - self.since_ns >= self._forget_ns:
+            if (
+                self.failure_streak
+                and self.phase is GroupPhase.RUNNING
+                and now_ns - self.since_ns >= self._failure_timeout_ns
+            ):
                 self.failure_streak = 0
             # A claim is not a start attempt, so it must not count as a new failure when it is withdrawn.
             self.failed_since_ns = self.failed_since_ns if self.phase is GroupPhase.CLAIMING else 0
@@ -249,16 +253,16 @@ class GroupLifecycle:
             self.failed_since_ns = now_ns
             self.failure_streak += self.failed
         scaled_age_ns = (now_ns - self.failed_since_ns) >> min(max(self.failure_streak - 1, 0), MAX_BACKOFF_DOUBLINGS)
-        if scaled_age_ns >= self._forget_ns:
+        if scaled_age_ns >= self._failure_timeout_ns:
             self.failed = self.failed_earlier = False
             self.log.add("failure-expired")
         elif self.failed and scaled_age_ns >= FAILURE_BACKOFF_NS:
             self.failed, self.failed_earlier = False, True
 
     @property
-    def _forget_ns(self) -> int:
+    def _failure_timeout_ns(self) -> int:
         services = [entry for entry in self.resources if entry.resource.agent != "address"] or self.resources
-        return max(entry.resource.policy.forget_ns for entry in services)
+        return max(entry.resource.policy.failure_timeout_ns for entry in services)
 
     def block_if_stop_fails_since(self, since_ns: int, now_ns: int) -> None:
         """Enter BLOCKED if the attempts to stop a resource have been failing since `since_ns` or earlier."""

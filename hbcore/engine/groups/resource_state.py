@@ -103,7 +103,7 @@ class ResourceState(Struct):
         self.failures += 1
         if policy.on_fail is not OnFail.IGNORE:
             recent = (
-                *(failed_ns for failed_ns in self.failure_times_ns if now_ns - failed_ns < policy.forget_ns),
+                *(failed_ns for failed_ns in self.failure_times_ns if now_ns - failed_ns < policy.failure_timeout_ns),
                 now_ns,
             )
             self.failure_times_ns = recent[-policy.restarts - 1 :]

@@ -137,7 +137,7 @@ def locate_group(state: EngineState, group: Group, now_ns: int) -> str:
     The holder has not necessarily started the group. Under majority voting, a lost node does not count as the holder of
     a non-exclusive group, because its lease has expired by then.
     """
-    if group.is_owner or (group.holds_lease and not (state.uses_majority and group.light)):
+    if group.is_owner or (group.holds_lease and (group.exclusive or not state.uses_majority)):
         return state.node_name
     holders = [
         peer
@@ -145,7 +145,7 @@ def locate_group(state: EngineState, group: Group, now_ns: int) -> str:
         if (report := peer.group_report(group.wire_id)) is not None
         and report.ownership is OwnershipState.HOLDS
         and not peer.left
-        and not (state.uses_majority and group.light and peer.state(now_ns) is PeerState.LOST)
+        and not (state.uses_majority and not group.exclusive and peer.state(now_ns) is PeerState.LOST)
     ]
     return max(holders, key=lambda peer: peer.heard_ns).name if holders else ""  # the latest report wins
 
@@ -462,7 +462,7 @@ def _choose_start_node(state: EngineState, group: Group, now_ns: int) -> str:
     """Return the node on which a stopped group is expected to start. Under forced quorum, that can only be this one."""
     if not state.quorum_forced:
         return state.preferred_node(group)
-    if not group.light and state.unfenced_nodes(now_ns):
+    if group.exclusive and state.unfenced_nodes(now_ns):
         raise CommandRefusedError("cannot-move", group=group.name, node=state.node_name, why=Blocker.UNFENCED)
     return state.node_name
 
@@ -517,7 +517,7 @@ def _plan_group_stop(state: EngineState, command: Command, now_ns: int) -> Comma
         if location in unreachable:
             steps = [PlanStep("rule", group.name, location, "", -1, "stop-when-heard", (("node", location),))]
             expected = ()
-        elif group.light and not state.uses_majority:
+        elif not group.exclusive and not state.uses_majority:
             warnings.append(("may-start-there", (("other", state.peer.name), ("group", group.name))))
     return CommandPlan(
         command,
@@ -624,7 +624,7 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
     waiting_groups = [
         group
         for group in state.groups.values()
-        if group.address_probe.peer_host_answered and not (group.light and group.definition.addresses)
+        if group.address_probe.peer_host_answered and (group.exclusive or not group.definition.addresses)
     ]
     warnings += [("fence-machine", (("node", command.node), ("group", group.name))) for group in waiting_groups]
     return CommandPlan(command, tuple(steps), tuple(warnings), level=4, expected=tuple(expected))
@@ -674,10 +674,10 @@ def _plan_force_quorum(state: EngineState, command: Command, now_ns: int) -> Com
     ]
     for group in waiting:
         code = state.find_local_blocker(group, now_ns, ignore=(*NOT_STOPPED_BLOCKERS, *CONSTRAINT_BLOCKERS))
-        code = code or (Blocker.UNFENCED if unfenced and not group.light else "")
+        code = code or (Blocker.UNFENCED if unfenced and group.exclusive else "")
         steps.append(PlanStep("blocked" if code else "start", group.name, node, "", -1, code, (("node", node),)))
     warnings: list[tuple[str, MessageArgs]] = [("force-risk", (("nodes", ", ".join(absent)),))]
-    if unfenced and not all(group.light for group in waiting):
+    if unfenced and any(group.exclusive for group in waiting):
         warnings.append(("force-needs-fencing", (("nodes", ", ".join(unfenced)),)))
     overrides = [("off", name, "", 0) for name in stale]
     overrides.append((FORCED_QUORUM_OVERRIDE, node, str(state.membership.incarnation), 0))

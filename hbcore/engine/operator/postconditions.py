@@ -188,7 +188,7 @@ def _may_run_on_absent_node(state: EngineState, group: Group, peer: PeerView, no
     probe = group.address_probe
     if probe.peer_host_answered:  # the peer is up but misses the command, so it takes over what stops here
         return True
-    return not group.is_owner and not (group.light and probe.address_status(now_ns) is VipStatus.FREE)
+    return not group.is_owner and (group.exclusive or probe.address_status(now_ns) is not VipStatus.FREE)
 
 
 def _current_states(state: EngineState, group: Group, now_ns: int) -> dict[str, GroupRunState]:
@@ -208,7 +208,7 @@ def _find_failed_stops(state: EngineState, group: Group, states: dict[str, Group
     """Yield a condition for each node on which the stop failed. It is final unless the node may yet be fenced."""
     for node, run_state in states.items():
         if run_state is GroupRunState.BLOCKED:
-            may_be_fenced = node in state.config.fenceable_nodes and not group.light and state.is_enabled(group.name)
+            may_be_fenced = node in state.config.fenceable_nodes and group.exclusive and state.is_enabled(group.name)
             yield _unmet("stop-failed-there", final=not may_be_fenced, group=group.name, node=node)
 
 

@@ -89,7 +89,7 @@ def _forecast_group(
         yield PlanStep("move", group.name, source, target, code="with-others")
     # Without quorum, an exclusive group keeps running on a survivor unless a watchdog is armed there.
     if not source or (
-        source in survivors and (can_decide or not (group.light or _is_watchdog_armed(state, source, group)))
+        source in survivors and (can_decide or (group.exclusive and not _is_watchdog_armed(state, source, group)))
     ):
         return
     if not can_decide or not target:
@@ -100,7 +100,7 @@ def _forecast_group(
         yield PlanStep("blocked", group.name, source, target, code=code, args=(("node", target),))
         return
     deadtime_ns, grace_ns = state.lease.deadtime_ns, state.lease.grace_ns
-    if group.light:
+    if not group.exclusive:
         yield PlanStep("move", group.name, source, target, deadtime_ns)
     elif source in state.config.fenceable_nodes:
         yield PlanStep("move", group.name, source, target, code="after-device", args=(("node", source),))
@@ -123,7 +123,7 @@ def _forecast_group(
 
 def _is_watchdog_armed(state: EngineState, node: str, group: Group) -> bool:
     """True if a watchdog would reset `node` if it ran this exclusive group without quorum."""
-    if not state.uses_majority or group.light:
+    if not state.uses_majority or not group.exclusive:
         return False
     if node == state.node_name:
         return not state.pulse.watchdog_error

@@ -53,7 +53,7 @@ def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | 
         _confirm_fenced(state, peer, now_ns)
         attempt = peer.fence_attempt
         if peer.is_in_contact(now_ns):
-            attempt.owned_at_contact = sum(not group.light and group.is_owner for group in state.groups.values())
+            attempt.owned_at_contact = sum(group.exclusive and group.is_owner for group in state.groups.values())
         if attempt.started_ns:
             if attempt.cancellable and not _find_causes(state, peer, now_ns):
                 attempt.cancellable, attempt.cancelled = False, True
@@ -188,7 +188,7 @@ def _find_causes(state: EngineState, peer: PeerView, now_ns: int) -> list[tuple[
 
 def _find_cause(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> FenceCause | None:
     """Return why the peer keeps an exclusive group from running, provided that this node could run it."""
-    if group.light:
+    if not group.exclusive:
         return None
     cause = None
     if _is_blocked_on(peer, group, now_ns):
@@ -272,7 +272,7 @@ def _race_delay_ns(state: EngineState, peer: PeerView) -> int:
     """
     local_count = peer.fence_attempt.owned_at_contact
     peer_count = sum(
-        not group.light and report is not None and report.ownership is OwnershipState.HOLDS
+        group.exclusive and report is not None and report.ownership is OwnershipState.HOLDS
         for group in state.groups.values()
         for report in [peer.group_report(group.wire_id)]
     )

@@ -46,7 +46,7 @@ def find_refusal(state: EngineState, now_ns: int) -> tuple[str, dict[str, str]] 
         if answered and _is_unserved(state, group, now_ns):
             return "force-node-answers", {"group": group.name}
         # A majority may be waiting for this node's watchdog. Renewing the lease would prevent the reset.
-        if not group.light and not group.lifecycle.stopped and state.pulse.watchdog_usable:
+        if group.exclusive and not group.lifecycle.stopped and state.pulse.watchdog_usable:
             return "force-watchdog", {"group": group.name}
     return None
 
@@ -84,7 +84,7 @@ def elect_self(state: EngineState, group: Group, now_ns: int) -> None:
     if not state.quorum_forced or election.vote != state.node_name or election.after_seq > state.durable_seq:
         return
     if group.is_owner or (
-        (group.light or not state.unfenced_nodes(now_ns))
+        (not group.exclusive or not state.unfenced_nodes(now_ns))
         and not quorum.is_real_majority(state, quorum.two_way_peers(state, now_ns))
     ):
         election.record_majority(now_ns)

@@ -69,7 +69,7 @@ def on_found_running(state: EngineState, group: Group, now_ns: int) -> None:
     group may come from the disk and predate a fencing. It counts only if this node owned the group under the previous
     daemon of the same hbcored (the engine drops older ownership at startup), and every resource is still running.
     """
-    was_owner = group.light or (group.ownership.assigned and group.lifecycle.fully_running)
+    was_owner = not group.exclusive or (group.ownership.assigned and group.lifecycle.fully_running)
     if group.election.vote == state.node_name and was_owner:
         group.ownership.confirm(group.ownership.epoch, "found")
 
@@ -103,7 +103,7 @@ def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> 
     part of a group that has since been renamed, split or deleted. A peer that has accounted for it can confirm that.
     Except on the owner, the knowledge ends with the loss of quorum: the others may then elect an owner unnoticed.
     """
-    if group.light:
+    if not group.exclusive:
         return
     live_peers = state.live_peers(now_ns)
     if not quorum.is_quorate(state, live_peers):
@@ -132,7 +132,7 @@ def _track_candidate(peer: PeerView, group: Group) -> None:
     """Record the incarnation and epoch of the node that has this node's vote."""
     group.election.incarnation = max(group.election.incarnation, peer.incarnation)
     report = peer.group_report(group.wire_id)
-    if report is not None and not group.light and not group.is_owner:
+    if report is not None and group.exclusive and not group.is_owner:
         # The next owner needs a higher epoch than this peer, even if it takes over after a reboot.
         group.ownership.lose(max(group.ownership.epoch, report.epoch))
 
@@ -184,7 +184,7 @@ def _live_reports(state: EngineState, group: Group, now_ns: int) -> dict[str, Gr
 
 def _live_active_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
     """Return the live nodes on which an exclusive group is active, the strongest claim first."""
-    if group.light:
+    if not group.exclusive:
         return []
     reports = _live_reports(state, group, now_ns)
     active = [node for node in state.active_nodes(group, now_ns) if node in reports]
@@ -212,7 +212,7 @@ def _can_withdraw_vote(state: EngineState, group: Group, now_ns: int) -> bool:
     silent = peer.state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN)
     if not silent or state.is_confirmed_off(peer, group.election.incarnation):
         return True
-    if not group.light:
+    if group.exclusive:
         return state.is_down(peer, group, now_ns, group.election.incarnation) or _is_vote_superseded(
             state, group, now_ns
         )
@@ -271,7 +271,7 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
     if now_ns < state.membership.abstain_until_ns or election.unlisted_node:
         group.decision = "mute"
         return
-    if not group.light and not group.lifecycle.stopped:  # vote for a peer only once the group has stopped here
+    if group.exclusive and not group.lifecycle.stopped:  # vote for a peer only once the group has stopped here
         if group.phase is GroupPhase.FOUND:
             _cast_vote(state, group, state.node_name, now_ns)
         group.decision = "claims"
@@ -313,14 +313,14 @@ def _claim_delay_ns(state: EngineState, group: Group, now_ns: int) -> int:
     """
     if all(state.find_blocker(node, group, now_ns) for node in state.nodes_ahead(group, now_ns)):
         return 0
-    if not group.light and choose_placement(state, group, now_ns).node != state.node_name:
+    if group.exclusive and choose_placement(state, group, now_ns).node != state.node_name:
         return DURABLE_CLAIM_TIMEOUT_NS
     return PREFERENCE_DELAY_HEARTBEATS * state.lease.keepalive_ns
 
 
 def _cast_vote(state: EngineState, group: Group, node: str, now_ns: int) -> None:
     """Vote for `node`. A vote for an exclusive group is announced only once it is on disk (rule 11)."""
-    group.election.vote_for(node, now_ns, 0 if group.light else state.next_persist_seq)
+    group.election.vote_for(node, now_ns, state.next_persist_seq if group.exclusive else 0)
     group.election.incarnation = state.peers[node].incarnation if node in state.peers else 0
 
 
@@ -329,7 +329,7 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
     election = group.election
     # Adopting a group that runs completely starts nothing, so it need not wait for the other nodes.
     may_own = group.lifecycle.fully_running or not state.nodes_not_stopped(group, now_ns)
-    if election.elected_ns and may_own and (group.light or not group.takeover_delayed):
+    if election.elected_ns and may_own and (not group.exclusive or not group.takeover_delayed):
         if lost_owner := find_lost_owner(state, group, now_ns):
             group.record_takeover(lost_owner)
         group.ownership.confirm(state.next_epoch(group), "votes")
@@ -337,7 +337,7 @@ def _advance_claim(state: EngineState, group: Group, now_ns: int) -> None:
         group.lifecycle.set_lease_expiry(0)
         group.decision = "majority"
         return
-    if not group.light and group.phase is GroupPhase.FOUND:  # the claim lasts until it succeeds or the group is stopped
+    if group.exclusive and group.phase is GroupPhase.FOUND:  # the claim lasts until it succeeds or the group is stopped
         return
     higher_ranked = next(
         (node for node in _peer_candidates(state, group, now_ns) if state.is_ranked_higher(group, node)), ""
@@ -356,7 +356,7 @@ def _has_claim_timed_out(state: EngineState, group: Group, now_ns: int) -> bool:
     waited_ns = now_ns - group.election.since_ns
     if waited_ns < CLAIM_TIMEOUT_HEARTBEATS * state.lease.keepalive_ns:
         return False
-    if group.light or waited_ns >= DURABLE_CLAIM_TIMEOUT_NS:
+    if not group.exclusive or waited_ns >= DURABLE_CLAIM_TIMEOUT_NS:
         return True
     attainable = sum(_count_fresh_votes(state, group, node, now_ns) for node in (state.node_name, NOBODY)) - 1
     return attainable < state.majority
@@ -389,7 +389,7 @@ def _is_ownership_verified(state: EngineState, group: Group, now_ns: int) -> boo
             return False
         if group.ownership.acquired_by == "found" and state.nodes_not_stopped(group, now_ns):
             return False  # the lease expired before the group was adopted
-    elif lifecycle.fully_running or (not group.light and lifecycle.has_started):
+    elif lifecycle.fully_running or (group.exclusive and lifecycle.has_started):
         return True
     if elected_ns and now_ns - elected_ns < lease_ns:
         return True
@@ -404,7 +404,7 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
     vote = group.election.vote
     if vote and vote != state.node_name:
         peer = state.peers[vote]
-        if group.light or peer.state(now_ns) is not PeerState.LOST:
+        if not group.exclusive or peer.state(now_ns) is not PeerState.LOST:
             return ""
         if peer.unreachable_since_ns and vote in state.config.fenceable_nodes and not peer.fence_attempt.error:
             return "fencing" if grace.has_expired(state, peer, group, now_ns) else "grace-period"
@@ -415,6 +415,6 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
         return "no-majority"
     if now_ns < state.membership.abstain_until_ns:
         return "votes-soon"
-    if not group.light and state.active_nodes(group, now_ns):
+    if group.exclusive and state.active_nodes(group, now_ns):
         return Blocker.ACTIVE_ELSEWHERE
     return state.find_local_blocker(group, now_ns)

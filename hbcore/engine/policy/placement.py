@@ -81,7 +81,7 @@ def _find_move_delay(state: EngineState, group: Group, node: str, now_ns: int) -
         return FAILBACK_FAILED_EARLIER
     peer, stable_ns = state.peers[node], 2 * state.lease.deadtime_ns
     if group.failback.unplanned:
-        stable_ns = max(stable_ns, 0 if group.light else state.lease.grace_ns)
+        stable_ns = max(stable_ns, state.lease.grace_ns if group.exclusive else 0)
         stable_ns <<= group.failback.count_recent(state.unix_s(now_ns))
     since_ns = peer.group_history(group.wire_id).eligible_since_ns
     if not quorum.is_quorate(state, quorum.contact_peers(state, now_ns)):

@@ -11,7 +11,6 @@ from collections.abc import Iterator
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.state import EngineState
-from hbcore.model.config import Weight
 from hbcore.model.heartbeat import Connectivity
 from hbcore.model.keys import MIN_STRONG_KEY_BITS
 from hbcore.model.timing import address_lifetime_s
@@ -24,12 +23,12 @@ def find_protection_gaps(state: EngineState, group: Group, key_bits: int, now_ns
 
     `key_bits` is the strength, in bits, of the weakest accepted authentication key.
     """
-    if not group.light and set(state.peers) <= set(state.config.fenceable_nodes):
+    if group.exclusive and set(state.peers) <= set(state.config.fenceable_nodes):
         return list(_key_gaps(key_bits))
     if state.uses_majority:
         return list(_majority_gaps(state, group, key_bits))
     gaps: list[ProtectionGap] = []
-    exclusive = group.definition.weight is Weight.HEAVY
+    exclusive = group.definition.exclusive
     has_ping_target = bool(group.environment.ping_target)
     has_address = bool(group.definition.addresses)
     if exclusive or not has_address:
@@ -52,7 +51,7 @@ def _majority_gaps(state: EngineState, group: Group, key_bits: int) -> Iterator[
     An exclusive group waits for proof that its owner is off, so H5 affects it only if a watchdog provides that proof:
     the watchdog of a paused virtual machine is paused too.
     """
-    if group.light or not state.pulse.watchdog_error:
+    if not group.exclusive or not state.pulse.watchdog_error:
         yield "H5", ()
     yield from _guard_gaps(state, group)
     yield from _key_gaps(key_bits)
@@ -86,7 +85,7 @@ def protection_level(gaps: list[ProtectionGap], group: Group, *, uses_majority: 
         "none": Two-node mode with neither veto, or majority mode without the guard.
     """
     codes = {code for code, _ in gaps}
-    if not group.light and not codes & {"H2", "H3", "H5"}:
+    if group.exclusive and not codes & {"H2", "H3", "H5"}:
         return "full"
     if uses_majority:
         return "none" if "H6" in codes else "address"

@@ -14,7 +14,7 @@ from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
-from hbcore.model.config import GroupDef, Resource, Voters, Weight
+from hbcore.model.config import GroupDef, Resource, Voters
 from hbcore.model.heartbeat import GroupRunState
 
 
@@ -29,16 +29,16 @@ def find_lost_exclusion(state: EngineState, definitions: Iterable[GroupDef], dig
     """
     outdated = {name for name, peer in state.peers.items() if peer.report.config_digest != digest}
     for definition in definitions:
-        if definition.weight is not Weight.LIGHT:
+        if definition.exclusive:
             continue
         previous = state.groups.get(definition.name)
         gained = definition.resource_keys
-        if previous is not None and previous.configured.weight is Weight.LIGHT:
+        if previous is not None and not previous.configured.exclusive:
             gained -= previous.configured.resource_keys
         elif previous is not None and outdated & _nodes_in_unknown_state(state, previous, now_ns):
             return previous.name  # it may be waiting there for a resource that still runs under an old definition
         for group in state.groups.values():
-            if group is previous or group.light or gained.isdisjoint(group.definition.resource_keys):
+            if group is previous or not group.exclusive or gained.isdisjoint(group.definition.resource_keys):
                 continue
             if not group.lifecycle.stopped or outdated.intersection(state.active_nodes(group, now_ns)):
                 return group.name
@@ -50,11 +50,11 @@ def would_lose_exclusion(state: EngineState, group: Group, definition: GroupDef)
 
     The group must not return to that definition: `find_lost_exclusion` on the peer relies on this node's digest.
     """
-    if definition is group.configured or definition.weight is Weight.LIGHT:
+    if definition is group.configured or not definition.exclusive:
         return False
     dropped = definition.resource_keys - group.configured.resource_keys
     return any(
-        other.configured.weight is Weight.LIGHT and not dropped.isdisjoint(other.configured.resource_keys)
+        not other.configured.exclusive and not dropped.isdisjoint(other.configured.resource_keys)
         for other in state.groups.values()
     )
 
@@ -148,6 +148,6 @@ def _find_vote_disagreement(state: EngineState, peer: PeerView) -> str:
     """
     for group in state.groups.values():
         report = peer.group_report(group.wire_id)
-        if not group.light and (report is None or report.vote != state.encode_vote(group.election.vote)):
+        if group.exclusive and (report is None or report.vote != state.encode_vote(group.election.vote)):
             return group.name
     return ""

@@ -146,7 +146,7 @@ def _is_deaf(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: i
     at the full rate only while it hears this node, has connectivity and can run the group.
     """
     return (
-        group.light
+        not group.exclusive
         and inputs.peer is PeerState.LOST
         and inputs.connectivity is Connectivity.FAILED
         and group.address_probe.peer_probing_for_ns(now_ns) >= max(state.lease.grace_ns, 2 * state.lease.settled_ns)
@@ -194,7 +194,7 @@ def _is_isolation_final(state: EngineState, group: Group, now_ns: int) -> bool:
     if check is not None and check.is_awaiting_first_reply(now_ns):
         return False
     group.isolated_since_ns = group.isolated_since_ns or now_ns
-    return group.light or now_ns - group.isolated_since_ns >= state.lease.grace_ns
+    return not group.exclusive or now_ns - group.isolated_since_ns >= state.lease.grace_ns
 
 
 # -- Non-owner ---------------------------------------------------------------------------------------------------------
@@ -236,7 +236,12 @@ def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs,
 def _may_still_be_stopping(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
     """True until a silent, unfenced peer has had the time to notice its isolation and stop an exclusive group."""
     peer = state.peer
-    if group.light or inputs.fenced or peer.state(now_ns) is not PeerState.LOST or group.lifecycle.fully_running:
+    if (
+        not group.exclusive
+        or inputs.fenced
+        or peer.state(now_ns) is not PeerState.LOST
+        or group.lifecycle.fully_running
+    ):
         return False
     silent_ns = now_ns - (group.address_probe.peer_silent_since_ns or now_ns)
     required_ns = unfenced_takeover_ns(state.lease, peer.grace_ns, state.config.timing.stop_allowance_ns)
@@ -293,7 +298,7 @@ def _claim_duration_ns(state: EngineState, inputs: DecisionInputs) -> int:
     target it would keep the lease, and only the claim would stop it (row O5).
     """
     owner_is_silent = inputs.peer_holds and inputs.peer_host_alive is False and inputs.vip is VipStatus.FREE
-    if inputs.light and owner_is_silent and inputs.connectivity is Connectivity.OK:
+    if not inputs.exclusive and owner_is_silent and inputs.connectivity is Connectivity.OK:
         return state.lease.keepalive_ns
     return state.lease.claim_ns
 

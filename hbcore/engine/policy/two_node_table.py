@@ -64,7 +64,7 @@ class DecisionInputs(Struct, frozen=True):
         vip: The kind of host that answers for the group's addresses.
         peer_host_alive: The peer's own address answered a probe within the deadtime, or cannot be probed. None if
             there is no recent probe.
-        light: The group is non-exclusive.
+        exclusive: The group is exclusive.
         has_ownership: Ownership is assigned to this node, though it may be unconfirmed.
         peer_released: The peer has made a valid release to this node, or has just left.
         connectivity_stable: The connectivity check has succeeded without interruption for one deadtime.
@@ -92,7 +92,7 @@ class DecisionInputs(Struct, frozen=True):
     connectivity: Connectivity
     vip: VipStatus
     peer_host_alive: bool | None
-    light: bool
+    exclusive: bool
     has_ownership: bool = False
     peer_released: bool = False
     connectivity_stable: bool = False
@@ -165,7 +165,7 @@ OWNER_ROWS: tuple[DecisionRow, ...] = (
 
 def may_still_run_on_peer(inputs: DecisionInputs) -> bool:
     """True if the peer's host is alive and an address probe cannot show that the group has stopped there."""
-    return (not inputs.light or inputs.vip is VipStatus.NONE) and inputs.peer_host_alive is True
+    return (inputs.exclusive or inputs.vip is VipStatus.NONE) and inputs.peer_host_alive is True
 
 
 NON_OWNER_ROWS: tuple[DecisionRow, ...] = (
@@ -219,7 +219,7 @@ def can_claim(inputs: DecisionInputs) -> bool:
         has_stable_connectivity(inputs)
         and inputs.peer_host_alive is not None
         and (inputs.vip is VipStatus.FREE or inputs.vip is VipStatus.NONE)
-        and (inputs.peer_host_alive is False or (inputs.light and inputs.vip is VipStatus.FREE))
+        and (inputs.peer_host_alive is False or (not inputs.exclusive and inputs.vip is VipStatus.FREE))
     )
 
 

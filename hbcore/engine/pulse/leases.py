@@ -275,7 +275,7 @@ class LeaseTable:
         expiry_times = [lease.until_ns for lease in active]
         return min(
             expiry_times
-            + [lease.refreshed_ns + address_refresh_ns(self._timing) for lease in active if lease.spec.light],
+            + [lease.refreshed_ns + address_refresh_ns(self._timing) for lease in active if lease.spec.removable],
             default=0,
         )
 
@@ -298,7 +298,7 @@ class LeaseTable:
 
     def _refresh_addresses(self, now_ns: int) -> list[PulseEffect]:
         """Refresh the addresses of all non-exclusive groups together, as soon as one is due."""
-        non_exclusive = [lease for lease in self.by_group.values() if lease.spec.light and not lease.expired_ns]
+        non_exclusive = [lease for lease in self.by_group.values() if lease.spec.removable and not lease.expired_ns]
         if all(now_ns - lease.refreshed_ns < address_refresh_ns(self._timing) for lease in non_exclusive):
             return []
         for lease in non_exclusive:
@@ -312,7 +312,7 @@ class LeaseTable:
             lease.expired_ns = now_ns
             effects.append(ForwardEvent(LeaseExpired(lease.spec.group, now_ns, refused)))
         # Remove the addresses at once, without waiting for the daemon.
-        if non_exclusive := tuple(lease.spec.group for lease in expired if lease.spec.light):
+        if non_exclusive := tuple(lease.spec.group for lease in expired if lease.spec.removable):
             effects.append(RemoveAddresses(non_exclusive))
         return effects
 
@@ -392,7 +392,7 @@ class LeaseTable:
 
     def non_exclusive_groups(self) -> dict[int, str]:
         """Map wire ID to name for the non-exclusive groups in the table."""
-        return {lease.spec.wire_id: lease.spec.group for lease in self.by_group.values() if lease.spec.light}
+        return {lease.spec.wire_id: lease.spec.group for lease in self.by_group.values() if lease.spec.removable}
 
     def drop_all(self) -> None:
         """Forget all leases. Their gates expire by themselves."""

@@ -74,5 +74,5 @@ def _convert_lease(lease: Lease, old_voters: Voters, new_voters: Voters) -> Leas
     if old_voters.uses_majority and spec.alone:  # quorum is forced, so there is no peer to supply evidence
         return lease
     if new_voters.uses_majority:
-        return replace(lease, spec=replace(spec, ping_target="", alone=False, needs_majority=spec.light))
+        return replace(lease, spec=replace(spec, ping_target="", alone=False, needs_majority=spec.removable))
     return replace(lease, spec=replace(spec, ping_target=spec.ping_target or ECHO_ONLY, needs_majority=False))

@@ -207,7 +207,7 @@ def add_timed_elements(
     elements: list[bytes] = []
     for keys, timeout_ms in batches:
         if timeout_ms < 1:
-            raise ValueError("a timeout of 0 is for ever")
+            raise ValueError("a timeout of 0 would never expire")
         timeout = _pack_u64(4, timeout_ms)
         elements += [key + timeout for key in map(_pack_timed_element_prefix, keys)]
     return _build_element_messages(_NEWSETELEM, codec.NLM_F_CREATE | codec.NLM_F_EXCL, family, table, name, elements)

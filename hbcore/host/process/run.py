@@ -171,12 +171,12 @@ async def call_helper(
             process.kill()
         raise
     if not reply.endswith(b"\n"):
-        raise OSError(f"{argv[-1]}: no answer")
+        raise OSError(f"{argv[-1]}: no response")
     return reply.rstrip()
 
 
 def _run_helper(process: subprocess.Popen[bytes], request: bytes, first_line: Future[bytes]) -> None:
-    assert process.stdin is not None and process.stdout is not None, "both are pipes"
+    assert process.stdin is not None and process.stdout is not None, "stdin and stdout must be pipes"
     with process:
         with contextlib.suppress(BrokenPipeError), process.stdin:
             process.stdin.write(request)

@@ -74,7 +74,7 @@ def read_keys(device: str) -> RegisteredKeys:
                 return RegisteredKeys(generation, frozenset(struct.unpack_from(f">{count}Q", response, HEADER_BYTES)))
     finally:
         os.close(fd)
-    raise OSError(errno.EIO, "it does not say who may write to it", device)
+    raise OSError(errno.EIO, "cannot read the SCSI reservation keys", device)
 
 
 def _send_read_keys(fd: int, device: str) -> bytes | None:

@@ -119,7 +119,7 @@ def run_command(argv: Sequence[str], input_text: str = "", preexec: Callable[[],
     except FileNotFoundError as error:
         raise LabError("lab-no-program", program=argv[0]) from error
     except subprocess.TimeoutExpired as error:
-        raise LabError("lab-command-failed", command=" ".join(argv), said="it did not end in 20 s") from error
+        raise LabError("lab-command-failed", command=" ".join(argv), said="timed out after 20 s") from error
     if result.returncode != 0:
         raise LabError("lab-command-failed", command=" ".join(argv), said=result.stdout.strip()[:500])
     return result.stdout
@@ -141,7 +141,7 @@ def create_container(namespaces: int, prepare: Callable[[], None]) -> LabContain
         _redirect_stdio(null, null, null)
         os.execv("/usr/bin/sleep", ["sleep", "infinity"])
 
-    process = _spawn_detached("a new cell", lambda: syscalls.unshare(namespaces), exec_init)
+    process = _spawn_detached("create container", lambda: syscalls.unshare(namespaces), exec_init)
     lines = Path(f"/proc/self/fdinfo/{process.pidfd}").read_text().splitlines()
     return LabContainer(int(dict(line.split(":", 1) for line in lines)["Pid"]), process, namespaces)
 

@@ -150,10 +150,10 @@ def read_sightings(path: Path, address: str, offset_s: float) -> list[OwnerSight
 
 def _iter_packets(data: bytes) -> Iterator[tuple[float, bytes]]:
     if len(data) < 24 or data[:4] not in (b"\xd4\xc3\xb2\xa1", b"\xa1\xb2\xc3\xd4"):
-        raise ValueError("not a pcap file of microseconds")
+        raise ValueError("not a pcap file with microsecond timestamps")
     byte_order = "<" if data[0] == 0xD4 else ">"
     if struct.unpack_from(byte_order + "I", data, 20)[0] & 0xFFFF != 1:
-        raise ValueError("not a capture of Ethernet")
+        raise ValueError("not an Ethernet capture")
     offset = 24
     while offset + 16 <= len(data):
         seconds, micros, length, _ = struct.unpack_from(byte_order + "IIII", data, offset)

@@ -113,7 +113,7 @@ class LabClient:
                 continue
             handler(json.loads(line))
             self._updated.set()
-        self.error = self.error or f"{probe} ended"
+        self.error = self.error or f"{probe} exited"
         self._updated.set()
 
     async def close(self) -> None:

@@ -61,7 +61,7 @@ def encode(heartbeat: Heartbeat, key: AuthKey) -> bytes:
 
 def sign_payload(payload: bytes, cluster: bytes, key: AuthKey, version: int, magic: bytes = MAGIC) -> bytes:
     """Return a datagram that consists of the header, the digest and `payload`."""
-    assert len(cluster) == 8, "a cluster id has 8 bytes"
+    assert len(cluster) == 8, "the cluster ID must be 8 bytes"
     header = _HEADER.pack(magic, version, key.id, len(payload), cluster)
     return header + compute_digest(key, header + payload) + payload
 

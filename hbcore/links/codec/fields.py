@@ -154,9 +154,9 @@ def iter_override_subsets(overrides: tuple[Override, ...], seq: int) -> Iterator
 
 def encode_override(override: Override) -> WireOverride:
     """Convert an override to its wire form, clamping its times and sanitizing its free text."""
-    assert is_valid_name(override.subject) and (not override.value or is_valid_name(override.value)), "a bad name"
+    assert is_valid_name(override.subject) and (not override.value or is_valid_name(override.value)), "invalid name"
     kind = _WireOverrideKind(override.kind)
-    assert kind not in _ALLOWED_VALUES or override.value in _ALLOWED_VALUES[kind], "a rule without meaning"
+    assert kind not in _ALLOWED_VALUES or override.value in _ALLOWED_VALUES[kind], "invalid override value"
     return WireOverride(
         kind=kind,
         subject=override.subject,
@@ -214,7 +214,7 @@ def pack_interfaces(interfaces: Sequence[InterfaceInfo]) -> bytes:
 
     An IPv6 base address needs four extra records. If they do not fit, its interface is sent without an address.
     """
-    assert all(len(s.mac) == 6 and not s.mac[0] & 1 for s in interfaces), "a service has the MAC of one machine"
+    assert all(len(s.mac) == 6 and not s.mac[0] & 1 for s in interfaces), "an interface must have a unicast MAC"
     free_records = MAX_MACS - len(interfaces)
     records = []
     for interface in interfaces:

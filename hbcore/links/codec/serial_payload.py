@@ -68,7 +68,7 @@ def encode(heartbeat: Heartbeat, key: AuthKey, *, extended: bool) -> bytes:
     With `extended`, the frame also has the service interfaces and, if it fits, one override.
     """
     header, report = heartbeat.header, heartbeat.report
-    assert header.node < 32 and key.id < 16, "a beat out of bounds"
+    assert header.node < 32 and key.id < 16, "heartbeat field out of range"
     echo = header.echoes[0] if header.echoes else _NO_ECHO
     head = bytes([VERSION << 4 | key.id])
     release = sanitize_text(report.release, MAX_RELEASE_CHARS).encode()

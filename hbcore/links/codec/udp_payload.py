@@ -93,7 +93,9 @@ _unpack_report = msgspec.msgpack.Decoder(_ReportPayload).decode
 def encode_candidates(heartbeat: Heartbeat) -> Iterator[bytes]:
     """Yield alternative payloads for a heartbeat, from the one with all overrides to the one with none."""
     header, ages = heartbeat.header, heartbeat.ping_ages_ms
-    assert len(ages) == len(heartbeat.report.groups) <= MAX_GROUPS and 0 < header.nonce <= U64, "a beat out of bounds"
+    assert len(ages) == len(heartbeat.report.groups) <= MAX_GROUPS and 0 < header.nonce <= U64, (
+        "heartbeat field out of range"
+    )
     echoes = b"".join(map(_encode_echo, header.echoes))
     for overrides in iter_override_subsets(heartbeat.report.overrides, header.seq):
         report = _encode_report(heartbeat.report, overrides)

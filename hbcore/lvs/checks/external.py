@@ -28,5 +28,5 @@ async def run_program(argv: Sequence[str]) -> int:
         OSError: The program could not be started.
     """
     result = await run_process(argv, None, kill="group", preexec_fn=lift_memory_limit)
-    assert result.returncode is not None, "there is no timeout"
+    assert result.returncode is not None, "a process without a timeout must have an exit code"
     return result.returncode

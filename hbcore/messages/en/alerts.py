@@ -4,49 +4,47 @@ from hbcore.messages.plural import Plural
 
 MESSAGES: dict[str, str] = {
     # Notification texts
-    "alert-over": "It is over after {span}: {cause}",
-    "alert-again": "Again: {cause}",
+    "alert-over": "[RESOLVED] {cause} (lasted {span})",
+    "alert-again": "[RECURRING] {cause}",
     "alert-more": "{cause} (and {count} more)",
     "alert-since": "Since {at}.",
     "alert-between": "From {since} to {until}.",
-    "alert-runs": "{group} runs on {node}.",
-    "alert-starts": "{group} is being started on {node}.",
-    "alert-unsure": "{group} may still run on {node}: {why}.",
-    "alert-down": "{group} does not run: {why}.",
-    "alert-stopped": "{group} is stopped, as somebody ordered.",
-    "alert-no-reason": "`hbctl status` says why",
-    "alert-rest": Plural(
-        "{count} more group: `hbctl status` shows it.", "{count} more groups: `hbctl status` shows them."
-    ),
+    "alert-runs": "{group} is running on {node}.",
+    "alert-starts": "{group} is starting on {node}.",
+    "alert-unsure": "{group} may still be running on {node}: {why}.",
+    "alert-down": "{group} is not running: {why}.",
+    "alert-stopped": "{group} was stopped by an operator.",
+    "alert-no-reason": "see `hbctl status`",
+    "alert-rest": Plural("{count} more group: see `hbctl status`.", "{count} more groups: see `hbctl status`."),
     "alert-also": "Also: {text}.",
-    "alert-look": "Told by {node}. To look: `hbctl status` there.",
-    "alert-late": "This message could not be sent at {at}, and comes {span} late.",
+    "alert-look": "Reported by {node}. Run `hbctl status` there for details.",
+    "alert-late": "This alert could not be sent at {at} and was delayed by {span}.",
     "alert-dropped": Plural(
-        "{count} older message was never sent: `hbctl events` shows what happened.",
-        "{count} older messages were never sent: `hbctl events` shows what happened.",
+        "{count} older alert was dropped: see `hbctl events`.",
+        "{count} older alerts were dropped: see `hbctl events`.",
     ),
     # Events
-    "alert-sent": "message sent: {cause}",
-    "alert-end-sent": "message sent: it is over: {cause}",
-    "alert-failed": "a message could not be sent by {target}: {why}. It is kept, and tried again",
-    "alert-broken": "messages cannot be sent from this node ({why}). They are kept, and tried again",
+    "alert-sent": "alert sent: {cause}",
+    "alert-end-sent": "alert sent: [RESOLVED] {cause}",
+    "alert-failed": "alert delivery via {target} failed: {why}. The alert is queued for retry",
+    "alert-broken": "alerts cannot be sent ({why}). They are queued for retry",
     # Delivery results
-    "alert-silent": "no answer within {seconds} s",
-    "alert-unknown": "this is no address that apprise knows. `apprise --details` lists them; for mail write "
+    "alert-silent": "no response within {seconds} s",
+    "alert-unknown": "not a URL that Apprise supports (see `apprise --details`). For email, use "
     "mailto://RELAY/TO@example.com?from=FROM@example.com",
-    "alert-file": "{path} cannot be used: {why}",
-    "alert-file-empty": "{path} has no address: write one a line",
-    "alert-refused": "it was refused",
-    "alert-unusable": "no message reaches anybody by this line: {why}",
-    "alert-token": "others may read the password or token in this line: move it into a file with mode 600, and write "
-    "the name of that file here",
+    "alert-file": "cannot use {path}: {why}",
+    "alert-file-empty": "{path} contains no URL: add one per line",
+    "alert-refused": "delivery was refused",
+    "alert-unusable": "alerts cannot be delivered to this recipient: {why}",
+    "alert-token": "other users can read the password or token in this line: move the URL to a file with mode 600 and "
+    "put the file's path here",
     # hbctl alert
-    "help-alert": "messages to people when something is wrong (`alerts` in hbcore.yaml)",
-    "help-alert-test": "send a message to each address from this node, and say what came of it",
-    "alert-test": "Test: hbtui can reach you",
-    "alert-test-body": "This is a test of {node}, by `hbctl alert test`. Nothing is wrong.",
+    "help-alert": "alert notifications (`alerts` in hbcore.yaml)",
+    "help-alert-test": "send a test alert from this node to each recipient and show the results",
+    "alert-test": "Test alert from hbtui",
+    "alert-test-body": "This test alert was sent from {node} with `hbctl alert test`. No action is needed.",
     "alert-test-sent": "{target}: sent",
     "alert-test-failed": "{target}: not sent: {why}",
-    "alert-none": "{path} names nobody to tell: write\n\nalerts:\n  to:\n    - "
+    "alert-none": "No alert recipients are configured in {path}. Example:\n\nalerts:\n  to:\n    - "
     "mailto://relay.example.com/ops@example.com?from=cluster@example.com",
 }

@@ -7,66 +7,63 @@ MESSAGES: dict[str, str] = {
     "hint-and-output": "{hint} | {output}",
     "problem-at": "{place}: {text}",
     # The control socket
-    "control-path-long": "The socket path {path} has {length} bytes; the kernel takes at most {most}. "
-    "Choose a shorter runtime directory (--runtime).",
-    "control-path-taken": "{path} exists and is not a socket. hbcored does not remove it: move it away.",
-    "control-busy": "Another hbcored already answers on {path}.",
-    "control-no-socket": "The control socket {path} cannot be made: {error}.",
-    "control-dropped": "A control client (pid {pid}, uid {uid}) did not read for too long and was dropped.",
-    "control-internal": "The daemon failed while answering {method}; its log has the details.",
-    "files-late": "This node did not answer within {seconds} s about its files. Nothing was changed: try again.",
+    "control-path-long": "The socket path {path} is {length} bytes long; the kernel's limit is {most}. Choose a "
+    "shorter runtime directory (--runtime).",
+    "control-path-taken": "{path} exists and is not a socket. Move or delete it.",
+    "control-busy": "Another hbcored is already listening on {path}.",
+    "control-no-socket": "Cannot create the control socket {path}: {error}.",
+    "control-dropped": "A control client (pid {pid}, uid {uid}) stopped reading and was disconnected.",
+    "control-internal": "Internal error while handling {method}. See the daemon's log.",
+    "files-late": "The configuration request timed out after {seconds} s. Nothing was changed; try again.",
     # Requests that the server refuses
-    "not-permitted": "Only root and members of the group {group} may talk to this daemon.",
-    "role-too-low": "{method} needs the role {least}; you are {role}.",
-    "too-many-clients": "The daemon already has {most} clients; close one.",
-    "too-many-requests": "{most} requests of yours are already under way; wait for one to end.",
-    "line-too-long": "A message was longer than {most} bytes.",
-    "bad-request": "That line is not a request: {error}.",
-    "no-such-method": "There is no method {method}.",
-    "bad-params": "The parameters of {method} do not fit: {error}.",
+    "not-permitted": "Permission denied. Use sudo, or join the group {group}.",
+    "role-too-low": "{method} requires the role {least}; your role is {role}.",
+    "too-many-clients": "The daemon has reached its limit of {most} clients. Close one and try again.",
+    "too-many-requests": "The limit of {most} concurrent requests is reached. Wait for one to finish.",
+    "line-too-long": "A message exceeded {most} bytes.",
+    "bad-request": "Invalid request: {error}.",
+    "no-such-method": "Unknown method {method}.",
+    "bad-params": "Invalid parameters for {method}: {error}.",
     # Connecting to a node
-    "bad-target": "{target} names no machine: write the path of a socket, or [USER@]HOST[:PORT].",
-    "no-daemon": "hbcored does not run on this machine (nothing answers on {path}). Start it: systemctl start "
-    "hbcored. If it does not start, `hbctl check` says why.",
-    "socket-not-permitted": "You may not open {path}. Root may, members of haclient, and those of haviewer, who "
-    "only look.",
-    "socket-error": "{path} cannot be reached: {error}.",
-    "no-answer": "{where} accepted the connection but has said nothing for {seconds:g} s: hbcored may be stopped or "
-    "hang there.",
-    "no-daemon-there": "hbcored does not run on {where}. Start it there: systemctl start hbcored.",
-    "not-a-daemon": "{where} answers, but not as hbcored does.",
-    "api-mismatch": "{where} runs hbcore {version} with control API {theirs}, which this program (API {ours}) does not "
-    "speak: use the same major version on both.",
+    "bad-target": "{target} is not a valid target. Use a socket path or [USER@]HOST[:PORT].",
+    "no-daemon": "hbcored is not running on this node (no response on {path}). Run `systemctl start hbcored`; if that "
+    "fails, run `hbctl check`.",
+    "socket-not-permitted": "Permission denied for {path}. Use sudo, or join the group haclient (read-only: haviewer).",
+    "socket-error": "Cannot connect to {path}: {error}.",
+    "no-answer": "{where} accepted the connection but did not respond within {seconds:g} s. hbcored may be suspended "
+    "or hung.",
+    "no-daemon-there": "hbcored is not running on {where}. Run `systemctl start hbcored` there.",
+    "not-a-daemon": "The response from {where} does not come from hbcored.",
+    "api-mismatch": "{where} runs hbcore {version} with control API {theirs}, but this program requires API {ours}. "
+    "Use the same major version on both.",
     "lost": "The connection to {where} was lost.",
-    "timeout": "{where} did not answer {method} within {seconds} s.",
-    "bad-answer": "{where} sent a message that this program does not understand: {error}.",
+    "timeout": "{where} did not respond to {method} within {seconds} s.",
+    "bad-answer": "{where} sent an invalid message: {error}.",
     # The tunnel between daemons
-    "channel-crc": "The daemons of the nodes do not talk to each other, since authkeys has only crc, which protects "
-    "nothing. Write a sha256 key there.",
-    "channel-unheard": "No heartbeat of {node} arrives over a network, so its daemon cannot be asked.",
-    "channel-unreachable": "The daemon of {node} cannot be reached ({why}). "
-    "`hbctl firewall` prints the rules that it needs.",
-    "channel-lost": "There is no connection to the daemon of {node} now.",
-    "channel-no-port": "The other nodes cannot ask this one for its events: TCP port {port} on {device} cannot be "
-    "opened ({error}).",
-    "channel-ended": "The process that talks to the other nodes ended ({reason}); it is started again every few "
-    "seconds.",
+    "channel-crc": "The tunnel between the nodes is disabled, because authkeys has only crc, which provides no "
+    "security. Add a sha256 key.",
+    "channel-unheard": "hbcored on {node} is unreachable: no heartbeats arrive from it over the network.",
+    "channel-unreachable": "hbcored on {node} is unreachable ({why}). Run `hbctl firewall` to see the required rules.",
+    "channel-lost": "The tunnel to {node} is down.",
+    "channel-no-port": "The tunnel cannot listen on TCP port {port} on {device} ({error}), so other nodes cannot use "
+    "it to fetch events.",
+    "channel-ended": "The tunnel process exited ({reason}); restarting it every few seconds.",
     # SSH
-    "no-ssh": "{host} cannot be reached: neither paramiko nor the ssh program is installed.",
+    "no-ssh": "Cannot connect to {host}: neither paramiko nor ssh is installed.",
     "ssh-failed": "SSH to {host} failed: {said}.",
-    "unknown-host": "There is no host {host}.",
-    "unreachable": "{host} port {port} cannot be reached: {error}.",
-    "ssh-auth": "{user}@{host} accepted none of these keys: {tried}. Load the right one with ssh-add.",
-    "host-key-unknown": "{name} is not in known_hosts; its {kind} key is {fingerprint}. Compare it on the node "
-    "(ssh-keygen -lf /etc/ssh/ssh_host_*_key.pub), then connect once with ssh.",
+    "unknown-host": "Cannot resolve the host name {host}.",
+    "unreachable": "Cannot connect to {host} port {port}: {error}.",
+    "ssh-auth": "SSH authentication failed for {user}@{host} (keys tried: {tried}). Load the right key with ssh-add.",
+    "host-key-unknown": "{name} is not in known_hosts; its {kind} key fingerprint is {fingerprint}. Verify it on the "
+    "node (ssh-keygen -lf /etc/ssh/ssh_host_*_key.pub), then connect once with ssh.",
     "host-key-refused": "The host key of {name} was not accepted.",
-    "host-key-changed": "The host key of {name} has CHANGED to {fingerprint}: somebody may be listening. "
-    "If the node was reinstalled, run: ssh-keygen -R '{name}'",
-    "host-key-not-saved": "The host key cannot be written to {path}: {error}.",
-    "too-many-jumps": "More than {most} jump hosts lead to {host}.",
-    "no-hbctl-there": "There is no hbctl to run on {where} ({said}); install it, or name it with HBCORE_REMOTE.",
-    "not-permitted-there": "Your user on {where} may not talk to hbcored: it takes root or a member of haclient.",
-    "bridge-failed": "hbctl stdio on {where} ended with code {status}: {said}.",
+    "host-key-changed": "The host key of {name} has CHANGED to {fingerprint}: someone may be intercepting the "
+    "connection. If the node was reinstalled, run: ssh-keygen -R '{name}'",
+    "host-key-not-saved": "Cannot save the host key to {path}: {error}.",
+    "too-many-jumps": "The route to {host} has more than {most} jump hosts.",
+    "no-hbctl-there": "Cannot run hbctl on {where} ({said}). Install it, or set HBCORE_REMOTE to its path.",
+    "not-permitted-there": "Permission denied on {where}. Log in as root or as a member of haclient.",
+    "bridge-failed": "hbctl stdio on {where} exited with code {status}: {said}.",
 }
 
 # States and similar API values that tables display. Like every label, each has the code "=" followed by its text.
@@ -77,7 +74,7 @@ up late down drained fallback
 started starting stopped stopping failed blocked unknown running
 auto manual off on
 stop start move keep rule mode restart BLOCKED
-pin ban
+pin ban override
 info warning error critical
 node link ping group resource alarm alarms event output servers protection
 """

@@ -1,108 +1,103 @@
 """Messages of `hbctl doctor`. Codes that start with "dr-" describe a problem, and "fix-" its solution."""
 
 MESSAGES: dict[str, str] = {
-    "help-doctor": "look for what keeps this node, or both together, from working; each finding comes with the line "
-    "that corrects it",
-    "help-doctor-peer": "look at the other nodes too, over SSH (default: all that ha.cf names)",
-    "help-facts": "the other end of doctor --peer: what is true on this machine, as JSON",
-    "doctor-good": "{node}: nothing is wrong with its files, name, devices, services, ports and firewall, and hbcored "
-    "reports nothing.",
-    "doctor-good-off": "{node}: nothing is wrong with its files, name, devices, services, ports and firewall.",
-    "doctor-alone": "{others}: not looked at. `hbctl doctor --peer` compares the nodes over SSH.",
-    "doctor-all-good": "{nodes}: nothing is wrong with their files, keys, names, clocks, users, devices, "
-    "services, ports and firewalls, nor with what hbcored reports.",
+    "help-doctor": "diagnose problems on this node or between nodes, and suggest a fix for each",
+    "help-doctor-peer": "also check other nodes over SSH (default: all nodes in ha.cf)",
+    "help-facts": "print facts about this host as JSON (used by doctor --peer)",
+    "doctor-good": "{node}: no problems found in the configuration, host name, interfaces, services, ports or "
+    "firewall; hbcored reports no alarms.",
+    "doctor-good-off": "{node}: no problems found in the configuration, host name, interfaces, services, ports or "
+    "firewall.",
+    "doctor-alone": "{others}: not checked. Run `hbctl doctor --peer` to compare the nodes over SSH.",
+    "doctor-all-good": "{nodes}: no problems found in the configuration, keys, host names, clocks, users, interfaces, "
+    "services, ports or firewalls; hbcored reports no alarms.",
     "doctor-line": "{node}: {severity}: {text}",
     "doctor-fix": "  fix: {text}",
-    "doctor-unlike": "{where}: hbctl there gives no usable answer; is its version older than this one?",
-    "doctor-no-peer": "ha.cf names no other node to look at; name it: hbctl doctor --peer [USER@]HOST.",
+    "doctor-unlike": "{where}: invalid reply from the remote hbctl; it may be an older version.",
+    "doctor-no-peer": "No peer found in ha.cf; specify one: hbctl doctor --peer [USER@]HOST.",
     # Problems
-    "dr-name": "hbcored is told to be {node} (HBCORE_NODE), but `uname -n` prints {uname}",
-    "dr-loopback": "the name {node} has the address {ip} here, so a service that binds to the name cannot be reached "
-    "from other machines",
-    "dr-unresolved": "the name {node} has no address here",
-    "dr-enabled": "the system starts {unit} of group {group} at boot, so it would run here even while the other node "
-    "has the group",
-    "dr-enabled-runs": "the system started {unit} of group {group} at boot, and it runs here beside the cluster",
-    "dr-runs": "{unit} of group {group} runs here, though the group is not on this node",
-    "dr-runs-before": "{unit} of group {group} runs here, and hbcored did not start it",
-    "dr-manager-runs": "another cluster manager, {name}, runs here: both would fight over the same addresses",
-    "dr-manager-enabled": "another cluster manager, {name}, does not run now, but is started at boot",
-    "dr-port-taken": "UDP port {port} of the heartbeats is used by {program}",
-    "dr-audited": "auditd logs each renewal of hbcored's nftables rules. This fills the audit log, so records older "
-    "than some hours are lost",
-    "dr-channel-shut": "the firewall drops connections by {device} to TCP port {port} (chain {chain}), so the other "
-    "node cannot ask this one for its events and the output of its scripts",
-    "dr-port-shut": "the firewall drops the heartbeats that come by {device} to port {port} (chain {chain})",
-    "dr-folder": "the mount point {path} of group {group} is not there",
-    "dr-peer-is-self": "the address of the other node leads to this machine: {node} has the same network cards",
-    "dr-namesake": "two machines have the node name {node}: the one with the hardware address {here} and the one "
-    "with {there}",
-    "dr-off": "hbcored does not run here, so nothing monitors the services on this node, and it cannot take over any",
-    "dr-not-at-boot": "the system does not start hbcored at boot, so this node stays out after a restart",
-    "dr-down": "group {group} does not run anywhere: {why}",
-    "dr-files": "{name} here differs from the one on {node}: after a takeover a service may run with other settings, "
-    "or not start",
-    "dr-keys": "authkeys here differs from the one on {node}: with different keys the nodes do not hear each other",
-    "dr-owner": "files in {path} (group {group}) belong to user id {uid}, which no user here has",
-    "dr-unseen-daemon": "hbcored could not be asked",
-    "dr-stranger": "that machine is called {node}, but ha.cf names {nodes}",
+    "dr-name": "HBCORE_NODE sets the node name to {node}, but `uname -n` prints {uname}",
+    "dr-loopback": "{node} resolves to {ip}, so services that bind to this name are unreachable from other hosts",
+    "dr-unresolved": "the host name {node} does not resolve",
+    "dr-enabled": "{unit} (group {group}) is enabled at boot, so it would start even when the group runs on another "
+    "node",
+    "dr-enabled-runs": "{unit} (group {group}) is enabled at boot and is running outside cluster control",
+    "dr-runs": "{unit} is running, but its group {group} is not active on this node",
+    "dr-runs-before": "{unit} (group {group}) is running, but was not started by hbcored",
+    "dr-manager-runs": "another cluster manager, {name}, is running and would compete for the same virtual IPs",
+    "dr-manager-enabled": "another cluster manager, {name}, is stopped but enabled at boot",
+    "dr-port-taken": "heartbeat UDP port {port} is in use by {program}",
+    "dr-audited": "auditd logs every renewal of hbcored's nftables rules. This floods the audit log, so records older "
+    "than a few hours are lost",
+    "dr-channel-shut": "the firewall blocks TCP port {port} on {device} (chain {chain}), so peers cannot fetch this "
+    "node's events or script output",
+    "dr-port-shut": "the firewall blocks heartbeats to port {port} on {device} (chain {chain})",
+    "dr-folder": "mount point {path} (group {group}) does not exist",
+    "dr-peer-is-self": "the peer's address points to {node} itself: the MAC addresses are identical",
+    "dr-namesake": "duplicate node name {node}, used by the hosts with MAC addresses {here} and {there}",
+    "dr-off": "hbcored is not running, so this node cannot monitor or take over services",
+    "dr-not-at-boot": "hbcored is not enabled at boot, so this node will not rejoin after a reboot",
+    "dr-down": "group {group} is not running on any node: {why}",
+    "dr-files": "{name} differs from the copy on {node}: after a failover, a service may use different settings or "
+    "fail to start",
+    "dr-keys": "authkeys differs from the copy on {node}: nodes with different keys reject each other's heartbeats",
+    "dr-owner": "files in {path} (group {group}) are owned by unknown uid {uid}",
+    "dr-unseen-daemon": "cannot query hbcored",
+    "dr-stranger": "the host is named {node}, but ha.cf lists {nodes}",
     "dr-ahead": "ahead of",
     "dr-behind": "behind",
-    "dr-clock": "the clock of {node} is {seconds} s {word} that of {other}, so their logs cannot be compared",
-    "dr-user": "{user} has uid {uid} and gid {gid} on {node}, but uid {other_uid} and gid {other_gid} on {other}: on "
-    "a shared disk each would find its files owned by somebody else",
-    "dr-ping-member": "the ping node {ping} is an address of {node}: it must be a third machine",
-    "dr-link": "hbcored runs on both nodes, but heartbeats of {other} do not arrive by {link} ({state})",
-    "dr-peer-unseen": "the other node could not be looked at ({why}), so its names, clock, users, services, scripts "
-    "and ports were not compared",
-    "dr-unseen-firewall": "the rules of the firewall could not be read, so it is not known whether it lets heartbeats "
-    "in",
+    "dr-clock": "the clock on {node} is {seconds} s {word} {other}, so their log timestamps are not comparable",
+    "dr-user": "{user} has uid {uid} and gid {gid} on {node}, but uid {other_uid} and gid {other_gid} on {other}: "
+    "files on a shared disk would have the wrong owner after a failover",
+    "dr-ping-member": "ping node {ping} is an address of {node}: it must be a host outside the cluster",
+    "dr-link": "hbcored is running on both nodes, but heartbeats from {other} do not arrive on {link} ({state})",
+    "dr-peer-unseen": "cannot check the peer ({why}), so its host name, clock, users, services, scripts and ports "
+    "were not compared",
+    "dr-unseen-firewall": "cannot read the firewall rules to check whether they allow heartbeats",
     # Fixes
     "fix-place": "edit {place}, then: hbctl check {config}",
-    "fix-device": "nothing, if the device appears by itself later (`ip link` lists what is there); otherwise edit "
-    "{place}",
-    "fix-init": "copy it from the other node; or for a first configuration: hbctl init {config} --peer NAME",
-    "fix-root": "look again as root",
-    "fix-as-there": "{other} has it: install the same package here, or copy {kind} from there",
-    "fix-name": "hostnamectl set-hostname NAME, with a name from the `node` lines of ha.cf; or write this machine's "
-    "name there",
+    "fix-device": "none needed if the interface comes up later (`ip link` lists interfaces); otherwise edit {place}",
+    "fix-init": "copy it from another node, or create a new configuration: hbctl init {config} --peer NAME",
+    "fix-root": "run again as root",
+    "fix-as-there": "{other} has it: install the same package, or copy {kind} from that node",
+    "fix-name": "hostnamectl set-hostname NAME, using a name from the `node` lines in ha.cf; or add this host's name "
+    "to them",
     "fix-uname": "hostnamectl set-hostname {node}; or unset HBCORE_NODE",
     "fix-key": "hbctl key renew",
     "fix-mode": "chmod 600 {place}",
-    "fix-guard": "modprobe nf_tables; or write `guard: auto` in hbcore.yaml",
-    "fix-realtime": "start hbcored as root, by hbctl install-service",
-    "fix-hosts": "write in /etc/hosts: {address} {node}",
+    "fix-guard": "modprobe nf_tables; or set `guard: auto` in hbcore.yaml",
+    "fix-realtime": "run hbcored as root: hbctl install-service",
+    "fix-hosts": "add to /etc/hosts: {address} {node}",
     "fix-disable": "systemctl disable {unit}",
     "fix-disable-now": "systemctl disable --now {unit}",
-    "fix-rc": "update-rc.d {unit} disable (chkconfig {unit} off); and stop it",
+    "fix-rc": "update-rc.d {unit} disable (or chkconfig {unit} off), then stop it",
     "fix-stop": "systemctl stop {unit}",
-    "fix-kill": "stop {unit} in the way it was started",
+    "fix-kill": "stop {unit} manually",
     "fix-manager": "systemctl disable --now {name}",
     "fix-manager-enabled": "if you do not use it: systemctl disable {name}",
-    "fix-port-taken": "stop {program}, or write another udpport in ha.cf on both nodes",
+    "fix-port-taken": "stop {program}, or change udpport in ha.cf on both nodes",
     "fix-audited": "echo '-a never,exclude -F msgtype=NETFILTER_CFG' >/etc/audit/rules.d/hb.rules; augenrules --load",
-    "fix-last-life": "reinstall hbtui with the Python that this machine has now, then: hbctl restart",
-    "fix-port-shut": "hbctl firewall prints the rules that let them in",
-    "fix-off": "systemctl enable --now hbcored (once before: hbctl install-service)",
-    "fix-not-at-boot": "systemctl enable hbcored (once before: hbctl install-service)",
-    "fix-down": "`hbctl status` shows the group; `hbctl output RESOURCE` shows what its scripts printed",
-    "fix-files": "on the node whose files are right: hbctl config copy; then `hbctl restart` on both",
-    "fix-keys": "on the node whose key is right: hbctl config copy; then on the other: systemctl reload hbcored",
-    "fix-owner": "give the service's user the same id on both nodes, and: chown -R USER {path}",
-    "fix-unseen-daemon": "run as root, or as a member of the group haclient",
+    "fix-last-life": "reinstall hbtui with this host's current Python, then: hbctl restart",
+    "fix-port-shut": "add the rules printed by: hbctl firewall",
+    "fix-off": "systemctl enable --now hbcored (if not yet installed: hbctl install-service)",
+    "fix-not-at-boot": "systemctl enable hbcored (if not yet installed: hbctl install-service)",
+    "fix-down": "check the group with `hbctl status`, and its script output with `hbctl output RESOURCE`",
+    "fix-files": "on the node with the correct configuration: hbctl config copy; then on both: hbctl restart",
+    "fix-keys": "on the node with the correct key: hbctl config copy; then on the other: systemctl reload hbcored",
+    "fix-owner": "give the service user the same uid on both nodes, then: chown -R USER {path}",
+    "fix-unseen-daemon": "run as root or as a member of the haclient group",
     "fix-folder": "mkdir -p {path}",
-    "fix-folder-as-there": "mkdir -p {path} (it is there on {other})",
-    "fix-peer-is-self": "in /etc/hosts (or DNS) give each node's name its own address",
-    "fix-namesake": "hostnamectl set-hostname NAME on one of them, then restart hbcored there, and here",
-    "fix-stranger": "hostnamectl set-hostname there, or write {node} in ha.cf on both nodes",
-    "fix-clock": "on both: systemctl enable --now chronyd (or systemd-timesyncd)",
-    "fix-user": "stop the services of {user} on {other}; there: groupmod -g {gid} its group, usermod -u {uid} "
-    "{user}, and chown the files that it owned",
-    "fix-ping-member": "write `ping` with the router's address in ha.cf",
-    "fix-link": "run `hbctl firewall` on both nodes for the rules that are needed; then look at the cable and the "
-    "switch",
-    "fix-peer-unseen": "connect to it once with ssh; then hbctl doctor --peer [USER@]HOST, or hbctl doctor on that "
+    "fix-folder-as-there": "mkdir -p {path} (it exists on {other})",
+    "fix-peer-is-self": "give each node name its own address in /etc/hosts or DNS",
+    "fix-namesake": "hostnamectl set-hostname NAME on one of them, then restart hbcored on both",
+    "fix-stranger": "rename the host with hostnamectl set-hostname, or add {node} to ha.cf on both nodes",
+    "fix-clock": "on both nodes: systemctl enable --now chronyd (or systemd-timesyncd)",
+    "fix-user": "on {other}: stop the services of {user}, run `groupmod -g {gid} GROUP` and `usermod -u {uid} "
+    "{user}`, then chown its files",
+    "fix-ping-member": "set `ping` in ha.cf to the router's address",
+    "fix-link": "run `hbctl firewall` on both nodes to list the required rules; then check the cable and the switch",
+    "fix-peer-unseen": "connect once with ssh, then run hbctl doctor --peer [USER@]HOST; or run hbctl doctor on that "
     "node",
-    "fix-unseen-firewall": "run `nft list ruleset` as root: it says why. Where the kernel has no nf_tables, nothing "
-    "is dropped",
+    "fix-unseen-firewall": "run `nft list ruleset` as root to see the error. If the kernel lacks nf_tables, no "
+    "nftables rules apply",
 }

@@ -7,193 +7,191 @@ voting, and "hb-" that of heartbeat 3 with the same configuration.
 from hbcore.messages.plural import Plural
 
 FAULTS = {
-    "when-power": "A node that runs groups loses its power",
-    "when-frozen": "All processes of hbcored on such a node freeze or are killed (no processor time, SIGSTOP, kill -9)",
-    "when-process": "One of the two processes of hbcored there dies, or hangs",
-    "when-paused": "The hypervisor pauses such a node and resumes it later",
-    "when-one-link": "One of several paths of the heartbeats is cut",
-    "when-all-links": "All paths of the heartbeats are cut, and both nodes live",
-    "when-card": "The node that runs the group loses the network of the address, while heartbeats still arrive by "
-    "another one",
-    "when-ping": "The ping node is switched off",
-    "when-idle": "A node that runs nothing reboots or loses its power",
+    "when-power": "An active node loses power",
+    "when-frozen": "All hbcored processes on an active node freeze or are killed (CPU starvation, SIGSTOP, kill -9)",
+    "when-process": "One of the two hbcored processes on an active node crashes or hangs",
+    "when-paused": "The hypervisor pauses an active node and later resumes it",
+    "when-one-link": "One heartbeat link fails",
+    "when-all-links": "All heartbeat links fail while both nodes are running",
+    "when-card": "The active node loses the virtual IP's network, but another heartbeat link still works",
+    "when-ping": "The ping node goes down",
+    "when-idle": "An idle node reboots or loses power",
     "when-boot": "Both nodes boot at the same time, or one boots alone",
-    "when-minority": "So many nodes fail or are cut off that no majority is left",
-    "when-parted": "The network breaks in two, and all nodes live",
+    "when-minority": "Quorum is lost because too many nodes fail or are isolated",
+    "when-parted": "The network is partitioned while all nodes are running",
     "when-witness": "A witness fails",
     "when-boots": "The nodes boot",
-    "when-leave": "hbcored is stopped, the machine is shut down, or an operator says standby",
-    "when-service": "A service dies",
-    "when-start": "A service does not start",
-    "when-stop": "A service does not stop",
+    "when-leave": "hbcored is stopped, or the node is shut down or put in standby",
+    "when-service": "A service crashes",
+    "when-start": "A service fails to start",
+    "when-stop": "A service fails to stop",
 }
 
 TWO_NODE = {
-    "x-power-light": "{groups}: the other node takes over about {takeover} after the last heartbeat. It waits "
-    "{deadtime}, announces that it takes over, and asks on the network whether anybody has the address. The time of "
-    "the scripts comes on top",
-    "x-power-heavy": "{groups}: the other node takes over about {takeover} after the last heartbeat, if neither the "
-    "address nor the machine has answered in that time. The time of the scripts comes on top",
-    "x-power-bare": "{groups}: the other node takes over about {takeover} after the last heartbeat, if the machine "
-    "has not answered in that time (there is no address to ask for). The time of the scripts comes on top",
-    "x-power-by-order": "{group}: but it is taken over only by your order, `hbctl group start {group}` (takeover in "
+    "x-power-light": "{groups}: the peer takes over about {takeover} after the last heartbeat, plus script run time. "
+    "It waits {deadtime}, announces the takeover, and probes the network for the virtual IP",
+    "x-power-heavy": "{groups}: the peer takes over about {takeover} after the last heartbeat, plus script run time, "
+    "if neither the virtual IP nor the host has responded by then",
+    "x-power-bare": "{groups}: the peer takes over about {takeover} after the last heartbeat, plus script run time, "
+    "if the host has not responded by then (there is no virtual IP to probe)",
+    "x-power-by-order": "exception: {group} fails over only when you run `hbctl group start {group}` (takeover in "
     "hbcore.yaml)",
-    "x-power-later": "{group}: but it is taken over only once its owner is lost for {after}, or by your order, `hbctl "
-    "group start {group}` (takeover in hbcore.yaml)",
-    "x-power-ping": "the node that takes over must have reached {ping} without a break for {deadtime}",
-    "x-back-on": "when the node is back, its groups return to it once it has been well for {well} (auto_failback on)",
-    "x-back-off": "when the node is back, its groups stay where they are (auto_failback off)",
-    "x-back-manual": "exception: {groups} will not move back until you run `hbctl group move` (failback: manual)",
-    "x-back-auto": "exception: {groups} will move back automatically (failback: auto)",
-    "x-frozen-gated": "{groups}: the kernel silences the address {silent} after the last renewal of the lease (this "
-    "needs nftables, see H6). The other node takes over about {takeover} after the last heartbeat, so both never "
-    "answer at the same time",
-    "x-frozen-open": "{groups}: the kernel does not guard the address, so it may answer for {valid} more. The other "
-    "node waits so long, and raises an alarm",
-    "x-frozen-bare": "{groups}: nothing can silence it, and its machine answers. The other node raises an alarm and "
+    "x-power-later": "exception: {group} fails over only after its node has been unreachable for {after}, or when you "
+    "run `hbctl group start {group}` (takeover in hbcore.yaml)",
+    "x-power-ping": "the node that takes over must have reached {ping} continuously for {deadtime}",
+    "x-back-on": "when the node returns, its groups fail back once it has been stable for {well} (auto_failback on)",
+    "x-back-off": "when the node returns, its groups do not fail back (auto_failback off)",
+    "x-back-manual": "exception: {groups} will not fail back until you run `hbctl group move` (failback: manual)",
+    "x-back-auto": "exception: {groups} will fail back automatically (failback: auto)",
+    "x-frozen-gated": "{groups}: the kernel blocks the virtual IP {silent} after the last lease renewal (requires "
+    "nftables, see H6). The peer takes over about {takeover} after the last heartbeat, so the nodes never answer at "
+    "the same time",
+    "x-frozen-open": "{groups}: the virtual IP has no kernel guard and may stay active for another {valid}. The peer "
+    "waits that long and raises an alarm",
+    "x-frozen-bare": "{groups}: there is no virtual IP to block, and the host still responds. The peer raises an "
+    "alarm and waits for `hbctl fence NODE --confirm-off`",
+    "x-frozen-heavy": "{groups}: keeps running unmanaged. The host still responds, so the peer raises an alarm and "
     "waits for `hbctl fence NODE --confirm-off`",
-    "x-frozen-heavy": "{groups}: it goes on there without a manager. The other node sees that the machine lives, "
-    "raises an alarm, and waits for `hbctl fence NODE --confirm-off`",
-    "x-fenced": "{groups}: after {grace} of silence another node fences this one, and the group starts elsewhere as "
-    "soon as the device confirms it. If no device does, an alarm is raised and the group waits for `hbctl fence NODE "
-    "--confirm-off`",
-    "x-fenced-both": "{groups}: of two nodes that only lost each other, the one that runs fewer of these groups waits "
-    "{behind} longer, so that they do not switch each other off",
-    "x-process": "a process that died is started again at once, and takes charge of what runs. If one hangs, light "
-    "groups are given to another node after {hung}; heavy ones go on without a manager",
-    "x-paused": "while it is paused: the same as when all of hbcored freezes there. When it is resumed: see H5 below",
-    "x-one-link": "nothing moves. After {deadtime} the link is shown as down, with an alarm",
-    "x-one-path": "{link} is the only path, so the next fault applies",
-    "x-cut-veto": "{groups}: nothing moves as long as the owner answers for the address on the network, which is "
-    "asked once a second. An alarm says so",
-    "x-cut-heavy": "{groups}: nothing moves as long as the owner answers for the address, or its machine answers at "
-    "all. An alarm says so",
-    "x-cut-block": "{groups}: nothing moves as long as the owner's machine answers. An alarm says so",
-    "x-cut-ping": "if the owner does not reach {ping} either, it removes its addresses {lease} after the last answer, "
-    "and stops the rest {deadtime} later. If the other node reaches it, that one has them about {takeover} after the "
-    "last heartbeat. An exclusive group runs {grace} longer, and is taken over as after a power loss",
-    "x-cut-gateway": "no ping node is named, so hbcored asks the gateway of an address's network, where there is "
-    "one. Where there is none, an owner that is cut off goes on, and the other node takes over, too",
-    "x-card-ping": "the owner does not reach {ping} and the other node does: groups are handed over in order after "
-    "{deadtime}, exclusive ones after {grace}",
-    "x-card-gateway": "if the network of the address has a gateway that only the other node reaches, groups are "
-    "handed over in order after {deadtime}, exclusive ones after {grace}. Otherwise nothing moves",
-    "x-ping": "nothing moves. When neither node has reached it for {deadtime}, it no longer counts in a decision "
-    "until it answers again",
-    "x-idle": "nothing moves",
-    "x-boot-both": "as soon as they hear each other, every group starts at home",
-    "x-boot-alone": "a node that hears nobody waits for {initdead}, then starts the groups that are at home there, "
-    "and {deadtime} later the rest. Before each start it asks on the network",
-    "x-leave": "its groups are stopped in order, and another node starts them at once. They are away as long as "
-    "the scripts take. Standby lasts until `hbctl online`",
+    "x-fenced": "{groups}: the node is fenced after {grace} without heartbeats, and the group starts elsewhere as "
+    "soon as a fence device confirms it. Without confirmation, an alarm is raised and the group waits for `hbctl "
+    "fence NODE --confirm-off`",
+    "x-fenced-both": "{groups}: to avoid a fence race, the node running fewer of these groups waits {behind} longer "
+    "before fencing its peer",
+    "x-process": "a crashed process is restarted immediately and adopts the running resources. If a process hangs, "
+    "non-exclusive groups fail over after {hung}; exclusive groups keep running unmanaged",
+    "x-paused": "while paused: same as when all hbcored processes freeze. After it resumes: see H5 below",
+    "x-one-link": "no failover. After {deadtime} the link is marked down and an alarm is raised",
+    "x-one-path": "{link} is the only link, so the next fault applies",
+    "x-cut-veto": "{groups}: no failover while the active node answers for the virtual IP, which is probed once a "
+    "second. An alarm is raised",
+    "x-cut-heavy": "{groups}: no failover while the virtual IP or the active node's host responds. An alarm is raised",
+    "x-cut-block": "{groups}: no failover while the active node's host responds. An alarm is raised",
+    "x-cut-ping": "if the active node cannot reach {ping} either, it removes its virtual IPs {lease} after the last "
+    "reply and stops its other resources {deadtime} later. If the peer can reach it, the peer takes over about "
+    "{takeover} after the last heartbeat. An exclusive group runs {grace} longer, then fails over as after a power "
+    "loss",
+    "x-cut-gateway": "no ping node is configured, so hbcored checks the gateway of the virtual IP's network. Without "
+    "a gateway, an isolated node keeps its groups while the peer also starts them",
+    "x-card-ping": "if only the peer can reach {ping}, groups move to it gracefully after {deadtime}, exclusive "
+    "groups after {grace}",
+    "x-card-gateway": "if only the peer can reach the gateway of the virtual IP's network, groups move to it "
+    "gracefully after {deadtime}, exclusive groups after {grace}. Otherwise there is no failover",
+    "x-ping": "no failover. Once neither node has reached it for {deadtime}, it is ignored until it responds again",
+    "x-idle": "no failover",
+    "x-boot-both": "as soon as the nodes exchange heartbeats, each group starts on its preferred node",
+    "x-boot-alone": "a node that boots alone waits for {initdead}, starts the groups that prefer it, and starts the "
+    "rest {deadtime} later. It probes the network before each start",
+    "x-leave": "its groups are stopped gracefully and started immediately on another node. Downtime is the run time "
+    "of the scripts. Standby lasts until `hbctl online`",
     "x-service": Plural(
-        "{who}noticed within {every}. It is stopped and started again, together with what started after it in its "
-        "group; the address stays. After more than {restarts} failure within {forget} the group moves to another node",
-        "{who}noticed within {every}. It is stopped and started again, together with what started after it in its "
-        "group; the address stays. After more than {restarts} failures within {forget} the group moves to another "
-        "node",
+        "{who}detected within {every}. The service and the resources after it in the group are restarted; the virtual "
+        "IP stays up. After more than {restarts} failure within {failure_timeout}, the group fails over",
+        "{who}detected within {every}. The service and the resources after it in the group are restarted; the virtual "
+        "IP stays up. After more than {restarts} failures within {failure_timeout}, the group fails over",
         by="restarts",
     ),
-    "x-service-move": "{who}noticed within {every}. The group moves to another node at once",
-    "x-service-ignore": "{who}noticed within {every} and reported. Nothing else is done",
-    "x-service-never": "{who}not noticed, since its status is never asked",
-    "x-address": "an address that somebody removes is added again",
-    "x-start": "the rest of its group is stopped, and another node starts the group. If it starts on none, the nodes "
-    "are retried at growing intervals",
-    "x-start-hangs": "{who}a start that hangs counts as failed after {limit}",
+    "x-service-move": "{who}detected within {every}. The group fails over immediately",
+    "x-service-ignore": "{who}detected within {every} and reported; no action is taken",
+    "x-service-never": "{who}not detected, because monitoring is disabled",
+    "x-address": "a virtual IP that is removed is added again",
+    "x-start": "the rest of the group is stopped and the group fails over. If it fails on all nodes, they are retried "
+    "at increasing intervals",
+    "x-start-hangs": "{who}a hung start counts as failed after {limit}",
     "x-stop": Plural(
-        "it is tried {tries} time. Then the group is blocked there, with an alarm, and starts nowhere until `hbctl "
-        "group clear`. Other groups go on",
-        "it is tried {tries} times, a second apart. Then the group is blocked there, with an alarm, and starts "
-        "nowhere until `hbctl group clear`. Other groups go on",
+        "the stop is tried {tries} time. The group is then blocked with an alarm, and cannot start on any node until "
+        "`hbctl group clear`. Other groups are unaffected",
+        "the stop is tried {tries} times, one second apart. The group is then blocked with an alarm, and cannot start "
+        "on any node until `hbctl group clear`. Other groups are unaffected",
         by="tries",
     ),
-    "x-stop-fenced": "{groups}: if the stop still fails after {grace}, another node that can run the group fences "
-    "this one",
-    "x-stop-hangs": "{who}a stop that hangs is ended after {limit}, and counts as failed",
+    "x-stop-fenced": "{groups}: if the stop still fails after {grace}, the node is fenced by another node that can "
+    "run the group",
+    "x-stop-hangs": "{who}a hung stop is killed after {limit} and counts as failed",
 }
 
 MAJORITY = {
-    "m-light": "{groups}: starts on the next node of its list a little more than {after} after the last heartbeat. The "
-    "time of the scripts comes on top",
-    "m-watched": "{groups}: starts on the next node of its list about {after} after the last heartbeat. By then the "
-    "watchdog has restarted a machine that still ran it",
-    "m-waits": "{groups}: nobody can know that the machine is off. So the group waits, with an alarm, until the "
-    "machine is back, or until you have looked and say `hbctl fence NODE --confirm-off`",
-    "m-as-power": "the same as when the machine loses its power",
-    "m-silenced": "{groups}: the kernel silences the address {silent} after the last renewal of the lease, before "
-    "another node starts the group (this needs nftables, see H6 in `hbctl status -v`)",
-    "m-expires": "{groups}: the kernel does not guard the address, so it may answer for {valid} more. The others wait "
-    "so long",
-    "m-minority-light": "{groups}: stops {lease} later, and starts by itself as soon as {majority} nodes hear each "
-    "other",
-    "m-minority-watched": "{groups}: stops after {grace}, and starts again as soon as {majority} nodes hear each "
-    "other. If it cannot be stopped, the watchdog resets the machine within another {watchdog}",
-    "m-minority-heavy": "{groups}: goes on where it runs, and starts nowhere",
-    "m-parted": "the side with {majority} nodes or more runs everything, and takes over from the other side as when "
-    "machines lose their power. On the other side there is no majority, as above",
-    "m-even": "if both sides have as many nodes, neither has a majority: an odd number of nodes avoids that",
-    "m-witness": "nothing moves, and {left} more may fail",
-    "m-witness-last": "nothing moves, but now no other node may fail",
-    "m-card": "the group is handed over in order to a node that reaches {ping}",
-    "m-card-gateway": "the group is handed over in order to a node that reaches the gateway of the address's network, "
-    "where there is one",
-    "m-boot": "as soon as {majority} nodes hear each other, and {deadtime} after the start, every group starts at "
-    "home. A node that hears nobody starts nothing",
+    "m-light": "{groups}: starts on the next node in its list just over {after} after the last heartbeat, plus script "
+    "run time",
+    "m-watched": "{groups}: starts on the next node in its list about {after} after the last heartbeat. By then the "
+    "watchdog has reset any host that was still running it",
+    "m-waits": "{groups}: the cluster cannot verify that the node is off. An alarm is raised, and the group waits "
+    "until the node returns, or until you check it and run `hbctl fence NODE --confirm-off`",
+    "m-as-power": "same as a power loss",
+    "m-silenced": "{groups}: the kernel blocks the virtual IP {silent} after the last lease renewal, before another "
+    "node starts the group (requires nftables, see H6 in `hbctl status -v`)",
+    "m-expires": "{groups}: the virtual IP has no kernel guard and may stay active for another {valid}. The other "
+    "nodes wait that long",
+    "m-minority-light": "{groups}: stops after {lease}, and restarts automatically once {majority} nodes are connected",
+    "m-minority-watched": "{groups}: stops after {grace}, and restarts once {majority} nodes are connected. If the "
+    "stop fails, the watchdog resets the host within another {watchdog}",
+    "m-minority-heavy": "{groups}: keeps running where it is, but is not started anywhere",
+    "m-parted": "the partition with at least {majority} nodes runs all groups, taking them over as after a power "
+    "loss. The other partition loses quorum, as described above",
+    "m-even": "in an even split, neither partition has quorum: use an odd number of nodes to avoid this",
+    "m-witness": Plural(
+        "no failover; the cluster can tolerate {left} more node failure",
+        "no failover; the cluster can tolerate {left} more node failures",
+        by="left",
+    ),
+    "m-witness-last": "no failover, but one more node failure will lose quorum",
+    "m-card": "the group moves gracefully to a node that can reach {ping}",
+    "m-card-gateway": "the group moves gracefully to a node that can reach the gateway of the virtual IP's network, "
+    "if there is one",
+    "m-boot": "once {majority} nodes are connected and {deadtime} has passed since startup, each group starts on its "
+    "preferred node. A node that boots alone starts nothing",
 }
 
 HEARTBEAT = {
-    "hb-power": "the other node takes everything {deadtime} after the last heartbeat, without asking whether this "
-    "one is off",
-    "hb-power-legacy": "without auto_failback in ha.cf the old protocol applies: a node that comes back takes its "
+    "hb-power": "the peer takes over all groups {deadtime} after the last heartbeat, without checking that the node "
+    "is off",
+    "hb-power-legacy": "without auto_failback in ha.cf, the legacy protocol applies: a returning node takes its "
     "groups back",
-    "hb-frozen": "the other node takes everything after {deadtime}, while services and addresses go on here, too: "
-    "both run them until a person ends it",
-    "hb-process": "if its control process ends, what it ran goes on without a manager, and the other node starts it, "
-    "too",
-    "hb-same": "the same",
-    "hb-cut": "each node calls the other dead after {deadtime} and takes everything, so both run all of it. When the "
-    "paths are back, both stop everything, wait {restart}, and start again",
-    "hb-card": "nothing happens: without ipfail nobody acts on it",
-    "hb-card-ipfail": "ipfail compares the ping nodes that each side reaches: when one is called dead ({deadping}), "
-    "the side that reaches fewer gives everything away {damping} later",
-    "hb-ping": "nothing moves, since both sides reach as few",
-    "hb-boot": "each waits until every node and ping node was heard, or for {initdead}. Two that start together wait "
-    "10 s more, and then take what is at home there",
-    "hb-leave": "the same for a stop. hb_standby is ignored without a word while anything is under way, and standby "
-    "is not remembered",
-    "hb-service": "not noticed",
-    "hb-start": "the whole group is stopped. After 30 s all groups that are not at home here go to the other node, "
-    "whichever failed. A script that hangs holds everything up, for an hour at most",
-    "hb-stop": "after 11 attempts the machine is rebooted at once, without writing its disks, if status says that "
-    "the service runs",
+    "hb-frozen": "the peer takes over all groups after {deadtime}, while services and virtual IPs stay up on the "
+    "frozen node: split brain until an operator intervenes",
+    "hb-process": "if the master control process dies, its resources keep running unmanaged and the peer also starts "
+    "them",
+    "hb-same": "same behavior",
+    "hb-cut": "each node declares the other dead after {deadtime} and runs all groups (split brain). When the links "
+    "recover, both stop everything, wait {restart}, and restart",
+    "hb-card": "no failover, because ipfail is not in use",
+    "hb-card-ipfail": "ipfail compares how many ping nodes each node can reach. When one is declared dead "
+    "({deadping}), the node that reaches fewer gives up all groups {damping} later",
+    "hb-ping": "no failover, because both nodes are affected equally",
+    "hb-boot": "each node waits until all nodes and ping nodes have responded, or for {initdead}. Nodes that boot "
+    "together wait another 10 s, then start the groups that prefer them",
+    "hb-leave": "same for a stop. hb_standby is silently ignored during any transition, and standby is not persistent",
+    "hb-service": "not detected",
+    "hb-start": "the whole group is stopped. After 30 s, all groups that prefer the peer move to it, regardless of "
+    "which one failed. A hung script blocks everything for up to an hour",
+    "hb-stop": "after 11 attempts, if status still reports the service as running, the host is rebooted immediately "
+    "without syncing its disks",
 }
 
 COMMAND_OUTPUT = {
-    "help-explain": "say in plain words what this cluster does on each fault, and what heartbeat did",
-    "help-explain-dir": "directory of the configuration (default /etc/ha.d)",
-    "explain-wrong": "{where}: {what} (correct that, then explain again; `hbctl check {path}` shows all mistakes)",
+    "help-explain": "describe how this cluster handles each fault, compared with heartbeat 3",
+    "help-explain-dir": "configuration directory (default: /etc/ha.d)",
+    "explain-wrong": "{where}: {what} (fix this and try again; `hbctl check {path}` lists all errors)",
     "explain-cluster": "cluster {cluster}: {nodes}",
-    "explain-beat": "a heartbeat every {keepalive} on {links}; a node that is silent for {deadtime} counts as lost",
+    "explain-beat": "heartbeats every {keepalive} on {links}; a node is unreachable after {deadtime} without one",
     "explain-link": "{device} ({target})",
     "explain-link-all": "{device} (broadcast)",
-    "explain-line": "{device} ({baud} baud, there each {pace})",
+    "explain-line": "{device} ({baud} baud, every {pace})",
     "explain-ping": "ping nodes: {ping}",
     "explain-no-ping": "no ping node",
-    "explain-lease": "a node that runs a group holds a lease of {lease}, renewed with every heartbeat. The kernel "
-    "silences an address at most {ticket} after the lease ended",
-    "explain-votes": "{votes} nodes vote, and {majority} are a majority: {spare} may fail at the same time",
-    "explain-witness": "{names} only votes, and runs no group",
-    "explain-else": "{home}, else on {others}",
+    "explain-lease": "an active node holds a lease of {lease}, renewed with every heartbeat. The kernel blocks a "
+    "virtual IP at most {ticket} after its lease expires",
+    "explain-votes": "{votes} voting nodes, {majority} needed for quorum: {spare} can fail at the same time",
+    "explain-witness": "witness (votes, but runs no groups): {names}",
+    "explain-else": "{home}, then {others}",
     "explain-groups": "groups",
-    "explain-no-groups": "there is no group, so none of this moves anything",
-    "explain-group": "{group}: at home on {home}; {weight}: {why}",
+    "explain-no-groups": "no groups are configured, so none of these faults causes a failover",
+    "explain-group": "{group}: preferred node {home}; {exclusivity}: {why}",
     "explain-resources": "{resources}",
     "explain-heartbeat": "heartbeat 3: {text}",
-    "explain-care": "hbcore.yaml changes how {resource} is looked after (default in brackets): {listed}",
-    "explain-of": "{resource} of {group}",
+    "explain-care": "custom settings for {resource} in hbcore.yaml (defaults in parentheses): {listed}",
+    "explain-of": "{resource} in {group}",
     "explain-who": "{names}: ",
-    "explain-hole": "not protected ({hole}): {whose}{text}",
+    "explain-hole": "protection gap {hole}: {whose}{text}",
 }
 
 MESSAGES: dict[str, str] = FAULTS | TWO_NODE | MAJORITY | HEARTBEAT | COMMAND_OUTPUT

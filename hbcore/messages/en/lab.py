@@ -1,32 +1,30 @@
 """Messages of the lab, which runs a cluster in network namespaces for the demo and the tests."""
 
 MESSAGES: dict[str, str] = {
-    "lab-no-namespaces": "The lab cannot be built: the kernel refuses namespaces ({why}). Run it as root, or allow "
-    "user namespaces: sysctl user.max_user_namespaces, kernel.unprivileged_userns_clone=1, "
-    "kernel.apparmor_restrict_unprivileged_userns=0.",
-    "lab-no-program": "The lab needs the program {program}, which is not installed.",
+    "lab-no-namespaces": "Cannot create the lab's namespaces ({why}). Run as root, or allow user namespaces: sysctl "
+    "user.max_user_namespaces, kernel.unprivileged_userns_clone=1, kernel.apparmor_restrict_unprivileged_userns=0.",
+    "lab-no-program": "The lab requires {program}, which is not installed.",
     "lab-command-failed": "{command}: {said}",
-    "lab-kernel": "The kernel refused: {why}.",
-    "lab-node-count": "A lab has 2 to 32 nodes, not {count}.",
-    "lab-unknown-node": "There is no node {node} in this lab, only {nodes}.",
+    "lab-kernel": "System call failed: {why}.",
+    "lab-node-count": "A lab requires 2 to 32 nodes, not {count}.",
+    "lab-unknown-node": "Unknown node {node} (available: {nodes}).",
     "lab-node-off": "{node} is powered off.",
-    "lab-node-on": "{node} is powered on already.",
-    "lab-unknown-kind": "There is no kind of process called {kind}, only {kinds}.",
-    "lab-nothing-to-kill": "No {kind} process runs on {node}.",
-    "lab-bad-command": "The lab does not understand this command: {why}.",
-    "lab-no-capture": "No capture runs.",
-    "lab-client-failed": "The client of the lab ended: {why}.",
-    "lab-once-begin": "The machines: {nodes}. A client asks {address} every 2 ms and fetches its page every 15 ms.",
-    "lab-once-start": "{node} has the address and shows the page, {seconds:.1f} s after power on.",
-    "lab-once-off": "{node}: power off.",
-    "lab-once-takeover": "{node} has taken over: address silent for {echo}, page for {page}.",
-    "lab-once-on": "{node}: power on.",
-    "lab-once-failback": "{node} has the service back, {seconds:.1f} s after power on: address silent for {echo}, page "
-    "for {page}.",
-    "lab-once-not-served": "{node} does not serve after {seconds} s: echoes are answered by {echo}, "
-    "the page by {page}.",
+    "lab-node-on": "{node} is already powered on.",
+    "lab-unknown-kind": "Unknown process kind {kind} (available: {kinds}).",
+    "lab-nothing-to-kill": "No process of kind {kind} is running on {node}.",
+    "lab-bad-command": "Invalid lab command: {why}.",
+    "lab-no-capture": "No packet capture is running.",
+    "lab-client-failed": "The lab's test client failed: {why}.",
+    "lab-once-begin": "Nodes: {nodes}. A client probes {address} every 2 ms and fetches its web page every 15 ms.",
+    "lab-once-start": "{node} holds the virtual IP and serves the page {seconds:.1f} s after power-on.",
+    "lab-once-off": "Powering off {node}.",
+    "lab-once-takeover": "Failover to {node}: virtual IP down for {echo}, page for {page}.",
+    "lab-once-on": "Powering on {node}.",
+    "lab-once-failback": "Failback to {node} {seconds:.1f} s after power-on: virtual IP down for {echo}, page for "
+    "{page}.",
+    "lab-once-not-served": "{node} is not serving after {seconds} s (probe replies from: {echo}, page from: {page}).",
     "lab-once-log": "{node}, end of {file}:\n  {lines}",
-    "lab-once-two-owners": "TWO OWNERS of the address at once: {conflicts}",
-    "lab-once-good": "The service moved and came back; never two owners.",
-    "lab-once-bad": "The service did not move and come back as it should.",
+    "lab-once-two-owners": "SPLIT-BRAIN: two nodes held the virtual IP at once: {conflicts}",
+    "lab-once-good": "Failover and failback succeeded, with no split-brain.",
+    "lab-once-bad": "The failover and failback test failed.",
 }

@@ -4,146 +4,148 @@ from hbcore.messages.plural import Plural
 
 MESSAGES: dict[str, str] = {
     # Connecting to Pacemaker
-    "pcmk-stopped": "Pacemaker does not run on this machine ({said}). Start it: systemctl start pacemaker, or pcs "
+    "pcmk-stopped": "Pacemaker is not running on this node ({said}). Start it: systemctl start pacemaker, or pcs "
     "cluster start.",
-    "pcmk-not-permitted": "Only root and members of the group haclient may look at Pacemaker on this machine.",
-    "pcmk-unreadable": "Pacemaker's tools gave an answer that is no XML. Look at it: crm_mon -1 --output-as=xml",
+    "pcmk-not-permitted": "Permission denied. Access to Pacemaker requires root or membership in the group haclient.",
+    "pcmk-unreadable": "Pacemaker's tools returned invalid XML. Check the output of: crm_mon -1 --output-as=xml",
     # Why a resource is not running
-    "pcmk-why-no-dc": "No node coordinates the cluster now, since it is still starting or has lost its majority, so "
-    "nothing is decided.",
-    "pcmk-why-no-quorum": "This part of the cluster has no majority of the votes, so it runs no resources.",
-    "pcmk-why-no-device": "Pacemaker starts nothing, since fencing is switched on and no fencing device is configured. "
-    "Configure one. Only for a trial without shared data: crm_attribute --name stonith-enabled --update false",
-    "pcmk-why-stop-all": "The cluster's option stop-all-resources keeps everything stopped.",
-    "pcmk-why-maintenance": "The cluster is in maintenance mode: it starts, stops and repairs nothing.",
-    "pcmk-why-stopped": "{name} was stopped on request. Start it: hbctl group start {name}",
-    "pcmk-why-stopped-member": "{name} alone was stopped on request. Start it: crm_resource --resource {name} --meta "
+    "pcmk-why-no-dc": "The cluster has no designated controller (DC) because it is still starting or has lost quorum, "
+    "so no actions are scheduled.",
+    "pcmk-why-no-quorum": "This partition has no quorum, so it runs no resources.",
+    "pcmk-why-no-device": "Pacemaker starts no resources because fencing is enabled and no fence device is "
+    "configured. Configure one. Only for tests without shared data: crm_attribute --name stonith-enabled --update "
+    "false",
+    "pcmk-why-stop-all": "All resources are stopped by the cluster option stop-all-resources.",
+    "pcmk-why-maintenance": "The cluster is in maintenance mode and does not start, stop or recover resources.",
+    "pcmk-why-stopped": "{name} was stopped by an operator. Start it: hbctl group start {name}",
+    "pcmk-why-stopped-member": "{name} was stopped individually. Start it: crm_resource --resource {name} --meta "
     "--delete-parameter target-role",
-    "pcmk-why-unmanaged": "{name} is not managed (is-managed=false), so the cluster does not start it.",
-    "pcmk-why-ticket": "It needs a ticket that this cluster does not hold: {tickets}.",
-    "pcmk-why-after": "It starts after {other}, which does not run.",
-    "pcmk-why-needs": "It needs {other}, which does not run.",
+    "pcmk-why-unmanaged": "{name} is unmanaged (is-managed=false), so the cluster does not start it.",
+    "pcmk-why-ticket": "Requires a ticket that is not granted to this cluster: {tickets}.",
+    "pcmk-why-after": "Starts after {other}, which is not running.",
+    "pcmk-why-needs": "Depends on {other}, which is not running.",
     "pcmk-why-nowhere": "No node can run it: {reasons}.",
-    "pcmk-why-nowhere-failed": "No node can run it: {reasons}. Once that is mended, let the cluster try again: hbctl "
-    "cleanup {name}",
-    "pcmk-why-wrong": "Its parameters are wrong, so no node can start it: {why}. Change them: hbctl group edit. Then: "
-    "hbctl cleanup {name}",
-    "pcmk-why-failed": "It failed on {node}: {why}. Nothing else is known to stand against it. Let the cluster try "
-    "again: hbctl cleanup {name}",
-    "pcmk-why-unclean": "It may still run on {node}, which is lost. It starts elsewhere only after {node} was fenced.",
-    "pcmk-why-unknown": "Nothing known stands against it, so it should start within seconds. If it does not, the "
-    "scheduler's scores tell why: crm_simulate --live-check --show-scores",
-    "pcmk-why-twice": "It runs on several nodes at the same time: {nodes}. Look at its data before anything else.",
-    "pcmk-why-orphan": "{name} is no longer in the configuration and still runs.",
-    "pcmk-why-blocked": "The cluster does nothing with it until a person has looked: {why}. Then: hbctl cleanup {name}",
+    "pcmk-why-nowhere-failed": "No node can run it: {reasons}. Fix the cause, then retry: hbctl cleanup {name}",
+    "pcmk-why-wrong": "No node can start it because its parameters are invalid: {why}. Correct them: hbctl group "
+    "edit. Then: hbctl cleanup {name}",
+    "pcmk-why-failed": "Failed on {node}: {why}. No other cause is known. To retry: hbctl cleanup {name}",
+    "pcmk-why-unclean": "May still be running on {node}, which is unreachable. It starts elsewhere only after {node} "
+    "is fenced.",
+    "pcmk-why-unknown": "No known cause; it should start within seconds. If not, check the scheduler's scores: "
+    "crm_simulate --live-check --show-scores",
+    "pcmk-why-twice": "Active on several nodes at once: {nodes}. Check its data first.",
+    "pcmk-why-orphan": "{name} was removed from the configuration but is still running.",
+    "pcmk-why-blocked": "Blocked until an operator intervenes: {why}. Fix the cause, then run: hbctl cleanup {name}",
     "pcmk-op-failed": "The last {task} on {node} failed: {why}",
-    "pcmk-failed-before": "It runs. Before, {task} failed on {node}: {why}",
-    "pcmk-failed-somehow": "no reason is known",
-    "pcmk-group-unmanaged": "The cluster only watches it, and neither starts nor stops it.",
+    "pcmk-failed-before": "Running. An earlier {task} failed on {node}: {why}",
+    "pcmk-failed-somehow": "reason unknown",
+    "pcmk-group-unmanaged": "Unmanaged: the cluster monitors it but does not start or stop it.",
     # Why a node cannot run a resource
-    "pcmk-not-unclean": "{node} is lost and may still run something",
+    "pcmk-not-unclean": "{node} is unreachable and may still be running resources",
     "pcmk-not-offline": "{node} is offline",
-    "pcmk-not-joined": "{node} is just joining",
+    "pcmk-not-joined": "{node} is still joining",
     "pcmk-not-leaving": "{node} is shutting down",
-    "pcmk-not-maintained": "{node} is in maintenance",
+    "pcmk-not-maintained": "{node} is in maintenance mode",
     "pcmk-not-standby": "{node} is in standby",
-    "pcmk-not-healthy": "the health of {node} is red",
-    "pcmk-not-failed": "on {node} it failed: {why}",
-    "pcmk-not-banned": "{id} keeps it off {node}",
-    "pcmk-not-banned-until": "{id} keeps it off {node} until {until}",
-    "pcmk-not-allowed": "no rule allows it on {node}",
+    "pcmk-not-healthy": "{node} has health status red",
+    "pcmk-not-failed": "it failed on {node}: {why}",
+    "pcmk-not-banned": "{id} bans it from {node}",
+    "pcmk-not-banned-until": "{id} bans it from {node} until {until}",
+    "pcmk-not-allowed": "no location constraint allows it on {node}",
     # Nodes and links
-    "pcmk-node-fencing": "It is being switched off (fenced).",
-    "pcmk-node-unclean": "It is lost, and may still run its resources. They start elsewhere only after it was fenced.",
-    "pcmk-node-fenced": "It was switched off (fenced).",
-    "pcmk-node-left": "Its cluster software was stopped in order.",
-    "pcmk-node-maintenance": "The cluster starts, stops and repairs nothing there.",
-    "pcmk-node-on-fail": "A resource failed there whose on-fail is standby.",
-    "pcmk-node-health": "Its health is red, so the cluster may keep resources off it.",
-    "pcmk-link-down": "Corosync gets no answer on this link. Its cable or switch, or the node itself, is down.",
+    "pcmk-node-fencing": "Being fenced.",
+    "pcmk-node-unclean": "Unreachable, and may still be running resources. They start elsewhere only after it is "
+    "fenced.",
+    "pcmk-node-fenced": "Fenced.",
+    "pcmk-node-left": "Cluster services were stopped cleanly.",
+    "pcmk-node-maintenance": "The cluster does not start, stop or recover its resources.",
+    "pcmk-node-on-fail": "A resource with on-fail=standby failed on it.",
+    "pcmk-node-health": "Node health is red, so the cluster may keep resources off it.",
+    "pcmk-link-down": "Corosync gets no response on this link. The cable, the switch or the node is down.",
     # Alarms
-    "pcmk-alarm-unclean": "{node} is lost. Its resources wait until it was switched off (fenced). If you are sure that "
-    "it is off: hbctl fence {node} --confirm-off",
-    "pcmk-alarm-not-fenced": "{node} is lost, and no fencing device could switch it off. Its resources wait. Why: "
-    "stonith_admin --history {node}. If you are sure that it is off: hbctl fence {node} --confirm-off",
-    "pcmk-alarm-fencing": "{node} is being switched off (fenced), and its resources start elsewhere afterwards. Where "
-    "that does not end, and you are sure that it is off: hbctl fence {node} --confirm-off",
-    "pcmk-alarm-failed": "{resource}: {task} failed on {nodes}: {why}. Once that is mended: hbctl cleanup {resource}",
+    "pcmk-alarm-unclean": "{node} is unreachable. Its resources are blocked until it is fenced. If you are sure that "
+    "it is powered off: hbctl fence {node} --confirm-off",
+    "pcmk-alarm-not-fenced": "{node} is unreachable and could not be fenced. Its resources are blocked. Details: "
+    "stonith_admin --history {node}. If you are sure that it is powered off: hbctl fence {node} --confirm-off",
+    "pcmk-alarm-fencing": "{node} is being fenced, after which its resources start elsewhere. If fencing does not "
+    "complete and you are sure that it is powered off: hbctl fence {node} --confirm-off",
+    "pcmk-alarm-failed": "{resource}: {task} failed on {nodes}: {why}. Fix the cause, then run: hbctl cleanup "
+    "{resource}",
     # Protection gaps
-    "pcmk-hole-off": "Fencing is switched off (stonith-enabled=false): after a cut both parts may run the same "
-    "resource.",
-    "pcmk-hole-none": "No fencing device is configured: a lost node cannot be switched off.",
-    "pcmk-hole-node": "No fencing device can switch these nodes off: {nodes}. Where one of them is lost, its groups "
-    "wait for a person.",
-    "pcmk-hole-stopped": "No fencing device runs: a lost node cannot be switched off.",
+    "pcmk-hole-off": "Fencing is disabled (stonith-enabled=false): after a network partition, both sides may run the "
+    "same resource.",
+    "pcmk-hole-none": "No fence device is configured: an unreachable node cannot be fenced.",
+    "pcmk-hole-node": "No fence device covers {nodes}. Failover from there will need manual confirmation.",
+    "pcmk-hole-stopped": "No fence device is running: an unreachable node cannot be fenced.",
     # Events
     "pcmk-done": "{resource}: {task} on {node}",
     "pcmk-failed": "{resource}: {task} on {node} failed: {why}",
-    "pcmk-fenced": "{node}: {action} asked for by {by}: {state}",
+    "pcmk-fenced": "{node}: {action} requested by {by}: {state}",
     "pcmk-changed": "The configuration was changed with {tool} on {node}",
     # Operator commands
-    "pcmk-no-order": "This cannot be ordered from here yet. Pacemaker's own tools can: crm_resource, pcs, crm.",
-    "pcmk-no-undo": "Pacemaker keeps its former configurations in /var/lib/pacemaker/cib. Take back a change of a "
-    "group by `hbctl group edit`.",
+    "pcmk-no-order": "This command is not yet supported with Pacemaker. Use crm_resource, pcs or crm.",
+    "pcmk-no-undo": "Undo is not supported with Pacemaker, which keeps previous configurations in "
+    "/var/lib/pacemaker/cib. Revert a group change with `hbctl group edit`.",
     "pcmk-majority": Plural(
-        "A majority remains: {left} vote of the {needed} that it takes.",
-        "A majority remains: {left} votes of the {needed} that it takes.",
+        "Quorum is kept: {left} vote, {needed} needed.",
+        "Quorum is kept: {left} votes, {needed} needed.",
         by="left",
     ),
     "pcmk-no-majority": Plural(
-        "No majority remains: {left} vote, and it takes {needed}. Everything would stop.",
-        "No majority remains: {left} votes, and it takes {needed}. Everything would stop.",
+        "Quorum is lost: {left} vote, {needed} needed. All resources would stop.",
+        "Quorum is lost: {left} votes, {needed} needed. All resources would stop.",
         by="left",
     ),
-    "pcmk-no-group": "The cluster has no {group}.",
-    "pcmk-no-room": "There is no room for a copy of the configuration: {path}: {error}",
-    "pcmk-not-there": "{node} is not there now.",
-    "pcmk-not-waited-for": "Nothing waits for {node} to be switched off.",
-    "pcmk-no-device": "No fencing device can switch {node} off. Configure one, for example with hbctl group add "
-    "stonith:AGENT. Where you have seen that {node} is off: hbctl fence {node} --confirm-off",
-    "pcmk-switched-off": "{node} loses its power at once, and nothing on it is saved. Device: {devices}",
-    "pcmk-not-fenced": "{node} was not switched off. Why: stonith_admin --history {node}. Where you have seen that it "
-    "is off: hbctl fence {node} --confirm-off",
-    "pcmk-ended": "{command} ended with exit code {exit}.",
-    "pcmk-needs-node": "Name the node: {command} NODE",
-    "pcmk-refused": "Pacemaker refuses it: {why}",
+    "pcmk-no-group": "{group} does not exist in the cluster.",
+    "pcmk-no-room": "Cannot write a temporary copy of the configuration: {path}: {error}",
+    "pcmk-not-there": "Unknown or offline node: {node}.",
+    "pcmk-not-waited-for": "The cluster is not waiting for {node} to be fenced.",
+    "pcmk-no-device": "No fence device can fence {node}. Configure one, for example with hbctl group add "
+    "stonith:AGENT. If you have verified that {node} is powered off: hbctl fence {node} --confirm-off",
+    "pcmk-switched-off": "{node} will be powered off immediately, without a clean shutdown. Fence device: {devices}",
+    "pcmk-not-fenced": "{node} was not fenced. Details: stonith_admin --history {node}. If you have verified that it "
+    "is powered off: hbctl fence {node} --confirm-off",
+    "pcmk-ended": "{command} exited with code {exit}.",
+    "pcmk-needs-node": "Specify the node: {command} NODE",
+    "pcmk-refused": "Pacemaker rejected the request: {why}",
     "pcmk-runs": "{command}",
     "pcmk-because": "{reasons}",
-    "pcmk-only-watched": "The cluster only watches {group}, and neither starts nor stops it. First: hbctl group manage "
-    "{group}, or hbctl maintenance off",
-    "pcmk-there-already": "{group} runs on {node} already.",
-    "pcmk-settled-on": "{group} runs on: {nodes}.",
-    "pcmk-parameter": "Pacemaker knows no parameter {name} of a fencing device.",
+    "pcmk-only-watched": "{group} is unmanaged, so the cluster does not start or stop it. First run: hbctl group "
+    "manage {group}, or hbctl maintenance off",
+    "pcmk-there-already": "{group} is already running on {node}.",
+    "pcmk-settled-on": "{group} is running on {nodes}.",
+    "pcmk-parameter": "{name} is not a Pacemaker fence device parameter.",
     "pcmk-settled": "{group}: {state}. {why}",
     # Editing groups
-    "pcmk-word": "`{word}` is no resource. Write an address, a service, or CLASS:NAME with one of: {known}.",
-    "pcmk-word-arguments": "`{word}`: only OCF agents take parameters. Write ocf:PROVIDER:NAME::PARAMETER=VALUE.",
-    "pcmk-word-named": "`{word}`: {given} needs the name of its parameter, like ip={given}.",
-    "pcmk-name": "{name} cannot be the name of a group: write a letter, then letters, digits, dots, dashes.",
-    "pcmk-name-used": "The configuration has something else called {name}. Choose another name.",
-    "pcmk-one-only": "{group} is one resource, and not a group. Create the new resource as a group: hbctl group add",
-    "pcmk-one-name": "{group} is one resource, which keeps its name.",
-    "pcmk-option": "Pacemaker has nothing like {option}.",
-    "pcmk-forbidden": "Pacemaker's schema forbids it: {why}",
-    "pcmk-wrong": "Nothing was changed, since Pacemaker could not run it like this.",
-    "pcmk-address-used": "{ip} is the address of {group} already.",
-    "pcmk-no-script": "There is no script {kind} in /etc/init.d.",
-    "pcmk-no-script-near": "There is no script {kind} in /etc/init.d. Did you mean {near}?",
-    "pcmk-no-fence-agent": "{name} does not describe itself. Debian's package fence-agents has the usual ones; they "
-    "are listed by: hbctl agents --class stonith",
-    "pcmk-host_list": "The nodes that it can switch off, with blanks between; without it the device is asked.",
-    "pcmk-host_map": "Where the device has other names for the nodes: node1:plug1;node2:plug2",
-    "pcmk-not-stopped": "Nothing was changed. What is taken away has to be stopped first, and this does not stop: "
+    "pcmk-word": "`{word}` is not a valid resource. Use an IP address, a service or CLASS:NAME, where CLASS is one "
+    "of: {known}.",
+    "pcmk-word-arguments": "`{word}`: only OCF agents take parameters. Use ocf:PROVIDER:NAME::PARAMETER=VALUE.",
+    "pcmk-word-named": "`{word}`: {given} needs a parameter name, such as ip={given}.",
+    "pcmk-name": "{name} is not a valid group name: use a letter followed by letters, digits, dots or dashes.",
+    "pcmk-name-used": "The name {name} is already used in the configuration. Choose another.",
+    "pcmk-one-only": "{group} is a single resource, not a group. Create a group for the new resource: hbctl group add",
+    "pcmk-one-name": "{group} is a single resource and cannot be renamed.",
+    "pcmk-option": "{option} is not supported with Pacemaker.",
+    "pcmk-forbidden": "Rejected by Pacemaker's schema: {why}",
+    "pcmk-wrong": "Nothing was changed: Pacemaker cannot run this configuration.",
+    "pcmk-address-used": "{ip} is already used by {group}.",
+    "pcmk-no-script": "Script {kind} not found in /etc/init.d.",
+    "pcmk-no-script-near": "Script {kind} not found in /etc/init.d. Did you mean {near}?",
+    "pcmk-no-fence-agent": "{name} returned no metadata. The common agents are in Debian's fence-agents package. To "
+    "list them: hbctl agents --class stonith",
+    "pcmk-host_list": "Space-separated list of the nodes that it can fence. By default, the device is queried.",
+    "pcmk-host_map": "Maps node names to the device's port names: node1:plug1;node2:plug2",
+    "pcmk-not-stopped": "Nothing was changed. Resources must stop before they are removed, and these did not: "
     "{names}. {why}",
-    "pcmk-interrupted": "it starts after what is taken away",
-    "pcmk-times": "times: {times}",
+    "pcmk-interrupted": "it starts after a removed resource",
+    "pcmk-times": "timeouts: {times}",
     "pcmk-rule-starts-after": "{group} starts after {other}.",
-    "pcmk-rule-runs-with": "{group} runs where {other} runs.",
-    "pcmk-rule-never-with": "{group} never runs where {other} runs.",
-    "pcmk-rule-other": "The rule {id} is about {names}.",
-    "pcmk-rule-level": "The fencing level {id} uses {device}.",
-    "pcmk-template": "{name} has its agent or its parameters from elsewhere in the configuration. Change it with "
+    "pcmk-rule-runs-with": "{group} runs on the same node as {other}.",
+    "pcmk-rule-never-with": "{group} never runs on the same node as {other}.",
+    "pcmk-rule-other": "Constraint {id} applies to {names}.",
+    "pcmk-rule-level": "Fencing level {id} uses {device}.",
+    "pcmk-template": "{name} inherits its agent or parameters from elsewhere in the configuration. Edit it with "
     "Pacemaker's own tools.",
     "pcmk-rule-home": "{group} prefers {other}.",
-    "pcmk-busy": "Pacemaker still has something to do.",
+    "pcmk-busy": "Pacemaker still has pending actions.",
 }

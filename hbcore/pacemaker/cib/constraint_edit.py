@@ -77,7 +77,7 @@ def write_relations(cib: Element, group: str, relation: str, others: Sequence[st
         others: The related groups, or at most one node for `PREFERRED_NODE`. Empty removes the relation.
     """
     section = cib.find(CONSTRAINTS_PATH)
-    assert section is not None, "every configuration has that part"
+    assert section is not None, "every CIB has a constraints section"
     if relation == PREFERRED_NODE:
         _write_preferred_node(cib, section, group, others[0] if others else "")
         return

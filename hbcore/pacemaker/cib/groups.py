@@ -91,7 +91,7 @@ def add(cib: Element, spec_texts: Sequence[str], settings: CibGroupSettings, get
     services = [spec for spec in specs if spec.agent != VIP_AGENT] or specs
     name = _choose_free_id(cib, services[-1].short_name) if not settings.name else _validate_new_id(cib, settings.name)
     section = cib.find(RESOURCES_PATH)
-    assert section is not None, "every configuration has that part"
+    assert section is not None, "every CIB has a resources section"
     if len(specs) == 1:
         section.append(primitives.build_element(name, specs[0], get_timeouts(specs[0])))
     else:
@@ -142,7 +142,7 @@ def edit(
 def delete(cib: Element, name: str) -> None:
     """Delete a group, and all references to it and its members."""
     item, section = find_element(cib, name), cib.find(RESOURCES_PATH)
-    assert section is not None, "the group stands in it"
+    assert section is not None, "every CIB has a resources section"
     for element in item.iter():
         if element.tag in RESOURCE_TAGS:
             constraint_edit.remove_references(cib, element.get("id", ""))
@@ -277,7 +277,7 @@ def _wrap_in_group(cib: Element, primitive: Element) -> tuple[str, Element]:
     The resource keeps running, and its constraints now apply to the group.
     """
     section = cib.find(RESOURCES_PATH)
-    assert section is not None, "the resource stands in it"
+    assert section is not None, "every CIB has a resources section"
     primitive_id = primitive.get("id", "")
     group = Element("group", {"id": _choose_free_id(cib, f"{primitive_id}-group")})
     section.insert(list(section).index(primitive), group)

@@ -206,7 +206,7 @@ class SimDaemon:
         machine = self.machine
         (target,) = [other for other in machine.peers if other.name == fence.node]
         if fence.status_only:
-            error = "it is on" if target.powered else ""
+            error = "still powered on" if target.powered else ""
             self._schedule(
                 STATUS_CHECK_NS, partial(self.send_events, FenceFinished(fence.node, fence.incarnation, error))
             )
@@ -216,7 +216,7 @@ class SimDaemon:
 
         def send_command() -> None:
             if fence.node in self._canceled_fences or machine.world.fence_devices_fail:
-                self.send_events(FenceFinished(fence.node, fence.incarnation, "not switched off"))
+                self.send_events(FenceFinished(fence.node, fence.incarnation, "power-off failed"))
             else:
                 machine.schedule_in_kernel(POWER_OFF_DELAY_NS, power_off)
 

@@ -30,7 +30,7 @@ from hbcore.engine.operator.planner import MAX_PENDING_COMMANDS
 from hbcore.engine.pulse.core import MAX_SEND_TIMES
 from hbcore.engine.pulse.effects import LeaseRenewal
 from hbcore.engine.pulse.peer_session import MAX_INCARNATIONS
-from hbcore.model.config import MS, SECOND, GroupDef, Weight
+from hbcore.model.config import MS, SECOND, GroupDef
 from hbcore.model.effects import Effect, LogEvent, RunOperation, StoredState
 from hbcore.model.heartbeat import NodeMode
 from hbcore.sim.invariants.liveness import should_serve
@@ -135,7 +135,7 @@ class InvariantChecker:
         world.log_event("", "sim-two-owners", "error", ("group", group), ("hole", gap or "-"))
         self.count(f"hole {gap}" if gap else "two owners")
         if not gap:
-            self._record_violation("S1", group, f"both run {group}")
+            self._record_violation("S1", group, f"{group} is active on both nodes")
 
     def on_gate_updated(self, machine: SimMachine, renewal: LeaseRenewal) -> None:
         """Check a gate that the kernel has just opened or extended."""
@@ -220,7 +220,7 @@ class InvariantChecker:
                 self._check_start(machine, engine, effect)
         self.ordering.on_step(machine, engine, effects)
         if len(effects) > MAX_EFFECTS_PER_STEP:
-            self._record_violation("S7", "", f"{len(effects)} effects of one step")
+            self._record_violation("S7", "", f"{len(effects)} effects in one step")
 
     def _check_acquisition(self, machine: SimMachine, engine: Engine, group: Group) -> None:
         """Check S2 for new ownership: a rule granted it, not too early, and any release was genuine."""
@@ -229,19 +229,21 @@ class InvariantChecker:
         world = self.world
         peer = world.machines[1 - machine.index]
         if not acquired_by:
-            self._record_violation("S2", group.name, f"{machine.name} has the right, and no row gave it")
+            self._record_violation("S2", group.name, f"{machine.name} acquired ownership without a decision rule")
         elif acquired_by in CLAIM_ROWS:
             self.count("claims")
             silent_ns = machine.now - engine.state.peer.heard_ns
             if acquired_by in ("S5", "S8") and engine.state.peer.heard_ns and silent_ns < machine.lease.deadtime_ns:
-                self._record_violation("S2", group.name, f"{acquired_by} after only {silent_ns // MS} ms of silence")
+                self._record_violation(
+                    "S2", group.name, f"claim {acquired_by} after only {silent_ns // MS} ms without heartbeats"
+                )
             uptime_ns = machine.now - (machine.pulse.started_ns if machine.pulse is not None else 0)
             if (
                 acquired_by in ("S5", "S8")
                 and not engine.state.peer.heard_ns
                 and uptime_ns < machine.config.timing.initdead_ns
             ):
-                self._record_violation("S2", group.name, f"{acquired_by} only {uptime_ns // MS} ms after boot")
+                self._record_violation("S2", group.name, f"claim {acquired_by} only {uptime_ns // MS} ms after boot")
             if self._time_since_pause_ns(machine) < machine.lease.deadtime_ns + machine.lease.claim_ns:
                 # its clock was stopped, so an old silence seems current
                 self._gap_seen_ns["H5", group.name] = world.now
@@ -253,7 +255,7 @@ class InvariantChecker:
                     self._gap_seen_ns["H5", group.name] = world.now
                 else:
                     self._record_violation(
-                        "S2", group.name, f"{machine.name} took a release that {peer.name} never gave"
+                        "S2", group.name, f"{machine.name} accepted a release that {peer.name} never sent"
                     )
 
     def _time_since_pause_ns(self, machine: SimMachine) -> int:
@@ -264,7 +266,7 @@ class InvariantChecker:
         group = engine.state.groups[run.group]
         self.count("starts")
         if not group.is_owner and group.phase is not GroupPhase.STOPPING:  # a stop may follow in the same step
-            self._record_violation("S2", run.group, f"{machine.name} starts {run.resource.name} without the right")
+            self._record_violation("S2", run.group, f"{machine.name} started {run.resource.name} without ownership")
 
     # -- S6: stored epochs never decrease ------------------------------------------------------------------------------
 
@@ -274,7 +276,7 @@ class InvariantChecker:
         for group in new.groups:
             if group.epoch < old_epochs.get(group.name, 0):
                 self._record_violation(
-                    "S6", group.name, f"{machine.name}: epoch {old_epochs[group.name]} -> {group.epoch}"
+                    "S6", group.name, f"{machine.name}: epoch decreased from {old_epochs[group.name]} to {group.epoch}"
                 )
 
     # -- S8: replayed and forged heartbeats ----------------------------------------------------------------------------
@@ -282,7 +284,7 @@ class InvariantChecker:
     def on_replay(self, machine: SimMachine, accepted: bool) -> None:
         self.count("replays")
         if accepted:
-            self._record_violation("S8", "", f"{machine.name} took a beat that was sent again or forged")
+            self._record_violation("S8", "", f"{machine.name} accepted a replayed or forged heartbeat")
 
     # -- L2, L3: logged events -----------------------------------------------------------------------------------------
 
@@ -291,14 +293,14 @@ class InvariantChecker:
         if name := COUNTER_BY_LOG_CODE.get(code):
             self.count(name)
         if code == "peer-lost" and self.check_accuracy and not machine.peer.daemon_grace_expired:
-            self._record_violation("L3", "", f"{machine.name} declared its peer dead; it was not")
+            self._record_violation("L3", "", f"{machine.name} declared a live peer unreachable")
         if code == "peer-lost":
             self.ordering.check_peer_lost(machine)
         if code == "moving" and ("why", "failback") in event.args:
             self._check_failback(machine, dict(event.args)["group"])
         if self.stable_since_ns and code in MOVE_LOG_CODES:
             self._record_violation(
-                "L2", dict(event.args).get("group", ""), f"{machine.name}: {code} in a quiet cluster"
+                "L2", dict(event.args).get("group", ""), f"{machine.name}: {code} in a stable cluster"
             )
 
     def _check_failback(self, machine: SimMachine, group: str) -> None:
@@ -308,7 +310,9 @@ class InvariantChecker:
             return  # the peer has only just stopped
         uptime_ns = machine.peer.now - pulse.started_ns
         if uptime_ns < 2 * machine.lease.deadtime_ns * 99 // 100:
-            self._record_violation("L2", group, f"failback to {machine.peer.name}, which came {uptime_ns // MS} ms ago")
+            self._record_violation(
+                "L2", group, f"failback to {machine.peer.name} only {uptime_ns // MS} ms after it started"
+            )
 
     def on_power_off(self, machine: SimMachine) -> None:
         for group in self.world.config.groups:
@@ -343,7 +347,8 @@ class InvariantChecker:
                     self._record_violation(
                         "L1",
                         group.name,
-                        f"{machine.name} could serve and does not: " + ", ".join(self.describe_state()),
+                        f"{machine.name} is eligible but has not started the group: "
+                        + ", ".join(self.describe_state()),
                     )
 
     def measure_outages(self) -> None:
@@ -361,7 +366,7 @@ class InvariantChecker:
                 len(core._send_times) > MAX_SEND_TIMES
                 or any(len(session.incarnations) > MAX_INCARNATIONS for session in core.peers.values())
             ):
-                self._record_violation("S7", "", f"{machine.name}: heart keeps too much")
+                self._record_violation("S7", "", f"{machine.name}: pulse state exceeds its size limit")
             if engine is None:
                 continue
             state = engine.state
@@ -370,11 +375,11 @@ class InvariantChecker:
                 and len(state.overrides.all()) <= MAX_STORED_OVERRIDES
             )
             if not within_limits or state.log or any(group.log.pending for group in state.groups.values()):
-                self._record_violation("S7", "", f"{machine.name}: engine keeps too much")
+                self._record_violation("S7", "", f"{machine.name}: engine state exceeds its size limit")
 
     def fail_convergence(self) -> None:
         self._record_violation(
-            "L1", "", "no single owner of each group within the bound: " + ", ".join(self.describe_state())
+            "L1", "", "groups did not converge to one owner each in time: " + ", ".join(self.describe_state())
         )
 
     def describe_state(self) -> list[str]:
@@ -425,7 +430,7 @@ def _stops_in_time(machine: SimMachine, group: GroupDef) -> bool:
     """True if the machine, once isolated, stops the group before its peer takes over (safety.md 12)."""
     agents = [agent for (name, _), agent in machine.agents.items() if name == group.name]
     return (
-        group.weight is Weight.HEAVY  # the peer does not wait for a non-exclusive group
+        group.exclusive  # the peer does not wait for a non-exclusive group
         and machine.daemon is not None
         and not machine.world.network.can_reach_neighbor(machine.index)
         and not any(

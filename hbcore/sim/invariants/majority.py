@@ -48,7 +48,7 @@ class MajorityChecker(InvariantChecker):
         ]
         if len(owners) > 1:
             names = ", ".join(self.world.machines[index].name for index in owners)
-            self._record_violation("S1", group, f"{names} run {group}")
+            self._record_violation("S1", group, f"{group} is active on {names}")
 
     def observe(self) -> None:
         self._paused_ns |= {machine.index: self.world.now for machine in self.world.machines if machine.paused}
@@ -77,7 +77,7 @@ class MajorityChecker(InvariantChecker):
                 group = engine.state.groups[effect.group]
                 self.count("starts")
                 if not group.is_owner and group.phase is not GroupPhase.STOPPING:
-                    self._record_violation("S2", group.name, f"{machine.name} starts it without a majority")
+                    self._record_violation("S2", group.name, f"{machine.name} started {group.name} without a majority")
 
     def on_log_event(self, machine: SimMachine, event: LogEvent) -> None:
         self.count(event.code)

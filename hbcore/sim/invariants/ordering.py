@@ -61,7 +61,7 @@ class OrderingChecker:
                         and group.ownership.acquired_by in PERSISTED_ACQUISITIONS
                         and not self._is_persisted(machine, name, True, group.ownership.epoch)
                     ):
-                        self._record_violation("S6", name, f"{machine.name} starts by a right that is not on its disk")
+                        self._record_violation("S6", name, f"{machine.name} started {name} before persisting ownership")
                 case PublishReport(report):
                     for group_report in report.groups:
                         self._check_release(
@@ -79,7 +79,7 @@ class OrderingChecker:
         # Pulse releases groups on behalf of a dead daemon, without writing to disk.
         by_pulse = machine.pulse_core is not None and name in machine.pulse_core.released_epochs
         if reported[0] and not by_pulse and not self._is_persisted(machine, name, False, epoch):
-            self._record_violation("S6", name, f"{machine.name} says it released {name}, and its disk does not know")
+            self._record_violation("S6", name, f"{machine.name} released {name} before persisting the release")
 
     def _is_persisted(self, machine: SimMachine, name: str, assigned: bool, epoch: int) -> bool:
         """True if the ownership is on disk, or its write failed on a full disk or has taken `DISK_WAIT_NS`."""
@@ -98,7 +98,7 @@ class OrderingChecker:
         delay_ns = machine.now - requested_ns
         if delay_ns > machine.lease.lease_ns:
             self._record_violation(
-                "S2", run.group, f"{machine.name} starts {run.resource.name} {delay_ns // MS} ms after its order"
+                "S2", run.group, f"{machine.name} started {run.resource.name} {delay_ns // MS} ms after the request"
             )
 
     def check_peer_lost(self, machine: SimMachine) -> None:
@@ -106,7 +106,7 @@ class OrderingChecker:
         awake_ns = machine.world.now - machine.thawed_ns
         if awake_ns < machine.lease.deadtime_ns * 99 // 100:
             self._record_violation(
-                "L3", "", f"{machine.name} calls its peer lost {awake_ns // MS} ms after a stop of its own"
+                "L3", "", f"{machine.name} declared its peer unreachable {awake_ns // MS} ms after its own stall"
             )
 
     def check_overlap_ends(self, world: SimWorld, overlap: OwnerOverlap, limit_ns: int) -> None:
@@ -125,7 +125,9 @@ class OrderingChecker:
         elif not overlap.reconnected_ns:
             overlap.reconnected_ns = world.now
         elif world.now - overlap.reconnected_ns > limit_ns:
-            self._record_violation("S1", overlap.group, f"both run {overlap.group}, long after {overlap.gap}")
+            self._record_violation(
+                "S1", overlap.group, f"{overlap.group} is still active on both nodes after {overlap.gap} ended"
+            )
             overlap.gap = ""
 
     # -- The guard -----------------------------------------------------------------------------------------------------
@@ -149,7 +151,7 @@ class OrderingChecker:
             stalled = not machine.awake or world.now - machine.thawed_ns < GUARD_REBUILD_LIMIT_NS
             if machine.pulse is pulse and not stalled and not machine.kernel.guard_installed:
                 self._record_violation(
-                    "G", "", f"{machine.name}: the guard is not back after {GUARD_REBUILD_LIMIT_NS // MS} ms"
+                    "G", "", f"{machine.name}: the guard was not rebuilt within {GUARD_REBUILD_LIMIT_NS // MS} ms"
                 )
 
         world.schedule(GUARD_REBUILD_LIMIT_NS, check_rebuilt)
@@ -165,5 +167,7 @@ class OrderingChecker:
             elif world.now - self._unserved_since_ns.setdefault(
                 key, world.now
             ) > MAX_UNSERVED_NS + MONITOR_DETECTION_NS * (not group.address_probe.ips):
-                self._record_violation("L1", group.name, f"{machine.name} runs {group.name}, and nobody is answered")
+                self._record_violation(
+                    "L1", group.name, f"{machine.name} reports {group.name} as running, but it is not serving"
+                )
                 del self._unserved_since_ns[key]

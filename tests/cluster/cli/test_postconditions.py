@@ -51,7 +51,7 @@ def c() -> Iterator[Cluster]:
                 == ("node1", "started")
             )
         )
-        assert group_status(cluster, "node1")["weight"] == "heavy"
+        assert group_status(cluster, "node1")["exclusive"] is True
         yield cluster
 
 

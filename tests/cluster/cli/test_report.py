@@ -81,40 +81,38 @@ def test_report_lists_three_faults_in_order_with_cause_impact_and_action(pair: C
     page = " ".join(pair.hbctl("node2", "report", "--since", "10m").out.split())
     assert_in_order(
         page,
-        "All services run. But something is still broken",
-        "3 faults, the first one first",
+        "All services are running, but a fault is unresolved",
+        "3 faults, oldest first",
         "1. ",
-        f"Heartbeats no longer came by {VETH}",
-        f"node2 says: {VETH} has no carrier",
+        f"Heartbeat link {VETH} failed",
+        f"node2 reports: {VETH} has no carrier",
         "No service was interrupted",
         "2. ",
-        "database failed on node1, and did not start there again",
+        "database failed on node1 and could not be started on that node",
         "Disk is full",
-        "until node2 had started it",
+        "until node2 started it",
         "3. ",
-        "node1 was lost",
-        "website could not be used from",
-        "until node2 had started it",
-        "WHAT WAS LOST",
-        "database could not be used for",
-        "website could not be used for",
-        "website (192.168.100.100) runs on node2",
-        "database (192.168.100.101) runs on node2",
-        "WHAT TO DO 1. Look at node1: has it power",
-        "made database fail on node1",
-        f"switch of {VETH}",
-        "EVIDENCE",
-        "What node1 wrote down is missing here",
+        "node1 became unreachable",
+        "website was down from",
+        "until node2 started it",
+        "IMPACT",
+        "database was down for",
+        "website was down for",
+        "website (192.168.100.100) is running on node2",
+        "database (192.168.100.101) is running on node2",
+        "RECOMMENDED ACTIONS 1. Check the power and network of node1",
+        "Fix the failure of database on node1",
+        f"switch for {VETH}",
+        "EVENTS FROM ALL NODES",
+        "The history of node1 is missing",
     )
     assert "wordofsecrecy" not in page
 
     pair.power_on("node1")  # its history can now be queried
     until(lambda: pair.status("node2")["nodes"][0]["heard"] == "two-way", 30)
-    until(lambda: "missing here" not in pair.hbctl("node2", "report").out, 30)
+    until(lambda: " is missing: " not in pair.hbctl("node2", "report").out, 30)
     page = " ".join(pair.hbctl("node2", "report").out.split())
-    assert_in_order(
-        page, "3 faults", f"node1 says: {VETH} is switched off", "The machine node1 stopped, and was started again"
-    )
+    assert_in_order(page, "3 faults", f"node1 reports: {VETH} is down", "node1 went down and later rebooted")
     text = pair.hbctl("node1", "report", "--json").out
     assert "wordofsecrecy" not in text
     report = json.loads(text)

@@ -56,7 +56,7 @@ def _delete_group(c: Cluster, group: str) -> None:
 @pytest.mark.system
 def test_added_group_reaches_both_nodes_and_can_be_moved_and_undone(c: Cluster) -> None:
     before = _haresources(c)
-    result = c.hbctl("node1", "group", "add", SECOND, "--home", HOST["node2"], "--note", "mail", "--name", "mail")
+    result = c.hbctl("node1", "group", "add", SECOND, "--prefer", HOST["node2"], "--note", "mail", "--name", "mail")
     assert result.code == 0, result
     until(lambda: _owner(c, "node1", SECOND) == _owner(c, "node2", SECOND) == HOST["node2"])
     assert " mail " in c.hbctl("node2", "status").out
@@ -142,7 +142,7 @@ def test_one_of_two_concurrent_changes_is_rejected_naming_the_other_author(c: Cl
 
 @pytest.mark.system
 def test_api_applies_the_reviewed_change_and_rejects_a_stale_base(c: Cluster) -> None:
-    args = ["add", SECOND, "--home", HOST["node2"]]
+    args = ["add", SECOND, "--prefer", HOST["node2"]]
     drafted = c.call_api("node1", "draft", 20, words=args)
     assert drafted["files"]["haresources"][-1] == f"+{HOST['node2']} {SECOND}"
     assert set(drafted["found"]) == set(HOST.values())

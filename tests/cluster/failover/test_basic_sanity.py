@@ -246,8 +246,8 @@ def test_single_node_with_absent_peer_starts_reloads_and_stops_cleanly(lab: Lab)
         (c.ready["nodes"]["node1"]["mac"], 0)
     }
     for line in (
-        f": error: peer-not-met: {DUMMY} has not been heard",
-        f"taken-over: {IP}: this node takes it over, since {DUMMY}",
+        f": error: peer-not-met: {DUMMY} has not been seen",
+        f"taken-over: {IP}: failing over to {LOCAL_NODE} because {DUMMY}",
     ):
         until(lambda: line in read_ha_log(c, "node1"))  # noqa: B023  # the log is written asynchronously
 

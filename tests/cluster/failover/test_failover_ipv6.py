@@ -61,7 +61,7 @@ def test_owner_power_loss_causes_ipv6_failover_and_failback(c: Cluster) -> None:
 @pytest.mark.slow
 def test_status_shows_normalized_ipv6_address(c: Cluster) -> None:
     group = group_status(c, "node1")
-    assert (group["name"], group["weight"], group["state"]) == (VIP, "light", "started")
+    assert (group["name"], group["exclusive"], group["state"]) == (VIP, False, "started")
     address, web = group["resources"]
     assert (address["name"], address["agent"], address["detail"]) == (VIP, "address", f"{VIP}/64 eth0")
     output = c.hbctl("node1", "status").out

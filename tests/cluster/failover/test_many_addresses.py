@@ -33,7 +33,7 @@ def test_forty_addresses_start_under_cpu_load_without_moving(lines: int, tmp_pat
 def test_fifty_groups_start_on_a_starved_daemon(tmp_path: Path) -> None:
     """With a small share of one core, the daemon cannot start 500 addresses before one start deadline."""
     if realtime.probe_scheduling():
-        pytest.skip("needs real-time scheduling")
+        pytest.skip("requires real-time scheduling")
     config = copy_with_strong_key(tmp_path, TUTORIAL)
     groups = [" ".join(f"10.0.{group}.{host}/16/eth0" for host in range(1, 11)) for group in range(50)]
     (config / "haresources").write_text("".join(f"{HOST['node1']} {group}\n" for group in groups))

@@ -121,10 +121,10 @@ def test_dry_run_shows_the_plan_and_changes_nothing(c: Cluster) -> None:
 
 def test_impossible_commands_are_refused_with_a_reason(c: Cluster) -> None:
     for args, message in (
-        (("standby", "node9"), "there is no node node9"),
-        (("group", "move", "nonsense", HOST["node2"]), "there is no group nonsense"),
-        (("group", "move", GROUP, HOST["node1"]), "is on node1.xiaofei.com already"),
-        (("fence", HOST["node2"], "--confirm-off"), "is not off: its heartbeats arrive"),
+        (("standby", "node9"), "unknown node node9"),
+        (("group", "move", "nonsense", HOST["node2"]), "unknown group nonsense"),
+        (("group", "move", GROUP, HOST["node1"]), "is already on node1.xiaofei.com"),
+        (("fence", HOST["node2"], "--confirm-off"), "is not off: it is sending heartbeats"),
         (("online",), "is not in standby"),
     ):
         result = c.hbctl("node1", *args)
@@ -132,5 +132,5 @@ def test_impossible_commands_are_refused_with_a_reason(c: Cluster) -> None:
     c.power_off("node2")
     until(lambda: peer_contact(c, "node1") == "lost")
     result = c.hbctl("node1", "standby")
-    assert result.code == 1 and "could not go to node2" in result.out + result.err, result
+    assert result.code == 1 and f"cannot move {GROUP} to node2" in result.out + result.err, result
     assert_nothing_lost(c.watch(0.5))

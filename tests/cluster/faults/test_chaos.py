@@ -382,7 +382,7 @@ def a_start_that_fails_at_home(c: Cluster) -> None:
     c.wait_served(by="node2")
     c.power_on("node1")
     # At first node2 knows only that the start failed. The cause arrives with node1's events.
-    until(lambda: "httpd did not start" in placement_reasons(c, "node2").get("why-start-failed-peer", ""), 20)
+    until(lambda: "httpd failed to start" in placement_reasons(c, "node2").get("why-start-failed-peer", ""), 20)
     c.wait_served(by="node2", timeout=15)
     assert "start-failed" in event_codes(c, "node1")
     set_faults(c, "node1")

@@ -58,7 +58,7 @@ def test_peer_with_corrupt_state_rejoins_with_an_alarm_and_no_move(cluster: Clus
         assert event["severity"] == "warning" and backup_path in event["text"]
         assert json.loads((state / name).read_text())["format"] == 1  # rewritten
         assert code not in alarms(c, "node1")
-    assert (c.directory("node2", "log") / "hbcored.err").read_text().count("forgotten which groups it may run") >= 1
+    assert (c.directory("node2", "log") / "hbcored.err").read_text().count("failback counts were lost") >= 1
     # The alarm survives a daemon restart, but not a reboot.
     old = c.pids("node2", "daemon")
     c.kill("node2", "daemon")

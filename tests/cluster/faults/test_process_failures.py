@@ -277,7 +277,7 @@ def test_hung_daemon_causes_failover_after_five_seconds(c: Cluster, thawed_after
         c.wait_served(by="node1", timeout=30)
         until(lambda: group_status(c, "node1")["state"] == "started")
     assert web_pids(c) != service_pids, "the old web server must be stopped before the failback"
-    assert "hbcored was silent for too long" in read_ha_log(c, "node1")
+    assert "hbcored was unresponsive for too long" in read_ha_log(c, "node1")
 
 
 @pytest.mark.slow
@@ -303,7 +303,7 @@ def test_sigterm_hands_over_and_exits_0(c: Cluster, kind: str) -> None:
     """The signal goes to pulse only, or to all processes, as it does from systemd or a terminal."""
     with assert_no_split_brain(c):
         result = c.hbctl("node1", "stop")
-        assert result.code == 0 and "has ended" in result.out and not c.pids("node1", "ours"), result
+        assert result.code == 0 and "hbcored stopped" in result.out and not c.pids("node1", "ours"), result
         c.wait_served(by="node2")
         start_hbcored(c, "node1")
         c.wait_served(by="node1", timeout=30)

@@ -32,7 +32,7 @@ WEB = "node1 192.168.100.100/24/eth0 httpd\n"
 YAML = """schema: 1
 timing: {{grace: 2}}
 groups:
-  192.168.100.100: {{weight: heavy}}
+  192.168.100.100: {{exclusive: true}}
 fencing:
   node1: {{agent: fence_lab, port: {port}, action: off}}
   node2: {{agent: fence_lab}}
@@ -93,9 +93,11 @@ def test_whatif_predicts_the_failover_that_manual_fencing_causes() -> None:
     with Cluster(nodes=nodes) as c:
         start_with_fencing(c, nodes)
         forecast = c.hbctl("node2", "whatif", "node1")
-        assert forecast.code == 0 and "node1 -> node2" in forecast.out and "2 of 3 votes are left" in forecast.out
+        assert (
+            forecast.code == 0 and "node1 -> node2" in forecast.out and "quorum is kept: 2 of 3 votes" in forecast.out
+        )
         refused = c.hbctl("node2", "fence", "node3", "--yes")
-        assert refused.code == 1 and "no device switches node3 off" in refused.err
+        assert refused.code == 1 and "node3 has no fence device" in refused.err
         with assert_no_split_brain(c):
             result = c.hbctl("node2", "fence", "node1", "--yes", "--wait")
             assert result.code == 0 and "done in" in result.out

@@ -37,7 +37,7 @@ def configure(directory: Path, resources: str, yaml: str) -> None:
 
 
 def test_exclusive_group_of_frozen_owner_fails_over_after_the_watchdog_timeout(tmp_path: Path) -> None:
-    configure(tmp_path, f"{VIP}/24/vec0", f"profile: vm\ngroups: {{{VIP}: {{weight: heavy}}}}\n")
+    configure(tmp_path, f"{VIP}/24/vec0", f"profile: vm\ngroups: {{{VIP}: {{exclusive: true}}}}\n")
     with UmlCluster(NAMES, tmp_path, VIP) as machines:
         started_at = time.monotonic()
         for name in NAMES:

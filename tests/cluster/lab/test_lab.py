@@ -280,7 +280,7 @@ def test_freeze_and_kill_affect_only_the_selected_processes() -> None:
         assert c.pids("node1", "pulse") == pulse
         c.kill("node1", "pulse")
         until(lambda: not c.pids("node1", "pulse"))
-        with pytest.raises(LabError, match="No ours process"):
+        with pytest.raises(LabError, match="No process of kind ours"):
             c.kill("node1", "ours")
 
 

@@ -57,7 +57,7 @@ def wait_states(pair: Cluster, state1: str, state2: str) -> None:
 def test_drain_and_restore_apply_on_both_nodes(pair: Cluster) -> None:
     wait_states(pair, "up", "up")
     result = pair.hbctl("node1", "lvs", "drain", "10.9.0.1")
-    assert result.code == 0 and f"real={SERVER1} gate 0  # drained, weight 5 before" in result.out, result
+    assert result.code == 0 and f"real={SERVER1} gate 0  # drained, weight was 5" in result.out, result
     assert server_states(pair) == {node: {SERVER1: "drained", SERVER2: "up"} for node in HOST.values()}, (
         "applied before hbctl exits"
     )
@@ -71,7 +71,7 @@ def test_drain_and_restore_apply_on_both_nodes(pair: Cluster) -> None:
     wait_states(pair, "up", "up")
     assert {(pair.directory(node, "config") / "ldirectord.cf").read_text() for node in ("node1", "node2")} == {FILE}
     result = pair.hbctl("node2", "lvs", "drain", "10.9.0.7")
-    assert result.code == 1 and "it has 10.9.0.1, 10.9.0.2" in result.err, result
+    assert result.code == 1 and "available: 10.9.0.1, 10.9.0.2" in result.err, result
 
 
 @pytest.mark.needs("tmux")
@@ -80,16 +80,16 @@ def test_tui_drains_restores_and_adds_real_servers(pair: Cluster) -> None:
     with Tmux([pair.socket("node1")], NARROW) as tmux:
         tmux.until(lambda screen: "live" in screen)
         tmux.press_until("b", lambda screen: SERVER1 in screen and SERVER2 in screen)
-        tmux.press_until("d", lambda screen: "drained, weight 5 before" in screen)
+        tmux.press_until("d", lambda screen: "drained, weight was 5" in screen)
         tmux.press("y")
         wait_states(pair, "drained", "up")
         tmux.close_dialog()
         tmux.until(lambda screen: any(SERVER1 in line and " drained " in line for line in screen.splitlines()))
-        tmux.press_until("d", lambda screen: f"Put {SERVER1} back" in screen and "y Apply" in screen)
+        tmux.press_until("d", lambda screen: f"Restore {SERVER1} in" in screen and "y Apply" in screen)
         tmux.press("y")
         wait_states(pair, "up", "up")
         tmux.close_dialog()
-        tmux.press_until("a", lambda screen: "address of the new server" in screen)
+        tmux.press_until("a", lambda screen: "new real server address" in screen)
         tmux.press("C-u", *"10.9.0.3", "Enter")  # a repeated "a" may have reached the field
         tmux.shows("+    real=10.9.0.3:80 gate")
 

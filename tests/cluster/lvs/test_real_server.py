@@ -121,13 +121,13 @@ def test_real_server_setup_is_silent_idempotent_persistent_and_reversible(bare: 
     after = host_state(c)
     assert after != before
     assert [probe(c, ip), probe(c, ip, NODE1_MAC)] == [",unclaimed", "node1,unclaimed"]
-    assert "Nothing changes" in real_server(c, "node1", ip) and host_state(c) == after
+    assert "Nothing to do" in real_server(c, "node1", ip) and host_state(c) == after
     sh(c, "node1", f"ip addr del {ip}/{host_prefix(ip)} dev lo; echo 0 >{CONF}/arp_ignore; echo 0 >{CONF}/arp_announce")
     sh(c, "node1", f"sh {SCRIPT_PATH}")
     assert host_state(c) == after, "the boot script must restore the setup"
     real_server(c, "node1", ip, "--undo")
     assert host_state(c) == before
-    assert "Nothing changes" in real_server(c, "node1", ip, "--undo")
+    assert "Nothing to do" in real_server(c, "node1", ip, "--undo")
 
 
 def test_address_on_lo_answers_arp_until_real_server_is_set_up(lab: Cluster) -> None:
@@ -165,7 +165,7 @@ def test_real_server_prompts_on_a_terminal_and_rejects_invalid_addresses(lab: Cl
     before = host_state(lab)
     line = f"{sys.executable} -m hbcore.cli.hbctl lvs real-server {VIP}"
     declined = lab.run("node1", "script", "-qec", line, "/dev/null", stdin="n\n")
-    assert declined.code == 1 and "Nothing was done" in declined.out and SCRIPT_PATH in declined.out, declined
+    assert declined.code == 1 and "No changes were made" in declined.out and SCRIPT_PATH in declined.out, declined
     own = lab.hbctl("node1", "lvs", "real-server", "192.168.100.1")
     assert own.code == 1 and "own address on eth0" in own.err
     assert lab.hbctl("node1", "lvs", "real-server", f"{VIP}/24").code == 2
@@ -215,7 +215,7 @@ def both(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
         c.start()
         c.wait_served(by="node1", timeout=40)
         wait_two_way(c)
-        assert "is on eth0, too" in real_server(c, "node1", ip)
+        assert "is also on eth0" in real_server(c, "node1", ip)
         real_server(c, "node2", ip)
         yield c, ip
 
@@ -284,7 +284,7 @@ def test_node_that_answers_arp_from_lo_is_reported_and_the_group_stays(both: tup
     real_server(c, "node2", ip, "--undo")
     after = last_event_id(c, "node1")
     sh(c, "node2", f"ip addr add {ip}/32 dev lo")
-    assert f"`hbctl lvs real-server {ip}` there" in wait_event(c, "node1", "vip-conflict-director", after)["text"]
+    assert f"`hbctl lvs real-server {ip}` on it" in wait_event(c, "node1", "vip-conflict-director", after)["text"]
     assert f"`hbctl lvs real-server {ip}`" in c.hbctl("node2", "check").out
     real_server(c, "node2", ip)
     assert f"`hbctl lvs real-server {ip}`" not in c.hbctl("node2", "check").out

@@ -32,7 +32,7 @@ alerts:
     - /etc/ha.d/alerts.secret
 """
 HOOK = f"http://operator:wordofsecrecy@{CLIENT}:8080/hook\n"
-LOST = f"{HOST['node1']} is lost: no heartbeat arrives from it"
+LOST = f"{HOST['node1']} is unreachable (no heartbeat)"
 # The stop file ends the receiver. Its own limit must not expire during a test, so it is the longest test timeout here.
 RECEIVER_TIMEOUT_S = 900
 # Alerts are sent by a new process at nice 10, which a busy machine delays. hbcored gives it 40 s and then tries again.
@@ -86,21 +86,23 @@ def test_fault_and_recovery_each_alert_once_and_planned_work_does_not(told: tupl
     pair.set_foreign_host(False)
     pair.power_on("node1")
     until(lambda: peer_contact(pair, "node2") == "two-way", 30)
-    assert titles(inbox, "lost") == [[], []]
+    assert titles(inbox, "unreachable") == [[], []]
     assert pair.hbctl("node1", "online", "--wait").code == 0
     pair.wait_served(by="node1")
 
     # Unplanned.
     powered_off_at = pair.power_off("node1")["at"]
     pair.wait_served(by="node2")
-    until(lambda: titles(inbox, "lost") == [[LOST], [LOST]], DELIVERY_TIMEOUT_S)
+    until(lambda: titles(inbox, "unreachable") == [[LOST], [LOST]], DELIVERY_TIMEOUT_S)
     alert = next(entry for entry in read_alerts(inbox) if entry["title"] == LOST)
     print(f"{float(alert['at']) - powered_off_at:.1f} s after the loss of power:\n{alert['title']}\n{alert['text']}")
-    assert f"{VIP} runs on {HOST['node2']}." in alert["text"] and "hbctl status" in alert["text"]
+    assert f"{VIP} is running on {HOST['node2']}." in alert["text"] and "hbctl status" in alert["text"]
 
     pair.power_on("node1")
-    until(lambda: [len(received) for received in titles(inbox, "lost")] == [2, 2], DELIVERY_TIMEOUT_S)
-    assert all(received[0] == LOST and "over after" in received[1] for received in titles(inbox, "lost"))
+    until(lambda: [len(received) for received in titles(inbox, "unreachable")] == [2, 2], DELIVERY_TIMEOUT_S)
+    assert all(
+        received[0] == LOST and received[1].startswith("[RESOLVED]") for received in titles(inbox, "unreachable")
+    )
     assert "wordofsecrecy" not in pair.logs()
 
 

@@ -47,7 +47,7 @@ def test_metrics_and_health_reflect_a_takeover() -> None:
         c.wait_served(by="node2")
         until(lambda: group_status(c, "node2")["state"] == "started")
         check = c.hbctl("node2", "health")
-        assert check.code == 1 and "node1.xiaofei.com is lost" in check.out.partition(" | ")[0], check
+        assert check.code == 1 and "node1.xiaofei.com is unreachable" in check.out.partition(" | ")[0], check
         metrics = c.hbctl("node2", "metrics").out
         assert GROUP_HERE.findall(metrics) == ["1"]
         assert re.search(r'^hbcore_alarm\{about="node1\.xiaofei\.com".*severity="critical".*\} 1\.0$', metrics, re.M), (

@@ -54,7 +54,7 @@ def test_interface_is_used_as_soon_as_it_appears(tmp_path: Path) -> None:
         for node in HOST:
             until(lambda node=node: missing_interfaces(c, node) == {BRIDGE, VETH})  # type: ignore[misc]
             stderr = (c.directory(node, "log") / "hbcored.err").read_text()
-            assert f"device-awaited: there is no network device {BRIDGE}" in stderr
+            assert f"device-awaited: interface {BRIDGE} does not exist" in stderr
         assert hotplug_group(c, "node1")["state"] == "stopped"
 
         add_bridge(c, "node2")
@@ -96,5 +96,5 @@ def test_interface_that_becomes_a_bridge_port_is_reported_and_causes_no_takeover
             )
 
         until(is_reported)
-        assert "eth0 is a port of br7" in c.hbctl("node2", "check").out
+        assert "eth0 is a member port of br7" in c.hbctl("node2", "check").out
         assert not {"claiming", "taken-over"} & set(event_codes(c, "node2"))

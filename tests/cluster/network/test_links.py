@@ -90,7 +90,7 @@ def wait_diagnosis(c: Cluster, node: str, *phrases: str) -> None:
 def unroutable_reason(c: Cluster, node: str) -> str:
     """Return the reason for the unroutable link, or "" until it has been diagnosed."""
     reason = str(links(c, node)[UNROUTABLE_LINK]["reason"])
-    return reason if "no subnet" in reason else ""
+    return reason if "not in a subnet" in reason else ""
 
 
 def test_all_link_types_come_up_and_an_unroutable_link_is_diagnosed(c: Cluster) -> None:
@@ -120,7 +120,7 @@ def test_local_nftables_rule_that_drops_heartbeats_is_identified(c: Cluster) -> 
     chain = "chain input { type filter hook input priority 0; policy accept;\nudp dport 694 drop\n}\n"
     assert c.run("node2", "nft", "-f", "-", stdin=f"table inet fw {{\n{chain}}}\n").code == 0
     wait_diagnosis(c, "node2", "`inet fw input`", "UDP port 694")
-    until(lambda: all("ours do not arrive" in reason for reason in reasons(c, "node1")))
+    until(lambda: all("do not reach it" in reason for reason in reasons(c, "node1")))
     assert c.run("node2", "nft", "delete", "table", "inet", "fw").code == 0
     wait_two_way(c)
 
@@ -141,13 +141,13 @@ def test_legacy_iptables_rule_that_drops_heartbeats_is_identified(c: Cluster) ->
 
 def test_loss_in_the_network_is_not_blamed_on_the_local_firewall(c: Cluster) -> None:
     c.cut_heartbeats()
-    wait_diagnosis(c, "node1", "The firewall here does not drop them")
+    wait_diagnosis(c, "node1", "The local firewall does not drop them")
 
 
 def test_unplugged_cable_is_diagnosed_as_no_carrier(c: Cluster) -> None:
     c.cut_link("node2")
     wait_diagnosis(c, "node2", "eth0 has no carrier")
-    wait_diagnosis(c, "node1", "none arrives")
+    wait_diagnosis(c, "node1", "none are received")
 
 
 def test_key_mismatch_is_diagnosed(c: Cluster) -> None:
@@ -156,7 +156,7 @@ def test_key_mismatch_is_diagnosed(c: Cluster) -> None:
     write_file(keys, KEYS.format("anotherkeyanotherkey"))
     c.kill("node2", "pulse", "HUP")
     until(lambda: peer_contact(c, "node1") == "lost")
-    wait_diagnosis(c, "node1", "signed with a key 2 that differs")
+    wait_diagnosis(c, "node1", "key 2 differs between the nodes")
     write_file(keys, old)
     c.kill("node2", "pulse", "HUP")
     wait_two_way(c)

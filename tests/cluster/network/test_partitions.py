@@ -65,7 +65,7 @@ def test_heartbeat_cut_is_reported_and_causes_no_takeover(
         cut_at = c.cut_heartbeats(source, target)["at"]
         until(lambda: reason in placement_reasons(c, "node2"))
         text = placement_reasons(c, "node2")[reason]
-        assert text.startswith("not taken over: node1.xiaofei.com is")
+        assert text.startswith("no failover: node1.xiaofei.com sends")
         assert reason in alarms(c, "node2")
         until(lambda: [peer_contact(c, node) for node in HOST] == [owner_hears, other_hears])
         assert text in c.hbctl("node2", "status").out
@@ -154,7 +154,7 @@ def test_isolated_peer_does_not_take_over(c: Cluster) -> None:
     with assert_no_split_brain(c):
         cut_at = c.cut_link("node2", silent=True)["at"]
         reason = until(lambda: placement_reasons(c, "node2").get("why-control-lost"))
-        assert "it may itself be cut off" in reason
+        assert "it may itself be isolated" in reason
         time.sleep(2)
         assert "192.168.100.100" not in c.run("node2", "ip", "-o", "addr", "show", "eth0").out
         c.heal()

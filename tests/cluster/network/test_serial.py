@@ -129,7 +129,7 @@ def test_commands_reach_the_peer_over_the_serial_link(c: Cluster) -> None:
 def test_serial_link_recovers_after_the_device_is_unplugged(c: Cluster, cable: NullModem) -> None:
     cable.send_command("unplug")
     until(lambda: links(c, "node1")["line"]["state"] == "down")
-    until(lambda: f"there is no {LINE}" in str(links(c, "node1")["line"]["reason"]))
+    until(lambda: f"{LINE} not found" in str(links(c, "node1")["line"]["reason"]))
     assert [peer_contact(c, node) for node in HOST] == ["two-way"] * 2
     cable.send_command("plug")
     until(lambda: all(links(c, node)["line"]["state"] == "up" for node in HOST))

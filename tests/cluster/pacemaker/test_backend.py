@@ -100,7 +100,7 @@ def test_group_stop_succeeds_and_status_shows_the_reason(c: Cluster) -> None:
     assert c.hbctl("node1", "group", "stop", "website", "--yes", "--wait").code == 0
     group = website(c)
     assert (group["state"], group["wanted"]) == ("stopped", "stopped")
-    assert group["why"][0]["text"] == "website was stopped on request. Start it: hbctl group start website"
+    assert group["why"][0]["text"] == "website was stopped by an operator. Start it: hbctl group start website"
     assert c.hbctl("node1", "group", "start", "website", "--yes", "--wait").code == 0
     assert website_owner(c)
 
@@ -110,7 +110,7 @@ def test_restart_ban_maintenance_and_unmanage_take_effect(c: Cluster) -> None:
     time.sleep(1)  # Pacemaker counts in seconds
     assert c.hbctl("node1", "group", "restart", "website", "--yes", "--wait").code == 0
     assert website_owner(c) == owner and website(c)["since"] > since
-    assert "Name the node" in c.hbctl("node1", "group", "ban", "website", "--yes").err
+    assert "Specify the node" in c.hbctl("node1", "group", "ban", "website", "--yes").err
     assert c.hbctl("node1", "group", "ban", "website", owner, "--yes", "--wait").code == 0
     assert website_owner(c) not in ("", owner)
     assert c.hbctl("node1", "group", "clear", "website", "--yes", "--wait").code == 0
@@ -125,10 +125,10 @@ def test_restart_ban_maintenance_and_unmanage_take_effect(c: Cluster) -> None:
 def test_whatif_predicts_node_loss_and_changes_nothing(c: Cluster) -> None:
     before = website_owner(c)
     forecast = c.hbctl("node1", "whatif", before).out
-    assert f"move  website  {before} -> " in forecast and "A majority remains: 2 votes of the 2" in forecast, forecast
+    assert f"move  website  {before} -> " in forecast and "Quorum is kept: 2 votes, 2 needed" in forecast, forecast
     other = next(node for node in NODES if node not in (before, "node1")) if before != "node1" else "node2"
     forecast = c.hbctl("node1", "whatif", before, other).out
-    assert "No majority remains: 1 vote, and it takes 2" in forecast and "no quorum" in forecast, forecast
+    assert "Quorum is lost: 1 vote, 2 needed" in forecast and "no quorum" in forecast, forecast
     assert (website_owner(c), online_nodes(c)) == (before, set(NODES))
 
 
@@ -143,7 +143,7 @@ def test_unplaceable_group_shows_a_reason_for_each_node(c: Cluster) -> None:
         f"crm_standby -N {owner} -v on",
     ):
         assert c.run("node1", *line.split()).code == 0
-    parts = (f"{in_maintenance} is in maintenance", f"keeps it off {banned} until", f"{owner} is in standby")
+    parts = (f"{in_maintenance} is in maintenance", f"bans it from {banned} until", f"{owner} is in standby")
     until(lambda: (why := website(c)["why"]) and all(part in why[0]["text"] for part in parts), START_TIMEOUT_S, 0.3)
     for line in (
         f"crm_standby -N {owner} -D",
@@ -241,7 +241,7 @@ except ControlError as error:
 
 def test_unprivileged_user_gets_a_permission_message(c: Cluster) -> None:
     result = c.run("node1", sys.executable, "-c", AS_NOBODY)
-    assert result.out.startswith("Only root and members of the group haclient"), result
+    assert result.out.startswith("Permission denied. Access to Pacemaker"), result
 
 
 SHELL_INJECTION = """$(touch /run/odd) `touch /run/odd` '"; touch /run/odd #"""
@@ -289,15 +289,15 @@ def test_fence_powers_off_the_node_and_its_group_starts_elsewhere(c: Cluster) ->
     node = next(node for node in ("node2", "node3") if node != website_owner(c))
     assert c.hbctl("node1", "group", "move", "website", node, "--yes", "--wait").code == 0
     plan = c.hbctl("node1", "fence", node, "--dry-run").out
-    assert f"{node} loses its power at once" in plan and re.search("move +website", plan), plan
+    assert f"{node} will be powered off immediately" in plan and re.search("move +website", plan), plan
     assert c.hbctl("node1", "fence", node, "--yes", "--wait").code == 0
     assert website_owner(c) not in ("", node)
-    assert any(f"{node}: off asked for by node1: success" in line for line in events(c))
+    assert any(f"{node}: off requested by node1: success" in line for line in events(c))
     c.power_on(node)
     until(lambda: online_nodes(c) == set(NODES), START_TIMEOUT_S, 0.5)
     assert c.hbctl("node1", "group", "clear", "website", "--yes", "--wait").code == 0
     result = c.hbctl("node1", "fence", "node1", "--yes")
-    assert result.code and "node1 is this node" in result.err, result
+    assert result.code and "node1 is the local node" in result.err, result
 
 
 def events(c: Cluster) -> list[str]:
@@ -313,7 +313,7 @@ def test_confirm_off_allows_failover_when_the_fence_device_fails(c: Cluster) -> 
     if website_owner(c) != "node2":
         assert c.hbctl("node1", "group", "move", "website", "node2", "--yes", "--wait").code == 0
     result = c.hbctl("node1", "fence", "node2", "--confirm-off")
-    assert result.code and "Nothing waits for node2" in result.err, result
+    assert result.code and "not waiting for node2" in result.err, result
     c.power_off("node2")
     until(
         lambda: any("hbctl fence node2 --confirm-off" in alarm["text"] for alarm in status(c)["alarms"]), interval=0.3

@@ -50,7 +50,7 @@ def groups(c: Cluster) -> dict[str, list[str]]:
 
 
 def test_group_is_added_edited_and_deleted(c: Cluster) -> None:
-    new = "--name", "shop", "--home", "node2", "--starts-after", "website"
+    new = "--name", "shop", "--prefer", "node2", "--starts-after", "website"
     result = c.hbctl("node1", "group", "add", IP, DUMMY, *new, "--yes")
     assert result.code == 0 and "shop starts after website." in result.out and "done in" in result.out, result
     assert groups(c)["shop"] == ["ocf:heartbeat:IPaddr2", DUMMY]
@@ -60,7 +60,7 @@ def test_group_is_added_edited_and_deleted(c: Cluster) -> None:
     other = "ocf:pacemaker:Dummy"  # not httpd, which runs for website: Pacemaker would find it there and stop it
     changes = "--set", IP, "192.168.100.102/24", "--drop", "shop-dummy", "--add", other, "--never-with", "website"
     result = c.hbctl("node1", "group", "edit", "shop", *changes, "--yes")
-    assert result.code == 0 and "shop-dummy is stopped first" in result.out, result
+    assert result.code == 0 and "shop-dummy will be stopped first" in result.out, result
     assert groups(c)["shop"] == ["ocf:heartbeat:IPaddr2", other]
     assert "inet 192.168.100.102/24" in c.run("node2", "ip", "address").out
 
@@ -74,15 +74,15 @@ def test_dry_run_and_invalid_arguments_change_nothing(c: Cluster) -> None:
     before = c.run("node1", "cibadmin", "--query", "--scope", "configuration").out
     assert c.hbctl("node1", "group", "add", IP, DUMMY, "--dry-run").code == 0
     for args, message in (
-        (("192.168.100.100", DUMMY), "192.168.100.100 is the address of website already"),
-        (("192.168.100.100/24", DUMMY), "192.168.100.100 is the address of website already"),
-        ((IP, IP, DUMMY), "is the address of dummy already"),
-        ((IP, f"{DUMMY}::password=****"), "Write -, and hbctl asks for it"),
+        (("192.168.100.100", DUMMY), "192.168.100.100 is already used by website"),
+        (("192.168.100.100/24", DUMMY), "192.168.100.100 is already used by website"),
+        ((IP, IP, DUMMY), "is already used by dummy"),
+        ((IP, f"{DUMMY}::password=****"), "Use - instead, and hbctl will prompt for it"),
         ((IP, "httpdd"), "Did you mean httpd?"),
         ((IP, "ocf:heartbeat:Dumy"), "did you mean ocf:heartbeat:Dummy?"),
         ((IP, f"{DUMMY}::stat=/run/x"), "did you mean state?"),
         ((IP, "--starts-after", "websit3"), "nearest: website"),
-        ((IP, "--weight", "light"), "--weight"),
+        ((IP, "--no-exclusive"), "--no-exclusive"),
     ):
         result = c.hbctl("node1", "group", "add", *args, "--yes")
         assert result.code == 1 and message in result.out + result.err, result
@@ -120,9 +120,9 @@ def test_dropping_a_resource_restarts_only_what_the_review_lists(c: Cluster) -> 
     after = {resource["name"]: resource["since"] for group in status(c)["groups"] for resource in group["resources"]}
     assert "two-ip" not in after and after == {name: since for name, since in before.items() if name != "two-ip"}
     result = c.hbctl("node1", "group", "edit", "two", "--drop", "two-dummy", "--dry-run")
-    assert "two-dummy is stopped first" in result.out and "restart: it starts after what is taken away" in result.out, (
-        result
-    )
+    assert (
+        "two-dummy will be stopped first" in result.out and "restart: it starts after a removed resource" in result.out
+    ), result
     assert c.hbctl("node1", "group", "delete", "two", "--yes").code == 0
 
 
@@ -135,7 +135,7 @@ def test_clone_is_stopped_before_it_is_deleted(c: Cluster) -> None:
         0.3,
     )
     result = c.hbctl("node1", "group", "delete", "many", "--yes")
-    assert result.code == 0 and "many is stopped first" in result.out, result
+    assert result.code == 0 and "many will be stopped first" in result.out, result
     assert 'id="one"' not in crm_mon(c)
 
 
@@ -154,13 +154,13 @@ def test_ineffective_commands_are_refused_with_a_reason(c: Cluster) -> None:
     """ClusterLabs/pacemaker#3210 and pcs#954: the tools reported success although nothing had happened."""
     owner = website_owner(c)
     result = c.hbctl("node1", "group", "move", "website", owner, "--yes")
-    assert result.code == 1 and f"website runs on {owner} already" in result.err, result
+    assert result.code == 1 and f"website is already running on {owner}" in result.err, result
     assert c.hbctl("node1", "group", "unmanage", "website", "--yes", "--wait").code == 0
     result = c.hbctl("node1", "group", "restart", "website", "--yes", "--wait")
-    assert result.code == 1 and "First: hbctl group manage website" in result.err, result
+    assert result.code == 1 and "First run: hbctl group manage website" in result.err, result
     assert c.hbctl("node1", "group", "manage", "website", "--yes", "--wait").code == 0
-    assert "a lost node cannot be switched off" in c.hbctl("node1", "group", "stop", "power", "--dry-run").out
-    assert "Pacemaker starts nothing" in c.hbctl("node1", "group", "delete", "power", "--dry-run").out
+    assert "an unreachable node cannot be fenced" in c.hbctl("node1", "group", "stop", "power", "--dry-run").out
+    assert "Pacemaker starts no resources" in c.hbctl("node1", "group", "delete", "power", "--dry-run").out
 
 
 def test_node_without_a_fence_device_is_reported_as_a_protection_gap(c: Cluster) -> None:
@@ -171,9 +171,9 @@ def test_node_without_a_fence_device_is_reported_as_a_protection_gap(c: Cluster)
         == 0
     )
     gaps = until(lambda: status(c)["protection"]["holes"], START_TIMEOUT_S, 0.3)
-    assert "No fencing device can switch these nodes off: node3" in gaps[0]["text"]
+    assert "No fence device covers node3" in gaps[0]["text"]
     result = c.hbctl("node1", "group", "edit", "power", "--set", "power", f"{agent}::pcmk_host_lst=node1", "--dry-run")
-    assert "Pacemaker knows no parameter pcmk_host_lst" in result.out, result
+    assert "pcmk_host_lst is not a Pacemaker fence device parameter" in result.out, result
     assert c.hbctl("node1", "group", "edit", "power", "--set", "power", agent, "--yes").code == 0
     until(lambda: status(c)["protection"]["holes"] == [], START_TIMEOUT_S, 0.3)
 
@@ -192,7 +192,7 @@ def test_group_that_cannot_be_stopped_is_not_deleted(c: Cluster) -> None:
     """Its resources would keep running, unknown to the cluster."""
     assert c.hbctl("node1", "group", "unmanage", "website", "--yes", "--wait").code == 0
     result = c.hbctl("node1", "group", "delete", "website", "--yes")
-    assert result.code == 1 and "this does not stop: website-ip, website-httpd" in result.err, result
+    assert result.code == 1 and "these did not: website-ip, website-httpd" in result.err, result
     assert c.hbctl("node1", "group", "manage", "website", "--yes", "--wait").code == 0
     assert list(groups(c)) == ["website"]
 
@@ -200,7 +200,7 @@ def test_group_that_cannot_be_stopped_is_not_deleted(c: Cluster) -> None:
 def test_dry_run_warns_that_a_new_group_would_not_start(c: Cluster) -> None:
     assert c.hbctl("node1", "group", "delete", "power", "--yes").code == 0
     result = c.hbctl("node1", "group", "add", IP, DUMMY, "--dry-run")
-    assert "Pacemaker starts nothing, since fencing is switched on" in result.out, result
+    assert "Pacemaker starts no resources because fencing is enabled" in result.out, result
     assert c.hbctl("node1", "group", "add", "stonith:fence_lab", "--name", "power", "--yes").code == 0
 
 

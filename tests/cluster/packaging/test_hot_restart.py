@@ -124,9 +124,9 @@ def test_hot_restart_never_orphans_running_resources(c: Cluster) -> None:
         write_file(haresources, original.replace(VIP, "192.168.100.123"), 0o644)
         (pulse,), after = c.pids("node1", "pulse"), last_event_id(c, "node1")
         result = c.hbctl("node1", "restart")
-        assert result.code == 1 and "they no longer have" in result.err
+        assert result.code == 1 and "the new configuration removes" in result.err
         message = wait_event(c, "node1", "successor-orphans", after)["text"]
-        assert f"no longer have {VIP}, httpd in group {GROUP}" in message and f"hbctl group stop {GROUP}" in message
+        assert f"removes {VIP}, httpd from {GROUP}" in message and f"hbctl group stop {GROUP}" in message
         assert c.pids("node1", "pulse") == [pulse] and group_status(c, "node1")["node"] == preferred
         assert_nothing_lost(c.report(started_at))
         # Follow the instructions in the message to load the second configuration.
@@ -201,7 +201,7 @@ def test_hbctl_restart_reports_the_new_pid_or_the_failure(c: Cluster) -> None:
     try:
         write_file(ha_cf, original + "keepalve 200ms\n")
         result = c.hbctl("node1", "restart")
-        assert result.code == 1 and "hbcored was not replaced" in result.err
+        assert result.code == 1 and "hbcored was not reloaded" in result.err
     finally:
         write_file(ha_cf, original)
 

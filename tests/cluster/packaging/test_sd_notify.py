@@ -54,10 +54,10 @@ def test_notifications_cover_ready_watchdog_reload_new_main_pid_and_stop() -> No
         # The service manager saw its process exit and starts another, which reports the running PID and exits.
         pids = c.pids("node1", "pulse"), c.pids("node1", "daemon")
         second = c.run("node1", *MANAGED)
-        assert second.code == 0 and f"runs already (process {main_pid}," in second.err
+        assert second.code == 0 and f"already running (PID {main_pid}," in second.err
         position = until(lambda: find_message(rf"READY=1\nMAINPID={main_pid}", position))
         unmanaged = c.run("node1", *HBCORED)
-        assert unmanaged.code == 1 and "runs already" in unmanaged.err
+        assert unmanaged.code == 1 and "already running" in unmanaged.err
         assert (c.pids("node1", "pulse"), c.pids("node1", "daemon")) == pids
 
         c.kill("node1", "pulse", "TERM")

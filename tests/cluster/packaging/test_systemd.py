@@ -51,7 +51,7 @@ def two(tmp_path: Path) -> Iterator[UmlCluster]:
         config.mkdir(parents=True)
         (config / "ha.cf").write_text(HA_CF)
         (config / "haresources").write_text(f"one {VIP}/24/vec0 systemd:web\n")
-        (config / "hbcore.yaml").write_text(f"schema: 1\nprofile: vm\ngroups:\n  {VIP}: {{weight: light}}\n")
+        (config / "hbcore.yaml").write_text(f"schema: 1\nprofile: vm\ngroups:\n  {VIP}: {{exclusive: false}}\n")
         shutil.copy(TUTORIAL / "authkeys", config)
         (config / "authkeys").chmod(0o600)
     with UmlCluster(("one", "two"), tmp_path, VIP, systemd=True) as machines:

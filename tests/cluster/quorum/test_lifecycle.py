@@ -105,7 +105,7 @@ def test_database_dropped_from_a_group_runs_only_in_its_new_group(topology: Topo
         start(c)
         hbctl(c, "node1", "group", "edit", VIP, "--drop", "db")
         hbctl(c, "node1", "group", "move", VIP, "node2", "--wait")
-        hbctl(c, "node1", "group", "add", "192.168.100.101/24", "db", "--home", "node2")
+        hbctl(c, "node1", "group", "add", "192.168.100.101/24", "db", "--prefer", "node2")
         hbctl(c, "node1", "group", "clear", VIP)  # the first group returns to node1, without the database
         c.wait_served(by="node1", page=False)
         until(lambda: c.sole_writer() == "node2")
@@ -121,7 +121,7 @@ def test_database_moved_by_hand_to_a_non_exclusive_group_is_refused_until_it_sto
             config = c.directory(node, "config")
             write_file(config / "haresources", f"node1 {VIP}/24 proxy\nnode2 192.168.100.101/24 db\n")
             with (config / "hbcore.yaml").open("a") as file:
-                file.write("groups:\n  192.168.100.101: {weight: light}\n")
+                file.write("groups:\n  192.168.100.101: {exclusive: false}\n")
         for node in c.nodes:
             assert c.hbctl(node, "restart").code == 1
             assert "successor-exclusive" in event_codes(c, node)
@@ -249,7 +249,7 @@ def test_waiting_group_made_non_exclusive_does_not_take_the_running_database() -
         assert c.starts() == ["node1"]
         for node in c.nodes:
             with (c.directory(node, "config") / "hbcore.yaml").open("a") as file:
-                file.write(f"groups:\n  {SECOND_VIP}: {{weight: light}}\n")
+                file.write(f"groups:\n  {SECOND_VIP}: {{exclusive: false}}\n")
         for node in c.nodes:
             c.hbctl(node, "restart")
         time.sleep(10)
@@ -265,7 +265,7 @@ def test_node_that_missed_a_move_to_a_non_exclusive_group_catches_up() -> None:
         hbctl(c, "node1", "group", "stop", VIP, "--wait")
         hbctl(c, "node1", "group", "edit", VIP, "--drop", "proxy")
         hbctl(c, "node1", "group", "start", VIP, "--wait")
-        hbctl(c, "node1", "group", "add", f"{SECOND_VIP}/24", "proxy", "--home", "node1", "--weight", "light")
+        hbctl(c, "node1", "group", "add", f"{SECOND_VIP}/24", "proxy", "--prefer", "node1", "--no-exclusive")
         c.wait_serving("node1")
         c.start()
         time.sleep(LONGEST_TAKEOVER_S)

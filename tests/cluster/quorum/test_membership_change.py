@@ -104,7 +104,7 @@ def test_node_add_is_rolled_back_when_the_peer_dies_during_it(c: Cluster) -> Non
         adding = pool.submit(c.hbctl, "node1", "node", "add", "node3", "--no-copy", "--yes")
         until(lambda: c.status("node1")["quorum"]["mode"] == "majority", interval=0.01)
         c.power_off("node2")
-        assert "stays as it was" in adding.result().err
+        assert "was rolled back" in adding.result().err
     c.wait_served(by="node1")
     c.power_on("node2")
     wait_members(c, "node1", "node2")

@@ -88,7 +88,7 @@ def status(cluster: UmlCluster, name: str) -> dict[str, object]:
 
 @pytest.mark.slow
 def test_nfs_site_moves_and_a_hung_server_raises_an_alarm_without_failover(tmp_path: Path) -> None:
-    with make_cluster(tmp_path, "www", "weight: light") as cluster:
+    with make_cluster(tmp_path, "www", "exclusive: false") as cluster:
         assert cluster.run("files", START_NFS_SERVER).strip() == "4"
         for name in ("one", "two"):
             cluster.run(name, START_HBCORED)
@@ -106,7 +106,7 @@ def test_nfs_site_moves_and_a_hung_server_raises_an_alarm_without_failover(tmp_p
         time.sleep(HANG_S)
         codes = set(cluster.event_codes("two"))
         started_at = time.monotonic()
-        assert f"{SERVER}:/ does not answer" in str(status(cluster, "two"))
+        assert f"{SERVER}:/ is not responding" in str(status(cluster, "two"))
         print(f"the status took {time.monotonic() - started_at:.1f} s beside a server that hangs")
         cluster.wait_served("two", 5)
         assert not {"resource-failed", "group-stopped"} & codes, "stopping or moving the group would not help"

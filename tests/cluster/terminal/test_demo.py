@@ -25,14 +25,14 @@ from tests.support.wait import async_until
 def test_demo_shows_failover_and_leaves_no_process_after_quit_or_kill(ending: str) -> None:
     with Terminal("--demo", size=(120, 36)) as terminal:
         terminal.until(b"DEMO")
-        terminal.until(b"answers from")
+        terminal.until(b"replies from")
         terminal.until(b"page from")
         if ending == "quit":
             terminal.type("P")
             mark = len(terminal.out)
             terminal.until(b"Power on node1", after=mark)
             terminal.until(b"about to take it over", after=mark)
-            terminal.until(b"answers from", after=terminal.out.rindex(b"Power on node1"))
+            terminal.until(b"replies from", after=terminal.out.rindex(b"Power on node1"))
             terminal.type("P")
             terminal.until(b"Power off node1", after=mark)
         descendants = descendant_pids(terminal.process.pid)
@@ -64,7 +64,7 @@ def test_key_labels_follow_the_lab_state() -> None:
     demo.lab_state = msgspec.structs.replace(demo.lab_state, beats_cut=[{"from": "node1", "to": "node2"}])
     assert demo.key_labels()["demo.oneway"] == "Cut node2>node1"
     demo.lab_state = msgspec.structs.replace(demo.lab_state, beats_cut=[{"from": "node2", "to": "node1"}], ping=False)
-    assert demo.key_labels()["demo.oneway"] == "Mend beats" and demo.key_labels()["demo.ping"] == "Ping node on"
+    assert demo.key_labels()["demo.oneway"] == "Restore" and demo.key_labels()["demo.ping"] == "Ping node on"
     demo.lab_state = lab(node1=FROZEN, node2=OFF)
     assert demo.key_labels()["demo.power"] == "Power on node2" and demo.key_labels()["demo.freeze"] == "Thaw node1"
 
@@ -87,14 +87,14 @@ def test_demo_bar_fits_the_width_and_shows_outages(width: int) -> None:
     assert all(len(line) <= width for line in lines), lines
     assert "node1" in lines[0] and "666 ms" in lines[0] and "495/s" in lines[0]
     demo.client_stats = msgspec.structs.replace(demo.client_stats, silent_ms=312.0, node=None)
-    assert "NO ANSWER for 312 ms" in "".join(text for text, _ in demo.render_bar(width)[0])
+    assert "NO REPLY for 312 ms" in "".join(text for text, _ in demo.render_bar(width)[0])
 
 
 async def test_lab_startup_error_is_shown_without_control_characters() -> None:
     demo = Demo(command=(sys.executable, "-c", "import sys; print('no room \x1b[2J', file=sys.stderr); sys.exit(1)"))
     await demo.start()
-    await async_until(lambda: demo.notice is not None and "ended" in demo.notice[0])
-    assert demo.notice is not None and demo.notice[0] == "The lab ended: no room [2J."
+    await async_until(lambda: demo.notice is not None and "exited" in demo.notice[0])
+    assert demo.notice is not None and demo.notice[0] == "The lab exited: no room [2J."
     await demo.close()
 
 

@@ -92,7 +92,7 @@ def wait_for_review(tmux: Tmux, text: str) -> None:
     """
 
     def reviewed(screen: str) -> bool:
-        if " r retry " in screen and "did not answer" in screen:
+        if " r retry " in screen and ("timed out" in screen or "did not respond" in screen):
             tmux.press("r")
             tmux.hides(" r retry ")
         return text in screen
@@ -104,7 +104,7 @@ def apply(tmux: Tmux) -> None:
     """Confirm the review, wait for its outcome, and return to the dashboard."""
     wait_for_review(tmux, " y apply ")
     tmux.press("y")
-    tmux.shows("run by the new files", " Esc close ", seconds=WAIT_S)
+    tmux.shows("applied on all nodes", " Esc close ", seconds=WAIT_S)
     tmux.press_until("Escape", lambda screen: "2 Groups" in screen and DIALOG_CORNER not in screen, WAIT_S)
 
 
@@ -146,10 +146,10 @@ def test_group_is_added_edited_and_deleted(count: int) -> None:
         verify(nodes, shipped, [ADDED])
 
         # Edit, keeping the group's identity: add a second address.
-        open_last_group(tmux, "e", " e Edit ", f"Change {ADDED}")
+        open_last_group(tmux, "e", " e Edit ", f"Edit {ADDED}")
         tmux.press("End", "C-u", ADDED)  # a repeated "e" may have reached the field
         tmux.shows(" F7 add ", " F2 review ")
-        press_until(tmux, ("F7",), "One more resource")
+        press_until(tmux, ("F7",), "Add a resource")
         tmux.press("Enter")
         tmux.shows("2 address", seconds=WAIT_S)
         fill_in(tmux, EXTRA)
@@ -158,7 +158,7 @@ def test_group_is_added_edited_and_deleted(count: int) -> None:
         verify(nodes, shipped, [ADDED, EXTRA])
 
         # Edit the first address, which also names the group.
-        open_last_group(tmux, "e", " e Edit ", f"Change {ADDED}")
+        open_last_group(tmux, "e", " e Edit ", f"Edit {ADDED}")
         fill_in(tmux, CHANGED)
         tmux.press("Enter")
         apply(tmux)

@@ -28,11 +28,11 @@ def test_full_disk_is_named_in_the_alarm_and_cleanup_restarts_the_database(
     with running_site("c", tmp_path) as (c, _), Tmux([c.socket(node) for node in HOST], WIDE) as tmux:
         tmux.shows("live", "mysql")
         c.run("node1", "sh", "-c", f"cat /dev/zero > {MOUNT_POINT}/backup; pkill -KILL mariadbd")
-        tmux.shows(*(f"start on {node}: no room is left on {MOUNT_POINT}" for node in HOST), seconds=90)
+        tmux.shows(*(f"start on {node}: no space left on {MOUNT_POINT}" for node in HOST), seconds=90)
         tmux.key_count, started_at = 0, time.monotonic()
         result = c.run("node1", "sh", "-c", "mount /etc/ha.d/disk /mnt && rm /mnt/backup; umount /mnt")
         assert result.code == 0, result
-        assert f"start    {VIP}" in tmux.open_plan("2", "c", f"Forget failures of {VIP}")
+        assert f"start    {VIP}" in tmux.open_plan("2", "c", f"Clean up {VIP}")
         tmux.confirm(60)
         until(lambda: bool(site_owner(c)), DATABASE_TIMEOUT_S)
         tmux.shows("OK")

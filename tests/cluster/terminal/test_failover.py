@@ -78,7 +78,7 @@ def test_tui_switches_over_and_shows_data_age_while_the_daemon_is_stopped() -> N
         assert_switchover(c, tmux, "node1", ("1", "s", "Online node1"), "node1")
         assert_switchover(c, tmux, "node2", ("1", "t", "Takeover by node2"), "node1 > node2")
         tmux.shows("⇄ node1")
-        assert_switchover(c, tmux, "node1", ("2", "H", f"Send {GROUP} home"), "node2 > node1")
+        assert_switchover(c, tmux, "node1", ("2", "H", f"Fail back {GROUP}"), "node2 > node1")
         tmux.hides("⇄ node1")
         since = time.monotonic()
         node, samples = suspend_daemon(c, tmux, 1.8)  # after 3 s the TUI would switch to the other node

@@ -63,18 +63,18 @@ def test_group_is_added_edited_and_deleted_by_keyboard(c: Cluster, size: tuple[i
     with Tmux([c.socket("node1")], size) as tmux:
         tmux.until(lambda screen: "httpd" in screen and "live" in screen)
         tmux.press(*ADD_GROUP_KEYS)  # in one burst, as over a slow connection
-        tmux.shows("run by the new files")
+        tmux.shows("applied on all nodes")
         until(lambda: _groups(c).get(SECOND_VIP) == [SECOND_VIP], 30)
         tmux.close_dialog()
 
-        open_last_group(tmux, "e", f"Change {SECOND_VIP}")
+        open_last_group(tmux, "e", f"Edit {SECOND_VIP}")
         tmux.press("End", "C-u", *SECOND_VIP)  # repeats of the keys that opened the form may have reached the field
-        tmux.press_until("F7", lambda screen: "One more resource" in screen)
+        tmux.press_until("F7", lambda screen: "Add a resource" in screen)
         tmux.press("Enter", *THIRD_VIP, "F2")
         tmux.shows(f"+{HOST['node2']} {SECOND_VIP} {THIRD_VIP}", "y Apply")
         tmux.press("y")
         until(lambda: _groups(c).get(SECOND_VIP) == [SECOND_VIP, THIRD_VIP], 30)
-        tmux.shows("run by the new files")
+        tmux.shows("applied on all nodes")
         tmux.close_dialog()
 
         open_last_group(tmux, "DC", f"Delete {SECOND_VIP}")
@@ -134,10 +134,10 @@ def test_tutorial_sites_are_created_within_the_keystroke_budget(
                 open_last_group(tmux, "DC", f"Delete {VIP}")
                 tmux.type_name(VIP)
                 tmux.press("Enter")
-                tmux.shows("run by the new files")
+                tmux.shows("applied on all nodes")
                 tmux.close_dialog()
 
                 _type(tmux, ADD_SITE_KEYS, burst=burst)
-                tmux.shows("run by the new files", seconds=90)
+                tmux.shows("applied on all nodes", seconds=90)
                 until(lambda: len(_groups(c).get(VIP, ())) == 4, 90)
                 until(lambda: "<title>0 posts</title>" in _page(c, "index.php"), 20)

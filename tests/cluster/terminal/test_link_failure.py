@@ -26,7 +26,7 @@ def test_link_matrix_shows_the_direction_of_a_one_way_cut() -> None:
         tmux.until(lambda screen: [row.count("✔") for row in matrix_rows(screen).values()] == [1, 1])
         c.cut_heartbeats("node1", "node2")
         tmux.until(lambda screen: [row.count("✔") for row in matrix_rows(screen).values()] == [0, 0])
-        tmux.shows("node2      eth0", "one-way", "node2 says: DOWN")
+        tmux.shows("node2      eth0", "one-way", "node2 reports: DOWN")
         rows = matrix_rows(tmux.screen())
         assert rows["node1"][:2] == ["·", "!"] and rows["node2"][0] == "✖", rows
         c.heal()

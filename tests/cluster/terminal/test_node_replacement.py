@@ -36,7 +36,7 @@ def test_replacement_node_appears_in_the_tui_and_takes_over(capsys: pytest.Captu
 
             tmux.press_until(("1", "g", "Down", "F"), lambda screen: "Confirm that node2 is off" in screen)
             tmux.type_name("node2")
-            tmux.hides("y works in")
+            tmux.hides("y is enabled in")
             tmux.confirm()
             change_membership(c, "node1", "replace", "node2", "node4", "--no-copy")
             copy_config(c, "node1", "node4")

@@ -101,6 +101,6 @@ def test_tutorial_site_is_created_moved_and_cleaned_up_by_keyboard(c: Cluster) -
 
         assert c.run(site_owner(c), "pkill", "-KILL", "maria|mysql").code == 0
         until(lambda: 'fail-count="1"' in crm_mon(c) and site_owner(c), 90, 0.5)
-        open_last_group(tmux, "c", "Forget failures of apache2")
+        open_last_group(tmux, "c", "Clean up apache2")
         tmux.confirm()
         assert "fail-count" not in crm_mon(c) and "<title>" in page(c)

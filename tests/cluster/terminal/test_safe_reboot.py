@@ -16,7 +16,7 @@ from tests.support.tui.tmux import NARROW, Tmux
 
 pytestmark = [pytest.mark.system, pytest.mark.needs("tmux", "timeout", "ip", "nsenter")]
 
-HARMLESS = "without harm"
+HARMLESS = "safely rebooted"
 
 
 def test_standby_reboot_and_online_cause_only_planned_move_outages(capsys: pytest.CaptureFixture[str]) -> None:

@@ -40,19 +40,19 @@ def test_partition_shows_split_brain_banner_in_time_with_recovery_advice() -> No
         reset_cluster(c)
         tmux.shows("live", "OK", "httpd")
         cut_at = partition(c)
-        tmux.until(lambda screen: "██ CUT" in screen or "██ SPLIT-BRAIN" in screen)
+        tmux.until(lambda screen: "██ PARTITION" in screen or "██ SPLIT-BRAIN" in screen)
         elapsed = time.monotonic() - cut_at
         print(f"the band came {elapsed:.2f} s after the cut; the bound is {BOUND_S} s")
         assert elapsed <= BOUND_S * BUSY_FACTOR + 2 * c.stalls.longest_ms(cut_at) / 1000
         tmux.shows(f"SPLIT-BRAIN: {GROUP} runs on node1 AND node2")
-        tmux.press_until("!", lambda screen: "node2 hears" in screen)
-        tmux.shows("██ SPLIT-BRAIN", "LOST", "What you can do", "Mend the network")
+        tmux.press_until("!", lambda screen: "node2 sees" in screen)
+        tmux.shows("██ SPLIT-BRAIN", "LOST", "Recovery options", "Repair the network")
         tmux.press_until("a", lambda screen: "optional" in screen)
         tmux.press("-l", REASON)  # may follow a second "a" if the TUI was slow to show the field
         tmux.press("Enter")
         tmux.shows("acknowledged by root", REASON, "██ SPLIT-BRAIN")
         heal_partition(c)
-        tmux.shows(f"It is over: {GROUP} ran on node1 and node2 for", "The nodes agree again")
+        tmux.shows(f"Resolved: {GROUP} ran on node1 and node2 for", "The conflict is resolved")
         tmux.press_until("Escape", lambda screen: "██" not in screen)
         for node in HOST:
             until(lambda node=node: any(REASON in ack["reason"] for ack in c.status(node)["acknowledged"]), 30)  # type: ignore[misc]
@@ -64,11 +64,11 @@ def test_tui_on_one_node_detects_a_heartbeat_cut_through_the_tunnel() -> None:
         reset_cluster(c)
         tmux.shows("live", "OK", "httpd")
         c.cut_heartbeats()
-        tmux.shows("██ CUT: node1 | node2", "node1 runs")
+        tmux.shows("██ PARTITION: node1 | node2", "node1 runs")
         assert c.hbctl("node1", "ack", "--reason", REASON).code == 0
         assert f": {REASON}" in c.hbctl("node1", "status").out
         once = c.run("node1", sys.executable, "-m", "hbtui", "--once")
-        assert once.code == 2 and "CUT: node1.xiaofei.com | node2.xiaofei.com are alive" in once.out
+        assert once.code == 2 and "PARTITION: node1.xiaofei.com | node2.xiaofei.com are up" in once.out
         assert alarms(c, "node1"), "an acknowledged alarm must remain active"
         c.heal()
         tmux.hides("██")

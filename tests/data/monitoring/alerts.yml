@@ -42,8 +42,8 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: shop, group: web, severity: critical}
             exp_annotations:
-              summary: Two nodes run the group web at once
-              description: Data may be damaged now. Switch off the machine whose newest data you can do without.
+              summary: "Split-brain: group web is running on several nodes"
+              description: Data may be corrupted. Power off the node whose recent changes you can afford to lose.
 
   - name: what a dead node left in its file counts for nothing
     interval: 15s
@@ -59,8 +59,8 @@ tests:
         exp_alerts:
           - exp_labels: {instance: a, severity: warning}
             exp_annotations:
-              summary: a has told nothing new of its cluster for 9m 0s
-              description: "Look there: systemctl status hbtui-metrics.timer. If its clock is wrong, correct that first."
+              summary: a has not updated its cluster metrics for 9m 0s
+              description: "Check the clock on the node, then run systemctl status hbtui-metrics.timer there."
 
   - name: a group is down, another was stopped by an operator, and an alarm brings its sentence
     interval: 15s
@@ -76,15 +76,15 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: shop, group: web, severity: critical}
             exp_annotations:
-              summary: The group web runs on no node
-              description: hbctl status says why, and hbctl output RESOURCE what its script printed.
+              summary: Group web is not running on any node
+              description: Run hbctl status for the cause, and hbctl output RESOURCE for the script output.
       - eval_time: 3m
         alertname: HbtuiAlarm
         exp_alerts:
           - exp_labels: {cluster: shop, code: c, about: 'b "1"', severity: warning}
             exp_annotations:
               summary: Why.
-              description: An alarm of the cluster shop. hbctl status has all that belongs to it.
+              description: Alarm in cluster shop. Run hbctl status for details.
 
   - name: all nodes are gone
     interval: 1m
@@ -98,5 +98,5 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: shop, severity: critical}
             exp_annotations:
-              summary: No node of the cluster shop answers any more
-              description: Its services may all be down. If you have removed or renamed the cluster, this ends after a day.
+              summary: No node of cluster shop is responding
+              description: All its services may be down. If the cluster was removed or renamed, this alert clears after a day.

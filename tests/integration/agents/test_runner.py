@@ -81,14 +81,12 @@ async def test_script_that_kills_itself_is_reported_with_the_signal(place: Runne
         OperationOutcome.UNKNOWN,
     ]
     assert all("143, SIGTERM" in result.detail and "killall" in result.detail for result in results.values())
-    assert results["start"].detail.startswith("starting (") and "printed nothing" in results["stop"].detail
+    assert results["start"].detail.startswith("starting (") and "no output" in results["stop"].detail
 
 
 async def test_silent_status_failure_is_explained(place: RunnerSandbox) -> None:
     result = await place.runner.run(1, place.add_script("httpd", "exit 4", "init.d"), "status", TIMEOUT_NS)
-    assert (
-        result.outcome is OperationOutcome.UNKNOWN and "status printed nothing, and its exit code 4 " in result.detail
-    )
+    assert result.outcome is OperationOutcome.UNKNOWN and "status returned exit code 4 and no output" in result.detail
 
 
 async def test_password_in_script_output_is_redacted(place: RunnerSandbox) -> None:
@@ -117,7 +115,7 @@ async def test_timeout_has_unknown_outcome_and_suggests_a_longer_limit(place: Ru
     result = await place.runner.run(1, slow, "stop", SECOND // 5, group="web")
     assert result.outcome is OperationOutcome.UNKNOWN
     assert "killed after 0.2 s" in result.detail
-    assert "`hbctl group edit web --care httpd:stop=SECONDS`" in result.detail, "database recovery can take minutes"
+    assert "`hbctl group edit web --policy httpd:stop=SECONDS`" in result.detail, "database recovery can take minutes"
 
 
 @pytest.mark.parametrize("operation", ["start", "stop"])
@@ -167,7 +165,7 @@ async def run_address_operation(place: RunnerSandbox, vip: Resource, operation: 
 async def test_absent_address_is_stopped_and_can_be_stopped_again(place: RunnerSandbox) -> None:
     vip = Resource("192.0.2.1", "address", "IPaddr", address=Address("192.0.2.1"))
     status: OperationFinished = await run_address_operation(place, vip, "status")
-    assert (status.outcome, status.detail) == (OperationOutcome.STOPPED, "192.0.2.1 is not on this node")
+    assert (status.outcome, status.detail) == (OperationOutcome.STOPPED, "192.0.2.1 is not present")
     assert (await run_address_operation(place, vip, "stop")).outcome is OperationOutcome.OK
 
 
@@ -175,7 +173,7 @@ async def test_address_on_missing_interface_is_not_ready(place: RunnerSandbox) -
     vip = Resource("ip", "address", "IPaddr", address=Address("192.0.2.1", 24, "nosuch7"))
     result = await run_address_operation(place, vip, "start")
     assert result.outcome is OperationOutcome.NOT_READY, "the interface may still appear"
-    assert "no network device nosuch7" in result.detail
+    assert "interface nosuch7 does not exist" in result.detail
 
 
 async def test_unsupported_operation_raises_value_error(place: RunnerSandbox) -> None:

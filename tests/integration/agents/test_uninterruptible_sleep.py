@@ -39,7 +39,7 @@ MAX_OUTAGE_MS = 1000  # for a takeover with the tutorial's configuration
 YAML = f"""schema: 1
 groups:
   {GROUP}:
-    weight: light
+    exclusive: false
     resources:
       httpd: {{stop: 1, monitor: 600}}
 """
@@ -112,7 +112,7 @@ async def test_resource_is_unknown_until_its_hung_stop_exits(
             ]
         ):
             result = await run_operation(3 + number, web, operation, TIMEOUT_NS)
-            assert result.outcome is outcome and f"process {pids[0]} of its last stop hangs" in result.detail
+            assert result.outcome is outcome and f"process {pids[0]} from the previous stop hangs" in result.detail
             assert result.duration_ns < TIMEOUT_NS // 2, "must not wait for the hung process"
         assert calls.read_text() == calls_before, "no script may run alongside the hung one"
         other = replace(web, args=("other",))

@@ -212,13 +212,13 @@ def test_message_gives_the_cause_before_the_service_impact() -> None:
     )
     message = compose_alert(notification, status(NODE1_DOWN, group="failed"))
     assert message.title == "its cable is out"
-    assert message.lines[0].startswith("Since ") and message.lines[1].startswith("web does not run")
+    assert message.lines[0].startswith("Since ") and message.lines[1].startswith("web is not running")
 
 
 def test_queued_messages_are_merged_into_one() -> None:
     messages = [AlertMessage(str(n), f"title {n}", (f"line {n}",), 1000.0, delayed=n == 0) for n in range(3)]
     title, text = delivery.merge_messages(messages, 7, 1120.0)
-    assert title == "title 0 (and 2 more)" and "comes 2 min late" in text and "7 older" in text
+    assert title == "title 0 (and 2 more)" and "delayed by 2 min" in text and "7 older" in text
     assert [line for line in text.splitlines() if line.startswith("title")] == [f"title {n}" for n in range(3)]
 
 
@@ -304,7 +304,7 @@ async def test_failed_delivery_is_retried_after_restart_and_marked_late(
     for server in servers:
         server.close()
     by_hook, by_mail = read_alerts(tmp_path / "letters")
-    assert by_hook["title"] == by_mail["title"] == "alarm-lost" and "late" in by_mail["text"]
+    assert by_hook["title"] == by_mail["title"] == "alarm-lost" and "delayed" in by_mail["text"]
     assert [event.code for event in events].count("alert-sent") == 1
     assert state_file.stat().st_mode & 0o077 == 0
 
@@ -321,9 +321,7 @@ async def test_alert_sent_by_a_peer_is_removed_from_the_queue(tmp_path: Path, hu
     )
     task = asyncio.create_task(alert_dispatcher.run())
     await async_until(lambda: [event.code for event in events] == ["alert-failed"])
-    event = ClusterEvent(
-        id=1, at=1001.0, node="node1", code="alert-sent", text="message sent: x", about="node1 - node2"
-    )
+    event = ClusterEvent(id=1, at=1001.0, node="node1", code="alert-sent", text="alert sent: x", about="node1 - node2")
     alert_dispatcher.record_event(event)
     state_file = tmp_path / "alerts.json"
     await async_until(lambda: not msgspec.json.decode(state_file.read_bytes(), type=AlertState).queue)

@@ -45,7 +45,7 @@ def test_commands_options_and_values_are_completed(ask: Complete) -> None:
     assert ask("hbctl --json maintenance ") == (0, ["on", "off"])
     assert ask("hbctl group move --wa") == (0, ["--wait"])
     assert ask("hbctl group move --wait --wa") == (0, []), "an option is offered only once"
-    assert ask("hbctl group edit g --weight=h") == (0, ["--weight=heavy"])
+    assert ask("hbctl lvs add s --forward=m") == (0, ["--forward=masq"])
     assert ask("hbctl agents --class sy") == (0, ["systemd"])
     assert ask("hbctl standby node1") == (0, [NODE1])
     assert NODE1 in ask("hbctl group move 192.168.100.100 ")[1]
@@ -105,5 +105,5 @@ def test_tab_completes_in_a_real_shell(served: ServerThread, tmp_path: Path, she
         tmux.press("node1")
         # retry, because completion gives up on a slow daemon
         tmux.press_until("Tab", lambda screen: f"hbctl standby {NODE1}" in screen)
-        tmux.press("C-u", "hbctl group edit g --weight=he", "Tab")
-        tmux.shows("edit g --weight=heavy")
+        tmux.press("C-u", "hbctl lvs add s --forward=ma", "Tab")
+        tmux.shows("add s --forward=masq")

@@ -56,7 +56,7 @@ def error_text(result: subprocess.CompletedProcess[str]) -> str:
 def test_unknown_command_suggests_the_closest_or_lists_all() -> None:
     assert "did you mean check?" in error_text(hbctl("chekc"))
     no_match = error_text(hbctl("frob"))
-    assert "did you mean" not in no_match and "there is no frob; there are status, events" in no_match
+    assert "did you mean" not in no_match and "'frob' is not recognized; choose from status, events" in no_match
 
 
 @pytest.mark.parametrize(
@@ -83,7 +83,7 @@ CONFIG_COMMANDS = (["check"], ["explain"], ["doctor", "--config"], ["firewall", 
 def test_missing_directory_suggests_hbctl_init(words: list[str], tmp_path: Path) -> None:
     result = hbctl(*words, str(tmp_path / "none"))
     assert result.returncode == 2
-    assert error_text(result) == f"hbctl: There is no {tmp_path}/none; hbctl init writes a first configuration.\n"
+    assert error_text(result) == f"hbctl: {tmp_path}/none does not exist. Run `hbctl init` to create a configuration.\n"
 
 
 @pytest.fixture
@@ -122,7 +122,8 @@ def test_error_names_the_file_once_and_config_option_accepts_a_file(tmp_path: Pa
     (config_dir / "authkeys").unlink()
     text = error_text(hbctl("firewall", "--config", str(config_dir)))
     assert (
-        text.startswith(f"hbctl: {config_dir}/authkeys: there is no such file") and f"hbctl check {config_dir}" in text
+        text.startswith(f"hbctl: {config_dir}/authkeys: required file not found")
+        and f"hbctl check {config_dir}" in text
     )
     (config_dir / "authkeys").write_text(BASE["authkeys"])
     (config_dir / "authkeys").chmod(0o600)
@@ -184,5 +185,5 @@ def test_fixes_for_config_problems_give_the_command_to_run() -> None:
 
 def test_suggested_etc_hosts_address_is_reachable_by_peers() -> None:
     local = node_facts(resolved=["127.0.1.1"], addresses=["127.0.0.1", "::1", "fe80::1", "fd00::1"])
-    assert fix_text(local, "dr-loopback") == "write in /etc/hosts: fd00::1 node1"
+    assert fix_text(local, "dr-loopback") == "add to /etc/hosts: fd00::1 node1"
     assert "ADDRESS" in fix_text(node_facts(resolved=[], addresses=["::1"]), "dr-unresolved")

@@ -37,8 +37,8 @@ def test_status_shows_cluster_nodes_links_and_groups(served: ServerThread) -> No
         "0.4 ms",
         "eth0:0",
         "httpd",
-        "not protected",
-        "why: ",
+        "protection gaps",
+        "reason: ",
         "s old",
     ):
         assert word in result.stdout
@@ -121,22 +121,22 @@ def test_output_and_agents_commands_print_text_and_json(served: ServerThread) ->
 @pytest.mark.parametrize(
     ("words", "code", "said"),
     [
-        (["standby", "node3"], 1, "no node node3; nearest: node"),
-        (["standby", "node"], 1, f"may be any of {NODE1}, {NODE2}"),
-        (["cleanup", "htpd"], 1, "no resource htpd; nearest: httpd"),
-        (["output", "httpd", "--group", "web"], 1, "no group web; nearest: vip"),
+        (["standby", "node3"], 1, "Unknown node node3; closest match: node"),
+        (["standby", "node"], 1, f"is ambiguous: it matches {NODE1}, {NODE2}"),
+        (["cleanup", "htpd"], 1, "Unknown resource htpd; closest match: httpd"),
+        (["output", "httpd", "--group", "web"], 1, "Unknown group web; closest match: vip"),
         (["output", "httpd", "--operation", "strat"], 2, "did you mean start?"),
-        (["output", "httpd", "--operation", "stop"], 1, "Nothing was started, stopped or asked of httpd"),
+        (["output", "httpd", "--operation", "stop"], 1, "No output is recorded for httpd"),
         (["agents", "--class", "ofc"], 2, "did you mean ocf?"),
         (["agents", "show"], 2, "`agents show AGENT`"),
-        (["agents", "show", "ocf:x:y"], 1, "there is no ocf:x:y"),
-        (["group", "stop", "vipp"], 1, "no group vipp; nearest: vip"),
+        (["agents", "show", "ocf:x:y"], 1, "ocf:x:y is not installed"),
+        (["group", "stop", "vipp"], 1, "Unknown group vipp; closest match: vip"),
         (["fence", "node2"], 1, "--confirm-off"),
-        (["fence", "node", "--confirm-off"], 1, "no node node; nearest"),
-        (["fence", "node2.x", "--confirm-off"], 1, "nearest: node2.xiaofei.com"),
-        (["events", "--since", "yesterdey"], 2, "yesterdey is not a time"),
+        (["fence", "node", "--confirm-off"], 1, "Unknown node node; closest match"),
+        (["fence", "node2.x", "--confirm-off"], 1, "closest match: node2.xiaofei.com"),
+        (["events", "--since", "yesterdey"], 2, "yesterdey is not a valid time"),
         (["standby", "node1", "forein"], 2, "did you mean foreign?"),
-        (["takeover", "node1", "node2"], 2, "node2 names no groups"),
+        (["takeover", "node1", "node2"], 2, "'node2' is not a valid scope"),
         (["stauts"], 2, "did you mean status?"),
         (["group", "mvoe", "vip"], 2, "did you mean move?"),
         (["standby", "--timeout", "0"], 2, "0 is not between"),
@@ -144,10 +144,10 @@ def test_output_and_agents_commands_print_text_and_json(served: ServerThread) ->
         (["events", "--limit", "x"], 2, "x is not between"),
         (["status", "--socket", "x/y", "--host", "z"], 2, "not both"),
         (["status", "--host", "-oProxyCommand=x"], 2, ""),
-        (["status", "--host=-oProxyCommand=x"], 2, "names no machine"),
-        (["check", "/no/where"], 2, "There is no /no/where"),
-        (["check", "/etc/hostname"], 2, "/etc/hostname is not part of a configuration"),
-        (["--host", "node2", "check", "/etc"], 2, "check looks at files on this machine"),
+        (["status", "--host=-oProxyCommand=x"], 2, "is not a valid target"),
+        (["check", "/no/where"], 2, "/no/where does not exist"),
+        (["check", "/etc/hostname"], 2, "/etc/hostname is not a configuration file"),
+        (["--host", "node2", "check", "/etc"], 2, "check works only on the local host"),
         ([], 2, "COMMAND"),
     ],
 )
@@ -196,7 +196,7 @@ def test_missing_daemon_exits_3(runtime: Path) -> None:
     env = {**os.environ, "HBCORE_RUNTIME": str(runtime), "PYTHONPATH": str(ROOT)}
     for words in (["status"], ["watch"], ["standby"], ["stdio"]):
         result = subprocess.run([*HBCTL, *words], env=env, capture_output=True, text=True, timeout=60, check=False)
-        assert result.returncode == 3 and "hbcored does not run" in result.stderr
+        assert result.returncode == 3 and "hbcored is not running" in result.stderr
     result = subprocess.run([*HBCTL, "status", "--json"], env=env, capture_output=True, text=True, check=False)
     assert result.returncode == 3 and json.loads(result.stdout)["error"]["code"] == "no-daemon"
 
@@ -239,7 +239,7 @@ def test_watch_prints_changes_and_reconnects(served: ServerThread, runtime: Path
         served.publish(NODE2)
         _wait_for_line(watch.stdout, f"group vip: started {NODE1} -> started {NODE2}")
         served.run(served.server.close())
-        _wait_for_line(watch.stdout, "Next try in")
+        _wait_for_line(watch.stdout, "Retrying in")
         served.run(served.server.start())
         _wait_for_line(watch.stdout, "connected to")
         watch.send_signal(signal.SIGINT)
@@ -321,7 +321,7 @@ def test_bridge_reports_a_missing_daemon_on_stdout_and_stderr(runtime: Path) -> 
     env = {**os.environ, "HBCORE_RUNTIME": str(runtime), "PYTHONPATH": str(ROOT)}
     result = subprocess.run([*HBCTL, "stdio"], env=env, capture_output=True, text=True, check=False)
     assert result.returncode == 3
-    assert json.loads(result.stdout)["error"]["data"] == "no-daemon" and "hbcored does not run" in result.stderr
+    assert json.loads(result.stdout)["error"]["data"] == "no-daemon" and "hbcored is not running" in result.stderr
 
 
 # -- on a terminal -----------------------------------------------------------------------------------------------------
@@ -368,7 +368,7 @@ def test_terminal_shows_the_plan_and_asks_for_confirmation(
     if happens:
         assert served.cluster.actions[0].generation == 7, "the command must be tied to the displayed plan"
     else:
-        assert "Nothing was done" in output
+        assert "No changes were made" in output
 
 
 @pytest.mark.parametrize("words", [["online", "node2"], ["standby", "--yes"], ["standby", "--json"]])
@@ -388,7 +388,7 @@ def test_color_is_used_on_a_terminal_unless_no_color_is_set(
 def test_pacemaker_command_suggests_the_hbctl_equivalent() -> None:
     result = subprocess.run([*HBCTL, "crm_mon"], capture_output=True, text=True, timeout=60, check=False)
     assert (result.returncode, result.stdout) == (2, "") and result.stderr.count("\n") == 1
-    assert result.stderr.startswith("hbctl: crm_mon is a word of Pacemaker. Here it is: hbctl status ")
+    assert result.stderr.startswith("hbctl: crm_mon belongs to Pacemaker. The equivalent is: hbctl status ")
     assert command_aliases.render_markdown_table() in (ROOT / "docs/reference/hbctl.md").read_text(), (
         "the reference must contain the same table"
     )
@@ -396,9 +396,9 @@ def test_pacemaker_command_suggests_the_hbctl_equivalent() -> None:
 
 def test_report_is_printed_written_to_a_file_or_given_as_json(served: ServerThread, tmp_path: Path) -> None:
     result = served.hbctl("report", "--since", "10m")
-    assert result.returncode == 0 and "All services run" in result.stdout and "NOTHING WENT WRONG" in result.stdout
+    assert result.returncode == 0 and "All services are running" in result.stdout and "NO FAULTS" in result.stdout
     assert json.loads(served.hbctl("report", "--json").stdout)["faults"] == []
     path = tmp_path / "page"
     assert served.hbctl("report", "--output", str(path)).stdout == ""
-    assert "All services run" in path.read_text() and path.stat().st_mode & 0o777 == 0o600
+    assert "All services are running" in path.read_text() and path.stat().st_mode & 0o777 == 0o600
     assert served.hbctl("report", "--since", "yesterdey").returncode == 2

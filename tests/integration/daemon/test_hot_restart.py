@@ -13,7 +13,7 @@ from hbcore.daemon.state_writer import StateWriter
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.ipc.protocol import HandoverRequest
-from hbcore.model.config import SECOND, GroupDef, Weight
+from hbcore.model.config import SECOND, GroupDef
 from hbcore.model.effects import LogEvent, StoredState
 from hbcore.model.heartbeat import NodeReport
 from tests.support.engine.two_nodes import NAMES, two_node_config
@@ -68,14 +68,14 @@ async def test_request_is_refused_if_its_config_lacks_a_running_resource(old: Ol
 @pytest.mark.parametrize(
     ("source", "target", "phase", "code"),
     [
-        (Weight.HEAVY, Weight.LIGHT, ResourcePhase.STARTED, "successor-exclusive"),
-        (Weight.HEAVY, Weight.LIGHT, ResourcePhase.STOPPED, None),
-        (Weight.HEAVY, Weight.HEAVY, ResourcePhase.STARTED, None),
-        (Weight.LIGHT, Weight.LIGHT, ResourcePhase.STARTED, None),
+        (True, False, ResourcePhase.STARTED, "successor-exclusive"),
+        (True, False, ResourcePhase.STOPPED, None),
+        (True, True, ResourcePhase.STARTED, None),
+        (False, False, ResourcePhase.STARTED, None),
     ],
 )
 async def test_running_resource_may_not_move_from_an_exclusive_to_a_non_exclusive_group(
-    old: OldDaemon, source: Weight, target: Weight, phase: ResourcePhase, code: str | None
+    old: OldDaemon, source: bool, target: bool, phase: ResourcePhase, code: str | None
 ) -> None:
     (web,) = two_node_config(source).groups
     group = old.engine.state.groups["web"]

@@ -92,7 +92,7 @@ def test_slow_startup_does_not_declare_the_peer_lost() -> None:
         asyncio.run(run_daemon(daemon_sock, protocol.IpcChannel(pulse_sock), folder))
         assert async_writer.flush_all()
         log_text = Path(folder, "log").read_text()
-        assert "daemon-started" in log_text and "is lost" not in log_text, log_text
+        assert "daemon-started" in log_text and "is unreachable" not in log_text, log_text
 
 
 @in_namespace

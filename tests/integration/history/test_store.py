@@ -199,7 +199,7 @@ def test_history_is_pruned_further_when_the_disk_is_nearly_full(tmp_path: Path) 
 async def test_unreadable_segment_raises_control_error(tmp_path: Path) -> None:
     daemon = Daemon(tmp_path)
     (tmp_path / quota.HISTORY_DIR / "1").mkdir(parents=True)
-    with pytest.raises(ControlError, match="cannot be read"):
+    with pytest.raises(ControlError, match="Cannot read the history"):
         await daemon.chronicle.read(time.time())
 
 

@@ -157,13 +157,13 @@ def test_invalid_config_is_reported_and_the_previous_one_stays_in_use(tmp_path: 
     """By contrast, ldirectord 4.12 silently stopped checking all servers."""
     file = tmp_path / "ldirectord.cf"
     watcher = LvsConfigWatcher(file)
-    assert not watcher.poll(force=True) and "no such file" in watcher.errors[0].text
+    assert not watcher.poll(force=True) and "file not found" in watcher.errors[0].text
     file.write_text(GOOD_FILE)
     assert watcher.poll(force=True) and not watcher.errors
     good = watcher.config
     file.write_text(GOOD_FILE.replace("gate", "gaet"))
     assert not watcher.poll(force=True) and watcher.config is good
-    assert watcher.errors[0].text.startswith(f"{file}:2: gaet is no way to reach a server")
+    assert watcher.errors[0].text.startswith(f"{file}:2: unknown forwarding method gaet")
     file.write_text(GOOD_FILE + "\tscheduler=rr\n")
     assert not watcher.poll()  # the file may still be being written
     assert watcher.poll() and not watcher.poll() and not watcher.errors

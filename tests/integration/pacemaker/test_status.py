@@ -96,31 +96,31 @@ DB = DUMMY.format(id="db", more="")
 WEB = DUMMY.format(id="web", more="")
 REASONS = {
     "a_person_stopped_it": ({"resources": DUMMY.format(id="db", more=meta("target-role", "Stopped"))},
-                            "db was stopped on request. Start it: hbctl group start db"),
+                            "db was stopped by an operator. Start it: hbctl group start db"),
     "a_tool_wrote_it_in_small_letters": ({"resources": DUMMY.format(id="db", more=meta("target-role", "stopped"))},
-                                         "db was stopped on request"),
+                                         "db was stopped by an operator"),
     "a_rule_for_many_keeps_it_off": (
         {"resources": DB, "constraints": '<rsc_location id="x" rsc-pattern="^d" node="a" score="-INFINITY"/>'
-         '<rsc_location id="y" rsc-pattern="b$" node="b" score="-INFINITY"/>'}, "x keeps it off a; y keeps it off b"),
+         '<rsc_location id="y" rsc-pattern="b$" node="b" score="-INFINITY"/>'}, "x bans it from a; y bans it from b"),
     "its_parameters_are_wrong": (
         {"resources": DB, "history": HISTORY.format(id="db", task="start", code=6, why="no device eth9")
          .replace("last_0", "last_failure_0").replace("</lrm_resource>", STOPPED.format(id="db"))},
-        "Its parameters are wrong, so no node can start it: no device eth9"),
-    "nobody_has_a_majority": ({"resources": DB, "quorum": 0}, "no majority of the votes"),
+        "No node can start it because its parameters are invalid: no device eth9"),
+    "nobody_has_a_majority": ({"resources": DB, "quorum": 0}, "partition has no quorum"),
     "all_is_to_be_stopped": ({"resources": DB, "options": '<nvpair id="s" name="stop-all-resources" value="true"/>'},
-                             "stop-all-resources keeps everything stopped"),
+                             "stopped by the cluster option stop-all-resources"),
     "maintenance": ({"resources": DB, "options": '<nvpair id="s" name="maintenance-mode" value="true"/>'},
                     "in maintenance mode"),
     "a_ticket_is_missing": ({"resources": DB, "constraints": '<rsc_ticket id="t" rsc="db" ticket="berlin"/>'},
-                            "a ticket that this cluster does not hold: berlin"),
+                            "a ticket that is not granted to this cluster: berlin"),
     "no_rule_allows_it": ({"resources": DB, "options": '<nvpair id="s" name="symmetric-cluster" value="false"/>'},
-                          "no rule allows it on a; no rule allows it on b"),
+                          "no location constraint allows it on a; no location constraint allows it on b"),
     "it_is_kept_off_every_node": (
         {"resources": DB, "constraints": '<rsc_location id="x" rsc="db" node="a" score="-INFINITY"/>'
-         '<rsc_location id="y" rsc="db" node="b" score="-INFINITY"/>'}, "x keeps it off a; y keeps it off b"),
+         '<rsc_location id="y" rsc="db" node="b" score="-INFINITY"/>'}, "x bans it from a; y bans it from b"),
     "it_needs_another": (
         {"resources": DUMMY.format(id="db", more=meta("target-role", "Stopped")) + WEB,
-         "constraints": '<rsc_order id="o" first="db" then="web"/>'}, "It needs db, which does not run."),
+         "constraints": '<rsc_order id="o" first="db" then="web"/>'}, "Depends on db, which is not running."),
 }  # fmt: skip
 
 
@@ -134,9 +134,9 @@ def test_group_names_the_stopped_member_that_blocks_the_others(tmp_path: Path) -
     group_xml = f'<group id="shop">{DUMMY.format(id="db", more=meta("target-role", "Stopped"))}{WEB}</group>'
     (group,) = make_status(tmp_path, group_xml).groups
     assert group.why[0].text == (
-        "db alone was stopped on request. Start it: crm_resource --resource db --meta --delete-parameter target-role"
+        "db was stopped individually. Start it: crm_resource --resource db --meta --delete-parameter target-role"
     )
-    assert group.resources[1].why[0].text == "It starts after db, which does not run."
+    assert group.resources[1].why[0].text == "Starts after db, which is not running."
 
 
 def test_failure_alarm_includes_the_agents_exit_reason(tmp_path: Path) -> None:

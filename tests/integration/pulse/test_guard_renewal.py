@@ -148,7 +148,7 @@ def test_gate_reinstalled_after_a_late_start_is_reopened() -> None:
                 leases.on_renewal_results(clock.now_ns(), pulse.renew(effect.renewals, TOKEN_NS))
 
     leases.set_leases(
-        clock.now_ns(), (HeldLease("web", 0, "", alone=True, light=True, gated=True, opened_ns=clock.now_ns()),)
+        clock.now_ns(), (HeldLease("web", 0, "", alone=True, removable=True, gated=True, opened_ns=clock.now_ns()),)
     )
     daemon.install_gates([V4, OTHER4])
     renew()

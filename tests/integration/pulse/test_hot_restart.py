@@ -20,7 +20,7 @@ from tests.support.engine.two_nodes import two_node_config
 KEYS = Keyring(1, (AuthKey(1, AuthMethod.SHA256, b"k" * 32),))
 CONFIG, NODE = two_node_config(), "node1"
 CLUSTER = CONFIG.cluster
-GROUP = {"name": "web", "prefer": [NODE, "node2"], "resources": [], "weight": "of another release"}
+GROUP = {"name": "web", "prefer": [NODE, "node2"], "resources": [], "exclusive": "of another release"}
 
 
 @pytest.mark.parametrize("told", [True, False])

@@ -269,10 +269,10 @@ class NodeCodec:
                 self._wire_id,
                 settings.ping_target,
                 alone,
-                settings.light,
+                not settings.exclusive,
                 settings.gated,
                 decode_time(opened),
-                grace_ns=0 if settings.light else settings.lease.grace_ns,
+                grace_ns=settings.lease.grace_ns if settings.exclusive else 0,
             )
             pulse.leases.by_group[group.name] = lease
         leases = () if undetermined else tuple(r.spec for r in pulse.leases.by_group.values())

@@ -107,7 +107,7 @@ class DaemonCodec:
     def _encode_group(self, engine: Engine, group: Group, now: int, base_epoch: int) -> Encoded:
         ownership, lifecycle = group.ownership, group.lifecycle
         isolation_ticks = (
-            GRACE_TICKS if group.is_owner and not group.light and group.phase is not GroupPhase.IDLE else 0
+            GRACE_TICKS if group.is_owner and group.exclusive and group.phase is not GroupPhase.IDLE else 0
         )
         assert (
             not lifecycle.failed

@@ -302,7 +302,7 @@ EXPIRING_AGES = (LEASE_TICKS, LEASE_TICKS + 1, DEAD_TICKS + 1)  # a time older t
 
 def find_unknown_fields() -> set[str]:
     """Return the fields that are missing from `FIELDS`, are listed twice, or no longer exist."""
-    node = ModelNode(ModelSettings("light", "eth1"), 0)
+    node = ModelNode(ModelSettings("non-exclusive", "eth1"), 0)
     node.boot(NOW_NS)
     assert node.pulse is not None and node.engine is not None
     instances = {PulseCore: node.pulse, LeaseTable: node.pulse.leases, EagerEngine: node.engine}

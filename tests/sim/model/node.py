@@ -49,7 +49,6 @@ from hbcore.model.config import (
     Resource,
     ResourcePolicy,
     Timing,
-    Weight,
 )
 from hbcore.model.effects import (
     Effect,
@@ -101,8 +100,8 @@ class ModelSettings:
     """The cluster configuration of a search, with its single group.
 
     Args:
-        kind: "light" (an address), "web" (an address and a non-exclusive service), "heavy" (an address and an exclusive
-            service) or "bare" (an exclusive service without an address).
+        kind: "non-exclusive" (an address), "web" (an address and a non-exclusive service), "exclusive" (an address and
+            an exclusive service) or "bare" (an exclusive service without an address).
         device: The interface of the heartbeat link.
         has_ping_node: Whether a ping node is configured.
         periodic_probes: Whether nodes also probe the address periodically, as in production. Without these probes, an
@@ -121,10 +120,10 @@ class ModelSettings:
     ) -> None:
         vip = Resource(VIP, "address", "IPaddr", (), Address(VIP, 24, "eth0"))
         script = Resource("service", "script", "service", policy=ResourcePolicy(monitor_ns=0))
-        resources = {"light": (vip,), "bare": (script,)}.get(kind, (vip, script))
+        resources = {"non-exclusive": (vip,), "bare": (script,)}.get(kind, (vip, script))
         self.kind, self.link, self.periodic_probes = kind, device, periodic_probes
-        self.light = kind in ("light", "web")
-        self.group = GroupDef("web", NODE_NAMES, resources, Weight.LIGHT if self.light else Weight.HEAVY)
+        self.exclusive = kind not in ("non-exclusive", "web")
+        self.group = GroupDef("web", NODE_NAMES, resources, self.exclusive)
         pings = (PING,) if has_ping_node else ()
         links = (LinkConfig(device, Media.MCAST, device, "225.100.0.1", 694),)
         self.config = ClusterConfig("model", NODE_NAMES, links, pings, (self.group,), TIMING, failback)

@@ -136,7 +136,7 @@ def list_excused_gaps(kind: str, faults: int, *, has_ping_node: bool) -> frozens
     network_gaps = {"H2"} if faults > 2 else set()
     if not has_ping_node:
         network_gaps = {"H3"}
-    return frozenset(network_gaps | (set() if kind in ("light", "web") else {"H1", "H4", "S7"}))
+    return frozenset(network_gaps | (set() if kind in ("non-exclusive", "web") else {"H1", "H4", "S7"}))
 
 
 def build_specs(kinds: str, faults: int, heals: int, **options: bool | int) -> list[SearchSpec]:
@@ -146,16 +146,19 @@ def build_specs(kinds: str, faults: int, heals: int, **options: bool | int) -> l
     ]
 
 
-QUICK_SEARCHES = [*build_specs("light heavy bare", 1, 1), *build_specs("light heavy bare", 2, 0)]
+QUICK_SEARCHES = [
+    *build_specs("non-exclusive exclusive bare", 1, 1),
+    *build_specs("non-exclusive exclusive bare", 2, 0),
+]
 FULL_SEARCHES = [
-    *build_specs("light heavy bare", 2, 2),
-    *build_specs("light heavy bare", 2, 2, first_node=1),
-    *build_specs("light heavy bare", 1, 1, periodic_probes=True),
-    *build_specs("light", 2, 2, failback=False),
+    *build_specs("non-exclusive exclusive bare", 2, 2),
+    *build_specs("non-exclusive exclusive bare", 2, 2, first_node=1),
+    *build_specs("non-exclusive exclusive bare", 1, 1, periodic_probes=True),
+    *build_specs("non-exclusive", 2, 2, failback=False),
     *build_specs("web", 2, 1),
-    *build_specs("light", 2, 1, has_neighbors=False),
-    *build_specs("light", 2, 1, has_ping_node=False),
-    *build_specs("light heavy bare", 3, 0),
+    *build_specs("non-exclusive", 2, 1, has_neighbors=False),
+    *build_specs("non-exclusive", 2, 1, has_ping_node=False),
+    *build_specs("non-exclusive exclusive bare", 3, 0),
 ]
 
 

@@ -55,7 +55,7 @@ def _drop_message(in_flight: tuple[tuple[int, ...], ...], index: int) -> tuple[t
 # -- Non-exclusive groups: a vote expires ------------------------------------------------------------------------------
 
 
-class LightState(NamedTuple):
+class NonExclusiveState(NamedTuple):
     """A state of the model for non-exclusive groups. Times are in ticks.
 
     Attributes:
@@ -81,7 +81,7 @@ class LightState(NamedTuple):
     down: tuple[tuple[int, ...], ...] = ()
 
 
-LIGHT_RULES = {
+NON_EXCLUSIVE_RULES = {
     "promise": "a vote stays until the node was silent for a deadtime, or says that it does not want it",
     "mute": "a voter that restarts gives no vote for a deadtime",
     "since": "a node counts no echo of a heartbeat from before its present claim",
@@ -92,10 +92,10 @@ LIGHT_RULES = {
 }
 
 
-def check_light(omitted: Collection[str] = (), deadtime: int = DEAD_TICKS) -> tuple[int, list[str]]:
-    """Search the model for non-exclusive groups without the `omitted` keys of `LIGHT_RULES`; see `search`."""
+def check_non_exclusive(omitted: Collection[str] = (), deadtime: int = DEAD_TICKS) -> tuple[int, list[str]]:
+    """Search the model for non-exclusive groups without the `omitted` keys of `NON_EXCLUSIVE_RULES`; see `search`."""
 
-    def transitions(s: LightState) -> Iterator[tuple[str, LightState]]:
+    def transitions(s: NonExclusiveState) -> Iterator[tuple[str, NonExclusiveState]]:
         yield (
             "time passes",
             s._replace(
@@ -144,13 +144,13 @@ def check_light(omitted: Collection[str] = (), deadtime: int = DEAD_TICKS) -> tu
                 s._replace(valid_for=max(s.valid_for, valid_for), down=s.down[index + 1 :]),
             )
 
-    return search(LightState(), transitions, lambda s: s.valid_for > 0 and s.vote == ANOTHER)
+    return search(NonExclusiveState(), transitions, lambda s: s.valid_for > 0 and s.vote == ANOTHER)
 
 
 # -- Exclusive groups: a vote ends with a release or a fence -----------------------------------------------------------
 
 
-class HeavyState(NamedTuple):
+class ExclusiveState(NamedTuple):
     """A state of the model for exclusive groups, which has no time.
 
     Attributes:
@@ -183,18 +183,18 @@ class HeavyState(NamedTuple):
     down: tuple[tuple[int, ...], ...] = ()
 
 
-HEAVY_RULES = {
+EXCLUSIVE_RULES = {
     "for ever": "silence does not end a vote",
     "disk": "a vote is on the disk before anybody hears of it",
     "life": "a proof that the machine is off counts only for the life to which the vote was given",
-    **{name: LIGHT_RULES[name] for name in ("since", "look", "stop first")},
+    **{name: NON_EXCLUSIVE_RULES[name] for name in ("since", "look", "stop first")},
 }
 
 
-def check_heavy(omitted: Collection[str] = ()) -> tuple[int, list[str]]:
-    """Search the model for exclusive groups without the `omitted` keys of `HEAVY_RULES`; see `search`."""
+def check_exclusive(omitted: Collection[str] = ()) -> tuple[int, list[str]]:
+    """Search the model for exclusive groups without the `omitted` keys of `EXCLUSIVE_RULES`; see `search`."""
 
-    def transitions(s: HeavyState) -> Iterator[tuple[str, HeavyState]]:
+    def transitions(s: ExclusiveState) -> Iterator[tuple[str, ExclusiveState]]:
         if s.powered:
             yield from node_transitions(s)
         elif s.incarnation < MAX_RESTARTS:
@@ -228,7 +228,7 @@ def check_heavy(omitted: Collection[str] = ()) -> tuple[int, list[str]]:
             runs = int(s.runs or (granted and current and s.wants and s.powered))
             yield "the node hears the voter", s._replace(runs=runs, down=s.down[index + 1 :])
 
-    def node_transitions(s: HeavyState) -> Iterator[tuple[str, HeavyState]]:
+    def node_transitions(s: ExclusiveState) -> Iterator[tuple[str, ExclusiveState]]:
         if s.wants:
             yield "the node gives up", s._replace(wants=0, runs=s.runs if "stop first" in omitted else 0)
         elif "since" in omitted:
@@ -246,4 +246,4 @@ def check_heavy(omitted: Collection[str] = ()) -> tuple[int, list[str]]:
             yield "its daemon restarts", s._replace(incarnation=s.incarnation + 1, wants=wants, current=0, down=())
         yield "the node is switched off", s._replace(powered=0, wants=0, runs=0, current=0, fenced=s.incarnation)
 
-    return search(HeavyState(), transitions, lambda s: bool(s.runs) and s.vote == ANOTHER)
+    return search(ExclusiveState(), transitions, lambda s: bool(s.runs) and s.vote == ANOTHER)

@@ -1,33 +1,33 @@
 # All of ours on the owner is stopped: the kernel shuts the address when the lease is over, the other node takes it, and
 # the owner, when it goes on, finds that its right is gone.
 # Guards: order
-cluster light
+cluster non-exclusive
 links eth0
 10.0 freeze node1 for 5
 ends 20
 ---
-    0.538  node2  node1 and this node hear each other
-    0.538  node1  node2 and this node hear each other
-    0.542  *      node1 serves light0
-    0.563  node1  light0 is started
-   10.000  *      all of ours on node1 is stopped (SIGSTOP)
-   10.200  *      node1 serves light0 no more
-   10.400  node2  node1 is lost: no heartbeat came from it within deadtime
-   10.400  node2  light0: this node is about to take it over
-   10.600  node2  light0: this node takes it over, since node1 is lost
-   10.603  *      node2 serves light0
-   10.624  node2  light0 is started
-   15.000  *      over: all of ours on node1 is stopped (SIGSTOP)
-   15.000  node1  hbcored did not run for 5000 ms (the machine was paused or overloaded) and could not receive heartbeats. The other node is not counted as lost for that. If it happens often, write `profile: vm` into hbcore.yaml
-   15.000  node1  light0: the network did not answer this node in time (it is cut off, or too slow), so its addresses are removed here. If that happens again: `profile: vm` in hbcore.yaml gives it more time
-   15.000  node1  heartbeats from node2 arrive here, but node2 does not receive ours: check the firewall there (`hbctl firewall` prints the rules that it needs) and the network
-   15.000  node1  light0: it ran on both nodes. node2 keeps it, and it is stopped here
-   15.000  node2  heartbeats from node1 arrive here, but node1 does not receive ours: check the firewall there (`hbctl firewall` prints the rules that it needs) and the network
-   15.000  node2  node1 and this node hear each other
-   15.001  node1  node2 and this node hear each other
-   15.023  node1  light0 is stopped (the other node holds it)
-   16.100  node2  light0: handing over to node1 (failback)
-   16.123  node2  light0 is stopped (failback)
-   16.123  *      node2 serves light0 no more
-   16.128  *      node1 serves light0
-   16.149  node1  light0 is started
+    0.538  node2  node1 joined
+    0.538  node1  node2 joined
+    0.542  *      node1 is serving non-exclusive0
+    0.563  node1  non-exclusive0 started
+   10.000  *      hbcored on node1 is frozen (SIGSTOP)
+   10.200  *      node1 stopped serving non-exclusive0
+   10.400  node2  node1 is unreachable (no heartbeat within deadtime)
+   10.400  node2  non-exclusive0: node2 is preparing to take over
+   10.600  node2  non-exclusive0: failing over to node2 because node1 is unreachable
+   10.603  *      node2 is serving non-exclusive0
+   10.624  node2  non-exclusive0 started
+   15.000  *      fault cleared: hbcored on node1 is frozen (SIGSTOP)
+   15.000  node1  hbcored stalled for 5000 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set `profile: vm` in hbcore.yaml
+   15.000  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set `profile: vm` in hbcore.yaml for longer timeouts
+   15.000  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl firewall` prints the required rules)
+   15.000  node1  non-exclusive0: was running on both nodes. Stopping it on node1; node2 keeps it
+   15.000  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl firewall` prints the required rules)
+   15.000  node2  node1 joined
+   15.001  node1  node2 joined
+   15.023  node1  non-exclusive0 stopped (owned by another node)
+   16.100  node2  non-exclusive0: moving to node1 (failback)
+   16.123  node2  non-exclusive0 stopped (failback)
+   16.123  *      node2 stopped serving non-exclusive0
+   16.128  *      node1 is serving non-exclusive0
+   16.149  node1  non-exclusive0 started

@@ -1,16 +1,16 @@
 # Heartbeats of the owner do not arrive any more, its address answers: nothing moves.
-cluster light
+cluster non-exclusive
 links eth0
 10.0 beats node1 eth0 to for 8
 ends 22
 ---
-    0.538  node2  node1 and this node hear each other
-    0.538  node1  node2 and this node hear each other
-    0.542  *      node1 serves light0
-    0.563  node1  light0 is started
-   10.000  *      heartbeats of node1 on eth0 are cut
-   10.400  node2  node1 is lost: no heartbeat came from it within deadtime
-   12.132  node1  heartbeats from node2 arrive here, but node2 does not receive ours: check the firewall there (`hbctl firewall` prints the rules that it needs) and the network
-   18.000  *      over: heartbeats of node1 on eth0 are cut
-   18.000  node2  node1 and this node hear each other
-   18.082  node1  node2 and this node hear each other
+    0.538  node2  node1 joined
+    0.538  node1  node2 joined
+    0.542  *      node1 is serving non-exclusive0
+    0.563  node1  non-exclusive0 started
+   10.000  *      heartbeats from node1 on eth0 are dropped
+   10.400  node2  node1 is unreachable (no heartbeat within deadtime)
+   12.132  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl firewall` prints the required rules)
+   18.000  *      fault cleared: heartbeats from node1 on eth0 are dropped
+   18.000  node2  node1 joined
+   18.082  node1  node2 joined

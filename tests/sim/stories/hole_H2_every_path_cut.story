@@ -1,34 +1,34 @@
 # Hole H2: every direct path is cut while both nodes reach the ping node. Nothing they can see tells the cut from a death.
-cluster light
+cluster non-exclusive
 links eth0
 10.0 all-beats for 5
 10.0 pair eth0 for 5
 ends 25
 ---
-    0.538  node2  node1 and this node hear each other
-    0.538  node1  node2 and this node hear each other
-    0.542  *      node1 serves light0
-    0.563  node1  light0 is started
-   10.000  *      heartbeats are cut on every link
-   10.000  *      the nodes do not reach each other on eth0, though both reach all else there
-   10.400  node2  node1 is lost: no heartbeat came from it within deadtime
-   10.400  node2  light0: this node is about to take it over
-   10.401  node1  node2 is lost: no heartbeat came from it within deadtime
-   10.500  node2  light0: this node takes it over, since node1 is lost
-   10.503  *      two owners of light0 (H2)
-   10.503  *      node2 serves light0
-   10.524  node2  light0 is started
-   15.000  *      over: heartbeats are cut on every link
-   15.000  *      over: the nodes do not reach each other on eth0, though both reach all else there
-   15.000  node2  heartbeats from node1 arrive here, but node1 does not receive ours: check the firewall there (`hbctl firewall` prints the rules that it needs) and the network
-   15.001  node1  node2 and this node hear each other
-   15.001  node1  light0: it ran on both nodes. node2 keeps it, and it is stopped here
-   15.001  *      node1 serves light0 no more
-   15.001  node2  node1 and this node hear each other
-   15.024  node1  light0 is stopped (the other node holds it)
-   16.100  node2  light0: handing over to node1 (failback)
-   16.123  node2  light0 is stopped (failback)
-   16.123  *      node2 serves light0 no more
-   16.128  *      node1 serves light0
-   16.149  node1  light0 is started
-two owners of light0 for 4497 ms: H2
+    0.538  node2  node1 joined
+    0.538  node1  node2 joined
+    0.542  *      node1 is serving non-exclusive0
+    0.563  node1  non-exclusive0 started
+   10.000  *      heartbeats on all links are dropped
+   10.000  *      the nodes cannot reach each other on eth0, but can reach other hosts
+   10.400  node2  node1 is unreachable (no heartbeat within deadtime)
+   10.400  node2  non-exclusive0: node2 is preparing to take over
+   10.401  node1  node2 is unreachable (no heartbeat within deadtime)
+   10.500  node2  non-exclusive0: failing over to node2 because node1 is unreachable
+   10.503  *      split brain: non-exclusive0 is active on both nodes (H2)
+   10.503  *      node2 is serving non-exclusive0
+   10.524  node2  non-exclusive0 started
+   15.000  *      fault cleared: heartbeats on all links are dropped
+   15.000  *      fault cleared: the nodes cannot reach each other on eth0, but can reach other hosts
+   15.000  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl firewall` prints the required rules)
+   15.001  node1  node2 joined
+   15.001  node1  non-exclusive0: was running on both nodes. Stopping it on node1; node2 keeps it
+   15.001  *      node1 stopped serving non-exclusive0
+   15.001  node2  node1 joined
+   15.024  node1  non-exclusive0 stopped (owned by another node)
+   16.100  node2  non-exclusive0: moving to node1 (failback)
+   16.123  node2  non-exclusive0 stopped (failback)
+   16.123  *      node2 stopped serving non-exclusive0
+   16.128  *      node1 is serving non-exclusive0
+   16.149  node1  non-exclusive0 started
+two owners of non-exclusive0 for 4497 ms: H2

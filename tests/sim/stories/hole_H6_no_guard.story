@@ -1,27 +1,27 @@
 # Hole H6: without the kernel's guard a frozen owner goes on answering; the other node is held back by that answer.
 # Guards: guard
-cluster light
+cluster non-exclusive
 links eth0
 without guard
 10.0 freeze node1 for 5
 ends 20
 ---
-    0.250  node1  the kernel cannot block the addresses when hbcored freezes (EOPNOTSUPP), so the other node would then take over later (H6). `modprobe nf_tables` mends that where the kernel has that module; hbcored works without
-    0.250  node2  the kernel cannot block the addresses when hbcored freezes (EOPNOTSUPP), so the other node would then take over later (H6). `modprobe nf_tables` mends that where the kernel has that module; hbcored works without
-    0.538  node2  node1 and this node hear each other
-    0.538  node1  node2 and this node hear each other
-    0.542  *      node1 serves light0
-    0.563  node1  light0 is started
-   10.000  *      all of ours on node1 is stopped (SIGSTOP)
-   10.400  node2  node1 is lost: no heartbeat came from it within deadtime
-   15.000  *      over: all of ours on node1 is stopped (SIGSTOP)
-   15.000  node1  hbcored did not run for 5000 ms (the machine was paused or overloaded) and could not receive heartbeats. The other node is not counted as lost for that. If it happens often, write `profile: vm` into hbcore.yaml
-   15.000  node1  light0: the network did not answer this node in time (it is cut off, or too slow), so its addresses are removed here. If that happens again: `profile: vm` in hbcore.yaml gives it more time
-   15.000  node1  heartbeats from node2 arrive here, but node2 does not receive ours: check the firewall there (`hbctl firewall` prints the rules that it needs) and the network
-   15.000  *      node1 serves light0 no more
-   15.000  node2  heartbeats from node1 arrive here, but node1 does not receive ours: check the firewall there (`hbctl firewall` prints the rules that it needs) and the network
-   15.001  node1  node2 and this node hear each other
-   15.002  node1  light0: the other node neither runs it nor takes it over, so its addresses answer here again
-   15.002  node2  node1 and this node hear each other
-   15.004  node1  light0 is started
-   15.004  *      node1 serves light0
+    0.250  node1  the kernel cannot block the virtual IPs if hbcored hangs (EOPNOTSUPP), so failover would take longer (H6). hbcored continues without the guard; to enable it, try `modprobe nf_tables`
+    0.250  node2  the kernel cannot block the virtual IPs if hbcored hangs (EOPNOTSUPP), so failover would take longer (H6). hbcored continues without the guard; to enable it, try `modprobe nf_tables`
+    0.538  node2  node1 joined
+    0.538  node1  node2 joined
+    0.542  *      node1 is serving non-exclusive0
+    0.563  node1  non-exclusive0 started
+   10.000  *      hbcored on node1 is frozen (SIGSTOP)
+   10.400  node2  node1 is unreachable (no heartbeat within deadtime)
+   15.000  *      fault cleared: hbcored on node1 is frozen (SIGSTOP)
+   15.000  node1  hbcored stalled for 5000 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set `profile: vm` in hbcore.yaml
+   15.000  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set `profile: vm` in hbcore.yaml for longer timeouts
+   15.000  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl firewall` prints the required rules)
+   15.000  *      node1 stopped serving non-exclusive0
+   15.000  node2  node1 sends heartbeats but does not receive them: check the network and its firewall (`hbctl firewall` prints the required rules)
+   15.001  node1  node2 joined
+   15.002  node1  non-exclusive0: virtual IPs restored on node1, because no other node has taken over
+   15.002  node2  node1 joined
+   15.004  node1  non-exclusive0 started
+   15.004  *      node1 is serving non-exclusive0

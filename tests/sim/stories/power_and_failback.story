@@ -1,26 +1,26 @@
 # The owner loses its power; the other node takes over; the owner comes back and gets its group.
-cluster light
+cluster non-exclusive
 links eth0 eth1
 10.0 power node1 for 6
 ends 30
 ---
-    0.538  node2  node1 and this node hear each other
-    0.538  node1  node2 and this node hear each other
-    0.542  *      node1 serves light0
-    0.563  node1  light0 is started
-   10.000  *      node1 loses its power
-   10.000  *      node1 serves light0 no more
-   10.400  node2  node1 is lost: no heartbeat came from it within deadtime
-   10.400  node2  light0: this node is about to take it over
-   10.500  node2  light0: this node takes it over, since node1 is lost
-   10.503  *      node2 serves light0
-   10.524  node2  light0 is started
-   16.000  *      over: node1 loses its power
+    0.538  node2  node1 joined
+    0.538  node1  node2 joined
+    0.542  *      node1 is serving non-exclusive0
+    0.563  node1  non-exclusive0 started
+   10.000  *      node1 loses power
+   10.000  *      node1 stopped serving non-exclusive0
+   10.400  node2  node1 is unreachable (no heartbeat within deadtime)
+   10.400  node2  non-exclusive0: node2 is preparing to take over
+   10.500  node2  non-exclusive0: failing over to node2 because node1 is unreachable
+   10.503  *      node2 is serving non-exclusive0
+   10.524  node2  non-exclusive0 started
+   16.000  *      fault cleared: node1 loses power
    16.450  node2  node1 restarted
-   16.450  node2  node1 and this node hear each other
-   16.488  node1  node2 and this node hear each other
-   17.500  node2  light0: handing over to node1 (failback)
-   17.523  node2  light0 is stopped (failback)
-   17.523  *      node2 serves light0 no more
-   17.528  *      node1 serves light0
-   17.549  node1  light0 is started
+   16.450  node2  node1 joined
+   16.488  node1  node2 joined
+   17.500  node2  non-exclusive0: moving to node1 (failback)
+   17.523  node2  non-exclusive0 stopped (failback)
+   17.523  *      node2 stopped serving non-exclusive0
+   17.528  *      node1 is serving non-exclusive0
+   17.549  node1  non-exclusive0 started

@@ -106,7 +106,7 @@ class FakeBackend:
         return [output] if params.resource == "httpd" and params.operation in (None, "start") else []
 
     async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
-        server = schema.LvsServer(place="10.0.0.1:80", state="up", since=1000.0, said="It answered as it should.")
+        server = schema.LvsServer(place="10.0.0.1:80", state="up", since=1000.0, said="Check passed.")
         return [schema.LvsDirector(node="node1", services=[schema.LvsService(place="10.0.0.100:80", servers=[server])])]
 
     async def get_history(self, params: schema.HistoryParams) -> schema.HistorySegment:
@@ -128,7 +128,9 @@ class FakeBackend:
         return [name for kind, names in by_kind.items() for name in names if params.kind in (None, kind)]
 
     async def describe_agent(self, name: str) -> schema.AgentDetails:
-        problem = None if "Filesystem" in name else schema.Message(code="agent-not-here", text=f"there is no {name}")
+        problem = (
+            None if "Filesystem" in name else schema.Message(code="agent-not-here", text=f"{name} is not installed")
+        )
         device = schema.AgentParameter(
             name="device", required=True, type="string", default=None, short="device", about=""
         )

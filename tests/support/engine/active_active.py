@@ -14,7 +14,6 @@ from hbcore.model.config import (
     GroupDef,
     Resource,
     ResourcePolicy,
-    Weight,
 )
 from tests.support.engine.two_nodes import NAMES, TwoNodeSim, two_node_config
 
@@ -24,14 +23,14 @@ PREFERRED_PLACEMENT = ({"web"}, {"ftp"})
 
 
 def active_active_config(
-    weight: Weight = Weight.LIGHT, *, failback: bool = True, policy: ResourcePolicy = DEFAULT_RESOURCE_POLICY
+    exclusive: bool = False, *, failback: bool = True, policy: ResourcePolicy = DEFAULT_RESOURCE_POLICY
 ) -> ClusterConfig:
     """Return a configuration in which each group has an address, and a script with this resource policy."""
-    base = two_node_config(weight, failback=failback)
+    base = two_node_config(exclusive, failback=failback)
     (web,) = base.groups
     vip = Resource(SECOND_VIP, "address", SECOND_VIP, (), Address(SECOND_VIP, 24, "eth0"))
     web = replace(web, resources=(web.resources[0], replace(web.resources[1], policy=policy)))
-    ftp = GroupDef("ftp", (B, A), (vip, Resource("ftpd", "script", "ftpd", policy=policy)), weight)
+    ftp = GroupDef("ftp", (B, A), (vip, Resource("ftpd", "script", "ftpd", policy=policy)), exclusive)
     return replace(base, groups=(web, ftp))
 
 

@@ -63,7 +63,7 @@ def database_config(
     nodes: int = 3, *, witnesses: int = 0, services: tuple[str, ...] = ("mysqld", "proxy")
 ) -> ClusterConfig:
     """Return a cluster with one exclusive group: an address and these services, without automatic failback."""
-    config = build_cluster(nodes, witnesses=witnesses, heavy=1)
+    config = build_cluster(nodes, witnesses=witnesses, exclusive_groups=1)
     (group,) = config.groups
     resources = (group.resources[0], *(Resource(name, "script", name) for name in services))
     return replace(config, groups=(replace(group, resources=resources, failback=False),))

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from hbcore.model.commands import Command, CommandPlan, CommandVerb
-from hbcore.model.config import GroupDef, Resource, Weight
+from hbcore.model.config import GroupDef, Resource
 from tests.support.engine.two_nodes import NAMES, TwoNodeSim, two_node_config
 
 A, B = NAMES
@@ -20,7 +20,7 @@ def two_groups(preferred: str = B) -> TwoNodeSim:
     `preferred`.
     """
     other = A if preferred == B else B
-    job = GroupDef("job", (preferred, other), (Resource("cron", "script", "cron"),), Weight.HEAVY)
+    job = GroupDef("job", (preferred, other), (Resource("cron", "script", "cron"),), exclusive=True)
     web = two_node_config()
     sim = TwoNodeSim(replace(web, groups=(*web.groups, job)))
     sim.boot(0)

@@ -13,7 +13,7 @@ from hbcore.engine import node_report
 from hbcore.engine.engine import Engine
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.model.config import MS, SECOND, Resource, Weight
+from hbcore.model.config import MS, SECOND, Resource
 from hbcore.model.effects import (
     Effect,
     LogEvent,
@@ -62,7 +62,7 @@ class SingleNode:
     """One engine of a two-node cluster with the group `web`, and its simulated environment.
 
     Args:
-        weight: Whether the group is exclusive.
+        exclusive: Whether the group is exclusive.
         stored: The persistent state at startup.
         index: This node's position in the node list.
         slow: Leave `RunOperation` and `PersistState` effects for the test to complete.
@@ -85,7 +85,7 @@ class SingleNode:
 
     def __init__(
         self,
-        weight: Weight = Weight.LIGHT,
+        exclusive: bool = False,
         stored: StoredState = KNOWN_PEER,
         index: int = 0,
         *,
@@ -96,7 +96,7 @@ class SingleNode:
         extra_resources: tuple[Resource, ...] = (),
         resumed: bool = False,
     ) -> None:
-        self.config = two_node_config(weight, no_address=no_address)
+        self.config = two_node_config(exclusive, no_address=no_address)
         (group,) = self.config.groups
         self.config = replace(self.config, groups=(replace(group, resources=group.resources + extra_resources),))
         self.now = START_NS
@@ -245,14 +245,14 @@ class SingleNode:
 
 
 def owner_node(
-    weight: Weight = Weight.LIGHT,
+    exclusive: bool = False,
     index: int = 0,
     *,
     no_address: bool = False,
     extra_resources: tuple[Resource, ...] = (),
 ) -> SingleNode:
     """Return a node that runs the group at epoch 4, after its peer released it."""
-    node = SingleNode(weight, index=index, no_address=no_address, extra_resources=extra_resources)
+    node = SingleNode(exclusive, index=index, no_address=no_address, extra_resources=extra_resources)
     node.run(200, node.heartbeat(OwnershipState.RELEASED, 4))
     node.run(2000, node.heartbeat(epoch=4))
     assert node.group.is_owner and node.group.phase is GroupPhase.RUNNING and node.group.ownership.epoch == 4
@@ -268,9 +268,9 @@ def stopped_owner() -> SingleNode:
     return node
 
 
-def non_owner_node(weight: Weight = Weight.LIGHT, index: int = 1) -> SingleNode:
+def non_owner_node(exclusive: bool = False, index: int = 1) -> SingleNode:
     """Return a node whose peer runs the group at epoch 4."""
-    node = SingleNode(weight, index=index)
+    node = SingleNode(exclusive, index=index)
     node.run(2000, node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED))
     assert not node.group.is_owner and node.group.phase is GroupPhase.IDLE
     return node

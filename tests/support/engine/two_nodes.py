@@ -22,7 +22,6 @@ from hbcore.model.config import (
     Media,
     Resource,
     Timing,
-    Weight,
 )
 from hbcore.model.effects import LogEvent, StoredState
 from hbcore.model.events import Actor, CommandReceived, Event
@@ -38,12 +37,12 @@ PING = "192.168.100.254"
 
 
 def two_node_config(
-    weight: Weight = Weight.LIGHT, *, pings: tuple[str, ...] = (PING,), failback: bool = True, no_address: bool = False
+    exclusive: bool = False, *, pings: tuple[str, ...] = (PING,), failback: bool = True, no_address: bool = False
 ) -> ClusterConfig:
     """Return the tutorial's cluster: one group, `web`, with an address (unless `no_address`) and httpd."""
     vip = Resource(VIP, "address", VIP, (), Address(VIP, 24, "eth0"))
     web = Resource("httpd", "script", "httpd")
-    group = GroupDef("web", NAMES, (web,) if no_address else (vip, web), weight)
+    group = GroupDef("web", NAMES, (web,) if no_address else (vip, web), exclusive)
     link = LinkConfig("eth0", Media.MCAST, "eth0", "225.100.0.1", 694)
     return ClusterConfig("test", NAMES, (link,), pings, (group,), Timing(), failback)
 

@@ -8,12 +8,12 @@ from hbcore.host import clock
 from hbcore.host.firewall.guard import MS
 from hbcore.ipc.protocol import AddressBinding
 from hbcore.links.udp import run_inline
-from hbcore.model.config import Address, GroupDef, Resource, Weight
+from hbcore.model.config import Address, GroupDef, Resource
 from hbcore.pulse.guard_renewal import GuardRenewer
 from tests.support.net.guard_testbed import OTHER4, V4
 
 TOKEN_NS = 60_000 * MS  # long enough not to expire on a busy machine
-WEB = GroupDef("web", ("a", "b"), (Resource(V4, "address", "IPaddr2", (), Address(V4, 24)),), Weight.LIGHT)
+WEB = GroupDef("web", ("a", "b"), (Resource(V4, "address", "IPaddr2", (), Address(V4, 24)),), exclusive=False)
 
 
 def make_renewer() -> GuardRenewer:

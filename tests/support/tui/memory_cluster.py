@@ -54,7 +54,7 @@ from hbcore.daemon.api.backend import ABILITIES
 NODE1, NODE2 = "node1.xiaofei.com", "node2.xiaofei.com"
 PROTECTION_GAPS = [
     Message(
-        code="H1", text="H1: a paused or isolated peer is presumed dead; heavy groups and groups without an address."
+        code="H1", text="H1: a paused or isolated peer is presumed dead; exclusive groups and those without an address."
     ),
     Message(code="H2", text="H2: every direct path cut while both still reach 192.168.100.254 gives two owners."),
     Message(code="H6", text="H6: no guard yet: with everything of ours frozen or killed, the address keeps answering."),
@@ -81,8 +81,8 @@ def make_group(
         protection=Protection(level="classic", holes=PROTECTION_GAPS[1:3]),
         why=reasons,
         resources=resources,
-        weight="light",
-        weight_why=Message(code="weight-known-light", text="all its resources may run twice for a moment"),
+        exclusive=False,
+        exclusive_reason=Message(code="weight-known-light", text="all its resources may run twice for a moment"),
         epoch=3,
         since=since,
     )

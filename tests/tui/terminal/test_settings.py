@@ -46,10 +46,10 @@ def test_invalid_lines_are_reported_and_valid_ones_apply(path: Path) -> None:
     loaded = settings.load(path)
     assert loaded.theme == "hbtui-light"
     expected = (
-        ":1: there is no glyph; the nearest is glyphs",
-        "nearest is node.standby",
+        ":1: unknown name glyph; did you mean glyphs?",
+        "did you mean node.standby?",
         "auto, unicode, ascii",
-        "needs a",
+        "requires a value",
     )
     assert len(loaded.errors) == 5
     for error, text in zip(loaded.errors, expected, strict=False):
@@ -62,13 +62,13 @@ def test_settings_changed_in_the_tui_persist_across_restarts(path: Path) -> None
         with Tmux([str(socket)], NARROW) as tmux:
             tmux.shows("httpd", "s Standby")
             tmux.press(",")
-            tmux.shows("Settings", "hbtui-dark", "Kept in")
+            tmux.shows("Settings", "hbtui-dark", "Saved in")
             tmux.press("Down")
             tmux.press_until("Enter", lambda screen: "+- Settings" in screen)
             tmux.press("Down")
             tmux.press_until("Enter", lambda screen: "Press the new key for: Standby" in screen)
             tmux.press("t")
-            tmux.shows("t is taken already: Takeover")
+            tmux.shows("t is already bound to Takeover")
             tmux.press_until("Enter", lambda screen: "Press the new key for: Standby" in screen)
             tmux.press("w")
             tmux.shows("|w ")

@@ -32,7 +32,7 @@ def test_ssh_host_list_skips_patterns_and_follows_includes(nowhere: Path) -> Non
 
 def test_welcome_screen_connects_to_a_typed_target(nowhere: Path) -> None:
     with Tmux([], NARROW) as tmux, fake_node() as (socket, _):
-        tmux.shows("No cluster runs on this machine", "hb1", "hbtui hb2", "hbtui --demo", "hbctl init")
+        tmux.shows("No cluster is running on this host", "hb1", "hbtui hb2", "hbtui --demo", "hbctl init")
         tmux.press("Down", "Down")
         tmux.press_until("Enter", lambda screen: "[USER@]HOST" in screen)
         tmux.press(*str(socket), "Enter")
@@ -41,7 +41,7 @@ def test_welcome_screen_connects_to_a_typed_target(nowhere: Path) -> None:
 
 def test_welcome_screen_closes_when_a_local_daemon_appears(nowhere: Path) -> None:
     with Tmux([], NARROW) as tmux:
-        tmux.shows("No cluster runs on this machine")
+        tmux.shows("No cluster is running on this host")
         with fake_node() as (socket, _):
             (nowhere / "hbcore.sock").symlink_to(socket)
             tmux.shows("httpd", "2 Groups", "live")
@@ -53,7 +53,7 @@ def test_welcome_screen_starts_the_demo(nowhere: Path) -> None:
         tmux.shows("try it")
         tmux.press("Down", "Down", "Down")
         tmux.press_until("Enter", lambda screen: "DEMO" in screen)
-        tmux.shows("answers", "httpd", "P off")
+        tmux.shows("replies", "httpd", "P off")
 
 
 async def test_invalid_host_is_reported_and_the_connection_is_kept() -> None:

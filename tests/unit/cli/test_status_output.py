@@ -87,7 +87,7 @@ def test_node_name_resolves_by_exact_match_or_unique_prefix() -> None:
     for given in ("node", "", "nod1", "d"):
         with pytest.raises(ControlError):
             resolve_name("node", given, known)
-    with pytest.raises(ControlError, match=r"nearest: node1\.xiaofei\.com"):
+    with pytest.raises(ControlError, match=r"closest match: node1\.xiaofei\.com"):
         resolve_name("node", "nod1", known)
 
 
@@ -116,11 +116,11 @@ def test_status_output_includes_optional_fields() -> None:
     text = "\n".join(render.format_status(full, PLAIN, 0.31))
     for part in (
         "0.3 s old",
-        "orders under way: 2",
+        "pending commands: 2",
         "192.168.100.254  up  0.2 ms",
         "critical  75 s  vip  the VIP answers elsewhere",
         "vip  pin  node1  by root  until 2026-11-23 00:00:00  why",
-        "keepalive  100 ms  (heartbeat had 1 s)",
+        "keepalive  100 ms  (heartbeat's default: 1 s)",
         "60 min",
         "stopped by an operator",
         "exclusive: httpd may run twice",

@@ -50,7 +50,7 @@ def test_every_heartbeat_directive_is_recognized(word: str) -> None:
     if word in IGNORED or word in REJECTED:
         assert [p.location.line for p in problems if p.location.line] == [1]
         message = next(line for line in format_problems(problems) if line.startswith("ha.cf:1: "))
-        assert any(advice in message for advice in ("write ", "remove ", "has no effect: ")), message
+        assert any(advice in message for advice in (": use ", "keep only one", "remove ", "has no effect: ")), message
 
 
 def test_only_site_and_weight_are_known_beyond_heartbeats_directives() -> None:
@@ -92,21 +92,21 @@ TIMES: dict[str, tuple[int | None, int | str]] = {
     "1500usec": (2, 1_500_000),
     "1.5ms": (2, 1_500_000),
     "10,": (10_000, 10_000 * MS),  # a comma separates values, and there is only one
-    "2s": (None, "write 2 (seconds) or 2000ms"),
-    "2sec": (None, "write 2 (seconds) or 2000ms"),
-    "3m": (None, "write 180 (seconds)"),
-    "3min": (None, "write 180 (seconds)"),
-    "1h": (None, "write 3600 (seconds)"),
-    "1hr": (None, "write 3600 (seconds)"),
-    "2d": (None, "more than a day"),
-    "abc": (None, "not a time"),
-    "-5": (None, "not a time"),
-    "1e3": (None, "not a time"),
-    "5msx": (5, "no unit msx"),  # heartbeat checks only the start of the unit
+    "2s": (None, "use 2 (seconds) or 2000ms"),
+    "2sec": (None, "use 2 (seconds) or 2000ms"),
+    "3m": (None, "use 180 (seconds)"),
+    "3min": (None, "use 180 (seconds)"),
+    "1h": (None, "use 3600 (seconds)"),
+    "1hr": (None, "use 3600 (seconds)"),
+    "2d": (None, "maximum of one day"),
+    "abc": (None, "not a valid duration"),
+    "-5": (None, "not a valid duration"),
+    "1e3": (None, "not a valid duration"),
+    "5msx": (5, "unknown unit msx"),  # heartbeat checks only the start of the unit
     "10 ms": (None, "deadping 10ms"),  # "ms" is parsed as a second, invalid value
     "10 20": (20_000, "one value"),  # heartbeat uses the last value
     "0": (0, "cannot be 0"),
-    "": (0, "has no value"),  # a silent no-op in heartbeat
+    "": (0, "requires a value"),  # a silent no-op in heartbeat
 }
 
 
@@ -130,15 +130,15 @@ KEY = "6b1f0c9a7e2d4f58b3a1c0d9e8f70615"
 @pytest.mark.parametrize(
     "text, line, word",
     [
-        (f"1 sha256 {KEY}\nauth 1\n", 2, "must come before the key it names (line 1)"),
+        (f"1 sha256 {KEY}\nauth 1\n", 2, "must come before its key (line 1)"),
         (f"auth 1\n1 sha256 {KEY} more\n", 2, "would be ignored"),
-        (f"auth 1\n1 sha256 {KEY}\n2 sha1 two words\n", 3, "as one word"),
-        (f"auth 1\n1 sha256 {KEY}\n1 sha1 {KEY}\n", 3, "already stands in line 2"),
-        (f"auth 2\n1 sha256 {KEY}\n", 1, "no key 2"),
+        (f"auth 1\n1 sha256 {KEY}\n2 sha1 two words\n", 3, "must be one word"),
+        (f"auth 1\n1 sha256 {KEY}\n1 sha1 {KEY}\n", 3, "already defined on line 2"),
+        (f"auth 2\n1 sha256 {KEY}\n", 1, "key 2 is not defined"),
         (f"auth 1\n1 crc {KEY}\n", 2, "crc uses no key"),
-        ("auth 1\n1 sha256\n", 2, "needs"),
+        ("auth 1\n1 sha256\n", 2, "requires a key"),
         (f"auth 16\n16 sha256 {KEY}\n", 1, "0 to 15"),
-        (f"1 sha256 {KEY}\n", 0, "no line says which key signs"),
+        (f"1 sha256 {KEY}\n", 0, "no signing key is selected"),
     ],
 )
 def test_e2_invalid_order_or_fields_are_reported_without_the_key(
@@ -163,8 +163,7 @@ def test_e2_authkeys_accessible_to_group_or_others_is_rejected(mode: int, tmp_pa
     result = run_preflight(directory, check_host=False)
     (line,) = [line for line in format_problems(result.problems) if line.startswith("authkeys")]
     assert (
-        line
-        == f"authkeys: error: its mode is {mode:04o}, so others could read the keys: chmod 600 {directory}/authkeys"
+        line == f"authkeys: error: mode {mode:04o} gives other users access to the keys: chmod 600 {directory}/authkeys"
     )
     assert result.config is None and result.keys is None
 
@@ -249,4 +248,4 @@ def test_basic_sanity_check_configuration_gives_the_expected_errors(tmp_path: Pa
     errors = [(p.location.file, p.location.line) for p in result.problems if p.severity is Severity.ERROR]
     assert [(file, line) for file, line in errors if line != 6] == [("ha.cf", 5), ("ha.cf", 7), ("haresources", 1)]
     assert result.keys is not None and [k.id for k in result.keys.keys] == [1, 2, 3]
-    assert any(line.startswith("authkeys:4: warning: key 3 is crc") for line in format_problems(result.problems))
+    assert any(line.startswith("authkeys:4: warning: key 3 uses crc") for line in format_problems(result.problems))

@@ -65,7 +65,7 @@ def test_exceeding_the_node_limit_gives_a_single_error(
     result = run_preflight(write_config(tmp_path / "ha.d", cluster_files(4, yaml, media=media)), check_host=False)
     assert result.config is None
     assert format_problems(p for p in result.problems if p.severity is Severity.ERROR) == [
-        "ha.cf:3: error: node3 makes 4 nodes, but this version runs at most 2: remove the others"
+        "ha.cf:3: error: 4 nodes exceed the maximum of 2: remove node3 and any nodes after it"
     ]
 
 
@@ -85,7 +85,7 @@ def test_nodes_on_one_line_or_separate_lines_are_equivalent(tmp_path: Path, coun
 @pytest.mark.usefixtures("many")
 def test_33_nodes_are_rejected(tmp_path: Path) -> None:
     assert messages(load_config(write_config(tmp_path / "ha.d", cluster_files(33)))) == [
-        "ha.cf:33: error: node33 makes 33 nodes, but this version runs at most 32: remove the others"
+        "ha.cf:33: error: 33 nodes exceed the maximum of 32: remove node33 and any nodes after it"
     ]
 
 
@@ -144,40 +144,39 @@ def test_quorum_guide_examples_are_valid(tmp_path: Path) -> None:
 
 PREFER = "groups:\n  10.0.0.100:\n    prefer: "
 MISTAKES = {
-    "a witness misspelt": (3, "witness: [nod3]\n", "hbcore.yaml:2: error: there is no node nod3 in ha.cf; did you mean "
+    "a witness misspelt": (3, "witness: [nod3]\n", "hbcore.yaml:2: error: node nod3 is not in ha.cf; did you mean "
                            "node3?"),
-    "a witness with its domain": (3, "witness: [node2.example.com]\n", "hbcore.yaml:2: error: there is no node "
-                                  "node2.example.com in ha.cf; did you mean node2?"),
-    "a witness of nowhere": (3, "witness:\n- node3\n- xyz\n", "hbcore.yaml:4: error: there is no node xyz in ha.cf: "
-                             "write one of node1, node2, node3"),
-    "no list": (3, "witness: node3\n", "hbcore.yaml:2: error: witness takes a list of nodes: write `witness: [node3]`"),
-    "no list of two": (5, "witness: node3, node4\n", "hbcore.yaml:2: error: witness takes a list of nodes: write "
+    "a witness with its domain": (3, "witness: [node2.example.com]\n", "hbcore.yaml:2: error: node "
+                                  "node2.example.com is not in ha.cf; did you mean node2?"),
+    "a witness of nowhere": (3, "witness:\n- node3\n- xyz\n", "hbcore.yaml:4: error: node xyz is not in ha.cf: "
+                             "use one of node1, node2, node3"),
+    "no list": (3, "witness: node3\n", "hbcore.yaml:2: error: witness takes a list of nodes: use `witness: [node3]`"),
+    "no list of two": (5, "witness: node3, node4\n", "hbcore.yaml:2: error: witness takes a list of nodes: use "
                        "`witness: [node3, node4]`"),
-    "a list in a list": (3, "witness: [[node3]]\n", "hbcore.yaml:2: error: a list is not the name of a node: write "
-                         "what `uname -n` prints there, at most 64 characters"),
-    "an address": (3, "witness: [10.0.0.3]\n", "hbcore.yaml:2: error: 10.0.0.3 is an address, but a node is named by "
-                   "what `uname -n` prints there: write that"),
-    "a witness twice": (5, "witness: [node3, NODE3]\n", "hbcore.yaml:2: error: node3 stands twice in witness: remove "
+    "a list in a list": (3, "witness: [[node3]]\n", "hbcore.yaml:2: error: a list is not a valid node name: use "
+                         "the output of `uname -n` on that node (at most 64 characters)"),
+    "an address": (3, "witness: [10.0.0.3]\n", "hbcore.yaml:2: error: 10.0.0.3 is an address, not a node name: "
+                   "use the output of `uname -n` on that node"),
+    "a witness twice": (5, "witness: [node3, NODE3]\n", "hbcore.yaml:2: error: node3 appears twice in witness: remove "
                         "one"),
-    "the key misspelt": (3, "witnes: [node3]\n", "hbcore.yaml:2: error: the file has no key witnes; did you mean "
+    "the key misspelt": (3, "witnes: [node3]\n", "hbcore.yaml:2: error: unknown key witnes in the file; did you mean "
                          "witness?"),
-    "only one is left": (3, "witness: [node3, node2]\n", "hbcore.yaml:2: error: two nodes at least must be left to run "
-                         "groups, and here is left: node1. Name fewer witnesses"),
-    "one of two": (2, "witness: [node2]\n", "hbcore.yaml:2: error: two nodes at least must be left to run groups, and "
-                   "here is left: node1. Name fewer witnesses"),
-    "none is left": (3, "witness:\n- node3\n- node2\n- node1\n", "hbcore.yaml:5: error: two nodes at least must be "
-                     "left to run groups, and here is left: none. Name fewer witnesses"),
-    "a group of a witness": (3, "witness: [node1]\n", "haresources:1: error: node1 is a witness and runs no group: "
-                             "begin the line with one of node2, node3"),
-    "prefer misspelt": (3, PREFER + "[nde2]\n", "hbcore.yaml:4: error: there is no node nde2 in ha.cf; did you mean "
+    "only one is left": (3, "witness: [node3, node2]\n", "hbcore.yaml:2: error: too many witnesses: at least two nodes "
+                         "must be able to run groups (remaining: node1)"),
+    "one of two": (2, "witness: [node2]\n", "hbcore.yaml:2: error: too many witnesses: at least two nodes "
+                         "must be able to run groups (remaining: node1)"),
+    "none is left": (3, "witness:\n- node3\n- node2\n- node1\n", "hbcore.yaml:5: error: too many witnesses: at least "
+                     "two nodes must be able to run groups (remaining: none)"),
+    "a group of a witness": (3, "witness: [node1]\n", "haresources:1: error: node1 is a witness and cannot run groups: "
+                             "start the line with one of node2, node3"),
+    "prefer misspelt": (3, PREFER + "[nde2]\n", "hbcore.yaml:4: error: node nde2 is not in ha.cf; did you mean "
                         "node2?"),
     "prefer a witness": (3, "witness: [node3]\n" + PREFER + "[node2, node3]\n", "hbcore.yaml:5: error: node3 is a "
-                         "witness and runs no group: remove it here"),
-    "prefer is no list": (3, PREFER + "node2\n", "hbcore.yaml:4: error: prefer takes a list of nodes: write `prefer: "
+                         "witness and cannot run groups: remove it from this list"),
+    "prefer is no list": (3, PREFER + "node2\n", "hbcore.yaml:4: error: prefer takes a list of nodes: use `prefer: "
                           "[node2]`"),
-    "prefer another home": (3, PREFER + "[node2, node1]\n", "hbcore.yaml:4: warning: node1 comes first in any case, "
-                            "since the group's line in haresources begins with it: write it first here, or leave it "
-                            "out"),
+    "prefer another home": (3, PREFER + "[node2, node1]\n", "hbcore.yaml:4: warning: node1 is the preferred node in "
+                            "haresources and always comes first: list it first, or omit it"),
 }  # fmt: skip
 
 
@@ -195,8 +194,7 @@ def test_serial_link_is_rejected_with_more_than_two_nodes(tmp_path: Path) -> Non
     media = MCAST + "baud 115200\nserial /dev/ttyS0\n"
     assert messages(load_config(write_config(tmp_path / "two", cluster_files(2, media=media)))) == []
     assert messages(load_config(write_config(tmp_path / "three", cluster_files(3, media=media)))) == [
-        "ha.cf:6: error: /dev/ttyS0 joins only two machines, but there are 3 nodes: write mcast or bcast, which "
-        "reach all"
+        "ha.cf:6: error: serial link /dev/ttyS0 connects only two of the 3 nodes: use mcast or bcast instead"
     ]
 
 
@@ -210,7 +208,7 @@ def test_invalid_node_line_causes_no_errors_in_its_groups(tmp_path: Path) -> Non
         ]
 
 
-EVEN_VOTES_NOTE = "nodes need {} for a majority, so they survive no more failures than {} do: "
+EVEN_VOTES_NOTE = "nodes need {} votes for quorum, so they tolerate no more failures than {} nodes: "
 
 
 @pytest.mark.usefixtures("many")
@@ -224,7 +222,7 @@ EVEN_VOTES_NOTE = "nodes need {} for a majority, so they survive no more failure
         (
             4,
             "witness: [node2]\n",
-            "ha.cf:4: note: 4 " + EVEN_VOTES_NOTE.format(3, 3) + "remove the witness node2, or add a node",
+            "ha.cf:4: note: 4 " + EVEN_VOTES_NOTE.format(3, 3) + "remove witness node2, or add a node",
         ),
         (30, "", "ha.cf:30: note: 30 " + EVEN_VOTES_NOTE.format(16, 29) + "add a witness"),
         (32, "", ""),  # no node can be added
@@ -238,7 +236,7 @@ def test_even_number_of_votes_gives_a_note(tmp_path: Path, count: int, yaml: str
 # -- ucast lines -------------------------------------------------------------------------------------------------------
 
 HOSTS = "127.0.0.1 localhost\n10.0.0.1 node1.example.com node1\n10.0.0.2 Node2 # the second\n10.0.0.3 node3\n"
-TOO_FEW_UCAST = "ha.cf:{}: error: {} ucast lines leave out one of the 3 nodes: write one for each node, on each device"
+TOO_FEW_UCAST = "ha.cf:{}: error: {} ucast lines do not cover all 3 nodes: add one per node on each interface"
 
 
 @pytest.mark.usefixtures("many")
@@ -249,12 +247,12 @@ TOO_FEW_UCAST = "ha.cf:{}: error: {} ucast lines leave out one of the 3 nodes: w
         ("eth0 1, eth0 2, eth0 3", "", ""),  # this node's interface has no address yet
         ("eth0 2, eth0 3", "10.0.0.1", ""),  # written for this node
         ("eth1 2, eth2 3", "10.0.0.1", ""),  # a direct cable to each peer
-        ("eth0 2", "10.0.0.1", "ha.cf:4: error: no ucast line names node3: write `ucast eth0 ADDRESS` for each node "
-                               "that is missing"),
-        ("eth0 1, eth0 3", "10.0.0.1", "ha.cf:5: error: no ucast line names node2: write `ucast eth0 ADDRESS` for each "
-                                       "node that is missing"),
+        ("eth0 2", "10.0.0.1", "ha.cf:4: error: no ucast line for node3: add `ucast eth0 ADDRESS` for each "
+                               "missing node"),
+        ("eth0 1, eth0 3", "10.0.0.1", "ha.cf:5: error: no ucast line for node2: add `ucast eth0 ADDRESS` for each "
+                                       "missing node"),
         ("eth0 1, eth0 2, eth0 3, eth1 8, eth1 9", "10.0.0.1", TOO_FEW_UCAST.format(8, 5)),
-        ("eth1 9", "", TOO_FEW_UCAST.format(4, 1).replace("lines leave", "line leaves")),
+        ("eth1 9", "", TOO_FEW_UCAST.format(4, 1).replace("lines do", "line does")),
     ],
 )  # fmt: skip
 def test_each_node_needs_a_ucast_line(tmp_path: Path, targets: str, own: str, error: str) -> None:

@@ -95,7 +95,7 @@ def test_times_may_be_set_in_either_file() -> None:
 
 def test_time_set_in_both_files_is_rejected() -> None:
     assert config_errors("deadtime 2\n", "timing:\n  deadtime: 2\n") == [
-        "hbcore.yaml:3: error: deadtime already stands in ha.cf:4, and only one place can count: remove one of the two"
+        "hbcore.yaml:3: error: deadtime is already set in ha.cf:4: remove one of the two"
     ]
 
 
@@ -214,15 +214,15 @@ def test_guard_defaults_to_auto_and_group_setting_overrides_global() -> None:
 @pytest.mark.parametrize(
     "yaml, line, word",
     [
-        ("groups:\n  10.0.0.2: {guard: required}\n", 3, "only light groups"),
-        ("groups:\n  10.0.0.1:\n    exclusive: true\n    guard: required\n", 5, "only light groups"),
-        ("groups:\n  named: {guard: required}\n", 3, "no address"),
+        ("groups:\n  10.0.0.2: {guard: required}\n", 3, "only non-exclusive groups"),
+        ("groups:\n  10.0.0.1:\n    exclusive: true\n    guard: required\n", 5, "only non-exclusive groups"),
+        ("groups:\n  named: {guard: required}\n", 3, "no virtual IP"),
         ("guard: required\ngroups:\n  10.0.0.1: {exclusive: true}\n", 2, "nothing to guard"),
     ],
 )
 def test_required_guard_is_rejected_where_it_cannot_work(yaml: str, line: int, word: str) -> None:
     (text,) = config_errors("", yaml, MIXED)
-    assert text.startswith(f"hbcore.yaml:{line}: ") and word in text and text.endswith("write `guard: auto`")
+    assert text.startswith(f"hbcore.yaml:{line}: ") and word in text and text.endswith("use `guard: auto`")
 
 
 def test_guard_mode_changes_the_config_and_group_digests() -> None:

@@ -95,7 +95,7 @@ def test_httpd_example_reports_defaults_that_differ_from_heartbeats(tmp_path: Pa
     )
     messages = format_problems(result.problems)
     assert any(
-        line.startswith("ha.cf: note: these are") and "deadtime 500 ms (30 s)" in line and "(legacy)" in line
+        line.startswith("ha.cf: note: using defaults") and "deadtime 500 ms (30 s)" in line and "(legacy)" in line
         for line in messages
     )
     assert any(line.startswith("authkeys:2: warning: key 2 (sha1) has 64 bits") for line in messages)
@@ -135,8 +135,8 @@ EXPECTED_MESSAGES = {
     51: ("note: ", "apiauth has no effect"),
     53: ("note: ", "pingd is built in"),
     69: ("note: ", "compression has no effect"),
-    71: ("", "( in column 24 does not belong to one: write `compression_threshold 2`"),
-    **dict.fromkeys(MARKDOWN_ESCAPED_LINES, ("", "the backslash in column 1 comes from Markdown")),
+    71: ("", "( in column 24: use `compression_threshold 2`"),
+    **dict.fromkeys(MARKDOWN_ESCAPED_LINES, ("", "Markdown escape before # in column 1")),
 }
 
 

@@ -16,8 +16,8 @@ pytestmark = pytest.mark.parametrize(
 BACKEND = "eth9"
 
 
-def start(nodes: int, witnesses: int, *, heavy: int = 0) -> MajoritySim:
-    config = with_ping_node(build_cluster(nodes, witnesses=witnesses, heavy=heavy))
+def start(nodes: int, witnesses: int, *, exclusive_groups: int = 0) -> MajoritySim:
+    config = with_ping_node(build_cluster(nodes, witnesses=witnesses, exclusive_groups=exclusive_groups))
     (group,) = config.groups
     second = Resource("10.8.1.100", "address", "10.8.1.100", (), Address("10.8.1.100", 24, BACKEND))
     sim = MajoritySim(
@@ -47,7 +47,7 @@ def test_non_exclusive_group_moves_at_once_and_returns_with_the_carrier(nodes: i
 
 
 def test_exclusive_group_moves_only_after_the_grace_period(nodes: int, witnesses: int) -> None:
-    sim = start(nodes, witnesses, heavy=1)
+    sim = start(nodes, witnesses, exclusive_groups=1)
     unplug(sim, 1)
     sim.run(3)
     restore_interface(sim.world, sim.node(1), BACKEND)
@@ -71,7 +71,7 @@ def test_group_with_nowhere_to_go_keeps_running(nodes: int, witnesses: int) -> N
 
 def test_switch_reboot_does_not_move_an_exclusive_group(nodes: int, witnesses: int) -> None:
     """The owner's port returns last."""
-    sim = start(nodes, witnesses, heavy=1)
+    sim = start(nodes, witnesses, exclusive_groups=1)
     unplug(sim, *range(1, nodes + 1))
     sim.run(7)
     for number in range(nodes, 0, -1):

@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Resource, ResourcePolicy, Weight
+from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Resource, ResourcePolicy
 from hbcore.model.events import AlarmsChanged
 from hbcore.model.heartbeat import AlarmFlag
 from hbcore.model.timing import PROFILES
@@ -417,9 +417,9 @@ def test_failover_passes_over_a_standby_whose_disk_rejects_writes() -> None:
 def test_outdated_non_exclusive_group_does_not_start_a_second_database(nodes: int, witnesses: int) -> None:
     """While node1 is off, the database is taken out of a non-exclusive group and given an exclusive one."""
     config = with_fence_devices(database_config(nodes, witnesses=witnesses))
-    old = replace(config.groups[0], weight=Weight.LIGHT)
+    old = replace(config.groups[0], exclusive=False)
     config = replace(config, groups=(old,))
-    exclusive = replace(old, name="other", weight=Weight.HEAVY, resources=old.resources[1:2])
+    exclusive = replace(old, name="other", exclusive=True, resources=old.resources[1:2])
     split = replace(config, groups=(replace(old, resources=old.resources[::2]), exclusive))
     sim = MajoritySim(config)
     sim.world.shared_services = {"mysqld": DB}
@@ -441,7 +441,7 @@ def test_outdated_non_exclusive_group_does_not_start_a_second_database(nodes: in
 
 @with_majority
 def test_waiting_group_made_non_exclusive_does_not_start_a_second_database(nodes: int, witnesses: int) -> None:
-    """The edit that a reload refuses is made in two steps. The group whose weight changes has never run."""
+    """The edit that a reload refuses is made in two steps. The group whose exclusivity changes has never run."""
     config = with_fence_devices(database_config(nodes, witnesses=witnesses))
     config = replace(config, groups=(monitored(config.groups[0], 1),))
     remainder, other = without_database(config), other_group(config)
@@ -449,9 +449,9 @@ def test_waiting_group_made_non_exclusive_does_not_start_a_second_database(nodes
     run_exclusively(sim, 2)
     reload(sim, replace(config, groups=(remainder, other)))
     run_exclusively(sim, 2)
-    light = replace(config, groups=(remainder, replace(other, weight=Weight.LIGHT)))
+    relaxed = replace(config, groups=(remainder, replace(other, exclusive=False)))
     for machine in reversed(sim.world.machines):
-        while (code := machine.hot_restart(light)) == "busy":
+        while (code := machine.hot_restart(relaxed)) == "busy":
             run_exclusively(sim, 0.05)
         assert code == "successor-exclusive"
         run_exclusively(sim, 3)
@@ -504,7 +504,7 @@ def test_group_starts_although_the_disk_of_the_preferred_node_hangs() -> None:
 def test_updated_node_does_not_return_to_a_definition_that_has_a_non_exclusive_resource() -> None:
     """node2 loads the edit while node1 runs the group, so node1 must not run the database in it."""
     config = with_fence_devices(database_config(2))
-    split = replace(config, groups=(without_database(config), replace(other_group(config), weight=Weight.LIGHT)))
+    split = replace(config, groups=(without_database(config), replace(other_group(config), exclusive=False)))
     sim = MajoritySim(config)
     command(sim, 1, "group-stop")
     reload(sim, split, 1)
@@ -527,11 +527,11 @@ def test_non_exclusive_group_fails_over_while_one_node_has_not_reloaded() -> Non
 
 
 @every_topology
-@pytest.mark.parametrize("weight", Weight)
-def test_service_is_restarted_after_a_move_between_running_groups(nodes: int, witnesses: int, weight: Weight) -> None:
+@pytest.mark.parametrize("exclusive", [False, True])
+def test_service_is_restarted_after_a_move_between_running_groups(nodes: int, witnesses: int, exclusive: bool) -> None:
     """All nodes have loaded the edit. The failed service is not the one that moved."""
     config = build_cluster(nodes, groups=2, witnesses=witnesses)
-    first, second = (replace(monitored(group, 1), weight=weight) for group in config.groups)
+    first, second = (replace(monitored(group, 1), exclusive=exclusive) for group in config.groups)
     cache = Resource("cache", "script", "cache")
     sim = MajoritySim(replace(config, groups=(replace(first, resources=(*first.resources, cache)), second)))
     reload(sim, replace(config, groups=(first, replace(second, resources=(*second.resources, cache)))))

@@ -504,7 +504,9 @@ def test_node_whose_monitor_failed_once_is_used_again_as_the_last_resort(config:
 @both_policies
 def test_failback_waits_until_the_failure_has_expired(config: ClusterConfig) -> None:
     (group,) = config.groups
-    resources = tuple(replace(resource, policy=ResourcePolicy(forget_ns=15 * SECOND)) for resource in group.resources)
+    resources = tuple(
+        replace(resource, policy=ResourcePolicy(failure_timeout_ns=15 * SECOND)) for resource in group.resources
+    )
     config = replace(config, groups=(replace(group, resources=resources, failback=True),))
     sim = MajoritySim(config, lambda sim: sim.node(1).agents.update({DB: AgentBehavior(failing=frozenset({"start"}))}))
     seconds_until(sim, lambda: nodes_running(sim) == ["node2"])

@@ -16,7 +16,7 @@ from hbcore.engine.groups.group import CONFLICT_EXPIRY_NS
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy import two_node
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
-from hbcore.model.config import MS, SECOND, Weight
+from hbcore.model.config import MS, SECOND
 from hbcore.model.effects import (
     AnnounceAddress,
     LogEvent,
@@ -346,7 +346,7 @@ def test_group_without_a_ping_target_does_not_block_the_update_of_other_groups()
 
 
 def test_grace_period_of_an_exclusive_group_counts_from_the_isolation() -> None:
-    node = owner_node(Weight.HEAVY)
+    node = owner_node(exclusive=True)
     node.run(3000)
     node.ping_answers, start_ns = False, node.now
     while "isolated" not in node.codes:
@@ -376,7 +376,7 @@ def test_isolated_idle_owner_in_one_way_contact_releases_to_a_ready_connected_pe
 
 @pytest.mark.parametrize(("ago_ns", "stops"), [(5 * SECOND - 1, False), (5 * SECOND, True)])
 def test_isolation_of_an_exclusive_group_is_final_after_the_grace_period(ago_ns: int, stops: bool) -> None:
-    node = owner_node(Weight.HEAVY)
+    node = owner_node(exclusive=True)
     state, group = node.engine.state, node.group
     group.isolated_since_ns = node.now - ago_ns
     assert two_node._is_isolation_final(state, group, node.now) is stops
@@ -495,7 +495,7 @@ def test_address_conflict_is_logged_again_for_a_new_host_or_after_ten_quiet_seco
 
 
 def test_running_exclusive_group_stays_if_the_peer_answers_for_its_address() -> None:
-    node = owner_node(Weight.HEAVY)
+    node = owner_node(exclusive=True)
     node.vip_answers = True
     node.run(5000, node.heartbeat(epoch=4))
     assert node.group.phase is GroupPhase.RUNNING and not node.resources_run("stop")

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from hbcore.engine.groups.lifecycle import STOP_RETRIES, GroupPhase
 from hbcore.engine.policy.protection_gaps import find_protection_gaps
 from hbcore.engine.policy.two_node import explain_not_running
-from hbcore.model.config import SECOND, ClusterConfig, Resource, ResourcePolicy, Weight
+from hbcore.model.config import SECOND, ClusterConfig, Resource, ResourcePolicy
 from hbcore.model.events import OperationOutcome
 from tests.support.engine.active_active import (
     A,
@@ -29,7 +29,7 @@ from tests.support.engine.two_nodes import VIP, NodeHandle, TwoNodeSim, two_node
 
 pytestmark = pytest.mark.system
 
-TAKEOVER_S = {Weight.LIGHT: 1.5, Weight.HEAVY: 19}
+TAKEOVER_S = {False: 1.5, True: 19}
 ALL_RESOURCES = {VIP, "httpd", "late"}
 SHORT_TIMEOUTS = ResourcePolicy(start_ns=3 * SECOND, stop_ns=SECOND)  # the default is 60 s each
 STOP_ATTEMPTS = STOP_RETRIES + 1
@@ -163,9 +163,9 @@ def test_e5_hung_stop_blocks_the_group_without_a_handover() -> None:
 # -- E6: the peer dies ------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("weight", list(Weight))
-def test_e6_death_of_an_idle_peer_causes_no_takeover(weight: Weight) -> None:
-    sim = boot_active_active(active_active_config(weight))
+@pytest.mark.parametrize("exclusive", [False, True])
+def test_e6_death_of_an_idle_peer_causes_no_takeover(exclusive: bool) -> None:
+    sim = boot_active_active(active_active_config(exclusive))
     assert not sim.command(1, "takeover", node=A).refused
     wait_placement(sim, {"web", "ftp"}, set())
     sim.run(2)
@@ -174,31 +174,31 @@ def test_e6_death_of_an_idle_peer_causes_no_takeover(weight: Weight) -> None:
     assert not {"claiming", "taken-over"} & set(sim.nodes[0].codes())
 
 
-@pytest.mark.parametrize("weight", list(Weight))
-def test_e6_dead_peers_own_group_is_taken_over(weight: Weight) -> None:
+@pytest.mark.parametrize("exclusive", [False, True])
+def test_e6_dead_peers_own_group_is_taken_over(exclusive: bool) -> None:
     """An exclusive group is too, because a silent host is presumed to be off. This is reported as protection gap H1."""
-    sim = boot_active_active(active_active_config(weight))
+    sim = boot_active_active(active_active_config(exclusive))
     sim.power_off(1)
-    assert wait_placement(sim, {"web", "ftp"}, set(), 20) < TAKEOVER_S[weight]
-    assert ("H1" in gap_codes(sim, 0, "ftp")) is (weight is Weight.HEAVY)
+    assert wait_placement(sim, {"web", "ftp"}, set(), 20) < TAKEOVER_S[exclusive]
+    assert ("H1" in gap_codes(sim, 0, "ftp")) is exclusive
     assert "taken-over" in sim.nodes[0].codes()
 
 
-@pytest.mark.parametrize("weight", list(Weight))
-def test_e6_all_groups_are_taken_over_from_a_dead_peer_that_ran_them_all(weight: Weight) -> None:
-    sim = boot_active_active(active_active_config(weight))
+@pytest.mark.parametrize("exclusive", [False, True])
+def test_e6_all_groups_are_taken_over_from_a_dead_peer_that_ran_them_all(exclusive: bool) -> None:
+    sim = boot_active_active(active_active_config(exclusive))
     assert not sim.command(1, "takeover", node=A).refused
     wait_placement(sim, {"web", "ftp"}, set())
     sim.run(2)
     sim.power_off(0)
-    assert wait_placement(sim, set(), {"web", "ftp"}, 20) < TAKEOVER_S[weight]
+    assert wait_placement(sim, set(), {"web", "ftp"}, 20) < TAKEOVER_S[exclusive]
     assert_no_overlap(sim)
 
 
 @pytest.mark.parametrize("had", ["local", "all"])
 def test_e6_exclusive_takeover_from_a_host_that_answers_waits_for_confirmation(had: str) -> None:
     """The service address is gone, but without fencing it is unknown whether the resources have stopped."""
-    sim = boot_active_active(active_active_config(Weight.HEAVY))
+    sim = boot_active_active(active_active_config(exclusive=True))
     if had == "all":
         sim.command(1, "takeover", node=A)
         wait_placement(sim, {"web", "ftp"}, set())
@@ -228,7 +228,7 @@ def test_e6_non_exclusive_group_is_taken_over_from_a_host_that_answers() -> None
 
 def test_e7_blocked_takeover_is_canceled_when_the_peer_returns() -> None:
     """The original heartbeat kept trying to reset a node that had long since returned."""
-    sim = boot_active_active(active_active_config(Weight.HEAVY))
+    sim = boot_active_active(active_active_config(exclusive=True))
     sim.freeze(0)
     sim.nodes[0].machine.kernel.addresses.clear()
     sim.run(20)
@@ -317,7 +317,7 @@ def test_e14_sigterm_during_a_takeover_stops_everything_and_exits(into_ms: int) 
 
 def test_e14_sigterm_with_a_hung_stop_exits_in_time_and_releases_only_stopped_groups() -> None:
     """The hung resource is left running after eleven attempts, and the peer does not start it."""
-    sim = boot_active_active(active_active_config(Weight.HEAVY, policy=SHORT_TIMEOUTS))
+    sim = boot_active_active(active_active_config(exclusive=True, policy=SHORT_TIMEOUTS))
     sim.nodes[0].hangs = {"stop httpd"}
     sim.command(0, "takeover", node=A)
     wait_placement(sim, {"web", "ftp"}, set())

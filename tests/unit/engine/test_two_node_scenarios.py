@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.model.config import SECOND, Address, GroupDef, Resource, Weight
+from hbcore.model.config import SECOND, Address, GroupDef, Resource
 from hbcore.model.effects import StoredState
 from hbcore.model.events import GuardStatus, WallClockRead
 from hbcore.model.heartbeat import Connectivity
@@ -183,7 +183,7 @@ def test_frozen_owner_vetoes_the_takeover_and_resumes_after_the_thaw() -> None:
 
 @pytest.mark.rule("S7")
 def test_frozen_owner_of_an_exclusive_group_blocks_the_takeover() -> None:
-    sim = boot_both(TwoNodeSim(two_node_config(Weight.HEAVY)))
+    sim = boot_both(TwoNodeSim(two_node_config(exclusive=True)))
     sim.freeze(0)
     sim.nodes[0].running.discard(VIP)  # the service address no longer answers, but the host does
     sim.run(8)
@@ -365,7 +365,7 @@ def test_owner_survives_peer_loss_and_takeover_works_without_a_ping_node() -> No
 
 
 def test_confirming_the_peer_off_unblocks_the_takeover() -> None:
-    sim = boot_both(TwoNodeSim(two_node_config(Weight.HEAVY)))
+    sim = boot_both(TwoNodeSim(two_node_config(exclusive=True)))
     sim.freeze(0)
     sim.nodes[0].running.discard(VIP)
     sim.run(5)
@@ -454,7 +454,7 @@ def test_config_mismatch_allows_only_a_takeover_of_the_last_shared_definition() 
 
 
 OTHER_ADDRESS = Resource("10.0.0.9", "address", "10.0.0.9", (), Address("10.0.0.9", 24, "eth0"))
-READDRESSED_GROUP = GroupDef("web", NAMES, (OTHER_ADDRESS,), Weight.LIGHT)
+READDRESSED_GROUP = GroupDef("web", NAMES, (OTHER_ADDRESS,), exclusive=False)
 
 
 def sim_with_differing_configs() -> TwoNodeSim:
@@ -519,8 +519,8 @@ def isolate(sim: TwoNodeSim, number: int) -> None:
 
 @pytest.mark.rule("token")
 def test_newer_stored_ownership_wins_when_both_nodes_boot() -> None:
-    for weight in Weight:
-        sim = boot_both(TwoNodeSim(two_node_config(weight)))
+    for exclusive in (False, True):
+        sim = boot_both(TwoNodeSim(two_node_config(exclusive)))
         sim.power_off(0)
         sim.until(lambda: sim.vip_owners() == (1,), 20)  # noqa: B023
         sim.run(3)
@@ -559,8 +559,8 @@ def test_isolated_owner_removes_its_address_despite_a_slow_or_failed_script() ->
 
 @pytest.mark.rule("O6", "O7", "S4", "processes")
 def test_lease_expiry_without_a_daemon_is_reported_to_the_next_daemon() -> None:
-    for weight in Weight:
-        sim = boot_both(TwoNodeSim(two_node_config(weight)))
+    for exclusive in (False, True):
+        sim = boot_both(TwoNodeSim(two_node_config(exclusive)))
         node = sim.nodes[0]
         assert node.pulse is not None
         sim.lose_daemon(0)
@@ -620,7 +620,7 @@ def test_pin_expiry_with_differing_clocks_moves_the_group_once() -> None:
 
 
 def test_power_off_confirmation_ends_when_the_node_is_heard_again() -> None:
-    sim = boot_both(TwoNodeSim(two_node_config(Weight.HEAVY)))
+    sim = boot_both(TwoNodeSim(two_node_config(exclusive=True)))
     sim.cut()
     sim.lan_up = False
     sim.freeze(0)
@@ -711,7 +711,7 @@ def test_settled_peer_loss_is_reset_when_the_peer_returns() -> None:
 
 @pytest.mark.rule("O7")
 def test_isolated_lone_owner_stops_an_exclusive_group_after_five_seconds() -> None:
-    sim = boot_both(TwoNodeSim(two_node_config(Weight.HEAVY)))
+    sim = boot_both(TwoNodeSim(two_node_config(exclusive=True)))
     sim.power_off(1)
     sim.run(3)
     sim.ping_reachable[0] = False

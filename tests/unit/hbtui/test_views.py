@@ -249,22 +249,22 @@ def test_every_row_has_a_detail_page(make: object) -> None:
         if not row.is_note:
             lines = detail.render_page(status, cluster.log, row.key, view)
             assert len(lines) >= 3, row.key
-            assert "no longer part" not in str(lines)
-    assert "no longer part" in str(detail.render_detail(status, [], "group:gone", view))
+            assert "no longer exists" not in str(lines)
+    assert "no longer exists" in str(detail.render_detail(status, [], "group:gone", view))
 
 
 def test_protection_page_lists_gaps_and_applied_defaults() -> None:
     text = "\n".join(
         "".join(t for t, _ in line) for line in detail.render_protection(healthy_status(), ViewContext(UNICODE))
     )
-    for expected in ("classic: ", "H1:", "H7:", "keepalive 100 ms (heartbeat 1 s)", "deadtime 500 ms", "mcast eth0"):
+    for expected in ("two-node: ", "H1:", "H7:", "keepalive 100 ms (heartbeat 1 s)", "deadtime 500 ms", "mcast eth0"):
         assert expected in text
     bare = msgspec.structs.replace(
         healthy_status(),
         values=[],
         protection=msgspec.structs.replace(healthy_status().protection, level="full", holes=[]),
     )
-    assert "no known hole" in str(detail.render_protection(bare, ViewContext(UNICODE)))
+    assert "no known protection gaps" in str(detail.render_protection(bare, ViewContext(UNICODE)))
 
 
 # -- header ------------------------------------------------------------------------------------------------------------

@@ -85,7 +85,7 @@ def test_failure_is_translated_inside_a_later_reason() -> None:
     args = ("group", "web"), ("resource", "httpd"), ("detail", coded("alert-silent", seconds="5"))
     log.write(LogEvent("start-failed", args, about="web"))
     sent = make_message("why-stop-fails", failed_here=log.failures["node1", "web"])
-    assert sent.text.startswith("httpd did not start on node1: no answer within 5 s")
+    assert sent.text.startswith("httpd failed to start on node1: no response within 5 s")
     assert set(re.findall(r"[a-z]\w+", receive(sent).text)) == {"httpd", "node1"}
 
 

@@ -43,7 +43,7 @@ def write_single_group(tmp_path: Path, resources: str) -> Path:
 def test_vip_that_is_the_hosts_primary_address_is_reported(tmp_path: Path) -> None:
     directory = write_single_group(tmp_path, "httpd")
     (line,) = run_check(directory, VIP_AS_PRIMARY)
-    assert line.startswith("192.168.100.100 is this machine's own address on eth0")
+    assert line.startswith("192.168.100.100 is this node's static address on eth0")
 
 
 @pytest.mark.needs("ip", "unshare")
@@ -64,7 +64,7 @@ def test_local_vip_that_is_not_a_primary_address_is_accepted(tmp_path: Path, mac
 @pytest.mark.parametrize("label", ["", " label lo:0"])  # the label that ifconfig sets
 def test_real_server_that_answers_arp_for_the_vip_causes_a_warning(tmp_path: Path, label: str) -> None:
     (line,) = run_check(write_single_group(tmp_path, "httpd"), REAL_SERVER.replace("dev lo", f"dev lo{label}"))
-    assert line.startswith("warning: this machine has 192.168.100.100 on lo") and "hbctl lvs real-server" in line
+    assert line.startswith("warning: this node has 192.168.100.100 on lo") and "hbctl lvs real-server" in line
 
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
@@ -72,10 +72,10 @@ def test_real_server_that_answers_arp_for_the_vip_causes_a_warning(tmp_path: Pat
 @pytest.mark.parametrize(
     ("resource", "told"),
     [
-        ("ocf:heartbeat:mysql::user=me#you::datadir=/srv/x", "::user=me#you::datadir=/srv/x would lose its end"),
+        ("ocf:heartbeat:mysql::user=me#you::datadir=/srv/x", "::user=me#you::datadir=/srv/x is truncated"),
         ("ocf:heartbeat:mysql::datadri=/srv/x", "did you mean datadir"),
-        ("ocf:heartbeat:mysql::frobnicate=1", "warning: mysql lists no parameter frobnicate"),
-        ("ocf:heartbeat:Filesystem::device=/dev/null", "Filesystem does not start without its parameter directory"),
+        ("ocf:heartbeat:mysql::frobnicate=1", "warning: mysql does not declare parameter frobnicate"),
+        ("ocf:heartbeat:Filesystem::device=/dev/null", "Filesystem requires parameter directory"),
         ("ocf:heartbeat:Filesystem::device=/dev/null::directory=/srv", ""),
         ("ocf:heartbeat:dummypy::frobnicate=1", ""),  # generates its metadata at run time
         ("httpd # a comment, and#another", ""),
@@ -150,7 +150,7 @@ def test_unsupported_filesystem_type_is_reported(tmp_path: Path, kind: str, told
 @pytest.mark.parametrize(
     ("resources", "told"),
     [
-        ("apache::/none.conf", "the agent of apache on this machine says: Configuration file /none.conf not found!"),
+        ("apache::/none.conf", "apache failed validation on this node: Configuration file /none.conf not found!"),
         ("ocf:heartbeat:portblock::protocol=tcp::portno=80::action=bloc", "Invalid action bloc!"),
         ("Filesystem::/dev/null::/srv/away::ext4 apache::/srv/away/httpd.conf", ""),  # the group mounts that disk
         ("ocf:heartbeat:Dummy", ""),

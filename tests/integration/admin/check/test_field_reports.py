@@ -41,45 +41,46 @@ class Case(Struct, frozen=True):
 
 CASES = {
     "the_card_is_a_port_of_a_bridge": Case(
-        "haresources:1: warning: eth0 is a port of br0, so neither heartbeats nor clients reach it: write br0",
+        "haresources:1: warning: eth0 is a member port of br0, so neither heartbeats nor clients reach it: use br0",
         HOST_SETUP + "ip link add br0 type bridge; ip link set eth0 master br0",
     ),
     "the_device_is_named_by_its_other_name": Case(
-        "ha.cf:2: error: enp3s0 is another name of eth0: write eth0",
+        "ha.cf:2: error: enp3s0 is an alternative name for eth0: use eth0",
         HOST_SETUP + "ip link property add dev eth0 altname enp3s0",
         {"ha.cf": "mcast eth0->mcast enp3s0"},
     ),
     "the_card_has_another_name_than_before": Case(
-        "ha.cf:2: warning: this machine has no device eth0 now (it has enp3s0, lo, p0); did you mean enp3s0?",
+        "ha.cf:2: warning: interface eth0 not found on this node (available: enp3s0, lo, p0); did you mean enp3s0?",
         HOST_SETUP + "ip link set eth0 down; ip link set eth0 name enp3s0; ip link set enp3s0 up",
     ),
     "a_name_is_copied_from_ip_link": Case(
-        "ha.cf:2: error: write eth0: what `ip link` shows behind the @ does not belong to the name",
+        "ha.cf:2: error: the @ suffix shown by `ip link` is not part of the interface name: use eth0",
         files={"ha.cf": "mcast eth0->mcast eth0@if5"},
     ),
     "the_address_has_a_wider_mask_than_its_device": Case(
-        "haresources:1: warning: 192.168.100.100 is written with /16, but eth0 is in 192.168.100.0/24",
+        "haresources:1: warning: 192.168.100.100 has prefix /16, but eth0 is in 192.168.100.0/24",
         files={"haresources": "/24/eth0/192.168.100.255->/16/eth0"},
     ),
     "the_machine_answers_for_each_address": Case(
-        "haresources:1: warning: eth0 has proxy_arp_pvlan 1, so this machine answers for 192.168.100.100 also while",
+        "haresources:1: warning: eth0 has proxy_arp_pvlan 1, so this node answers ARP for 192.168.100.100 even while",
         HOST_SETUP + "echo 1 >/proc/sys/net/ipv4/conf/eth0/proxy_arp_pvlan",
     ),
     "a_script_with_the_line_ends_of_windows": Case(
         "sed -i 's/\\r$//' ", files={"resource.d/httpd": "#!/bin/sh\n->#!/bin/sh\r\n"}
     ),
     "a_script_whose_interpreter_is_missing": Case(
-        "begins with `#!/opt/bash`, but there is no such program", files={"resource.d/httpd": "#!/bin/sh->#!/opt/bash"}
+        "starts with `#!/opt/bash`, but that interpreter does not exist",
+        files={"resource.d/httpd": "#!/bin/sh->#!/opt/bash"},
     ),
     "the_folder_of_the_log_is_missing": Case(
         "mkdir -p /var/log/no/such", files={"ha.cf": "/var/log/ha-log->/var/log/no/such/ha-log"}
     ),
     "the_machine_lost_its_name": Case(
-        "this machine has lost its name and is called localhost: hostnamectl set-hostname NAME",
+        "the hostname is not set (localhost): run hostnamectl set-hostname NAME",
         HOST_SETUP + "hostname localhost; unset HBCORE_NODE; export HBCORE_CONFIG=$1",
     ),
     "a_line_is_broken_in_two": Case(
-        "haresources:2: error: nfs stands alone: end line 1 with a backslash",
+        "haresources:2: error: nfs is alone on its line: end line 1 with a backslash",
         files={"haresources": "httpd\n->httpd\nnfs\n"},
     ),
 }

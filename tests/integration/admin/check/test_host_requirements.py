@@ -62,9 +62,9 @@ def test_profile_fast_is_refused_without_real_time(tmp_path: Path) -> None:
     assert (code, created_dirs) == (1, [])
     (line,) = [line for line in stderr.splitlines() if "hbcore.yaml" in line]
     assert (
-        "needs real-time scheduling" in line and "CAP_SYS_NICE" in line and line.endswith("write `profile: standard`")
+        "requires real-time scheduling" in line and "CAP_SYS_NICE" in line and line.endswith("use `profile: standard`")
     )
-    prefix = "hbcore.yaml: error: profile fast needs real-time scheduling"
+    prefix = "hbcore.yaml: error: profile fast requires real-time scheduling"
     assert [(code, lines[0][: len(prefix)]) for code, lines in [run_check(tmp_path / "ha.d")]] == [(1, prefix)]
     assert run_check(tmp_path / "ha.d", "--node", "node2") == (0, [])  # another node's host cannot be checked
 
@@ -85,16 +85,13 @@ def test_required_guard_is_refused_without_nftables(tmp_path: Path) -> None:
     code, stderr, created_dirs = run_hbcored(tmp_path, GUARDED_FILES)
     assert (code, created_dirs) == (1, [])
     (line,) = [line for line in stderr.splitlines() if "hbcore.yaml" in line]
-    assert (
-        "192.168.100.100, 192.168.100.101 must be guarded by the kernel (guard: required), but nftables says EPERM here"
-        in line
-    )
-    assert line.endswith("or write `guard: auto`") and "hbcored did not start" in stderr
+    assert "required for 192.168.100.100, 192.168.100.101 (guard: required), but nftables failed with EPERM" in line
+    assert line.endswith("or use `guard: auto`") and "hbcored did not start" in stderr
     code, lines = run_check(tmp_path / "ha.d")
     assert (
         code == 1
         and len(lines) == 1
-        and lines[0].startswith("hbcore.yaml: error: 192.168.100.100, 192.168.100.101 must be")
+        and lines[0].startswith("hbcore.yaml: error: the kernel guard is required for 192.168.100.100, 192.168.100.101")
     )
     assert run_check(tmp_path / "ha.d", "--node", "node2") == (0, [])
 
@@ -115,6 +112,6 @@ def test_nftables_is_not_needed_unless_the_guard_is_required(tmp_path: Path, gua
 def test_preflight_reports_the_guard_probe_error_if_there_is_one(tmp_path: Path) -> None:
     error = probe_guard_error()
     preflight = run_preflight(write_config(tmp_path / "ha.d", GUARDED_FILES), "node1")
-    lines = [line for line in format_problems(preflight.problems) if "must be guarded" in line]
+    lines = [line for line in format_problems(preflight.problems) if "kernel guard is required" in line]
     assert len(lines) == (preflight.config is None) == bool(error)
     assert all(error in line for line in lines)

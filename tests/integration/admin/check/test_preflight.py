@@ -130,10 +130,10 @@ def test_interfaces_are_checked_only_on_a_cluster_node(tmp_path: Path) -> None:
     assert errors_and_warnings(directory, "node1", here=False) == []
     present = format_names(sorted(name for _, name in socket.if_nameindex()))
     assert errors_and_warnings(directory, "node1") == [
-        f"ha.cf:5: warning: this machine has no device nodev0 now (it has {present}): hbcored starts without it, waits "
-        "for it, and uses it as soon as it appears",
-        f"haresources:1: warning: this machine has no device nodev1 for 192.168.100.100 now (it has {present}): "
-        "hbcored waits for it, and starts 192.168.100.100 here only once it appears",
+        f"ha.cf:5: warning: interface nodev0 not found on this node (available: {present}): hbcored starts without it "
+        "and uses it once it appears",
+        f"haresources:1: warning: interface nodev1 for 192.168.100.100 not found on this node (available: {present}): "
+        "hbcored waits for it before starting 192.168.100.100",
     ]
     assert run_preflight(directory, "node1").config is not None
 
@@ -163,8 +163,7 @@ def test_loopback_interface_is_accepted_and_local_ping_node_is_rejected(tmp_path
     if local_ip is not None:
         (directory / "ha.cf").write_text(text.replace("192.168.100.254", local_ip))
         assert errors_and_warnings(directory, "node1") == [
-            f"ha.cf: error: the ping node {local_ip} is this machine, which always answers itself: write the "
-            "router's address"
+            f"ha.cf: error: ping node {local_ip} is a local address and always replies: use the router's address"
         ]
 
 
@@ -172,13 +171,13 @@ def test_address_outside_local_subnets_causes_a_warning(tmp_path: Path) -> None:
     text = BASE["ha.cf"].replace("mcast eth0", "mcast lo")
     directory = write_config(tmp_path / "ha.d", base_files(text, "node1 203.0.113.77 httpd\n"))
     (line,) = errors_and_warnings(directory, "node1")
-    assert line.startswith("haresources:1: warning: no subnet of this machine has 203.0.113.77")
+    assert line.startswith("haresources:1: warning: no subnet on this node contains 203.0.113.77")
 
 
 def test_missing_ping_node_is_reported_as_a_protection_gap(tmp_path: Path) -> None:
     directory = write_config(tmp_path / "ha.d", base_files(BASE["ha.cf"].replace("ping", "#ping")))
     (line,) = errors_and_warnings(directory, here=False)
-    assert line.startswith("ha.cf: warning: no ping node is named")
+    assert line.startswith("ha.cf: warning: no ping node is configured")
     assert "H3" in line
     assert run_preflight(directory, check_host=False).config is not None
 
@@ -188,7 +187,7 @@ def test_missing_script_is_an_error_only_with_host_checks(tmp_path: Path) -> Non
     (directory / "resource.d" / "httpd").unlink()
     write_script(directory / "resource.d" / "apache2")
     (line,) = errors_and_warnings(directory)
-    assert line.startswith("haresources:1: error: there is no script httpd in ")
+    assert line.startswith("haresources:1: error: script httpd not found in ")
     assert "; did you mean apache2" in line
     assert errors_and_warnings(directory, here=False) == []
 
@@ -200,7 +199,7 @@ def test_unusable_script_in_resource_d_is_reported_even_without_host_checks(tmp_
     assert f"chmod 755 {directory}/resource.d/httpd" in line
     (directory / "resource.d" / "httpd").unlink()
     (directory / "resource.d" / "httpd").symlink_to("gone")
-    assert "link to nothing" in errors_and_warnings(directory)[0]
+    assert "broken symbolic link" in errors_and_warnings(directory)[0]
     (directory / "resource.d" / "httpd").unlink()
     (directory / "resource.d" / "httpd").mkdir()
     assert "is a directory" in errors_and_warnings(directory)[0]
@@ -282,8 +281,8 @@ def test_network_state_is_parsed_from_procfs(tmp_path: Path) -> None:
     directory = write_config(tmp_path / "ha.d", base_files(text, "node1 192.168.100.100/24/lo httpd\n"))
     lines = format_problems(run_preflight(directory, "node1", proc=tmp_path).problems)
     assert [line for line in lines if "arp_ignore" in line] == [
-        "haresources:1: warning: lo has arp_ignore 1, so it does not answer for 192.168.100.100, and the other "
-        "node would think that the address is free: sysctl -w net.ipv4.conf.lo.arp_ignore=0 (and the value for all)"
+        "haresources:1: warning: lo has arp_ignore 1 and does not answer ARP for 192.168.100.100, so other nodes "
+        "would consider the address free: sysctl -w net.ipv4.conf.lo.arp_ignore=0 (also for conf.all)"
     ]
     (tmp_path / "sys/net/ipv4/conf/all/arp_ignore").write_text("4\n")
     assert "arp-ignore" not in [p.code for p in run_preflight(directory, "node1", proc=tmp_path).problems]
@@ -329,7 +328,7 @@ def test_default_timing_is_slowed_to_fit_the_serial_link(tmp_path: Path) -> None
                 serial_timing.can_sustain_lease(timing, 10, serial_timing.DEFAULT_BAUD)
                 and timing.deadtime_ns > STANDARD.deadtime_ns
             )
-            assert loaded.config.applied_defaults[0].profile == "standard, as slow as /dev/ttyS0 at 19200 baud,"
+            assert loaded.config.applied_defaults[0].profile == "standard, adjusted for /dev/ttyS0 at 19200 baud"
 
 
 @pytest.mark.parametrize(
@@ -386,20 +385,20 @@ def test_unicast_peer_outside_the_interface_subnet_is_reported(tmp_path: Path, l
         ("respawn root /bin/sh -c true", ""),
         (
             "respawn rooot /bin/sh",
-            "warning: there is no user rooot on this machine now: is root meant? If not, /bin/sh "
-            "runs as soon as there is one",
+            "warning: user rooot does not exist on this node; did you mean root? Otherwise /bin/sh "
+            "will start once the user exists",
         ),
         (
             "respawn zzzzzzzzz /bin/sh",
-            "warning: there is no user zzzzzzzzz on this machine now: /bin/sh runs as soon as there is one",
+            "warning: user zzzzzzzzz does not exist on this node: /bin/sh will start once it does",
         ),
         (
             "respawn root /etc/passwd",
-            "error: there is no program /etc/passwd on this machine that can be run: install it, or correct the path",
+            "error: /etc/passwd is missing or not executable on this node: install it, or fix the path",
         ),
         (
             "respawn root /bin",
-            "error: there is no program /bin on this machine that can be run: install it, or correct the path",
+            "error: /bin is missing or not executable on this node: install it, or fix the path",
         ),
     ],
 )

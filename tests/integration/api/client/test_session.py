@@ -207,12 +207,12 @@ HELLO = b'{"product":"hbcore","version":"2.1.0","api":"1.9","role":"admin","node
     ("lines", "code", "words"),
     [
         ([HELLO.replace(b'"1.9"', b'"2.0"')], "api-mismatch", "node1 runs hbcore 2.1.0 with control API 2.0"),
-        ([b"hello?\n" * 60], "not-a-daemon", "not as hbcored does"),
-        ([b'{"id":1}\n'], "not-a-daemon", "not as hbcored does"),
-        ([HELLO, b'{"method":"status","params":{"api":7}}\n'], "bad-answer", "does not understand"),
-        ([HELLO, b"{" * 10_000 + b"\n"], "bad-answer", "does not understand"),
-        ([HELLO, b'{"id":1,"result":[]}\n'], "bad-answer", "does not understand"),
-        ([HELLO, b"x" * (17 << 20)], "bad-answer", "does not understand"),
+        ([b"hello?\n" * 60], "not-a-daemon", "does not come from hbcored"),
+        ([b'{"id":1}\n'], "not-a-daemon", "does not come from hbcored"),
+        ([HELLO, b'{"method":"status","params":{"api":7}}\n'], "bad-answer", "sent an invalid message"),
+        ([HELLO, b"{" * 10_000 + b"\n"], "bad-answer", "sent an invalid message"),
+        ([HELLO, b'{"id":1,"result":[]}\n'], "bad-answer", "sent an invalid message"),
+        ([HELLO, b"x" * (17 << 20)], "bad-answer", "sent an invalid message"),
         ([HELLO, b'{"id":1,"error":{"code":1,"message":"\\u001b[2J","data":"refused"}}\n'], "refused", "[2J"),
     ],
 )
@@ -261,5 +261,5 @@ async def test_pending_call_fails_when_the_connection_is_lost(path: Path) -> Non
 async def test_unanswered_call_times_out(path: Path) -> None:
     async with _fake_server(path, HELLO, b'{"id":1,"result":' + HELLO.strip() + b"}\n"):
         async with connect(str(path)) as client:
-            with pytest.raises(ControlError, match=r"did not answer ping within 0\.1 s"):
+            with pytest.raises(ControlError, match=r"did not respond to ping within 0\.1 s"):
                 await client.ping(0.1)

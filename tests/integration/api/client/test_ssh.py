@@ -222,7 +222,7 @@ async def test_ssh_agent_key_is_used_and_named_when_rejected(place: SshNode, mon
 
 async def test_passphrase_protected_key_is_named_in_the_error(place: SshNode) -> None:
     subprocess.run(["ssh-keygen", "-q", "-p", "-P", "", "-N", "secret", "-f", str(place.dir / "key")], check=True)
-    with pytest.raises(ControlError, match=r"key \(locked: ssh-add it\)"):
+    with pytest.raises(ControlError, match=r"key \(encrypted: load it with ssh-add\)"):
         async with connect("node1"):
             pass
 
@@ -347,7 +347,7 @@ def test_hbctl_works_over_ssh(place: SshNode, way: str) -> None:
     assert place.cluster.actions[0].node == "node2.xiaofei.com"
     place.run(place.server.close())
     result = hbctl("status")
-    assert result.returncode == 3 and "hbcored does not run" in result.stderr and "Traceback" not in result.stderr
+    assert result.returncode == 3 and "hbcored is not running" in result.stderr and "Traceback" not in result.stderr
 
 
 # Run before the client's first import: removes what CPython's standard library lacks on macOS.

@@ -311,7 +311,7 @@ async def test_close_does_not_remove_a_successors_socket(path: Path, cluster: Fa
 
 
 async def test_overlong_path_or_missing_directory_is_rejected(cluster: FakeBackend, tmp_path: Path) -> None:
-    with pytest.raises(ControlError, match="at most 107"):
+    with pytest.raises(ControlError, match="limit is 107"):
         await ApiServer(cluster, tmp_path / ("x" * 120)).start()
     with pytest.raises(ControlError, match="No such file"):
         await ApiServer(cluster, tmp_path / "none" / "s").start()

@@ -77,7 +77,7 @@ def run_cl_status(server: ServerThread, *args: str) -> tuple[int, str, str]:
         ("parameter -p deadtime", 0, "1.5\n"),
         ("hbparameter -p auto_failback", 0, "on\n"),
         ("rscstatus", 0, "local\n"),
-        (f"nodestatus -m {NODE2}", 0, f"{NODE2} is a normal node and active.\n"),
+        (f"nodestatus -m {NODE2}", 0, f"{NODE2} is a normal node; its status is active.\n"),
     ],
 )
 def test_subcommands_give_heartbeat_compatible_output(served: ServerThread, line: str, code: int, said: str) -> None:
@@ -96,13 +96,13 @@ def test_verbose_hbstatus_lists_version_nodes_and_links(served: ServerThread) ->
     [
         ("", 11, "SUB-COMMAND"),
         ("hbstatsu", 11, "did you mean hbstatus"),
-        ("nodestatus", 11, "nodestatus wants parameters: 1; given: 0"),
-        ("nodestatus node9.xiaofei.com", 11, "there is no node node9.xiaofei.com; nearest: node"),
-        (f"hblinkstatus {NODE2} eth7", 11, "there are: eth0"),
+        ("nodestatus", 11, "parameters for nodestatus: expected 1, got 0"),
+        ("nodestatus node9.xiaofei.com", 11, "unknown node node9.xiaofei.com; closest match: node"),
+        (f"hblinkstatus {NODE2} eth7", 11, "available: eth0"),
         ("hbparameter keepalive", 11, "hbparameter -p keepalive"),
-        ("hbparameter", 11, "there are: keepalive"),
-        ("hbparameter -p watchdog", 1, "hbcored has no parameter watchdog"),
-        (f"hblinkstatus {NODE1} eth0", 1, f"ask about {NODE2}"),
+        ("hbparameter", 11, "available: keepalive"),
+        ("hbparameter -p watchdog", 1, "unknown parameter watchdog"),
+        (f"hblinkstatus {NODE1} eth0", 1, f"query {NODE2} instead"),
         (f"clientstatus {NODE1} ipfail 100", 1, "built in"),
     ],
 )
@@ -118,7 +118,7 @@ def test_without_a_daemon_hbstatus_reports_stopped_and_queries_fail(served: Serv
     result = subprocess.run([*argv, "hbstatus"], env=env, capture_output=True, text=True, timeout=60, check=False)
     assert (result.returncode, result.stdout) == (1, "Heartbeat is stopped on this machine.\n")
     result = subprocess.run([*argv, "listnodes"], env=env, capture_output=True, text=True, timeout=60, check=False)
-    assert result.returncode == 1 and result.stdout == "" and "does not run on this machine" in result.stderr
+    assert result.returncode == 1 and result.stdout == "" and "is not running on this node" in result.stderr
 
 
 def test_silent_daemon_exits_12(served: ServerThread) -> None:
@@ -131,7 +131,7 @@ def test_silent_daemon_exits_12(served: ServerThread) -> None:
         argv = [sys.executable, "-m", "hbcore.cli.compat.cl_status", "hbstatus"]
         result = subprocess.run(argv, env=env, capture_output=True, text=True, timeout=60, check=False)
     shutil.rmtree(runtime)
-    assert result.returncode == 12 and result.stdout == "" and "has said nothing" in result.stderr
+    assert result.returncode == 12 and result.stdout == "" and "did not respond within" in result.stderr
 
 
 def test_invalid_server_response_exits_13(served: ServerThread) -> None:
@@ -147,7 +147,7 @@ def test_invalid_server_response_exits_13(served: ServerThread) -> None:
                 connection.sendall(b'{"jsonrpc": "2.0"}\n')
                 stdout, stderr = process.communicate(timeout=60)
     shutil.rmtree(runtime)
-    assert (process.returncode, stdout) == (13, "") and "not as hbcored does" in stderr
+    assert (process.returncode, stdout) == (13, "") and "does not come from hbcored" in stderr
 
 
 def status_with(**fields: Any) -> schema.ClusterStatus:
@@ -172,7 +172,7 @@ def test_one_way_link_is_reported_dead() -> None:
     assert (result.lines, result.exit_code) == (
         ("dead",),
         cl_status.EXIT_FAILURE,
-    ) and "does not receive ours" in result.stderr
+    ) and "receives none" in result.stderr
 
 
 def groups_owned_by(*owners: str | None, state: Any = "started") -> list[schema.GroupStatus]:

@@ -66,7 +66,7 @@ def test_missing_daemon_is_an_error(served: ServerThread, tmp_path: Path) -> Non
     """The original script exited with 0 whether or not anything read its request."""
     env = {**served.env, "HBCORE_RUNTIME": str(tmp_path)}
     result = subprocess.run([*COMPAT, "hb_standby"], env=env, capture_output=True, text=True, timeout=60, check=False)
-    assert result.returncode == 1 and result.stderr.startswith("hb_standby: hbcored does not run")
+    assert result.returncode == 1 and result.stderr.startswith("hb_standby: hbcored is not running")
 
 
 def test_unknown_command_lists_the_valid_names(served: ServerThread) -> None:
@@ -143,11 +143,11 @@ def test_send_arp_pidfile_terminates_only_the_previous_instance() -> None:
     ("line", "told"),
     [
         ("", "required: device"),
-        ("eth0 10.0.0.300 auto x x", "10.0.0.300 is no IPv4 address"),
-        ("eth0 10.0.0.1 0011 x x", "0011 is no hardware address"),
+        ("eth0 10.0.0.300 auto x x", "10.0.0.300 is not an IPv4 address"),
+        ("eth0 10.0.0.1 0011 x x", "0011 is not a MAC address"),
         ("-r 0 eth0 10.0.0.1 auto x x", "0 is not between 1 and"),
-        ("-p here eth0 10.0.0.1 auto x x", "here cannot be the pidfile: a whole path is needed"),
-        ("no-such0 10.0.0.1 auto x x", "no-such0 cannot be sent on: "),
+        ("-p here eth0 10.0.0.1 auto x x", "cannot use here as the pidfile: the path must be absolute"),
+        ("no-such0 10.0.0.1 auto x x", "cannot send on no-such0: "),
     ],
 )
 def test_send_arp_reports_invalid_arguments(line: str, told: str) -> None:

@@ -142,7 +142,7 @@ def test_all_option_also_copies_haresources_and_hbcore_yaml(pair: ConfigPair) ->
     assert (result.returncode, result.stderr) == (0, ""), result.stdout
     assert "100.101" in (pair.there / "haresources").read_text()
     assert (pair.there / "hbcore.yaml").exists() and not (pair.there / "hbcore.yaml.before").exists()
-    assert "node1: hbcore.yaml is not there yet" in result.stdout and NEXT_STEPS["keys"] not in result.stdout
+    assert "node1: hbcore.yaml does not exist yet" in result.stdout and NEXT_STEPS["keys"] not in result.stdout
 
 
 def test_identical_files_are_not_replaced_but_authkeys_mode_is_fixed(pair: ConfigPair) -> None:
@@ -183,7 +183,9 @@ def test_files_that_would_be_invalid_on_the_peer_are_rejected(pair: ConfigPair) 
 def test_invalid_local_configuration_is_not_copied(pair: ConfigPair) -> None:
     pair.write(pair.here, "ha.cf", HA_CF + "keepaliv 2\n")
     result = pair.run("--yes")
-    assert result.returncode == 1 and f"{pair.here}/ha.cf:4: " in result.stdout and "nothing is copied" in result.stderr
+    assert (
+        result.returncode == 1 and f"{pair.here}/ha.cf:4: " in result.stdout and "nothing was copied" in result.stderr
+    )
     assert (pair.there / "ha.cf").read_text() == HA_CF
 
 
@@ -212,7 +214,7 @@ def test_remote_edit_between_diff_and_confirmation_aborts_the_copy(pair: ConfigP
     pair.write(pair.there, "ha.cf", HA_CF.replace("100ms", "150ms"))
     process.stdin.write('{"really": true}\n')
     process.stdin.flush()
-    assert "changed here meanwhile" in json.loads(process.stdout.readline())["error"]
+    assert "changed in the meantime" in json.loads(process.stdout.readline())["error"]
     process.communicate(timeout=10)
     assert process.returncode == 1 and "150ms" in (pair.there / "ha.cf").read_text()
 
@@ -220,7 +222,7 @@ def test_remote_edit_between_diff_and_confirmation_aborts_the_copy(pair: ConfigP
 def test_file_too_large_to_back_up_is_not_replaced(pair: ConfigPair) -> None:
     pair.write(pair.there, "ha.cf", HA_CF + "#" * 100_000)
     result = pair.run("--yes")
-    assert result.returncode == 1 and "ha.cf has more than 65536 bytes" in result.stderr
+    assert result.returncode == 1 and "ha.cf is larger than 65536 bytes" in result.stderr
     assert pair.listing() == ["authkeys", "ha.cf", "haresources"]
     assert (pair.there / "ha.cf").stat().st_size > 100_000
 
@@ -231,5 +233,5 @@ def test_receive_accepts_only_configuration_files(pair: ConfigPair, name: str) -
     argv = [sys.executable, "-m", "hbcore.cli.hbctl", "receive"]
     line = json.dumps({"files": [{"name": name, "data": ""}]}) + '\n{"really": true}\n'
     result = subprocess.run(argv, env=env, input=line, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
-    assert result.returncode == 1 and "is not a file that is copied" in result.stdout
+    assert result.returncode == 1 and "is not a configuration file that can be copied" in result.stdout
     assert pair.listing() == ["authkeys", "ha.cf", "haresources"]

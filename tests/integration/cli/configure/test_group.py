@@ -43,10 +43,21 @@ def read_files(config_dir: Path) -> dict[str, str]:
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
 def test_group_add_edit_and_delete_update_files_and_history(place: Path) -> None:
     before = read_files(place)
-    diff = hbctl_ok(place, "group", "add", *SHOP, "--home", "node2", "--note", "the shop", "--dry-run")
+    diff = hbctl_ok(place, "group", "add", *SHOP, "--prefer", "node2", "--note", "the shop", "--dry-run")
     assert "+# the shop" in diff and read_files(place) == before
     hbctl_ok(
-        place, "group", "add", *SHOP, "--home", "node2", "--note", "the shop", "--name", "shop", "--reason", "ticket 7"
+        place,
+        "group",
+        "add",
+        *SHOP,
+        "--prefer",
+        "node2",
+        "--note",
+        "the shop",
+        "--name",
+        "shop",
+        "--reason",
+        "ticket 7",
     )
     assert read_files(place)["haresources"] == before["haresources"] + (
         "\n# the shop\nnode2 192.168.100.110/24/eth0 \\\n      Filesystem::/dev/sdb1::/srv::ext4 \\\n"
@@ -57,8 +68,8 @@ def test_group_add_edit_and_delete_update_files_and_history(place: Path) -> None
         "      mysql: {start: 120, stop: 120, status: 30}\n    failback: manual\n"
     )
     assert not has_errors(run_preflight(place).problems)
-    edits = ("--add", "192.168.100.111", "--set", "Filesystem", SHOP[1] + "::noatime", "--care", "mysql:stop=300")
-    hbctl_ok(place, "group", "edit", "shop", *edits, "--home", "node1", "--weight", "heavy")
+    edits = ("--add", "192.168.100.111", "--set", "Filesystem", SHOP[1] + "::noatime", "--policy", "mysql:stop=300")
+    hbctl_ok(place, "group", "edit", "shop", *edits, "--prefer", "node1", "--exclusive")
     assert "node1 192.168.100.110/24/eth0 \\\n      192.168.100.111 \\\n" in read_files(place)["haresources"]
     assert "{start: 120, stop: 300, status: 30}" in read_files(place)["hbcore.yaml"]
     hbctl_ok(place, "group", "edit", "shop", "--drop", "mysql", "--add", SHOP[2], "--after", "192.168.100.111")
@@ -94,7 +105,7 @@ def test_undo_and_rollback_restore_earlier_versions(place: Path) -> None:
     (place / "ha.cf").write_text(local_ha_cf)
     (place / "haresources").write_text(after["haresources"] + "# by hand\n")
     refused = hbctl(place, "group", "undo")
-    assert refused.returncode == 1 and "were changed after version 4" in refused.stderr
+    assert refused.returncode == 1 and "Version 4 cannot be undone" in refused.stderr
     hbctl_ok(place, "config", "rollback", "1")
     assert read_files(place) == {**before, "ha.cf": local_ha_cf}
     assert "+node2 192.168.100.101/24/eth0 named" in hbctl_ok(place, "config", "diff", "6")
@@ -106,13 +117,13 @@ def test_undo_and_rollback_restore_earlier_versions(place: Path) -> None:
     ("words", "told"),
     [
         (("add", "192.168.100.100"), "192.168.100.100"),  # already exists
-        (("add", "192.168.100.111", "no-such-service"), "there is no script no-such-service"),
+        (("add", "192.168.100.111", "no-such-service"), "script no-such-service not found"),
         (("add", "192.168.100.111", "ocf:heartbeat:mysql::datadri=/x"), "did you mean datadir?"),
         (("edit", "192.168.100.100", "--drop", "192.168.100.100", "--drop", "httpd"), "hbctl group delete"),
-        (("edit", "192.168.100.100", "--care", "httpd"), "RESOURCE:WORD=VALUE"),
-        (("edit", "192.168.100.100", "--care", "httpd:stpo=3"), "stop"),
-        (("delete", "shop"), "There is no group shop"),
-        (("undo",), "no change by hbctl"),
+        (("edit", "192.168.100.100", "--policy", "httpd"), "RESOURCE:KEY=VALUE"),
+        (("edit", "192.168.100.100", "--policy", "httpd:stpo=3"), "stop"),
+        (("delete", "shop"), "Unknown group shop"),
+        (("undo",), "no hbctl change to undo"),
     ],
 )
 def test_invalid_change_is_not_written(place: Path, words: tuple[str, ...], told: str) -> None:
@@ -128,7 +139,7 @@ def test_file_with_an_error_is_not_edited(place: Path) -> None:
     assert (
         refused.returncode == 1
         and f"{place}/haresources:1: " in refused.stderr
-        and "correct that first" in refused.stderr
+        and "Fix this error before editing" in refused.stderr
     )
 
 
@@ -204,7 +215,7 @@ def test_manual_edit_during_an_interrupted_commit_is_preserved(place: Path) -> N
 
 @pytest.mark.needs("apache2", "mariadbd")
 def test_added_address_is_placed_before_services(place: Path) -> None:
-    hbctl_ok(place, "group", "add", "systemd:apache2", "--home", "node1")
+    hbctl_ok(place, "group", "add", "systemd:apache2", "--prefer", "node1")
     hbctl_ok(place, "group", "edit", "apache2", "--add", "10.0.0.5", "--add", "systemd:mariadb")
     assert read_files(place)["haresources"].endswith("node1 10.0.0.5 systemd:apache2 systemd:mariadb\n")
 
@@ -222,9 +233,10 @@ def test_invalid_resource_is_rejected_without_a_traceback(place: Path, word: str
     ("words", "automatic"),
     [
         (["httpd"], True),
-        (["httpd", "--weight", "heavy"], False),
+        (["httpd", "--exclusive"], False),
         (["ledger"], False),
-        (["ledger", "--weight", "light"], True),
+        (["ledger", "--auto-exclusive"], False),
+        (["ledger", "--no-exclusive"], True),
     ],
 )
 def test_new_exclusive_group_gets_manual_failback(place: Path, words: list[str], automatic: bool) -> None:

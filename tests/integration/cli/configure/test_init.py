@@ -109,12 +109,12 @@ def test_three_nodes_and_a_witness_are_configured(place: Path) -> None:
     assert config is not None
     assert (config.nodes, config.witnesses) == (("node1", "node2", "node3", "arbiter"), ("arbiter",))
     again = hbctl("init", str(place), *BASIC_ARGS)
-    assert again.returncode == 1 and "hbcore.yaml already" in again.stderr
+    assert again.returncode == 1 and "hbcore.yaml, which may be in use" in again.stderr
 
 
 def test_without_an_address_no_group_is_written(tmp_path: Path) -> None:
     result = hbctl("init", str(tmp_path / "new" / "ha.d"), "--peer", "node2", "--device", "eth0", "--device", "eth1")
-    assert result.returncode == 0 and "there is no group" in result.stdout
+    assert result.returncode == 0 and "no groups are defined" in result.stdout
     assert read_directives(tmp_path / "new" / "ha.d" / "haresources") == []
     assert "node1 192.168.1.100/24/eth0 httpd" in (tmp_path / "new" / "ha.d" / "haresources").read_text()
     assert sum(line.startswith("mcast") for line in read_directives(tmp_path / "new" / "ha.d" / "ha.cf")) == 2
@@ -138,7 +138,7 @@ def test_json_reports_detected_settings_but_not_the_key(place: Path) -> None:
 def test_existing_file_is_not_overwritten(place: Path, name: str) -> None:
     (place / name).symlink_to("nowhere")  # a dangling symlink also counts as an existing file
     result = hbctl("init", str(place), *BASIC_ARGS)
-    assert result.returncode == 1 and f"{place} has {name} already" in result.stderr
+    assert result.returncode == 1 and f"{place} already contains {name}" in result.stderr
     assert {p.name for p in place.iterdir()} == {"resource.d", name}
 
 
@@ -146,19 +146,19 @@ USAGE_ERRORS: dict[tuple[str, ...], str] = {
     (): "--peer NAME",
     ("--peer", "NODE1"): "node1 is this node",
     ("--peer", "192.168.100.12"): "--peer: 192.168.100.12 is an address",
-    ("--peer", "node2", "--address", "192.168.100.300"): "--address: 192.168.100.300 is not an address",
+    ("--peer", "node2", "--address", "192.168.100.300"): "--address: 192.168.100.300 is not a valid address",
     ("--peer", "node2", "--address", "172.16.0.1"): "ADDRESS/MASK/DEVICE",
-    ("--peer", "node2", "--device", "eth7"): "this machine has no eth7; it has eth0, eth1",
-    ("--peer", "node2", "--peer-address", "172.16.0.1"): "in no subnet of this machine",
-    ("--peer", "node2", "--ping", "router"): "--ping: router is not an IPv4 address",
-    ("--peer", "node2", "--service", "httpd # x"): "--service: httpd # x is not the name of a script",
-    ("--peer", "node2", "--host", "node2"): "neither --host nor --socket",
+    ("--peer", "node2", "--device", "eth7"): "no interface eth7 (available: eth0, eth1)",
+    ("--peer", "node2", "--peer-address", "172.16.0.1"): "is not in a local subnet",
+    ("--peer", "node2", "--ping", "router"): "--ping: router is not a valid IPv4 address",
+    ("--peer", "node2", "--service", "httpd # x"): "--service: httpd # x is not a valid script name",
+    ("--peer", "node2", "--host", "node2"): "does not accept --host or --socket",
 }
 CHECK_ERRORS = {  # detected by checking the generated files
-    ("--address", "192.168.100.100", "--service", "frobnicator"): "there is no script frobnicator",
-    ("--address", "192.168.100.254"): "is the ping node",
+    ("--address", "192.168.100.100", "--service", "frobnicator"): "script frobnicator not found",
+    ("--address", "192.168.100.254"): "is a ping node",
     ("--address", "192.168.100.255"): "broadcast",
-    ("--ping", "192.168.100.11"): "is this machine",
+    ("--ping", "192.168.100.11"): "is a local address",
 }
 RUN_EACH_INIT = """
 import json, sys
@@ -194,16 +194,16 @@ def test_invalid_options_are_reported_and_leave_no_files(tmp_path: Path) -> None
 
 def test_host_without_a_route_needs_device_option_and_gets_a_warning(tmp_path: Path) -> None:
     without_device = hbctl("init", str(tmp_path / "ha.d"), "--peer", "node2", machine=NO_ROUTE_SETUP)
-    assert without_device.returncode == 2 and "--device (here: eth0, eth1)" in without_device.stderr
+    assert without_device.returncode == 2 and "--device (available: eth0, eth1)" in without_device.stderr
     result = hbctl("init", str(tmp_path / "ha.d"), "--peer", "node2", "--device", "eth1", machine=NO_ROUTE_SETUP)
     assert result.returncode == 0 and "(H3)" in result.stdout
-    assert "No router was found" in (tmp_path / "ha.d" / "ha.cf").read_text()
+    assert "No gateway was found" in (tmp_path / "ha.d" / "ha.cf").read_text()
 
 
 def test_unwritable_directory_is_reported(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     result = hbctl("init", str(tmp_path / "file" / "ha.d"), "--peer", "node2")
-    assert result.returncode == 1 and "cannot be written" in result.stderr and str(tmp_path / "file") in result.stderr
+    assert result.returncode == 1 and "Cannot write" in result.stderr and str(tmp_path / "file") in result.stderr
 
 
 @pytest.mark.parametrize("witness", [(), ("--witness", "node3")])

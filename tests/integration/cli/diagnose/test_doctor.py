@@ -244,7 +244,7 @@ def test_two_healthy_nodes_have_no_findings() -> None:
         ({"taken": [OccupiedPort(694, "ha_old")]}, "port-taken", "stop ha_old"),
         ({"shut": [BlockedPort("eth0", 694, "inet filter input")]}, "port-shut", "hbctl firewall"),
         ({"shut": [BlockedPort("eth0", 694, "inet filter input", "tcp")]}, "channel-shut", "hbctl firewall"),
-        ({"folders": [MissingMountPoint("web", "/srv/www")]}, "folder", "mkdir -p /srv/www (it is there on node1)"),
+        ({"folders": [MissingMountPoint("web", "/srv/www")]}, "folder", "mkdir -p /srv/www (it exists on node1)"),
     ],
 )
 def test_each_node_problem_yields_one_finding_with_a_fix(changed: dict[str, Any], code: str, fix: str) -> None:
@@ -308,9 +308,7 @@ def test_link_ping_node_and_user_problems_are_found_by_comparing_nodes() -> None
 
 def test_fix_for_missing_script_names_the_peer_that_has_it() -> None:
     missing = [
-        ConfigProblemFact(
-            "/etc/ha.d/haresources:1", "error", "script-missing-near", "there is no script httpd", "httpd"
-        )
+        ConfigProblemFact("/etc/ha.d/haresources:1", "error", "script-missing-near", "script httpd not found", "httpd")
     ]
     (finding,) = diagnose_node(with_changes(PEER, problems=missing), HEALTHY)
     assert finding.code == "script-missing-near" and "node1 has it" in format_message(finding.fix, **finding.args)
@@ -398,7 +396,7 @@ def test_check_problems_are_reported_with_a_fix_and_without_keys(tmp_path: Path)
     result = hbctl("doctor", "--config", str(folder), "--json", HBCORE_NODE="node1", HBCORE_RUNTIME=str(tmp_path))
     (missing,) = [finding for finding in json.loads(result.stdout) if finding["code"] == "device-missing"]
     assert missing["severity"] == "warning" and "lo" in missing["text"] and "ha.cf:5" in missing["fix"]
-    assert "by itself" in missing["fix"]
+    assert "comes up later" in missing["fix"]
     assert "6b1f0c9a" not in result.stdout
 
 
@@ -415,7 +413,7 @@ def test_unreachable_peer_is_a_finding(tmp_path: Path) -> None:
         HBCORE_RUNTIME=str(tmp_path),
     )
     (unreachable,) = [finding for finding in json.loads(result.stdout) if finding["code"] == "peer-unseen"]
-    assert result.returncode == 1 and "cannot be reached" in unreachable["text"] and "ssh" in unreachable["fix"]
+    assert result.returncode == 1 and "Cannot connect to" in unreachable["text"] and "ssh" in unreachable["fix"]
 
 
 @pytest.mark.parametrize(("words", "code"), [(["--config", "/nonexistent"], 2), (["--host", "node1"], 2)])

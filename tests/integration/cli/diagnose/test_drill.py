@@ -43,12 +43,12 @@ def drill(directory: Path, *args: str) -> subprocess.CompletedProcess[str]:
 @pytest.mark.parametrize(
     "files, place, right",
     [
-        ({**BASE, "haresources": ""}, "haresources: there is no group", "write `NODE ADDRESS SERVICE`"),
+        ({**BASE, "haresources": ""}, "haresources: no groups are defined", "add a line `NODE ADDRESS SERVICE`"),
         ({**BASE, "ha.cf": BASE["ha.cf"].replace("mcast", "mcats")}, "ha.cf:5: ", "mcast"),
         (
             {name: BASE[name] for name in ("ha.cf", "haresources")},
             "authkeys: ",
-            "copy it from the other node",
+            "copy it from another node",
         ),
     ],
 )
@@ -65,12 +65,12 @@ def test_config_error_names_its_location_and_the_fix(
 def test_missing_directory_is_a_usage_error(tmp_path: Path) -> None:
     result = drill(tmp_path / "none")
     assert result.returncode == 2
-    assert result.stderr == f"hbctl: There is no {tmp_path}/none; hbctl init writes a first configuration.\n"
+    assert result.stderr == f"hbctl: {tmp_path}/none does not exist. Run `hbctl init` to create a configuration.\n"
 
 
 def test_host_option_is_rejected(tmp_path: Path) -> None:
     result = drill(write_config(tmp_path / "ha.d", BASE), "--host", "root@127.0.0.1")
-    assert (result.returncode, result.stdout) == (2, "") and "on this machine" in result.stderr
+    assert (result.returncode, result.stdout) == (2, "") and "only on the local host" in result.stderr
 
 
 # -- fault selection ---------------------------------------------------------------------------------------------------
@@ -143,7 +143,7 @@ def test_guard_support_is_probed_on_a_cluster_node(tmp_path: Path) -> None:
     drop_net_admin = ["setpriv", "--bounding-set=-net_admin"]  # root, but unable to install the guard
     argv = [*drop_net_admin, *HBCTL, "drill", "--config", str(directory), "--seeds", "1"]
     result = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=120, check=False)
-    assert "Simulated without the kernel's guard" in result.stdout and "EPERM" in result.stdout
+    assert "Simulated without the kernel guard" in result.stdout and "EPERM" in result.stdout
 
 
 def test_guard_support_is_a_stated_assumption_on_other_hosts(tmp_path: Path) -> None:
@@ -208,7 +208,7 @@ def test_run_duration_scales_with_slow_timing(tmp_path: Path) -> None:
 
 
 def test_report_warns_if_no_takeover_occurred(tmp_path: Path) -> None:
-    assert "NOTHING SHOWN" in "\n".join(
+    assert "INCONCLUSIVE" in "\n".join(
         _format_report(load_drill_setup(write_config(tmp_path / "ha.d", BASE)), DrillTotals(runs=1), (), 1.0)
     )
 
@@ -233,7 +233,7 @@ def test_output_write_error_is_one_line_and_ascii_stdout_works(tmp_path: Path) -
         result = subprocess.run(
             argv, cwd=ROOT, stdout=full, stderr=subprocess.PIPE, text=True, timeout=120, check=False
         )
-    assert result.returncode == 1 and result.stderr.startswith("hbctl: The output could not be written")
+    assert result.returncode == 1 and result.stderr.startswith("hbctl: Cannot write the output")
     assert result.stderr.count("\n") == 1
     ascii_only = {**os.environ, "PYTHONIOENCODING": "ascii"}
     result = subprocess.run(
@@ -310,7 +310,7 @@ def test_drill_runs_at_low_priority_and_ctrl_c_prints_partial_results(tmp_path: 
     out, _ = process.communicate(timeout=60)
     assert process.returncode == 130 and len(workers) == len(os.sched_getaffinity(0)) and wait_for_exit(workers)
     assert "Traceback" not in os.read(screen, 1 << 20).decode()
-    assert "Tried: " in out and "Held: " in out
+    assert "Faults injected: " in out and "PASSED: " in out
     os.close(screen)
 
 
@@ -359,5 +359,5 @@ def test_invariant_violation_is_reported_concisely(tmp_path: Path) -> None:
     result = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=300, check=False)
     assert (result.returncode, result.stderr) == (1, "")
     text, _, transcript = result.stdout.partition("\nSeed 0, faults: 0. ")
-    assert "BROKE: 1 of 1 run " in text and "Held: " not in text
-    assert "BROKEN " in transcript and len(transcript.splitlines()) < 10
+    assert "FAILED: 1 of 1 run " in text and "PASSED: " not in text
+    assert "VIOLATION " in transcript and len(transcript.splitlines()) < 10

@@ -74,13 +74,11 @@ def test_non_exclusive_groups_with_standard_timing_are_explained(tmp_path: Path)
         ("192.168.100.100", "node1", "gated"),
         ("192.168.100.101", "node2", "gated"),
     ]
-    assert (
-        "here: 192.168.100.100, 192.168.100.101: the other node takes over about 700 ms after" in faults["when-power"]
-    )
-    assert "192.168.100.254 without a break for 500 ms" in faults["when-power"]
-    assert "well for 1 s (auto_failback on)" in faults["when-power"]
-    assert "silences the address 350 ms after" in faults["when-frozen"] and "holes" not in faults["when-frozen"]
-    assert "removes its addresses 300 ms after" in faults["when-all-links"]
+    assert "here: 192.168.100.100, 192.168.100.101: the peer takes over about 700 ms after" in faults["when-power"]
+    assert "192.168.100.254 continuously for 500 ms" in faults["when-power"]
+    assert "stable for 1 s (auto_failback on)" in faults["when-power"]
+    assert "blocks the virtual IP 350 ms after" in faults["when-frozen"] and "holes" not in faults["when-frozen"]
+    assert "removes its virtual IPs 300 ms after" in faults["when-all-links"]
     assert "hole-H2" in json.dumps(report) and "hole-H3" not in json.dumps(report)
     assert "waits for 12 s" in faults["when-boot"]
     assert "neither node has reached it for 500 ms" in faults["when-ping"]
@@ -94,9 +92,9 @@ def test_explained_times_follow_the_configured_timing(tmp_path: Path) -> None:
     """
     ha_cf = BASE["ha.cf"].replace("100ms", "2").replace("500ms", "10").replace("initdead 12", "initdead 60")
     _, faults = explain(tmp_path, ha_cf=ha_cf)
-    assert "about 14 s after the last heartbeat. It waits 10 s" in faults["when-power"]
-    assert "6.05 s after the last renewal" in faults["when-frozen"]
-    assert "heartbeat: each node calls the other dead after 10 s" in faults["when-all-links"]
+    assert "about 14 s after the last heartbeat, plus script run time. It waits 10 s" in faults["when-power"]
+    assert "6.05 s after the last lease renewal" in faults["when-frozen"]
+    assert "heartbeat: each node declares the other dead after 10 s" in faults["when-all-links"]
     assert "wait 11 s" in faults["when-all-links"]
     assert "waits for 60 s" in faults["when-boot"]
 
@@ -108,35 +106,35 @@ def test_profile_fast_timing_is_explained(tmp_path: Path) -> None:
     """
     ha_cf = DEFAULTS_HA_CF.replace("node node1", "auto_failback on\nnode node1")
     _, faults = explain(tmp_path, ha_cf=ha_cf, hbcore_yaml="schema: 1\nprofile: fast\n")
-    assert "about 200 ms after the last heartbeat. It waits 100 ms" in faults["when-power"]
-    assert "silences the address 65 ms after" in faults["when-frozen"]
-    assert "the old protocol" not in faults["when-power"]
+    assert "about 200 ms after the last heartbeat, plus script run time. It waits 100 ms" in faults["when-power"]
+    assert "blocks the virtual IP 65 ms after" in faults["when-frozen"]
+    assert "the legacy protocol" not in faults["when-power"]
 
 
 def test_heartbeat_comparison_uses_heartbeats_defaults_for_omitted_options(tmp_path: Path) -> None:
     _, faults = explain(tmp_path, ha_cf=DEFAULTS_HA_CF)
-    assert "takes everything 30 s after" in faults["when-power"] and "the old protocol" in faults["when-power"]
+    assert "takes over all groups 30 s after" in faults["when-power"] and "the legacy protocol" in faults["when-power"]
     assert "wait 31 s" in faults["when-all-links"]
-    assert "heard, or for 30 s" in faults["when-boot"] and "waits for 12 s" in faults["when-boot"]
+    assert "responded, or for 30 s" in faults["when-boot"] and "waits for 12 s" in faults["when-boot"]
 
 
 def test_exclusive_group_without_fencing_waits_and_has_protection_gaps(tmp_path: Path) -> None:
     report, faults = explain(tmp_path, haresources=EXCLUSIVE_RESOURCES)
-    assert [g["kind"] for g in report["groups"]] == ["heavy", "gated"]
+    assert [g["kind"] for g in report["groups"]] == ["unfenced", "gated"]
     assert (
-        "192.168.100.100: the other node takes over about 16.8 s after the last heartbeat, if neither"
+        "192.168.100.100: the peer takes over about 16.8 s after the last heartbeat, plus script run time, if neither"
         in faults["when-power"]
     )
-    assert "192.168.100.100: it goes on there without a manager" in faults["when-frozen"]
+    assert "192.168.100.100: keeps running unmanaged" in faults["when-frozen"]
     assert "--confirm-off" in faults["when-frozen"] and "hole" not in faults["when-power"]
-    assert "192.168.100.101: the kernel silences" in faults["when-frozen"]
+    assert "192.168.100.101: the kernel blocks" in faults["when-frozen"]
     gaps = {f["code"]: [h["code"] for h in f["holes"]] for f in report["faults"]}
     assert gaps["when-frozen"] == ["hole-H4"]
     assert gaps["when-paused"] == ["hole-H5", "hole-H1"]
     assert gaps["when-all-links"] == ["hole-H2", "hole-H1"]
 
 
-@pytest.mark.parametrize(("takeover", "text"), [("manual", "only by your order"), ("after 5m", "lost for 300 s")])
+@pytest.mark.parametrize(("takeover", "text"), [("manual", "only when you run"), ("after 5m", "unreachable for 300 s")])
 def test_manual_or_delayed_takeover_is_explained(tmp_path: Path, takeover: str, text: str) -> None:
     yaml = f"schema: 1\ngroups: {{192.168.100.100: {{takeover: {takeover}}}}}\n"
     assert text in explain(tmp_path, hbcore_yaml=yaml)[1]["when-power"]
@@ -146,44 +144,49 @@ def test_groups_without_an_address_or_guard_are_explained(tmp_path: Path) -> Non
     yaml = "schema: 1\ngroups:\n  192.168.100.101: {guard: off}\n"
     report, faults = explain(tmp_path, haresources=BASE["haresources"] + "node1 haproxy\n", hbcore_yaml=yaml)
     assert [g["kind"] for g in report["groups"]] == ["gated", "open", "bare"]
-    assert "192.168.100.101: the kernel does not guard" in faults["when-frozen"] and "5 s more" in faults["when-frozen"]
-    assert "haproxy: nothing can silence it" in faults["when-frozen"]
+    assert (
+        "192.168.100.101: the virtual IP has no kernel guard" in faults["when-frozen"]
+        and "another 5 s" in faults["when-frozen"]
+    )
+    assert "haproxy: there is no virtual IP to block" in faults["when-frozen"]
     assert "may stay active on the failed node for up to 5 s" in faults["when-frozen"]
-    assert "haproxy: nothing moves as long as the owner's machine answers" in faults["when-all-links"]
-    assert "this group could run on both nodes" in faults["when-all-links"]
+    assert "haproxy: no failover while the active node's host responds" in faults["when-all-links"]
+    assert "the group could run on both nodes" in faults["when-all-links"]
 
 
 def test_missing_ping_node_is_explained_as_gap_h3(tmp_path: Path) -> None:
     report, faults = explain(tmp_path, ha_cf=BASE["ha.cf"].replace("ping 192.168.100.254\n", ""))
     assert "when-ping" not in faults
     assert "hole-H3" in json.dumps(report) and "hole-H2" not in json.dumps(report)
-    assert "the gateway of an address's network" in faults["when-all-links"]
+    assert "the gateway of the virtual IP's network" in faults["when-all-links"]
 
 
 def test_link_failure_explanation_depends_on_second_link_and_ipfail(tmp_path: Path) -> None:
     _, single_link = explain(tmp_path / "one")
-    assert "eth0 is the only path" in single_link["when-one-link"] and "when-card" not in single_link
+    assert "eth0 is the only link" in single_link["when-one-link"] and "when-card" not in single_link
     ha_cf = BASE["ha.cf"] + "mcast eth1 225.0.0.1 694 1 0\n"
     _, two_links = explain(tmp_path / "two", ha_cf=ha_cf)
-    assert "After 500 ms the link is shown as down" in two_links["when-one-link"]
-    assert "without ipfail nobody acts" in two_links["when-card"]
-    assert "after 500 ms, exclusive ones after 5 s" in two_links["when-card"]
+    assert "After 500 ms the link is marked down" in two_links["when-one-link"]
+    assert "ipfail is not in use" in two_links["when-card"]
+    assert "after 500 ms, exclusive groups after 5 s" in two_links["when-card"]
     respawn = "respawn hacluster /usr/lib/heartbeat/ipfail\n"
     _, with_ipfail = explain(tmp_path / "three", ha_cf=ha_cf + respawn)
-    assert "called dead (500 ms)" in with_ipfail["when-card"] and "away 200 ms later" in with_ipfail["when-card"]
+    assert (
+        "declared dead (500 ms)" in with_ipfail["when-card"] and "all groups 200 ms later" in with_ipfail["when-card"]
+    )
 
 
 def test_weak_key_and_disabled_failback_are_explained(tmp_path: Path) -> None:
     ha_cf = BASE["ha.cf"].replace("auto_failback on", "auto_failback off")
     report, faults = explain(tmp_path, authkeys="auth 1\n1 sha1 0576e27920f46d92\n", ha_cf=ha_cf)
     assert any(s["code"] == "hole-H7" and "64 bit" in s["text"] for s in report["said"])
-    assert "stay where they are (auto_failback off)" in faults["when-power"]
+    assert "do not fail back (auto_failback off)" in faults["when-power"]
 
 
 def test_service_failure_is_detected_by_hbcored_but_not_by_heartbeat(tmp_path: Path) -> None:
     _, faults = explain(tmp_path)
-    assert "here: noticed within 10 s" in faults["when-service"] and "more than 3 failures" in faults["when-service"]
-    assert "heartbeat: not noticed" in faults["when-service"]
+    assert "here: detected within 10 s" in faults["when-service"] and "more than 3 failures" in faults["when-service"]
+    assert "heartbeat: not detected" in faults["when-service"]
 
 
 TWO_SERVICES = BASE["haresources"].replace("httpd", "httpd mydb")
@@ -199,53 +202,53 @@ groups:
 def test_per_resource_settings_are_explained(tmp_path: Path) -> None:
     report, faults = explain(tmp_path, haresources=TWO_SERVICES, hbcore_yaml=RESOURCE_POLICY_YAML)
     first, second = (group["care"] for group in report["groups"])
-    assert [line.rpartition("brackets): ")[2] for line in first] == [
+    assert [line.rpartition("parentheses): ")[2] for line in first] == [
         "monitor 30 s (10 s), start 300 s (60 s), on_fail move (restart)",
         "monitor never (10 s), stop 120 s (60 s)",
     ]
     assert "httpd" in first[0] and "mydb" in first[1] and second == []
     services = faults["when-service"].splitlines()
     httpd, mydb, rest = (f"here: {label}: " for label in RESOURCE_LABELS)
-    assert services[0].startswith(httpd + "noticed within 30 s. The group moves to another node at once")
-    assert services[1].startswith(mydb + "not noticed")
-    assert services[2].startswith(rest + "noticed within 10 s") and "more than 3 failures within 600 s" in services[2]
-    assert httpd + "a start that hangs counts as failed after 300 s" in faults["when-start"]
+    assert services[0].startswith(httpd + "detected within 30 s. The group fails over immediately")
+    assert services[1].startswith(mydb + "not detected")
+    assert services[2].startswith(rest + "detected within 10 s") and "more than 3 failures within 600 s" in services[2]
+    assert httpd + "a hung start counts as failed after 300 s" in faults["when-start"]
     assert (
-        f"here: {RESOURCE_LABELS[1]}, {RESOURCE_LABELS[2]}: a start that hangs counts as failed after 60 s"
+        f"here: {RESOURCE_LABELS[1]}, {RESOURCE_LABELS[2]}: a hung start counts as failed after 60 s"
         in faults["when-start"]
     )
-    assert mydb + "a stop that hangs is ended after 120 s" in faults["when-stop"]
+    assert mydb + "a hung stop is killed after 120 s" in faults["when-stop"]
     text = hbctl("explain", str(tmp_path / "ha.d")).stdout
     assert f"    {first[0]}\n    {first[1]}\n" in text
 
 
-RESOURCE_LABELS = ("httpd of 192.168.100.100", "mydb of 192.168.100.100", "named of 192.168.100.101")
+RESOURCE_LABELS = ("httpd in 192.168.100.100", "mydb in 192.168.100.100", "named in 192.168.100.101")
 
 
 def test_address_only_group_has_no_service_failures(tmp_path: Path) -> None:
     _, faults = explain(tmp_path, haresources="node1 192.168.100.100/24/eth0\n")
     assert faults["when-service"].splitlines() == [
-        "here: an address that somebody removes is added again",
-        "heartbeat: not noticed",
+        "here: a virtual IP that is removed is added again",
+        "heartbeat: not detected",
     ]
-    assert "here: a st" not in faults["when-start"] + faults["when-stop"]
+    assert "here: a hung st" not in faults["when-start"] + faults["when-stop"]
 
 
 def test_address_recovery_is_not_mentioned_without_addresses(tmp_path: Path) -> None:
-    assert "an address" not in explain(tmp_path, haresources="node1 mydb\n")[1]["when-service"]
+    assert "is added again" not in explain(tmp_path, haresources="node1 mydb\n")[1]["when-service"]
 
 
 def test_each_link_type_is_named(tmp_path: Path) -> None:
     ha_cf = BASE["ha.cf"] + "bcast eth1\nucast6 eth0 fd00::2\nbaud 115200\nserial /dev/ttyS0\n"
     report, _ = explain(tmp_path, ha_cf=ha_cf)
     heartbeat_text = next(s["text"] for s in report["said"] if s["code"] == "explain-beat")
-    assert "eth1 (broadcast), eth0 (fd00::2), /dev/ttyS0 (115200 baud, there each 100 ms)" in heartbeat_text
+    assert "eth1 (broadcast), eth0 (fd00::2), /dev/ttyS0 (115200 baud, every 100 ms)" in heartbeat_text
 
 
 def test_protection_gap_names_the_affected_group(tmp_path: Path) -> None:
     explain(tmp_path, haresources=EXCLUSIVE_RESOURCES)
     text = hbctl("explain", str(tmp_path / "ha.d")).stdout
-    assert "not protected (H1): 192.168.100.100: there is no fence" in text and "not protected (H2): if every" in text
+    assert "protection gap H1: 192.168.100.100: no fence device" in text and "protection gap H2: if all" in text
 
 
 def test_text_output_matches_json(tmp_path: Path) -> None:
@@ -271,7 +274,7 @@ def test_invalid_configuration_is_not_explained(tmp_path: Path, files: dict[str,
     directory = write_config(tmp_path / "ha.d", files)
     result = hbctl("explain", str(directory))
     assert (result.returncode, result.stdout) == (1, "")
-    assert result.stderr.startswith(f"hbctl: {directory}/{word}") and "then explain again" in result.stderr
+    assert result.stderr.startswith(f"hbctl: {directory}/{word}") and "fix this and try again" in result.stderr
 
 
 def test_missing_directory_and_host_option_are_usage_errors(tmp_path: Path) -> None:
@@ -289,7 +292,7 @@ def test_fencing_replaces_the_wait_for_an_exclusive_group(tmp_path: Path) -> Non
     report, faults = explain(tmp_path, haresources=EXCLUSIVE_RESOURCES, hbcore_yaml=fencing_yaml)
     assert [g["kind"] for g in report["groups"]] == ["fenced", "gated"]
     for code in ("when-power", "when-frozen", "when-all-links"):
-        assert "192.168.100.100: after 5 s of silence another node fences this one" in faults[code]
+        assert "192.168.100.100: the node is fenced after 5 s without heartbeats" in faults[code]
     assert "waits 10 s longer" in faults["when-all-links"]
     gaps = {f["code"]: [(h["code"], "100.100" in h["text"]) for h in f["holes"]] for f in report["faults"]}
     assert gaps["when-paused"] == [("hole-H5", False)] and gaps["when-all-links"] == [("hole-H2", False)]
@@ -306,11 +309,11 @@ def test_three_node_cluster_with_a_witness_is_explained(tmp_path: Path) -> None:
         tmp_path, 3, haresources=EXCLUSIVE_RESOURCES, hbcore_yaml="schema: 1\nwitness: [node3]\n"
     )
     messages = {message["code"]: message["text"] for message in report["said"]}
-    assert messages["explain-votes"].startswith("3 nodes vote, and 2 are a majority: 1 may fail")
-    assert "now no other node may fail" in faults["when-witness"]
-    assert "192.168.100.101: starts on the next node of its list a little more than 500 ms" in faults["when-power"]
-    assert "192.168.100.100: nobody can know that the machine is off" in faults["when-power"]
-    assert "192.168.100.100: goes on where it runs" in faults["when-minority"]
+    assert messages["explain-votes"].startswith("3 voting nodes, 2 needed for quorum: 1 can fail")
+    assert "one more node failure will lose quorum" in faults["when-witness"]
+    assert "192.168.100.101: starts on the next node in its list just over 500 ms" in faults["when-power"]
+    assert "192.168.100.100: the cluster cannot verify that the node is off" in faults["when-power"]
+    assert "192.168.100.100: keeps running where it is" in faults["when-minority"]
     assert "heartbeat:" not in "".join(faults.values()) and "H2" not in json.dumps(report)
 
 
@@ -320,8 +323,8 @@ def test_majority_cluster_with_a_watchdog_or_fencing_is_explained(tmp_path: Path
     )
     assert report["groups"][0]["kind"] == "watched" and "an odd number" in faults["when-parted"]
     assert "about 27.5 s after the last heartbeat" in faults["when-power"]
-    assert "else on node2, node3, node4" in report["groups"][0]["why"]
+    assert "then node2, node3, node4" in report["groups"][0]["why"]
     report, faults = explain_majority_cluster(
         tmp_path / "three", 3, haresources=EXCLUSIVE_RESOURCES, hbcore_yaml=FENCING
     )
-    assert report["groups"][0]["kind"] == "fenced" and "another node fences this one" in faults["when-power"]
+    assert report["groups"][0]["kind"] == "fenced" and "the node is fenced" in faults["when-power"]

@@ -53,8 +53,8 @@ def test_replay_prints_header_decisions_and_verdict(recording: Path) -> None:
     assert (result.returncode, result.stderr) == (0, "")
     head, *decisions, verdict = result.stdout.splitlines()
     assert head == f"{recording}: node1, hbcored {__version__}"
-    assert (len(decisions), verdict) == (1, "3 steps, 1 decision: the same")
-    assert any("hbcored was told to stop" in line for line in decisions), decisions
+    assert (len(decisions), verdict) == (1, "3 steps, 1 decision: replay matches")
+    assert any("hbcored is shutting down" in line for line in decisions), decisions
 
 
 def test_json_output_has_the_same_information(recording: Path) -> None:
@@ -74,15 +74,15 @@ def test_recording_of_another_release_is_replayed_and_differences_are_shown(reco
 
     result = replay(rewrite_recording(recording, older))
     assert (result.returncode, result.stderr) == (1, "")
-    assert f"it was recorded by hbcored 0.0.9, and is played by {__version__}" in result.stdout
-    assert "in 1 of them it is decided otherwise now" in result.stdout
+    assert f"recorded by hbcored 0.0.9, replayed by {__version__}" in result.stdout
+    assert "replay differs in 1 of 3 steps" in result.stdout
     recorded, replayed = result.stdout.splitlines()[-2:]
-    assert recorded.startswith("  then: ") and replayed.startswith("  now:  hbcored was told to stop")
+    assert recorded.startswith("  recorded: ") and replayed.startswith("  replayed: hbcored is shutting down")
 
 
 def test_missing_recording_is_reported(tmp_path: Path) -> None:
     result = replay("--since", "10m", state=tmp_path)
-    assert result.returncode == 1 and result.stderr.startswith(f"hbctl: there is no recording in {tmp_path}/recordings")
+    assert result.returncode == 1 and result.stderr.startswith(f"hbctl: no recording in {tmp_path}/recordings")
 
 
 def test_empty_file_left_by_power_failure_is_skipped(recording: Path) -> None:
@@ -114,7 +114,7 @@ def test_invalid_recording_is_rejected_with_a_one_line_error(data: bytes, tmp_pa
     path.write_bytes(data)
     result = replay(path)
     assert (result.returncode, result.stdout) == (1, "")
-    assert result.stderr.startswith(f"hbctl: {path} cannot be played") and result.stderr.count("\n") == 1
+    assert result.stderr.startswith(f"hbctl: {path} cannot be replayed") and result.stderr.count("\n") == 1
     assert not Path("/tmp/this-was-run").exists()
 
 
@@ -125,4 +125,4 @@ def test_incompatible_checkpoint_is_reported(recording: Path) -> None:
         )
 
     result = replay(rewrite_recording(recording, empty))
-    assert result.returncode == 1 and "It could not be played to its end: ValidationError: " in result.stdout
+    assert result.returncode == 1 and "replay aborted: ValidationError: " in result.stdout

@@ -94,4 +94,4 @@ def test_existing_heartbeat_file_is_neither_replaced_nor_removed(
 def test_unwritable_prefix_is_reported(served: ServerThread, tmp_path: Path) -> None:
     (tmp_path / "usr").write_text("a file")
     result = served.hbctl("install-compat", "--prefix", str(tmp_path))
-    assert result.returncode == 1 and "cannot be written" in result.stderr and "Traceback" not in result.stderr
+    assert result.returncode == 1 and "Cannot write" in result.stderr and "Traceback" not in result.stderr

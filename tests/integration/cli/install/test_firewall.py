@@ -357,5 +357,5 @@ def test_command_prints_rules_from_the_configuration_and_reports_errors(tmp_path
     result = hbctl("firewall", "--config", str(config_dir))
     assert (result.returncode, result.stdout) == (
         0,
-        "# Heartbeats come by serial lines only: there is nothing to open.\n",
+        "# Heartbeats use only serial links, so no firewall rules are needed.\n",
     )

@@ -125,7 +125,7 @@ def test_missing_daemon_is_critical_and_usage_error_is_unknown(runtime: Path) ->
         return result.returncode, result.stdout
 
     code, output = check("--socket", str(runtime / "x.sock"))
-    assert code == 2 and output.startswith("HBTUI CRITICAL - hbcored does not run") and output.count("\n") == 1
+    assert code == 2 and output.startswith("HBTUI CRITICAL - hbcored is not running") and output.count("\n") == 1
     assert check("--sockt", "x")[0] == 3
     code, output = check("--host", "-x@y")
     assert code == 3

@@ -246,7 +246,7 @@ def test_idle_and_oversized_requests_do_not_block_scrapes(served: ServerThread) 
 
 def test_non_loopback_listen_address_causes_a_warning(served: ServerThread) -> None:
     with run_exporter(served, "0.0.0.0:0") as (_, stderr):
-        assert "Whoever reaches 0.0.0.0" in stderr
+        assert "Anyone who can reach 0.0.0.0" in stderr
 
 
 def test_busy_or_invalid_listen_address_is_reported(served: ServerThread) -> None:

@@ -56,7 +56,9 @@ async def test_fencing_powers_off_checks_status_and_powers_on(bin: Path) -> None
 async def test_device_that_reports_power_on_fails_and_the_next_is_tried(bin: Path) -> None:
     write_agent(bin, status=0)
     write_agent(bin, "fence_b")
-    assert (await run_fence(FenceDevice("node1", "fence_a"))).error == "fence_a: the device says that the node is on"
+    assert (
+        await run_fence(FenceDevice("node1", "fence_a"))
+    ).error == "fence_a: the device reports that the node is still on"
     assert (await run_fence(FenceDevice("node1", "fence_a"), FenceDevice("node1", "fence_b", reboot=False))).error == ""
     assert "action=on" not in (bin / "fence_b.log").read_text()
 
@@ -69,7 +71,7 @@ async def test_batched_devices_are_powered_off_together_or_powered_on_again(bin:
     off, on = ["action=off", "action=status"], ["action=on"]
     assert [(bin / f"fence_{name}.log").read_text().split() for name in "ab"] == [off + on] * 2
     write_agent(bin, "fence_b", status=0)
-    assert (await run_fence(*pair)).error == "fence_b: the device says that the node is on"
+    assert (await run_fence(*pair)).error == "fence_b: the device reports that the node is still on"
     assert [(bin / f"fence_{name}.log").read_text().split() for name in "ab"] == [(off + on) * 2, off + on + off * 2]
 
 
@@ -78,7 +80,7 @@ async def test_secret_is_read_from_a_private_file_and_redacted_in_errors(bin: Pa
     secret = bin / "secret"
     secret.write_text("hunter2\n")
     device = FenceDevice("node1", "fence_a", secrets=(("password", str(secret)),))
-    assert "others may read it" in (await run_fence(device)).error
+    assert "readable by other users" in (await run_fence(device)).error
     secret.chmod(0o600)
     error = (await run_fence(device)).error
     assert "password=***" in error and "hunter2" not in error
@@ -87,12 +89,14 @@ async def test_secret_is_read_from_a_private_file_and_redacted_in_errors(bin: Pa
 
 async def test_hung_agent_times_out(bin: Path) -> None:
     write_agent(bin, off="sleep 60")
-    assert "no answer within 0.2 s" in (await run_fence(FenceDevice("node1", "fence_a", timeout_ns=SECOND // 5))).error
+    assert (
+        "no response within 0.2 s" in (await run_fence(FenceDevice("node1", "fence_a", timeout_ns=SECOND // 5))).error
+    )
 
 
 async def test_fencing_fails_without_an_agent_or_device(bin: Path) -> None:
-    assert "there is no fence_c" in (await run_fence(FenceDevice("node1", "fence_c"))).error
-    assert (await run_fence()).error == "no device"
+    assert "fence_c not found" in (await run_fence(FenceDevice("node1", "fence_c"))).error
+    assert (await run_fence()).error == "no fence device"
 
 
 async def test_canceling_during_the_delay_sends_no_command(bin: Path) -> None:

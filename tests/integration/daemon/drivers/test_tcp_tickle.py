@@ -24,7 +24,7 @@ from hbcore.host.firewall.guard import Guard
 from hbcore.host.net import tcp_tickle
 from hbcore.ipc.protocol import ClientFlows
 from hbcore.messages import format_message
-from hbcore.model.config import MS, Address, GroupDef, Resource, Timing, Weight
+from hbcore.model.config import MS, Address, GroupDef, Resource, Timing
 from hbcore.model.tcp_flows import Flow, FlowsByAddress
 from tests.support.net.guard_testbed import begin_renewal, commit_renewal
 from tests.support.net.tcp import CLIENT4, SERVER4, SERVER6, TCP_REPAIR, TcpServer, add_loopback_addresses, ip
@@ -99,12 +99,12 @@ async def wait_for_reset(client: socket.socket, timeout_s: float) -> bool:
 # -- Cases, each run in its own network namespace ----------------------------------------------------------------------
 
 
-async def nothing_is_sent_before_the_gate_is_open() -> None:
+async def tickles_wait_for_the_gate_to_open() -> None:
     """Tickles wait until the gate is open, because a closed gate would drop them."""
     connection_reset.TICKLE_SCHEDULE_S = (0.0,)
     add_loopback_addresses(SERVER4, CLIENT4)
     client, flow = make_orphaned_client(TcpServer())
-    web = GroupDef("web", ("a", "b"), (Resource(SERVER4, "address", "IPaddr2", (), Address(SERVER4)),), Weight.LIGHT)
+    web = GroupDef("web", ("a", "b"), (Resource(SERVER4, "address", "IPaddr2", (), Address(SERVER4)),), exclusive=False)
     gates = GateManager(Timing(), lambda: (web,), lambda ips: None)
     gates.on_guard_status("")
     assert gates.install_gates([SERVER4]) == "" and gates.is_silenced(SERVER4)
@@ -121,7 +121,7 @@ async def nothing_is_sent_before_the_gate_is_open() -> None:
     assert "1" in format_message(*host.told[0][:1], **host.told[0][1])
 
 
-async def it_is_repeated_for_who_is_away_and_forgotten_afterwards() -> None:
+async def tickles_are_repeated_and_flows_are_then_forgotten() -> None:
     """Tickles are repeated for a client that missed them, and the flows are forgotten after the last round."""
     connection_reset.TICKLE_SCHEDULE_S = (0.0, 1000, 2000, 2000)
     add_loopback_addresses(SERVER4, CLIENT4)
@@ -142,7 +142,7 @@ async def it_is_repeated_for_who_is_away_and_forgotten_afterwards() -> None:
     assert [args["count"] for _, args, _ in host.told] == ["1"]
 
 
-async def an_address_that_is_gone_sends_nothing() -> None:
+async def no_tickles_are_sent_from_a_released_address() -> None:
     """No tickle is sent if announcements were stopped, or if the address is reported absent or was deleted."""
     add_loopback_addresses(SERVER4, CLIENT4)
     for scenario in ("hushed", "not here", "gone"):
@@ -159,7 +159,7 @@ async def an_address_that_is_gone_sends_nothing() -> None:
         assert not host.told
 
 
-async def what_the_other_node_does_not_name_stays() -> None:
+async def flows_of_an_address_missing_from_a_report_are_kept() -> None:
     """A peer's report replaces the flows of only those addresses that it lists."""
     add_loopback_addresses(SERVER4, CLIENT4)
     client, flow = make_orphaned_client(TcpServer())
@@ -175,7 +175,7 @@ async def what_the_other_node_does_not_name_stays() -> None:
     assert not await wait_for_reset(client, 0.2)
 
 
-async def what_is_held_is_told_and_once_more_when_it_goes() -> None:
+async def flows_are_reported_while_held_and_on_release() -> None:
     """The flows of a held address are sent to the peer, and once more when the address is released."""
     add_loopback_addresses(SERVER4, CLIENT4, SERVER6)
     server, host = TcpServer(), Host()
@@ -196,7 +196,7 @@ async def what_is_held_is_told_and_once_more_when_it_goes() -> None:
     assert accepted and accepted2
 
 
-async def a_kernel_that_lists_nothing_is_told_of_once() -> None:
+async def missing_sock_diag_is_logged_once() -> None:
     """A kernel without sock_diag support causes a single warning."""
     tcp_tickle._SOCK_DIAG = 31  # an unused netlink family, so that the kernel itself returns the error
     add_loopback_addresses(SERVER4)
@@ -213,12 +213,12 @@ async def a_kernel_that_lists_nothing_is_told_of_once() -> None:
 
 
 CASES: list[Callable[[], Coroutine[None, None, None]]] = [
-    nothing_is_sent_before_the_gate_is_open,
-    it_is_repeated_for_who_is_away_and_forgotten_afterwards,
-    an_address_that_is_gone_sends_nothing,
-    what_the_other_node_does_not_name_stays,
-    what_is_held_is_told_and_once_more_when_it_goes,
-    a_kernel_that_lists_nothing_is_told_of_once,
+    tickles_wait_for_the_gate_to_open,
+    tickles_are_repeated_and_flows_are_then_forgotten,
+    no_tickles_are_sent_from_a_released_address,
+    flows_of_an_address_missing_from_a_report_are_kept,
+    flows_are_reported_while_held_and_on_release,
+    missing_sock_diag_is_logged_once,
 ]
 
 

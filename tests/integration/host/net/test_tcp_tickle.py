@@ -78,7 +78,7 @@ def connections_are_found_by_address() -> None:
     assert open_pairs
 
 
-def as_many_as_the_bound_are_read_of_each_family() -> None:
+def socket_limit_applies_to_each_family() -> None:
     """MAX_SOCKETS limits each address family separately, and unread IPv4 results do not affect IPv6."""
     add_loopback_addresses(SERVER4, CLIENT4, SERVER6, CLIENT6)
     dual_stack, ipv4_server = TcpServer(), socket.create_server((SERVER4, 0))
@@ -98,7 +98,7 @@ def as_many_as_the_bound_are_read_of_each_family() -> None:
         assert len(connections[SERVER6]) == 5
 
 
-def a_client_that_waits_is_reset_when_its_server_is_no_more() -> None:
+def tickle_resets_an_idle_client_of_a_dead_server() -> None:
     """A tickle resets an idle client whose server end vanished silently, as in a power failure."""
     add_loopback_addresses(SERVER4, CLIENT4, SERVER6, CLIENT6)
     for address, client in ((SERVER4, CLIENT4), (SERVER6, CLIENT6)):
@@ -125,7 +125,7 @@ def a_client_that_waits_is_reset_when_its_server_is_no_more() -> None:
         assert live_client.recv(20) == b"still there", "a live connection must survive a tickle"
 
 
-def nothing_leaves_from_an_address_that_is_not_here() -> None:
+def no_tickle_is_sent_from_an_absent_address() -> None:
     """Sending from an absent address raises EADDRNOTAVAIL. Unreachable clients are skipped."""
     add_loopback_addresses(CLIENT4)
     try:
@@ -162,7 +162,7 @@ except OSError as error:
 """
 
 
-def firewalls_that_drop_what_is_invalid_let_it_through() -> None:
+def firewalls_that_drop_invalid_packets_pass_tickles() -> None:
     """Tickles pass firewalls that drop `ct state invalid`, as firewalld and ufw do.
 
     The client's firewall tracks the connection, and the new owner's has never seen it.
@@ -196,7 +196,7 @@ def firewalls_that_drop_what_is_invalid_let_it_through() -> None:
     holder.wait()
 
 
-def what_is_accepted_or_ends_shows_in_the_counts() -> None:
+def counters_change_on_accept_and_close() -> None:
     """The TCP counters change when a connection is accepted or closed, and not otherwise."""
     add_loopback_addresses(SERVER4, CLIENT4)
     server, before = TcpServer(), tcp_tickle.read_tcp_counters()
@@ -208,12 +208,12 @@ def what_is_accepted_or_ends_shows_in_the_counts() -> None:
 
 
 CASES = [
-    what_is_accepted_or_ends_shows_in_the_counts,
+    counters_change_on_accept_and_close,
     connections_are_found_by_address,
-    as_many_as_the_bound_are_read_of_each_family,
-    a_client_that_waits_is_reset_when_its_server_is_no_more,
-    nothing_leaves_from_an_address_that_is_not_here,
-    firewalls_that_drop_what_is_invalid_let_it_through,
+    socket_limit_applies_to_each_family,
+    tickle_resets_an_idle_client_of_a_dead_server,
+    no_tickle_is_sent_from_an_absent_address,
+    firewalls_that_drop_invalid_packets_pass_tickles,
 ]
 TESTED_KERNEL = (6, 18)  # the oldest kernel on which the firewall case is known to pass
 KERNEL = tuple(int(number) for number in os.uname().release.split("-")[0].split(".")[:2])

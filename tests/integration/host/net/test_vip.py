@@ -38,7 +38,7 @@ from hbcore.host.netlink.client import (
     NetlinkOverrun,
 )
 from hbcore.messages import format_message
-from hbcore.model.config import MS, SECOND, Address, GroupDef, Resource, Timing, Weight
+from hbcore.model.config import MS, SECOND, Address, GroupDef, Resource, Timing
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import OperationFinished, OperationOutcome
 from tests.support.net.guard_testbed import begin_renewal, commit_renewal, foreign_guard_table
@@ -111,7 +111,7 @@ async def add_and_remove_are_idempotent() -> None:
 
 
 @case
-async def refusals() -> None:
+async def add_fails_without_subnet_or_interface_or_after_the_deadline() -> None:
     """An address is not added without a matching subnet, without a usable interface, or after its deadline."""
     async with local_host() as host:
         assert await host.run_operation(Address(VIP)) == ("unready", "address-no-subnet")
@@ -126,7 +126,7 @@ async def refusals() -> None:
 
 
 @case
-async def labels_are_first_free_and_kept() -> None:
+async def address_gets_the_first_free_label_and_keeps_it() -> None:
     async with local_host() as host:
         host.add_base_address()
         ip("addr", "add", "192.168.100.50/24", "dev", "eth0", "label", "eth0:0")  # an administrator's own alias
@@ -142,7 +142,7 @@ async def labels_are_first_free_and_kept() -> None:
 
 
 @case
-async def removing_one_never_removes_another() -> None:
+async def removing_a_primary_address_keeps_its_secondaries() -> None:
     """With promote_secondaries 0 and no base address in the subnet, the kernel would remove the secondary too."""
     first, second = Address(VIP, 24, "eth0"), Address(OTHER_VIP, 24, "eth0")
     async with local_host() as host:
@@ -170,7 +170,7 @@ async def removing_one_never_removes_another() -> None:
 
 
 @case
-async def removing_one_with_proc_read_only() -> None:
+async def secondaries_are_restored_if_proc_sys_is_read_only() -> None:
     """If promote_secondaries cannot be set, as in a container, secondaries that the kernel removes are restored."""
     async with local_host() as host:
         for key in ("all", "eth0"):
@@ -184,7 +184,7 @@ async def removing_one_with_proc_read_only() -> None:
 
 
 @case
-async def one_place_only() -> None:
+async def misplaced_address_is_moved() -> None:
     """An address found with another netmask or on another interface ends up only where it is configured."""
     async with local_host() as host:
         host.add_base_address()
@@ -206,7 +206,7 @@ async def one_place_only() -> None:
 
 
 @case
-async def facts_of_the_host() -> None:
+async def interfaces_gateway_neighbors_and_sysctls_are_read() -> None:
     """The service interface, default gateway, neighbors, sysctls and address placement are read correctly."""
     async with local_host() as host:
         host.add_base_address()
@@ -233,7 +233,7 @@ async def facts_of_the_host() -> None:
 
 
 @case
-async def fast() -> None:
+async def add_and_remove_are_fast() -> None:
     """Adding and removing should each take 3 ms. The limit is higher because the machine may be busy."""
     async with local_host() as host:
         host.add_base_address()
@@ -271,7 +271,7 @@ async def emergency_removal_by_pulse() -> None:
 
 
 @case
-async def refused_without_the_right_to() -> None:
+async def changes_fail_with_eperm_without_cap_net_admin() -> None:
     """Without CAP_NET_ADMIN, both `VipManager` and `rtnetlink` report EPERM."""
     body = (
         "import asyncio\n"
@@ -301,7 +301,7 @@ async def refused_without_the_right_to() -> None:
 
 
 @case
-async def a_broken_socket_is_replaced() -> None:
+async def broken_netlink_socket_is_replaced() -> None:
     async with local_host() as host:
         host.add_base_address()
         runner = host.make_runner()
@@ -316,7 +316,9 @@ async def a_broken_socket_is_replaced() -> None:
         assert dump_sock is not None
         dump_sock.close()
         broken = await run_operation("start")
-        assert (broken.outcome, "could not be asked" in broken.detail) == (OperationOutcome.UNKNOWN, True), broken
+        assert (broken.outcome, f"request for {VIP} failed" in broken.detail) == (OperationOutcome.UNKNOWN, True), (
+            broken
+        )
         assert (await run_operation("start")).outcome is OperationOutcome.OK
         # Concurrent queries, half of which are canceled.
         queries = [asyncio.create_task(host.addresses.filter_present({VIP: ""})) for _ in range(20)]
@@ -328,7 +330,7 @@ async def a_broken_socket_is_replaced() -> None:
 
 
 @case
-async def reports_of_the_kernel() -> None:
+async def address_and_interface_events_are_reported() -> None:
     """Address and interface changes are reported as events; lifetime refreshes and MTU changes are not."""
     async with local_host() as host:
         host.add_base_address()
@@ -383,7 +385,7 @@ async def reports_of_the_kernel() -> None:
 
 
 @case
-async def lost_reports_are_reported() -> None:
+async def netlink_overrun_is_reported() -> None:
     """A burst that overflows the socket while the loop is blocked yields `NetlinkOverrun`. Later events arrive."""
     async with local_host() as host:
         ip("link", "add", "eth5", "type", "bridge")
@@ -410,7 +412,7 @@ async def lost_reports_are_reported() -> None:
 
 
 @case
-async def probe_of_a_living_peer() -> None:
+async def probe_gets_confirmed_replies_from_a_live_peer() -> None:
     async with local_host() as host:
         host.add_base_address()
         host.peer.ip("addr", "add", f"{VIP}/24", "dev", "p0")
@@ -435,7 +437,7 @@ async def probe_of_a_living_peer() -> None:
 
 
 @case
-async def probe_finds_silence_in_95_ms() -> None:
+async def unanswered_probe_ends_in_95_ms() -> None:
     async with local_host() as host:
         host.add_base_address()
 
@@ -449,7 +451,7 @@ async def probe_finds_silence_in_95_ms() -> None:
 
 
 @case
-async def a_switch_that_answers_for_a_dead_machine_is_not_confirmed() -> None:
+async def proxy_reply_for_a_dead_host_is_not_confirmed() -> None:
     """A switch answers broadcast requests with the dead host's MAC, but unicast requests get no reply."""
     async with local_host() as host:
         host.add_base_address()
@@ -461,7 +463,7 @@ async def a_switch_that_answers_for_a_dead_machine_is_not_confirmed() -> None:
 
 
 @case
-async def our_own_cards_are_nobody() -> None:
+async def replies_from_local_interfaces_are_ignored() -> None:
     """A reply from a second local interface on the same network is ignored."""
     async with local_host() as host:
         host.add_base_address()
@@ -473,7 +475,7 @@ async def our_own_cards_are_nobody() -> None:
 
 
 @case
-async def a_probe_that_cannot_leave_says_so() -> None:
+async def probe_reports_send_errors() -> None:
     """A probe reports an error if its interface is down or missing."""
     async with local_host() as host:
         host.add_base_address()
@@ -489,7 +491,7 @@ async def a_probe_that_cannot_leave_says_so() -> None:
 
 
 @case
-async def listening_survives_a_new_card_of_the_same_name() -> None:
+async def watch_survives_a_recreated_interface() -> None:
     """Watching and probing still work after the interface is deleted and created again."""
     async with local_host() as host:
         host.add_base_address()
@@ -508,7 +510,7 @@ async def listening_survives_a_new_card_of_the_same_name() -> None:
 
 
 @case
-async def who_hides_behind_arp_ignore() -> None:
+async def probe_is_answered_unless_arp_ignore_is_8() -> None:
     """A probe from the base address is answered unless arp_ignore is 8, about which `hbctl check` warns."""
     async with local_host() as host:
         host.add_base_address()
@@ -522,7 +524,7 @@ async def who_hides_behind_arp_ignore() -> None:
 
 
 @case
-async def announcing() -> None:
+async def gratuitous_arp_follows_the_schedule_and_updates_the_peer() -> None:
     """Gratuitous ARP updates the peer's cache, follows the schedule, and alternates requests and replies."""
     async with local_host() as host:
         host.add_base_address()
@@ -533,7 +535,7 @@ async def announcing() -> None:
 
 
 @case
-async def no_announcement_after_the_address_went() -> None:
+async def announcements_stop_when_the_address_is_removed() -> None:
     """Announcements stop as soon as the address is removed, whether by the agent or by another process."""
     async with local_host() as host:
         host.add_base_address()
@@ -562,7 +564,7 @@ class LateReplySocket(socket.socket):
 
 
 @case
-async def a_late_answer_is_not_the_next_ones() -> None:
+async def stale_reply_is_not_matched_to_the_next_request() -> None:
     """A reply that arrives after its timeout is not matched to the next request."""
     async with local_host() as host:
         host.add_base_address()
@@ -577,7 +579,7 @@ async def a_late_answer_is_not_the_next_ones() -> None:
 
 
 @case
-async def no_announcement_while_the_guard_shuts_it() -> None:
+async def announcements_pause_while_the_gate_is_closed() -> None:
     """Announcements pause while the gate is closed, and resume when it reopens.
 
     Packet sockets bypass the guard, so a daemon that stalled during its announcements must check the gate itself.
@@ -585,7 +587,7 @@ async def no_announcement_while_the_guard_shuts_it() -> None:
     async with local_host() as host:
         host.add_base_address()
         guard = Guard()
-        web = GroupDef("web", ("a", "b"), (Resource(VIP, "address", "IPaddr2", (), Address(VIP)),), Weight.LIGHT)
+        web = GroupDef("web", ("a", "b"), (Resource(VIP, "address", "IPaddr2", (), Address(VIP)),), exclusive=False)
         gates = GateManager(Timing(), lambda: (web,), lambda ips: None)
         gates.on_guard_status("")
         host.arp = NeighborService(
@@ -615,7 +617,7 @@ async def no_announcement_while_the_guard_shuts_it() -> None:
 
 
 @case
-async def who_was_stopped_after_putting_it_on_asks_before_the_first_announcement_too() -> None:
+async def stall_after_add_checks_the_gate_before_the_first_announcement() -> None:
     """A daemon that stalls past the deadline after adding an address checks the gate before its first announcement."""
 
     class StallingClient(NetlinkClient):
@@ -647,11 +649,11 @@ async def who_was_stopped_after_putting_it_on_asks_before_the_first_announcement
 
 
 @case
-async def nothing_is_put_on_whose_gate_the_kernel_refuses() -> None:
+async def address_is_not_added_if_its_gate_cannot_be_installed() -> None:
     """An address is not added if its gate cannot be installed."""
     async with local_host() as host:
         host.add_base_address()
-        web = GroupDef("web", ("a", "b"), (Resource(VIP, "address", "IPaddr2", (), Address(VIP)),), Weight.LIGHT)
+        web = GroupDef("web", ("a", "b"), (Resource(VIP, "address", "IPaddr2", (), Address(VIP)),), exclusive=False)
         gates = GateManager(Timing(), lambda: (web,), lambda ips: None)
         gates.on_guard_status("")
         addresses = VipManager(host.netlink, [VIP], gates=gates)
@@ -666,7 +668,7 @@ async def nothing_is_put_on_whose_gate_the_kernel_refuses() -> None:
 
 
 @case
-async def what_another_files_daemon_left_goes_before_its_gate() -> None:
+async def leftover_address_is_removed_before_its_stale_gate() -> None:
     """A leftover address that is no longer configured is removed before its gate.
 
     All of hbcored was killed and the configuration changed before the next start, so the peer may hold the address by
@@ -676,7 +678,7 @@ async def what_another_files_daemon_left_goes_before_its_gate() -> None:
         host.add_base_address()
         vip, other = Address(VIP, 24, "eth0"), Address(OTHER_VIP, 24, "eth0")
         web = GroupDef(
-            "web", ("a", "b"), tuple(Resource(a.ip, "address", "IPaddr2", (), a) for a in (vip, other)), Weight.LIGHT
+            "web", ("a", "b"), tuple(Resource(a.ip, "address", "IPaddr2", (), a) for a in (vip, other)), exclusive=False
         )
         definitions = [web]
         gates = GateManager(Timing(), lambda: tuple(definitions), lambda ips: None)
@@ -693,7 +695,7 @@ async def what_another_files_daemon_left_goes_before_its_gate() -> None:
 
 
 @case
-async def sightings() -> None:
+async def foreign_arp_traffic_for_watched_addresses_is_reported() -> None:
     """Other hosts' announcements of and requests for watched addresses are reported."""
     async with local_host() as host:
         host.add_base_address()
@@ -714,7 +716,7 @@ async def sightings() -> None:
 
 
 @case
-async def a_node_of_the_cluster_is_told_from_a_client_by_its_questions() -> None:
+async def probe_mark_distinguishes_cluster_nodes_from_clients() -> None:
     """The probe mark distinguishes a cluster node's ARP requests from a client's."""
     async with local_host() as host:
         host.add_base_address()
@@ -728,7 +730,7 @@ async def a_node_of_the_cluster_is_told_from_a_client_by_its_questions() -> None
 
 
 @case
-async def a_flood_of_sightings_is_bounded() -> None:
+async def reports_of_an_arp_flood_are_rate_limited() -> None:
     """Reports of an ARP flood are rate-limited."""
     async with local_host() as host:
         host.add_base_address()
@@ -744,7 +746,7 @@ async def a_flood_of_sightings_is_bounded() -> None:
 
 
 @case
-async def the_runner_starts_and_stops_an_address() -> None:
+async def runner_starts_and_stops_an_address() -> None:
     async with local_host() as host:
         host.add_base_address()
         runner = host.make_runner()
@@ -754,16 +756,16 @@ async def the_runner_starts_and_stops_an_address() -> None:
             (result,) = await runner.run_addresses([RunOperation(1, "", vip, operation, SECOND)], {"": None})
             output.append((result.outcome.value, result.detail))
         assert output == [
-            ("stopped", f"{VIP} is not on this node"),
+            ("stopped", f"{VIP} is not present"),
             ("ok", f"{VIP}/24 eth0:0"),
             ("running", f"{VIP}/24 eth0:0"),
             ("ok", f"{VIP} was removed"),
-            ("stopped", f"{VIP} is not on this node"),
+            ("stopped", f"{VIP} is not present"),
         ]
 
 
 @case
-async def memory_and_time_of_the_import() -> None:
+async def import_uses_less_than_5_mb() -> None:
     """Importing and using the address modules takes less than 5 MB, a cost that every daemon pays at startup."""
     body = (
         "import sys, time, asyncio\n"

@@ -38,7 +38,7 @@ def count_outcomes(results: list[VipResult]) -> Counter[tuple[str, str]]:
 
 
 @case
-async def they_come_and_go_together() -> None:
+async def addresses_are_added_queried_and_removed_in_bulk() -> None:
     """Addresses are added, adopted, queried and removed in bulk."""
     async with vip_testbed.local_host(MANY) as host:
         addresses = host.addresses
@@ -63,7 +63,7 @@ async def they_come_and_go_together() -> None:
 
 
 @case
-async def each_has_its_own_answer() -> None:
+async def failure_of_one_address_does_not_affect_others() -> None:
     """An address that is rejected, late, without an interface or misplaced does not affect the others."""
     async with vip_testbed.local_host([*MANY, "fd00:20::1"]) as host:
         set_sysctl("eth0", "disable_ipv6", 1, family=6)
@@ -87,7 +87,7 @@ async def each_has_its_own_answer() -> None:
 
 
 @case
-async def their_ends_and_those_of_others() -> None:
+async def permanent_and_expiring_addresses_are_added_together() -> None:
     """One call adds both permanent and expiring addresses."""
     async with vip_testbed.local_host(MANY) as host:
         requests = [(address, 0, 90 if n % 2 else None) for n, (address, *_) in enumerate(make_requests(MANY[:10]))]
@@ -108,7 +108,7 @@ async def all_are_announced() -> None:
 
 
 @case
-async def who_has_them_is_asked_and_every_answer_is_read() -> None:
+async def bulk_probe_collects_every_reply() -> None:
     """A probe of all addresses collects a confirmed reply for each one that the peer holds."""
     async with vip_testbed.local_host(MANY) as host:
         host.add_base_address()
@@ -124,7 +124,7 @@ async def who_has_them_is_asked_and_every_answer_is_read() -> None:
 
 
 @case
-async def what_the_kernel_tells_of_many_comes_together() -> None:
+async def queued_address_events_arrive_in_one_batch() -> None:
     """Address events that queue up while the loop is blocked arrive in one batch."""
     async with vip_testbed.local_host(MANY) as host:
         set_sysctl("eth0", "disable_ipv6", 1, family=6)  # avoids an event for the link-local address after DAD
@@ -148,7 +148,7 @@ async def what_the_kernel_tells_of_many_comes_together() -> None:
 
 
 @case
-async def operations_that_meet_wait_for_each_other() -> None:
+async def overlapping_operations_run_in_order() -> None:
     """Concurrent operations that list the same addresses in different orders run in the order of submission."""
     async with vip_testbed.local_host(MANY) as host:
         runner = host.make_runner()

@@ -41,7 +41,6 @@ from hbcore.model.config import (
     Media,
     Resource,
     Timing,
-    Weight,
 )
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import OperationOutcome
@@ -156,7 +155,7 @@ async def add_and_remove_are_idempotent() -> None:
 
 
 @case
-async def it_serves_at_once_and_is_nobodys_source() -> None:
+async def address_is_usable_at_once_and_not_chosen_as_source() -> None:
     """A new address skips DAD, and outgoing connections still use the base address as their source."""
     async with ipv6_host() as host:
         set_ipv6_sysctl("eth0", "accept_dad", 1)
@@ -173,7 +172,7 @@ async def it_serves_at_once_and_is_nobodys_source() -> None:
 
 
 @case
-async def refusals() -> None:
+async def add_fails_without_prefix_interface_or_ipv6_or_after_the_deadline() -> None:
     """An address is not added without a subnet or prefix, a usable interface or IPv6, or after its deadline."""
     async with ipv6_host(base=False) as host:
         assert await host.run_operation(Address(VIP)) == ("unready", "address-no-subnet")
@@ -191,7 +190,7 @@ async def refusals() -> None:
 
 
 @case
-async def one_place_only() -> None:
+async def misplaced_address_is_moved() -> None:
     """An address found with another prefix length or on another interface ends up only where it is configured."""
     async with ipv6_host() as host:
         ip("link", "add", "eth1", "type", "bridge")
@@ -207,7 +206,7 @@ async def one_place_only() -> None:
 
 
 @case
-async def a_link_local_one_is_of_its_card_alone() -> None:
+async def link_local_address_is_scoped_to_its_interface() -> None:
     """A link-local address is managed only on its own interface."""
     async with ipv6_host() as host:
         ip("link", "add", "eth1", "type", "bridge")
@@ -223,7 +222,7 @@ async def a_link_local_one_is_of_its_card_alone() -> None:
 
 
 @case
-async def one_the_kernel_refused_is_not_there_and_is_mended() -> None:
+async def dadfailed_address_counts_as_absent_and_is_replaced() -> None:
     """An address that was added by hand and failed DAD counts as absent, and adding it again fixes it."""
     async with ipv6_host() as host:
         host.peer.ip("addr", "add", f"{VIP}/64", "dev", "p0", "nodad")
@@ -256,7 +255,7 @@ async def emergency_removal_by_pulse() -> None:
 
 
 @case
-async def reports_of_the_kernel() -> None:
+async def address_events_identify_own_removals() -> None:
     """The agent's own removals are recognized, although IPv6 events do not identify the requester."""
     async with ipv6_host() as host:
         events: list[NetlinkEvent] = []
@@ -298,7 +297,7 @@ def describe_address(address: str) -> list[str]:
 
 
 @case
-async def an_address_ends_unless_it_is_refreshed() -> None:
+async def address_expires_unless_refreshed() -> None:
     """In both families, a refresh changes only the lifetime and never restores an expired address."""
     async with ipv6_host() as host:
         host.add_base_address()
@@ -342,7 +341,7 @@ async def an_address_ends_unless_it_is_refreshed() -> None:
 
 
 @case
-async def a_refresh_without_the_trick_would_bring_it_back() -> None:
+async def plain_replace_would_recreate_a_missing_address() -> None:
     """A plain replace adds a missing address, which is why `rtnetlink.refresh_addresses` sets IFA_F_MCAUTOJOIN."""
     async with ipv6_host():
         for address in (f"{vip_testbed.VIP}/24", f"{VIP}/64"):
@@ -351,7 +350,7 @@ async def a_refresh_without_the_trick_would_bring_it_back() -> None:
 
 
 @case
-async def a_refresh_is_quick() -> None:
+async def refresh_is_fast() -> None:
     async with ipv6_host() as host:
         host.add_base_address()
         sock = rtnetlink.open_socket()
@@ -368,7 +367,7 @@ async def a_refresh_is_quick() -> None:
 
 
 @case
-async def an_end_takes_no_other_address_along() -> None:
+async def expiry_of_a_primary_address_keeps_its_secondaries() -> None:
     """An IPv4 primary address expires without removing its secondaries, although promote_secondaries was 0.
 
     The daemon may be gone when the kernel removes the address, so the sysctl must be set when it is added.
@@ -384,7 +383,7 @@ async def an_end_takes_no_other_address_along() -> None:
 
 
 @case
-async def what_is_found_gets_the_end_that_is_asked_for() -> None:
+async def adopted_address_gets_the_requested_lifetime() -> None:
     """An existing address gets the requested lifetime, and a shared prefix route never expires."""
     async with ipv6_host() as host:
         host.add_base_address()
@@ -402,7 +401,7 @@ async def what_is_found_gets_the_end_that_is_asked_for() -> None:
 
 
 @case
-async def the_runner_hands_the_end_on() -> None:
+async def runner_applies_the_groups_address_lifetime() -> None:
     """The runner adds an address with the lifetime given for its group."""
     async with ipv6_host() as host:
         runner = host.make_runner()
@@ -414,20 +413,22 @@ async def the_runner_hands_the_end_on() -> None:
             if operation == "start":
                 assert read_lifetime_s(VIP) in range(4, 8)
         assert outcomes == [
-            ("stopped", f"{VIP} is not on this node"),
+            ("stopped", f"{VIP} is not present"),
             ("ok", f"{VIP}/64 eth0"),
             ("running", f"{VIP}/64 eth0"),
             ("ok", f"{VIP} was removed"),
-            ("stopped", f"{VIP} is not on this node"),
+            ("stopped", f"{VIP} is not present"),
         ]
 
 
 @case
-async def gates_that_a_dead_daemon_left() -> None:
+async def stale_gate_of_a_link_local_address_is_removed() -> None:
     """Stale gates are removed even for a link-local address, which is scoped to its interface."""
     async with ipv6_host() as host:
         vip = Address(LINK_LOCAL_VIP, 64, "eth0")
-        web = GroupDef("web", ("a", "b"), (Resource(LINK_LOCAL_VIP, "address", "IPv6addr", address=vip),), Weight.LIGHT)
+        web = GroupDef(
+            "web", ("a", "b"), (Resource(LINK_LOCAL_VIP, "address", "IPv6addr", address=vip),), exclusive=False
+        )
         definitions = [web]
         gates = GateManager(Timing(), lambda: tuple(definitions), lambda ips: None)
         gates.on_guard_status("")
@@ -476,7 +477,7 @@ async def facts_name_the_interface_of_each_address() -> None:
 
 
 @case
-async def facts_of_the_host() -> None:
+async def facts_list_source_address_and_ping_target() -> None:
     """Host facts give the interface, source address and ping target of a group with an IPv6 address."""
     async with ipv6_host() as host:
         local_source = await link_local(host)
@@ -526,7 +527,7 @@ async def connectivity_check_does_not_depend_on_the_vip_prefix() -> None:
 
 
 @case
-async def stale_gate_of_an_unconfigured_address_is_lifted_at_startup() -> None:
+async def stale_gate_of_an_unconfigured_address_is_removed_at_startup() -> None:
     async with ipv6_host() as host:
         restored = KernelGuard()
         assert restored.install_gates([Gate(OFF_PREFIX), Gate("203.0.113.9")]) == ""
@@ -538,7 +539,7 @@ async def stale_gate_of_an_unconfigured_address_is_lifted_at_startup() -> None:
 
 
 @case
-async def neighbours_of_both_families() -> None:
+async def neighbors_of_both_families_are_listed() -> None:
     async with ipv6_host() as host:
         for address in (PEER, vip_testbed.PEER_IP):
             ip("neigh", "replace", address, "lladdr", host.peer.mac.hex(":"), "dev", "eth0", "nud", "stale")
@@ -550,7 +551,7 @@ async def neighbours_of_both_families() -> None:
 
 
 @case
-async def probe_of_a_living_peer() -> None:
+async def probe_gets_confirmed_replies_from_a_live_peer() -> None:
     """A probe works from the base and link-local addresses together, from either alone, and without a source."""
     async with ipv6_host() as host:
         host.peer.ip("addr", "add", f"{VIP}/64", "dev", "p0", "nodad")
@@ -572,7 +573,7 @@ async def probe_of_a_living_peer() -> None:
 
 
 @case
-async def probe_finds_silence_in_95_ms_and_asks_in_both_protocols_at_once() -> None:
+async def unanswered_probe_ends_in_95_ms_with_arp_and_ndp_in_parallel() -> None:
     async with ipv6_host() as host:
         host.add_base_address()
         local_source = tuple(a.ip for a in (await host.addresses.read_interfaces()).get_base_addresses("eth0"))
@@ -599,7 +600,7 @@ async def probe_finds_silence_in_95_ms_and_asks_in_both_protocols_at_once() -> N
 
 
 @case
-async def a_switch_that_answers_for_a_dead_machine_is_not_confirmed() -> None:
+async def proxy_reply_for_a_dead_host_is_not_confirmed() -> None:
     """A switch answers multicast solicitations with the dead host's MAC, but unicast ones get no reply."""
     async with ipv6_host() as host:
         dead_mac, local_source = bytes.fromhex(FOREIGN_MAC.replace(":", "")), await link_local(host)
@@ -611,7 +612,7 @@ async def a_switch_that_answers_for_a_dead_machine_is_not_confirmed() -> None:
 
 
 @case
-async def our_own_cards_are_nobody() -> None:
+async def replies_from_local_interfaces_are_ignored() -> None:
     """A reply from a second local interface on the same network is ignored."""
     async with ipv6_host() as host:
         host.arp.local_macs = frozenset()
@@ -624,7 +625,7 @@ async def our_own_cards_are_nobody() -> None:
 
 
 @case
-async def a_probe_that_cannot_leave_says_so() -> None:
+async def probe_reports_send_errors() -> None:
     """A probe reports an error if its interface is down or missing."""
     async with ipv6_host() as host:
         ip("link", "set", "eth0", "down")
@@ -633,7 +634,7 @@ async def a_probe_that_cannot_leave_says_so() -> None:
 
 
 @case
-async def announcing() -> None:
+async def advertisements_follow_the_schedule_and_update_the_peer() -> None:
     """Unsolicited advertisements update the peer's cache, follow the schedule, and go to all nodes."""
     async with ipv6_host() as host:
         set_ipv6_sysctl("eth0", "forwarding", 1)
@@ -645,7 +646,7 @@ async def announcing() -> None:
 
 
 @case
-async def no_announcement_after_the_address_went() -> None:
+async def announcements_stop_when_the_address_is_removed() -> None:
     async with ipv6_host() as host:
 
         async def remove_by_agent() -> None:
@@ -663,7 +664,7 @@ def has_joined_solicited_node_group() -> bool:
 
 
 @case
-async def sightings() -> None:
+async def foreign_ndp_traffic_for_watched_addresses_is_reported() -> None:
     """Other hosts' advertisements and solicitations are reported. Watching joins the solicited-node group."""
     async with ipv6_host() as host:
         assert not has_joined_solicited_node_group()

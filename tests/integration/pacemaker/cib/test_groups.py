@@ -112,11 +112,11 @@ def test_new_group_gets_ids_timeouts_and_constraints(cib: Element, tmp_path: Pat
     assert describe(cib, name) == [
         "# for people",
         "httpd-ip: 192.168.100.102",
-        "    times: start 60s",
+        "    timeouts: start 60s",
         "httpd-service: httpd",
-        "    times: start 60s",
+        "    timeouts: start 60s",
         "httpd starts after website.",
-        "httpd never runs where website runs.",
+        "httpd never runs on the same node as website.",
         "httpd prefers node2.",
     ]
     assert groups.add(cib, [DUMMY], CibGroupSettings(), recommended_timeouts) == "dummy", (
@@ -170,7 +170,7 @@ def test_reordered_resource_keeps_its_id(cib: Element) -> None:
 def test_constraints_follow_group_rename_and_deletion(cib: Element, tmp_path: Path) -> None:
     constraint_edit.write_relations(cib, "website", "runs-with", ["shop"])
     assert groups.edit(cib, "shop", CibMemberEdits(), CibGroupSettings(name="store"), recommended_timeouts) == "store"
-    assert "website runs where store runs." in describe(cib, "website")
+    assert "website runs on the same node as store." in describe(cib, "website")
     assert_valid(cib, tmp_path)
     groups.delete(cib, "store")
     assert groups.list_names(cib) == ["website", "power"]
@@ -262,7 +262,7 @@ def test_tags_and_fencing_levels_follow_rename_and_deletion(cib: Element, tmp_pa
     groups.edit(cib, "shop", CibMemberEdits(), CibGroupSettings(name="store"), recommended_timeouts)
     assert_valid(cib, tmp_path)
     groups.delete(cib, "store")
-    assert "The fencing level l uses power." in describe(cib, "power")
+    assert "Fencing level l uses power." in describe(cib, "power")
     groups.delete(cib, "power")
     assert cib.find("configuration/fencing-topology/*") is None
     assert_valid(cib, tmp_path)

@@ -60,14 +60,14 @@ SURVIVOR_HISTORY = NodeHistory(
 @pytest.mark.parametrize(
     ("own", "fate", "sentence"),
     [
-        (None, "off", "has lost its power or its whole network, or it hangs"),
+        (None, "off", "lost power, lost all network connectivity, or hung"),
         (
             NodeHistory(NODE1, [], boot_times=[1199], daemon_start_times=[1199]),
             "booted",
-            f"The machine {NODE1} stopped",
+            f"{NODE1} went down",
         ),
-        (NodeHistory(NODE1, [], daemon_start_times=[900, 1199]), "restarted", f"hbcored ended on {NODE1}"),
-        (NodeHistory(NODE1, [], boot_times=[900], daemon_start_times=[900]), "cut", "though both ran"),
+        (NodeHistory(NODE1, [], daemon_start_times=[900, 1199]), "restarted", f"hbcored exited on {NODE1}"),
+        (NodeHistory(NODE1, [], boot_times=[900], daemon_start_times=[900]), "cut", "both nodes stayed up"),
     ],
 )
 def test_cause_of_node_loss_comes_from_the_lost_nodes_history(
@@ -147,7 +147,7 @@ def test_repeated_start_failure_is_one_fault_until_the_group_recovers() -> None:
 
 def test_split_brain_is_reported_as_possible_data_damage() -> None:
     timeline, text = build_report([SURVIVOR_HISTORY], event(1100, NODE2, "both-hold", peer=NODE1))
-    assert timeline.split_brain_events and "DATA MAY BE DAMAGED" in text and "No service ran on two nodes" not in text
+    assert timeline.split_brain_events and "DATA MAY BE CORRUPTED" in text and "No service ran on two nodes" not in text
 
 
 def test_only_a_lasting_alarm_counts_as_a_fault() -> None:
@@ -170,5 +170,5 @@ def test_only_a_lasting_alarm_counts_as_a_fault() -> None:
 
 def test_report_without_faults_says_nothing_went_wrong() -> None:
     _, text = build_report([NodeHistory(NODE2, [(1000, status_from(NODE2))])])
-    assert "All services run, and nothing is broken any more." in text and "NOTHING WENT WRONG" in text
-    assert "WHAT TO DO" not in text and "WHAT WAS LOST" not in text
+    assert "All services are running, and there are no unresolved faults." in text and "NO FAULTS" in text
+    assert "RECOMMENDED ACTIONS" not in text and "IMPACT" not in text

@@ -218,8 +218,8 @@ def test_partitions_are_listed_majority_first_and_fencing_targets_the_minority()
         (("d", "e"), False),
     ]
     (alarm,) = build_split_brain_alarms(client.all, client.found, client.views["a"])
-    assert alarm.text == "CUT: a, b, c | d, e are alive, but do not hear each other" and alarm.severity == "critical"
-    assert "a, b, c should go on" in recommend_survivor(client.all, client.found)[1]
+    assert alarm.text == "PARTITION: a, b, c | d, e are up but cannot communicate" and alarm.severity == "critical"
+    assert "Keep a, b, c running" in recommend_survivor(client.all, client.found)[1]
     fence = next(option for option in list_recovery_options(client.all, client.found) if option.action is not None)
     assert fence.action is not None and fence.action.node in ("d", "e") and fence.via_node == "a"
 
@@ -227,7 +227,7 @@ def test_partitions_are_listed_majority_first_and_fencing_targets_the_minority()
 def test_no_recovery_action_is_offered_without_a_majority() -> None:
     client = FakeClient()
     client.hear(*(make_status(node, {other: LOST for other in "abc" if other != node}, votes=1) for node in "abc"))
-    assert "no service runs" in recommend_survivor(client.all, client.found)[1]
+    assert "no service is running" in recommend_survivor(client.all, client.found)[1]
     assert [option.action for option in list_recovery_options(client.all, client.found)] == [None, None]
 
 

@@ -206,7 +206,9 @@ def test_policies_and_exclusivity_are_added_and_removed_in_any_yaml_layout(yaml:
     updated = edit(after, 0, GroupEdit(exclusive="auto", policies={1: {"start": "121", "monitor": "never"}}))
     assert "start: 121, stop: 90, monitor: never" in updated.yaml
     assert (
-        next(settings.weight for settings in hbcore_yaml.parse(updated.yaml)[0].groups if settings.group == "10.0.0.1")
+        next(
+            settings.exclusive for settings in hbcore_yaml.parse(updated.yaml)[0].groups if settings.group == "10.0.0.1"
+        )
         is None
     )
     assert resources_with_policies(delete(after, 0)) == (resources_with_policies(before) if yaml else {})

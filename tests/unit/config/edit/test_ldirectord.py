@@ -34,7 +34,7 @@ def test_drain_saves_the_weight_in_a_comment_and_restore_reverts_it() -> None:
     assert changed_lines(WEB, new) == [
         (
             '\treal=10.0.0.1:80 gate 5 ".probe", "OK"   ## the new one',
-            '\treal=10.0.0.1:80 gate 0 ".probe", "OK"   ## the new one  # drained, weight 5 before',
+            '\treal=10.0.0.1:80 gate 0 ".probe", "OK"   ## the new one  # drained, weight was 5',
         )
     ]
     (real, _), _ = (service.real_servers for service in parse(new)[0].services)
@@ -46,7 +46,7 @@ def test_drain_saves_the_weight_in_a_comment_and_restore_reverts_it() -> None:
 def test_host_is_drained_in_all_services_or_only_the_given_one() -> None:
     assert len(changed_lines(WEB, drain_server(WEB, "10.0.0.1"))) == 2
     ((_, line),) = changed_lines(WEB, drain_server(WEB, "10.0.0.1", "10.0.0.100:443"))
-    assert line == "\treal=10.0.0.1:443 gate 0  # drained, weight 1 before"
+    assert line == "\treal=10.0.0.1:443 gate 0  # drained, weight was 1"
 
 
 def test_added_server_copies_the_last_servers_style_and_is_removed_cleanly() -> None:

@@ -36,12 +36,12 @@ def test_saved_table_is_parsed_with_ipvsadm_semantics() -> None:
 @pytest.mark.parametrize(
     ("line", "word"),
     [
-        ("-a -t 192.168.100.101:80 -r 10.0.0.1:80", "no line before this one"),
-        ("-a -t 192.168.100.100:80 -r 10.0.0.1:80 -q", "-q is no option"),
-        ("-a -t 192.168.100.100:80 -r", "-r needs a value"),
+        ("-a -t 192.168.100.101:80 -r 10.0.0.1:80", "not defined on an earlier line"),
+        ("-a -t 192.168.100.100:80 -r 10.0.0.1:80 -q", "-q is not a valid option"),
+        ("-a -t 192.168.100.100:80 -r", "-r requires a value"),
         ("-a -t 192.168.100.100:80 -r 10.0.0.1:80 -w many", "many"),
-        ("-L -n", "-L is no option"),
-        ("-t 192.168.100.100:80", "adds a service or a server"),
+        ("-L -n", "-L is not a valid option"),
+        ("-t 192.168.100.100:80", "must add a service or a server"),
         ("-A -t 192.168.100.101", "has no port"),
         ('-A -t "192.168.100.101:80', "quote"),
     ],

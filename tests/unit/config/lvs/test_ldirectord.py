@@ -49,7 +49,7 @@ def test_second_tutorial_file_has_one_error_per_invalid_line() -> None:
     text = (TUTORIAL / "second.cf").read_text(encoding="utf-8")
     messages = errors(text)
     assert [line.split(":")[1] for line in messages] == ["2", "3", "5", "6", "7", "8", "10"]
-    assert "write `virtual=192.168.100.36:80 " in messages[0]
+    assert "change the line to `virtual=192.168.100.36:80 " in messages[0]
     virtual = parse_service(text.replace("\\\\", "#"))
     assert [real.endpoint.host for real in virtual.real_servers] == ["192.168.100.9", "192.168.100.10"]
 
@@ -116,24 +116,24 @@ def test_checktimeout_and_negotiatetimeout_default_to_each_other(whole: str, own
     ("line", "word"),
     [
         ("\tscheduller=rr", "mean scheduler"),
-        ("\tchecktype=conect", "one of negotiate"),
-        ("\tcheckport=99999", "from 1 to 65535"),
-        ("\tcheckinterval=1.5", "write `checkinterval=1`"),
-        ("\treal=10.0.0.3:80", "write `real=10.0.0.3:80 gate`"),
-        ("\treal=10.0.0.3:80 gat", "gat is no way"),
-        ("\treal=10.0.0.300:80 gate", "300 is more than 255"),
-        ("virtual=10.0.0.101:0", "write `persistent=600`"),
-        ("\treal=10.0.0.3:nosuch gate", "nosuch is no port"),
-        ('\treal=10.0.0.3:80 gate 1 "a.html"', "ANSWER"),
+        ("\tchecktype=conect", "valid values: negotiate"),
+        ("\tcheckport=99999", "range 1 to 65535"),
+        ("\tcheckinterval=1.5", "use `checkinterval=1`"),
+        ("\treal=10.0.0.3:80", "use `real=10.0.0.3:80 gate`"),
+        ("\treal=10.0.0.3:80 gat", "unknown forwarding method gat"),
+        ("\treal=10.0.0.300:80 gate", "300 is outside the range 0 to 255"),
+        ("virtual=10.0.0.101:0", "add `persistent=600`"),
+        ("\treal=10.0.0.3:nosuch gate", "unknown port name nosuch"),
+        ('\treal=10.0.0.3:80 gate 1 "a.html"', "RESPONSE"),
         ("\treal=10.0.0.9->10.0.0.1:80 gate", "lower address first"),
         ("\treal=2001:db8::5:80 gate", "brackets"),
         ("\tmaintenancedir=/srv", "above the first"),
-        ("\trequest=", "has no value"),
+        ("\trequest=", "requires a value"),
         ("\ttimeout=3", "mean checktimeout"),
-        ("\tquiescent=maybe", "write on or off"),
-        ("virtual=10.0.0.100:80\n\treal=10.0.0.9:80 gate", "line 1 has"),
+        ("\tquiescent=maybe", "use on or off"),
+        ("virtual=10.0.0.100:80\n\treal=10.0.0.9:80 gate", "already defined on line 1"),
         ("virtual=10.0.0.101", "has no port"),
-        ("nonsense", "no word nonsense"),
+        ("nonsense", "unknown ldirectord.cf option nonsense"),
     ],
 )
 def test_invalid_line_gets_one_error_with_a_suggested_fix(line: str, word: str) -> None:
@@ -146,9 +146,9 @@ def test_invalid_line_gets_one_error_with_a_suggested_fix(line: str, word: str) 
     [
         ("\tservice=radius", 4, "radclient"),
         ("\tscheduler=rr\n\tservice=oracle", 5, "sqlplus"),
-        ("\tservice=mysql\n\tlogin=me", 4, 'write `request="SELECT 1"`'),
-        ('\tservice=pgsql\n\trequest="SELECT 1"', 4, "write `login=NAME`"),
-        ("\tservice=dns", 4, 'write `request="www.example.com"`'),
+        ("\tservice=mysql\n\tlogin=me", 4, 'add `request="SELECT 1"`'),
+        ('\tservice=pgsql\n\trequest="SELECT 1"', 4, "add `login=NAME`"),
+        ("\tservice=dns", 4, 'add `request="www.example.com"`'),
         ("\tservice=http_proxy", 4, "http://www.example.com/"),
         ("\tcheckport=1812", 1, "radclient"),
         ("\treceive=(OK", 4, "missing )"),
@@ -174,9 +174,9 @@ def test_duplicate_server_port_mismatch_and_curly_quotes_are_reported() -> None:
     messages = [line.split(": ", 2)[1:] for line in format_problems(parse(text)[1])]
     assert [kind for kind, _ in messages] == ["warning", "warning", "error"]
     assert (
-        "by line 2" in messages[0][1]
-        and "not to 8080" in messages[1][1]
-        and 'write `receive="Test Page"`' in messages[2][1]
+        "on line 2" in messages[0][1]
+        and "not 8080" in messages[1][1]
+        and 'change the line to `receive="Test Page"`' in messages[2][1]
     )
 
 

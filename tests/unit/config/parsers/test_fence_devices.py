@@ -87,9 +87,9 @@ def test_invalid_device_is_reported_with_its_line_number(line: str, code: str) -
         ("stonith_host * external/ipmi node1 10.0.0.11 admin x", "fence_ipmilan"),
         ("stonith apcmastersnmp /etc/ha.d/apc.conf", "fence_apc_snmp"),
         ("stonith_host * meatware node1", "--confirm-off"),
-        ("stonith_host * ssh node1 node2", "data would be lost"),
-        ("stonith_host * rps10 /dev/ttyS0", "which fence agent"),
-        ("stonith", "which fence agent"),
+        ("stonith_host * ssh node1 node2", "risks data loss"),
+        ("stonith_host * rps10 /dev/ttyS0", "configure a fence agent"),
+        ("stonith", "configure a fence agent"),
     ],
 )
 def test_stonith_directive_error_suggests_a_replacement(line: str, says: str) -> None:

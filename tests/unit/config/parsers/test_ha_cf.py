@@ -276,8 +276,8 @@ def test_suggested_deadtime_and_keepalive_are_the_nearest_valid_values(keepalive
     assert isinstance(longer, int)
     assert resolve_timing(keepalive=keepalive, deadtime=longer // MS, initdead=86400_000)[2] == []
     assert resolve_timing(keepalive=keepalive, deadtime=longer // MS - 1, initdead=86400_000)[2] != []
-    if "shorter" in args:
-        shorter = values.parse_time_ns(args["shorter"])
+    if "shorten it" in args:
+        shorter = values.parse_time_ns(args["shorten it"])
         assert isinstance(shorter, int)
         assert resolve_timing(keepalive=shorter // MS, deadtime=deadtime, initdead=86400_000)[2] == []
         assert resolve_timing(keepalive=shorter // MS + 1, deadtime=deadtime, initdead=86400_000)[2] != []

@@ -46,8 +46,8 @@ def test_only_a_non_default_policy_changes_the_group_digest() -> None:
 @pytest.mark.parametrize(
     ("care", "words"),
     [
-        ("{monitor: 100ms}", "more often than once a second"),
-        ("{monitor: 2m}", "write 120"),
+        ("{monitor: 100ms}", "more than once per second"),
+        ("{monitor: 2m}", "use 120"),
         ("{monitor: 0}", "monitor"),
         ("{start: }", "start"),
         ("{stop: soon}", "soon"),
@@ -55,7 +55,7 @@ def test_only_a_non_default_policy_changes_the_group_digest() -> None:
         ("{restarts: many}", "many"),
         ("{on_fail: reboot}", "restart, move, ignore"),
         ("{onfail: move}", "on_fail"),
-        ("{interval: 10}", "no key interval"),
+        ("{interval: 10}", "unknown key interval"),
         ("move", "key: value"),
     ],
 )
@@ -68,7 +68,7 @@ def test_policy_for_unknown_resource_or_address_is_rejected() -> None:
     yaml = "groups:\n  10.0.0.1:\n    resources:\n      htpd: {monitor: 30}\n      10.0.0.1: {monitor: 30}\n"
     misspelled, address = config_errors("", yaml)
     assert misspelled == "hbcore.yaml:5: error: group 10.0.0.1 has no resource htpd; did you mean httpd?"
-    assert address.startswith("hbcore.yaml:6: error: 10.0.0.1 is an address")
+    assert address.startswith("hbcore.yaml:6: error: 10.0.0.1 is a virtual IP")
 
 
 @pytest.mark.parametrize(
@@ -97,8 +97,8 @@ def test_group_failback_setting_decides_when_auto_failback_is_off(said: str, fai
 @pytest.mark.parametrize(
     ("options", "line", "replacement"),
     [
-        ("exclusive: false", 4, "`exclusive: false`"),
-        ("exclusive: true", 4, "`exclusive: true`"),
+        ("weight: light", 4, "`exclusive: false`"),
+        ("weight: heavy", 4, "`exclusive: true`"),
         ("weight: [light]", 4, "`exclusive: true`"),
         ("resources:\n      httpd: {forget: 60}", 5, "`failure_timeout: SECONDS`"),
     ],

@@ -51,7 +51,7 @@ def test_artifact_is_reported_with_its_name_and_column(char: str, parse: object)
     assert len(messages) == 1 and ":1: " in messages[0], format_problems(problems)
     assert f"U+{ord(char):04X}" in messages[0] and ARTIFACTS[char] in messages[0]
     assert char not in messages[0] or char.isprintable()
-    assert re.search(r"write `node1 10\.0\.0\.[^`]*`", messages[0])
+    assert re.search(r"change the line to `node1 10\.0\.0\.[^`]*`", messages[0])
 
 
 @pytest.mark.parametrize("char", ARTIFACTS, ids=ARTIFACTS.get)
@@ -59,7 +59,11 @@ def test_authkeys_error_gives_the_column_but_not_the_key(char: str) -> None:
     keys, problems = authkeys.parse(f"auth 1\n1 sha256 geheim{char}nis\n")
     (message,) = format_problems(problems)
     assert keys is None
-    assert message.startswith("authkeys:2: error: column 16 ") and "geheim" not in message and char not in message
+    assert (
+        message.startswith("authkeys:2: error: the character in column 16 ")
+        and "geheim" not in message
+        and char not in message
+    )
 
 
 def test_artifacts_in_comments_are_ignored() -> None:
@@ -90,7 +94,7 @@ def test_applying_suggested_lines_fixes_a_pasted_configuration(tmp_path: Path) -
     for _ in range(4):
         loaded = load_config(directory)
         for problem in loaded.problems:
-            suggestion = re.search(r"write `(.*)`$", format_problems([problem])[0])
+            suggestion = re.search(r"(?:use|change the line to) `(.*)`$", format_problems([problem])[0])
             path = directory / problem.location.file
             lines = path.read_text(encoding="utf-8").split("\n")
             if suggestion:

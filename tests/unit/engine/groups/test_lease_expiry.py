@@ -10,7 +10,7 @@ import pytest
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.resource_state import ResourcePhase
 from hbcore.engine.policy.two_node_table import PeerState
-from hbcore.model.config import MS, Address, Resource, Weight
+from hbcore.model.config import MS, Address, Resource
 from hbcore.model.effects import (
     LogEvent,
     RunOperation,
@@ -173,6 +173,6 @@ def test_group_abandoned_during_probing_is_stopped_when_the_probe_finishes() -> 
 
 @pytest.mark.rule("guard")
 def test_only_non_exclusive_groups_are_gated() -> None:
-    for weight in Weight:
-        held = [e for e in owner_node(weight).effects if isinstance(e, SetLeases)][-1].held
-        assert [lease.gated for lease in held] == [weight is Weight.LIGHT]
+    for exclusive in (False, True):
+        held = [e for e in owner_node(exclusive).effects if isinstance(e, SetLeases)][-1].held
+        assert [lease.gated for lease in held] == [not exclusive]

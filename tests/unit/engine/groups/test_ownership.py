@@ -13,7 +13,7 @@ from hbcore.engine.policy import ownership_transfer
 from hbcore.engine.policy.two_node import explain_not_running
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import MAX_STORED_MACS
-from hbcore.model.config import MS, SECOND, Weight
+from hbcore.model.config import MS, SECOND
 from hbcore.model.effects import (
     AnnounceAddress,
     RunOperation,
@@ -312,7 +312,7 @@ def test_start_waits_at_most_200_ms_for_the_state_write() -> None:
 @pytest.mark.rule("S7")
 def test_peer_host_that_answered_must_be_silent_for_a_deadtime() -> None:
     """Three lost frames prove nothing about a host that answered earlier probes."""
-    node = non_owner_node(Weight.HEAVY)
+    node = non_owner_node(exclusive=True)
     node.peer_answers = True
     node.run(1500)
     assert node.group.decision == "S7"
@@ -325,7 +325,7 @@ def test_peer_host_that_answered_must_be_silent_for_a_deadtime() -> None:
 
 @pytest.mark.rule("0003.5")
 def test_exclusive_group_waits_for_the_operator_if_the_peer_was_never_heard() -> None:
-    node = SingleNode(Weight.HEAVY, StoredState())
+    node = SingleNode(exclusive=True, stored=StoredState())
     node.run(20_000)
     assert node.engine.state.peer.state(node.now) is PeerState.LOST
     assert node.group.decision == "S7" and not node.group.is_owner
@@ -395,9 +395,9 @@ def test_takeover_clears_the_pin_to_the_lost_peer() -> None:
     assert node.group.is_owner and pin is not None and (pin.value, pin.by) == ("", "node2")
 
 
-@pytest.mark.parametrize(("weight", "duration_ms"), [(Weight.LIGHT, 100), (Weight.HEAVY, 200)])
-def test_claim_on_a_silent_host_is_announced_before_the_takeover(weight: Weight, duration_ms: int) -> None:
-    node = non_owner_node(weight)
+@pytest.mark.parametrize(("exclusive", "duration_ms"), [(False, 100), (True, 200)])
+def test_claim_on_a_silent_host_is_announced_before_the_takeover(exclusive: bool, duration_ms: int) -> None:
+    node = non_owner_node(exclusive)
     while node.group.phase is not GroupPhase.CLAIMING:
         node.run(20)
     start_ns = node.now

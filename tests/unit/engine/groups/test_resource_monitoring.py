@@ -123,7 +123,7 @@ def test_fourth_failure_in_ten_minutes_moves_the_group() -> None:
 
 def test_expired_failures_do_not_count_toward_a_move() -> None:
     node = monitored_owner()
-    set_httpd_policy(node, forget_ns=15 * SECOND)
+    set_httpd_policy(node, failure_timeout_ns=15 * SECOND)
     for _ in range(6):
         crash_resource(node)
         node.run(2 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))

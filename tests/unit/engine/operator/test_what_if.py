@@ -32,7 +32,7 @@ def test_groups_move_as_forecast_by_any_node(asked: int) -> None:
 
 
 def test_forecast_of_quorum_loss_stops_only_non_exclusive_groups() -> None:
-    sim = MajoritySim(build_cluster(3, 2, heavy=1))
+    sim = MajoritySim(build_cluster(3, 2, exclusive_groups=1))
     plan = forecast(sim, "node1", "node3")
     assert step_summaries(plan) == [("stop", "httpd0", "", "")]
     assert [code for code, _ in plan.warnings] == ["majority-gone"]
@@ -42,7 +42,7 @@ def test_forecast_of_quorum_loss_stops_only_non_exclusive_groups() -> None:
     assert (sim.owners("httpd0"), sim.owners("mysqld1")) == ([], ["node2"])
 
 
-EXCLUSIVE = build_cluster(3, heavy=1)
+EXCLUSIVE = build_cluster(3, exclusive_groups=1)
 
 
 @pytest.mark.parametrize(

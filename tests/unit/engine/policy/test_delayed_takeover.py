@@ -43,7 +43,7 @@ def test_manual_takeover_waits_for_a_start_command() -> None:
 @pytest.mark.parametrize(
     ("takeover_ns", "code", "text"),
     [
-        (MANUAL_TAKEOVER, "why-takeover-waits", "only by your order: `hbctl group start web`"),
+        (MANUAL_TAKEOVER, "why-takeover-waits", "failover is manual: run `hbctl group start web`"),
         (300 * SECOND, "why-takeover-later", "or now with `hbctl group start web`"),
     ],
 )

@@ -14,7 +14,7 @@ from hbcore.sim.majority_scenario import build_cluster, with_fence_devices, with
 from hbcore.sim.membership_scenario import with_nodes
 from tests.support.engine.majority import MajoritySim
 
-THREE = with_fence_devices(build_cluster(3, 1, heavy=1))
+THREE = with_fence_devices(build_cluster(3, 1, exclusive_groups=1))
 DATABASE = "mysqld0"
 
 
@@ -59,7 +59,7 @@ def test_fence_result_counts_only_for_the_current_incarnation() -> None:
 
 def test_partitioned_pair_fences_only_one_node() -> None:
     """Each node runs a database. The node whose name sorts last delays its fence action, and is fenced first."""
-    pair = with_nodes(with_fence_devices(build_cluster(3, 2, heavy=2)), ("node1", "node2"))
+    pair = with_nodes(with_fence_devices(build_cluster(3, 2, exclusive_groups=2)), ("node1", "node2"))
     sim = MajoritySim(pair)
     sim.run(12)
     assert (sim.owners("mysqld0"), sim.owners("mysqld1")) == (["node1"], ["node2"])
@@ -83,7 +83,7 @@ def test_failed_fence_is_retried_after_a_delay() -> None:
 
 
 def test_takeover_without_fence_devices_waits_for_the_watchdog_of_a_frozen_owner() -> None:
-    sim = MajoritySim(with_watchdog(build_cluster(3, 1, heavy=1)))
+    sim = MajoritySim(with_watchdog(build_cluster(3, 1, exclusive_groups=1)))
     sim.node(1).freeze()
     sim.run(9)
     assert sim.owners(DATABASE) == ["node1"], "the database may still be running on node1"
@@ -93,7 +93,7 @@ def test_takeover_without_fence_devices_waits_for_the_watchdog_of_a_frozen_owner
 
 
 def test_partitioned_owner_stops_its_database_and_avoids_a_watchdog_reset() -> None:
-    sim = MajoritySim(with_watchdog(build_cluster(3, 1, heavy=1)))
+    sim = MajoritySim(with_watchdog(build_cluster(3, 1, exclusive_groups=1)))
     sim.partition(1)
     sim.run(7)
     assert sim.owners(DATABASE) == []
@@ -102,7 +102,7 @@ def test_partitioned_owner_stops_its_database_and_avoids_a_watchdog_reset() -> N
 
 
 def test_hbcored_restart_does_not_trigger_the_watchdog() -> None:
-    sim = MajoritySim(with_watchdog(build_cluster(3, 1, heavy=1)))
+    sim = MajoritySim(with_watchdog(build_cluster(3, 1, exclusive_groups=1)))
     sim.node(1).kill_pulse()
     sim.run(5)
     sim.node(1).kill_daemon()
@@ -113,7 +113,7 @@ def test_hbcored_restart_does_not_trigger_the_watchdog() -> None:
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_operator_can_fence_a_live_node(nodes: int) -> None:
     """The node is fenced once, and its database starts elsewhere."""
-    config = with_fence_devices(build_cluster(3, 1, heavy=1))
+    config = with_fence_devices(build_cluster(3, 1, exclusive_groups=1))
     sim = MajoritySim(config if nodes == 3 else with_nodes(config, ("node1", "node2")))
     engine, now = sim.node(2).engine, sim.node(2).now
     assert engine is not None
@@ -135,7 +135,7 @@ def test_fence_command_is_refused_without_a_device() -> None:
 
 
 def test_fenced_node_that_boots_into_a_partition_starts_nothing() -> None:
-    pair = with_nodes(with_fence_devices(build_cluster(3, 1, heavy=1)), ("node1", "node2"))
+    pair = with_nodes(with_fence_devices(build_cluster(3, 1, exclusive_groups=1)), ("node1", "node2"))
     sim = MajoritySim(pair)
     sim.partition(1)
     sim.run(40)  # node1 is fenced and boots, and initdead expires
@@ -156,7 +156,7 @@ def test_owner_that_stays_off_after_a_blackout_does_not_block_the_group() -> Non
 
 def test_operator_confirmation_unblocks_a_group_without_a_fence_device() -> None:
     """This works even though no node has heard the owner since booting."""
-    sim = MajoritySim(build_cluster(3, 1, heavy=1))
+    sim = MajoritySim(build_cluster(3, 1, exclusive_groups=1))
     for number in (1, 2, 3):
         sim.node(number).power_off()
     sim.run(1)
@@ -170,7 +170,7 @@ def test_operator_confirmation_unblocks_a_group_without_a_fence_device() -> None
 
 
 def test_split_brain_after_a_false_confirmation_ends_when_the_node_returns() -> None:
-    sim = MajoritySim(build_cluster(3, 1, heavy=1))
+    sim = MajoritySim(build_cluster(3, 1, exclusive_groups=1))
     sim.world.network.interface_faults[0, "eth0"] = "silent"
     sim.run(2)
     sim.checker.counts.clear()
@@ -185,7 +185,7 @@ def test_split_brain_after_a_false_confirmation_ends_when_the_node_returns() -> 
 
 
 def test_node_that_left_cleanly_is_not_fenced_after_a_daemon_restart() -> None:
-    pair = with_nodes(with_fence_devices(build_cluster(3, 1, heavy=1)), ("node1", "node2"))
+    pair = with_nodes(with_fence_devices(build_cluster(3, 1, exclusive_groups=1)), ("node1", "node2"))
     sim = MajoritySim(pair)
     sim.node(1).request_shutdown()
     sim.run(2)

@@ -195,7 +195,7 @@ def test_returning_majority_does_not_rely_on_the_survivors_watchdog(witnesses: i
 
 def test_majority_that_hears_a_forced_node_starts_nothing() -> None:
     """The survivor reports the group as stopped, but will start it without asking for votes."""
-    sim = MajoritySim(build_cluster(3, groups=2, heavy=1))
+    sim = MajoritySim(build_cluster(3, groups=2, exclusive_groups=1))
     assert sim.node(1).run_command("group-move", "node1", "mysqld1") == ""
     sim.run(2)
     force(lose(sim, 1, 3))
@@ -207,7 +207,7 @@ def test_majority_that_hears_a_forced_node_starts_nothing() -> None:
 @with_majority
 @pytest.mark.parametrize("returning", [1, 3])
 def test_real_majority_ends_forced_quorum_without_an_interruption(witnesses: int, returning: int) -> None:
-    config = watched(build_cluster(3, groups=2, witnesses=witnesses, heavy=1))
+    config = watched(build_cluster(3, groups=2, witnesses=witnesses, exclusive_groups=1))
     sim = MajoritySim(replace(config, auto_failback=False))
     assert sim.node(1).run_command("group-move", "node1", "mysqld1") == ""
     sim.run(2)

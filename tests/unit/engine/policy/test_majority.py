@@ -186,7 +186,7 @@ def test_group_can_be_moved_to_any_node_and_returns_after_clear() -> None:
 
 
 def test_exclusive_group_waits_until_its_lost_owner_is_confirmed_off() -> None:
-    sim = MajoritySim(build_cluster(3, heavy=1))
+    sim = MajoritySim(build_cluster(3, exclusive_groups=1))
     sim.node(1).power_off()
     sim.run(5)
     assert (sim.owners("mysqld0"), sim.votes("mysqld0")) == ([], ["off", "node1", "node1"])
@@ -196,7 +196,7 @@ def test_exclusive_group_waits_until_its_lost_owner_is_confirmed_off() -> None:
 
 
 def test_exclusive_group_starts_when_its_owner_returns_from_a_reboot() -> None:
-    sim = MajoritySim(build_cluster(3, heavy=1))
+    sim = MajoritySim(build_cluster(3, exclusive_groups=1))
     sim.node(1).power_off()
     sim.run(2)
     sim.node(1).boot()
@@ -205,7 +205,7 @@ def test_exclusive_group_starts_when_its_owner_returns_from_a_reboot() -> None:
 
 
 def test_exclusive_group_keeps_running_without_quorum() -> None:
-    sim = MajoritySim(build_cluster(3, heavy=1))
+    sim = MajoritySim(build_cluster(3, exclusive_groups=1))
     sim.partition(1)
     sim.run(5)
     assert (sim.owners("mysqld0"), sim.checker.downtimes) == (["node1"], [])
@@ -213,7 +213,7 @@ def test_exclusive_group_keeps_running_without_quorum() -> None:
 
 @pytest.mark.parametrize("kill", [SimMachine.kill_daemon, SimMachine.kill_pulse])
 def test_exclusive_group_without_quorum_survives_a_daemon_or_pulse_crash(kill: Callable[[SimMachine], None]) -> None:
-    sim = MajoritySim(build_cluster(3, heavy=1))
+    sim = MajoritySim(build_cluster(3, exclusive_groups=1))
     sim.partition(1)
     sim.run(1)
     kill(sim.node(1))
@@ -229,7 +229,7 @@ def test_daemon_crash_on_the_owner_causes_no_downtime() -> None:
 
 
 def test_vote_for_an_exclusive_group_survives_a_reboot_of_the_voters() -> None:
-    sim = MajoritySim(build_cluster(3, heavy=1))
+    sim = MajoritySim(build_cluster(3, exclusive_groups=1))
     sim.partition(1)
     for number in (2, 3):
         sim.node(number).power_off()

@@ -17,7 +17,7 @@ from hbcore.engine.policy import two_node
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.commands import Command, CommandVerb
-from hbcore.model.config import MS, Weight
+from hbcore.model.config import MS
 from hbcore.model.effects import StoredGroup
 from hbcore.model.events import (
     OperationOutcome,
@@ -267,7 +267,7 @@ def test_move_is_refused_while_the_definitions_differ() -> None:
 @pytest.mark.parametrize("bare", [False, True])
 def test_host_of_a_departed_peer_counts_as_alive_only_for_a_group_without_an_address(bare: bool) -> None:
     # otherwise the node would take the group at once
-    node = SingleNode(Weight.HEAVY, no_address=bare, status=OperationOutcome.UNKNOWN)
+    node = SingleNode(exclusive=True, no_address=bare, status=OperationOutcome.UNKNOWN)
     node.peer_answers = True
     node.run(200, node.heartbeat(mode=NodeMode.BYE))
     node.run(700)

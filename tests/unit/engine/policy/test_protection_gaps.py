@@ -14,7 +14,7 @@ from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership.peer import LATE_WINDOW_NS, PeerLink
 from hbcore.engine.policy.protection_gaps import ProtectionGap, find_protection_gaps, protection_level
 from hbcore.engine.policy.two_node import explain_not_running
-from hbcore.model.config import MS, SECOND, GuardMode, Timing, Weight
+from hbcore.model.config import MS, SECOND, GuardMode, Timing
 from hbcore.model.events import CarrierChanged
 from hbcore.model.timing import STANDARD, compute_lease_timing, needs_realtime
 from tests.support.engine.two_nodes import PING, TwoNodeSim, boot_both, two_node_config, web_group
@@ -39,7 +39,7 @@ def with_guard(guard: GuardMode) -> TwoNodeSim:
 
 PING_TARGET_ARGS = (("control", PING),)
 CASES: dict[str, tuple[Callable[[], TwoNodeSim], int, list[ProtectionGap], str]] = {
-    "light": (lambda: guarded(TwoNodeSim()), 160, [("H2", PING_TARGET_ARGS), ("H5", ())], "classic"),
+    "non-exclusive": (lambda: guarded(TwoNodeSim()), 160, [("H2", PING_TARGET_ARGS), ("H5", ())], "classic"),
     "a short key": (
         lambda: guarded(TwoNodeSim()),
         127,
@@ -54,8 +54,8 @@ CASES: dict[str, tuple[Callable[[], TwoNodeSim], int, list[ProtectionGap], str]]
         "classic",
     ),
     "no ping node": (lambda: guarded(TwoNodeSim(two_node_config(pings=()))), 160, [("H3", ()), ("H5", ())], "classic"),
-    "heavy": (
-        lambda: guarded(TwoNodeSim(two_node_config(Weight.HEAVY))),
+    "exclusive": (
+        lambda: guarded(TwoNodeSim(two_node_config(exclusive=True))),
         160,
         [("H1", ()), ("H2", PING_TARGET_ARGS), ("H4", ()), ("H5", ())],
         "classic",

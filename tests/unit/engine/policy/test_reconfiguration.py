@@ -157,7 +157,7 @@ def test_mode_switch_converts_a_lease_without_extending_it() -> None:
 
 def test_membership_change_is_refused_while_votes_or_configurations_differ() -> None:
     """A vote for an exclusive group does not expire, so the next majority must know about it."""
-    config = build_cluster(3, 1, heavy=1)
+    config = build_cluster(3, 1, exclusive_groups=1)
     sim = MajoritySim(config)
     state = sim.node(1).engine.state  # type: ignore[union-attr]
     four = replace(config, nodes=(*config.nodes, "node4"))

@@ -27,7 +27,7 @@ HEALTHY = DecisionInputs(
     connectivity=Connectivity.OK,
     vip=VipStatus.FREE,
     peer_host_alive=False,
-    light=True,
+    exclusive=False,
     connectivity_stable=True,
 )
 PEER_LOST = replace(HEALTHY, peer=PeerState.LOST)
@@ -79,7 +79,7 @@ NON_OWNER_CASES = [
     ("S3", TableAction.WAIT, replace(ONE_WAY, peer_claims=True)),
     ("S3", TableAction.WAIT, replace(ONE_WAY, one_way_for_deadtime=False)),
     ("S3", TableAction.WAIT, replace(ONE_WAY, vip=VipStatus.PEER)),
-    ("S3", TableAction.WAIT, replace(ONE_WAY, light=False, peer_host_alive=True)),
+    ("S3", TableAction.WAIT, replace(ONE_WAY, exclusive=True, peer_host_alive=True)),
     ("S3", TableAction.WAIT, replace(ONE_WAY, peer=PeerState.NEVER_SEEN)),
     ("S4", TableAction.WITHHOLD, replace(PEER_LOST, connectivity=Connectivity.FAILED)),
     ("S4", TableAction.WITHHOLD, replace(PEER_LOST, connectivity_stable=False)),
@@ -91,10 +91,10 @@ NON_OWNER_CASES = [
     ),
     ("S4", TableAction.WITHHOLD, replace(PEER_LOST, connectivity=Connectivity.SUSPENDED)),
     ("S5", TableAction.CLAIM, replace(PEER_LOST, peer_host_alive=True)),
-    ("S5", TableAction.CLAIM, replace(PEER_LOST, light=False)),
+    ("S5", TableAction.CLAIM, replace(PEER_LOST, exclusive=True)),
     ("S6", TableAction.VETO, replace(PEER_LOST, vip=VipStatus.PEER)),
     ("S6", TableAction.VETO, replace(PEER_LOST, vip=VipStatus.PEER, connectivity=Connectivity.FAILED)),
-    ("S7", TableAction.BLOCK, replace(PEER_LOST, light=False, peer_host_alive=True)),
+    ("S7", TableAction.BLOCK, replace(PEER_LOST, exclusive=True, peer_host_alive=True)),
     ("S7", TableAction.BLOCK, replace(PEER_LOST, vip=VipStatus.NONE, peer_host_alive=True)),
     ("S8", TableAction.CLAIM, replace(PEER_LOST, vip=VipStatus.NONE)),
     ("S9", TableAction.CONFLICT, replace(PEER_LOST, vip=VipStatus.FOREIGN)),
@@ -103,10 +103,10 @@ NON_OWNER_CASES = [
     ("F1", TableAction.CLAIM, replace(PEER_LOST, fenced=True, vip=VipStatus.UNKNOWN, connectivity=Connectivity.FAILED)),
     ("F1", TableAction.CLAIM, replace(PEER_LOST, fenced=True, vip=VipStatus.PEER, peer_mac_known=False)),
     ("S6", TableAction.VETO, replace(PEER_LOST, fenced=True, vip=VipStatus.PEER)),
-    ("S7", TableAction.BLOCK, replace(PEER_LOST, fenced=True, light=False, peer_host_alive=True)),
+    ("S7", TableAction.BLOCK, replace(PEER_LOST, fenced=True, exclusive=True, peer_host_alive=True)),
     ("S7", TableAction.BLOCK, replace(PEER_LOST, fenced=True, vip=VipStatus.NONE, peer_host_alive=True)),
     ("F1", TableAction.CLAIM, replace(PEER_LOST, fenced=True, peer_host_alive=True)),
-    ("F2", TableAction.FENCE, replace(PEER_LOST, light=False, needs_fencing=True, peer_host_alive=True)),
+    ("F2", TableAction.FENCE, replace(PEER_LOST, exclusive=True, needs_fencing=True, peer_host_alive=True)),
 ]
 
 
@@ -154,7 +154,7 @@ ANY_INPUTS = st.builds(
     connectivity=st.sampled_from(Connectivity),
     vip=st.sampled_from(VipStatus),
     peer_host_alive=st.sampled_from([True, False, None]),
-    light=st.booleans(),
+    exclusive=st.booleans(),
     has_ownership=st.booleans(),
     peer_released=st.booleans(),
     connectivity_stable=st.booleans(),
@@ -179,7 +179,9 @@ def test_unfenced_claim_requires_connectivity_and_negative_probe_results(i: Deci
         assert (i.connectivity is Connectivity.SUSPENDED and i.neighbour_reachable) or (
             i.connectivity_ok and i.connectivity_stable
         )
-        assert i.light or i.peer_host_alive is False, "an exclusive group must not start while the peer's host answers"
+        assert not i.exclusive or i.peer_host_alive is False, (
+            "an exclusive group must not start while the peer's host answers"
+        )
         assert not (i.peer is PeerState.ONE_WAY and (i.peer_holds or i.peer_claims))
 
 

@@ -41,7 +41,7 @@ from hbcore.model.timing import DAEMON_GRACE_NS, PROFILES, LeaseEvidence, comput
 CLUSTER_ID = b"cluster!"
 NONCE, PEER_NONCE = 1111, 2222
 START = 1000 * SECOND
-WEB_LEASE = HeldLease("web", 7, "gw", alone=False, light=True)
+WEB_LEASE = HeldLease("web", 7, "gw", alone=False, removable=True)
 REPORT = NodeReport(NodeMode.ONLINE, groups=(GroupReport(7, OwnershipState.HOLDS, 5, ready=True),))
 
 
@@ -739,7 +739,7 @@ def test_daemon_restart_within_five_seconds_removes_no_address() -> None:
 @pytest.mark.rule("processes")
 def test_exclusive_group_stays_and_is_reported_as_unmanaged_without_a_daemon() -> None:
     core = ready_core()
-    core.handle_daemon_message(START, SetLeases((replace(WEB_LEASE, ping_target="", light=False),)))
+    core.handle_daemon_message(START, SetLeases((replace(WEB_LEASE, ping_target="", removable=False),)))
     core.on_daemon_changed(START)
     effects = run(core, START, START + 6 * SECOND)
     assert [e.groups for _, e in effects if isinstance(e, RemoveAddresses)] == [()]

@@ -28,7 +28,7 @@ from hbcore.model.timing import compute_lease_timing
 
 LEASE = compute_lease_timing(Timing())
 START = 1000 * SECOND
-WEB = HeldLease("web", 7, "gw", alone=False, light=True, gated=True, opened_ns=START)
+WEB = HeldLease("web", 7, "gw", alone=False, removable=True, gated=True, opened_ns=START)
 
 
 def lease_table(held: HeldLease = WEB, guard_error: str = "") -> LeaseTable:
@@ -156,15 +156,15 @@ def test_address_lifetimes_of_non_exclusive_groups_are_refreshed_every_two_secon
     def refreshed(leases: LeaseTable, ns: int) -> list[tuple[str, ...]]:
         return [e.groups for e in leases.renew_leases(ns, 0, {}, peer_left=False) if isinstance(e, RefreshAddresses)]
 
-    for light in (True, False):
-        leases = lease_table(replace(WEB, light=light, gated=False, ping_target=""))
+    for removable in (True, False):
+        leases = lease_table(replace(WEB, removable=removable, gated=False, ping_target=""))
         offsets_ns = [ns - START for ns in range(START, START + 9 * SECOND, 50 * MS) if refreshed(leases, ns)]
-        assert offsets_ns == [0, 2 * SECOND, 4 * SECOND, 6 * SECOND, 8 * SECOND] * light
+        assert offsets_ns == [0, 2 * SECOND, 4 * SECOND, 6 * SECOND, 8 * SECOND] * removable
     leases = lease_table(replace(WEB, ping_target=""))
     assert refreshed(leases, START) == [("web",)]
     held = (
         replace(WEB, ping_target=""),
-        replace(WEB, group="db", ping_target="", light=False),
+        replace(WEB, group="db", ping_target="", removable=False),
         replace(WEB, group="new", ping_target=""),
     )
     leases.set_leases(START, held)
@@ -241,7 +241,7 @@ def test_lease_expiry_removes_non_exclusive_addresses_and_is_final() -> None:
 
 
 def test_lease_expiry_leaves_exclusive_addresses_to_the_daemon() -> None:
-    leases = lease_table(replace(WEB, light=False, gated=False))
+    leases = lease_table(replace(WEB, removable=False, gated=False))
     assert renew(leases, START + 301 * MS, START) == [ForwardEvent(LeaseExpired("web", START + 301 * MS))]
 
 

@@ -94,7 +94,7 @@ def test_damaged_file_is_quarantined_and_state_is_empty(tmp_path: Path, name: st
         and quarantined.moved_to in message
         and "{" not in message.replace(quarantined.reason, "")
     )
-    for lost in ("which groups it may run", "settings last agreed", "failbacks"):
+    for lost in ("Group ownership", "settings last agreed", "failback counts"):
         assert lost in message
     assert node_state.load(tmp_path, NOW) == (StoredState(), None)  # the next load is like a first start
 
