@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
 .PHONY: help venv lint quick test test-system test-all unit integration sim tui cluster repo stories soak chaos bench kernel61 \
-	debian13 golden translations demo lock deb rpm installed clean
+	debian13 golden translations docs demo lock deb rpm installed clean
 
 unexport PYTHONDONTWRITEBYTECODE # otherwise every daemon that a test starts compiles its modules again
 
@@ -42,7 +42,7 @@ test-all: ## every test; resumes an unfinished run (ARGS=--fresh or --across-com
 	@scripts/setup test-all
 	@$(PYTEST) -n 2 $(PARALLEL) $(REPORT) -p tests.tools.resume $(ARGS)
 
-unit integration sim tui cluster repo: ## one kind of tests, slow ones too (ARGS="-k word" picks some)
+unit integration sim tui cluster repo: ## run one test folder, including slow tests (ARGS="-k word" selects tests)
 	@scripts/setup test-all
 	@$(PYTEST) tests/$@ $(ARGS)
 
@@ -50,7 +50,7 @@ stories: ## regenerate the expected output in tests/sim/stories; review it with 
 	@scripts/setup test
 	@$(BIN)/python -m tests.sim.stories $(ARGS)
 
-golden: ## regenerate tests/data/golden after a deliberate change of a format; then read `git diff`
+golden: ## regenerate tests/data/golden after a deliberate format change; review it with `git diff`
 	@scripts/setup test
 	@$(BIN)/python -m tests.tools.golden
 
@@ -58,25 +58,29 @@ translations: ## update and compile the Chinese catalog, and list what is untran
 	@scripts/setup test
 	@$(BIN)/python -m tests.tools.translations $(ARGS)
 
-soak: ## what takes hours, and docs/internals/measurements.md made of it (stops and resumes; ARGS="--only KIND", ARGS=--fresh)
+docs: ## build the documentation in build/docs; fails on a broken link or anchor
+	@scripts/setup test
+	@$(BIN)/python -m mkdocs build --strict
+
+soak: ## run the soak tests and regenerate docs/internals/measurements.md (hours; resumes; ARGS="--only KIND" or --fresh)
 	@scripts/setup test-system
 	@$(if $(ARGS),,$(PYTEST) -m "hypothesis or soak" --hypothesis-profile=random --soak)
 	@$(BIN)/python -m tests.tools.soak $(ARGS)
 	@$(if $(ARGS),,$(BIN)/python -m tests.tools.soak.simulator)
 
-chaos: ## random faults against real daemons, judged by a shared write ledger (root; 2 h over two clusters; resumes; ARGS="--minutes 10")
+chaos: ## inject random faults into two real clusters and check a shared write ledger (root; 2 h; resumes; ARGS="--minutes 10")
 	@scripts/setup test
 	@$(BIN)/python -m tests.tools.chaos $(ARGS)
 
-bench: ## failover times beside keepalived, idle cost, many addresses (root; 30 min; ARGS="--only target --keep now": 8 min)
+bench: ## measure failover times against keepalived, idle cost and many addresses (root; 30 min; ARGS="--only target --keep now": 8 min)
 	@scripts/setup bench
 	@$(BIN)/python -m tests.tools.bench $(ARGS)
 
-kernel61: ## the guard's tests on Debian 12's own kernel in an emulated machine, and build/measurements/kernel61.txt of it
+kernel61: ## test the guard on Debian 12's kernel in an emulated machine; writes build/measurements/kernel61.txt
 	@scripts/setup test-all
 	@$(BIN)/python -m tests.tools.kernel61
 
-debian13: ## the tests of Pacemaker with Debian 13's, in a folder, and build/measurements/debian13.txt of it (6 min; root)
+debian13: ## run the Pacemaker tests against Debian 13's Pacemaker; writes build/measurements/debian13.txt (root; 6 min)
 	@scripts/setup test
 	@$(BIN)/python -m tests.tools.debian13
 

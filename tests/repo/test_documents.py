@@ -66,7 +66,8 @@ def _defined_names(path: Path) -> set[str]:
             names.add(node.name)
         elif isinstance(node, ast.Assign | ast.AnnAssign):
             targets = node.targets if isinstance(node, ast.Assign) else [node.target]
-            names |= {target.id for target in targets if isinstance(target, ast.Name)}
+            unpacked = [item for target in targets if isinstance(target, ast.Tuple) for item in target.elts]
+            names |= {target.id for target in (*targets, *unpacked) if isinstance(target, ast.Name)}
     return names
 
 

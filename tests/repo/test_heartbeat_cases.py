@@ -54,4 +54,4 @@ def test_every_test_named_after_a_section_is_cited_in_it() -> None:
 @pytest.mark.parametrize("line", ["unit/test_x no_test", "unit/test_x test_a, test_b"])
 def test_malformed_test_reference_is_rejected(line: str) -> None:
     with pytest.raises(ValueError, match=r"no_test|test_b"):
-        parse_cases(f"== E1 x\n- a case\nheartbeat: x\nhere: y\n{line}\n")
+        parse_cases(f"== E1 x\n- a case\nheartbeat: x\nhbcore: y\n{line}\n")

@@ -32,7 +32,7 @@ from tests.sim.model.search import Finding, SearchResult
 
 
 def format_findings(result: SearchResult) -> list[str]:
-    return [f"{f.hole or 'NO HOLE'} {f.what}: " + " ".join(f"t{t} {e}" for t, e in f.path) for f in result.findings]
+    return [f"{f.hole or 'NO GAP'} {f.what}: " + " ".join(f"t{t} {e}" for t, e in f.path) for f in result.findings]
 
 
 # -- Searches ----------------------------------------------------------------------------------------------------------

@@ -69,7 +69,7 @@ exit "${failed:-0}"
 def main() -> int:
     if not (CHROOT / "usr/sbin/pacemakerd").exists():
         if shutil.which("mmdebstrap") is None:
-            print("This takes Debian's package mmdebstrap: apt-get install mmdebstrap", file=sys.stderr)
+            print("mmdebstrap is not installed. Run: apt-get install mmdebstrap", file=sys.stderr)
             return 2
         CHROOT.parent.mkdir(exist_ok=True)
         packages = f"--include={','.join(PACKAGES)}"

@@ -67,19 +67,31 @@ def relaunch(*options: str) -> str:
     return "pkill hbcored; sleep 1; setsid " + " ".join((*HBCORED, *options)) + " </dev/null >/dev/null 2>&1 &"
 
 
-INTRODUCTION = """Each was made on purpose in a cluster of two nodes with a web server
-(python -m tests.tools.fault_catalog).
-The second column is what `hbctl status` and the red line of the window say first. Where it begins with another command,
-it is what that command says.
-The third is the first finding of `hbctl doctor`.
+INTRODUCTION = """Start with `hbctl status`, then run `hbctl doctor`. The tables show what they report for each fault.
+
+- **First message** is the first message in `hbctl status` and in the TUI's red banner. If the cell begins with another
+  command, it is that command's output. A dash means that there is no message.
+- **`hbctl doctor`** is its first finding, with the suggested fix.
+
+Each fault was injected into a two-node cluster with a web server by `python -m tests.tools.fault_catalog`, which
+generates this page.
 """
+HEADINGS = {
+    "service": "Services",
+    "link": "Network and nodes",
+    "key": "Authentication keys",
+    "file": "Configuration files",
+    "name": "Host and interface names",
+    "disk": "Disks",
+    "port": "Ports and conflicting software",
+}
 
 
 class Fault(NamedTuple):
     """A fault, and how to inject, observe and undo it.
 
     Attributes:
-        kind: The section of the page.
+        kind: The section of the page, a key of `HEADINGS`.
         description: The fault as the page describes it.
         inject: A shell command, or "lab:" followed by a lab command and its JSON arguments.
         cause: A regular expression that matches a message which names the cause.
@@ -111,55 +123,58 @@ MOUNT = f"echo 'node1.xiaofei.com Filesystem::/dev/sdq1::{{}}::ext4' >>{HARESOUR
 ADD_LINK = f"echo 'mcast eth0 225.100.0.1 695 1 0' >>{HA_CF}; hbctl restart; sleep 6\n"
 ECHO_GROUP = "echo 'node2.xiaofei.com 192.168.100.101/24/eth0'"
 FAULTS = [
-    Fault("service", "It does not start on any node.", write_httpd(start=SYNTAX_ERROR, status="exit 3"),
+    Fault("service", "The service fails to start on both nodes.", write_httpd(start=SYNTAX_ERROR, status="exit 3"),
           "Syntax error", BOTH),
-    Fault("service", "It does not start on node1.", write_httpd(start=SYNTAX_ERROR, status="exit 3"), "Syntax error"),
-    Fault("service", "It is killed, again and again.", write_httpd(status="exit 3"), "httpd failed", BOTH),
-    Fault("service", "Its start hangs.", write_httpd(start="sleep 60", status="exit 3"), "killed after 3 s", BOTH),
-    Fault("service", "Its stop fails.", write_httpd(stop="exit 1", status="echo running; exit 0")
+    Fault("service", "The service fails to start on node1.", write_httpd(start=SYNTAX_ERROR, status="exit 3"),
+          "Syntax error"),
+    Fault("service", "The service crashes repeatedly.", write_httpd(status="exit 3"), "httpd failed", BOTH),
+    Fault("service", "The start script hangs.", write_httpd(start="sleep 60", status="exit 3"), "killed after 3 s",
+          BOTH),
+    Fault("service", "The stop script fails.", write_httpd(stop="exit 1", status="echo running; exit 0")
           + "hbctl standby --no-wait", "failed to stop"),
-    Fault("service", "Its stop hangs.", write_httpd(stop="sleep 60", status="echo running") + "hbctl standby --no-wait",
-          "failed to stop"),
-    Fault("service", "Its script is gone on node2.", f"rm {HTTPD}", "script", "node2", "node2"),
-    Fault("service", "Its script may not be run on node2.", f"chmod -x {HTTPD}", "script", "node2", "node2"),
-    Fault("service", "An operator stopped it.", "hbctl group stop 192.168.100.100 --yes", "stopped by operator"),
-    Fault("service", "An operator moved it away.", "hbctl group move 192.168.100.100 node2 --yes", "by operator"),
+    Fault("service", "The stop script hangs.", write_httpd(stop="sleep 60", status="echo running")
+          + "hbctl standby --no-wait", "failed to stop"),
+    Fault("service", "The script is missing on node2.", f"rm {HTTPD}", "script", "node2", "node2"),
+    Fault("service", "The script is not executable on node2.", f"chmod -x {HTTPD}", "script", "node2", "node2"),
+    Fault("service", "An operator stopped the group.", "hbctl group stop 192.168.100.100 --yes", "stopped by operator"),
+    Fault("service", "An operator moved the group.", "hbctl group move 192.168.100.100 node2 --yes", "by operator"),
     Fault("service", "The node is in standby.", "hbctl standby --yes", "in standby"),
-    Fault("service", "The system starts it at boot.", "cd /etc && rm -f rc[2-5].d && mkdir rc3.d && "
+    Fault("service", "The service is enabled at boot.", "cd /etc && rm -f rc[2-5].d && mkdir rc3.d && "
           "ln -s ../init.d/httpd rc3.d/S01httpd", "at boot", undo="rm -r /etc/rc3.d"),
-    Fault("service", "Somebody started it on node2.", "cp /bin/sleep /run/apache2; /run/apache2 900 >/dev/null 2>&1 &",
+    Fault("service", "The service was started manually on node2.",
+          "cp /bin/sleep /run/apache2; /run/apache2 900 >/dev/null 2>&1 &",
           "apache2", "node2", "node2"),
     Fault("link", "All heartbeats are cut.", 'lab:cut {"what": "beats"}', "sends no heartbeats|is unreachable"),
     Fault("link", "Heartbeats are cut from node1 to node2.", 'lab:cut {"what": "beats", "from": "node1"}',
           "does not receive them"),
     Fault("link", "node1's cable is pulled.", 'lab:cut {"what": "link", "node": "node1"}', "carrier|lost its network"),
     Fault("link", "node2's cable is pulled.", 'lab:cut {"what": "link", "node": "node2"}', "unreachable"),
-    Fault("link", "node2's network card is switched off.", "ip link set eth0 down",
+    Fault("link", "node2's interface is down.", "ip link set eth0 down",
           "eth0 is down|virtual IP is down", "node2", "node2",
           undo="ip link set eth0 up"),
-    Fault("link", "The firewall of node2 drops heartbeats.", block_port(694), "firewall", "node2", "node2",
+    Fault("link", "node2's firewall drops heartbeats.", block_port(694), "firewall", "node2", "node2",
           undo=UNBLOCK),
-    Fault("link", "The second of two paths is silent.", ADD_LINK + block_port(695), "heartbeat link .* is down", BOTH,
+    Fault("link", "One of two heartbeat links is down.", ADD_LINK + block_port(695), "heartbeat link .* is down", BOTH,
           undo=UNBLOCK),
     Fault("link", "The ping node is off.", "lab:ping_off {}", "192.168.100.254", undo="lab:ping_on {}"),
-    Fault("link", "node2 loses its power.", 'lab:power_off {"node": "node2"}', "unreachable"),
-    Fault("link", "node1, which runs the service, loses its power.", 'lab:power_off {"node": "node1"}', "unreachable",
+    Fault("link", "node2 loses power.", 'lab:power_off {"node": "node2"}', "unreachable"),
+    Fault("link", "node1, which runs the service, loses power.", 'lab:power_off {"node": "node1"}', "unreachable",
           observer="node2"),
-    Fault("link", "All of hbcored on node2 is frozen.", 'lab:freeze {"node": "node2"}', "unreachable"),
-    Fault("link", "All of hbcored on node2 is killed.", "pkill -9 hbcored", "unreachable", "node2"),
-    Fault("link", "hbcored is killed here.", "pkill -9 hbcored", "is not running on this node"),
+    Fault("link", "hbcored is frozen on node2.", 'lab:freeze {"node": "node2"}', "unreachable"),
+    Fault("link", "hbcored is killed on node2.", "pkill -9 hbcored", "unreachable", "node2"),
+    Fault("link", "hbcored is killed on the local node.", "pkill -9 hbcored", "is not running on this node"),
     Fault("link", "hbcored is stopped on node2.", "hbctl stop", "was stopped on node2", "node2"),
-    Fault("link", "The service's address is removed.", "ip addr del 192.168.100.100/24 dev eth0", "removed",
+    Fault("link", "The virtual IP is removed.", "ip addr del 192.168.100.100/24 dev eth0", "removed",
           command=("hbctl", "events")),
-    Fault("link", "Another machine has the service's address.", "lab:foreign_on {}", "IP address conflict",
+    Fault("link", "Another host uses the virtual IP.", "lab:foreign_on {}", "IP address conflict",
           undo="lab:foreign_off {}"),
-    Fault("link", "Somebody removes the kernel's rules.", "nft flush ruleset", "nftables|kernel",
+    Fault("link", "The nftables ruleset is flushed.", "nft flush ruleset", "nftables|kernel",
           command=("hbctl", "events")),
     Fault("key", "authkeys differs on node2.", edit_file(AUTHKEYS, "s/6b1f/0000/") + "pkill -HUP -x hbcored",
           "fail authentication", "node2"),
-    Fault("key", "node2 signs with a number that node1 does not have.",
+    Fault("key", "node2 signs with a key number that node1 lacks.",
           edit_file(AUTHKEYS, "s/^1 /7 /", "s/auth 1/auth 7/") + "pkill -HUP -x hbcored", "key 7", "node2"),
-    Fault("key", "authkeys is readable for all.", f"chmod 644 {AUTHKEYS}", "chmod 600", command=RESTART),
+    Fault("key", "authkeys is world-readable.", f"chmod 644 {AUTHKEYS}", "chmod 600", command=RESTART),
     Fault("key", "authkeys is empty.", f": >{AUTHKEYS}", "key", command=RESTART),
     Fault("key", "authkeys is missing.", f"rm {AUTHKEYS}", "authkeys", command=RESTART),
     Fault("key", "The key is too short.", f"printf 'auth 1\\n1 sha1 0576e27920f46d92\\n' >{AUTHKEYS}",
@@ -167,45 +182,46 @@ FAULTS = [
     Fault("file", "haresources differs on node2.", f"{ECHO_GROUP} >>{HARESOURCES}; hbctl restart",
           "differ", "node2"),
     Fault("file", "ha.cf differs on node2.", f"echo 'deadtime 2' >>{HA_CF}; hbctl restart", "differ", "node2"),
-    Fault("file", "A directive is misspelt.", f"echo 'keepalve 2' >>{HA_CF}", "keepalive", command=RESTART),
+    Fault("file", "A directive is misspelled.", f"echo 'keepalve 2' >>{HA_CF}", "keepalive", command=RESTART),
     Fault("file", "ha.cf is missing.", f"rm {HA_CF}", "ha.cf", command=RESTART),
     Fault("file", "A value is missing.", f"echo deadtime >>{HA_CF}", "requires a value", command=RESTART),
-    Fault("file", "A unit is wrong.", f"echo 'deadtime 2s' >>{HA_CF}", "accept the unit", command=RESTART),
+    Fault("file", "A time unit is invalid.", f"echo 'deadtime 2s' >>{HA_CF}", "accept the unit", command=RESTART),
     Fault("file", "A group names an unknown node.", f"echo 'nod1 192.168.100.101' >>{HARESOURCES}", "nod1",
           command=RESTART),
-    Fault("file", "An address has a typing error.", edit_file(HARESOURCES, "s/100.100/100.300/"), "300",
+    Fault("file", "An address is mistyped.", edit_file(HARESOURCES, "s/100.100/100.300/"), "300",
           command=RESTART),
-    Fault("file", "The script's name has a typing error.", edit_file(HARESOURCES, "s/httpd/htpd/"), "httpd",
+    Fault("file", "A script name is mistyped.", edit_file(HARESOURCES, "s/httpd/htpd/"), "httpd",
           command=RESTART),
-    Fault("file", "Another address was put in front.", edit_file(HARESOURCES, "s/192/192.168.100.101 192/"),
+    Fault("file", "A running group gets a new first address.", edit_file(HARESOURCES, "s/192/192.168.100.101 192/"),
           "renames it to", command=CHECK),
     Fault("file", "The running group was deleted from haresources.", f"{ECHO_GROUP} >{HARESOURCES}",
           "192.168.100.100", command=RESTART),
-    Fault("file", "hbcore.yaml is no YAML.", f"echo 'x: [' >>{YAML}", "YAML", command=RESTART),
-    Fault("file", "A quotation mark came with pasted text.", f"printf 'logfacility \\xe2\\x80\\x9clocal0\\n' >>{HA_CF}",
+    Fault("file", "hbcore.yaml has a syntax error.", f"echo 'x: [' >>{YAML}", "YAML", command=RESTART),
+    Fault("file", "Pasted text contains a typographic quote.",
+          f"printf 'logfacility \\xe2\\x80\\x9clocal0\\n' >>{HA_CF}",
           "local0", command=RESTART),
-    Fault("name", "ha.cf has another name for this machine.", edit_file(HA_CF, "s/node1.xiaofei/web1.xiaofei/"),
+    Fault("name", "The host name is not listed in ha.cf.", edit_file(HA_CF, "s/node1.xiaofei/web1.xiaofei/"),
           "is not among the nodes", command=RESTART),
-    Fault("name", "The machine's name is a loopback address.", 'sed -i "1i 127.0.1.1 $(uname -n)" /etc/hosts',
+    Fault("name", "The host name resolves to a loopback address.", 'sed -i "1i 127.0.1.1 $(uname -n)" /etc/hosts',
           "127.0.1.1", undo="sed -i /127.0.1.1/d /etc/hosts"),
     Fault("name", "node2 is started with node1's name.", relaunch("--node", HOST["node1"]),
           "[Dd]uplicate node name|use the node name|uses its name", "node2",
           undo="pkill hbcored"),
-    Fault("name", "The device of the address is misspelt.", edit_file(HARESOURCES, "s/eth0/eht0/") + "hbctl restart",
+    Fault("name", "The virtual IP's interface is misspelled.", edit_file(HARESOURCES, "s/eth0/eht0/") + "hbctl restart",
           "eht0"),
-    Fault("disk", "The disk of the state is full.", "mount -t tmpfs -o size=4k none /var/lib/hbcore; "
+    Fault("disk", "The state disk is full.", "mount -t tmpfs -o size=4k none /var/lib/hbcore; "
           "cat /dev/zero >/var/lib/hbcore/x 2>/dev/null; hbctl standby node2 --no-wait", "No space left",
           undo="umount /var/lib/hbcore; hbctl online node2 --yes"),
     Fault("disk", "The disk that a group mounts is missing.", MOUNT.format("/srv"), "/dev/sdq1", command=CHECK),
     Fault("disk", "The mount point is missing.", MOUNT.format("/no/where"), "/no/where", command=("hbctl", "doctor")),
-    Fault("port", "Another program has the port of the heartbeats.", OCCUPY_PORT + relaunch(), "694",
+    Fault("port", "Another program uses the heartbeat port.", OCCUPY_PORT + relaunch(), "694",
           "node2", "node2",
           undo="pkill python3"),
-    Fault("port", "The firewall drops what the other node asks.", block_port(694, "tcp"), "firewall",
+    Fault("port", "The firewall blocks TCP connections from the peer.", block_port(694, "tcp"), "firewall",
           command=("hbctl", "doctor"), undo=UNBLOCK),
-    Fault("port", "keepalived runs, too.", "cp /bin/sleep /run/keepalived; /run/keepalived 900 >/dev/null 2>&1 &",
+    Fault("port", "keepalived is also running.", "cp /bin/sleep /run/keepalived; /run/keepalived 900 >/dev/null 2>&1 &",
           "keepalived"),
-    Fault("port", "The control socket is gone.", "rm /run/hbcore/hbcore.sock", "hbcore.sock"),
+    Fault("port", "The control socket is deleted.", "rm /run/hbcore/hbcore.sock", "hbcore.sock"),
 ]  # fmt: skip
 
 
@@ -318,10 +334,6 @@ def restore_cluster(cluster: Cluster, fault: Fault, config: Path) -> None:
         reset_cluster(cluster)
 
 
-def _read_content_and_mode(path: Path) -> tuple[bytes, int]:
-    return path.read_bytes(), path.stat().st_mode
-
-
 def format_cause_sources(row: Diagnosis) -> str:
     """Return which of the two messages name the cause: "first", "doctor", "first and doctor" or "NEITHER"."""
     sources = [
@@ -343,7 +355,7 @@ def _extract_first_finding(text: str, default: str) -> str:
 
 
 def render_page(rows: list[Diagnosis]) -> Iterator[str]:
-    yield "# Sixty faults, and what you read first"
+    yield "# Troubleshooting"
     yield ""
     yield INTRODUCTION
     first_count, either_count = (
@@ -351,14 +363,14 @@ def render_page(rows: list[Diagnosis]) -> Iterator[str]:
         sum(format_cause_sources(r) != "NEITHER" for r in rows),
     )
     yield (
-        f"The first sentence names the cause in {first_count} of {len(rows)} faults; "
-        f"it or doctor's does in {either_count}."
+        f"The first message names the cause in {first_count} of {len(rows)} faults; "
+        f"together with `hbctl doctor`, in {either_count}."
     )
     kind = ""
     for row in rows:
         if row.fault.kind != kind:
             kind = row.fault.kind
-            yield from ("", f"## A {kind}", "", "| fault | said first | by `doctor` |", "|---|---|---|")
+            yield from ("", f"## {HEADINGS[kind]}", "", "| Fault | First message | `hbctl doctor` |", "|---|---|---|")
         prefix = "" if row.fault.command == ("hbctl", "status") else f"`{' '.join(row.fault.command)}`: "
         cells = (row.fault.description, prefix + row.first_message, row.doctor_finding)
         yield "| " + " | ".join(cell.replace("|", "\\|").replace("\n", " ") for cell in cells) + " |"

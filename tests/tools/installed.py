@@ -1,4 +1,4 @@
-"""Install, upgrade and remove the packages on clean systems, using the README's commands: `make installed`.
+"""Install, upgrade and remove the packages on clean systems, as in docs/guide/install.md: `make installed`.
 
 Two containers, each with its own systemd, share a private network with an HTTP client. The results go to
 build/measurements/package-*.txt. Requires root.
@@ -178,10 +178,11 @@ class Container:
                 stdout=console,
                 stderr=subprocess.STDOUT,
             )
-        wait_until(self._find_init_pid, f"{name} begins")
+        wait_until(self._find_init_pid, f"systemd to start on {name}")
         self.pid = self._find_init_pid()
         wait_until(
-            lambda: self.run("systemctl is-system-running", check=False).strip() in ("running", "degraded"), "a boot"
+            lambda: self.run("systemctl is-system-running", check=False).strip() in ("running", "degraded"),
+            "the boot to finish",
         )
 
     def _find_init_pid(self) -> int:
@@ -219,7 +220,7 @@ class Container:
         with suppress(ProcessLookupError):
             os.kill(self.pid, signal.SIGKILL)
         self._process.wait()
-        wait_until(lambda: not (self._cgroup / "cgroup.procs").read_text(), "an end")
+        wait_until(lambda: not (self._cgroup / "cgroup.procs").read_text(), "the container to stop")
         for directory, _, _ in os.walk(self._cgroup, topdown=False):
             os.rmdir(directory)
 
@@ -228,7 +229,7 @@ def wait_until(condition: Callable[[], object], description: str, timeout_s: flo
     deadline = time.monotonic() + timeout_s
     while not condition():
         if time.monotonic() > deadline:
-            sys.exit(f"not within {timeout_s:.0f} s: {description}")
+            sys.exit(f"Timed out after {timeout_s:.0f} s waiting for {description}")
         time.sleep(0.1)
 
 
@@ -241,7 +242,8 @@ def bridged_network(systems: Sequence[Container]) -> Iterator[int]:
     with subprocess.Popen(["unshare", "--net", "sleep", "infinity"]) as switch:
         try:
             wait_until(
-                lambda: os.readlink(f"/proc/{switch.pid}/ns/net") != os.readlink("/proc/self/ns/net"), "a network"
+                lambda: os.readlink(f"/proc/{switch.pid}/ns/net") != os.readlink("/proc/self/ns/net"),
+                "the network namespace",
             )
             lines = [BRIDGE_SCRIPT, *(VETH_SCRIPT.format(name=system.name, pid=system.pid) for system in systems)]
             subprocess.run(["nsenter", f"--target={switch.pid}", "--net", "sh", "-ec", "".join(lines)], check=True)
@@ -336,31 +338,31 @@ def check_install(
         assert start
         system.run(start[1])
     wait_until(lambda: is_served(switch_pid), "a page from the cluster's address", FIRST_PAGE_TIMEOUT_S)
-    report(f"by the README's commands, from the package to the first page: {time.monotonic() - started:.0f} s")
+    report(f"time from installation to the first page, as in docs/guide/install.md: {time.monotonic() - started:.0f} s")
 
 
 def check_upgrade(
     pair: Sequence[Container], switch_pid: int, manager: PackageManager, package: Path, report: Reporter
 ) -> None:
-    wait_until(lambda: all(is_peer_connected(system) for system in pair), "both hear each other")
+    wait_until(lambda: all(is_peer_connected(system) for system in pair), "two-way contact between the nodes")
     since = time.time()
     stats: dict[str, int] = {}
     with http_client(switch_pid, stats):
         for system in reversed(pair):
             old_pid = system.run(MAIN_PID)
             system.run(manager.upgrade.format(system.upload(package)))
-            wait_until(partial(is_running_version, system, UPGRADE_VERSION), "the new version")
+            wait_until(partial(is_running_version, system, UPGRADE_VERSION), "the new version to run")
             assert system.run(MAIN_PID) not in (old_pid, "0\n")
             assert system.run("systemctl is-active hbcored").strip() == "active"
         old_pid = system.run(MAIN_PID)
         system.run(manager.replace_python, internet=True)
-        wait_until(partial(has_restarted, system, old_pid), "a new hbcored by the new Python")
+        wait_until(partial(has_restarted, system, old_pid), "hbcored to restart with the new Python")
     events_command = f"hbctl events --since {since:.0f} --limit 1000 --json"
     alarms = {
         json.loads(line)["code"] for system in pair for line in system.run(events_command).splitlines()
     } & ALARM_CODES
     report(
-        f"both upgraded while they served: {format_client_stats(stats)}; alarms: {', '.join(sorted(alarms)) or 'none'}"
+        f"rolling upgrade of both nodes: {format_client_stats(stats)}; alarms: {', '.join(sorted(alarms)) or 'none'}"
     )
     assert not stats["lost"] and not alarms
 
@@ -379,7 +381,7 @@ def is_peer_connected(system: Container) -> bool:
 
 
 def format_client_stats(stats: Mapping[str, int]) -> str:
-    return f"{stats['pages']} pages, {stats['lost']} lost, longest gap {stats['longest_ms']} ms"
+    return f"{stats['pages']} pages, {stats['lost']} failed requests, longest gap {stats['longest_ms']} ms"
 
 
 def check_removal(pair: Sequence[Container], switch_pid: int, manager: PackageManager, report: Reporter) -> None:
@@ -387,13 +389,13 @@ def check_removal(pair: Sequence[Container], switch_pid: int, manager: PackageMa
     stats: dict[str, int] = {}
     with http_client(switch_pid, stats):
         pair[0].run(manager.remove)
-        wait_until(lambda: is_served(switch_pid), "the other node serves")
+        wait_until(lambda: is_served(switch_pid), "the failover to the other node")
     package_paths = "/usr/lib/hbtui /var/lib/hbcore /etc/logrotate.d/hbtui /usr/lib/systemd/system/hbcored.service"
     leftovers = pair[0].run(f"ls -d {package_paths}; getent group haclient haviewer | cut -d: -f1", check=False).split()
     config_files = pair[0].run("ls /etc/ha.d").split()
     report(
-        f"removed where it served: {format_client_stats(stats)}; "
-        f"left: {' '.join(leftovers) or 'nothing'}; kept: {' '.join(config_files)}"
+        f"removal from the active node: {format_client_stats(stats)}; "
+        f"leftovers: {' '.join(leftovers) or 'none'}; configuration kept: {' '.join(config_files)}"
     )
     assert " ".join(leftovers) == manager.leftovers and "haresources" in config_files
 

@@ -2,7 +2,7 @@
 
 This module requests the hot restart and waits for it. It also serves `systemctl restart`, which is a stop followed by a
 start: the unit's stop command requests a successor, and the start then finds it running
-(docs/decisions/0010-succession.md).
+(docs/decisions/0010-hot-restart.md).
 """
 
 from __future__ import annotations

@@ -21,12 +21,13 @@ from hbcore.model.config import AlertTarget, SourceLocation
 
 URL = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://\S+")
 URL_WITH_PASSWORD = re.compile(r"[^/?#]*://[^/?#]*:[^/?#@]+@")
+ALERT_KEYS = ("to",)
 MAX_TARGETS = 20
 
 
 def parse(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[AlertTarget, ...]:
     """Return the alert targets, given the top-level entries of hbcore.yaml. Invalid ones are reported and omitted."""
-    to = parse_section(entries, "alerts", ("to",), report).get("to")
+    to = parse_section(entries, "alerts", ALERT_KEYS, report).get("to")
     if to is None:
         if "alerts" in entries and not report.has_errors:
             report.error(get_line(entries["alerts"]), "alerts-to")

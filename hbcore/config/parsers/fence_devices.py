@@ -29,6 +29,7 @@ AGENT_NAME = re.compile(r"fence_[a-z0-9_]+")
 SECRET_OPTION = re.compile(r"pass(w|phrase)|secret|token|community", re.IGNORECASE)
 FILE_SUFFIX = "_file"
 RESERVATION_KEY = re.compile(r"[1-9a-f][0-9a-f]{0,15}")  # no leading zeros: agents compare keys as text
+DEVICE_KEYS = ("agent", "action", "timeout")  # all other keys are options of the agent
 ACTIONS = ("reboot", "off")
 TOGETHER = "together"
 MAX_DEVICES = 64
@@ -63,17 +64,17 @@ def _get_batch_members(entry: yaml.Node) -> list[yaml.Node]:
 def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemReport) -> FenceDevice | None:
     entries = parse_mapping(mapping, report, f"the fence device of {node}", None, ())
     line = get_line(mapping)
-    agent = _get_scalar(entries.pop("agent", None))
+    settings = {key: entries.pop(key) for key in DEVICE_KEYS if key in entries}
+    agent = _get_scalar(settings.get("agent"))
     if AGENT_NAME.fullmatch(agent) is None:
         report.error(line, "fencing-agent", node=node, agent=agent or "none")
         return None
-    action, _ = parse_choice(entries, "action", ACTIONS, report)
-    timeout = entries.pop("timeout", None)
+    action, _ = parse_choice(settings, "action", ACTIONS, report)
+    timeout = settings.get("timeout")
     timeout_ns = 60 * SECOND if timeout is None else parse_time_ns(_get_scalar(timeout))
     if isinstance(timeout_ns, ParseFailure):
         report.error(line, timeout_ns.code, option="timeout", **dict(timeout_ns.args))
         return None
-    entries.pop("action", None)
     # A path option that does not name a secret, such as identity_file, is passed to the agent unchanged.
     secret_options = {name for name in entries if name.endswith(FILE_SUFFIX) and SECRET_OPTION.search(name)}
     options = {name: _get_scalar(value) for name, value in entries.items() if name not in secret_options}

@@ -23,6 +23,8 @@
 
 `RESERVED_KEYS` are set aside for later versions and are rejected with a specific message. `hbcore.config.cluster`
 checks that the groups exist, and `hbcore.config.timing` checks the timers against each other.
+
+docs/reference/hbcore.yaml.md is generated from the tables below, by `python -m tests.tools.yaml_reference`.
 """
 
 from __future__ import annotations

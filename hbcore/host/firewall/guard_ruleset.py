@@ -3,7 +3,7 @@
 Packets of an address that is gated and not open are dropped. An address is open if it has an unexpired element in
 `open`, or if it is in `kept` and the element in `alive`, which all addresses in `kept` share, has not expired. Each
 rule tests "gated" and then "not open", so a gate is closed by default. No rule accepts a packet on behalf of other
-tables, and addresses without a gate are unaffected. docs/decisions/0004-guard-in-the-kernel.md explains the choice of
+tables, and addresses without a gate are unaffected. docs/decisions/0004-kernel-guard.md explains the choice of
 hooks.
 
 Administrators save and load these tables with their own (`nft list ruleset`, `nft -f`), so nft must be able to parse

@@ -369,12 +369,12 @@ HARESOURCES = {
 }
 
 YAML = {
-    "yaml-syntax": "invalid YAML ({why}): see docs/reference/ha.cf.md for examples",
+    "yaml-syntax": "invalid YAML ({why}): see docs/reference/hbcore.yaml.md for examples",
     "yaml-character": "character {number} is not allowed in YAML: remove it",
     "yaml-too-clever": "anchors, aliases and deep nesting are not supported: specify the value directly",
     "yaml-no-schema": "the schema version is missing: add `schema: {schema}` as the first line",
     "yaml-schema": "unsupported schema version: use `schema: {schema}`, or upgrade hbtui",
-    "yaml-not-mapping": "{what} must be a mapping of `key: value` entries: see docs/reference/ha.cf.md",
+    "yaml-not-mapping": "{what} must be a mapping of `key: value` entries: see docs/reference/hbcore.yaml.md",
     "yaml-key-not-word": "{what} has a key that is not a plain string",
     "yaml-key-twice": "{key} appears twice in {what}: remove one",
     "yaml-key-later": "{key} in {what} is not supported in this version: remove it",

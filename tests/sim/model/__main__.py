@@ -22,16 +22,16 @@ from tests.tools.digest import current_commit
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.sim.model", description=__doc__)
-    parser.add_argument("--only", default="", help="those whose name has this in it")
-    parser.add_argument("--fresh", action="store_true", help="again, also where the code is the same")
-    parser.add_argument("--table", action="store_true", help="search nothing, only write the page anew")
-    parser.add_argument("--jobs", type=int, default=2, help="so many at once (default %(default)s)")
+    parser.add_argument("--only", default="", help="run only the searches whose name contains this text")
+    parser.add_argument("--fresh", action="store_true", help="repeat searches even if the code is unchanged")
+    parser.add_argument("--table", action="store_true", help="only regenerate the report")
+    parser.add_argument("--jobs", type=int, default=2, help="number of parallel processes (default %(default)s)")
     options = parser.parse_args()
     runs = [run for run in FULL_SEARCHES if options.only in run.name]
     digest = source_digest()
     if not options.table:
         missing = [run for run in runs if options.fresh or not result_store.has_record(run.name, digest)]
-        print(f"{len(missing)} of {len(runs)} searches to make", flush=True)
+        print(f"{len(missing)} of {len(runs)} searches to run", flush=True)
         context = multiprocessing.get_context("spawn")
         with ProcessPoolExecutor(options.jobs, mp_context=context, max_tasks_per_child=1) as pool:
             for future in as_completed(

@@ -14,40 +14,40 @@ from tests.tools.digest import RAW_RESULTS
 PAGE = ROOT / "docs/internals/model.md"
 TICK_S = 0.1
 FAULT_TEXTS = {
-    "wire A>B": "the wire loses A's heartbeats",
-    "wire B>A": "the wire loses B's heartbeats",
-    "beats A>B": "the switch loses A's heartbeats (multicast)",
-    "beats B>A": "the switch loses B's heartbeats (multicast)",
-    "card A": "A's service card is dead",
-    "card B": "B's service card is dead",
-    "A sends": "A's card sends nothing",
-    "B sends": "B's card sends nothing",
-    "A receives": "A's card receives nothing",
-    "B receives": "B's card receives nothing",
-    "management A": "A's management card is dead",
-    "management B": "B's management card is dead",
-    "management switch": "the management switch is dead",
-    "switch": "the service switch is dead",
-    "pair": "the service switch passes nothing between A and B",
-    "ping": "the ping node is off",
-    "gateway": "the gateway is off",
+    "wire A>B": "the heartbeat link drops A's heartbeats",
+    "wire B>A": "the heartbeat link drops B's heartbeats",
+    "beats A>B": "the switch drops A's multicast heartbeats",
+    "beats B>A": "the switch drops B's multicast heartbeats",
+    "card A": "A's service NIC fails",
+    "card B": "B's service NIC fails",
+    "A sends": "A's NIC stops sending",
+    "B sends": "B's NIC stops sending",
+    "A receives": "A's NIC stops receiving",
+    "B receives": "B's NIC stops receiving",
+    "management A": "A's management NIC fails",
+    "management B": "B's management NIC fails",
+    "management switch": "the management switch fails",
+    "switch": "the service switch fails",
+    "pair": "the service switch drops all traffic between A and B",
+    "ping": "the ping node fails",
+    "gateway": "the gateway fails",
 }
 NODE_EVENT_TEXTS = {
-    "off": "{} loses its power",
+    "off": "{} loses power",
     "boot": "{} boots",
-    "freeze": "all of ours on {} is stopped",
-    "thaw": "all of ours on {} goes on",
-    "thaw-late": "all of ours on {} goes on, the daemon before pulse",
+    "freeze": "hbcored freezes on {}",
+    "thaw": "hbcored resumes on {}",
+    "thaw-late": "hbcored resumes on {} (daemon before pulse)",
 }
 FINDING_TEXTS = {
-    "two-visible": "two owners, clients reach both",
-    "two-apart": "two owners, clients reach one at most",
-    "two-for-ever": "two owners that hear each other and stay",
-    "outage": "nobody serves after one fault",
-    "unserved": "nobody serves though all is healed",
-    "idle": "nobody serves though one could",
-    "blocked": "one waits for the operator",
-    "restless": "no rest",
+    "two-visible": "two owners, both reachable by clients",
+    "two-apart": "two owners, at most one reachable by clients",
+    "two-for-ever": "two owners persist despite two-way contact",
+    "outage": "outage after a single fault",
+    "unserved": "outage after all faults are repaired",
+    "idle": "outage although a node could serve",
+    "blocked": "takeover waits for the operator",
+    "restless": "no steady state",
 }
 
 
@@ -61,7 +61,7 @@ def _format_event(event: str) -> str:
     action, _, target = event.partition(" ")
     if action == "break":
         return FAULT_TEXTS[target]
-    return f"over: {FAULT_TEXTS[target]}" if action == "heal" else NODE_EVENT_TEXTS[action].format(target)
+    return f"repaired: {FAULT_TEXTS[target]}" if action == "heal" else NODE_EVENT_TEXTS[action].format(target)
 
 
 def write(records: list[Record], planned: int) -> Path:
@@ -73,14 +73,14 @@ def write(records: list[Record], planned: int) -> Path:
     text = (ROOT / "tests/sim/model/model.md").read_text()
     text = text.replace("@DATE@", max((record["date"] for record in records), default="-"))
     text = text.replace("@COMMITS@", ", ".join(sorted({record["commit"] for record in records})))
-    summary = f"{len(records)} of {planned} searches: {total:,} states of the pair, {ticks:,} ticks of the"
-    text = text.replace("@SUM@", f"{summary}\nengine; outside the holes: {len(violations) or 'nothing'}.")
+    summary = f"{len(records)} of {planned} searches completed: {total:,} states, {ticks:,} engine ticks."
+    text = text.replace("@SUM@", f"{summary}\nViolations outside the protection gaps: {len(violations) or 'none'}.")
     text = text.replace("@SEARCHES@", "\n".join(_format_search_row(record) for record in records))
     text = text.replace("@HOLES@", "\n".join(_format_gap_rows(findings)))
     violation_lines = [
         f"- {record['run']}: {FINDING_TEXTS[f['what']]}: {format_path(f['path'])}" for record, f in violations
     ]
-    text = text.replace("@BAD@", "\n".join(violation_lines) or "- nothing")
+    text = text.replace("@BAD@", "\n".join(violation_lines) or "- none")
     page = PAGE if len(records) == planned else RAW_RESULTS / PAGE.name
     page.parent.mkdir(parents=True, exist_ok=True)
     page.write_text(text.rstrip() + "\n")

@@ -50,6 +50,6 @@ def list_violations(record: Record) -> list[dict[str, Any]]:
 
 def format_result(result: SearchResult) -> str:
     return (
-        f"{result.states} states, depth {result.depth}, {result.node_states} states of a node, "
-        f"{result.engine_ticks} ticks of the engine, {result.seconds:.0f} s"
+        f"{result.states} states, depth {result.depth}, {result.node_states} node states, "
+        f"{result.engine_ticks} engine ticks, {result.seconds:.0f} s"
     )

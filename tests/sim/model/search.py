@@ -119,8 +119,7 @@ class Search:
             if progress is not None and now - reported_at > 60:
                 reported_at = now
                 progress(
-                    f"tick {depth}: {len(self.parents)} states, {len(frontier)} new, "
-                    f"{pair.engine_ticks} ticks of the engine"
+                    f"tick {depth}: {len(self.parents)} states, {len(frontier)} new, {pair.engine_ticks} engine ticks"
                 )
         result = SearchResult(pair.topology.name, pair.settings.kind, pair.first_node, self.faults, self.heals)
         result.states, result.depth = len(self.parents), depth

@@ -30,7 +30,7 @@ def render_story(text: str) -> str:
     world, checker = scenario_file.run_scenario(plan, seconds)
     lines = [line.rstrip() + "\n" for line in drill_transcript.format_entries(scenario_file.notable_events(world))]
     overlap_lines = [
-        f"two owners of {o.group} for {((o.until_ns or world.now) - o.from_ns) // MS} ms: {o.gap or 'NO HOLE'}\n"
+        f"two owners of {o.group} for {((o.until_ns or world.now) - o.from_ns) // MS} ms: {o.gap or 'VIOLATION'}\n"
         for o in checker.overlaps
     ]
     return scenario_text + SEPARATOR + "".join(lines + overlap_lines)

@@ -1,4 +1,5 @@
-# Both lost every heartbeat and their groups; both claim at the same moment, each sees the other's question on the network.
+# Both nodes have lost heartbeat contact, and neither runs the group. Both claim it at the same time, and each sees the
+# other's address probes.
 # Guards: O6 S4 lease
 cluster non-exclusive
 links eth1

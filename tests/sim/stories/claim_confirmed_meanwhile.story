@@ -1,5 +1,6 @@
-# A daemon that was killed comes back with the service running while its heartbeats do not arrive, and claims one-way what
-# it has; in the middle of the claim the other node hears it again. It must not stay in the claim. (Simulator, seed 80.)
+# A killed daemon restarts and finds its service running. Its heartbeats do not reach the peer, so it claims the group
+# with one-way contact. Two-way contact returns during the claim, which must then end. (Found by the simulator, seed
+# 80.)
 cluster non-exclusive
 links eth0
 11.90 beats node1 eth0 to for 0.85

@@ -1,5 +1,5 @@
-# No ping node, a slow wire, and the owner's card sends nothing any more: it hears the other's claim, and stops before it.
-# (Found by the simulator, seed 714.)
+# There is no ping node, heartbeats are delayed, and the owner's NIC stops sending. The owner receives the peer's claim
+# and stops the group before the peer starts it. (Found by the simulator, seed 714.)
 cluster non-exclusive
 links eth0
 without ping

@@ -1,6 +1,6 @@
-# The ping node is off, so a neighbour's answer must do; heartbeats are cut; and node2's card dies while it announces its
-# claim. The address is silent then because nothing is heard at all: no claim on a silence that nothing proves (found by
-# the model check: the neighbour's last answer counted for 400 ms, and both had the address).
+# The ping node is off, so replies from neighbors prove connectivity. Heartbeats are cut, and node2's NIC fails during
+# its claim. Its unanswered probes then prove nothing, so it must withdraw the claim. (Found by the model check: the
+# last reply from a neighbor counted for 400 ms, and both nodes had the address.)
 cluster non-exclusive
 links eth1
 with neighbours

@@ -1,5 +1,5 @@
-# node1 can send nothing; node2 takes over, leaves cleanly, and comes back unheard. Its farewell must not be a licence for
-# node1 half a minute later. (Found by hbctl drill.)
+# node1 cannot send. node2 takes over, shuts down cleanly, and restarts without hearing node1. Its shutdown announcement
+# must not allow node1 to start the group half a minute later. (Found by hbctl drill.)
 # Guards: S2 beats heal
 cluster non-exclusive
 links eth0

@@ -1,4 +1,4 @@
-# A frozen owner of a database whose machine still answers: the other node does not take over, and says what to do.
+# hbcored freezes on the owner of an exclusive group, but the host still answers. The peer does not take over.
 cluster exclusive
 links eth0
 10.0 freeze node1 for 8

@@ -1,5 +1,5 @@
-# All of ours on the owner is stopped: the kernel shuts the address when the lease is over, the other node takes it, and
-# the owner, when it goes on, finds that its right is gone.
+# hbcored freezes on the owner. The kernel blocks the address when the lease expires, and the peer takes over. When the
+# old owner resumes, it finds that it has lost ownership.
 # Guards: order
 cluster non-exclusive
 links eth0

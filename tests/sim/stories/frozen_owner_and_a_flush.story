@@ -1,5 +1,5 @@
-# Somebody removes all firewall rules of the owner. The guard is back at once, and a freeze one second later still ends
-# silent.
+# The owner's nftables ruleset is flushed. The guard is restored at once, so it still blocks the address when hbcored
+# freezes one second later.
 cluster non-exclusive
 links eth0
 10.0 flush node1

@@ -1,4 +1,4 @@
-# Heartbeats of the owner do not arrive any more, its address answers: nothing moves.
+# The owner's heartbeats no longer reach the peer, but its address still answers. Nothing moves.
 cluster non-exclusive
 links eth0
 10.0 beats node1 eth0 to for 8

@@ -1,5 +1,5 @@
-# Holes H1 and H4: a frozen owner of a database that also loses its network card. Its machine does not answer, so the
-# other node may presume it dead; it goes on when it is thawed, until it hears.
+# Protection gaps H1 and H4: the owner of an exclusive group freezes and also loses its NIC. Its host does not answer,
+# so the peer presumes it dead. After resuming, it keeps running the group until it hears the peer.
 cluster exclusive
 links eth0
 10.0 freeze node1 for 20

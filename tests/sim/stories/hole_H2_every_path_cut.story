@@ -1,4 +1,5 @@
-# Hole H2: every direct path is cut while both nodes reach the ping node. Nothing they can see tells the cut from a death.
+# Protection gap H2: every direct path is cut while both nodes still reach the ping node. Neither can distinguish the
+# partition from a dead peer.
 cluster non-exclusive
 links eth0
 10.0 all-beats for 5

@@ -1,5 +1,5 @@
-# Hole H2 heals while both ask who else has the address: what was asked before the other said that it gives it up says
-# nothing, so the winner goes on.
+# A partition in protection gap H2 ends while both nodes are probing the address. A probe that was sent before the loser
+# announced its release is ignored, so the winner keeps the group.
 cluster non-exclusive
 links eth0
 10.0 pair eth0 for 6.570

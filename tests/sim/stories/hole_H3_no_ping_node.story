@@ -1,4 +1,5 @@
-# Hole H3: no ping node, and the owner's card goes deaf and mute: nothing tells it that it is the one cut off.
+# Protection gap H3: there is no ping node, and the owner's NIC silently drops all frames. The owner cannot detect that
+# it is the isolated node.
 cluster non-exclusive
 links eth0
 without ping

@@ -1,4 +1,5 @@
-# Hole H5: the hypervisor pauses the owner. When it goes on, its kernel's clock has not moved: both answer until it hears.
+# Protection gap H5: the hypervisor pauses the owner. Its kernel clock has not advanced when it resumes, so both nodes
+# answer until it receives a heartbeat.
 cluster non-exclusive
 links eth0
 10.0 pause node1 for 5

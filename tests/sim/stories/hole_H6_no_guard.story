@@ -1,4 +1,4 @@
-# Hole H6: without the kernel's guard a frozen owner goes on answering; the other node is held back by that answer.
+# Protection gap H6: without the guard, a frozen owner keeps answering for the address, which prevents a takeover.
 # Guards: guard
 cluster non-exclusive
 links eth0

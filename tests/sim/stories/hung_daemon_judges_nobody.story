@@ -1,5 +1,5 @@
-# A daemon that hung for two seconds reads all that waited before it judges: it must not call its peer lost by the oldest
-# heartbeat of its queue. (Found by the simulator, seed 41.)
+# A daemon that hung for two seconds reads its whole queue before it evaluates the peer. It must not declare the peer
+# lost based on the oldest queued heartbeat. (Found by the simulator, seed 41.)
 cluster non-exclusive
 links eth0
 10.0 hang node1 for 2

@@ -1,5 +1,5 @@
-# The daemon of a node that serves without an address hangs. Pulse can take nothing off there, so it must not release: the
-# service goes on unmanaged until the next daemon finds it.
+# The daemon hangs on the owner of a group without an address. Pulse has no address to remove, so it must not release
+# the group. The service runs unmanaged until the next daemon finds it.
 # Guards: processes
 cluster plain
 10.0 hang node1 for 20

@@ -1,5 +1,5 @@
-# The owner's card to the clients dies, and before it hands over it is stopped for longer than a lease: it must hand over
-# what is shut, too (found by the model check: it stayed shut for ever, beside a node that could serve).
+# The owner's service NIC fails, and before the handover it freezes for longer than the lease. It must hand the group
+# over although the lease has expired. (Found by the model check: the group stayed down although the peer could run it.)
 # Guards: O3
 cluster non-exclusive
 links eth1

@@ -1,5 +1,5 @@
-# Both lose their cards to the clients, so neither may blame its own and the veto is suspended; then only the other's comes
-# back. Its control answers again, the owner's does not: handed over (found by the model check: it stayed for ever).
+# Both service NICs fail, which suspends the connectivity check. Only the peer's NIC recovers, so the owner must hand
+# the group over. (Found by the model check: the owner kept it indefinitely.)
 # Guards: 0003.2
 cluster non-exclusive
 links eth1

@@ -1,4 +1,4 @@
-# The ping node is gone for a minute: nothing moves, nothing stops.
+# The ping node is down for a minute. Nothing moves or stops.
 cluster non-exclusive
 links eth0
 10.0 ping for 60

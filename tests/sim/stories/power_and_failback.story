@@ -1,4 +1,4 @@
-# The owner loses its power; the other node takes over; the owner comes back and gets its group.
+# The owner loses power and the peer takes over. The group fails back when the old owner returns.
 cluster non-exclusive
 links eth0 eth1
 10.0 power node1 for 6

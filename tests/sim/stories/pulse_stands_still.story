@@ -1,6 +1,6 @@
-# The owner's heartbeat process alone stands still: its daemon judges nobody, and asks nothing that would make it look
-# like a rival for the address. So the other node takes it, as if all of ours were stopped. (Found by real daemons, when
-# somebody loaded 200,000 elements into nft and the renewal waited in the kernel.)
+# Only pulse stalls on the owner. Its daemon declares no peer lost and sends no probes that would look like a competing
+# claim, so the peer takes over as if all of hbcored were frozen. (Found with real daemons, when loading 200,000
+# elements into nftables blocked the renewal in the kernel.)
 # Guards: order
 cluster non-exclusive
 links eth0

@@ -1,5 +1,5 @@
-# Heartbeats take longer than the lease: nodes hear each other but never in time. A release that is under way must not be
-# claimed back by the one who gave it. (Found by the simulator, seed 1396.)
+# Heartbeats are delayed by more than the lease, so contact is never two-way. A node must not reclaim a group while its
+# release is still in transit. (Found by the simulator, seed 1396.)
 # Guards: S2
 cluster non-exclusive
 links eth0

@@ -1,5 +1,6 @@
-# Heartbeats take longer than the deadtime. The owner loses its network, and the other node's card dies meanwhile: its
-# release is too old to be taken, so the first claims once its network works again. (Found by the simulator, seed 451.)
+# Heartbeats are delayed by more than the deadtime. The owner loses connectivity, and the peer's NIC fails meanwhile.
+# The release is too old to be accepted, so the old owner claims the group once its connectivity returns. (Found by the
+# simulator, seed 451.)
 cluster non-exclusive
 links eth0 eth1
 6.0 ping node1 one for 10

@@ -1,6 +1,6 @@
-# The owner's heartbeat process is stopped between the ticket and the swap for longer than its lease: the kernel refuses,
-# and the next two-way heartbeat opens the address again. Stopped for longer than W alone, it is refused, too, but the gate
-# still stands, and a second try prolongs it.
+# Pulse stalls on the owner between adding the token and committing the renewal. After a stall longer than the lease,
+# the kernel rejects the renewal, and the next two-way heartbeat reopens the gate. After a stall longer than only the
+# token's lifetime (W), the renewal is also rejected, but the gate is still open and a retry extends it.
 cluster non-exclusive
 links eth0
 10.0 renew-pause node1 ms 350

@@ -63,16 +63,16 @@ def plan_measurements(seconds: float, runs: int) -> dict[str, tuple[str, Measure
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.tools.bench", description=__doc__)
-    parser.add_argument("--only", default="", metavar="WORD", help="part of a name, e.g. target, rest or move")
-    parser.add_argument("--seconds", type=float, default=20, help="how long members at rest are looked at")
-    parser.add_argument("--runs", type=int, default=3, help="how often the power is lost")
+    parser.add_argument("--only", default="", metavar="WORD", help="filter by name, e.g. target, rest or move")
+    parser.add_argument("--seconds", type=float, default=20, help="duration of each idle measurement")
+    parser.add_argument("--runs", type=int, default=3, help="power losses per failover measurement")
     parser.add_argument(
         "--keep", metavar="NAME", help=f"append to {result_store.RESULTS_FILE.name} as NAME (before, now)"
     )
-    parser.add_argument("--json", action="store_true", help="a JSON line for each measurement, not a table")
+    parser.add_argument("--json", action="store_true", help="print JSON lines instead of tables")
     options = parser.parse_args()
     if os.geteuid() != 0:
-        parser.error("only root may look into the lab's networks")
+        parser.error("root is required to enter the lab's network namespaces")
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up the lab and busy loops, as on Ctrl-C
     records = []
     for scenario, (kind, measure) in plan_measurements(options.seconds, options.runs).items():

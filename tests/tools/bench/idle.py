@@ -96,7 +96,7 @@ def measure(layout: GroupLayout, seconds: float) -> dict[str, NodeUsage]:
             prober.wait()
         pair.wait_idle()
         time.sleep(max(0.0, booted_at + WARMUP_S - time.monotonic()))
-        print_progress(f"  all is calm; looking on for {seconds:g} s")
+        print_progress(f"  cluster is idle; measuring for {seconds:g} s")
         nodes = {"owner": "node1", "standby": "node2"}
         started, before = time.monotonic(), {role: read_cpu_ticks(pair.cluster, node) for role, node in nodes.items()}
         time.sleep(seconds)

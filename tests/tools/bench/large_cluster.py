@@ -138,7 +138,7 @@ def main() -> None:
         before, started = idle.read_cpu_ticks(cluster, "node1"), time.monotonic()
         time.sleep(seconds)
         usage = idle.compute_usage(before, idle.read_cpu_ticks(cluster, "node1"), time.monotonic() - started)
-        assert cluster.status("node1")["quorum"]["votes"] == nodes, "they went away meanwhile"
+        assert cluster.status("node1")["quorum"]["votes"] == nodes, "votes were lost during the measurement"
         print(json.dumps({"nodes": nodes, "groups": groups, **asdict(usage)}))
 
 

@@ -84,12 +84,12 @@ def measure(name: str, argv: list[str], servers_pid: int, result_file: Path, sec
     check_times: dict[str, list[float]] = json.loads(text)
     intervals = sorted(b - a for times in check_times.values() for a, b in itertools.pairwise(times))
     interval = (
-        f"{intervals[len(intervals) // 2]:.2f} s, {intervals[-1]:.2f} s at most"
+        f"median {intervals[len(intervals) // 2]:.2f} s, maximum {intervals[-1]:.2f} s"
         if intervals
         else f"over {elapsed_s:.0f} s"
     )
     rate, load = sum(map(len, check_times.values())) / elapsed_s, (after - before) / elapsed_s
-    summary = f"{rate:.0f} checks a second of {len(check_times)} healthy servers, each after {interval}"
+    summary = f"{rate:.0f} checks per second on {len(check_times)} healthy servers; interval: {interval}"
     print(f"{name}: {summary}; {load:.0%} of a core, {memory_kib >> 10} MB", flush=True)
 
 
@@ -107,7 +107,7 @@ def main() -> None:
         ]
         ldirectord, ipvsadm = shutil.which("ldirectord"), shutil.which("ipvsadm")
         ldirectord_command = f"mount --bind {stub} {ipvsadm} && exec {ldirectord} -d {config} start"
-        programs = {"ours": [sys.executable, "-m", "hbcore.lvs", str(config)]}
+        programs = {"hbcore": [sys.executable, "-m", "hbcore.lvs", str(config)]}
         if ldirectord and ipvsadm:
             programs["ldirectord"] = ["unshare", "--mount", "sh", "-c", ldirectord_command]
         try:

@@ -137,7 +137,7 @@ class AddressProber:
         while not self.read()["there"]:
             if time.monotonic() > deadline:
                 self.__exit__()
-                raise MeasurementError(f"{self._node} itself does not answer")
+                raise MeasurementError(f"{self._node} does not answer on its own address")
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -169,7 +169,7 @@ class AddressProber:
             if now > deadline:
                 errors = "".join(f", {count} x {code}" for code, count in self._pair.count_errors().items())
                 raise MeasurementError(
-                    f"not within {timeout_s:g} s: {len(self.times.answered)} of {wanted} answered{errors}"
+                    f"timed out after {timeout_s:g} s: {len(self.times.answered)} of {wanted} answered{errors}"
                 )
 
 
@@ -208,7 +208,7 @@ class BenchCluster:
         old_sizes = list(map(len, self._read_logs()))
         while time.monotonic() < changed_at + IDLE_S:
             if time.monotonic() > started + IDLE_TIMEOUT_S:
-                raise MeasurementError(f"not calm within {IDLE_TIMEOUT_S:g} s: {self.count_errors()}")
+                raise MeasurementError(f"not idle after {IDLE_TIMEOUT_S:g} s: {self.count_errors()}")
             time.sleep(0.5)
             if (sizes := list(map(len, self._read_logs()))) != old_sizes:
                 old_sizes, changed_at = sizes, time.monotonic()

@@ -203,7 +203,7 @@ def measure_overloaded_start() -> Record:
         seconds = max(prober.times.answered.values()) - booted_at
         errors = sum(pair.count_errors().values())
     return {
-        "result": f"all answer {seconds:.1f} s after boot, beside {loops} busy loops; {errors} errors",
+        "result": f"all answer {seconds:.1f} s after boot, with {loops} busy loops; {errors} errors",
         "runs": 1,
         "target": "all start",
         "met": True,

@@ -28,11 +28,11 @@ TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 KEY_INTERVAL_S = (0.05, 0.4)  # between two keys
 LIMITS = {"key_ms": 50.0, "key_p95_ms": 50.0, "key_cpu_ms": 50.0, "cpu": 1.0, "bytes_s": 2000.0, "memory": 90.0}
 LABELS = {
-    "key_ms": "key to paint, median, ms",
-    "key_p95_ms": "key to paint, 95 of 100 below, ms",
-    "key_cpu_ms": "... of which it computes, 95 of 100 below",
-    "cpu": "processor time at rest, % of a core",
-    "bytes_s": "to the terminal at rest, bytes a second",
+    "key_ms": "key latency, median, ms",
+    "key_p95_ms": "key latency, p95, ms",
+    "key_cpu_ms": "CPU time per key, p95, ms",
+    "cpu": "idle CPU, % of a core",
+    "bytes_s": "idle terminal output, bytes per second",
     "memory": "memory (RSS), MB",
 }
 
@@ -103,8 +103,8 @@ def measure(seconds: float, count: int) -> TuiMetrics:
 def main() -> int:
     """Print the measurements. Return 1 if a target was missed."""
     parser = argparse.ArgumentParser(prog="python -m tests.tools.bench.tui", description=__doc__)
-    parser.add_argument("--seconds", type=float, default=20, help="how long it is looked at while nobody types")
-    parser.add_argument("--keys", type=int, default=200, help="how many are pressed")
+    parser.add_argument("--seconds", type=float, default=20, help="duration of the idle measurement")
+    parser.add_argument("--keys", type=int, default=200, help="number of key presses")
     parser.add_argument("--json", action="store_true")
     options = parser.parse_args()
     metrics = asdict(measure(options.seconds, options.keys))

@@ -43,7 +43,7 @@ def fetch_kernel() -> Path:
     depends = subprocess.run(["apt-cache", "depends", PACKAGE], check=True, capture_output=True, text=True).stdout
     match = re.search(r"Depends: (linux-image-6\.1\.\S+)", depends)
     if match is None:
-        raise LookupError(f"{PACKAGE} is no Linux 6.1 here")
+        raise LookupError(f"{PACKAGE} does not provide Linux 6.1 on this system")
     CACHE.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=CACHE) as staging:
         subprocess.run(["apt-get", "-q", "download", match[1]], check=True, cwd=staging, capture_output=True)

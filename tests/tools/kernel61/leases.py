@@ -108,7 +108,7 @@ def check_renewals(guard: Guard) -> bool:
 
 
 def check_lease(guard: Guard, number: int) -> None:
-    check(both_blocked(), f"lease {number}: silent before it")
+    check(both_blocked(), f"lease {number}: blocked before opening")
     check(open_lease(guard, _LONG_NS) is RenewalResult.DONE and both_reachable(), f"lease {number}: opened")
     check(check_renewals(guard), f"lease {number}: renewals keep it open {guard.error}")
     open_lease(guard, LEASE_NS)
@@ -119,7 +119,7 @@ def check_lease(guard: Guard, number: int) -> None:
         f"lease {number}: pause of {pause_ns // MS} ms: {result}",
     )
     time.sleep(LEASE_NS / 1e9)
-    check(both_blocked() and guard.read_remaining_ns(V4) is None, f"lease {number}: silent after its end")
+    check(both_blocked() and guard.read_remaining_ns(V4) is None, f"lease {number}: blocked after expiry")
     guard.begin_renewal([BOTH], _LONG_NS)
     check(
         guard.commit_renewal({BOTH: GateUpdate(LEASE_NS, open_gate=False)})[BOTH] is RenewalResult.EXPIRED,
@@ -150,19 +150,22 @@ def measure_granularity(guard: Guard) -> str:
 def main() -> int:
     print("kernel", os.uname().release, flush=True)
     guard = Guard()
-    check(guard.error == "", f"the kernel has what it takes {guard.error}")
-    check(guard.install_gates([Gate(V4), Gate(V6)]) == "" and guard.verify(), f"installed and stands {guard.error}")
+    check(guard.error == "", f"kernel supports the guard {guard.error}")
+    check(
+        guard.install_gates([Gate(V4), Gate(V6)]) == "" and guard.verify(),
+        f"gates installed and verified {guard.error}",
+    )
     add_addresses()
     for number in range(1, LEASES + 1):
         check_lease(guard, number)
     check(
         open_lease(guard, _LONG_NS) is RenewalResult.DONE and open_lease(guard, 100 * MS) is RenewalResult.DONE,
-        "claimed while open",
+        "an open gate can be opened again",
     )
     time.sleep(0.15)
-    check(both_blocked(), "a claim of what is open gives it the new time, not the old one")
-    print("ms asked -> longest open:", measure_granularity(guard), flush=True)
-    check(guard.remove_gates(BOTH) == "" and both_reachable(), f"lifted {guard.error}")
+    check(both_blocked(), "opening an open gate replaces its timeout")
+    print("requested timeout -> longest time open, ms:", measure_granularity(guard), flush=True)
+    check(guard.remove_gates(BOTH) == "" and both_reachable(), f"gates removed {guard.error}")
     print("kernel", os.uname().release, "FAILED" if _failures else "PASSED", flush=True)
     return 1 if _failures else 0
 

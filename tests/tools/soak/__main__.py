@@ -1,4 +1,4 @@
-"""Repeat each failure scenario the required number of times and check the promised limits: `make soak`.
+"""Repeat each failure scenario the required number of times and check the limits: `make soak`.
 
     python -m tests.tools.soak [--fresh] [--only KIND] [--count N] [--table]
 
@@ -31,10 +31,10 @@ SCENARIOS: dict[str, tuple[int, Callable[[int], Iterator[result_store.Record]]]]
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.tools.soak", description=__doc__)
-    parser.add_argument("--fresh", action="store_true", help="forget what was measured before")
-    parser.add_argument("--only", choices=SCENARIOS, help="this kind alone")
-    parser.add_argument("--count", type=int, help="so many of each (default: as promised)")
-    parser.add_argument("--table", action="store_true", help="run nothing, only write the table anew")
+    parser.add_argument("--fresh", action="store_true", help="discard earlier results")
+    parser.add_argument("--only", choices=SCENARIOS, help="run only this scenario")
+    parser.add_argument("--count", type=int, help="runs per scenario (default: the required number)")
+    parser.add_argument("--table", action="store_true", help="only regenerate the summary page")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # clean up load processes and clusters, as on Ctrl-C
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell starts background jobs with SIGINT ignored

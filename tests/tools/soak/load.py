@@ -69,7 +69,7 @@ def run_under_load(kind: str, seconds: float) -> Record:
             with cluster.capture() as capture, background_load(kind, Path(directory)) as processes:
                 time.sleep(seconds)
                 load = os.getloadavg()[0]
-                assert all(process.poll() is None for process in processes), "a hog ended"
+                assert all(process.poll() is None for process in processes), "a load process exited"
                 report = cluster.report(started)
             codes = [event["code"] for node in HOST for event in events(cluster, node, before[node])]
             realtime = all(os.sched_getscheduler(pid) & 0xF == os.SCHED_RR for pid in cluster.pids("node1", "pulse"))

@@ -57,34 +57,34 @@ class Metric(Struct, frozen=True):
 
 
 METRICS = (
-    Metric("failover", "off", "power off: outage of the address", 1000),
-    Metric("failover", "off_page", "power off: outage of the page", 1000),
-    Metric("failover", "back", "failback: outage of the address", 300),
-    Metric("failover", "back_page", "failback: outage of the page"),
-    Metric("move", "outage", "planned move: outage of the address", 100, "p99"),
-    Metric("move", "page", "planned move: outage of the page"),
-    Metric("move", "stop", "... of it the service's own stop"),
-    Metric("move", "start", "... of it the service's own start"),
-    Metric("kill", "gone", "demo killed with -9: all as before after", 2000),
-    Metric("freeze", "silent", "all of ours frozen: its last frame for the address", 400),
-    Metric("freeze", "answered", "... the other node answers after", 1000),
-    Metric("freeze", "back", "... failback after the thaw: outage of the address", 300),
-    Metric("flush", "away", "nft flush ruleset: the guard is whole again after", 100),
-    Metric("flush", "gap", "... longest gap of the address"),
-    Metric("flush", "silent", "... frozen one second later: its last frame", 400),
-    Metric("load-cpu", "gap", "four busy processes a processor: longest gap of the address in 5 min"),
-    Metric("load-disk", "gap", "four writers that fsync: longest gap of the address in 5 min"),
+    Metric("failover", "off", "power loss: address outage", 1000),
+    Metric("failover", "off_page", "power loss: HTTP outage", 1000),
+    Metric("failover", "back", "failback: address outage", 300),
+    Metric("failover", "back_page", "failback: HTTP outage"),
+    Metric("move", "outage", "planned move: address outage", 100, "p99"),
+    Metric("move", "page", "planned move: HTTP outage"),
+    Metric("move", "stop", "planned move: service stop time"),
+    Metric("move", "start", "planned move: service start time"),
+    Metric("kill", "gone", "SIGKILL of the demo: time until cleanup is complete", 2000),
+    Metric("freeze", "silent", "owner frozen: time until its last frame from the address", 400),
+    Metric("freeze", "answered", "owner frozen: time until the peer answers", 1000),
+    Metric("freeze", "back", "failback after resuming: address outage", 300),
+    Metric("flush", "away", "ruleset flushed: time until the guard is restored", 100),
+    Metric("flush", "gap", "ruleset flushed: address outage"),
+    Metric("flush", "silent", "owner frozen 1 s later: time until its last frame", 400),
+    Metric("load-cpu", "gap", "CPU load: longest address outage in 5 min"),
+    Metric("load-disk", "gap", "disk load: longest address outage in 5 min"),
 )
 TITLES = {
-    "failover": "fresh clusters whose keys were rotated under traffic (no beat lost), then power off, takeover, "
+    "failover": "key rotation under traffic on a new cluster (no heartbeat lost), then power off, takeover, "
     "power on, failback; never two owners",
     "move": "planned moves by takeover, standby, online, group move and group clear; never two owners",
-    "sim": "slices of a hundred simulated runs, none of which broke outside the printed holes",
-    "freeze": "freezes of everything of ours on the owner, then a thaw; judged by the frames on the switch, never two",
-    "flush": "nft flush ruleset on a running owner, and a freeze one second later",
-    "load-cpu": "slices of 5 minutes with four busy processes a processor: no lapse, nobody called lost, one owner",
-    "load-disk": "slices of 5 minutes with four writers that fsync: no lapse, nobody called lost, one owner",
-    "kill": "kill -9 of the demo at a random moment of its first 6 s: links, mounts and processes as before",
+    "sim": "batches of 100 simulated runs; no violation outside the documented protection gaps",
+    "freeze": "all hbcored processes on the owner frozen, then resumed; never two owners in the switch's capture",
+    "flush": "`nft flush ruleset` on the owner, followed by a freeze one second later",
+    "load-cpu": "5 minutes with four busy processes per core; no lease expiry, no lost peer, one owner",
+    "load-disk": "5 minutes with four writers that call fsync; no lease expiry, no lost peer, one owner",
+    "kill": "SIGKILL of the demo at a random time in its first 6 s; no interface, mount or process left behind",
 }
 
 
@@ -226,7 +226,7 @@ def format_row(metric: Metric, values: Sequence[float]) -> str:
 
 def describe_conditions(kind: str, records: Sequence[Record]) -> Iterator[str]:
     """List how many runs passed, the errors of the others, and when and where they ran."""
-    yield f"- {sum(record['ok'] for record in records)} of {len(records)}: {TITLES[kind]}."
+    yield f"- {sum(record['ok'] for record in records)} of {len(records)} passed: {TITLES[kind]}."
     yield from (f"  - {record['at']}: {record['error']}" for record in records if not record["ok"])
     commits = ", ".join(dict.fromkeys(record["commit"] for record in records))
     yield f"- date: {format_range([record['at'][:10] for record in records])}; commits: {commits}"
@@ -236,11 +236,12 @@ def describe_conditions(kind: str, records: Sequence[Record]) -> Iterator[str]:
 HEADER = """# Measurements
 
 Generated by `make soak`; do not edit. The raw results are in `build/measurements/soak.jsonl`, which is not tracked.
-Each section names the commits that it measured and stays until it is measured again (`make soak ARGS="--only KIND"`).
+Each section lists the commits that were measured and is kept until it is rerun (`make soak ARGS="--only KIND"`).
 See also the [benchmarks](measurements/bench.md) and the [last run of all tests](measurements/test-all.md).
 
 Except in the simulator, two lab nodes on one machine run real daemons and a real web server with the tutorial's
 configuration (keepalive 100 ms, deadtime 500 ms). An outage is the longest gap between answers to a client that sends a
-UDP request to the address every 2 ms and fetches the page every 15 ms. All times are in ms.
+UDP request to the address every 2 ms (address outage) and fetches a web page every 15 ms (HTTP outage). All times are
+in milliseconds.
 """
-TABLE_HEADER = "| what | runs | median | p99 | max | promised | kept |\n|---|---|---|---|---|---|---|"
+TABLE_HEADER = "| measurement | runs | median | p99 | max | limit | met |\n|---|---|---|---|---|---|---|"

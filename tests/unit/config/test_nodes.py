@@ -116,7 +116,7 @@ def test_preference_order_is_preferred_node_then_prefer_list_then_ha_cf(
 def documented_examples() -> Iterator[dict[str, str]]:
     """Yield the example files, by name, of each section of docs/guide/quorum.md that has any."""
     for section in (ROOT / "docs/guide/quorum.md").read_text().split("\n## ")[1:]:
-        if files := {f[2]: f[1] for f in re.finditer(r"```\n(# /etc/ha\.d/([\w.]+).*?)```", section, re.DOTALL)}:
+        if files := {f[2]: f[1] for f in re.finditer(r"```\w+\n(# /etc/ha\.d/([\w.]+).*?)```", section, re.DOTALL)}:
             yield files
 
 

@@ -1,0 +1,215 @@
+"""The examples in docs/guide are valid: configurations pass `hbctl check`, and the parser accepts the command lines.
+
+A configuration example is a code block whose first line is a comment with the file's path, such as
+`# /etc/ha.d/haresources`. Examples under the same heading are checked together, and `BASE` supplies whatever they omit.
+"""
+
+from __future__ import annotations
+
+import functools
+import json
+import os
+import re
+import shlex
+from collections.abc import Iterator
+from itertools import takewhile
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+from markdown_it import MarkdownIt
+
+from hbcore.admin.check import lvs
+from hbcore.api.errors import ControlError
+from hbcore.cli import hbctl, parser, remote_argv
+from hbcore.config.parsers.hbcore_yaml import GROUP_KEYS, TOP_LEVEL_KEYS
+from tests.support.config.invalid_configs import write_config
+from tests.support.paths import ROOT
+
+PAGES = sorted((ROOT / "docs/guide").glob("*.md"))
+MARKER = re.compile(r"# /etc/ha\.d/([\w.]+)")
+PLACEHOLDER_KEY = "YOUR-KEY"
+KEY = "6b1f0c9a7e2d4f58b3a1c0d9e8f70615"
+BASE = {
+    "ha.cf": "node node1 node2\nmcast eth0 225.0.0.1 694 1 0\nping 192.168.100.254\n",
+    "authkeys": f"auth 1\n1 sha256 {KEY}\n",
+    "haresources": "node1 192.168.100.100/24/eth0 ldirectord::ldirectord.cf\n",
+    "hbcore.yaml": "schema: 1\n",
+    "ldirectord.cf": "virtual=192.168.100.100:80\n    real=192.168.100.11:80 gate\n",
+}
+# An example without this line is a fragment, and is appended to the base file.
+REQUIRED_LINE = {"ha.cf": "node ", "hbcore.yaml": "schema:"}
+# A line that matches identifies a block as that file.
+SIGNATURES = {
+    "ha.cf": r"(node|[mub]cast6?|serial|baud|udpport|ping(6|_group)?|keepalive|dead(time|ping)|warntime|initdead"
+    r"|auto_failback|watchdog|respawn|log(file|facility)) +\S",
+    "authkeys": r"auth \d|\d+ (sha\d+|md5|crc)\b",
+    "haresources": r"(node|lb)\d\S* +\S*(\d\.\d|:)|[\w.-]+ +(\d+(\.\d+){3}/|\w+::|(systemd|ocf|lsb):)",
+    "hbcore.yaml": rf"\s*({'|'.join((*TOP_LEVEL_KEYS, *GROUP_KEYS))}):(\s|$)",
+    "ldirectord.cf": r"\s*(virtual6?|real6?|fallback|check\w+|quiescent) *=",
+}
+
+
+class Snippet(NamedTuple):
+    """A code block or an inline code span. `section` and `line` are the line numbers of its heading and of itself."""
+
+    text: str
+    is_block: bool
+    section: int
+    line: int
+
+
+def iter_snippets(markdown: str) -> Iterator[Snippet]:
+    section = line = 0
+    for token in MarkdownIt().enable("table").parse(markdown):
+        line = token.map[0] + 1 if token.map else line
+        if token.type == "heading_open":
+            section = line
+        elif token.type in ("fence", "code_block"):
+            yield Snippet(token.content, True, section, line)
+        for child in token.children or ():
+            if child.type == "code_inline":
+                yield Snippet(child.content, False, section, line)
+
+
+def collect_examples(markdown: str) -> dict[int, dict[str, str]]:
+    """Return the marked files by name, for the line number of each heading that has any."""
+    examples: dict[int, dict[str, str]] = {}
+    for snippet in iter_snippets(markdown):
+        if snippet.is_block and (marker := MARKER.match(snippet.text)):
+            files, name = examples.setdefault(snippet.section, {}), marker[1]
+            assert name in BASE, f"line {snippet.line}: hbctl check does not read {name}"
+            assert name not in files, f"line {snippet.line}: a second {name} needs its own heading"
+            files[name] = snippet.text
+    return examples
+
+
+def find_unmarked(markdown: str) -> list[tuple[int, str]]:
+    """Return the line number and the apparent file name of each configuration example without a marker.
+
+    Prose may quote a single directive or key, but a whole line of haresources belongs in a block.
+    """
+    return [
+        (snippet.line, name)
+        for snippet in iter_snippets(markdown)
+        if not MARKER.match(snippet.text)
+        for name in (SIGNATURES if snippet.is_block else ["haresources"])
+        if re.search(f"^(?:{SIGNATURES[name]})", snippet.text, re.MULTILINE)
+    ]
+
+
+def check_example(files: dict[str, str], directory: Path, capsys: pytest.CaptureFixture[str]) -> list[str]:
+    """Complete an example from `BASE`, run `hbctl check` on it, and return the errors and warnings."""
+    completed = dict(BASE)
+    for name, text in files.items():
+        is_fragment = name in REQUIRED_LINE and f"\n{REQUIRED_LINE[name]}" not in text
+        completed[name] = (BASE[name] if is_fragment else "") + text.replace(PLACEHOLDER_KEY, KEY)
+    assert "ldirectord.cf" not in files or "ldirectord.cf" in completed["haresources"], "no group uses ldirectord.cf"
+    # Checking as another node keeps the result independent of this host's interfaces and agents.
+    node = "node2" if os.uname().nodename.lower() == "node1" else "node1"
+    exit_code = hbctl.main(["check", str(write_config(directory, completed)), "--node", node, "--json"])
+    output = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
+    problems = [str(item) for item in output if item.get("severity") != "note"]
+    assert problems or exit_code == 0
+    return problems
+
+
+def iter_commands(markdown: str) -> Iterator[tuple[Snippet, list[str]]]:
+    """Yield the arguments of each hbctl command, up to the next shell operator or comment."""
+    for snippet in iter_snippets(markdown):
+        for match in re.finditer(r"(?<![\w-])hbctl (?=(.*))", snippet.text.replace("\\\n", " ")):
+            lexer = shlex.shlex(match[1], posix=True, punctuation_chars=True)
+            lexer.whitespace_split = True
+            yield snippet, list(takewhile(lambda word: word[:1] not in tuple(";&|<>()"), lexer))
+
+
+def find_rejected_commands(markdown: str) -> list[str]:
+    """Return an error for each command that the parser rejects. Prose may name a command without its arguments."""
+    errors = []
+    for snippet, argv in iter_commands(markdown):
+        try:
+            remote_argv.parse_args(argv)
+        except ControlError as error:
+            is_name = not snippet.is_block and all(re.fullmatch(r"[a-z][a-z-]*", word) for word in argv)
+            if "--help" not in argv and not (is_name and "arguments are required" in str(error)):
+                errors.append(f"line {snippet.line}: hbctl {shlex.join(argv)}: {error}")
+    return errors
+
+
+@pytest.fixture(autouse=True)
+def ipvs_available(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """Keep `hbctl check` from running modprobe, and from warning on a host without IPVS."""
+    monkeypatch.setattr(lvs, "PROC_IP_VS", tmp_path)
+
+
+@pytest.fixture(autouse=True)
+def cached_parser(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Build the parser once per test, because that takes far longer than parsing a command."""
+    monkeypatch.setattr(parser, "build_parser", functools.cache(parser.build_parser))
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+def test_configuration_examples_pass_hbctl_check(
+    page: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    for line, files in collect_examples(page.read_text()).items():
+        assert check_example(files, tmp_path / str(line), capsys) == [], f"in the section at line {line}"
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+def test_configuration_examples_are_marked(page: Path) -> None:
+    assert find_unmarked(page.read_text()) == [], "use a code block that starts with `# /etc/ha.d/FILE`"
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+def test_hbctl_command_lines_are_accepted(page: Path) -> None:
+    assert find_rejected_commands(page.read_text()) == []
+
+
+# -- the checks themselves detect mistakes -----------------------------------------------------------------------------
+
+
+def test_every_example_is_detected_once_its_marker_is_removed() -> None:
+    examples = [
+        item for page in PAGES for files in collect_examples(page.read_text()).values() for item in files.items()
+    ]
+    assert {name for name, _ in examples} == set(BASE)
+    for name, text in examples:
+        body = text.partition("\n")[2]
+        assert (1, name) in find_unmarked(f"```\n{body}```\n"), text
+
+
+@pytest.mark.parametrize("markdown", ["    node1 10.0.0.1/24 httpd\n", "Write `node1 10.0.0.1/24 httpd`.\n"])
+def test_indented_and_inline_examples_count_as_unmarked(markdown: str) -> None:
+    assert find_unmarked(markdown) == [(1, "haresources")]
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("ha.cf", "deadtime 2s"),
+        ("authkeys", "auth 1\n1 sha256 short"),
+        ("haresources", "node9 192.168.100.100/24/eth0"),
+        ("hbcore.yaml", "groups: {192.168.100.100: {weight: heavy}}"),
+        ("ldirectord.cf", "virtual=192.168.100.100:80\n    real=192.168.100.11:80 gaet"),
+    ],
+)
+def test_invalid_example_is_reported(name: str, text: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (files,) = collect_examples(f"```\n# /etc/ha.d/{name}\n{text}\n```\n").values()
+    problems = check_example(files, tmp_path / "ha.d", capsys)
+    assert problems and all(f"'file': '{name}'" in problem for problem in problems)
+
+
+@pytest.mark.parametrize(
+    ("markdown", "count"),
+    [
+        ("`hbctl group move`", 0),
+        ("`hbctl group mvoe`", 1),
+        ("`hbctl group edit --home node1`", 1),
+        ("```\nhbctl group move\n```", 1),
+        ("```\nhbctl stop && hbctl status | cat  # comment\n```", 0),
+        ("```\nhbctl stop; hbctl status \\\n    --bogus\n```", 1),
+    ],
+)
+def test_invalid_command_is_reported(markdown: str, count: int) -> None:
+    assert len(find_rejected_commands(markdown)) == count

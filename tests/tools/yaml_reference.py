@@ -1,0 +1,284 @@
+"""Generate docs/reference/hbcore.yaml.md: `python -m tests.tools.yaml_reference`.
+
+Keys, choices and limits come from the parsers' tables. Defaults are read from a minimal configuration that the real
+parsers have loaded. The descriptions are in this module, and the surrounding text is in the template next to it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from string import Template
+
+from hbcore.alerts import dispatcher, incidents
+from hbcore.config import cluster
+from hbcore.config.exclusivity import NON_EXCLUSIVE_SCRIPTS
+from hbcore.config.parsers import alert_targets, fence_devices, ha_cf, haresources, hbcore_yaml
+from hbcore.config.syntax.values import format_time
+from hbcore.daemon.drivers.fencing import CHECK_INTERVAL_S, RECHECK_INTERVAL_S
+from hbcore.engine.groups.lifecycle import FAILURE_BACKOFF_NS, MAX_BACKOFF_DOUBLINGS
+from hbcore.engine.policy.fencing import FENCE_DELAY_NS
+from hbcore.model.config import MANUAL_TAKEOVER, SECOND, ClusterConfig, FenceDevice, GroupDef, ResourcePolicy, Timing
+from hbcore.model.timing import PROFILES, WATCHDOG_NS, compute_lease_timing, unfenced_takeover_ns
+from tests.support.paths import ROOT
+
+PAGE = ROOT / "docs/reference/hbcore.yaml.md"
+TEMPLATE = Path(__file__).with_suffix(".md.in")
+KEY_COLUMNS = ("Key", "Value", "Default", "Description")
+VALUE_COLUMNS = ("Value", "Description")
+REQUIRED, NO_DEFAULT = "required", "none"
+
+
+def render_page() -> str:
+    """Return the page. Raise ValueError if the descriptions do not match the keys and choices of the parsers."""
+    config = _load_minimal_config()
+    group = config.groups[0]
+    return Template(TEMPLATE.read_text()).substitute(
+        top_level_table=_render_top_level_table(config),
+        profile_table=_render_profile_table(),
+        timing_table=_render_timing_table(config.timing),
+        guard_table=_render_guard_table(),
+        group_table=_render_group_table(group),
+        takeover_table=_render_takeover_table(),
+        policy_table=_render_policy_table(group.resources[-1].policy),
+        on_fail_table=_render_on_fail_table(),
+        fence_table=_render_fence_table(config.fencing[0]),
+        alert_table=_render_alert_table(),
+        reserved_keys=_format_literals(hbcore_yaml.RESERVED_KEYS),
+        non_exclusive_scripts=_format_literals(sorted(sorted(NON_EXCLUSIVE_SCRIPTS), key=str.lower)),
+        failure_backoff=format_time(FAILURE_BACKOFF_NS),
+        max_backoff_factor=2**MAX_BACKOFF_DOUBLINGS,
+        fence_check_interval=_format_seconds(CHECK_INTERVAL_S),
+        fence_recheck_interval=_format_seconds(RECHECK_INTERVAL_S),
+        fence_delay=format_time(FENCE_DELAY_NS),
+        max_fence_devices=fence_devices.MAX_DEVICES,
+        together=fence_devices.TOGETHER,
+        alert_stagger=_format_seconds(incidents.NODE_STAGGER_S),
+        max_deliveries=dispatcher.MAX_DELIVERIES_PER_PERIOD,
+        rate_limit_period=_format_seconds(dispatcher.RATE_LIMIT_PERIOD_S),
+    )
+
+
+def _load_minimal_config() -> ClusterConfig:
+    """Load a cluster with one group and one fence device, in which every optional setting has its default."""
+    parsed = cluster.ParsedFiles(
+        ha_cf.parse("node node1 node2\nbcast eth0\n")[0],
+        haresources.parse("node1 192.0.2.1 httpd\n")[0],
+        hbcore_yaml.parse(f"schema: {hbcore_yaml.SCHEMA_VERSION}\nfencing: {{node1: {{agent: fence_apc}}}}\n")[0],
+    )
+    config, problems = cluster.assemble(parsed)
+    assert config is not None, problems
+    return config
+
+
+def _render_table(columns: Sequence[str], keys: Iterable[str], rows: Mapping[str, Sequence[str]]) -> str:
+    """Return a Markdown table with one row for each of the parser's `keys`. `rows` has the remaining cells."""
+    keys = list(keys)
+    if mismatched := sorted(set(keys) ^ set(rows)):
+        raise ValueError(f"accepted but not documented, or the reverse: {', '.join(mismatched)}")
+    lines = [columns, ["---"] * len(columns), *([f"`{key}`", *rows[key]] for key in keys)]
+    return "\n".join(f"| {' | '.join(cells)} |" for cells in lines)
+
+
+def _format_literals(words: Iterable[str]) -> str:
+    return ", ".join(f"`{word}`" for word in words)
+
+
+def _format_seconds(seconds: float) -> str:
+    return f"{seconds / 60:g} min" if seconds % 60 == 0 else f"{seconds:g} s"
+
+
+def _render_top_level_table(config: ClusterConfig) -> str:
+    rows = {
+        "schema": (f"`{hbcore_yaml.SCHEMA_VERSION}`", REQUIRED, "The version of the file format"),
+        "profile": (
+            _format_literals(PROFILES),
+            f"`{config.applied_defaults[0].profile}`",
+            "A [preset of timers](#profile)",
+        ),
+        "timing": ("mapping", NO_DEFAULT, "[Individual timers](#timing)"),
+        "guard": (
+            _format_literals(hbcore_yaml.GUARD_CHOICES),
+            f"`{config.groups[0].guard}`",
+            "Whether the [kernel guard](#guard) is used",
+        ),
+        "witness": (
+            "list of nodes",
+            NO_DEFAULT,
+            "Nodes that [vote but never run a group](../guide/quorum.md). At least two other nodes must remain",
+        ),
+        "quorum": (
+            _format_literals(hbcore_yaml.QUORUM_CHOICES),
+            "`majority`" if config.majority else "`auto`",
+            "`auto` uses majority voting with three or more nodes. `majority` also uses it with two, so that groups "
+            "run only while both agree. `hbctl node` sets it temporarily; otherwise omit it",
+        ),
+        "fencing": ("mapping", NO_DEFAULT, "The [fence devices](#fencing) of each node"),
+        "alerts": ("mapping", NO_DEFAULT, "The [recipients of alerts](#alerts)"),
+        "groups": ("mapping", NO_DEFAULT, "The [options of each group](#groups)"),
+    }
+    return _render_table(KEY_COLUMNS, hbcore_yaml.TOP_LEVEL_KEYS, rows)
+
+
+def _render_profile_table() -> str:
+    purposes = {
+        "standard": "Nodes on one switch",
+        "fast": "Nodes on one switch, with real-time scheduling. hbcored does not start if that is denied",
+        "vm": "Virtual machines that are occasionally paused for a second",
+        "wan": "Two sites",
+    }
+    rows = {
+        name: (format_time(PROFILES[name].keepalive_ns), format_time(PROFILES[name].deadtime_ns), purpose)
+        for name, purpose in purposes.items()
+    }
+    return _render_table(("Profile", "`keepalive`", "`deadtime`", "Use for"), PROFILES, rows)
+
+
+def _render_timing_table(timing: Timing) -> str:
+    unfenced_ns = unfenced_takeover_ns(compute_lease_timing(timing), timing.grace_ns, timing.stop_allowance_ns)
+    descriptions = {
+        "keepalive": "The interval between heartbeats",
+        "warntime": "Silence after which a heartbeat is reported as late",
+        "deadtime": "Silence after which a node is considered lost",
+        "initdead": "How long a starting node waits for its peers",
+        "deadping": "Silence after which a ping node is considered down",
+        "grace": "The grace period, at least `deadtime`. A shorter loss of contact causes no fencing, no watchdog "
+        f"reset and no stop. A watchdog still resets a hung node after {format_time(WATCHDOG_NS)}",
+        "stop_allowance": "With two nodes and no fencing, how long an isolated owner may take to stop a group. The "
+        f"peer waits for `grace`, this time and a margin (about {round(unfenced_ns / SECOND)} s by default) before it "
+        "takes over. `hbctl check` prints the delay, and a slower stop raises a warning",
+    }
+    rows = {key: ("duration", format_time(getattr(timing, f"{key}_ns")), text) for key, text in descriptions.items()}
+    return _render_table(("Key", "Value", "Default (`standard`)", "Description"), hbcore_yaml.TIMING_KEYS, rows)
+
+
+def _render_guard_table() -> str:
+    rows = {
+        "auto": ["Use the guard if the kernel supports it"],
+        "required": ["Refuse to start without kernel support. `hbctl check` on the node reports this"],
+        "off": ["Do not use the guard"],
+    }
+    return _render_table(VALUE_COLUMNS, hbcore_yaml.GUARD_CHOICES, rows)
+
+
+def _render_group_table(group: GroupDef) -> str:
+    group_list = "group or list of groups"
+    rows = {
+        "name": (
+            f"`{hbcore_yaml.TITLE_PATTERN.pattern}`",
+            NO_DEFAULT,
+            "A display name, which commands and constraints also accept",
+        ),
+        "prefer": (
+            "list of nodes",
+            "order in ha.cf",
+            "The order of preference after the node named in haresources. Unlisted nodes come last",
+        ),
+        "takeover": (
+            _format_literals(hbcore_yaml.TAKEOVER_CHOICES),
+            "`manual`" if group.takeover_delay_ns == MANUAL_TAKEOVER else "`auto`",
+            "[When the group is taken over](#takeover) after its owner is lost",
+        ),
+        "failback": (
+            _format_literals(hbcore_yaml.FAILBACK_CHOICES),
+            "`auto_failback` in ha.cf",
+            "Whether the group returns to its preferred node automatically",
+        ),
+        "together": (
+            group_list,
+            NO_DEFAULT,
+            "Run on the same node as the other group, and move with it. Do not start while it is not running",
+        ),
+        "apart": (
+            group_list,
+            NO_DEFAULT,
+            "Avoid the other group's node if another is available. The group listed later in haresources moves",
+        ),
+        "after": (
+            group_list,
+            NO_DEFAULT,
+            "Start once the other group is running on any node. Keep running if it stops later",
+        ),
+        "exclusive": (
+            "boolean",
+            "[depends on the resources](#exclusive)",
+            "Whether the group must never run on two nodes at once",
+        ),
+        "guard": (
+            _format_literals(hbcore_yaml.GUARD_CHOICES),
+            "top-level `guard`",
+            "Whether the [kernel guard](#guard) is used for this group",
+        ),
+        "resources": ("mapping", NO_DEFAULT, "The [policy of each resource](#resources)"),
+    }
+    return _render_table(KEY_COLUMNS, hbcore_yaml.GROUP_KEYS, rows)
+
+
+def _render_takeover_table() -> str:
+    rows = {
+        "auto": ["Take over as soon as it is safe"],
+        "manual": ["Wait for an administrator"],
+        "after 5m": ["Wait for this long, or for an administrator. Any duration up to a day, in `s`, `m`, `h` or `d`"],
+    }
+    return _render_table(VALUE_COLUMNS, hbcore_yaml.TAKEOVER_CHOICES, rows)
+
+
+def _render_policy_table(policy: ResourcePolicy) -> str:
+    durations = {
+        "monitor": f"The interval between `status` checks, at least {format_time(hbcore_yaml.MIN_MONITOR_INTERVAL_NS)}"
+        f", or `{hbcore_yaml.MONITOR_NEVER}`. The first check is one second after the start",
+        "start": "The timeout of the `start` operation",
+        "stop": "The timeout of the `stop` operation",
+        "status": "The timeout of the `status` operation",
+        "failure_timeout": "How long a failure counts",
+    }
+    rows = {
+        **{key: ("duration", format_time(getattr(policy, f"{key}_ns")), text) for key, text in durations.items()},
+        "restarts": (
+            f"0 to {hbcore_yaml.MAX_RESTARTS}",
+            str(policy.restarts),
+            "The number of restarts in place within `failure_timeout`",
+        ),
+        "on_fail": (_format_literals(hbcore_yaml.ON_FAIL_CHOICES), f"`{policy.on_fail}`", "The reaction to a failure"),
+    }
+    return _render_table(KEY_COLUMNS, hbcore_yaml.POLICY_KEYS, rows)
+
+
+def _render_on_fail_table() -> str:
+    rows = {
+        "restart": [
+            "Restart the resource and those after it. Once `restarts` is exceeded, move the group, or restart in "
+            "place again if no other node can run it"
+        ],
+        "move": ["Move the group to another node immediately"],
+        "ignore": ["Only report the failure"],
+    }
+    return _render_table(("`on_fail`", "Description"), hbcore_yaml.ON_FAIL_CHOICES, rows)
+
+
+def _render_fence_table(device: FenceDevice) -> str:
+    rows = {
+        "agent": (f"`{fence_devices.AGENT_NAME.pattern}`", REQUIRED, "The fence agent"),
+        "action": (
+            _format_literals(fence_devices.ACTIONS),
+            "`reboot`" if device.reboot else "`off`",
+            "Whether the node is powered on again after it is fenced",
+        ),
+        "timeout": ("duration", format_time(device.timeout_ns), "The timeout of each call of the agent"),
+    }
+    return _render_table(KEY_COLUMNS, fence_devices.DEVICE_KEYS, rows)
+
+
+def _render_alert_table() -> str:
+    rows = {
+        "to": (
+            f"one entry, or a list of up to {alert_targets.MAX_TARGETS}",
+            REQUIRED,
+            "Each entry is an Apprise URL, or the absolute path of a file with one URL per line",
+        )
+    }
+    return _render_table(KEY_COLUMNS, alert_targets.ALERT_KEYS, rows)
+
+
+if __name__ == "__main__":
+    PAGE.write_text(render_page())
