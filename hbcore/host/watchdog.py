@@ -59,10 +59,13 @@ class Watchdog:
     def _set_timeout(self) -> None:
         """Set the timeout to WATCHDOG_NS. Raise OSError if that fails, because the device's own may be too long."""
         requested_s = WATCHDOG_NS // SECOND
-        (actual_s,) = struct.unpack("i", fcntl.ioctl(self._fd, WDIOC_SETTIMEOUT, struct.pack("i", requested_s)))
-        if actual_s > requested_s:
-            os.write(self._fd, MAGIC_CLOSE)
-            raise OSError(errno.ERANGE, "it does not support a 10 s timeout")
+        try:
+            (actual_s,) = struct.unpack("i", fcntl.ioctl(self._fd, WDIOC_SETTIMEOUT, struct.pack("i", requested_s)))
+            if actual_s > requested_s:
+                raise OSError(errno.ERANGE, "it does not support a 10 s timeout")
+        except OSError:
+            self.stop()  # opening the device armed it, and it will not be fed
+            raise
 
     def close_armed(self) -> None:
         """Close the device without disarming it. The machine resets unless another process feeds it."""

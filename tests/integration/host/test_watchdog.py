@@ -1,0 +1,15 @@
+"""Test `Watchdog` with a regular file in place of the device."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from hbcore.host.watchdog import MAGIC_CLOSE, Watchdog
+
+
+def test_watchdog_is_disarmed_if_its_timeout_cannot_be_set(tmp_path: Path) -> None:
+    device = tmp_path / "watchdog"
+    device.touch()  # a regular file rejects the ioctl, like a driver with a fixed timeout
+    watchdog = Watchdog(str(device))
+    watchdog.feed(0)
+    assert watchdog.error and device.read_bytes() == MAGIC_CLOSE
