@@ -138,7 +138,7 @@ def _run_successor(options: argparse.Namespace) -> int:
     if settings is None:
         return 1
     supervisor = DaemonSupervisor(build_daemon_args(settings))
-    supervisor.start(clock.now_ns())
+    supervisor.start(clock.now_ns(), preload=True)
     predecessor = (
         receive_handover(fd, settings.config, settings.node, options.runtime)
         if supervisor.wait_until_loaded()

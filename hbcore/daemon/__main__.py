@@ -1,7 +1,8 @@
 """Entry point of the daemon process: `python -m hbcore.daemon`.
 
 Pulse gives up the node's groups after 5 s without a life sign. On an overloaded host the imports alone can take longer,
-so life signs are sent before and during them.
+so life signs are sent before and during them. With `--preload` (a hot restart), none are sent during them: pulse is not
+yet monitoring this process, and takes the second life sign to mean that the imports are done.
 """
 
 from __future__ import annotations
@@ -19,8 +20,9 @@ LIFE_SIGN_INTERVAL_S = 0.5
 class ImportProgress:
     """A finder for `sys.meta_path` that finds nothing, but sends life signs for as long as imports make progress."""
 
-    def __init__(self, sock: socket.socket) -> None:
+    def __init__(self, sock: socket.socket, interval_s: float) -> None:
         self._sock = sock
+        self._interval_s = interval_s
         self._send_life_sign()
 
     def find_spec(self, *_: object) -> None:
@@ -29,7 +31,7 @@ class ImportProgress:
 
     def _send_life_sign(self) -> None:
         self._sock.send(b"\x00alive")  # hbcore.ipc.protocol.ALIVE_PACKET, which is not imported yet
-        self._next_s = time.monotonic() + LIFE_SIGN_INTERVAL_S
+        self._next_s = time.monotonic() + self._interval_s
 
 
 def main() -> NoReturn:
@@ -38,7 +40,7 @@ def main() -> NoReturn:
     fd = int(sys.argv[sys.argv.index("--fd") + 1])
     sock = socket.socket(fileno=fd)
     sock.set_inheritable(False)
-    progress = ImportProgress(sock)
+    progress = ImportProgress(sock, float("inf") if "--preload" in sys.argv else LIFE_SIGN_INTERVAL_S)
     sys.meta_path.insert(0, progress)
     _import_asyncio()
     from hbcore import set_process_name

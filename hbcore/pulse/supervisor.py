@@ -33,11 +33,16 @@ class DaemonSupervisor:
         self.pipe: IpcChannel | None = None
         self.next_start_ns = 0
 
-    def start(self, now_ns: int) -> IpcChannel:
-        """Start a daemon and return the channel to it. Raises OSError if the process cannot be created."""
+    def start(self, now_ns: int, *, preload: bool = False) -> IpcChannel:
+        """Start a daemon and return the channel to it. Raises OSError if the process cannot be created.
+
+        With `preload`, the daemon sends no life signs during its imports, as `wait_until_loaded` requires.
+        """
         parent_sock, child_sock = create_socket_pair()
         os.set_inheritable(child_sock.fileno(), True)
         argv = python_argv("hbcore.daemon", "--fd", str(child_sock.fileno()), *self._arguments)
+        if preload:
+            argv.append("--preload")
         try:
             self.pid = spawn(argv, os.environ)
         except OSError:
@@ -52,7 +57,7 @@ class DaemonSupervisor:
     def wait_until_loaded(self) -> bool:
         """Block until the daemon has sent two life signs. Return False if it exits or times out.
 
-        The daemon sends one before its imports and one after them, and more in between if they are slow.
+        A daemon that was started with `preload` sends one before its imports and one after them.
         """
         assert self.pipe is not None
         self.pipe.sock.settimeout(STARTUP_TIMEOUT_S)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import socket
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +16,7 @@ from hbcore.ipc import protocol
 from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 from hbcore.pulse.hot_restart import SUCCESSOR_FD_ENV, HotRestart
 from hbcore.pulse.loop import PulseSettings, build_successor_args
+from hbcore.pulse.supervisor import DaemonSupervisor
 from tests.support.engine.two_nodes import two_node_config
 
 KEYS = Keyring(1, (AuthKey(1, AuthMethod.SHA256, b"k" * 32),))
@@ -69,3 +71,18 @@ def test_successor_with_another_version_cluster_or_node_is_rejected(
     successors[0].close()
     assert hot_restart.read_messages(CONFIG, NODE) == "successor-failed"
     hot_restart.pipe.close()
+
+
+def test_successor_waits_for_the_end_of_slow_imports(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    program = "import hbcore.daemon.__main__ as daemon; daemon.LIFE_SIGN_INTERVAL_S = 0.01; daemon.main()"
+    monkeypatch.setattr("hbcore.pulse.supervisor.python_argv", lambda _, *args: [sys.executable, "-c", program, *args])
+    supervisor = DaemonSupervisor(["--state", str(tmp_path), "--runtime", str(tmp_path)])
+    with supervisor.start(0, preload=True).sock as sock:
+        try:
+            assert supervisor.wait_until_loaded()
+            sock.shutdown(socket.SHUT_WR)  # a loaded daemon then exits without another packet
+            sock.settimeout(60)
+            assert sock.recv(64) == b"", "the daemon was still importing"
+        finally:
+            supervisor.kill()
+            os.waitpid(supervisor.pid, 0)
