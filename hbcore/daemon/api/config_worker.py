@@ -88,7 +88,7 @@ class ConfigWorkerClient:
             try:
                 reply = await self._run_worker(method, msgspec.json.encode(params))
             except TimeoutError:
-                raise ControlError("files-late", seconds=f"{TIMEOUT_S:g}") from None
+                raise ControlError("files-late", seconds=f"{_get_timeout_s(method):g}") from None
         return check_helper_reply(reply)
 
     async def watch(self, log: LogCallback) -> None:
@@ -138,6 +138,10 @@ class ConfigWorkerClient:
         A helper that writes is not killed on timeout or cancellation, because that would leave a partial change. An
         "apply" helper continues after its reply: it loads the configuration, which replaces this daemon.
         """
-        timeout_s = APPLY_TIMEOUT_S if method in STOPS_GROUPS else TIMEOUT_S
+        timeout_s = _get_timeout_s(method)
         argv = low_priority_argv("hbcore.admin.change.worker", method)
         return await call_helper(argv, request, timeout_s, self._environment, keep_running=method in WRITE_METHODS)
+
+
+def _get_timeout_s(method: str) -> float:
+    return APPLY_TIMEOUT_S if method in STOPS_GROUPS else TIMEOUT_S

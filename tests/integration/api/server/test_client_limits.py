@@ -18,6 +18,7 @@ from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 from types import FrameType
 from typing import Any
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
@@ -28,7 +29,7 @@ from hbcore.agents.output import OutputStore
 from hbcore.api import sanitize
 from hbcore.api.client.public import ControlError, connect
 from hbcore.api.methods import MAX_REQUEST_BYTES
-from hbcore.api.schema import Action, ActionPlan, ClusterStatus, Role
+from hbcore.api.schema import Action, ActionPlan, ClusterStatus, EmptyPayload, Role
 from hbcore.api.server import server
 from hbcore.api.server.connection import ClientConnection
 from hbcore.api.server.server import MAX_CLIENTS, RESERVED_ADMIN_SLOTS, ApiServer
@@ -293,3 +294,9 @@ async def test_viewers_cannot_take_reserved_admin_slots(cluster: InstrumentedBac
                 assert extra_admin.hello.role == "admin"
         for client in itertools.islice(clients, MAX_CLIENTS - RESERVED_ADMIN_SLOTS - 1):
             assert "result" in await client.request('{"id":3,"method":"ping"}')
+
+
+async def test_config_timeout_reports_the_limit_of_the_method(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setattr("hbcore.daemon.api.config_worker.call_helper", AsyncMock(side_effect=TimeoutError))
+    with pytest.raises(ControlError, match="350 s"):
+        await ConfigWorkerClient(tmp_path, tmp_path, "node1", "").call("apply", EmptyPayload())
