@@ -258,5 +258,5 @@ def _list_endpoints(virtual: VirtualServiceConfig) -> Iterator[LvsEndpoint]:
 def _parse_endpoint(name: str) -> LvsEndpoint:
     """Parse a file name in `maintenancedir`: HOST or HOST:PORT, where HOST is an address or a name."""
     host, _, port = name.rpartition(":")
-    has_port = host and port.isdigit() and (host.startswith("[") or ":" not in host)
+    has_port = host and port.isdecimal() and (host.startswith("[") or ":" not in host)
     return LvsEndpoint(host.strip("[]"), int(port)) if has_port else LvsEndpoint(name.strip("[]"))

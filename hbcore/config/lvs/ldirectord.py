@@ -412,7 +412,7 @@ def _measure_indent(line: ConfigLine) -> int:
 def _parse_fwmark(word: str) -> int | ParseFailure:
     return (
         int(word)
-        if 0 < int(word[:11]) <= MAX_FWMARK
+        if re.fullmatch(r"[0-9]{1,10}", word) and 0 < int(word) <= MAX_FWMARK
         else make_failure("number-range", word=word, low=1, high=MAX_FWMARK)
     )
 

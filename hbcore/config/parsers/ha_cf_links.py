@@ -214,8 +214,8 @@ def _parse_port(word: str) -> int | ParseFailure:
 
 
 def _parse_baud(word: str) -> int | ParseFailure:
-    if word.isdigit() and int(word) in BAUD_RATES:
-        return int(word)
+    if (rate := values.parse_int(word, 0, max(BAUD_RATES))) in BAUD_RATES:
+        return rate
     return values.make_failure("not-one-of", word=word, allowed=", ".join(map(str, BAUD_RATES)))
 
 

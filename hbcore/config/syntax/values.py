@@ -245,7 +245,7 @@ def _read_services(path: Path = Path("/etc/services")) -> dict[str, int]:
     ports: dict[str, int] = {}
     for line in text.splitlines():
         name, port, *aliases = [*line.partition("#")[0].split(), "", ""][: len(line.split()) + 2]
-        if port.partition("/")[0].isdigit():
+        if port.partition("/")[0].isdecimal():
             for service in (name, *aliases):
                 ports.setdefault(service, int(port.partition("/")[0]))
     return ports

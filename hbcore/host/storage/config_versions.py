@@ -292,7 +292,7 @@ class VersionStore:
 
     def _list_numbers(self) -> list[int]:
         with contextlib.suppress(FileNotFoundError), os.scandir(self._versions_dir) as entries:
-            return [int(entry.name) for entry in entries if entry.name.isdigit()]
+            return [int(entry.name) for entry in entries if entry.name.isdecimal()]
         return []
 
     def _get_path(self, number: int) -> Path:

@@ -210,3 +210,8 @@ def test_parser_never_raises(rows: list[tuple[str, str, bool]]) -> None:
     format_problems(
         parse("virtual=1\n" + "\n".join("\t" * indented + f"{word}={value}" for word, value, indented in rows))[1]
     )
+
+
+@pytest.mark.parametrize("mark", ["\u00b2", "0" * 10 + "1" * 11])
+def test_malformed_firewall_mark_is_an_error(mark: str) -> None:
+    assert {"number-range", "odd-character"} & {problem.code for problem in parse(f"virtual={mark}\n")[1]}

@@ -340,3 +340,7 @@ def test_bcast_ipv6_and_serial_links_are_parsed() -> None:
         ("ttyS0", Media.SERIAL, "/dev/ttyS0", "", 0, 1, False, 115200),
         ("ttyUSB0", Media.SERIAL, "/dev/ttyUSB0", "", 0, 1, False, 115200),
     ]
+
+
+def test_baud_rate_with_a_non_ascii_digit_is_an_error() -> None:
+    assert (1, "not-one-of") in codes("baud \u1369\n" + NODES)
