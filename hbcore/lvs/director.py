@@ -87,7 +87,7 @@ class LoadBalancer:
     def errors(self) -> list[Message]:
         """The current errors in the configuration, name resolution and IPVS."""
         unresolved = [Message(code="lvs-name", text=coded("lvs-name", name=name)) for name in self._resolver.unresolved]
-        return [*self.watcher.errors, *unresolved, *self.ipvs.errors]
+        return [*self.watcher.errors, *unresolved, *self.ipvs.setup_errors, *self.ipvs.errors]
 
     def is_current(self) -> bool:
         """True if the file as it is now has been read and, if this node balances, applied to the kernel."""

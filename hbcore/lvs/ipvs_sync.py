@@ -52,18 +52,25 @@ class IpvsSynchronizer:
 
     Attributes:
         table: The kernel's table as last read or written.
-        errors: The failures since the start of the last `refresh`.
+        setup_errors: Why connection expiry or synchronization is not enabled. Each `refresh` retries them.
     """
 
     def __init__(self, sync: ConnectionSyncConfig | None) -> None:
         self.table: IpvsTable = {}
-        self.errors: list[Message] = []
+        self.setup_errors: list[Message] = []
+        self._read_errors: list[Message] = []
+        self._change_errors: list[Message] = []
         self._sync = sync
         self._ipvs: IpvsClient | None = None
         self._thread = ThreadPoolExecutor(1)
 
+    @property
+    def errors(self) -> list[Message]:
+        """The failure to read the table since the last `refresh`, and the changes refused in the last `apply`."""
+        return [*self._read_errors, *self._change_errors]
+
     async def refresh(self) -> None:
-        """Clear `errors` and read the table. Connect to IPVS and configure it first, if that is still necessary."""
+        """Read the table. Connect to IPVS and configure it first, if that is still necessary."""
         await asyncio.get_running_loop().run_in_executor(self._thread, self._refresh)
 
     async def apply(self, desired: IpvsTable, managed: Collection[IpvsServiceKey]) -> None:
@@ -78,15 +85,16 @@ class IpvsSynchronizer:
     # -- Methods that run in the netlink thread ------------------------------------------------------------------------
 
     def _refresh(self) -> None:
-        self.errors = []
         try:
             if self._ipvs is None:
                 self._ipvs = IpvsClient()
                 self._configure(self._ipvs)
+            elif self.setup_errors:
+                self._configure(self._ipvs)
             self.table = self._ipvs.read_table()
+            self._read_errors = []
         except OSError as error:
-            code = "lvs-no-kernel" if error.errno == errno.ENOENT else "lvs-no-right"
-            self.errors = [make_message(code, error=error.strerror)]
+            self._read_errors = [_describe_read_failure(error)]
 
     def _configure(self, ipvs: IpvsClient) -> None:
         """Enable connection expiry and synchronization.
@@ -97,8 +105,9 @@ class IpvsSynchronizer:
             ipvs.enable_expiry()
             if self._sync:
                 ipvs.start_sync_daemons(self._sync.device, self._sync.sync_id)
+            self.setup_errors = []
         except OSError as error:
-            self.errors.append(make_message("lvs-no-copies", error=error.strerror))
+            self.setup_errors = [make_message("lvs-no-copies", error=error.strerror)]
 
     def _close(self) -> None:
         if self._ipvs is not None:
@@ -109,7 +118,7 @@ class IpvsSynchronizer:
     def _apply(self, desired: IpvsTable, managed: Collection[IpvsServiceKey]) -> None:
         if self._ipvs is None:
             return
-        failed = set[IpvsServiceKey]()
+        failed, errors = set[IpvsServiceKey](), list[Message]()
         changes = list(desired_table.diff(self.table, desired, managed))
         for change in changes:
             if change.service in failed:
@@ -119,9 +128,13 @@ class IpvsSynchronizer:
             except OSError as error:
                 if change.server is None:
                     failed.add(change.service)
-                self.errors.append(_describe_failure(change, error))
+                errors.append(_describe_failure(change, error))
+        self._change_errors = errors
         if self.errors:
-            self.table = self._ipvs.read_table()
+            try:
+                self.table = self._ipvs.read_table()
+            except OSError as error:
+                self._read_errors = [_describe_read_failure(error)]
         elif changes:
             unmanaged = {service: entry for service, entry in self.table.items() if service not in managed}
             self.table = {
@@ -149,6 +162,10 @@ class IpvsSynchronizer:
                 change.server,
                 change.settings if isinstance(change.settings, IpvsServerOptions) else None,
             )
+
+
+def _describe_read_failure(error: OSError) -> Message:
+    return make_message("lvs-no-kernel" if error.errno == errno.ENOENT else "lvs-no-right", error=error.strerror)
 
 
 def _describe_failure(change: desired_table.IpvsChange, error: OSError) -> Message:

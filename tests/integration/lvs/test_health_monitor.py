@@ -6,22 +6,25 @@ Health checks run against real sockets. They must run concurrently and report ea
 from __future__ import annotations
 
 import asyncio
+import errno
 import resource
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
+from unittest.mock import Mock
 
 import msgspec
 import pytest
 from msgspec.structs import replace
 
-from hbcore.host.netlink.ipvs import IpvsServiceKey
+from hbcore.host.netlink.ipvs import IpvsEntry, IpvsServiceKey, IpvsServiceOptions
 from hbcore.lvs.checks.base import CheckFailedError, HealthCheck, evaluate_body, make_result
 from hbcore.lvs.checks.runner import CheckNotRunError, CheckRunner
 from hbcore.lvs.config_watcher import LvsConfigWatcher
+from hbcore.lvs.director import LoadBalancer
 from hbcore.lvs.health_monitor import TIMEOUT_SLACK_S, HealthMonitor, ServerHealth
-from hbcore.lvs.ipvs_sync import ManagedServices
+from hbcore.lvs.ipvs_sync import ConnectionSyncConfig, IpvsSynchronizer, ManagedServices
 from tests.support.lvs.servers import listening
 
 GOOD = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\nTest Page"
@@ -167,3 +170,33 @@ def test_invalid_config_is_reported_and_the_previous_one_stays_in_use(tmp_path: 
     file.write_text(GOOD_FILE + "\tscheduler=rr\n")
     assert not watcher.poll()  # the file may still be being written
     assert watcher.poll() and not watcher.poll() and not watcher.errors
+
+
+@pytest.fixture
+def kernel(monkeypatch: pytest.MonkeyPatch) -> Mock:
+    """A stand-in for `IpvsClient` with an empty table."""
+    client = Mock()
+    client.read_table.return_value = {}
+    monkeypatch.setattr("hbcore.lvs.ipvs_sync.IpvsClient", lambda: client)
+    return client
+
+
+async def test_failed_sync_daemon_is_reported_and_retried_until_it_starts(kernel: Mock, tmp_path: Path) -> None:
+    kernel.start_sync_daemons.side_effect = [OSError(errno.ENODEV, "no device")] * 2 + [None]
+    balancer = LoadBalancer(LvsConfigWatcher(tmp_path / "ldirectord.cf"), ConnectionSyncConfig("eth0", 1), Mock())
+    for expected in (["lvs-no-copies"], ["lvs-no-copies"], [], []):
+        await balancer.ipvs.refresh()
+        assert [error.code for error in balancer.errors] == expected
+    assert kernel.start_sync_daemons.call_count == 3
+    await balancer.ipvs.close()
+
+
+async def test_refused_change_is_reported_once_even_if_the_table_is_unreadable(kernel: Mock) -> None:
+    desired = {IpvsServiceKey(fwmark=1): IpvsEntry(IpvsServiceOptions("rr"), {})}
+    ipvs = IpvsSynchronizer(None)
+    await ipvs.refresh()
+    kernel.change_service.side_effect = kernel.read_table.side_effect = OSError(errno.ENOMEM, "no memory")
+    for _ in range(2):
+        await ipvs.apply(desired, desired)
+        assert [error.code for error in ipvs.errors] == ["lvs-no-right", "lvs-refused"]
+    await ipvs.close()
