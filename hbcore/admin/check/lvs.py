@@ -45,9 +45,16 @@ def find_problems(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...
 def _check_ipvs_module(file: Path) -> tuple[Problem, ...]:
     """Warn if IPVS is neither loaded nor available as a module. The module is loaded on first use."""
     findings = ProblemReport(file.name)
-    if not PROC_IP_VS.exists() and subprocess.run(["modprobe", "-nq", "ip_vs"], check=False).returncode:
+    if not PROC_IP_VS.exists() and not _can_load_ipvs():
         findings.warning(0, "lvs-no-module", release=os.uname().release)
     return findings.finish()
+
+
+def _can_load_ipvs() -> bool:
+    try:
+        return subprocess.run(["modprobe", "-nq", "ip_vs"], check=False).returncode == 0
+    except OSError:  # containers often have no modprobe
+        return False
 
 
 def _check_director_file(file: Path, config_dir: Path, group: GroupDef) -> Iterator[Problem]:

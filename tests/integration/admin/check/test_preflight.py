@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from hbcore.admin.check.lvs import _check_ipvs_module
 from hbcore.admin.check.preflight import format_problems, run_preflight
 from hbcore.agents.lookup import SERVICE_ALIASES, MissingAgent, find_script
 from hbcore.config.load import load_config
@@ -409,3 +410,9 @@ def test_unknown_respawn_user_or_program_is_reported(tmp_path: Path, line: str, 
     assert format_problems(problems) == ([f"ha.cf:{number}: {told}"] if told else [])
     without_host_checks = run_preflight(write_config(tmp_path / "b", files), check_host=False).problems
     assert not [p for p in without_host_checks if p.code.startswith("respawn-")]
+
+
+def test_missing_modprobe_is_a_warning(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr("hbcore.admin.check.lvs.PROC_IP_VS", tmp_path / "ip_vs")
+    assert [problem.code for problem in _check_ipvs_module(tmp_path / "ldirectord.cf")] == ["lvs-no-module"]
