@@ -48,7 +48,11 @@ class LinkSet:
         """Prepare the configured links without opening them. For `submit_job`, see `UdpLinks`."""
         self._cluster, self._node_count = config.cluster_id, len(config.nodes)
         self._udp = UdpLinks(
-            [link for link in config.links if link.is_network], config.timing, clock, submit_job=submit_job
+            [link for link in config.links if link.is_network],
+            config.timing,
+            clock,
+            peers=self._node_count - 1,
+            submit_job=submit_job,
         )
         self._serial = SerialLinks(config.links, clock)
         self.stats: dict[str, LinkStats] = {

@@ -37,6 +37,7 @@ from hbcore.model.heartbeat import MAX_BYTES
 
 BATCH_DATAGRAMS = 64  # datagrams read from one socket before moving on to the next
 BUFFER_DEADTIMES = 4  # a receive buffer holds the heartbeats of this many deadtimes
+MAX_BUFFER_BYTES = (1 << 30) - 1  # the kernel doubles the value, and the result must fit into an int
 MIN_BUFFER_BYTES = 1 << 20  # generous, because a buffer that fills up during a stall drops the newest heartbeats
 HEARTBEAT_COST_BYTES = 2304  # the most that the kernel charges for a queued full-size heartbeat (skb->truesize)
 
@@ -214,7 +215,7 @@ def _is_ipv6(link: LinkConfig) -> bool:
 
 def _compute_buffer_bytes(timing: Timing, senders: int) -> int:
     heartbeats = math.ceil(timing.deadtime_ns / timing.keepalive_ns) * senders
-    return max(MIN_BUFFER_BYTES, BUFFER_DEADTIMES * heartbeats * HEARTBEAT_COST_BYTES)
+    return min(MAX_BUFFER_BYTES, max(MIN_BUFFER_BYTES, BUFFER_DEADTIMES * heartbeats * HEARTBEAT_COST_BYTES))
 
 
 class _UdpSocket:

@@ -5,6 +5,8 @@ Each kind of invalid datagram must produce its own message code in `LinkSet.rece
 
 from __future__ import annotations
 
+from unittest.mock import patch
+
 from msgspec.structs import replace
 
 from hbcore.host import clock
@@ -63,3 +65,9 @@ def test_rejection_reports_its_reason_and_source() -> None:
     received = []
     until(lambda: received.extend(node2.drain(100, Keyring(1, (KEY,)))) or received)  # type: ignore[func-returns-value]
     assert received[0].link == "eth0" and received[0].message == heartbeat(LOCAL_CONFIG)
+
+
+def test_receive_buffers_are_sized_for_all_peers() -> None:
+    with patch("hbcore.links.udp._compute_buffer_bytes", return_value=1) as compute:
+        LinkSet(replace(LOCAL_CONFIG, nodes=("a", "b", "c", "d")), clock).close()
+    compute.assert_called_once_with(LOCAL_CONFIG.timing, 3)
