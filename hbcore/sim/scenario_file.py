@@ -59,7 +59,7 @@ def parse_scenario(text: str) -> tuple[RunPlan, float]:
                     pass
                 case ["links", *devices]:
                     pass
-                case ["without", *features]:
+                case ["without", *features] if set(features) <= {"ping", "guard", "failback"}:
                     disabled.update(features)
                 case ["with", "neighbours"]:
                     has_neighbors = True
@@ -73,6 +73,8 @@ def parse_scenario(text: str) -> tuple[RunPlan, float]:
                     boot_times_ns[NODE_NAMES.index(node)] = int(float(at_s) * SECOND)
                 case [at_s, kind, *rest]:
                     fault_specs.append(_parse_fault(int(float(at_s) * SECOND), kind, rest))
+                case _:
+                    raise ValueError(line)
         except (ValueError, KeyError, IndexError) as error:
             raise ScenarioSyntaxError(line_number, line) from error
     groups = tuple(scenario.build_group(index, kind, NODE_NAMES) for index, kind in enumerate(kinds))

@@ -12,7 +12,7 @@ import pytest
 from _pytest.mark import ParameterSet
 
 from hbcore.sim.run import run_plan
-from hbcore.sim.scenario_file import parse_scenario
+from hbcore.sim.scenario_file import ScenarioSyntaxError, parse_scenario
 from tests.support.safety_rules import GUARDS_LINE, scenario_param
 
 # A name in brackets, followed by a scenario in the format of hbcore.sim.scenario_file.
@@ -34,3 +34,9 @@ def test_scene_for_a_safety_rule_violates_no_invariant(scenario: str) -> None:
 @pytest.mark.parametrize("scenario", scene_params(guarding=False))
 def test_scene_without_a_safety_rule_violates_no_invariant(scenario: str) -> None:
     assert run_plan(parse_scenario(scenario)[0]).violations == []
+
+
+@pytest.mark.parametrize("line", ["ends", "without gaurd"])
+def test_unknown_word_is_a_syntax_error(line: str) -> None:
+    with pytest.raises(ScenarioSyntaxError):
+        parse_scenario(line)
