@@ -344,10 +344,11 @@ class HbApp(TypeaheadApp):
 
     def action_move(self) -> None:
         group, destinations = self.model.selected_group(), self._move_destinations()
-        if group is None or not destinations:
-            self.notify(
-                format_message("tui-select-group" if group is None else "tui-no-other-node", group=""), markup=False
-            )
+        if group is None:
+            self.notify(format_message("tui-select-group"), markup=False)
+            return
+        if not destinations:
+            self.notify(format_message("tui-no-other-node", group=group.display_name), markup=False)
             return
         if len(destinations) == 1:
             self.open_plan(Action(verb="group-move", group=group.name, node=destinations[0]))

@@ -6,6 +6,7 @@ Every change is previewed as a plan, `y` applies exactly that plan, and a viewer
 from __future__ import annotations
 
 import asyncio
+from unittest.mock import patch
 
 import msgspec
 import pytest
@@ -319,3 +320,12 @@ async def test_actions_unsupported_by_the_backend_are_hidden() -> None:
         tui.app.repaint()
         await tui.until(lambda: "Takeover" not in tui.text and "Standby" in tui.text)
         assert not [title for title, *_ in iter_commands(tui.app) if title.startswith(("takeover", "move"))]
+
+
+async def test_move_without_a_destination_names_the_group() -> None:
+    async with running_tui(WIDE, healthy_status()) as tui:
+        group = tui.app.model.selected_group()
+        assert group is not None
+        with patch.object(tui.app, "_move_destinations", return_value=[]), patch.object(tui.app, "notify") as notify:
+            tui.app.action_move()
+        assert group.display_name in notify.call_args.args[0]
