@@ -94,7 +94,10 @@ def parse_endpoint(word: str) -> LvsEndpoint | ParseFailure:
 
 def _parse_checktype(word: str) -> object:
     """Parse a check type. A number N means N connect-only checks followed by one protocol-level check."""
-    return values.parse_int(word, 1, 1000) if word.isdigit() else _make_choice_parser(*CHECK_TYPES, "a number")(word)
+    if word.isdigit():
+        return values.parse_int(word, 1, 1000)
+    allowed = ", ".join((*CHECK_TYPES, "a number"))
+    return word if word in CHECK_TYPES else make_failure("not-one-of", word=word, allowed=allowed)
 
 
 def _parse_pattern(word: str) -> str | ParseFailure:

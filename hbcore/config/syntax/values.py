@@ -244,8 +244,8 @@ def _read_services(path: Path = Path("/etc/services")) -> dict[str, int]:
         return {}
     ports: dict[str, int] = {}
     for line in text.splitlines():
-        name, port, *aliases = [*line.partition("#")[0].split(), "", ""][: len(line.split()) + 2]
-        if port.partition("/")[0].isdecimal():
-            for service in (name, *aliases):
-                ports.setdefault(service, int(port.partition("/")[0]))
+        words = line.partition("#")[0].split()
+        if len(words) >= 2 and (port := words[1].partition("/")[0]).isdecimal():
+            for service in (words[0], *words[2:]):
+                ports.setdefault(service, int(port))
     return ports

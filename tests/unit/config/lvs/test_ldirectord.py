@@ -6,6 +6,7 @@ Where ldirectord 4.12 has a bug, the test expects the correct behavior and its d
 from __future__ import annotations
 
 import random
+from pathlib import Path
 
 import pytest
 from hypothesis import given, settings
@@ -14,6 +15,7 @@ from hypothesis import strategies as st
 from hbcore.admin.check.preflight import format_problems
 from hbcore.config.lvs.ldirectord import KNOWN, parse
 from hbcore.config.lvs.model import DirectorConfig, ForwardingMethod, LvsEndpoint, VirtualServiceConfig
+from hbcore.config.syntax.values import _read_services
 from tests.support.paths import ROOT
 
 TUTORIAL = ROOT / "tests/data/tutorial/5-ldirectord"
@@ -215,3 +217,12 @@ def test_parser_never_raises(rows: list[tuple[str, str, bool]]) -> None:
 @pytest.mark.parametrize("mark", ["\u00b2", "0" * 10 + "1" * 11])
 def test_malformed_firewall_mark_is_an_error(mark: str) -> None:
     assert {"number-range", "odd-character"} & {problem.code for problem in parse(f"virtual={mark}\n")[1]}
+
+
+def test_empty_string_is_not_a_service_name(tmp_path: Path) -> None:
+    (tmp_path / "services").write_text("# comment\n\nalone\nhttp 80/tcp www  # comment\n")
+    assert _read_services(tmp_path / "services") == {"http": 80, "www": 80}
+
+
+def test_placeholder_from_the_error_message_is_not_a_check_type() -> None:
+    assert "not-one-of" in [problem.code for problem in parse(WEB + '\tchecktype="a number"\n')[1]]
