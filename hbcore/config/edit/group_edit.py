@@ -17,7 +17,7 @@ from hbcore.config import exclusivity
 from hbcore.config.edit import haresources_edit, yaml_edit
 from hbcore.config.parsers import haresources
 from hbcore.config.parsers.haresources import GroupLine
-from hbcore.model.config import Resource, Severity
+from hbcore.model.config import RELATIONS, Resource, Severity
 
 PolicyOptions = Mapping[int, Mapping[str, str]]  # resource index -> hbcore.yaml option -> value
 ExclusiveOption = bool | Literal["auto"] | None  # "auto": the resources decide; None: not given
@@ -166,7 +166,8 @@ def _finish_edit(
 ) -> GroupFiles:
     """Verify the new haresources `text` against `drafts`, and update hbcore.yaml to match.
 
-    Keys of renamed groups and resources are updated, and the options in `change` are applied to the group `edited`.
+    Keys of renamed groups and resources are updated, as are constraints that name such a group. The options in `change`
+    are applied to the group `edited`.
     """
     groups, problems = haresources.parse(text)
     if any(problem.severity is Severity.ERROR for problem in problems):
@@ -175,7 +176,17 @@ def _finish_edit(
     if _to_comparable(groups) != _to_comparable(expected):
         raise UnsafeEditError(text)
     yaml = files.yaml
+    renamed: dict[str, str] = {}
     for draft, group in zip(drafts, groups, strict=True):
+        if draft.name and draft.name != group.name:
+            renamed[draft.name] = group.name
+        if draft is edited and change is not None and change.title is not None:  # constraints may use the display name
+            for title in yaml_edit.get_scalars(yaml, ("groups", draft.name, "name")):
+                renamed[title] = change.title or group.name
+    for draft, group in zip(drafts, groups, strict=True):
+        for kind in RELATIONS:
+            if renamed and kind in yaml:  # each call parses the whole text
+                yaml = yaml_edit.replace_scalars(yaml, ("groups", draft.name, kind), renamed)
         for old_name, resource in zip(draft.names[1:], group.resources, strict=True):
             if yaml and old_name and old_name != resource.name:
                 yaml = yaml_edit.rename_key(yaml, ("groups", draft.name, "resources", old_name), resource.name)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import yaml
 
@@ -85,6 +85,28 @@ def rename_key(text: str, path: KeyPath, new_key: str) -> str:
         return text
     key = next(key for key, _ in nodes[-2].value if key.value == path[-1])
     return text[: key.start_mark.index] + _format_key(new_key) + text[key.end_mark.index :]
+
+
+def get_scalars(text: str, path: KeyPath) -> list[str]:
+    """Return the value of the entry at `path`, or its items if it is a list. A missing entry has none."""
+    return [node.value for node in _find_scalars(text, path)]
+
+
+def replace_scalars(text: str, path: KeyPath, replacements: Mapping[str, str]) -> str:
+    """Replace the value of the entry at `path`, or each item if it is a list, if it is a key of `replacements`."""
+    for node in reversed(_find_scalars(text, path)):
+        if node.value in replacements:
+            text = text[: node.start_mark.index] + _format_key(replacements[node.value]) + text[node.end_mark.index :]
+    return text
+
+
+def _find_scalars(text: str, path: KeyPath) -> list[yaml.ScalarNode]:
+    root = _parse_root(text)
+    nodes = [] if root is None else _walk_path(root, path)
+    if len(nodes) != len(path):
+        return []
+    items = nodes[-1].value if isinstance(nodes[-1], yaml.SequenceNode) else nodes[-1:]
+    return [item for item in items if isinstance(item, yaml.ScalarNode)]
 
 
 def _parse_root(text: str) -> yaml.Node | None:

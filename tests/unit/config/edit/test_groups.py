@@ -212,3 +212,15 @@ def test_policies_and_exclusivity_are_added_and_removed_in_any_yaml_layout(yaml:
         is None
     )
     assert resources_with_policies(delete(after, 0)) == (resources_with_policies(before) if yaml else {})
+
+
+@pytest.mark.parametrize(
+    ("change", "old", "new"),
+    [(GroupEdit(replaced={0: "10.0.0.9"}), "10.0.0.1", "10.0.0.9"), (GroupEdit(title="shop"), "web", "shop")],
+)
+def test_constraints_follow_a_renamed_group(change: GroupEdit, old: str, new: str) -> None:
+    yaml = (
+        "schema: 1\ngroups:\n  10.0.0.1: {name: web}\n  10.0.0.2:\n    together: 10.0.0.1  # comment\n"
+        "  10.0.0.3: {after: [10.0.0.2, 10.0.0.1], apart: web}\n"
+    )
+    assert edit(GroupFiles("n 10.0.0.1\nn 10.0.0.2\nn 10.0.0.3\n", yaml), 0, change).yaml == yaml.replace(old, new)
