@@ -142,7 +142,7 @@ def _format_invocation(action: argparse.Action) -> str:
 
 def _format_metavar(action: argparse.Action) -> str:
     if action.metavar is not None:
-        metavar = str(action.metavar)
+        metavar = action.metavar if isinstance(action.metavar, str) else " ".join(action.metavar)
     else:
         metavar = "|".join(action.choices) if action.choices else action.dest.upper()
     return f"[{metavar}]" if action.nargs == "?" and not action.option_strings else metavar

@@ -144,3 +144,7 @@ def test_man_page_renders_without_groff_warnings(installed: Path, page: str) -> 
     argv = ["groff", "-man", "-Tutf8", "-ww", "-z", str(path)]
     result = subprocess.run(argv, capture_output=True, text=True, timeout=30, check=False)
     assert (result.returncode, result.stderr) == (0, "")
+
+
+def test_man_page_separates_multiple_option_values_with_spaces() -> None:
+    assert any("--set OLD NEW" in unescape_roff(page) for page in manpages.render_pages().values())
