@@ -39,11 +39,13 @@ async def collect_history(client: ApiClient, status: ClusterStatus, since: float
     errors: dict[str, str] = {}
     records: dict[str, list[HistoryRecord]] = {}
     offsets_s: dict[str, float] = {}
+    raw_offsets_s: dict[str, float] = {}  # relative to this client's clock
     for node in sorted(status.nodes, key=lambda node: node.name != status.node):
         try:
             sent_at = time.time()
             raw_offset_s = (await client.get_history(until, node.name)).now - (sent_at + time.time()) / 2
-            offsets_s[node.name] = raw_offset_s - offsets_s.get(status.node, raw_offset_s)
+            raw_offsets_s[node.name] = raw_offset_s
+            offsets_s[node.name] = raw_offset_s - raw_offsets_s.get(status.node, raw_offset_s)
             offset_s = offsets_s[node.name] if abs(offsets_s[node.name]) > CLOCK_TOLERANCE_S else 0.0
             records[node.name] = await _fetch_records(client, node.name, since + offset_s, until + offset_s)
         except ControlError as error:
