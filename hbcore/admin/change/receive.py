@@ -114,12 +114,16 @@ def run() -> int:
         _write_message(OfferReply(error=_format_error(error)))
         return 1
     _write_message(offer_reply)
-    if (
-        offer_reply.refused
-        or not (line := sys.stdin.buffer.readline(MAX_LINE_BYTES))
-        or not (request := _decode_message(line, InstallFilesRequest)).really
-    ):
-        return 0
+    try:
+        if (
+            offer_reply.refused
+            or not (line := sys.stdin.buffer.readline(MAX_LINE_BYTES))
+            or not (request := _decode_message(line, InstallFilesRequest)).really
+        ):
+            return 0
+    except (RejectedFilesError, OSError) as error:
+        _write_message(InstallFilesReply(error=_format_error(error)))
+        return 1
     result = _install_files(config_dir, offered, before)
     if request.reread and not result.error:
         result = msgspec.structs.replace(result, error=asyncio.run(reload_authkeys()))

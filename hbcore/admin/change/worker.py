@@ -151,7 +151,7 @@ def apply_change(config_dir: Path, params: ApplyParams) -> int:
     try:
         draft = _build_draft(config_dir, store, params.words)
         if config_versions.compute_shared_digest(draft.before) != params.base:
-            raise ControlError("review-changed", name=SHARED_FILES[0])
+            raise ControlError("review-changed", name=config_dir)  # the digest does not identify the file
         if draft.has_errors:
             raise ControlError("review-refused")
         number = draft.write(

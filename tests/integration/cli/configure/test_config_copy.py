@@ -235,3 +235,12 @@ def test_receive_accepts_only_configuration_files(pair: ConfigPair, name: str) -
     result = subprocess.run(argv, env=env, input=line, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert result.returncode == 1 and "is not a configuration file that can be copied" in result.stdout
     assert pair.listing() == ["authkeys", "ha.cf", "haresources"]
+
+
+def test_receive_reports_a_malformed_confirmation(pair: ConfigPair) -> None:
+    env = {**pair.env, "HBCORE_CONFIG": str(pair.there), "HBCORE_NODE": "node1"}
+    argv = [sys.executable, "-m", "hbcore.cli.hbctl", "receive"]
+    lines = '{"files": []}\nnonsense\n'
+    result = subprocess.run(argv, env=env, input=lines, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    _, reply = map(json.loads, result.stdout.splitlines())
+    assert result.returncode == 1 and reply["error"]
