@@ -129,14 +129,16 @@ class RespawnSupervisor:
             user, groups = await self._wait_for_user(program.user, base_args)
             if self._stopping:
                 return
-            output = OutputCapture()
+            output: OutputCapture | None = None
             started_s = loop.time()
             try:
+                output = OutputCapture()
                 process = self._spawn(program, user, groups, output.fd)
             except (OSError, subprocess.SubprocessError) as error:
                 reason = errno.errorcode.get(error.errno or 0, "EIO") if isinstance(error, OSError) else "ENOENT"
                 self._log("respawn-not-run", {**base_args, "error": reason}, "error")
-                output.close()
+                if output is not None:
+                    output.close()
                 return
             orphans.register(self._pid_dir, process.pid)
             self._log("respawn-started", {**base_args, "pid": str(process.pid)}, "info")

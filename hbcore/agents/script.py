@@ -132,10 +132,12 @@ class ScriptRun:
             out = OutputCapture(output_path if self._operation == "start" else None)
         except OSError as error:  # out of file descriptors
             return self._build_spawn_failure(error, started_s)
-        err = OutputCapture() if self._operation in STDOUT_OPERATIONS else out  # stderr must not be parsed
+        err = out
         hung: HungOperation | None = None
         try:
             try:
+                if self._operation in STDOUT_OPERATIONS:
+                    err = OutputCapture()  # stderr must not be parsed
                 self._process = process = self._spawn(out.fd, err.fd)
             except OSError as error:
                 return self._build_spawn_failure(error, started_s)

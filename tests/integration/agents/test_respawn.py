@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import json
 import os
 import pwd
@@ -14,6 +15,7 @@ import time
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -187,3 +189,10 @@ async def test_death_by_signal_is_logged_with_the_signal_name(tmp_path: Path) ->
     assert harness.told[1][1]["how"] == "SIGSEGV"
     await harness.children.stop()
     await asyncio.wait_for(harness.task, 60)
+
+
+async def test_lack_of_descriptors_is_logged(tmp_path: Path) -> None:
+    with patch("hbcore.agents.respawn.OutputCapture", side_effect=OSError(errno.EMFILE, "")):
+        harness = SupervisorHarness(tmp_path, "true")
+        await asyncio.wait_for(harness.task, 60)
+    assert harness.codes() == ["respawn-not-run"]

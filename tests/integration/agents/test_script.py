@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
 import signal
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -262,3 +264,11 @@ async def test_runs_leak_no_descriptors_or_zombies(scripts: ScriptSandbox) -> No
 
 def reap_any_child() -> None:
     os.waitpid(-1, os.WNOHANG)
+
+
+async def test_status_without_a_descriptor_for_stderr_is_unknown(scripts: ScriptSandbox) -> None:
+    before = len(os.listdir("/proc/self/fd"))
+    with patch("hbcore.agents.script.OutputCapture", side_effect=[output.OutputCapture(), OSError(errno.EMFILE, "")]):
+        result = await scripts.run("echo running")
+    assert (result.outcome, result.reason) == (OperationOutcome.UNKNOWN, "EMFILE")
+    assert len(os.listdir("/proc/self/fd")) == before
