@@ -334,9 +334,11 @@ class PulseLoop:
     def _hand_over(self, restart: HotRestart) -> None:
         """Send the state to the successor and exit, now that the daemon has exited. Resume if that fails.
 
-        The links are closed first, because the successor needs their ports.
+        The links are closed first, because the successor needs their ports. So is the watchdog, which only one process
+        can open: the successor would retry only after the watchdog's timeout.
         """
         self._links.close()
+        self._watchdog.close_armed()
         placements, installed, removed = self._gates.export_state()
         state = self._core.export_state()
         handover = protocol.HandoverState(
