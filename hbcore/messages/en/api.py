@@ -14,7 +14,8 @@ MESSAGES: dict[str, str] = {
     "control-no-socket": "Cannot create the control socket {path}: {error}.",
     "control-dropped": "A control client (pid {pid}, uid {uid}) stopped reading and was disconnected.",
     "control-internal": "Internal error while handling {method}. See the daemon's log.",
-    "files-late": "The configuration request timed out after {seconds} s. Nothing was changed; try again.",
+    "files-late": "The configuration request timed out after {seconds} s. Check `hbctl config history` before you try "
+    "again.",
     # Requests that the server refuses
     "not-permitted": "Permission denied. Use sudo, or join the group {group}.",
     "role-too-low": "{method} requires the role {least}; your role is {role}.",

@@ -79,7 +79,8 @@ MESSAGES: dict[str, str] = {
     "lvs-name": "cannot resolve {name}; it receives no connections until a retry succeeds",
     "lvs-no-kernel": "IPVS is not available in the kernel: run `modprobe ip_vs` (for a container, on its host)",
     "lvs-no-right": "cannot read the IPVS table: {error}",
-    "lvs-no-copies": "connections are not synchronized to the standby director and will break on failover: {error}",
+    "lvs-no-copies": "cannot set up IPVS connection synchronization or expiry; connections may break on failover: "
+    "{error}",
     "lvs-no-scheduler": "{service}: scheduler {scheduler} is not available in the kernel: run `modprobe "
     "ip_vs_{scheduler}`, or use rr, wrr, lc or wlc",
     "lvs-refused": "{service}: the kernel rejected {server}: {error}",
