@@ -2,7 +2,8 @@
 
 hbcored runs as two processes on each node. `pulse` exchanges heartbeats and renews leases, and `daemon` manages
 resources and serves the API. Both are I/O loops around the pure logic in `engine`, and they communicate through `ipc`.
-docs/internals/architecture.md describes all packages and their layers.
+docs/internals/architecture.md describes all packages and their layers, and docs/glossary.md defines the project's
+own terms, such as pulse, guard, gate and lease.
 
 This module holds the version and the utilities for starting a process. Every process imports it, so it must stay small.
 """

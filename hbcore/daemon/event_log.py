@@ -21,7 +21,7 @@ from msgspec.structs import replace
 
 from hbcore.api.schema import ActorInfo, ClusterEvent
 from hbcore.host.process import async_writer
-from hbcore.messages import format_message
+from hbcore.messages import CATALOG, format_message
 from hbcore.messages.coded_text import coded, remove_subject
 from hbcore.model import events as engine_events
 from hbcore.model.effects import LogEvent
@@ -111,7 +111,7 @@ class EventLog:
 
     def _format_text(self, entry: LogEvent) -> str:
         args = {"node": self._node, **dict(entry.args)}
-        if "why" in args:
+        if f"cause-{args.get('why')}" in CATALOG:  # a code from the engine; other callers pass finished text
             args["why"] = coded(f"cause-{args['why']}")
         return coded(entry.code, **args)
 

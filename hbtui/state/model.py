@@ -147,7 +147,7 @@ class AppModel(Struct):
         return formatting.build_short_names([n.name for n in status.nodes]).get(node, node) if status else node
 
     def history_peers(self) -> list[str]:
-        """Return up to two other nodes to query for history, based on the live status."""
+        """Return the first two other nodes, online or not, to query for history."""
         status = self.store.sources[self.source.target].status
         return [node.name for node in status.nodes if node.name != status.node][:2] if status is not None else []
 

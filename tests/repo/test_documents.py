@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import re
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -105,6 +106,7 @@ def test_cited_source_files_exist() -> None:
     assert [(path, name) for path, name in cited if not any(source.endswith(f"/{name}") for source in sources)] == []
 
 
+@cache
 def _resolves(dotted: str) -> bool:
     """Return whether `dotted` names a package, a module, or a name that the module defines or imports."""
     path, parts = ROOT, dotted.split(".")
@@ -113,7 +115,10 @@ def _resolves(dotted: str) -> bool:
     if not parts:
         return True
     module = path / f"{parts.pop(0)}.py" if (path / f"{parts[0]}.py").exists() else path / "__init__.py"
-    return not parts or parts[0] in _defined_names(module) or f" import {parts[0]}\n" in module.read_text()
+    if not parts or parts[0] in _defined_names(module):
+        return True
+    imports = (node for node in ast.parse(module.read_text()).body if isinstance(node, ast.ImportFrom))
+    return any(alias.name == parts[0] for node in imports for alias in node.names)
 
 
 def test_cited_modules_exist() -> None:

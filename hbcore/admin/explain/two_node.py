@@ -26,7 +26,7 @@ def _describe_split_brain_gap(cluster: ClusterDescription) -> list[MessageSpec]:
 
 
 def _describe_unfenced_gap(cluster: ClusterDescription, code: str, ping_nodes: str = "") -> list[MessageSpec]:
-    """Return a protection gap that affects every group that is not protected by fencing."""
+    """Return the warning for the protection gap `code`, or [] if fencing protects every group."""
     groups = cluster.format_groups(*VIP_KINDS, *UNFENCED_KINDS, "bare")
     if groups and cluster.format_groups("fenced"):
         return [describe_gap(code, groups, control=ping_nodes)]

@@ -235,7 +235,7 @@ def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Co
         "ways": ", ".join(link.name for link in view.status.links if link.peer == victim and link.state != "up") or "-",
         "keeps": _find_latest_owner(worst.group, [view for view in views if view.node in worst.nodes]),
     }
-    votes_suffix = "-votes" if survivor_partition.votes else ""  # with voting, the minority has stopped its groups
+    votes_suffix = "-votes" if survivor_partition.votes else ""  # with voting, a minority can start nothing
 
     def make_option(title: str, consequence: str, command: str = "", action: Action | None = None) -> RecoveryOption:
         return RecoveryOption(

@@ -180,7 +180,7 @@ class ApiClient:
         return await self._call("survey", InventoryParams(own=local_only), list[NodeInventory], CONFIG_TIMEOUT_S)
 
     async def draft_change(self, argv: Sequence[str]) -> DraftResult:
-        """Preview a configuration change. `argv` is as in `DraftParams.words`."""
+        """Preview a configuration change. `argv` is what follows `hbctl group`, or "lvs" and its arguments."""
         return await self._call("draft", DraftParams(words=list(argv)), DraftResult, CONFIG_TIMEOUT_S)
 
     async def apply_change(self, argv: Sequence[str], base: str, reason: str = "") -> ApplyResult:

@@ -2,7 +2,7 @@
 
 Each failback within the last ten minutes doubles the time for which the preferred node must be stable before the next
 one. If the group leaves that node again after three of them, it stays where it is and failback becomes manual. Moves
-that an operator caused do not count.
+that an operator caused do not count. `hbcore.engine.policy.placement` computes the wait from this history.
 """
 
 from __future__ import annotations

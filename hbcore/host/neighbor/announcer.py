@@ -3,10 +3,10 @@
 An address is announced immediately, after 50 ms, 200 ms, 1 s, 2 s and 5 s, and then once a minute. With more than a
 hundred addresses, the interval grows to keep the average at no more than a hundred per minute.
 
-An address is announced only while this host has it and its gate is open. This is checked again whenever the last result
-may be stale, because frames from a packet socket bypass the guard, and a process that resumes after a long stall must
-not finish its schedule. Addresses that are due together are checked together, and their frames are rate-limited for the
-switches.
+An address is announced only while this host has it and the nftables guard lets its traffic through (its gate is open).
+This is checked again whenever the last result may be stale, because frames from a packet socket bypass the guard, and a
+process that resumes after a long stall must not finish its schedule. Addresses that are due together are checked
+together, and their frames are rate-limited for the switches.
 """
 
 from __future__ import annotations

@@ -43,7 +43,8 @@ MESSAGES: dict[str, str] = {
     "tui-band-seen": "acknowledged by {by}",
     # Which side should keep running
     "split-keep-majority": "Keep {node} running: that side has quorum.",
-    "split-keep-nobody": "No partition has quorum, so no service is running. Repair the network first.",
+    "split-keep-nobody": "No partition has quorum, so nothing can start. Exclusive groups may still be running. "
+    "Repair the network.",
     "split-keep-control": "Keep {node} running: it reaches its ping node or gateway, and its peer does not.",
     "split-keep-first": "Compare the data before you choose. {node} has been running {group} longer.",
     "split-keep-light": "No data is at risk: {group} is non-exclusive. Repair the network.",
@@ -70,8 +71,8 @@ MESSAGES: dict[str, str] = {
     "split-wait": "Do nothing for now",
     "split-wait-twice": "Both nodes keep running {groups}. The longer this lasts, the harder the data is to merge.",
     "split-wait-follows": "All services stay where they are. If a node fails now, failover may not happen.",
-    "split-wait-votes": "The side with quorum runs the services; {goes} runs none until it rejoins.",
-    "split-wait-nobody": "No service runs until quorum is restored.",
+    "split-wait-votes": "{goes} starts nothing until it rejoins. Exclusive groups may still be running there.",
+    "split-wait-nobody": "Nothing starts until quorum is restored. Exclusive groups may still be running.",
     "split-wait-small": "All services stay where they are.",
     "split-firewall": "Allow heartbeats through the firewall on {one}",
     "split-firewall-follows": "Prints the firewall rules that {one} needs, without changing anything. If they are "

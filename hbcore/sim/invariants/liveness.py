@@ -60,6 +60,6 @@ def _has_broken_status(machine: SimMachine, group: str) -> bool:
 
 
 def _can_release(peer: SimMachine, group: str) -> bool:
-    """True if the peer's daemon is running, and no stop keeps it from handing over or letting its lease end."""
+    """True if the peer's daemon is responsive and the group is neither stopping nor blocked there."""
     engine = peer.engine
     return engine is not None and not peer.daemon_hung and engine.state.groups[group].phase not in STOPPING_PHASES

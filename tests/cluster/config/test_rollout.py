@@ -133,7 +133,9 @@ def test_one_of_two_concurrent_changes_is_rejected_naming_the_other_author(c: Cl
         first, second = pool.map(lambda n, ip: c.hbctl(n, "group", "add", ip), ("node1", "node2"), (SECOND, THIRD))
     assert sorted((first.code, second.code)) == [0, 1], (first, second)
     added, rejected = (SECOND, second) if first.code == 0 else (THIRD, first)
-    assert "Nothing was written" in rejected.err and "by root" in rejected.err, rejected
+    assert "Nothing was written" in rejected.err, rejected
+    # The wording depends on whether the conflict is detected during validation or while writing.
+    assert "root has just changed" in rejected.err or "was changed by root" in rejected.err, rejected
     (text,) = _haresources(c)
     assert text.count("node") == 2 and added in text
     until(lambda: _owner(c, "node1", added) == _owner(c, "node2", added) != "")

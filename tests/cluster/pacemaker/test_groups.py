@@ -81,7 +81,7 @@ def test_dry_run_and_invalid_arguments_change_nothing(c: Cluster) -> None:
         ((IP, "httpdd"), "Did you mean httpd?"),
         ((IP, "ocf:heartbeat:Dumy"), "did you mean ocf:heartbeat:Dummy?"),
         ((IP, f"{DUMMY}::stat=/run/x"), "did you mean state?"),
-        ((IP, "--starts-after", "websit3"), "nearest: website"),
+        ((IP, "--starts-after", "websit3"), "closest match: website"),
         ((IP, "--no-exclusive"), "--no-exclusive"),
     ):
         result = c.hbctl("node1", "group", "add", *args, "--yes")

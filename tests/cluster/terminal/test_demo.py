@@ -31,7 +31,7 @@ def test_demo_shows_failover_and_leaves_no_process_after_quit_or_kill(ending: st
             terminal.type("P")
             mark = len(terminal.out)
             terminal.until(b"Power on node1", after=mark)
-            terminal.until(b"about to take it over", after=mark)
+            terminal.until(b"is preparing to take over", after=mark)
             terminal.until(b"replies from", after=terminal.out.rindex(b"Power on node1"))
             terminal.type("P")
             terminal.until(b"Power off node1", after=mark)

@@ -155,7 +155,7 @@ def test_agents_are_listed_and_described_without_a_daemon(tmp_path: Path) -> Non
     agent = json.loads(run_without_daemon("agents", "show", "mine", "--json").stdout)
     assert (agent["path"], agent["problem"]) == (str(config_dir / "resource.d/mine"), None)
     missing = run_without_daemon("agents", "show", "other")
-    assert missing.returncode == 1 and "no other on this node" in missing.stderr
+    assert missing.returncode == 1 and "other is not installed on this node" in missing.stderr
     assert run_without_daemon("agents", "--socket", str(tmp_path / "sock")).returncode == 3, (
         "an explicit socket has no fallback"
     )

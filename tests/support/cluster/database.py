@@ -156,4 +156,4 @@ class DatabaseCluster(Cluster):
 
     def fence_count(self) -> int:
         """Return how often a fence device has confirmed that a node is off."""
-        return self.read_logs("ha-log").count(" fenced: ")
+        return self.read_logs("ha-log").count(": fenced: ")

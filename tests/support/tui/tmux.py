@@ -142,7 +142,7 @@ class Tmux:
         for row in [*range(rows)] * 2:
             self.press_until((pane, "g", *["Down"] * row, key), lambda screen: DIALOG_CORNER in screen)
             if f"━ {title} " in self.screen():
-                self.until(lambda screen: any(word in screen for word in ("command  ", "could not")))
+                self.until(lambda screen: any(word in screen for word in ("command  ", "Request failed")))
                 return self.screen()
             self.close_dialog()
         raise AssertionError(f"no row offers {title}:\n{self.screen()}")

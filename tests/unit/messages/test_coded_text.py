@@ -149,3 +149,11 @@ def test_argument_is_inserted_literally(value: str) -> None:
 def test_count_selects_the_plural_form(count: object, text: str) -> None:
     sent = make_message("tui-nodes", count=count)
     assert (sent.text, receive(sent).text) == (text, f"{count} 个节点")
+
+
+def test_logged_reason_may_be_a_finished_message() -> None:
+    log = EventLog("node1", None, lambda event: None)
+    why = coded("alert-silent", seconds="5")
+    log.write(LogEvent("alert-failed", (("target", "mail"), ("why", why))))
+    (event,) = log.query(None, 1)
+    assert event.text == format_message("alert-failed", target="mail", why=why)

@@ -227,7 +227,7 @@ def test_partitions_are_listed_majority_first_and_fencing_targets_the_minority()
 def test_no_recovery_action_is_offered_without_a_majority() -> None:
     client = FakeClient()
     client.hear(*(make_status(node, {other: LOST for other in "abc" if other != node}, votes=1) for node in "abc"))
-    assert "no service is running" in recommend_survivor(client.all, client.found)[1]
+    assert "may still be running" in recommend_survivor(client.all, client.found)[1]
     assert [option.action for option in list_recovery_options(client.all, client.found)] == [None, None]
 
 
