@@ -38,7 +38,7 @@ def test_parsers_never_raise_on_arbitrary_bytes(length: bytes, rest: bytes) -> N
 
 def test_timed_element_requires_a_positive_timeout() -> None:
     for ms in (0, -1):
-        with pytest.raises(ValueError, match="for ever"):
+        with pytest.raises(ValueError, match="never expire"):
             nftables.add_timed_elements(nftables.INET, TABLE, "open4", [([b"\0\0\0\1"], 5), ([bytes(4)], ms)])
 
 
