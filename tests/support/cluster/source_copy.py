@@ -9,6 +9,7 @@ from pathlib import Path
 import cryptography
 import dbus_fast
 import msgspec
+import pyroute2
 import yaml
 
 from tests.support.paths import ROOT
@@ -18,7 +19,7 @@ def copy_source(directory: Path) -> Path:
     """Copy hbcore and its dependencies to `directory`, which that user and the lab's nodes must be able to read."""
     directory.mkdir()
     shutil.copytree(ROOT / "hbcore", directory / "hbcore")  # including bytecode, which the other user cannot write
-    for package in (msgspec, yaml, dbus_fast, cryptography):
+    for package in (msgspec, yaml, dbus_fast, cryptography, pyroute2):
         source = Path(str(package.__file__)).parent
         shutil.copytree(source, directory / source.name)
     backend = importlib.util.find_spec("_cffi_backend")  # needed by cryptography
