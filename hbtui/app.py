@@ -40,11 +40,11 @@ from hbtui.wizard import templates
 from hbtui.wizard.form import GroupFormData
 from screens.alarms import AlarmsPage
 from screens.base import BasePage, DetailPage
-from screens.clusters import ClustersPage
+from screens.clusters import ClustersPage, ClustersPageHost
 from screens.command_log import CommandLogPage
 from screens.dashboard import Dashboard
 from screens.dialogs.host_key import HostKeyDialog
-from screens.dialogs.palette import PaletteProvider
+from screens.dialogs.palette import PaletteHost, PaletteProvider
 from screens.dialogs.picker import PickerDialog
 from screens.dialogs.plan import PlanDialog
 from screens.dialogs.review_change import ReviewDialog
@@ -53,8 +53,8 @@ from screens.links import LinksPage
 from screens.output import OutputPage
 from screens.overrides import OverridesPage
 from screens.real_servers import RealServersPage
-from screens.settings import SettingsPage
-from screens.welcome import WelcomePage
+from screens.settings import SettingsPage, SettingsPageHost
+from screens.welcome import WelcomePage, WelcomePageHost
 from screens.what_if import WhatIfPage
 
 FRAME_INTERVAL_S = 0.1  # coalesces a burst of updates into one repaint
@@ -719,6 +719,11 @@ class HbApp(TypeaheadApp):
 
         self.call_later(lambda: self.push_screen(HostKeyDialog(host_key), on_dismiss))
         return await decision
+
+
+def _check_host_protocols(app: HbApp) -> tuple[ClustersPageHost, PaletteHost, SettingsPageHost, WelcomePageHost]:
+    """Make mypy verify that `HbApp` implements the protocols to which the screens cast it. Never called."""
+    return app, app, app, app
 
 
 def run(

@@ -5,8 +5,9 @@ A change is saved and takes effect immediately. A key that is already bound to a
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, Protocol, cast
+from typing import Protocol, cast
 
 from textual import events
 from textual.app import ComposeResult
@@ -33,10 +34,13 @@ KEY_IDS_MIN_WIDTH = 100  # the width in cells from which the key IDs used in the
 class SettingsPageHost(Protocol):
     """The part of the app that `SettingsPage` uses."""
 
-    available_themes: dict[str, Any]
-    theme: str
+    @property
+    def available_themes(self) -> Mapping[str, object]: ...
 
-    def like(self, liked: TuiSettings) -> None: ...
+    @property
+    def theme(self) -> str: ...
+
+    def apply_settings(self, user_settings: TuiSettings) -> None: ...
 
 
 class KeyCaptureDialog(ModalScreen[str]):
@@ -133,7 +137,7 @@ class SettingsPage(TablePage):
             settings.save(self.path, prefix, values)
         except OSError as error:
             self.notify(format_message("tui-settings-unsaved", why=error), severity="warning", markup=False)
-        cast(SettingsPageHost, self.app).like(settings.load(self.path))
+        cast(SettingsPageHost, self.app).apply_settings(settings.load(self.path))
         self.paint()
 
     def clipboard_text(self) -> str:
