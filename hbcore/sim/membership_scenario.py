@@ -106,6 +106,12 @@ class MembershipRollout:
                 self.world.schedule(delay_ns, partial(self._reload, machine, self.config))
         self.world.schedule(RETRY_INTERVAL_NS, self.advance)
 
+    def is_in_two_node_mode(self, machine: SimMachine) -> bool:
+        """True if the machine runs in two-node mode, or is in the middle of a restart into it."""
+        if machine.restart_pending:
+            return not self.config.uses_majority
+        return machine.pulse is not None and not machine.config.uses_majority
+
     def _shut_down_removed(self, machine: SimMachine, config: ClusterConfig) -> None:
         """Keep requesting the shutdown of a removed node while `config` is the current list.
 
@@ -175,10 +181,7 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
 
 def _inject_fault(rollout: MembershipRollout, rng: RandomStream) -> None:
     """Inject a random fault, except in two-node mode, which has protection gaps and is covered by `hbcore.sim.run`."""
-    in_two_node_mode = [
-        machine for machine in rollout.world.machines if machine.pulse is not None and not machine.config.uses_majority
-    ]
-    if len(in_two_node_mode) < 2:
+    if sum(rollout.is_in_two_node_mode(machine) for machine in rollout.world.machines) < 2:
         inject_random_fault(rollout.world, rng)
 
 
