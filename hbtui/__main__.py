@@ -47,7 +47,7 @@ def build_parser() -> argparse.ArgumentParser:
         choices=range(2, MAX_DEMO_NODES + 1),
         default=2,
         metavar="N",
-        help=format_message("hbtui-help-nodes", most=MAX_DEMO_NODES),
+        help=format_message("hbtui-help-nodes", max=MAX_DEMO_NODES),
     )
     output_group = parser.add_mutually_exclusive_group()
     output_group.add_argument("--once", action="store_true", help=format_message("hbtui-help-once"))
@@ -96,7 +96,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     glyphs = select_glyphs("ascii" if args.ascii else "auto", sys.stdout.encoding)
     term = os.environ.get("TERM", "")
     if term in ("", "dumb", "unknown"):
-        print(format_message("tui-dumb", term=term or '""'), file=sys.stderr)
+        print(format_message("tui-dumb-terminal", term=term or '""'), file=sys.stderr)
         return 2
     if _is_in_background():
         print(format_message("tui-background"), file=sys.stderr)

@@ -164,7 +164,7 @@ class HbApp(TypeaheadApp):
         self.theme = theme_name if available else theme.select_theme(self.no_color)
         errors = [
             *user_settings.errors,
-            *([] if available else [format_message("tui-settings-no-colours", name=theme_name)]),
+            *([] if available else [format_message("tui-settings-unknown-theme", name=theme_name)]),
         ]
         for error in errors:
             self.notify(error, severity="warning", markup=False)
@@ -215,7 +215,8 @@ class HbApp(TypeaheadApp):
     def check_split_brain(self) -> None:
         """Compare the nodes' statuses, update the split-brain banner on every screen, and schedule the next check.
 
-        The check runs more often while a contradiction awaits confirmation.
+        The check runs more often while the nodes disagree but the disagreement is not yet confirmed, since it may be
+        transient.
         """
         node_views = self.model.node_views
         if node_views.update_contradictions(self.model.store, self.model.clock()) and node_views.contradictions:
@@ -260,9 +261,9 @@ class HbApp(TypeaheadApp):
             case "group.move":
                 return group is not None and bool(self._move_destinations())
             case "group.start":
-                return group is not None and (group.wanted == "stopped" or group.state != "started")
+                return group is not None and (group.target_state == "stopped" or group.state != "started")
             case "group.stop":
-                return group is not None and group.wanted == "started"
+                return group is not None and group.target_state == "started"
             case "group.cleanup":
                 return group is not None and any(resource.failcount for resource in group.resources)
             case "group.failback":
@@ -290,13 +291,13 @@ class HbApp(TypeaheadApp):
     # -- Cluster commands, each of which only opens a plan -------------------------------------------------------------
 
     def open_plan(self, action: Action) -> None:
-        """Open the plan dialog for a command, or show a notification that explains why it is not possible now."""
+        """Open the dialog that previews and confirms a cluster command, or notify the user why it cannot run now."""
         blocker = self.model.read_only_reason()
         if blocker is not None:
             self.notify(format_message(blocker), severity="warning", markup=False)
             return
         if action.confirm_off and self.model.is_responding(action.node or ""):
-            text = format_message("tui-still-speaks", node=self.model.short_name(action.node or ""))
+            text = format_message("tui-node-still-up", node=self.model.short_name(action.node or ""))
             self.notify(text, severity="warning", markup=False)
             return
         self.push_screen(PlanDialog(self.model, action))
@@ -309,7 +310,7 @@ class HbApp(TypeaheadApp):
         if verb == "standby" and node.state == "standby":
             verb = "online"
         # A node that is still heard cannot be confirmed off; a fence device must power it off.
-        unreachable = node.heard not in ("two-way", "one-way", "self")
+        unreachable = node.contact not in ("two-way", "one-way", "self")
         self.open_plan(Action(verb=verb, node=node.name, confirm_off=verb == "fence" and unreachable))
 
     def _open_group_plan(self, verb: str) -> None:
@@ -371,7 +372,7 @@ class HbApp(TypeaheadApp):
         self.push_screen(picker, on_pick)
 
     def action_undo(self) -> None:
-        """Open the plan for the next undo step of the most recent command that can be undone."""
+        """Offer to undo the most recent undoable command, by opening the confirmation dialog for its next undo step."""
         entry = self.model.log.last_undoable
         if entry is None:
             self.notify(format_message("tui-undo-nothing"), markup=False)
@@ -380,7 +381,7 @@ class HbApp(TypeaheadApp):
         dialog: PlanDialog | ReviewDialog = (
             PlanDialog(self.model, step, is_undo=True)
             if isinstance(step, Action)
-            else ReviewDialog(self.model, format_message("tui-undo-files"), step)
+            else ReviewDialog(self.model, format_message("tui-undo-config"), step)
         )
 
         def on_dismiss(sent: bool | None) -> None:
@@ -402,7 +403,7 @@ class HbApp(TypeaheadApp):
             for candidate in available
         ]
         if self.form_data is not None:
-            rows.append(Row("left", (cell(format_message("tui-form-go-on")), cell(self.form_data.title, "muted"))))
+            rows.append(Row("left", (cell(format_message("tui-form-resume")), cell(self.form_data.title, "muted"))))
         hint = (
             (" Enter", "key"),
             (f" {_('select')}", "muted"),
@@ -424,7 +425,10 @@ class HbApp(TypeaheadApp):
         )
 
     def open_form(self) -> None:
-        """Open the group form on `form_data`, which is kept until the change is applied so that editing can resume."""
+        """Open the form for adding or editing a group, filled in from `form_data`.
+
+        `form_data` is kept until the change is applied, so that the user can leave the form and resume later.
+        """
         assert self.form_data is not None
 
         def on_dismiss(applied: bool | None) -> None:
@@ -474,23 +478,28 @@ class HbApp(TypeaheadApp):
     # -- History -------------------------------------------------------------------------------------------------------
 
     def action_history(self, direction: int, problems_only: bool = False) -> None:
-        """Step to the previous (`direction` -1) or next (1) event, or only to a warning or error."""
+        """Show the cluster as it was at the previous (`direction` -1) or next (1) recorded event.
+
+        With `problems_only`, events other than warnings and errors are skipped.
+        """
 
         def step(at: float) -> Awaitable[HistoryPoint | None]:
             return self._history.step(at, direction, problems_only=problems_only)
 
         if direction < 0 or self.model.history_point is not None:
-            self.run_worker(self.navigate_history(step, direction), group="past", exit_on_error=False)
+            self.run_worker(self.navigate_history(step, direction), group="history", exit_on_error=False)
 
     def action_history_problem(self, direction: int) -> None:
         self.action_history(direction, True)
 
     def show_history(self, at: float) -> None:
         """Show the cluster as it was at Unix time `at`."""
-        self.run_worker(self.navigate_history(lambda __: self._history.seek(at), -1), group="past", exit_on_error=False)
+        self.run_worker(
+            self.navigate_history(lambda __: self._history.seek(at), -1), group="history", exit_on_error=False
+        )
 
     async def navigate_history(self, seek: Callable[[float], Awaitable[HistoryPoint | None]], direction: int) -> None:
-        """Show the history point that `seek` returns for the currently displayed time.
+        """Move the history view to the point that `seek` returns when called with the displayed Unix time.
 
         Calls are serialized, so that rapid key presses each take one step. Stepping forward from the last event returns
         to the live view.
@@ -506,7 +515,7 @@ class HbApp(TypeaheadApp):
                 self.notify(str(error), severity="warning", markup=False)
                 return
             if point is None and direction < 0:
-                self.notify(format_message("tui-past-none"), markup=False)
+                self.notify(format_message("tui-history-empty"), markup=False)
             else:
                 model.history_point = point
                 self.repaint()

@@ -32,7 +32,7 @@ PACEMAKER_LAB_COMMAND = (
     *LAB_COMMAND,
     "--nodes",
     "node1,node2,node3",
-    "--beat-port",
+    "--heartbeat-port",
     str(COROSYNC_PORT),
     "--command",
     shlex.join(python_argv("hbcore.lab.pacemaker")),
@@ -57,24 +57,28 @@ class DemoLabState(msgspec.Struct, frozen=True):
     """The faults currently injected into the lab, from its "lab" event."""
 
     nodes: dict[str, DemoNodeState] = {}
-    beats_cut: list[dict[str, str]] = []
+    heartbeats_cut: list[dict[str, str]] = []
     ping: bool = True
     foreign: bool = False
 
 
 class DemoClientStats(msgspec.Struct, frozen=True):
-    """The lab client's measurements over the last 250 ms. Outages are measured since the last fault."""
+    """The lab client's measurements, from the "client" event that the lab sends every 250 ms.
+
+    The answering node, the rates and the ARP owners cover the last 350 ms. The outages, `two_owners` and `replies`
+    cover the time since the last injected fault. `silent_ms` is the time since the last echo reply.
+    """
 
     node: str | None = None
     page: str | None = None
-    answers_per_s: float = 0.0
+    replies_per_s: float = 0.0
     pages_per_s: float = 0.0
     owners: list[str] = []
     silent_ms: float | None = None
     outage_ms: float | None = None
     page_outage_ms: float | None = None
     two_owners: bool = False
-    answered: int = 0
+    replies: int = 0
 
 
 class LabText(msgspec.Struct, frozen=True):
@@ -150,7 +154,7 @@ class Demo:
         if not self._closing:
             await asyncio.wait({self._tasks[1]}, timeout=1.0)
             reason = f": {self._stderr[-1]}" if self._stderr else ""
-            self._show_notice(format_message("tui-demo-ended", why=reason), "bad")
+            self._show_notice(format_message("tui-demo-ended", reason=reason), "bad")
 
     async def _read_stderr(self) -> None:
         process = self._process
@@ -174,7 +178,7 @@ class Demo:
                 self.client_stats = msgspec.json.decode(raw, type=DemoClientStats)
                 self.longest_outage_ms = max(self.longest_outage_ms, self.client_stats.outage_ms or 0.0)
             case "failed":
-                self._show_notice(format_message("tui-demo-ended", why=f": {message.translate()}"), "bad")
+                self._show_notice(format_message("tui-demo-ended", reason=f": {message.translate()}"), "bad")
 
     async def _boot(self, sockets: list[str]) -> None:
         """Power the nodes on and wait for their control sockets: connecting earlier would report a missing daemon."""
@@ -205,12 +209,12 @@ class Demo:
             async with asyncio.timeout(REPLY_TIMEOUT_S):
                 reply = await future
             if not reply.ok:
-                self._show_notice(format_message("tui-demo-refused", why=reply.error.translate()), "bad")
+                self._show_notice(format_message("tui-demo-refused", reason=reply.error.translate()), "bad")
             elif self.booted:
                 self.notice = None
             return reply.ok
         except (TimeoutError, OSError) as error:
-            self._show_notice(format_message("tui-demo-refused", why=str(error) or _("no response")), "bad")
+            self._show_notice(format_message("tui-demo-refused", reason=str(error) or _("no response")), "bad")
             return False
         finally:
             self._pending.pop(request_id, None)
@@ -235,7 +239,10 @@ class Demo:
 
     @property
     def owner(self) -> str:
-        """The node that responds to the client or, during an outage, the first node that is on and not frozen."""
+        """The node that currently holds the demo's service address, as the lab's client sees it.
+
+        If no node does, this is the first node that is powered on and not frozen, or "".
+        """
         healthy = [name for name, node in self.lab_state.nodes.items() if node.power == "on" and not node.frozen]
         return (
             self.client_stats.node
@@ -250,11 +257,14 @@ class Demo:
         return [name for name, node in self.lab_state.nodes.items() if node.frozen]
 
     def _next_cut(self) -> tuple[str, str] | None:
-        """Return the next one-way cut as (from, to), cycling through first to second node, the reverse, and None."""
+        """Return the direction, as (from, to), in which the one-way fault should drop heartbeats next, or None.
+
+        Repeated use cycles through first node to second, second to first, and no fault.
+        """
         names = list(self.lab_state.nodes)[:2]
         if len(names) < 2:
             return None
-        cut = [(pair.get("from"), pair.get("to")) for pair in self.lab_state.beats_cut]
+        cut = [(pair.get("from"), pair.get("to")) for pair in self.lab_state.heartbeats_cut]
         forward, reverse = (names[0], names[1]), (names[1], names[0])
         return forward if not cut else reverse if cut == [forward] else None
 
@@ -269,8 +279,8 @@ class Demo:
             ping_label = _("Ping on" if short else "Ping node on")
         return {
             "demo.power": format_message(power_code, node=powered_off[0] if powered_off else self.owner),
-            "demo.cut": restore_label if self.lab_state.beats_cut else _("Cut" if short else "Cut heartbeats"),
-            "demo.oneway": (direction_label if short else format_message("tui-demo-cut", way=direction_label))
+            "demo.cut": restore_label if self.lab_state.heartbeats_cut else _("Cut" if short else "Cut heartbeats"),
+            "demo.oneway": (direction_label if short else format_message("tui-demo-cut", direction=direction_label))
             if direction
             else restore_label,
             "demo.freeze": format_message("tui-demo-thaw", node=frozen[0])
@@ -292,13 +302,15 @@ class Demo:
                 )
             case "cut":
                 await (
-                    self.send_command("heal") if self.lab_state.beats_cut else self.send_command("cut", what="beats")
+                    self.send_command("heal")
+                    if self.lab_state.heartbeats_cut
+                    else self.send_command("cut", what="heartbeats")
                 )
             case "oneway":
-                if self.lab_state.beats_cut:
+                if self.lab_state.heartbeats_cut:
                     await self.send_command("heal")
                 if direction is not None:
-                    await self.send_command("cut", what="beats", **{"from": direction[0], "to": direction[1]})
+                    await self.send_command("cut", what="heartbeats", **{"from": direction[0], "to": direction[1]})
             case "freeze":
                 await (
                     self.send_command("thaw", node=frozen[0])
@@ -333,13 +345,13 @@ class Demo:
         elif stats.silent_ms is None:
             runs.append((format_message("tui-demo-no-answer-yet"), "muted"))
         elif stats.silent_ms > OUTAGE_THRESHOLD_MS:
-            runs += [(format_message("tui-demo-silent", ms=f"{stats.silent_ms:.0f}"), "bad")]
+            runs += [(format_message("tui-demo-no-reply", ms=f"{stats.silent_ms:.0f}"), "bad")]
         else:
             replies_label, page_label = _("replies from" if wide else "replies"), _("page from" if wide else "page")
             runs += [
                 (f"{replies_label} ", "muted"),
                 (stats.node or "?", "ok"),
-                (f" {stats.answers_per_s:.0f}/s", "text"),
+                (f" {stats.replies_per_s:.0f}/s", "text"),
             ]
             runs += [(f"  {page_label} ", "muted"), (stats.page or "?", "ok" if stats.page else "bad")]
             runs += [(f" {stats.pages_per_s:.0f}/s", "text")]

@@ -28,7 +28,7 @@ class KeyBinding(Struct, frozen=True):
         mutates: Whether the action changes the cluster.
         footer_order: The position in the footer, or in the demo bar for a demo key; 0 omits it from the footer.
         demo: Whether the binding exists only in the demo.
-        requires: The verb, edit or answer in `BackendCapabilities` without which the binding is hidden; "" for none.
+        requires: The backend capability (see `StatusSource.supports`) without which it is hidden; "" for none.
     """
 
     id: str
@@ -70,8 +70,8 @@ KEYS = (
     KeyBinding("ui.overrides", "r", "Overrides", "overrides",
                "Pinned or stopped groups and standby nodes: who and why"),
     KeyBinding("ui.undo", "u", "Undo", "undo", "Undo this session's last action; plan first", True, 9),
-    KeyBinding("ui.ran", "at", "Log", "command_log", "This session's actions as hbctl commands"),
-    KeyBinding("ui.fleet", "0", "Clusters", "clusters", "List saved clusters; Enter switches to one"),
+    KeyBinding("ui.log", "at", "Log", "command_log", "This session's actions as hbctl commands"),
+    KeyBinding("ui.clusters", "0", "Clusters", "clusters", "List saved clusters; Enter switches to one"),
     KeyBinding("ui.settings", "comma", "Settings", "settings", "Theme, glyphs and keys"),
     KeyBinding("ui.filter", "slash", "Filter", "filter", "Filter: words !word state:failed node:n moved:yes", False, 6),
     KeyBinding("ui.command", "colon,ctrl+p", "Command", "command_palette",
@@ -88,15 +88,15 @@ KEYS = (
     KeyBinding("ui.back", "escape", "Back", "go_back", "Clear the filter, unzoom, or go back"),
     KeyBinding("ui.fold", "o", "Fold", "fold", "Show or hide the resources of the group"),
     KeyBinding("ui.copy", "y", "Copy", "copy", "Copy the selection's hbctl command (OSC 52)"),
-    KeyBinding("past.before", "left_square_bracket", "Previous event", "history(-1)",
-               "History: previous event", requires="past"),
-    KeyBinding("past.after", "right_square_bracket", "Next event", "history(1)",
-               "History: next event", requires="past"),
-    KeyBinding("past.trouble", "left_curly_bracket", "Previous problem", "history_problem(-1)",
-               "History: previous warning or error", requires="past"),
-    KeyBinding("past.next_trouble", "right_curly_bracket", "Next problem", "history_problem(1)",
-               "History: next warning or error", requires="past"),
-    KeyBinding("past.live", "L", "Live", "live", "Leave the history view", requires="past"),
+    KeyBinding("history.previous", "left_square_bracket", "Previous event", "history(-1)",
+               "History: previous event", requires="history"),
+    KeyBinding("history.next", "right_square_bracket", "Next event", "history(1)",
+               "History: next event", requires="history"),
+    KeyBinding("history.previous_problem", "left_curly_bracket", "Previous problem", "history_problem(-1)",
+               "History: previous warning or error", requires="history"),
+    KeyBinding("history.next_problem", "right_curly_bracket", "Next problem", "history_problem(1)",
+               "History: next warning or error", requires="history"),
+    KeyBinding("history.live", "L", "Live", "live", "Leave the history view", requires="history"),
     KeyBinding("ui.alarm", "exclamation_mark", "Alarms", "alarms",
                "Alarms, each node's view, and recovery options"),
     KeyBinding("pane.next", "tab,right", "Next pane", "pane_next(1)", "Next pane"),
@@ -105,7 +105,7 @@ KEYS = (
     KeyBinding("pane.groups", "2", "Groups", "pane(2)", "Pane 2: groups and resources"),
     KeyBinding("pane.detail", "3", "Detail", "pane(3)", "Pane 3: details of the selection"),
     KeyBinding("pane.events", "4", "Events", "pane(4)", "Pane 4: events"),
-    KeyBinding("pane.protection", "5", "Protection", "pane(5)", "Pane 5: protection level, risks, defaults"),
+    KeyBinding("pane.protection", "5", "Protection", "pane(5)", "Pane 5: protection level, gaps, defaults"),
     KeyBinding("demo.power", "P,f2", "Power", "demo_power",
                "Power off the active node; again: on", demo=True, footer_order=1),
     KeyBinding("demo.cut", "C,f3", "Cut heartbeats", "demo_cut",

@@ -2,7 +2,7 @@
 
 The file has one directive per line:
 
-    colours hbtui-light
+    theme hbtui-light
     glyphs ascii
     key node.standby f5 B
     cluster shop root@hb1 root@hb2
@@ -25,7 +25,19 @@ from hbcore.messages import format_message
 from hbtui.keymap import BY_ID
 
 GLYPH_MODES = ("auto", "unicode", "ascii")
-DIRECTIVES = ("colours", "glyphs", "key", "cluster")
+DIRECTIVES = ("theme", "glyphs", "key", "cluster")
+# Former directives and key IDs. They are rejected, and the error names the replacement.
+_RENAMED = {
+    "colours": "theme",
+    "ui.rules": "ui.overrides",
+    "ui.ran": "ui.log",
+    "ui.fleet": "ui.clusters",
+    "past.before": "history.previous",
+    "past.after": "history.next",
+    "past.trouble": "history.previous_problem",
+    "past.next_trouble": "history.next_problem",
+    "past.live": "history.live",
+}
 
 
 class TuiSettings(Struct):
@@ -77,7 +89,7 @@ def _split_line(line: str) -> list[str]:
 def _apply_directive(settings: TuiSettings, tokens: list[str]) -> str:
     """Apply one line to `settings` and return an error message, or "" if the line is valid."""
     match tokens:
-        case ["colours", name]:
+        case ["theme", name]:
             settings.theme = name
         case ["glyphs", name] if name in GLYPH_MODES:
             settings.glyphs = name
@@ -86,19 +98,21 @@ def _apply_directive(settings: TuiSettings, tokens: list[str]) -> str:
         case ["cluster", name, *targets] if targets:
             settings.clusters[name] = targets
         case ["glyphs", *_]:
-            return format_message("tui-settings-one-of", word="glyphs", known=", ".join(GLYPH_MODES))
+            return format_message("tui-settings-one-of", value="glyphs", known=", ".join(GLYPH_MODES))
         case ["key", name, *_] if name not in BY_ID:
-            return format_message("tui-settings-unknown", given=name, nearest=_find_closest_match(name, list(BY_ID)))
+            return format_message("tui-settings-unknown", value=name, closest=_find_closest_match(name, list(BY_ID)))
         case [directive, *_] if directive in DIRECTIVES:
-            return format_message("tui-settings-short", word=directive)
+            return format_message("tui-settings-no-value", value=directive)
         case _:
             return format_message(
-                "tui-settings-unknown", given=tokens[0], nearest=_find_closest_match(tokens[0], DIRECTIVES)
+                "tui-settings-unknown", value=tokens[0], closest=_find_closest_match(tokens[0], DIRECTIVES)
             )
     return ""
 
 
 def _find_closest_match(name: str, candidates: Sequence[str]) -> str:
+    if _RENAMED.get(name) in candidates:
+        return _RENAMED[name]
     return next(iter(difflib.get_close_matches(name, candidates, 1, 0.0)))
 
 

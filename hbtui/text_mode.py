@@ -47,7 +47,7 @@ async def _fetch_status(targets: Sequence[str]) -> tuple[ClusterStatus, list[Clu
                 return await add_split_brain_alarms(client, status, target, TOOL_NAME), events
         except ControlError as error:
             first_error = first_error or error
-            print(format_message("tui-unreachable", target=target or _("local"), why=error), file=sys.stderr)
+            print(format_message("tui-unreachable", target=target or _("local"), reason=error), file=sys.stderr)
     assert first_error is not None, "there is at least one target"
     raise first_error
 

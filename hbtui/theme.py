@@ -66,5 +66,8 @@ def select_theme(no_color: bool, preferred: str = "") -> str:
 
 
 def get_style(tone: str, ansi: bool) -> str:
-    """Return the Textual style of a tone, or "" if the tone is unknown. `ansi` is true for an ANSI theme."""
+    """Return the Textual style for a tone, a semantic name such as "ok" or "warn", or "" if the tone is unknown.
+
+    `ansi` is True if the theme uses the terminal's own colors.
+    """
     return (ANSI_STYLES if ansi else STYLES).get(tone, "")

@@ -22,11 +22,11 @@ from screens.dialogs.plan import PlanDialog
 
 
 class AlarmsPage(InputPage, TextPage):
-    PLACEHOLDER_CODE, MAX_INPUT_LENGTH = "tui-seen-reason", 200
+    PLACEHOLDER_CODE, MAX_INPUT_LENGTH = "tui-ack-comment", 200
     MUTATING_ACTIONS = ("acknowledge",)
     BINDINGS = [
         *(Binding(str(number), f"choose({number})", "Choose", id=f"alarms.choice{number}") for number in range(1, 6)),
-        Binding("a", "acknowledge", "Acknowledge", id="alarms.seen"),
+        Binding("a", "acknowledge", "Acknowledge", id="alarms.acknowledge"),
     ]
 
     def __init__(self, model: AppModel) -> None:
@@ -59,7 +59,7 @@ class AlarmsPage(InputPage, TextPage):
         keys = [(f"1-{option_count}", format_message("tui-key-choose"))] if option_count else []
         can_acknowledge = not self.model.read_only_reason() and self.model.source.supports("acknowledge")
         if can_acknowledge and any(entry.acknowledgment is None for entry in self.model.list_alarms()):
-            keys.append(("a", format_message("tui-key-seen")))
+            keys.append(("a", format_message("tui-key-acknowledge")))
         hints = [*keys, ("Esc", format_message("tui-key-back"))]
         return tuple(run for key, text in hints for run in ((f" {key}", "key"), (f" {text} ", "muted")))
 
@@ -82,7 +82,7 @@ class AlarmsPage(InputPage, TextPage):
         node = option.action.node or ""
         if option.action.confirm_off and self.model.is_responding(node):
             self.notify(
-                format_message("tui-still-speaks", node=self.model.short_name(node)), severity="warning", markup=False
+                format_message("tui-node-still-up", node=self.model.short_name(node)), severity="warning", markup=False
             )
             return
         dialog = PlanDialog(self.model, option.action)
@@ -111,10 +111,10 @@ class AlarmsPage(InputPage, TextPage):
         target = self.model.source.target
         try:
             for alarm in alarms:
-                action = Action(verb="acknowledge", alarm=f"{alarm.code} {alarm.about}", reason=reason)
+                action = Action(verb="acknowledge", alarm=f"{alarm.code} {alarm.subject}", reason=reason)
                 outcome = await self.model.act(target, action)
-                if outcome.plan.refused is not None:
-                    self.notify(outcome.plan.refused.text, severity="warning", markup=False)
+                if outcome.plan.refusal is not None:
+                    self.notify(outcome.plan.refusal.text, severity="warning", markup=False)
                     return
         except ControlError as error:
             self.notify(str(error), severity="warning", markup=False)

@@ -124,7 +124,7 @@ class BasePage(Screen[None]):
         raise NotImplementedError
 
     def go_back(self) -> bool:
-        """Go back one level, by default by closing the page. Return False if there was nothing to leave."""
+        """Go back one level, by default by closing the page. Return False if there is no level to go back to."""
         self.dismiss()
         return True
 

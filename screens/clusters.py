@@ -33,14 +33,14 @@ class ClustersPageHost(Protocol):
 
 
 class ClustersPage(InputPage, TablePage):
-    PLACEHOLDER_CODE, MAX_INPUT_LENGTH = "tui-fleet-add", 300
+    PLACEHOLDER_CODE, MAX_INPUT_LENGTH = "tui-clusters-add", 300
     BINDINGS = [
-        Binding("a", "add", "Add", id="fleet.add"),
-        Binding("delete", "forget", "Remove", id="fleet.forget"),
+        Binding("a", "add", "Add", id="clusters.add"),
+        Binding("delete", "forget", "Remove", id="clusters.remove"),
     ]
 
     def __init__(self, model: AppModel, path: Path) -> None:
-        super().__init__(model, format_message("tui-fleet"), "tui-fleet-none")
+        super().__init__(model, format_message("tui-clusters"), "tui-clusters-empty")
         self.path = path
         self.clusters: dict[str, list[str]] = {}
         self.feeds: dict[str, tuple[AppModel, StatusFeed]] = {}
@@ -81,7 +81,7 @@ class ClustersPage(InputPage, TablePage):
             for name, targets in self.clusters.items()
         ]
         if self.current_targets not in self.clusters.values():
-            name = self.model.status.cluster if self.model.status else format_message("tui-fleet-this")
+            name = self.model.status.cluster if self.model.status else format_message("tui-clusters-current")
             rows.insert(0, clusters.build_row(name, self.model.source, True, view))
         return rows
 

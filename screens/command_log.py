@@ -16,7 +16,7 @@ class CommandLogPage(TablePage):
     COLUMNS = (Column("TIME", 8), Column("COMMAND", 0))
 
     def __init__(self, model: AppModel) -> None:
-        super().__init__(model, format_message("tui-ran"), "tui-ran-none")
+        super().__init__(model, format_message("tui-command-log"), "tui-command-log-empty")
 
     async def fetch(self, client: ApiClient) -> None:
         """Fetch the results of commands whose dialog was closed before they finished.
@@ -25,7 +25,7 @@ class CommandLogPage(TablePage):
         """
         for entry in self.model.log.entries:
             if entry.in_progress and entry.target in self.model.store.sources:
-                entry.result = await self.model.get_client(entry.target).wait_settled(entry.ticket, 0.0)
+                entry.result = await self.model.get_client(entry.target).wait_settled(entry.command_id, 0.0)
 
     def build_rows(self, view: ViewContext) -> list[Row]:
         """Return the rows of the log, newest first."""

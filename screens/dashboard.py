@@ -72,7 +72,7 @@ class Dashboard(Screen[None]):
         }
         self.text_panes = {name: TextPane(pane_title(name), glyphs, id=name) for name in ("detail", "protection")}
         self.filter_input = Input(
-            id="filter", placeholder=_("words  !word  state:failed  node:node2  home:node1  moved:yes")
+            id="filter", placeholder=_("words  !word  state:failed  node:node2  prefer:node1  moved:yes")
         )
         yield self.bars["top"]
         yield self.bars["line"]
@@ -180,9 +180,10 @@ class Dashboard(Screen[None]):
         self.call_after_refresh(self.paint)
 
     def go_back(self) -> bool:
-        """Undo one level of navigation, or return False if there is none.
+        """Handle Esc by undoing one change to the dashboard's view, or return False if there is none.
 
-        The order is: the filter, the events' subject, the zoom, and the choice of bottom pane.
+        Successive calls clear the row filter, show the events of all objects again, leave the zoomed pane, and switch
+        the bottom pane back to the events.
         """
         if self.model.filter_text or self.filter_input.display:
             self.set_filter("")
@@ -241,7 +242,7 @@ class Dashboard(Screen[None]):
         self.paint_footer()
 
     def sync_selection(self) -> None:
-        """Select the row under the cursor now, because its `Highlighted` message may still be queued."""
+        """Update the model's selection from the table cursor, without waiting for the `Highlighted` message."""
         if isinstance(self.focused, LiveTable) and self.focused.cursor_key:
             self.select(self.focused.cursor_key)
 
@@ -332,7 +333,7 @@ class Dashboard(Screen[None]):
     def paint_tables(self) -> None:
         model, status = self.model, self.model.status
         nodes, groups, events = self.tables["nodes"], self.tables["groups"], self.tables["events"]
-        empty = format_message("tui-nothing-kept", filter=model.filter_text) if model.filter_text else ""
+        empty = format_message("tui-no-matches", filter=model.filter_text) if model.filter_text else ""
         if status is not None:
             view = model.build_view(nodes.text_width)
             nodes.show(rows.node_columns(view.width), rows.node_rows(status, view))

@@ -54,7 +54,7 @@ class GroupForm(ModalScreen[bool]):
         Binding("f6", "move(1)", "Later", id="form.later"),
         Binding("f7", "add", "Add", id="form.add"),
         Binding("f8", "remove", "Remove", id="form.remove"),
-        Binding("escape", "leave", "Back", id="form.leave"),
+        Binding("escape", "leave", "Back", id="form.back"),
         Binding("tab,down", "step(1)", show=False, id="form.down"),
         Binding("shift+tab,up", "step(-1)", show=False, id="form.up"),
     ]
@@ -121,7 +121,7 @@ class GroupForm(ModalScreen[bool]):
         return next((row for row in self.rows if row.input.has_focus), None)
 
     async def load_inventories(self) -> None:
-        """Fetch the nodes' inventories, then prefill the web server."""
+        """Fetch the services and disks available on each node, then fill in a default for empty web server fields."""
         with contextlib.suppress(ControlError):
             self.inventories = await self.model.get_client(self.model.source.target).get_inventory()
         self.prefill_web_server()
@@ -158,7 +158,7 @@ class GroupForm(ModalScreen[bool]):
                 *(resource.spec or "?" for resource in self.form_data.resources),
             ]
         )
-        messages = validation.list_messages(self.draft)[:MAX_MESSAGES] if self.draft else []
+        messages = validation.list_messages(self.draft, self.model.display_names)[:MAX_MESSAGES] if self.draft else []
         lines = [
             (("", "text"), (line, "text")),
             *(((self.model.shorten_names(text), tone),) for text, tone in messages),
@@ -172,17 +172,17 @@ class GroupForm(ModalScreen[bool]):
         )
 
     def summarize_findings(self, row: FieldRow) -> tuple[str, str]:
-        """Return the text and tone of a row's validation mark.
+        """Return (text, style name) for the validation mark beside a field, or ("", "") if there is none.
 
-        The mark shows the worst severity found for the row's value, and the nodes that reported it.
+        The mark shows the worst severity found for the field's value, and the nodes that reported it.
         """
-        if self.draft is None or self.draft.refused is not None or not row.value or row.resource is None:
+        if self.draft is None or self.draft.refusal is not None or not row.value or row.resource is None:
             return "", ""
         for severity in ("error", "warning"):
             nodes = [
                 self.model.shorten_names(node)
-                for node, findings in self.draft.found.items()
-                if any(finding.severity == severity and self.find_row(finding.about) is row for finding in findings)
+                for node, findings in self.draft.findings.items()
+                if any(finding.severity == severity and self.find_row(finding.values) is row for finding in findings)
             ]
             if nodes:
                 return (
@@ -192,9 +192,10 @@ class GroupForm(ModalScreen[bool]):
         return self.model.glyphs.ok, "ok"
 
     def find_row(self, values: Sequence[str]) -> FieldRow | None:
-        """Return the last resource row that has one of these values, or None.
+        """Return the form field that a validation finding about these `values` refers to, or None.
 
-        The last is chosen because the first address is also the name of the group.
+        A field matches if its value or its resource's whole haresources text is among them. If several fields match,
+        the last one wins, because the first address also serves as the group's name and may appear in any finding.
         """
         return next(
             (row for row in reversed(self.rows) if row.resource and {row.value, row.resource.spec} & set(values)), None
@@ -318,7 +319,7 @@ class GroupForm(ModalScreen[bool]):
         if options:
             self.open_picker(_(row.field.label), options, on_pick)
         else:
-            self.notify(format_message("tui-form-none", what=_(row.field.label)), markup=False)
+            self.notify(format_message("tui-form-no-suggestions", field=_(row.field.label)), markup=False)
 
     def action_add(self) -> None:
         """Add a resource of a kind that the user picks: an address after the last address, others at the end."""
@@ -344,7 +345,7 @@ class GroupForm(ModalScreen[bool]):
         self.store_values()
         spec = row.resource.spec
         if not spec.startswith(("ocf:", "stonith:")):
-            self.notify(format_message("tui-form-no-more", resource=spec or _(row.field.label)), markup=False)
+            self.notify(format_message("tui-form-no-metadata", resource=spec or _(row.field.label)), markup=False)
             return
         try:
             agent = await self.model.get_client(self.model.source.target).describe_agent(spec.partition("::")[0])

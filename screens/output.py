@@ -19,7 +19,7 @@ class OutputPage(TextPage):
     def __init__(self, model: AppModel, group: str, resources: Sequence[str]) -> None:
         super().__init__(model, f"output {group}/{resources[0]}" if len(resources) == 1 else f"output {group}")
         self.group, self.resources = group, resources
-        self.output_lines: detail.Lines = [((format_message("tui-output-asking"), "muted"),)]
+        self.output_lines: detail.Lines = [((format_message("tui-output-loading"), "muted"),)]
 
     async def fetch(self, client: ApiClient) -> None:
         outputs = [output for resource in self.resources for output in await client.get_output(self.group, resource)]

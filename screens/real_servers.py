@@ -33,7 +33,7 @@ class RealServersPage(InputPage, TablePage):
     ]
 
     def __init__(self, model: AppModel) -> None:
-        super().__init__(model, format_message("tui-lvs-title"), "tui-lvs-asking")
+        super().__init__(model, format_message("tui-lvs-title"), "tui-lvs-loading")
         self.directors: list[LvsDirector] = []
         self.connection_series: dict[str, SampleSeries] = {}
 
@@ -77,19 +77,19 @@ class RealServersPage(InputPage, TablePage):
 
     def open_review(self, verb: str, server: str, service: LvsService, confirm_name: str = "") -> None:
         """Open the review dialog for `hbctl lvs VERB SERVER`."""
-        title = format_message(f"tui-lvs-{verb}", server=server, service=service.place)
-        args = ["lvs", verb, server, "--service", service.name or service.place]
+        title = format_message(f"tui-lvs-{verb}", server=server, service=service.endpoint)
+        args = ["lvs", verb, server, "--service", service.name or service.endpoint]
         self.app.push_screen(ReviewDialog(self.model, title, args, confirm_name))
 
     def action_drain(self) -> None:
         if self.selected_server is not None:
             service, server = self.selected_server
-            self.open_review("restore" if server.weight == 0 else "drain", server.name or server.place, service)
+            self.open_review("restore" if server.weight == 0 else "drain", server.name or server.endpoint, service)
 
     def action_remove(self) -> None:
         if self.selected_server is not None:
             service, server = self.selected_server
-            self.open_review("remove", server.name or server.place, service, server.place)
+            self.open_review("remove", server.name or server.endpoint, service, server.endpoint)
 
     def action_add(self) -> None:
         if self.selected_server is not None:

@@ -57,7 +57,7 @@ class KeyCaptureDialog(ModalScreen[str]):
             yield self.hint
 
     def on_mount(self) -> None:
-        self.hint.show([((format_message("tui-settings-press-more"), "muted"),)])
+        self.hint.show([((format_message("tui-settings-press-cancel"), "muted"),)])
 
     def on_key(self, event: events.Key) -> None:
         event.stop()
@@ -66,7 +66,7 @@ class KeyCaptureDialog(ModalScreen[str]):
 
 
 class SettingsPage(TablePage):
-    BINDINGS = [Binding("delete", "reset", "Reset", id="settings.usual")]
+    BINDINGS = [Binding("delete", "reset", "Reset", id="settings.reset")]
     COLUMNS = (Column("", 14), Column("", 0))
 
     def __init__(self, model: AppModel, path: Path) -> None:
@@ -79,7 +79,7 @@ class SettingsPage(TablePage):
         rows = [
             *paragraph_rows("file", format_message("tui-settings-file", path=self.path), view),
             *(row for error in user_settings.errors for row in paragraph_rows(error, error, view, "warn")),
-            Row("colours", (cell(format_message("tui-settings-colours"), "strong"), cell(theme))),
+            Row("theme", (cell(format_message("tui-settings-theme"), "strong"), cell(theme))),
             Row("glyphs", (cell(format_message("tui-settings-glyphs"), "strong"), cell(user_settings.glyphs))),
             *paragraph_rows("keys", format_message("tui-settings-keys"), view),
         ]
@@ -96,7 +96,7 @@ class SettingsPage(TablePage):
     def on_live_table_opened(self, message: LiveTable.Opened) -> None:
         kind, __, name = message.key.partition(":")
         match kind:
-            case "colours":
+            case "theme":
                 self.open_theme_picker()
             case "glyphs":
                 index = GLYPH_MODES.index(settings.load(self.path).glyphs)
@@ -108,8 +108,8 @@ class SettingsPage(TablePage):
 
     def open_theme_picker(self) -> None:
         rows = [Row(name, (cell(name),)) for name in sorted(cast(SettingsPageHost, self.app).available_themes)]
-        picker = PickerDialog(format_message("tui-settings-colours"), (Column("", 0),), rows, self.model.glyphs, ())
-        self.app.push_screen(picker, lambda theme: self.save_setting(["colours"], [theme]) if theme else None)
+        picker = PickerDialog(format_message("tui-settings-theme"), (Column("", 0),), rows, self.model.glyphs, ())
+        self.app.push_screen(picker, lambda theme: self.save_setting(["theme"], [theme]) if theme else None)
 
     def rebind_key(self, key_id: str, pressed: str) -> None:
         """Bind `pressed` to the action `key_id`, unless another action or table navigation uses it."""
@@ -122,21 +122,21 @@ class SettingsPage(TablePage):
         table_bindings = [binding for binding in LiveTable.BINDINGS if isinstance(binding, Binding)]
         used |= {key: binding.description for binding in table_bindings for key in binding.key.split(",")}
         if pressed in used:
-            text = format_message("tui-settings-taken", key=pressed, label=used[pressed])
+            text = format_message("tui-settings-key-in-use", key=pressed, label=used[pressed])
             self.notify(text, severity="warning", markup=False)
         elif pressed:
             self.save_setting(["key", key_id], [pressed])
 
     def action_reset(self) -> None:
         kind, __, name = self.table.cursor_key.partition(":")
-        if kind in ("colours", "glyphs", "key"):
+        if kind in ("theme", "glyphs", "key"):
             self.save_setting([kind, name] if name else [kind], [])
 
     def save_setting(self, prefix: list[str], values: list[str]) -> None:
         try:
             settings.save(self.path, prefix, values)
         except OSError as error:
-            self.notify(format_message("tui-settings-unsaved", why=error), severity="warning", markup=False)
+            self.notify(format_message("tui-settings-unsaved", reason=error), severity="warning", markup=False)
         cast(SettingsPageHost, self.app).apply_settings(settings.load(self.path))
         self.paint()
 

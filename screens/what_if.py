@@ -25,7 +25,7 @@ class WhatIfPage(TableDetailPage):
     COLUMNS = (Column("FAILED NODE", 0), Column("STATE", 8), Column("RUNS NOW", 40))
 
     def __init__(self, model: AppModel, node: str) -> None:
-        super().__init__(model, format_message("tui-whatif"), "tui-whatif-asking", format_message("tui-whatif-then"))
+        super().__init__(model, format_message("tui-whatif"), "tui-whatif-loading", format_message("tui-whatif-impact"))
         self.initial_node = node
         self.marked: set[str] = set()
         self.plan: ActionPlan | None = None
@@ -86,9 +86,9 @@ class WhatIfPage(TableDetailPage):
             return [((self.error, "warn"),)]
         plan, width = self.plan, view.width
         if plan is None:
-            return [((format_message("tui-whatif-asking"), "muted"),)]
-        if plan.refused is not None:
-            return [((self.model.shorten_names(plan.refused.text), "warn"),)]
+            return [((format_message("tui-whatif-loading"), "muted"),)]
+        if plan.refusal is not None:
+            return [((self.model.shorten_names(plan.refusal.text), "warn"),)]
         lines = [line for effect in plan.effects for line in impact.render_effect(effect, self.model, width)]
         lines = lines or [((format_message("tui-whatif-nothing"), "ok"),)]
         for warning in plan.warnings:

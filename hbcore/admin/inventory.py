@@ -41,7 +41,7 @@ def list_services(config_dir: Path, root: Path = ROOT) -> Iterator[ServiceInfo]:
     The scripts in resource.d come first, followed by systemd units, or by init scripts if systemd is not running.
     """
     for name in filter(_is_valid_in_haresources, iter_executables(config_dir / "resource.d")):
-        yield ServiceInfo(word=name)
+        yield ServiceInfo(name=name)
     has_systemd = (root / "run/systemd/system").is_dir()  # sd_booted(3)
     if has_systemd:
         unit_files = {path.name for unit_dir in UNIT_DIRS for path in list_directory(root / str(unit_dir).lstrip("/"))}
@@ -50,7 +50,7 @@ def list_services(config_dir: Path, root: Path = ROOT) -> Iterator[ServiceInfo]:
         names = list(iter_executables(root / str(INIT_DIR).lstrip("/")))
     for name in sorted(filter(_is_valid_in_haresources, names))[:MAX_DIR_ENTRIES]:
         spec = f"systemd:{name.removesuffix('.service')}" if has_systemd else name
-        yield ServiceInfo(word=spec, at_boot=is_enabled_at_boot(name, root, has_systemd))
+        yield ServiceInfo(name=spec, enabled_at_boot=is_enabled_at_boot(name, root, has_systemd))
 
 
 def _is_valid_in_haresources(name: str) -> bool:
@@ -73,5 +73,5 @@ def list_disks(root: Path = ROOT) -> Iterator[DiskInfo]:
                 fs=device["fstype"],
                 label=device["label"] or "",
                 size=int(device["size"] or 0),
-                mounted=device["mountpoint"] or "",
+                mount_point=device["mountpoint"] or "",
             )

@@ -22,7 +22,7 @@ def load_valid_config(path: Path, command: str) -> tuple[ClusterConfig, Keyring,
         The configuration, its keys, and its warnings and notes.
 
     Raises:
-        ControlError: `no-such-path`, or `COMMAND-wrong` with the location and text of the first error.
+        ControlError: `no-such-path`, or `COMMAND-config-error` with the location and text of the first error.
     """
     if not path.exists():
         raise ControlError("no-such-path", path=path)
@@ -33,6 +33,9 @@ def load_valid_config(path: Path, command: str) -> tuple[ClusterConfig, Keyring,
         file = path.absolute() / error.location.file  # the directory itself, if that is what is missing
         location = f"{file}:{error.location.line}" if error.location.line else file
         raise ControlError(
-            f"{command}-wrong", where=location, what=format_message(error.code, **dict(error.args)), path=path
+            f"{command}-config-error",
+            location=location,
+            error=format_message(error.code, **dict(error.args)),
+            path=path,
         )
     return loaded.config, loaded.keys, loaded.problems

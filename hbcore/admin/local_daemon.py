@@ -32,7 +32,7 @@ def call(request: Callable[[ApiClient], Awaitable[T]], *, tool: str = "hbctl", t
     try:
         return asyncio.run(connect_and_call())
     except TimeoutError:
-        raise ControlError("no-answer", where="hbcored", seconds=timeout_s) from None
+        raise ControlError("no-response", target="hbcored", seconds=timeout_s) from None
 
 
 def get_status(*, tool: str = "hbctl", timeout_s: float = TIMEOUT_S) -> ClusterStatus:

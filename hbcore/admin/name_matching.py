@@ -37,13 +37,13 @@ def resolve_name(kind: str, given: str, known: Sequence[str], *, allow_prefix: b
     if len(matches) == 1:
         return matches[0]
     if matches:
-        raise ControlError(f"ambiguous-{kind}", given=given, fits=", ".join(matches))
+        raise ControlError(f"ambiguous-{kind}", value=given, matches=", ".join(matches))
     import difflib
 
     labels = {name.partition(".")[0]: name for name in known}
     close_matches = difflib.get_close_matches(given, [*known, *labels], 1, 0.4)
     nearest = labels.get(close_matches[0], close_matches[0]) if close_matches else ", ".join(known) or "-"
-    raise ControlError(f"unknown-{kind}", given=given[:64], nearest=nearest)
+    raise ControlError(f"unknown-{kind}", value=given[:64], closest=nearest)
 
 
 def _is_address(name: str) -> bool:
@@ -63,10 +63,10 @@ def resolve_cluster_group(given: str, status: ClusterStatus) -> str:
     try:
         return resolve_group(given, {g.name: g.title for g in status.groups})
     except ControlError:
-        matches = [g.name for g in status.groups if any(r.name == given for r in g.resources)]
+        matches = [g.display_name for g in status.groups if any(r.name == given for r in g.resources)]
         if not matches:
             raise
-        raise ControlError("group-of-resource", given=given[:64], groups=", ".join(matches)) from None
+        raise ControlError("group-of-resource", value=given[:64], groups=", ".join(matches)) from None
 
 
 def resolve_group(given: str, titles: Mapping[str, str], *, allow_prefix: bool = True) -> str:
@@ -86,7 +86,7 @@ def resolve_group(given: str, titles: Mapping[str, str], *, allow_prefix: bool =
     known = [*titles, *by_title]
     resolved = resolve_name("group", given, known, allow_prefix=allow_prefix)
     if not allow_prefix and given.lower() not in (resolved.lower(), resolved.lower().removesuffix(".service")):
-        raise ControlError("unknown-group", given=given[:64], nearest=resolved)
+        raise ControlError("unknown-group", value=given[:64], closest=resolved)
     return resolved if resolved in titles else by_title[resolved]
 
 
@@ -105,5 +105,6 @@ def resolve_resource(given: str, in_group: str | None, status: ClusterStatus) ->
     resolved = resolve_name("resource", given, list(dict.fromkeys(r.name for g in groups for r in g.resources)))
     matches = [g.name for g in groups if any(r.name == resolved for r in g.resources)]
     if len(matches) > 1:
-        raise ControlError("resource-in-groups", resource=resolved, groups=", ".join(matches))
+        names = status.display_names
+        raise ControlError("resource-in-groups", resource=resolved, groups=", ".join(names[name] for name in matches))
     return matches[0], resolved

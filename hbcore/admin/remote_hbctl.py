@@ -47,13 +47,13 @@ class RemoteHbctl:
                 while (line := await self._reader.readline()) and not line.lstrip().startswith(b"{"):
                     pass  # skip the output of login scripts
         except TimeoutError:
-            raise ControlError("no-answer", where=self._host, seconds=REPLY_TIMEOUT_S) from None
+            raise ControlError("no-response", target=self._host, seconds=REPLY_TIMEOUT_S) from None
         except (OSError, ValueError):
             line = b""
         if not line:
             await asyncio.sleep(0)
-            raise self._transport.get_exit_error() or ControlError("lost", where=self._host)
+            raise self._transport.get_exit_error() or ControlError("lost", target=self._host)
         try:
             return decode(line[:MAX_REPLY_BYTES], reply_type)
         except MalformedMessageError:
-            raise ControlError(self._bad_reply_code, where=self._host) from None
+            raise ControlError(self._bad_reply_code, target=self._host) from None

@@ -86,7 +86,7 @@ class AgentCatalog:
         """
         resource = self._parse_resource(spec)
         if resource is None:
-            return AgentCatalogEntry(code="agent-word", args={"word": spec})
+            return AgentCatalogEntry(code="agent-invalid-name", args={"value": spec})
         async with self._lock:
             agent = await asyncio.to_thread(find_agent, resource, self._paths)
             if isinstance(agent, MissingAgent):
@@ -166,12 +166,12 @@ class AgentCatalog:
             return AgentCatalogEntry(
                 path,
                 agent.kind,
-                code="agent-silent",
+                code="agent-invalid-metadata",
                 args={
                     "path": path,
                     "exit": exit_code,
-                    "why": result.reason or "-",
-                    "said": summary,
+                    "reason": result.reason or "-",
+                    "output": summary,
                 },
             )
         return AgentCatalogEntry(path, agent.kind, parsed)
@@ -186,7 +186,8 @@ def _describe_missing(spec: str, missing: MissingAgent, agent_class: str) -> Age
     if suggestion and agent_class != "script":
         suggestion = f"{agent_class}:{suggestion.removesuffix('.service')}"
     return AgentCatalogEntry(
-        code="agent-not-here-near" if suggestion else "agent-not-here", args={"word": spec, "near": suggestion}
+        code="agent-not-installed-near" if suggestion else "agent-not-installed",
+        args={"value": spec, "closest": suggestion},
     )
 
 

@@ -1,7 +1,8 @@
 """Translate an agent's exit code, output or unit state into an `OperationOutcome`.
 
-A heartbeat script reports its status in its output, LSB scripts and OCF agents in their exit code, and systemd in the
-unit's state. Contradictory output counts as STOPPED only if the exit code confirms that. All functions are pure.
+A script in the legacy heartbeat style (resource.d) reports its status in its output, LSB scripts and OCF agents in
+their exit code, and systemd in the unit's state. Contradictory output counts as STOPPED only if the exit code confirms
+that. All functions are pure.
 """
 
 from __future__ import annotations

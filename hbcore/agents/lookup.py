@@ -231,7 +231,7 @@ def find_script(
 
 
 def list_service_names(kind: str) -> tuple[str, ...]:
-    """Return the common names of a service, starting with `kind`."""
+    """Return `kind`, followed by the other names under which distributions install the same service."""
     aliases = next((names for names in SERVICE_ALIASES if kind.lower() in names), ())
     return (kind, *(name for name in aliases if name != kind))
 

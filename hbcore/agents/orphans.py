@@ -1,10 +1,10 @@
 """Track script processes that outlive their operation: orphans of a dead daemon, and processes that survive SIGKILL.
 
-Each running script has a small file in the runtime directory, so that the next daemon can kill it. After `kill_all`,
-only the survivors that it reports can still have an effect. A service with its own session is never touched.
+Each running script is recorded in a small file in the runtime directory, so that the next daemon can kill it. After
+`kill_all`, only the survivors that it reports are still running. A service with its own session is never touched.
 
-`HungOperation` follows processes in uninterruptible sleep (proc(5), state D) through pidfds. While one of them lives,
-the outcome of its operation is unknown.
+`HungOperation` watches processes in uninterruptible sleep (proc(5), state D) through pidfds. Until they have all
+exited, the outcome of their operation is unknown.
 """
 
 from __future__ import annotations
@@ -94,9 +94,9 @@ def _kill_session(
 ) -> tuple[int, ...] | None:
     """Kill a script's session. Return the surviving PIDs, or None if the session had no processes.
 
-    A session ID is not reused while the session has members. Once it is empty, the ID may pass to another session,
-    whose leader may have exited too. Without a leader, only processes in the recorded `cgroups` are therefore killed,
-    unless none were recorded. The deadlines are `time.monotonic()` values.
+    Once a session is empty, its ID may be reused by an unrelated session. If the session leader is alive, its
+    `start_time` reveals that. If it has exited, only processes in the recorded `cgroups` are killed, or all of them if
+    no cgroups were recorded. The deadlines are `time.monotonic()` values.
     """
     leader_start_time = _read_start_time(session)
     if leader_start_time and leader_start_time != start_time:

@@ -37,9 +37,9 @@ LogCallback = Callable[[str, Mapping[str, str], str], None]  # message code, arg
 class RespawnAction(StrEnum):
     """What to do after a program has exited."""
 
-    RESTART = "again"
-    NO_RESTART = "never"
-    GIVE_UP = "given-up"
+    RESTART = "restart"
+    NO_RESTART = "no-restart"
+    GIVE_UP = "give-up"
 
 
 def decide_respawn(exit_code: int, uptime_s: float, short_runs: int) -> tuple[RespawnAction, int]:
@@ -155,23 +155,23 @@ class RespawnSupervisor:
             action, short_runs = decide_respawn(process.returncode, uptime_s, short_runs)
             exit_text = f"exit {process.returncode}" if process.returncode >= 0 else _format_signal(-process.returncode)
             if action is RespawnAction.NO_RESTART:
-                self._log("respawn-never", {**base_args, "said": summary}, "warning")
+                self._log("respawn-disabled", {**base_args, "output": summary}, "warning")
                 return
             if action is RespawnAction.GIVE_UP and self._retry_forever:
                 await asyncio.sleep(BACKOFF_S)
             elif action is RespawnAction.GIVE_UP:
                 args = {
                     **base_args,
-                    "how": exit_text,
-                    "most": str(MAX_SHORT_RUNS),
+                    "exit_status": exit_text,
+                    "max": str(MAX_SHORT_RUNS),
                     "seconds": f"{SHORT_RUN_S:g}",
-                    "said": summary,
+                    "output": summary,
                 }
                 self._log("respawn-given-up", args, "error")
                 return
             self._log(
-                "respawn-ended",
-                {**base_args, "how": exit_text, "seconds": f"{uptime_s:.1f}", "said": summary},
+                "respawn-exited",
+                {**base_args, "exit_status": exit_text, "seconds": f"{uptime_s:.1f}", "output": summary},
                 "warning",
             )
 

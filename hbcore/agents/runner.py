@@ -34,12 +34,12 @@ MessageFormatter = Callable[..., str]
 
 # Their status is parsed from text, or taken from exit codes that many init scripts get wrong.
 _UNRELIABLE_STATUS_CLASSES = (AgentClass.HEARTBEAT, AgentClass.LSB)
-_NOT_STARTED_CODES = ("resource-late", "resource-hangs", "address-late")
+_NOT_STARTED_CODES = ("resource-start-expired", "resource-hangs", "address-start-expired")
 _CODE_BY_OUTCOME = {
     OperationOutcome.OK: "script-done",
     OperationOutcome.RUNNING: "script-running",
     OperationOutcome.STOPPED: "script-stopped",
-    OperationOutcome.RUNNING_UNVERIFIED: "script-unproved",
+    OperationOutcome.RUNNING_UNVERIFIED: "script-unconfirmed",
 }
 
 
@@ -47,7 +47,7 @@ _CODE_BY_OUTCOME = {
 _CODES_WITH_OUTPUT = {
     "script-failed",
     "script-unclear",
-    "script-ended",
+    "script-signaled",
     "script-timeout",
     "script-killed",
     "script-hung",
@@ -165,7 +165,7 @@ class ResourceRunner:
             stale_status.kill()
         async with self._locks.setdefault(resource.name, asyncio.Lock()):
             if not_after_ns and self._now_ns() > not_after_ns:
-                result: OperationResult = (OperationOutcome.LATE, "resource-late", {"resource": resource.name})
+                result: OperationResult = (OperationOutcome.LATE, "resource-start-expired", {"resource": resource.name})
             else:
                 agent = find_agent(resource, self._paths)
                 reliable = isinstance(agent, ResolvedAgent) and agent.kind not in _UNRELIABLE_STATUS_CLASSES
@@ -221,7 +221,7 @@ class ResourceRunner:
         except OSError as error:  # the netlink socket could not be opened
             reason = os.strerror(error.errno or 0)
             return [
-                (OperationOutcome.UNKNOWN, "address-unknown", {"ip": address.ip, "why": reason})
+                (OperationOutcome.UNKNOWN, "address-unknown", {"ip": address.ip, "reason": reason})
                 for address in addresses
             ]
 
@@ -286,7 +286,7 @@ class ResourceRunner:
     ) -> tuple[OperationResult, ScriptResult | None]:
         error_outcome = OperationOutcome.FAILED if operation == "start" else OperationOutcome.UNKNOWN
         if hung := self._poll_hung(_get_service_key(resource)):
-            args = {"resource": resource.name, "operation": operation, "former": hung[0], "pids": hung[1]}
+            args = {"resource": resource.name, "operation": operation, "previous_operation": hung[0], "pids": hung[1]}
             return (error_outcome, "resource-hangs", args), None
         if isinstance(agent, MissingAgent):
             # A missing agent does not prove that the service is stopped.
@@ -317,13 +317,13 @@ class ResourceRunner:
             and self._find_full_disks
             and (full_disks := await self._find_full_disks())
         ):
-            hint = self._format_message("no-room", places=", ".join(full_disks))
+            hint = self._format_message("no-disk-space", paths=", ".join(full_disks))
             details = self._format_message("hint-and-output", hint=hint, output=details) if details else hint
         message = _describe_result(result, agent.path, operation, timeout_ns, details or "-")
         return (result.outcome, *message), result
 
     def _poll_hung(self, service: tuple[str, ...]) -> tuple[str, str] | None:
-        """Return the name and comma-separated PIDs of a service's oldest operation that still hangs, or None."""
+        """Return (operation, PIDs as text) for the service's oldest operation that is still hung, or None."""
         alive = [(hung, pids) for hung in self._hung.pop(service, []) if (pids := hung.poll_survivors())]
         if not alive:
             return None
@@ -348,7 +348,7 @@ class ResourceRunner:
 
 
 def _get_service_key(resource: Resource) -> tuple[str, ...]:
-    """Return the key of the service behind a resource. Resource names are unique only within a group."""
+    """Return a key that identifies a resource by its agent and arguments. Its name is unique only within a group."""
     return resource.kind, *resource.args
 
 
@@ -359,9 +359,9 @@ def _describe_result(
     args = {
         "path": str(path),
         "operation": operation,
-        "said": summary,
+        "output": summary,
         "exit": _format_exit_code(result.exit_code),
-        "why": result.reason,
+        "reason": result.reason,
         "seconds": f"{timeout_ns / 1e9:g}",
         "pids": ", ".join(map(str, result.hung.poll_survivors())) if result.hung else "-",
     }
@@ -370,11 +370,11 @@ def _describe_result(
     elif result.reason:
         code = "script-not-run"
     elif result.exit_code in _EXTERNAL_SIGNAL_EXITS:
-        code = "script-ended"
+        code = "script-signaled"
     else:
         unknown = result.outcome is OperationOutcome.UNKNOWN
         code = "script-unclear" if unknown else _CODE_BY_OUTCOME.get(result.outcome, "script-failed")
-    return f"{code}-silent" if code in _CODES_WITH_OUTPUT and args["said"] == "-" else code, args
+    return f"{code}-silent" if code in _CODES_WITH_OUTPUT and args["output"] == "-" else code, args
 
 
 def _format_exit_code(code: int | None) -> str:

@@ -33,7 +33,7 @@ def check_interpreter(path: Path) -> tuple[str, str]:
     """Check a script's #! line (execve(2)).
 
     Returns:
-        A message code and the interpreter's path, or ("", "") if no problem was found. The code is `script-line-ends`
+        A message code and the interpreter's path, or ("", "") if no problem was found. The code is `script-crlf`
         for a CRLF line ending, or `script-no-interpreter` if the interpreter does not exist.
     """
     try:
@@ -46,7 +46,7 @@ def check_interpreter(path: Path) -> tuple[str, str]:
         return "", ""
     interpreter = os.fsdecode(words[0].rstrip(b"\r"))
     if first_line.endswith(b"\r\n"):
-        return "script-line-ends", interpreter
+        return "script-crlf", interpreter
     return ("", "") if os.path.exists(interpreter) else ("script-no-interpreter", interpreter)
 
 

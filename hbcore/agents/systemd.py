@@ -50,7 +50,7 @@ UnitResult = tuple[OperationOutcome, str, dict[str, str]]  # outcome, message co
 
 
 class SystemdDriver:
-    """A client of systemd that connects on first use, and again after losing the bus."""
+    """A D-Bus client of systemd that connects on first use, and reconnects if the connection is lost."""
 
     def __init__(
         self, bus_address: str | None = None, drop_in_dir: Path = DROP_IN_DIR, run_query: QueryRunner | None = None
@@ -87,9 +87,9 @@ class SystemdDriver:
             args = {"unit": unit, "operation": operation, "seconds": f"{timeout_s:g}"}
             return OperationOutcome.UNKNOWN, "unit-timeout", args
         except DBusError as error:
-            return error_outcome, "unit-refused", {"unit": unit, "operation": operation, "why": str(error.text)}
+            return error_outcome, "unit-refused", {"unit": unit, "operation": operation, "reason": str(error.text)}
         except (OSError, EOFError) as error:
-            return error_outcome, "systemd-unreachable", {"unit": unit, "why": str(error) or type(error).__name__}
+            return error_outcome, "systemd-unreachable", {"unit": unit, "reason": str(error) or type(error).__name__}
 
     def close(self) -> None:
         if self._bus is not None:
@@ -162,7 +162,7 @@ class SystemdDriver:
         if result == "done":
             return OperationOutcome.OK, "unit-job", args
         summary = await self._summarize_journal(unit)
-        return OperationOutcome.FAILED, "unit-failed" if summary else "unit-job", {**args, "said": summary}
+        return OperationOutcome.FAILED, "unit-failed" if summary else "unit-job", {**args, "output": summary}
 
     async def _summarize_journal(self, unit: str) -> str:
         """Return a summary of the unit's last journal lines, or "" if they cannot be read."""
@@ -173,10 +173,10 @@ class SystemdDriver:
         return summarize_output((text or b"").decode("utf-8", "replace"))
 
     async def _is_hbcored_stopping(self) -> bool:
-        """True if systemd has a job for hbcored's own unit, which is taken to be a stop.
+        """True if systemd has a job queued for hbcored's own unit, which is assumed to be a stop.
 
-        A stop job must then ignore dependencies. Otherwise it would wait for hbcored to exit while hbcored waits for
-        it.
+        Jobs that stop other units must then ignore dependencies. Otherwise they would wait for hbcored to exit while
+        hbcored waits for them.
         """
         try:
             (path,) = await self._call(MANAGER_PATH, MANAGER_INTERFACE, "GetUnit", "s", [HBCORED_UNIT])
@@ -260,9 +260,10 @@ class SystemdDriver:
                 future.set_result(str(result))
 
     def _get_job_future(self, job: str) -> asyncio.Future[str]:
-        """Return the future for a job's result, creating it for the waiter or the signal, whichever is first.
+        """Return the future for a systemd job's result, creating it if necessary.
 
-        The results of other clients' jobs are never collected, so the oldest are discarded at MAX_JOB_RESULTS.
+        The result may arrive before anyone waits for it. The results of other clients' jobs are never collected, so the
+        oldest are discarded at MAX_JOB_RESULTS.
         """
         if job not in self._job_results:
             while len(self._job_results) >= MAX_JOB_RESULTS and (

@@ -25,14 +25,14 @@ class AlertMessage(Struct, frozen=True):
     """A notification that an incident has begun, escalated or ended.
 
     Attributes:
-        subject: The `Incident.subject`.
+        subject: The key of the incident, usually the name of a node or group.
         title: The headline, in English.
         lines: The body, in English.
         at: Unix time in seconds at which it was composed.
         resolved: It reports the end of the incident.
         delivered_to: The locations (FILE:LINE) of the targets that have received it.
         delayed: An earlier delivery attempt failed.
-        refs: The references of the title and of each line, for translation.
+        refs: The message code and arguments of the title and of each line, for translation.
     """
 
     subject: str
@@ -46,7 +46,7 @@ class AlertMessage(Struct, frozen=True):
 
     @property
     def texts(self) -> list[str]:
-        """The title and the lines, with their references attached."""
+        """The title followed by the body lines, each carrying its message code so that it can be translated."""
         return list(map(with_ref, (self.title, *self.lines), chain(self.refs, repeat(None))))
 
 
@@ -62,14 +62,14 @@ class DeliveryResult(Struct, frozen=True):
     """The result of delivery to one target.
 
     Attributes:
-        place: Where the target is configured, as FILE:LINE.
-        shown: A label for the target that contains no secrets.
+        location: Where the target is configured, as FILE:LINE.
+        target: A label for the target that contains no secrets.
         error: Why delivery failed, or "" on success.
-        error_ref: The reference of `error`, for translation.
+        error_ref: The message code and arguments of `error`, for translation.
     """
 
-    place: str
-    shown: str
+    location: str
+    target: str
     error: str = ""
     error_ref: MessageRef | None = None
 
@@ -83,10 +83,10 @@ def compose_alert(incident: Incident, status: ClusterStatus) -> AlertMessage:
     """Compose the notification for an incident, including the state of the affected groups in `status`."""
     cause, advice = split_first_sentence(incident.alarms[0].coded)
     if incident.resolved:
-        title = coded("alert-over", span=format_duration(incident.until - incident.since), cause=cause)
+        title = coded("alert-resolved", duration=format_duration(incident.until - incident.since), cause=cause)
         lines = [coded("alert-between", since=format_datetime(incident.since), until=format_datetime(incident.until))]
     else:
-        title = coded("alert-again", cause=cause) if incident.recurrences else cause
+        title = coded("alert-recurring", cause=cause) if incident.recurrences else cause
         lines = [coded("alert-since", at=format_datetime(incident.since))]
     lines += _format_group_lines(incident, status)
     if not incident.resolved:
@@ -94,7 +94,7 @@ def compose_alert(incident: Incident, status: ClusterStatus) -> AlertMessage:
         others = [alarm for alarm in incident.alarms[1:] if alarm.code not in (TAKEN_OVER, *UNAVAILABLE_CODES)]
         related = [alarm.coded for alarm in others if not _is_mentioned(alarm.text, lines)]
         lines += [coded("alert-also", text=text) for text in related[:MAX_RELATED_ALARMS]]
-    lines.append(coded("alert-look", node=status.node))
+    lines.append(coded("alert-footer", node=status.node))
     refs = tuple(map(ref_of, (title, *lines)))
     return AlertMessage(incident.subject, str(title), tuple(map(str, lines)), status.at, incident.resolved, refs=refs)
 
@@ -109,15 +109,15 @@ def _format_group_lines(incident: Incident, status: ClusterStatus) -> Iterator[s
     ranked = sorted(affected, key=lambda group: group.state in ("started", "starting"))
     yield from map(_format_group_line, ranked[:MAX_LISTED_GROUPS])
     if len(ranked) > MAX_LISTED_GROUPS:
-        yield coded("alert-rest", count=len(ranked) - MAX_LISTED_GROUPS)
+        yield coded("alert-more-groups", count=len(ranked) - MAX_LISTED_GROUPS)
 
 
 def _format_group_line(group: GroupStatus) -> str:
-    reason = group.why[0].coded if group.why else coded("alert-no-reason")
-    if group.wanted == "stopped":
+    reason = group.reasons[0].coded if group.reasons else coded("alert-no-reason")
+    if group.target_state == "stopped":
         code = "alert-stopped"
     elif group.state == "unknown" and group.node:
-        code = "alert-unsure"
+        code = "alert-group-unknown"
     else:
-        code = {"started": "alert-runs", "starting": "alert-starts"}.get(group.state, "alert-down")
-    return coded(code, group=group.display_name, node=group.node or "-", why=reason)
+        code = {"started": "alert-group-running", "starting": "alert-group-starting"}.get(group.state, "alert-down")
+    return coded(code, group=group.display_name, node=group.node or "-", reason=reason)

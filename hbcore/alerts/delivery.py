@@ -94,7 +94,7 @@ def deliver(request: DeliveryRequest) -> list[DeliveryResult]:
     deadline = time.monotonic() + DELIVERY_TIMEOUT_S
     for destination, thread in threads:
         thread.join(max(0.0, deadline - time.monotonic()))
-        timeout_error = coded("alert-silent", seconds=f"{DELIVERY_TIMEOUT_S:g}")
+        timeout_error = coded("alert-timeout", seconds=f"{DELIVERY_TIMEOUT_S:g}")
         results.append(
             _outcome(destination.location, destination.label, errors.get(destination.location, timeout_error))
         )
@@ -132,7 +132,7 @@ def read_secret_file(path: str) -> str:
                 raise PermissionError(1, "readable by other users: run chmod 600")
             return file.read(MAX_FILE_BYTES).decode("utf-8", "replace")
     except OSError as error:
-        raise InvalidAlertTargetError(coded("alert-file", path=path, why=error.strerror)) from None
+        raise InvalidAlertTargetError(coded("alert-file", path=path, reason=error.strerror)) from None
 
 
 def parse_destination(target: AlertTarget) -> AlertDestination:
@@ -154,7 +154,7 @@ def parse_destination(target: AlertTarget) -> AlertDestination:
     if notifier is None and scheme in WEBHOOK_SCHEMES:
         notifier = apprise.Apprise.instantiate(f"{WEBHOOK_SCHEMES[scheme]}://{rest}")
     if not isinstance(notifier, apprise.NotifyBase):
-        raise InvalidAlertTargetError(coded("alert-unknown"))
+        raise InvalidAlertTargetError(coded("alert-unsupported-url"))
     redacted_url = urlsplit(_format_url(notifier, privacy=True))
     host = f"{scheme}://{redacted_url.netloc.rpartition('@')[2]}"
     tokens = {
@@ -240,7 +240,7 @@ def merge_messages(messages: Sequence[AlertMessage], dropped: int, now: float) -
     parts = []
     for message in messages:
         late = (
-            [format_message("alert-late", at=format_time(message.at), span=format_duration(now - message.at))]
+            [format_message("alert-late", at=format_time(message.at), duration=format_duration(now - message.at))]
             if message.delayed
             else []
         )
@@ -277,7 +277,7 @@ def run_alert_test(args: argparse.Namespace) -> int:
         print_lines(
             [
                 format_message(
-                    f"alert-test-{'failed' if result.error else 'sent'}", target=result.shown, why=result.error
+                    f"alert-test-{'failed' if result.error else 'sent'}", target=result.target, reason=result.error
                 )
                 for result in results
             ]
@@ -293,10 +293,10 @@ def check_alert_targets(targets: Sequence[AlertTarget]) -> tuple[Problem, ...]:
         try:
             destination = parse_destination(target)
         except InvalidAlertTargetError as error:
-            findings.warning(target.location.line, "alert-unusable", why=str(error.args[0]))
+            findings.warning(target.location.line, "alert-unusable", reason=str(error.args[0]))
         else:
             if target.location.file == HBCORE_YAML and _has_secret(destination):
-                findings.warning(target.location.line, "alert-token")
+                findings.warning(target.location.line, "alert-secret-exposed")
         problems += findings.finish()
     return tuple(problems)
 

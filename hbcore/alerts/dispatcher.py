@@ -28,7 +28,7 @@ from hbcore.messages.coded_text import coded, get_argument, with_ref
 from hbcore.model.config import AlertTarget
 from hbcore.model.effects import LogEvent
 
-ALERT_SENT, RESOLUTION_SENT = "alert-sent", "alert-end-sent"  # event codes that inform the other nodes
+ALERT_SENT, RESOLUTION_SENT = "alert-sent", "alert-resolved-sent"  # event codes that inform the other nodes
 MANUAL_FENCE_CODES = ("asked-fence", "asked-power-off")
 RELEVANT_EVENT_CODES = (TAKEN_OVER, ALERT_SENT, RESOLUTION_SENT, *MANUAL_FENCE_CODES)
 
@@ -43,13 +43,14 @@ RESTART_DELAY_S = 60.0
 
 
 class AlertState(Struct):
-    """The alerting state that is saved for the next daemon.
+    """The alerting state that is saved so that it survives a restart of the daemon.
 
     Attributes:
         incidents: The current and recently resolved incidents, by subject.
         queue: The messages that have not reached every target yet.
         dropped: The number of messages discarded from the queue since the last successful delivery.
-        manually_fenced: The incarnation of each node that an operator has fenced. Its loss is not an incident.
+        manually_fenced: For each node that an operator has fenced, the incarnation (run of hbcored) that it had then.
+            Losing that incarnation is not an incident.
     """
 
     incidents: dict[str, Incident] = field(default_factory=dict)
@@ -162,28 +163,36 @@ class AlertDispatcher:
         return events
 
     def _apply_event(self, event: ClusterEvent, status: ClusterStatus, now: float) -> Alarm | None:
-        """Record a manual fence or a peer's notification. Return an alarm for a takeover by this node."""
+        """Update the alerting state from one cluster event.
+
+        An operator's fencing of a node is remembered, and so is a notification that a peer has already sent.
+
+        Returns:
+            An alarm to report if the event is a takeover by this node, otherwise None.
+        """
         if event.code in MANUAL_FENCE_CODES:
             self._state.manually_fenced |= {
-                node.name: node.incarnation for node in status.nodes if node.name == event.about
+                node.name: node.incarnation for node in status.nodes if node.name == event.subject
             }
         elif event.code == TAKEN_OVER:
-            alarm = Alarm(code=TAKEN_OVER, text=event.coded, since=event.at, about=event.about, severity="critical")
+            alarm = Alarm(code=TAKEN_OVER, text=event.coded, since=event.at, subject=event.subject, severity="critical")
             return alarm if event.node == status.node else None
         elif event.node != status.node:
             resolved = event.code == RESOLUTION_SENT
             text = get_argument(event.coded, "cause") or event.text
-            alarm = Alarm(code=ALERT_SENT, text=text, since=event.at, about=event.about, severity="critical")
+            alarm = Alarm(code=ALERT_SENT, text=text, since=event.at, subject=event.subject, severity="critical")
             self._state.incidents = dict(
-                record_peer_notification(self._state.incidents, event.about, alarm, event.node, now, resolved=resolved)
+                record_peer_notification(
+                    self._state.incidents, event.subject, alarm, event.node, now, resolved=resolved
+                )
             )
-            self._drop_superseded(event.about, resolved=resolved)
+            self._drop_superseded(event.subject, resolved=resolved)
         return None
 
     def _drop_superseded(self, subject: str, *, resolved: bool) -> None:
-        """Remove the queued messages about `subject` that a newer notification makes obsolete.
+        """Remove the queued messages about the incident `subject`, because a newer notification replaces them.
 
-        A queued resolution is superseded only by another resolution.
+        A queued message that reports the incident's end is removed only if the newer one does too (`resolved`).
         """
         self._state.queue = [
             message
@@ -231,18 +240,21 @@ class AlertDispatcher:
         except (OSError, TimeoutError, msgspec.MsgspecError) as error:
             results = []
             self._log_failure(
-                "", "alert-broken", why=str(error) or coded("alert-silent", seconds=f"{HELPER_TIMEOUT_S:g}")
+                "", "alert-sender-failed", reason=str(error) or coded("alert-timeout", seconds=f"{HELPER_TIMEOUT_S:g}")
             )
         else:
             self._errors.pop("", None)
         for result in results:
             if result.error:
                 self._log_failure(
-                    result.place, "alert-failed", target=result.shown, why=with_ref(result.error, result.error_ref)
+                    result.location,
+                    "alert-failed",
+                    target=result.target,
+                    reason=with_ref(result.error, result.error_ref),
                 )
             else:
-                self._errors.pop(result.place, None)
-        delivered_to = [result.place for result in results if not result.error]
+                self._errors.pop(result.location, None)
+        delivered_to = [result.location for result in results if not result.error]
         complete = bool(results) and len(delivered_to) == len(results)
         self._state.queue = [
             remaining
@@ -256,9 +268,9 @@ class AlertDispatcher:
     def _record_delivery(
         self, message: AlertMessage, request: DeliveryRequest, delivered_to: list[str], complete: bool
     ) -> AlertMessage | None:
-        """Return the message updated with an attempt's result, or None if all targets have it.
+        """Update a queued message after a delivery attempt. Return it, or None if all targets have received it.
 
-        Its first successful delivery is logged as an event, which informs the other nodes.
+        Its first successful delivery is logged as an event, so that the other nodes do not send the same notification.
         """
         if message not in request.messages:
             return message
@@ -282,4 +294,4 @@ class AlertDispatcher:
         """Log a delivery failure, once per target until that target works again."""
         if location not in self._errors:
             self._log_event(LogEvent(code, tuple(args.items()), "warning", "failure"))
-        self._errors[location] = args["why"]
+        self._errors[location] = args["reason"]

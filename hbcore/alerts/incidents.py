@@ -1,8 +1,8 @@
 """Group alarms into incidents, and decide when this node must send a notification.
 
-One node reports the start of an incident, and one reports its end. The reachable nodes take turns, NODE_STAGGER_S
-apart, so the next one steps in if the first does not report. An incident is reported again only if it escalates, for
-example when a service stops.
+Normally only one node sends the notification for an incident's start, and one for its end. Each reachable node waits
+NODE_STAGGER_S longer than the previous one, and sends only if no other node has. An incident is reported again only if
+it escalates, for example when a service stops.
 
 Planned maintenance is not an incident. An acknowledged incident is reported only if a service is down. The functions
 are pure.
@@ -29,42 +29,46 @@ from hbcore.api.schema import Alarm, ClusterStatus
 TAKEN_OVER = "taken-over"  # the event with this code is treated as an alarm
 # Alarms about lost contact with another node, the most specific cause first.
 CONTACT_LOST_CODES = (
-    "alarm-unheard",
+    "alarm-no-heartbeat",
     "alarm-no-majority",
-    "alarm-lost",
-    "alarm-lost-of-many",
-    "alarm-not-met",
+    "alarm-lost-node",
+    "alarm-lost-node-quorum",
+    "alarm-node-not-seen",
     "alarm-one-way",
 )
 # Group alarms that are only a consequence of lost contact.
 CONSEQUENCE_CODES = (
     TAKEN_OVER,
     "why-vip-answers",
-    "why-machine-answers",
-    "why-control-lost",
+    "why-host-answers",
+    "why-ping-target-lost",
     "why-one-way",
-    "why-takeover-waits",
-    "why-takeover-later",
+    "why-takeover-delayed",
+    "why-takeover-scheduled",
 )
 # Alarms about a node that form a separate incident from the loss of that node, with the incident's topic.
-SEPARATE_INCIDENT_TOPICS = {"alarm-fence-failed": "power", "alarm-fence-on": "power", "alarm-disk": "disk"}
-PEER_ALIVE_CODES = ("why-vip-answers", "why-machine-answers")  # the peer sends no heartbeats, but is alive
-SUPPRESSED_CODES = ("alarm-config", "alarm-both", "why-config-differs")  # expected during a configuration change
-UNAVAILABLE_CODES = (GROUP_DOWN, GROUP_OWNER_LOST, GROUP_PENDING)  # a wanted group is not running, whatever the cause
+SEPARATE_INCIDENT_TOPICS = {"alarm-fence-failed": "power", "alarm-not-confirmed-off": "power", "alarm-disk": "disk"}
+PEER_ALIVE_CODES = ("why-vip-answers", "why-host-answers")  # the peer sends no heartbeats, but is alive
+SUPPRESSED_CODES = (
+    "alarm-config",
+    "alarm-membership-change",
+    "why-config-differs",
+)  # expected during a configuration change
+UNAVAILABLE_CODES = (GROUP_DOWN, GROUP_OWNER_LOST, GROUP_PENDING)  # a group should be running but is not
 # Reasons for a stopped group that normally end by themselves, after a time that depends on deadtime.
 STARTS_SOON_CODES = (
-    "why-votes-soon",
+    "why-vote-pending",
     "why-claiming-now",
-    "why-rival-claim",
+    "why-peer-claim",
     "why-less-preferred-waits",
-    "why-control-unsteady",
+    "why-ping-target-unstable",
     "why-probing",
     "why-grace-period",
     "why-waits-for-stop",
 )
 
 # How long an alarm must persist before it is reported.
-DELAY_BY_CODE_S = {TAKEN_OVER: 1.0, "alarm-lost": 1.0, "alarm-lost-of-many": 1.0, "alarm-not-met": 60.0}
+DELAY_BY_CODE_S = {TAKEN_OVER: 1.0, "alarm-lost-node": 1.0, "alarm-lost-node-quorum": 1.0, "alarm-node-not-seen": 60.0}
 # These delays are longer than an ordinary move, a failover with fencing, and a slow service's start, respectively.
 UNAVAILABLE_DELAY_S = {GROUP_DOWN: 20.0, GROUP_OWNER_LOST: 60.0, GROUP_PENDING: 300.0}
 DELAY_BY_SEVERITY_S = {"critical": 5.0, "warning": 60.0}
@@ -125,7 +129,7 @@ def update_incidents(
     Returns:
         The new table, and the incidents whose start, escalation or end must be reported.
     """
-    if any(node.heard == "never" for node in status.nodes):  # this node has just started, so its view is incomplete
+    if any(node.contact == "never" for node in status.nodes):  # this node has just started, so its view is incomplete
         return incidents, []
     active = {subject: alarms for subject, alarms in _group_by_subject(status, planned, takeovers).items() if alarms}
     updated: dict[str, Incident] = {}
@@ -189,7 +193,11 @@ def _compute_level(subject: str, alarms: Collection[Alarm], status: ClusterStatu
 def _update_incident(
     incident: Incident | None, subject: str, alarms: tuple[Alarm, ...], level: int, at: float, now: float
 ) -> Incident | None:
-    """Return the updated incident, a new one, or None if there is nothing left to track."""
+    """Return the incident for `subject`, created or updated from its current `alarms`, or None to forget it.
+
+    An incident without alarms is forgotten if it was never reported and involves no takeover, or if its end was
+    reported and it cleared more than RESOLVED_RETENTION_S ago. `at` is Unix time, and `now` is monotonic time.
+    """
     if alarms:
         if incident is None or incident.resolved:
             since, recurrences = (
@@ -220,21 +228,25 @@ def _merge_alarms(incident: Incident, alarms: tuple[Alarm, ...]) -> tuple[Alarm,
         if incident.notified_by
         else tuple(alarm for alarm in incident.alarms if alarm.code == TAKEN_OVER)
     )
-    merged = {(alarm.code, alarm.about): alarm for alarm in (*retained, *alarms)}
+    merged = {(alarm.code, alarm.subject): alarm for alarm in (*retained, *alarms)}
     return tuple(merged.values()) if incident.notified_by else tuple(sorted(merged.values(), key=_alarm_sort_key))
 
 
 def _has_takeover(incident: Incident) -> bool:
-    """True if this node took a group over in the incident, which is then reported however brief it was."""
+    """True if the incident includes a takeover by this node. Such an incident is reported however brief it was."""
     return any(alarm.code == TAKEN_OVER for alarm in incident.alarms)
 
 
 def _list_reachable_nodes(status: ClusterStatus) -> list[str]:
-    return [node.name for node in status.nodes if node.heard in ("self", "two-way")]
+    return [node.name for node in status.nodes if node.contact in ("self", "two-way")]
 
 
 def _should_notify_resolution(incident: Incident, status: ClusterStatus, now: float) -> bool:
-    """True if this node must report the end now: it reported the start, or the node that did is gone."""
+    """True if this node must send a notification now that the incident has ended.
+
+    The alarms must have stayed clear for long enough. The node that reported the start also reports the end; another
+    node does so only if that one is unreachable.
+    """
     reachable = _list_reachable_nodes(status)
     if incident.resolved or not incident.notified_by or not incident.cleared_at:
         return False
@@ -248,7 +260,11 @@ def _should_notify_resolution(incident: Incident, status: ClusterStatus, now: fl
 
 
 def _should_notify(incident: Incident, status: ClusterStatus, now: float) -> bool:
-    """True if this node must report the incident now: the delay has passed, and it is this node's turn."""
+    """True if this node must send a notification now about the start or escalation of the incident.
+
+    The incident must have lasted for its alarms' delay. Each reachable node waits NODE_STAGGER_S longer than the one
+    before it, so that normally only one of them reports.
+    """
     if incident.resolved or incident.level <= incident.notified_level or (incident.notified_by and incident.cleared_at):
         return False
     causes = [alarm for alarm in incident.alarms if alarm.code != GROUP_PENDING]
@@ -283,8 +299,12 @@ def _group_by_subject(
 def _assign_subjects(
     status: ClusterStatus, planned: Collection[str], takeovers: Collection[Alarm]
 ) -> Iterator[tuple[str, Alarm]]:
-    """Yield each reportable alarm with the subject of its incident, as (subject, alarm)."""
-    lost = [node.name for node in status.nodes if node.heard == "lost"]
+    """Yield (subject, alarm) for each alarm worth reporting. Alarms with the same subject form one incident.
+
+    Alarms caused by nodes that an operator has taken out of service (`planned`) are skipped, as are all warnings while
+    there is such a node.
+    """
+    lost = [node.name for node in status.nodes if node.contact == "lost"]
     contact_lost = any(alarm.code in CONTACT_LOST_CODES for alarm in status.alarms)
     loss_planned = bool(lost) and set(lost) <= set(planned)
     # Each node sends its own alarms, with details that its heartbeats omit. A failing disk may keep it from doing so.
@@ -293,50 +313,51 @@ def _assign_subjects(
         is_contact_alarm = alarm.code in CONTACT_LOST_CODES or (
             alarm.code in CONSEQUENCE_CODES and (contact_lost or alarm.code == TAKEN_OVER)
         )
-        if is_contact_alarm and (loss_planned or alarm.about in planned):
+        if is_contact_alarm and (loss_planned or alarm.subject in planned):
             continue
         if alarm.code in SUPPRESSED_CODES or (alarm.severity == "warning" and planned):
             continue
         subject = (
-            f"{SEPARATE_INCIDENT_TOPICS[alarm.code]} of {alarm.about}"
+            f"{SEPARATE_INCIDENT_TOPICS[alarm.code]} of {alarm.subject}"
             if alarm.code in SEPARATE_INCIDENT_TOPICS
-            else alarm.about
+            else alarm.subject
         )
         yield (_choose_contact_subject(status, alarm, lost) if is_contact_alarm else subject), alarm
     # A node without quorum cannot know what the majority runs. It reports the loss of quorum, unless that was planned.
     if status.quorum.quorate or loss_planned:
-        yield from ((alarm.about, alarm) for alarm in _build_unavailable_alarms(status))
+        yield from ((alarm.subject, alarm) for alarm in _build_unavailable_alarms(status))
 
 
 def _build_unavailable_alarms(status: ClusterStatus) -> Iterator[Alarm]:
-    """Yield an alarm for each wanted group that health does not find running."""
+    """Yield an alarm for each group that should be running but is not confirmed to be."""
     groups = {group.name: group for group in status.groups}
     # A stopped group may be waiting for one that it depends on, or for a node that is starting.
     busy = any(node.state == "joining" for node in status.nodes) or any(
-        group.state in ("starting", "stopping") or any(reason.code in STARTS_SOON_CODES for reason in group.why)
+        group.state in ("starting", "stopping") or any(reason.code in STARTS_SOON_CODES for reason in group.reasons)
         for group in status.groups
     )
-    answering = {alarm.about for alarm in status.alarms if alarm.code in PEER_ALIVE_CODES}
+    answering = {alarm.subject for alarm in status.alarms if alarm.code in PEER_ALIVE_CODES}
     for problem in find_group_problems(status):
-        group = groups[problem.about]
-        if group.wanted == "started" and group.name not in answering:
+        group = groups[problem.subject]
+        if group.target_state == "started" and group.name not in answering:
             code = GROUP_PENDING if busy and group.state == "stopped" else problem.code
             severity: Literal["warning", "critical"] = "warning" if code == GROUP_PENDING else "critical"
             text = describe_group_problem(problem.code, group)
-            yield Alarm(code=code, text=text, since=status.at, about=group.name, severity=severity)
+            yield Alarm(code=code, text=text, since=status.at, subject=group.name, severity=severity)
 
 
 def _choose_contact_subject(status: ClusterStatus, alarm: Alarm, lost: list[str]) -> str:
-    """Return the subject of a lost-contact incident, which must be the same on every node.
+    """Return the incident subject for a loss of contact, chosen so that all nodes use the same one.
 
-    In a cluster of two, it is the pair of names. In a larger cluster, it is the node on the minority side.
+    In a two-node cluster, it is the pair of node names. In a larger cluster, it is the name of the node on the minority
+    side.
     """
     names = [node.name for node in status.nodes]
     if len(names) == 2:
         return " - ".join(sorted(names))
     if not status.quorum.quorate:
         return status.node
-    return alarm.about if alarm.about in names else next(iter(lost), alarm.about)
+    return alarm.subject if alarm.subject in names else next(iter(lost), alarm.subject)
 
 
 def _alarm_sort_key(alarm: Alarm) -> tuple[bool, bool, int]:

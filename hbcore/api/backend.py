@@ -63,7 +63,7 @@ class ClusterBackend(Protocol):
     async def get_history(self, params: HistoryParams) -> HistorySegment | msgspec.Raw:
         """Return the history segment for a point in time, possibly already encoded.
 
-        A backend without history leaves "past" out of `capabilities.answers`.
+        A backend without history leaves "history" out of `capabilities.queries`.
         """
 
     async def list_agents(self, params: AgentsParams) -> list[str]:
@@ -79,7 +79,7 @@ class ClusterBackend(Protocol):
         """Start or refuse an action on behalf of `actor`, without waiting for its outcome."""
 
     async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
-        """Wait up to `timeout_s` for the action whose `ActionResponse.ticket` is `command_id`."""
+        """Wait up to `timeout_s` for the action whose `ActionResponse.command_id` is `command_id`."""
 
     async def handle_config_request(self, method: str, params: ApiStruct) -> Any:
         """Handle one of `methods.CONFIG_METHODS`.

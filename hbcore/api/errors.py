@@ -32,7 +32,7 @@ class ControlError(Exception):
 
     @classmethod
     def from_rpc(cls, error: RpcError) -> ControlError:
-        """Convert a server's error object, which has not been sanitized."""
+        """Build a `ControlError` from a server's JSON-RPC error object, removing unsafe characters from its text."""
         error = decode(msgspec.json.encode(error), RpcError)
         return cls(sanitize_text(error.data, 64) or "refused", error.coded)
 

@@ -74,23 +74,23 @@ METHODS: dict[str, MethodSpec] = {
     "events": MethodSpec(EventsParams, list[ClusterEvent], "viewer"),
     "output": MethodSpec(OutputParams, list[OperationOutput], "viewer"),
     "directors": MethodSpec(DirectorsParams, list[LvsDirector], "viewer"),
-    "past": MethodSpec(HistoryParams, HistorySegment, "viewer"),
+    "history": MethodSpec(HistoryParams, HistorySegment, "viewer"),
     "agents": MethodSpec(AgentsParams, list[str], "viewer"),
     "agent": MethodSpec(AgentParams, AgentDetails, "viewer"),
     "plan": MethodSpec(Action, ActionPlan, "viewer"),
-    "settled": MethodSpec(SettleParams, SettleResult, "viewer"),
+    "wait": MethodSpec(SettleParams, SettleResult, "viewer"),
     "act": MethodSpec(Action, ActionResponse, "operator"),
     # These require the admin role, because the configuration may contain passwords.
-    "survey": MethodSpec(InventoryParams, list[NodeInventory], "admin", is_config=True),
-    "written": MethodSpec(GroupConfigParams, GroupConfigInfo, "admin", is_config=True),
+    "inventory": MethodSpec(InventoryParams, list[NodeInventory], "admin", is_config=True),
+    "group-config": MethodSpec(GroupConfigParams, GroupConfigInfo, "admin", is_config=True),
     "draft": MethodSpec(DraftParams, DraftResult, "admin", is_config=True),
     "apply": MethodSpec(ApplyParams, ApplyResult, "admin", is_config=True),
     # Nodes call these on each other to replicate the configuration.
     "versions": MethodSpec(EmptyPayload, list[ConfigVersionInfo], "admin", is_config=True),
     "version": MethodSpec(ConfigVersionParams, ConfigVersionInfo, "admin", is_config=True),
-    "examine": MethodSpec(ValidateConfigParams, ValidateConfigResult, "admin", is_config=True),
-    "take": MethodSpec(InstallConfigParams, InstallConfigResult, "admin", is_config=True),
-    "load": MethodSpec(EmptyPayload, EmptyPayload, "admin", is_config=True),
+    "validate-config": MethodSpec(ValidateConfigParams, ValidateConfigResult, "admin", is_config=True),
+    "install-config": MethodSpec(InstallConfigParams, InstallConfigResult, "admin", is_config=True),
+    "reload": MethodSpec(EmptyPayload, EmptyPayload, "admin", is_config=True),
 }
 CONFIG_METHODS = tuple(name for name, method in METHODS.items() if method.is_config)
 

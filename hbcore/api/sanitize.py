@@ -53,7 +53,7 @@ def _sanitize_value(value: Any) -> Any:
 
 
 def is_safe_line(line: bytes) -> bool:
-    """True if no string in the JSON `line` can need sanitizing. This common case is detected without decoding.
+    """True if the JSON `line` is certain to need no sanitizing. This common case is detected without decoding.
 
     `bytes.translate` first looks for the lead bytes of suspect sequences, 20 times faster than the regular expression.
     """

@@ -19,6 +19,7 @@ seconds, and "the responding node" is the node to which the client is connected.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import ClassVar, Literal
 
 import msgspec
@@ -32,7 +33,7 @@ API_VERSION = "1.0"
 NodeState = Literal["online", "standby", "maintenance", "offline", "joining", "unclean", "fencing"]
 LinkState = Literal["up", "late", "one-way", "down"]
 GroupState = Literal["started", "starting", "stopped", "stopping", "failed", "blocked", "unknown"]
-ProtectionLevel = Literal["full", "address", "classic", "none"]
+ProtectionLevel = Literal["full", "address", "two-node", "none"]
 Role = Literal["viewer", "operator", "admin"]
 Scope = Literal["all", "local", "foreign", "failback"]
 Operation = Literal["start", "stop", "status"]
@@ -68,7 +69,7 @@ class TextStruct(ApiStruct, frozen=True, kw_only=True):
 
     @property
     def coded(self) -> str:
-        """The text with its reference attached, for use in another message."""
+        """The message text as a string that also carries its code and arguments, so that it stays translatable."""
         ref = getattr(self, f"{self.TEXT_FIELD}_ref")
         return with_ref(getattr(self, self.TEXT_FIELD) or "", None if ref is UNSET else ref)
 
@@ -95,7 +96,7 @@ class Quorum(ApiStruct, frozen=True, kw_only=True):
         quorate: The node has quorum. Always true in two-node mode, which does not vote.
         votes: The number of votes present: the node itself and those with which it has two-way contact.
         expected: The total number of votes in the cluster.
-        mode: "majority", or "classic" for two-node mode. With Pacemaker, the value of no-quorum-policy.
+        mode: "majority" or "two-node". With Pacemaker, the value of no-quorum-policy.
         forced: An operator has forced quorum on this node. `quorate` is then true without a majority.
     """
 
@@ -112,31 +113,32 @@ class Protection(ApiStruct, frozen=True, kw_only=True):
     Attributes:
         level: One of the following. A cluster has the level of its least protected group.
             "full": A lost owner is known to be off before another node takes over.
-            "address": A majority decides, and the kernel silences the addresses of a node that has lost it.
-            "classic": Two-node mode presumes that a lost peer is dead, unless a ping or an address probe disagrees.
+            "address": A majority decides, and the kernel blocks the service addresses on a node without quorum.
+            "two-node": Two-node mode presumes that a lost peer is dead, unless a ping or an address probe disagrees.
             "none": None of these safeguards applies.
-        holes: The protection gaps: failures in which a group could still run twice. They are listed even while the
+        gaps: The protection gaps: failures in which a group could still run twice. They are listed even while the
             cluster is healthy; see docs/internals/safety.md.
     """
 
     level: ProtectionLevel
-    holes: list[Message]
+    gaps: list[Message]
 
 
 class Alarm(TextStruct, frozen=True, kw_only=True):
-    """A current problem that needs an operator's attention. It is identified by `code` and `about`.
+    """A current problem that needs an operator's attention. It is identified by `code` and `subject`.
 
     Attributes:
         code: A stable identifier of the kind of problem.
         since: Unix time at which the problem began.
-        about: The name of the affected node, group, link or other object; "" if there is none.
+        subject: The name of the affected node, group, link or other object; "" if there is none.
+            Its JSON key is "about".
     """
 
     code: str
     text: str
     text_ref: MessageRef | UnsetType = UNSET
     since: float
-    about: str = ""
+    subject: str = msgspec.field(default="", name="about")  # the key is part of the format of alerts.json
     severity: Literal["warning", "critical"] = "warning"
 
 
@@ -146,7 +148,7 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
     Attributes:
         state: "joining" if the node has not been heard yet or has not finished joining. "unclean" if resources may be
             running there unmanaged. "maintenance" and "fencing" occur only with Pacemaker.
-        heard: The responding node's heartbeat contact with this node.
+        contact: The responding node's heartbeat contact with this node.
             "self": It is the responding node.
             "two-way": Each receives the other's heartbeats.
             "one-way": Its heartbeats arrive, but do not acknowledge the responding node's.
@@ -156,13 +158,13 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
         incarnation: Identifies one run of hbcored on the node. It increases with every start, but not with a hot
             restart. 0 if unknown.
         version: The node's hbcore release; "" if unknown.
-        why: Explanations of `state`, such as who put the node in standby.
+        reasons: Explanations of `state`, such as who put the node in standby.
         failures: On the responding node, the sum of its resources' fail counts. On a peer, the number of groups that it
             reports as failed. With Pacemaker, the number of resources that have failed there.
-        control: The worst result of the node's connectivity checks: "ok", "no" (failed), "suspended" (ignored, because
+        connectivity: The worst result of the node's connectivity checks: "ok", "failed", "suspended" (ignored, because
             it fails on both nodes) or "none" (no check, or no result).
         unreachable: Why the responding node cannot fetch this node's events and resource output; otherwise null.
-        definition: A digest of the configuration that the node has loaded. It is equal on nodes that agree.
+        config_digest: A digest of the configuration that the node has loaded. It is equal on nodes that agree.
         alarms: A peer's alarms, as summarized in its heartbeats. The responding node's own are in
             `ClusterStatus.alarms`.
         unverified: The node's periodic checks that have no current result.
@@ -170,14 +172,14 @@ class NodeStatus(ApiStruct, frozen=True, kw_only=True):
 
     name: str
     state: NodeState
-    heard: str = "self"
+    contact: str = "self"
     incarnation: int = 0
     version: str = ""
-    why: list[Message] = []
+    reasons: list[Message] = []
     failures: int = 0
-    control: str = "none"
+    connectivity: str = "none"
     unreachable: Message | None = None
-    definition: str = ""
+    config_digest: str = ""
     alarms: list[Alarm] = []
     unverified: list[Message] = []
 
@@ -217,7 +219,7 @@ class FenceDeviceStatus(TextStruct, frozen=True, kw_only=True):
     Attributes:
         node: The node that the device fences.
         agent: The name of the fence agent.
-        asked: Unix time of the latest check; null if there has been none.
+        checked_at: Unix time of the latest check; null if there has been none.
         error: Why that check failed; "" if it did not.
     """
 
@@ -225,7 +227,7 @@ class FenceDeviceStatus(TextStruct, frozen=True, kw_only=True):
 
     node: str
     agent: str
-    asked: float | None = None
+    checked_at: float | None = None
     error: str = ""
     error_ref: MessageRef | UnsetType = UNSET
 
@@ -258,7 +260,7 @@ class ResourceStatus(TextStruct, frozen=True, kw_only=True):
             `node`, or on all nodes if it is not running.
         detail: A short description, such as "192.168.100.100/24 eth0:0" or the path of the script. May be empty.
         since: Unix time of the last state change; null if unknown.
-        why: Explanations of `state`. Only Pacemaker explains individual resources.
+        reasons: Explanations of `state`. Only Pacemaker explains individual resources.
     """
 
     TEXT_FIELD: ClassVar[str] = "detail"
@@ -271,7 +273,7 @@ class ResourceStatus(TextStruct, frozen=True, kw_only=True):
     detail: str = ""
     detail_ref: MessageRef | UnsetType = UNSET
     since: float | None = None
-    why: list[Message] = []
+    reasons: list[Message] = []
 
 
 class CloneInstance(ApiStruct, frozen=True, kw_only=True):
@@ -300,13 +302,13 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
         node: The node on which it runs or may be running. Null if there is none, or if there are several; `placements`
             then lists them.
         prefer: The nodes on which it should run, most preferred first.
-        why: Explanations of its state and placement, such as why it cannot start.
+        reasons: Explanations of its state and placement, such as why it cannot start.
         resources: Its resources, in start order.
         exclusive: True if it must never run on two nodes at once; false if it tolerates a short overlap.
         exclusive_reason: Why the group is classified that way.
         epoch: A counter that increases whenever ownership of the group changes.
         since: Unix time of the last state change; null if unknown.
-        wanted: The target state. It is "stopped" if an operator has stopped the group.
+        target_state: "stopped" if an operator has stopped the group, otherwise "started".
         failback: "auto" if the group returns to its preferred node automatically, otherwise "manual". With Pacemaker,
             "".
         kind: With Pacemaker, "group", "resource", "clone", "promotable", "bundle" or "fencing" (a fence device). With
@@ -322,13 +324,13 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     node: str | None
     prefer: list[str]
     protection: Protection
-    why: list[Message]
+    reasons: list[Message]
     resources: list[ResourceStatus]
     exclusive: bool = True
     exclusive_reason: Message | None = None
     epoch: int = 0
     since: float | None = None
-    wanted: Literal["started", "stopped"] = "started"
+    target_state: Literal["started", "stopped"] = "started"
     failback: str = "auto"
     kind: str = ""
     placements: list[CloneInstance] = []
@@ -343,7 +345,7 @@ class GroupStatus(ApiStruct, frozen=True, kw_only=True):
     @property
     def is_down(self) -> bool:
         """True if the group should run but does not. A group in transition or in an unknown state is not down."""
-        return self.wanted == "started" and self.state in ("stopped", "failed", "blocked")
+        return self.target_state == "started" and self.state in ("stopped", "failed", "blocked")
 
     @property
     def nodes(self) -> list[str]:
@@ -394,14 +396,14 @@ class Acknowledgment(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         code: The `code` of the alarm.
-        about: The `about` of the alarm.
+        subject: The `subject` of the alarm.
         by: The user who acknowledged it.
         at: Unix time of the acknowledgment.
         reason: The operator's comment, if any.
     """
 
     code: str
-    about: str
+    subject: str
     by: str
     at: float
     reason: str = ""
@@ -413,15 +415,15 @@ class EffectiveSetting(ApiStruct, frozen=True, kw_only=True):
     Attributes:
         option: The name of the option, such as "deadtime".
         value: The value formatted for display, such as "500 ms".
-        source: "file" if the configuration sets it, or "ours" if hbcore's default applies.
-        heartbeats: If the default applies, the default of Linux-HA heartbeat, for comparison; otherwise null.
+        source: "file" if the configuration sets it, or "default" if hbcore's default applies.
+        heartbeat_default: If the default applies, the default of Linux-HA heartbeat, for comparison; otherwise null.
         profile: If the default applies, the profile that provides it; otherwise null.
     """
 
     option: str
     value: str
-    source: Literal["file", "ours"]
-    heartbeats: str | None = None
+    source: Literal["file", "default"]
+    heartbeat_default: str | None = None
     profile: str | None = None
 
 
@@ -437,15 +439,15 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
             comparable between nodes.
         protection: The protection level of the cluster, with the gaps of all groups.
         links: The responding node's heartbeat links, with one entry for each link and peer.
-        rules: The pins and bans in effect.
+        location_overrides: The pins and bans in effect.
         at: Unix time of the snapshot, by the responding node's clock.
         version: The hbcore release, or "Pacemaker" followed by its version.
         pings: The targets of the responding node's connectivity checks.
-        standing: The overrides that keep nodes in standby or groups stopped.
+        state_overrides: The overrides that keep nodes in standby or groups stopped.
         alarms: The responding node's own alarms. Those of its peers are in `NodeStatus.alarms`.
         acknowledged: Acknowledgments of alarms.
-        values: The timing and policy settings in effect.
-        power: The fence devices that the responding node checks. With Pacemaker, fence devices are in `groups`.
+        settings: The timing and policy settings in effect.
+        fence_devices: The fence devices that the responding node checks. With Pacemaker, fence devices are in `groups`.
         counters: The number of datagrams received on the heartbeat links, by class, such as "accepted" or
             "bad-signature".
         pending: The number of accepted commands that have not finished. With Pacemaker, the number of running resource
@@ -462,17 +464,22 @@ class ClusterStatus(ApiStruct, frozen=True, kw_only=True):
     nodes: list[NodeStatus]
     links: list[LinkStatus]
     groups: list[GroupStatus]
-    rules: list[LocationOverride]
+    location_overrides: list[LocationOverride]
     at: float = 0.0
     version: str = ""
     pings: list[PingNodeStatus] = []
-    standing: list[StateOverride] = []
+    state_overrides: list[StateOverride] = []
     alarms: list[Alarm] = []
     acknowledged: list[Acknowledgment] = []
-    values: list[EffectiveSetting] = []
-    power: list[FenceDeviceStatus] = []
+    settings: list[EffectiveSetting] = []
+    fence_devices: list[FenceDeviceStatus] = []
     counters: dict[str, int] = {}
     pending: int = 0
+
+    @property
+    def display_names(self) -> dict[str, str]:
+        """The display name of each group, by ID."""
+        return {group.name: group.display_name for group in self.groups}
 
     @property
     def all_alarms(self) -> list[Alarm]:
@@ -519,7 +526,7 @@ class ClusterEvent(TextStruct, frozen=True, kw_only=True):
         node: The node on which it occurred.
         code: A stable identifier of the type of event.
         kind: A broad category, from which the TUI chooses a symbol.
-        about: The name of the affected node, group, link or other object; "" if there is none.
+        subject: The name of the affected node, group, link or other object; "" if there is none.
         actor: The user whose command caused the event; otherwise null.
     """
 
@@ -531,7 +538,7 @@ class ClusterEvent(TextStruct, frozen=True, kw_only=True):
     text_ref: MessageRef | UnsetType = UNSET
     severity: Literal["info", "warning", "error"] = "info"
     kind: Literal["link", "failure", "fence", "move", "standby", "start", "stop", "config", "node", "other"] = "other"
-    about: str = ""
+    subject: str = ""
     actor: ActorInfo | None = None
 
 
@@ -547,38 +554,38 @@ class StatusDelta(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):
     groups: list[GroupStatus] = []
     quorum: Quorum | None = None
     protection: Protection | None = None
-    rules: list[LocationOverride] | None = None
-    standing: list[StateOverride] | None = None
+    location_overrides: list[LocationOverride] | None = None
+    state_overrides: list[StateOverride] | None = None
     pings: list[PingNodeStatus] | None = None
     alarms: list[Alarm] | None = None
     acknowledged: list[Acknowledgment] | None = None
-    values: list[EffectiveSetting] | None = None
-    power: list[FenceDeviceStatus] | None = None
+    settings: list[EffectiveSetting] | None = None
+    fence_devices: list[FenceDeviceStatus] | None = None
     version: str | None = None
 
 
 class HistoryRecord(ApiStruct, frozen=True, kw_only=True, omit_defaults=True):
-    """One entry in a node's history. It has exactly one of `whole`, `changes` and `event`.
+    """One entry in a node's history. It has exactly one of `snapshot`, `changes` and `event`.
 
     Values that change constantly, such as counters and the ages of links, are not recorded.
 
     Attributes:
         at: Unix time of the entry.
-        whole: A full status.
+        snapshot: A full status.
         changes: The changes since the previous status.
         event: An event from any node.
         booted: The machine has booted since the previous record.
     """
 
     at: float
-    whole: ClusterStatus | None = None
+    snapshot: ClusterStatus | None = None
     changes: StatusDelta | None = None
     event: ClusterEvent | None = None
     booted: bool = False
 
 
 class HistoryParams(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of "past", which returns one segment of a node's history.
+    """Parameters of "history", which returns one segment of a node's history.
 
     Attributes:
         at: The Unix time that the segment should cover. If none does, the nearest segment is returned.
@@ -595,15 +602,15 @@ class HistorySegment(ApiStruct, frozen=True, kw_only=True):
     Attributes:
         node: The node that recorded it.
         records: The records in the order written. The first, if there is any, has a full status.
-        until: Unix time at which the next segment begins; null if this is the newest.
-        before: Unix time at which the previous segment begins; null if this is the oldest.
+        next_start: Unix time at which the next segment begins; null if this is the newest.
+        previous_start: Unix time at which the previous segment begins; null if this is the oldest.
         now: The current Unix time by the clock of `node`.
     """
 
     node: str
     records: list[HistoryRecord] = []
-    until: float | None = None
-    before: float | None = None
+    next_start: float | None = None
+    previous_start: float | None = None
     now: float = 0.0
 
 
@@ -614,22 +621,29 @@ class PlannedEffect(ApiStruct, frozen=True, kw_only=True):
         kind: What happens to `subject`.
             "stop", "start", "move": It stops, starts or moves to another node.
             "keep": It stays where it is.
-            "rule": An override is set or removed, or failures are cleared.
+            "override": An override is set or removed, or failures are cleared.
             "mode": Its mode changes, as when a node enters standby or is fenced.
             "blocked": It should start or move, but cannot.
         subject: The name of a group, resource or node.
         node: The node on which it happens; for a move, the source.
-        to: The destination of a move. Pacemaker also uses it for the node of a "rule" and the operation of a "mode".
+        to: The destination of a move. With Pacemaker, also the node of an "override" and the operation of a "mode".
         outage_ms: The estimated downtime; null if there is no estimate.
-        said: An explanation, such as why the group is blocked.
+        message: An explanation, such as why the group is blocked.
     """
 
-    kind: Literal["stop", "start", "move", "keep", "rule", "mode", "blocked"]
+    kind: Literal["stop", "start", "move", "keep", "override", "mode", "blocked"]
     subject: str
     node: str | None = None
     to: str | None = None
     outage_ms: float | None = None
-    said: Message | None = None
+    message: Message | None = None
+
+    def display_subject(self, display_names: Mapping[str, str]) -> str:
+        """Return `subject`, or the display name of the group that it identifies.
+
+        Stops list resources, and a group's first resource has the same name as the group's ID.
+        """
+        return self.subject if self.kind in ("stop", "mode") else display_names.get(self.subject, self.subject)
 
 
 class ActionPlan(ApiStruct, frozen=True, kw_only=True):
@@ -641,7 +655,7 @@ class ActionPlan(ApiStruct, frozen=True, kw_only=True):
         generation: The `ClusterStatus.generation` on which the plan is based.
         effects: The expected consequences.
         warnings: Risks that the operator should read before confirming.
-        refused: Why the action would be refused; null if it is allowed.
+        refusal: Why the action would be refused; null if it is allowed.
         level: The confirmation that a client should require: 1 for none, 2 to show the plan and ask, 3 to have the user
             type a name, 4 to add a countdown to that. 0 if there is nothing to confirm.
         undo: The hbctl commands that revert the action, joined by " && "; "" if there are none.
@@ -652,7 +666,7 @@ class ActionPlan(ApiStruct, frozen=True, kw_only=True):
     generation: int
     effects: list[PlannedEffect]
     warnings: list[Message]
-    refused: Message | None
+    refusal: Message | None
     level: int
     undo: str = ""
 
@@ -684,7 +698,7 @@ class Action(ApiStruct, frozen=True, kw_only=True):
         tool: The name of the client program. Defaults to the one given in "hello".
         resource: For "cleanup", a resource of `group`. For "group-inherit", the group's former name.
         also: For "if-off", further nodes that fail at the same time.
-        alarm: For "acknowledge", the `code` and `about` of the alarm, separated by a space.
+        alarm: For "acknowledge", the `code` and `subject` of the alarm, separated by a space.
     """
 
     verb: str
@@ -704,29 +718,29 @@ class ActionResponse(ApiStruct, frozen=True, kw_only=True):
     """The result of "act". An accepted action may not have taken effect yet.
 
     Attributes:
-        accepted: The action is being executed. If false, `plan.refused` has the reason.
+        accepted: The action is being executed. If false, `plan.refusal` has the reason.
         plan: The plan that is being executed, or was refused.
-        ticket: The ID to pass to "settled" to wait for the outcome; 0 if there is nothing to wait for.
+        command_id: The ID to pass to "wait" to wait for the outcome; 0 if there is nothing to wait for.
     """
 
     accepted: bool
     plan: ActionPlan
-    ticket: int = 0
+    command_id: int = 0
 
 
 class SettleResult(ApiStruct, frozen=True, kw_only=True):
-    """The result of "settled": the outcome of an accepted action.
+    """The result of "wait": the outcome of an accepted action.
 
     Attributes:
         done: The action has finished, successfully or not. False if the wait timed out.
         ok: The action had its intended effect.
-        said: What has failed or is still outstanding.
+        messages: What has failed or is still outstanding.
         elapsed_ms: How long the action took, or has taken so far.
     """
 
     done: bool
     ok: bool
-    said: list[Message]
+    messages: list[Message]
     elapsed_ms: float = 0.0
 
 
@@ -737,7 +751,7 @@ class BackendCapabilities(ApiStruct, frozen=True, kw_only=True):
         engine: "hbcore" or "pacemaker".
         verbs: The supported values of `Action.verb`.
         edits: The supported changes to the configuration of groups: "add", "edit" and "delete".
-        answers: The supported optional queries: the methods "output", "directors" and "past", and "fence-agents" for
+        queries: The supported optional queries: the methods "output", "directors" and "history", and "fence-agents" for
             `AgentsParams.fencing`.
         scopes: The supported values of `Action.scope`.
         options: The options of `hbctl group add` that a form should offer as fields.
@@ -746,7 +760,7 @@ class BackendCapabilities(ApiStruct, frozen=True, kw_only=True):
     engine: str
     verbs: list[str]
     edits: list[str] = []
-    answers: list[str] = []
+    queries: list[str] = []
     scopes: list[str] = msgspec.field(default_factory=lambda: ["all", "local", "foreign", "failback"])
     options: list[str] = msgspec.field(default_factory=lambda: ["prefer", "name", "note"])
 
@@ -762,7 +776,7 @@ class ServerHello(ApiStruct, frozen=True, kw_only=True):
             also read and change the configuration.
         node: The name of the responding node.
         cluster: The name of its cluster.
-        abilities: The supported features; null if the server predates this field.
+        capabilities: The supported features; null if the server predates this field.
     """
 
     product: str
@@ -771,7 +785,7 @@ class ServerHello(ApiStruct, frozen=True, kw_only=True):
     role: Role
     node: str = ""
     cluster: str = ""
-    abilities: BackendCapabilities | None = None
+    capabilities: BackendCapabilities | None = None
 
 
 class EmptyPayload(ApiStruct, frozen=True, kw_only=True):
@@ -809,14 +823,14 @@ class EventsParams(ApiStruct, frozen=True, kw_only=True):
 
 
 class SettleParams(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of "settled", which waits until an accepted action has finished.
+    """Parameters of "wait", which waits until an accepted action has finished.
 
     Attributes:
-        ticket: The `ticket` of an `ActionResponse` or `ApplyResult`.
+        command_id: The `command_id` of an `ActionResponse` or `ApplyResult`.
         timeout_s: How long to wait, at most 3600. A timeout does not cancel the action.
     """
 
-    ticket: int
+    command_id: int
     timeout_s: float = 60.0
 
 
@@ -839,25 +853,25 @@ class OperationOutput(TextStruct, frozen=True, kw_only=True):
     Attributes:
         outcome: "ok" or "failed"; for a status operation, "running", "stopped", "unknown" or "unproved" (it
             succeeded, but the script may not implement it).
-        exit: The exit code, or the negated number of the signal that ended the process; null if there was neither.
-        said: A description of the outcome.
+        exit_code: The exit code, or the negated number of the signal that ended the process; null if there was neither.
+        detail: A description of the outcome.
         at: Unix time at which the operation finished.
-        took_ms: Its duration.
+        duration_ms: Its duration.
         lines: The last 64 KiB of its output. A very long line is split into several entries.
         node: The node on which it ran.
     """
 
-    TEXT_FIELD: ClassVar[str] = "said"
+    TEXT_FIELD: ClassVar[str] = "detail"
 
     group: str
     resource: str
     operation: Operation
     outcome: str
-    exit: int | None
-    said: str
-    said_ref: MessageRef | UnsetType = UNSET
+    exit_code: int | None
+    detail: str
+    detail_ref: MessageRef | UnsetType = UNSET
     at: float
-    took_ms: float
+    duration_ms: float
     lines: list[str]
     node: str = ""
 
@@ -891,16 +905,16 @@ class AgentParameter(ApiStruct, frozen=True, kw_only=True):
     Attributes:
         type: The declared type of the value, such as "string", "integer" or "boolean".
         default: The default value; null if there is none.
-        short: A one-line description.
-        about: The long description.
+        summary: A one-line description.
+        description: The long description.
     """
 
     name: str
     required: bool
     type: str
     default: str | None
-    short: str
-    about: str
+    summary: str
+    description: str
 
 
 class AgentDetails(ApiStruct, frozen=True, kw_only=True):
@@ -909,8 +923,8 @@ class AgentDetails(ApiStruct, frozen=True, kw_only=True):
     Attributes:
         kind: The calling convention: "heartbeat", "lsb", "ocf" or "systemd"; "stonith" for a Pacemaker fence agent.
         path: The path of the agent on the responding node; "" if unknown.
-        short: A one-line description.
-        about: The lines of the long description.
+        summary: A one-line description.
+        description: The lines of the long description.
         parameters: Its parameters, required ones first.
         problem: Why the description is missing or incomplete; otherwise null.
     """
@@ -918,8 +932,8 @@ class AgentDetails(ApiStruct, frozen=True, kw_only=True):
     name: str
     kind: str
     path: str
-    short: str
-    about: list[str]
+    summary: str
+    description: list[str]
     parameters: list[AgentParameter]
     problem: Message | None = None
 
@@ -931,26 +945,26 @@ class NodeChange(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         add: The name of the node to add; "" for none.
-        drop: The name of the node to remove; "" for none. If both are set, the new node replaces the old one.
+        remove: The name of the node to remove; "" for none. If both are set, the new node replaces the old one.
         ucast: The `ucast` lines to add for the new node, each as "INTERFACE ADDRESS".
-        gone: The addresses whose `ucast` lines are removed.
+        removed_addresses: The addresses whose `ucast` lines are removed.
     """
 
     add: str = ""
-    drop: str = ""
+    remove: str = ""
     ucast: list[str] = []
-    gone: list[str] = []
+    removed_addresses: list[str] = []
 
 
 class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
-    """One version of the replicated configuration files, haresources and hbcore.yaml.
+    """One version of the replicated configuration files: haresources, hbcore.yaml and ldirectord.cf.
 
     Attributes:
         id: Identifies the version on all nodes; "" for files that were edited by hand since the last version.
-        digest: A digest of both files.
+        digest: A digest of these files.
         at: Unix time at which the version was created.
         by: The user who created it.
-        what: The command line that created it.
+        command: The command line that created it.
         reason: The operator's comment, if any.
         files: The contents by file name, in base64; null for a file that does not exist. Empty in the result of
             "versions".
@@ -961,7 +975,7 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
     digest: str
     at: float = 0.0
     by: str = ""
-    what: str = ""
+    command: str = ""
     reason: str = ""
     files: dict[str, bytes | None] = {}
     nodes: NodeChange | None = None
@@ -974,7 +988,7 @@ class ConfigVersionParams(ApiStruct, frozen=True, kw_only=True):
 
 
 class ValidateConfigParams(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of "examine", which runs `hbctl check` on proposed files without installing them.
+    """Parameters of "validate-config", which runs `hbctl check` on proposed files without installing them.
 
     Attributes:
         files: The files to check in place of the node's own, as in `ConfigVersionInfo.files`.
@@ -990,75 +1004,75 @@ class ConfigFinding(TextStruct, frozen=True, kw_only=True):
 
     Attributes:
         code: A stable identifier of the kind of problem.
-        place: Its location, as FILE or FILE:LINE. With Pacemaker, the name of the group.
-        about: The values that `text` mentions, as written in the configuration.
+        location: Its location, as FILE or FILE:LINE. With Pacemaker, the name of the group.
+        values: The values that `text` mentions, as written in the configuration.
     """
 
     severity: Literal["error", "warning", "note"]
     code: str
     text: str
     text_ref: MessageRef | UnsetType = UNSET
-    place: str
-    about: list[str] = []
+    location: str
+    values: list[str] = []
 
 
 class ValidateConfigResult(ApiStruct, frozen=True, kw_only=True):
-    """The result of "examine".
+    """The result of "validate-config".
 
     Attributes:
-        found: The problems that the proposed files would introduce. Existing problems are omitted, unless they would
+        findings: The problems that the proposed files would introduce. Existing problems are omitted, unless they would
             keep the node from starting.
-        definition: The node's `NodeStatus.definition` once it has loaded the files; "" if they cannot be loaded.
-        base: The digest of the node's current files, for `InstallConfigParams.onto`.
+        config_digest: The node's `NodeStatus.config_digest` once it has loaded the files; "" if they cannot be loaded.
+        base: The digest of the node's current files, for `InstallConfigParams.base`.
     """
 
-    found: list[ConfigFinding]
-    definition: str = ""
+    findings: list[ConfigFinding]
+    config_digest: str = ""
     base: str = ""
 
 
 class InstallConfigParams(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of "take", which installs a configuration version on a node without loading it.
+    """Parameters of "install-config", which installs a configuration version on a node without loading it.
 
     Attributes:
         version: The version to install, including its files.
-        onto: The expected digest of the node's current files. If they differ, the request is refused.
+        base: The expected digest of the node's current files. If they differ, the request is refused.
     """
 
     version: ConfigVersionInfo
-    onto: str
+    base: str
 
 
 class InstallConfigResult(ApiStruct, frozen=True, kw_only=True):
-    """The result of "take".
+    """The result of "install-config".
 
     Attributes:
-        refused: Why the files were not replaced; null on success.
+        refusal: Why the files were not replaced; null on success.
     """
 
-    refused: Message | None = None
+    refusal: Message | None = None
 
 
 class InventoryParams(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of "survey", which lists the services and disks of each node.
+    """Parameters of "inventory", which lists the services and disks of each node.
 
     Attributes:
-        own: Survey only the responding node.
+        local_only: List only those of the responding node.
     """
 
-    own: bool = False
+    local_only: bool = False
 
 
 class ServiceInfo(ApiStruct, frozen=True, kw_only=True):
     """A service that is installed on a node.
 
     Attributes:
-        word: The service as it would be written in haresources.
-        at_boot: The service is enabled to start at boot, outside the cluster's control.
+        name: The service as it would be written in haresources.
+        enabled_at_boot: The service is enabled to start at boot, outside the cluster's control.
     """
 
-    word: str
-    at_boot: bool = False
+    name: str
+    enabled_at_boot: bool = False
 
 
 class DiskInfo(ApiStruct, frozen=True, kw_only=True):
@@ -1070,7 +1084,7 @@ class DiskInfo(ApiStruct, frozen=True, kw_only=True):
         fs: The type of the file system.
         label: The label of the file system; "" if it has none.
         size: The size in bytes.
-        mounted: The mount point; "" if it is not mounted.
+        mount_point: The mount point; "" if it is not mounted.
     """
 
     path: str
@@ -1078,7 +1092,7 @@ class DiskInfo(ApiStruct, frozen=True, kw_only=True):
     fs: str
     label: str = ""
     size: int = 0
-    mounted: str = ""
+    mount_point: str = ""
 
 
 class NodeInventory(ApiStruct, frozen=True, kw_only=True):
@@ -1093,25 +1107,25 @@ class LvsServer(TextStruct, frozen=True, kw_only=True):
     """A real server of a virtual service.
 
     Attributes:
-        place: Its address and port.
+        endpoint: Its address and port.
         name: Its host name, if the configuration uses one.
         weight: Its configured weight.
         state: "up" or "down" according to its health check, or "unknown" before the first result. "drained" if it is up
             but receives no new connections. "fallback" for the fallback server, which is listed only while in use.
         since: Unix time at which its health last changed; null if unknown.
-        said: A description of the latest health check result.
+        detail: A description of the latest health check result.
         connections: The number of active connections; null on a node that is not balancing the service.
     """
 
-    TEXT_FIELD: ClassVar[str] = "said"
+    TEXT_FIELD: ClassVar[str] = "detail"
 
-    place: str
+    endpoint: str
     name: str = ""
     weight: int = 1
     state: Literal["up", "down", "drained", "unknown", "fallback"] = "unknown"
     since: float | None = None
-    said: str = ""
-    said_ref: MessageRef | UnsetType = UNSET
+    detail: str = ""
+    detail_ref: MessageRef | UnsetType = UNSET
     connections: int | None = None
 
 
@@ -1119,14 +1133,14 @@ class LvsService(ApiStruct, frozen=True, kw_only=True):
     """A virtual service of a load balancer.
 
     Attributes:
-        place: Its address and port, or "mark NUMBER" for a firewall mark.
-        name: The same with the host name that the configuration uses; "" if that equals `place`.
+        endpoint: Its address and port, or "mark NUMBER" for a firewall mark.
+        name: The same with the host name that the configuration uses; "" if that equals `endpoint`.
         title: Its `servicename` in the configuration, if any.
         scheduler: The IPVS scheduler, such as "rr" or "wlc".
         servers: Its real servers.
     """
 
-    place: str
+    endpoint: str
     name: str = ""
     title: str = ""
     scheduler: str = ""
@@ -1140,7 +1154,7 @@ class LvsDirector(ApiStruct, frozen=True, kw_only=True):
         file: The path of its configuration file, in ldirectord.cf format.
         serving: The node's kernel is balancing connections for it now.
         services: Its virtual services.
-        troubles: Errors that keep it from balancing or from reading its file.
+        errors: Errors that keep it from balancing or from reading its file.
         current: The current contents of the file have been applied.
     """
 
@@ -1148,7 +1162,7 @@ class LvsDirector(ApiStruct, frozen=True, kw_only=True):
     file: str = ""
     serving: bool = False
     services: list[LvsService] = []
-    troubles: list[Message] = []
+    errors: list[Message] = []
     current: bool = False
 
 
@@ -1157,7 +1171,7 @@ class DirectorsParams(ApiStruct, frozen=True, kw_only=True):
 
 
 class GroupConfigParams(ApiStruct, frozen=True, kw_only=True):
-    """Parameters of "written", which returns the configuration of `group`."""
+    """Parameters of "group-config", which returns the configuration of `group`."""
 
     group: str
 
@@ -1166,7 +1180,7 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
     """The configuration of one group.
 
     Attributes:
-        home: Its preferred node. With Pacemaker, any number of nodes, separated by spaces.
+        preferred_node: Its preferred node. With Pacemaker, any number of nodes, separated by spaces.
         resources: Its resources as written in haresources. With hbcored, the first one gives the group its name.
         note: The comment above it in haresources. With Pacemaker, its description.
         exclusive: As in `GroupStatus.exclusive`, or null if that is derived from the resources.
@@ -1175,7 +1189,7 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
             "starts-after", and each value is a list of names separated by spaces.
     """
 
-    home: str
+    preferred_node: str
     resources: list[str]
     note: str = ""
     exclusive: bool | None = None
@@ -1187,11 +1201,11 @@ class DraftParams(ApiStruct, frozen=True, kw_only=True):
     """Parameters of "draft", which previews a cluster-wide configuration change.
 
     Attributes:
-        words: The arguments that follow `hbctl group`, such as ["add", "192.168.100.100"]. For a load balancer, "lvs"
+        argv: The arguments that follow `hbctl group`, such as ["add", "192.168.100.100"]. For a load balancer, "lvs"
             and the arguments that follow it, such as ["lvs", "drain", "192.168.100.3"].
     """
 
-    words: list[str]
+    argv: list[str]
 
 
 class DraftResult(ApiStruct, frozen=True, kw_only=True):
@@ -1200,23 +1214,23 @@ class DraftResult(ApiStruct, frozen=True, kw_only=True):
     Attributes:
         command: The equivalent command line.
         files: The lines of a unified diff, by file name.
-        found: The problems that validation found, by node.
+        findings: The problems that validation found, by node.
         stops: The groups that are stopped before the change is made.
-        later: The groups that keep their old definition until their next start.
+        deferred: The groups that keep their old definition until their next start.
         down: The nodes that are down and will receive the change when they return.
         base: A digest of what the preview is based on, for `ApplyParams.base`.
-        refused: Why the change cannot be made; otherwise null.
+        refusal: Why the change cannot be made; otherwise null.
         effects: With Pacemaker, the actions that its scheduler would take.
     """
 
     command: str
     files: dict[str, list[str]] = {}
-    found: dict[str, list[ConfigFinding]] = {}
+    findings: dict[str, list[ConfigFinding]] = {}
     stops: list[str] = []
-    later: list[str] = []
+    deferred: list[str] = []
     down: list[str] = []
     base: str = ""
-    refused: Message | None = None
+    refusal: Message | None = None
     effects: list[PlannedEffect] = []
 
 
@@ -1224,14 +1238,14 @@ class ApplyParams(ApiStruct, frozen=True, kw_only=True):
     """Parameters of "apply", which makes a configuration change that was previewed with "draft".
 
     Attributes:
-        words: As in `DraftParams.words`.
+        argv: As in `DraftParams.argv`.
         base: The `DraftResult.base` of the preview that the user confirmed. If it is out of date, the change is
             refused.
         reason: The operator's comment, which is stored with the change.
         by: Ignored in requests. The server replaces it with the name of the authenticated user.
     """
 
-    words: list[str]
+    argv: list[str]
     base: str
     reason: str = ""
     by: str = ""
@@ -1241,18 +1255,18 @@ class ApplyResult(ApiStruct, frozen=True, kw_only=True):
     """The result of "apply". On success, the change is stored but may not have taken effect yet.
 
     Attributes:
-        refused: Why the change was not made; null on success.
+        refusal: Why the change was not made; null on success.
         version: With hbcored, the number of the new configuration version.
-        definition: With hbcored, the digest of the new configuration. A node has loaded the change once its
-            `NodeStatus.definition` has this value.
-        ticket: With Pacemaker, the ID to pass to "settled" to wait for the change to take effect; otherwise 0.
+        config_digest: With hbcored, the digest of the new configuration. A node has loaded the change once its
+            `NodeStatus.config_digest` has this value.
+        command_id: With Pacemaker, the ID to pass to "wait" to wait for the change to take effect; otherwise 0.
         group: With Pacemaker, the name of the group after the change; "" if there is none.
     """
 
-    refused: Message | None = None
+    refusal: Message | None = None
     version: int = 0
-    definition: str = ""
-    ticket: int = 0
+    config_digest: str = ""
+    command_id: int = 0
     group: str = ""
 
 

@@ -43,8 +43,8 @@ def review_and_apply(
         draft.reload()
         draft.verify()
     if args.json:
-        problems = {node: result.found for node, result in draft.validations.items()}
-        print_json({"files": draft.diff_files(), "found": problems, "version": version or None})
+        problems = {node: result.findings for node, result in draft.validations.items()}
+        print_json({"files": draft.diff_files(), "findings": problems, "version": version or None})
     elif draft.has_errors:
         sys.stderr.write(format_message("review-refused") + "\n")
     elif not draft.changed_files:
@@ -62,7 +62,7 @@ def review_and_apply(
                 [format_message("review-down", node=node) for node in draft.down_nodes if node in draft.validations]
             )
     elif not args.dry_run:
-        sys.stderr.write(format_message("act-nothing-done") + "\n")
+        sys.stderr.write(format_message("action-no-changes") + "\n")
     return 0 if (args.dry_run or version or not draft.changed_files) and not draft.has_errors else 1
 
 
@@ -73,17 +73,24 @@ def print_preview(draft: Changeset, config_dir: Path) -> None:
     print_lines(_format_problems(draft.validations))
     if draft.rollout is not None:
         print_lines([format_message("review-down", node=node) for node in draft.down_nodes])
-        print_lines([format_message("review-stops", group=group) for group in draft.removed_groups])
-        print_lines([format_message("review-later", group=group) for group in draft.deferred_groups])
+        print_lines(
+            [format_message("review-stops", group=draft.rollout.display_name(group)) for group in draft.removed_groups]
+        )
+        print_lines(
+            [
+                format_message("review-deferred", group=draft.rollout.display_name(group))
+                for group in draft.deferred_groups
+            ]
+        )
 
 
 def _format_problems(results: Mapping[str, ValidateConfigResult]) -> list[str]:
     """Return a line for each distinct problem, prefixed with node names unless all nodes report it."""
     nodes_by_line: dict[str, list[str]] = {}
     for node, result in results.items():
-        for problem in result.found:
+        for problem in result.findings:
             nodes_by_line.setdefault(
-                f"{problem.place}: {format_message(f'severity-{problem.severity}')}: {problem.text}", []
+                f"{problem.location}: {format_message(f'severity-{problem.severity}')}: {problem.text}", []
             ).append(node)
     return [
         line if len(nodes) == len(results) else f"{', '.join(nodes)}: {line}" for line, nodes in nodes_by_line.items()

@@ -1,7 +1,8 @@
-"""The hbcored command: validate the configuration, then run pulse until shutdown.
+"""The hbcored command: validate the configuration, then run as pulse, the heartbeat process, until shutdown.
 
-There are three ways to start: a cold start, a hot restart as the successor of a running hbcored, and a resume, in which
-the daemon replaces a pulse that has died. No link is opened before the configuration has been validated.
+There are three ways to start: a cold start, a hot restart that replaces a running hbcored without stopping resources,
+and a resume, in which the daemon (pulse's child process) replaces a pulse that has died. No link is opened before the
+configuration has been validated.
 
 SIGTERM stops and hands over this node's groups, and exits with status 0. SIGHUP reloads authkeys.
 """
@@ -55,7 +56,7 @@ def main(argv: list[str] | None = None) -> NoReturn:
     options = build_parser().parse_args(argv)
     # These signals would terminate the process until `PulseLoop.run` has installed its handlers.
     signal.pthread_sigmask(signal.SIG_BLOCK, HOT_RESTART_SIGNALS)
-    async_writer.install_async_stderr(lambda count: format_message("lines-lost", count=count))
+    async_writer.install_async_stderr(lambda count: format_message("log-lines-dropped", count=count))
     async_writer.exit_now(_run(options))
 
 
@@ -98,9 +99,10 @@ def _chdir_to_root(options: argparse.Namespace) -> None:
 
 
 def _load_settings(options: argparse.Namespace) -> PulseSettings | None:
-    """Load and validate the configuration. The incarnation in the result is still 0.
+    """Load and validate the configuration, and return the settings for pulse, the heartbeat process.
 
-    Problems are printed to stderr. Return None if the configuration is invalid.
+    Problems are printed to stderr, and the result is None if the configuration is invalid. The incarnation number in
+    the result is still 0.
     """
     node = (options.node or os.uname().nodename).lower()
     with contextlib.suppress(atomic_file.StateFileError, OSError):  # on failure, use the files as they are
@@ -109,12 +111,12 @@ def _load_settings(options: argparse.Namespace) -> PulseSettings | None:
     for line in format_problems(checked.problems, f"{options.config}/"):
         print(line, file=sys.stderr, flush=True)
     if checked.config is None or checked.keys is None:
-        message = format_message("hbcored-refuses", path=str(options.config))
+        message = format_message("hbcored-config-invalid", path=str(options.config))
         print(message, file=sys.stderr)
         if checked.draft is not None and checked.draft.logfile:  # heartbeat users expect errors in this log
             stamp = time.strftime("%Y-%m-%d %H:%M:%S")
             with contextlib.suppress(OSError), open(checked.draft.logfile, "a") as log:
-                log.write(f"{stamp} {node} hbcored[{os.getpid()}]: error: hbcored-refuses: {message}\n")
+                log.write(f"{stamp} {node} hbcored[{os.getpid()}]: error: hbcored-config-invalid: {message}\n")
         return None
     return PulseSettings(
         node,
@@ -130,7 +132,11 @@ def _load_settings(options: argparse.Namespace) -> PulseSettings | None:
 
 
 def _run_successor(options: argparse.Namespace) -> int:
-    """Take over from the running pulse in a hot restart, run until shutdown and return the exit code."""
+    """Replace the running hbcored without stopping resources (a hot restart), and run until shutdown.
+
+    Returns:
+        The exit code, which is 1 if the configuration is invalid or the handover failed.
+    """
     # If the daemon inherited the variable, it would act as a successor when it has to replace a dead pulse.
     fd = int(os.environ.pop(SUCCESSOR_FD_ENV))
     os.set_inheritable(fd, False)
@@ -151,7 +157,9 @@ def _run_successor(options: argparse.Namespace) -> int:
 
 
 def _prepare_cold_start(options: argparse.Namespace) -> PulseSettings | None:
-    """Load the configuration, acquire the instance lock and start a new incarnation.
+    """Prepare a normal start: load the configuration, take the instance lock and increase the incarnation.
+
+    The incarnation is the number that identifies this run of hbcored to its peers.
 
     Returns:
         The settings, or None after printing the reason if the configuration is invalid or the socket path too long.
@@ -164,9 +172,7 @@ def _prepare_cold_start(options: argparse.Namespace) -> PulseSettings | None:
     if settings is None:
         return None
     if len(str(options.runtime / "hbcore.sock")) > MAX_SOCKET_PATH_BYTES:
-        print(
-            format_message("socket-path-long", path=str(options.runtime), most=MAX_SOCKET_PATH_BYTES), file=sys.stderr
-        )
+        print(format_message("socket-path-long", path=str(options.runtime), max=MAX_SOCKET_PATH_BYTES), file=sys.stderr)
         return None
     options.runtime.mkdir(mode=0o750, parents=True, exist_ok=True)
     if holder := instance_lock.acquire(options.runtime):
@@ -199,18 +205,17 @@ def _check_no_other_manager(config: ClusterConfig) -> None:
 def _report_running_instance(pid: int, runtime: Path) -> int:
     """Report that hbcored is already running, and return 0 if systemd was notified of its PID, otherwise 1.
 
-    When pulse dies and the daemon replaces it, systemd loses track of the main process and starts hbcored again. The
-    notification makes it supervise the existing process.
+    When pulse, the heartbeat process, dies and its child daemon starts a replacement, systemd loses track of the main
+    process and starts hbcored again. The notification makes it supervise the existing process.
     """
-    print(format_message("hbcored-runs", pid=pid, path=runtime), file=sys.stderr, flush=True)
+    print(format_message("hbcored-already-running", pid=pid, path=runtime), file=sys.stderr, flush=True)
     return 0 if pid > 0 and SystemdNotifier().notify_main_pid(pid) else 1
 
 
 def _advance_incarnation(state_dir: Path) -> int:
-    """Advance the persistent incarnation number and return it.
+    """Increase and return the incarnation, the persistent number that identifies this run of hbcored to its peers.
 
-    Damaged state files are reported on stderr at once, and exported so that this incarnation's daemons keep reporting
-    them.
+    Damaged state files are reported on stderr at once, and passed on so that the daemon process keeps reporting them.
     """
     now = int(time.time())
     _, bad_state = node_state.load(state_dir, now)
@@ -225,7 +230,10 @@ def _advance_incarnation(state_dir: Path) -> int:
 
 
 def _prepare_resume(options: argparse.Namespace) -> PulseSettings:
-    """Return the settings of the pulse that died. Configuration changes on disk are not picked up."""
+    """Return the settings with which to replace pulse, the heartbeat process, after it has died.
+
+    They are those of the dead process. Configuration changes on disk are not picked up.
+    """
     hello = read_hello_memfd(int(os.environ.pop(RESUME_ENV_VAR)))
     instance_lock.update_pid(options.runtime)
     return PulseSettings(
@@ -271,17 +279,20 @@ def _make_key_loader(settings: PulseSettings) -> Callable[[], tuple[Keyring | No
         events = []
         if loaded.keys is None:
             line = format_problems(errors)[0] if errors else "authkeys"
-            events.append(PulseLogEvent("keys-kept", (("problem", line),), "error", "config"))
+            events.append(PulseLogEvent("authkeys-invalid", (("problem", line),), "error", "config"))
         else:
             signing_key = loaded.keys.signing_key
             events.append(
                 PulseLogEvent(
-                    "keys-taken", (("id", str(signing_key.id)), ("method", signing_key.method.value)), "info", "config"
+                    "authkeys-reloaded",
+                    (("id", str(signing_key.id)), ("method", signing_key.method.value)),
+                    "info",
+                    "config",
                 )
             )
         running, on_disk = settings.config, loaded.config
         if on_disk is None or (on_disk.digest(), on_disk.respawn) != (running.digest(), running.respawn):
-            events.append(PulseLogEvent("files-changed", (), "warning", "config"))
+            events.append(PulseLogEvent("config-files-changed", (), "warning", "config"))
         return loaded.keys, events
 
     return reload_keys

@@ -52,25 +52,25 @@ _EXIT_INTERRUPTED = 130  # 128 + SIGINT, as in shells
 EXIT_CODES = {
     "bad-target": EXIT_USAGE,
     "bad-time": EXIT_USAGE,
-    "not-a-part": EXIT_USAGE,
-    "only-here": EXIT_USAGE,
+    "not-a-config-file": EXIT_USAGE,
+    "only-local": EXIT_USAGE,
     "init-no-peer": EXIT_USAGE,
     "init-peer-self": EXIT_USAGE,
     "init-option": EXIT_USAGE,
     "init-no-device": EXIT_USAGE,
     "init-device": EXIT_USAGE,
-    "init-peer-far": EXIT_USAGE,
-    "init-far": EXIT_USAGE,
+    "init-peer-not-on-subnet": EXIT_USAGE,
+    "init-vip-not-on-subnet": EXIT_USAGE,
     "no-such-path": EXIT_USAGE,
     "control-path-long": EXIT_USAGE,
     "no-daemon": EXIT_NO_DAEMON,
-    "no-daemon-there": EXIT_NO_DAEMON,
+    "no-remote-daemon": EXIT_NO_DAEMON,
     "pcmk-stopped": EXIT_NO_DAEMON,
     "pcmk-not-permitted": EXIT_NOT_PERMITTED,
-    "no-answer": EXIT_NO_DAEMON,
+    "no-response": EXIT_NO_DAEMON,
     "not-permitted": EXIT_NOT_PERMITTED,
     "path-denied": EXIT_NOT_PERMITTED,
-    "not-permitted-there": EXIT_NOT_PERMITTED,
+    "remote-not-permitted": EXIT_NOT_PERMITTED,
     "role-too-low": EXIT_NOT_PERMITTED,
     "socket-not-permitted": EXIT_NOT_PERMITTED,
     "ssh-auth": EXIT_NOT_PERMITTED,
@@ -129,7 +129,7 @@ def _dispatch(args: argparse.Namespace) -> int:
     try:
         local_only = args.command in LOCAL_ONLY_COMMANDS or (args.command == "lvs" and args.act != "status")
         if local_only and (args.host or args.socket):
-            raise ControlError("only-here", command=args.command)
+            raise ControlError("only-local", command=args.command)
         match args.command:
             case "group" if args.act in parser.GROUP_EDITS and not _edits_via_api(args):
                 from hbcore.cli.configure import group

@@ -47,18 +47,18 @@ class HbctlParser(argparse.ArgumentParser):
             if replacement := COMMAND_EQUIVALENTS.get(match[1]):
                 remark = f" ({_(replacement.remark)})" if replacement.remark else ""
                 hint = format_message(
-                    "usage-formerly",
-                    given=match[1],
-                    of=replacement.software,
+                    "usage-equivalent",
+                    value=match[1],
+                    software=replacement.software,
                     line=replacement.replacement,
                     remark=remark,
                 )
                 self.exit(2, f"{self.prog}: {hint}\n")
             choices = re.findall(r"'([^']*)'", match[2])
             close_matches = difflib.get_close_matches(match[1], choices, 1)
-            message = format_message("usage-none", given=match[1], known=", ".join(choices))
+            message = format_message("usage-invalid-choice", value=match[1], known=", ".join(choices))
             message = (
-                format_message("usage-nearest", given=match[1], nearest=close_matches[0]) if close_matches else message
+                format_message("usage-nearest", value=match[1], closest=close_matches[0]) if close_matches else message
             )
         super().error(message)
 
@@ -72,7 +72,7 @@ def parse_args(argv: Sequence[str] | None) -> argparse.Namespace:
     parser = build_parser()
     args, unknown = parser.parse_known_args(argv)
     if unknown:
-        _get_subparser(parser, args.command).error(format_message("usage-unknown", given=" ".join(unknown)))
+        _get_subparser(parser, args.command).error(format_message("usage-unknown", value=" ".join(unknown)))
     for name, value in _GLOBAL_DEFAULTS.items():
         if not hasattr(args, name):
             setattr(args, name, value)
@@ -142,7 +142,7 @@ def build_parser() -> HbctlParser:
     add_command("whatif").add_argument("nodes", nargs="+", metavar="NODE", help=format_message("help-whatif-node"))
     maintenance = _add_action_options(add_command("maintenance"))
     maintenance.add_argument(
-        "act", choices=("on", "off"), metavar="on|off", help=format_message("help-maintenance-act")
+        "act", choices=("on", "off"), metavar="on|off", help=format_message("help-maintenance-mode")
     )
     maintenance.add_argument("node", nargs="?", metavar="NODE", help=format_message("help-maintenance-node"))
     _add_group_commands(add_command("group"), global_options, config_dir)
@@ -267,7 +267,7 @@ def _add_group_commands(parser: HbctlParser, global_options: HbctlParser, config
         command.add_argument("group", metavar="GROUP", help=format_message("help-group-name"))
     for command in (add, edit):
         command.add_argument("--prefer", metavar="NODE", help=format_message("help-group-prefer"))
-        command.add_argument("--name", metavar="NAME", help=format_message("help-group-title"))
+        command.add_argument("--name", metavar="NAME", help=format_message("help-group-set-name"))
         command.add_argument("--note", metavar="TEXT", help=format_message("help-group-note"))
         exclusivity = command.add_mutually_exclusive_group()
         for option, value, help_text in (
@@ -286,7 +286,11 @@ def _add_group_commands(parser: HbctlParser, global_options: HbctlParser, config
             "--policy", metavar="POLICY", action="append", default=[], help=format_message("help-group-policy")
         )
     edit.add_argument(
-        "--add", metavar="RESOURCE", action=_AddResourceAction, default=[], help=format_message("help-group-more")
+        "--add",
+        metavar="RESOURCE",
+        action=_AddResourceAction,
+        default=[],
+        help=format_message("help-group-add-resource"),
     )
     edit.add_argument("--after", metavar="RESOURCE", action=_AddResourceAction, help=format_message("help-group-after"))
     edit.add_argument(
@@ -298,7 +302,9 @@ def _add_group_commands(parser: HbctlParser, global_options: HbctlParser, config
         dest="changed",
         help=format_message("help-group-set"),
     )
-    edit.add_argument("--drop", metavar="RESOURCE", action="append", default=[], help=format_message("help-group-drop"))
+    edit.add_argument(
+        "--drop", metavar="RESOURCE", action="append", default=[], help=format_message("help-group-remove-resource")
+    )
     delete.add_argument("--keep-comments", action="store_true", help=format_message("help-group-comments"))
 
 
@@ -365,7 +371,7 @@ def _add_lvs_commands(parser: HbctlParser, global_options: HbctlParser, config_d
     for name in LVS_EDITS:
         command = _add_edit_options(add_command(name), config_dir)
         server_help, service_help = (
-            ("help-lvs-new", "help-lvs-where") if name == "add" else ("help-lvs-server", "help-lvs-service")
+            ("help-lvs-new", "help-lvs-target-service") if name == "add" else ("help-lvs-server", "help-lvs-service")
         )
         command.add_argument("server", metavar="SERVER", help=format_message(server_help))
         command.add_argument("--service", metavar="ADDRESS:PORT", default="", help=format_message(service_help))
@@ -404,9 +410,9 @@ def _add_config_commands(parser: HbctlParser, global_options: HbctlParser, confi
 def _add_edit_options(parser: HbctlParser, config_dir: str) -> HbctlParser:
     """Add the options shared by commands that change the configuration."""
     parser.add_argument("--config", metavar="DIR", default=config_dir, help=format_message("help-drill-config"))
-    parser.add_argument("--dry-run", action="store_true", help=format_message("help-dry-write"))
+    parser.add_argument("--dry-run", action="store_true", help=format_message("help-dry-run-edit"))
     parser.add_argument("--local", action="store_true", help=format_message("help-local"))
-    parser.add_argument("--reason", metavar="TEXT", default="", help=format_message("help-reason-kept"))
+    parser.add_argument("--reason", metavar="TEXT", default="", help=format_message("help-reason-version"))
     parser.add_argument("--yes", "-y", action="store_true", help=format_message("help-yes"))
     return parser
 
@@ -431,7 +437,7 @@ def _split_scope(parser: HbctlParser, args: argparse.Namespace) -> None:
         close_matches = difflib.get_close_matches(invalid, SCOPES, 1, 0.4)
         parser.error(
             format_message(
-                "usage-scope", given=invalid, nearest=close_matches[0] if close_matches else "|".join(SCOPES)
+                "usage-scope", value=invalid, closest=close_matches[0] if close_matches else "|".join(SCOPES)
             )
         )
 
@@ -439,14 +445,14 @@ def _split_scope(parser: HbctlParser, args: argparse.Namespace) -> None:
 def _parse_positive_int(text: str) -> int:
     value = int(text) if text.isascii() and text.isdigit() else 0
     if not 1 <= value <= 1000:
-        raise argparse.ArgumentTypeError(format_message("usage-range", given=text, least=1, most=1000))
+        raise argparse.ArgumentTypeError(format_message("usage-range", value=text, min=1, max=1000))
     return value
 
 
 def _parse_seed_count(text: str) -> int:
     value = int(text) if text.isascii() and text.isdigit() else 0
     if not 1 <= value <= 1_000_000:
-        raise argparse.ArgumentTypeError(format_message("usage-range", given=text, least=1, most=1_000_000))
+        raise argparse.ArgumentTypeError(format_message("usage-range", value=text, min=1, max=1_000_000))
     return value
 
 
@@ -459,7 +465,7 @@ def _parse_vip(text: str) -> str:
     except ValueError:
         ip = ip_address("::")
     if ip.is_unspecified or ip.is_loopback or ip.is_link_local or ip.is_multicast:
-        raise argparse.ArgumentTypeError(format_message("usage-lvs-address", given=text))
+        raise argparse.ArgumentTypeError(format_message("usage-lvs-address", value=text))
     return str(ip)
 
 
@@ -474,7 +480,7 @@ def _parse_listen_address(text: str) -> tuple[str, int]:
             return ip, int(port)
     except ValueError:
         pass
-    raise argparse.ArgumentTypeError(format_message("usage-listen", given=text))
+    raise argparse.ArgumentTypeError(format_message("usage-listen", value=text))
 
 
 def _parse_timeout(text: str) -> float:
@@ -483,5 +489,5 @@ def _parse_timeout(text: str) -> float:
     except ValueError:
         value = 0.0
     if not 0 < value <= 3600:
-        raise argparse.ArgumentTypeError(format_message("usage-range", given=text, least=0, most=3600))
+        raise argparse.ArgumentTypeError(format_message("usage-range", value=text, min=0, max=3600))
     return value

@@ -15,11 +15,11 @@ def parse_args(argv: Sequence[str]) -> argparse.Namespace:
     """Parse the arguments that follow `hbctl`.
 
     Raises:
-        ControlError: The parser would have exited, usually with a usage error. Carries the last line of its output.
+        ControlError: The arguments are invalid or request help. The error includes the last line that argparse printed.
     """
     output = io.StringIO()
     try:
         with contextlib.redirect_stderr(output), contextlib.redirect_stdout(output):
             return parser.parse_args(argv)
     except SystemExit:
-        raise ControlError("draft-words", why=output.getvalue().strip().rpartition("\n")[2]) from None
+        raise ControlError("draft-invalid", reason=output.getvalue().strip().rpartition("\n")[2]) from None

@@ -10,7 +10,7 @@ import contextlib
 import difflib
 import itertools
 import os
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from ipaddress import ip_address
 from typing import TextIO
 
@@ -38,7 +38,7 @@ MIN_COLLAPSED_ADDRESSES = 6  # this many consecutive addresses are collapsed int
 MAX_DIFF_LINES = 400  # a configuration file can be up to 64 KiB
 _COLOR_CLASSES = {
     "good": ("32", {"online", "started", "up", "full", "ok", "self", "two-way", "address"}),
-    "warn": ("33", {"standby", "maintenance", "joining", "late", "starting", "stopping", "classic", "warning"}),
+    "warn": ("33", {"standby", "maintenance", "joining", "late", "starting", "stopping", "two-node", "warning"}),
     "bad": (
         "31",
         {
@@ -74,7 +74,7 @@ class Colorizer:
         self.enabled = stream.isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM", "dumb") != "dumb"
 
     def __call__(self, state: str, padded: str | None = None) -> str:
-        """Return `padded`, or `state` itself if that is None, in the color of `state`."""
+        """Return the state name wrapped in its ANSI color. If `padded` is given, that text is colored instead."""
         text = state if padded is None else padded
         color = _STATE_COLORS.get(state)
         return f"\x1b[{color}m{text}\x1b[0m" if self.enabled and color else text
@@ -104,6 +104,14 @@ def format_table(rows: Iterable[Row], colorize: Colorizer, indent: str = "  ") -
         columns = [(cell, widths[c] if c < last else 0) for c, cell in enumerate(row[: last + 1]) if widths[c]]
         cells = [colorize(cell, pad(_translate_cell(cell), cell_width)) for cell, cell_width in columns]
         lines.append(indent + "  ".join(cells))
+    return lines
+
+
+def _add_notes(table: Iterable[str], notes: Iterable[str | None]) -> list[str]:
+    """Return the lines of a table, each followed by its note if it has one. Sentences do not belong in cells."""
+    lines = []
+    for line, note in zip(table, notes, strict=True):
+        lines += [line, f"    {note}"] if note else [line]
     return lines
 
 
@@ -138,8 +146,15 @@ def format_status(status: ClusterStatus, colorize: Colorizer, age_s: float | Non
     )
     if status.pending:
         lines.append(format_message("show-pending", count=status.pending))
+    names = status.display_names
     alarms = [
-        (StateLabel(a.severity), format_duration(status.at - a.since), a.about, a.text, _format_ack(a, status))
+        (
+            StateLabel(a.severity),
+            format_duration(status.at - a.since),
+            names.get(a.subject, a.subject),
+            a.text,
+            _format_ack(a, status),
+        )
         for a in status.all_alarms
     ]
     lines += _format_section("show-alarms", format_table(alarms, colorize))
@@ -147,14 +162,15 @@ def format_status(status: ClusterStatus, colorize: Colorizer, age_s: float | Non
         (
             n.name,
             StateLabel(n.state),
-            StateLabel(n.heard),
-            _format_connectivity(n.control),
+            StateLabel(n.contact),
+            _format_connectivity(n.connectivity),
             _format_failures(n.failures),
-            _format_reasons(n.why),
         )
         for n in status.nodes
     ]
-    lines += _format_section("show-nodes", format_table(nodes, colorize))
+    lines += _format_section(
+        "show-nodes", _add_notes(format_table(nodes, colorize), (_format_reasons(n.reasons) for n in status.nodes))
+    )
     links = [
         (
             link.name,
@@ -163,43 +179,48 @@ def format_status(status: ClusterStatus, colorize: Colorizer, age_s: float | Non
             StateLabel(link.state),
             format_ms(link.rtt_ms),
             _format_heartbeat_age(link.age_ms),
-            link.reason or "",
         )
         for link in status.links
     ]
-    lines += _format_section("show-links", format_table(links, colorize))
+    lines += _format_section(
+        "show-links", _add_notes(format_table(links, colorize), (link.reason for link in status.links))
+    )
     lines += _format_section(
         "show-pings", format_table([(p.name, StateLabel(p.state), format_ms(p.rtt_ms)) for p in status.pings], colorize)
     )
-    fence_devices = [(p.node, p.agent, _format_last_check(p.asked, status), p.error) for p in status.power]
-    lines += _format_section("show-power", format_table(fence_devices, colorize))
+    fence_devices = [(p.node, p.agent, _format_last_check(p.checked_at, status)) for p in status.fence_devices]
+    lines += _format_section(
+        "show-fence-devices", _add_notes(format_table(fence_devices, colorize), (p.error for p in status.fence_devices))
+    )
     lines += _format_section("show-groups", _format_groups(status, colorize))
     overrides = [
         (
-            r.group,
+            names.get(r.group, r.group),
             StateLabel(r.kind),
             r.node,
-            format_message("show-by", who=r.by) if r.by else "",
+            format_message("show-by", user=r.by) if r.by else "",
             _format_expiry(r.expires),
             r.reason,
         )
-        for r in status.rules
+        for r in status.location_overrides
     ]
-    lines += _format_section("show-rules", format_table([[cell or "" for cell in row] for row in overrides], colorize))
+    lines += _format_section(
+        "show-overrides", format_table([[cell or "" for cell in row] for row in overrides], colorize)
+    )
     defaults = [
         (
             v.option,
             v.value,
             format_message("show-profile", name=v.profile) if v.profile else "",
-            format_message("show-heartbeats", value=v.heartbeats) if v.heartbeats else "",
+            format_message("show-heartbeat-default", value=v.heartbeat_default) if v.heartbeat_default else "",
         )
-        for v in status.values
-        if v.source == "ours"
+        for v in status.settings
+        if v.source == "default"
     ]
     lines += _format_section(
-        "show-holes", format_table([(gap.code, gap.text) for gap in status.protection.holes], colorize)
+        "show-gaps", format_table([(gap.code, gap.text) for gap in status.protection.gaps], colorize)
     )
-    lines += _format_section("show-values", format_table(defaults, colorize))
+    lines += _format_section("show-defaults", format_table(defaults, colorize))
     return lines
 
 
@@ -233,17 +254,22 @@ def _format_groups(status: ClusterStatus, colorize: Colorizer) -> list[str]:
     lines = []
     for header, group, group_rows in zip(headers, status.groups, rows, strict=True):
         lines += [header, *itertools.islice(resource_lines, len(group_rows))]
-        stop_explained = any("stopped-by-operator" in reason.code for reason in group.why)
-        notes = [format_message("show-wanted-stopped")] if group.wanted == "stopped" and not stop_explained else []
-        notes += [format_message("show-why", text=reason.text) for reason in group.why if reason.text not in alarms]
+        stop_explained = any("stopped-by-operator" in reason.code for reason in group.reasons)
+        notes = (
+            [format_message("show-stopped-by-operator")]
+            if group.target_state == "stopped" and not stop_explained
+            else []
+        )
+        notes += [format_message("show-why", text=reason.text) for reason in group.reasons if reason.text not in alarms]
+        notes += [f"{item.name}: {_format_reasons(item.reasons)}" for item in group.resources if item.reasons]
         if group.exclusive_reason is not None:
             exclusivity = format_exclusivity(group.exclusive)
-            notes.append(format_message("show-weight", exclusivity=exclusivity, text=group.exclusive_reason.text))
+            notes.append(format_message("show-exclusivity", exclusivity=exclusivity, text=group.exclusive_reason.text))
         # Cluster-wide protection gaps have their own section.
         notes += [
-            format_message("show-hole", code=gap.code, text=gap.text)
-            for gap in group.protection.holes
-            if gap not in status.protection.holes
+            format_message("show-gap", code=gap.code, text=gap.text)
+            for gap in group.protection.gaps
+            if gap not in status.protection.gaps
         ]
         lines += [f"    {note}" for note in notes]
     return lines
@@ -251,16 +277,18 @@ def _format_groups(status: ClusterStatus, colorize: Colorizer) -> list[str]:
 
 def _format_last_check(at: float | None, status: ClusterStatus) -> str:
     return (
-        format_message("show-power-unasked")
+        format_message("show-fence-unchecked")
         if at is None
-        else format_message("show-power-asked", age=format_duration(status.at - at))
+        else format_message("show-fence-checked", age=format_duration(status.at - at))
     )
 
 
 def _build_group_row(group: GroupStatus, status: ClusterStatus) -> Row:
     location = format_message("show-on", node=", ".join(group.nodes)) if group.nodes else ""
     preference = (
-        format_message("show-home", nodes=format_message("show-else").join(group.prefer)) if group.prefer else ""
+        format_message("show-preferred", nodes=format_message("show-preferred-separator").join(group.prefer))
+        if group.prefer
+        else ""
     )
     return group.display_name, StateLabel(group.state), location, _format_age(group.since, status), preference
 
@@ -268,7 +296,9 @@ def _build_group_row(group: GroupStatus, status: ClusterStatus) -> Row:
 def _build_resource_rows(items: Sequence[ResourceStatus], status: ClusterStatus) -> list[Row]:
     """Return one row per resource, but collapse long runs of addresses with the same state and no problems."""
     rows: list[Row] = []
-    for state, members in itertools.groupby(items, lambda r: r.state if r.agent == "address" and not r.why else None):
+    for state, members in itertools.groupby(
+        items, lambda r: r.state if r.agent == "address" and not r.reasons else None
+    ):
         batch = list(members)
         if state is None or len(batch) < MIN_COLLAPSED_ADDRESSES or any(item.failcount for item in batch):
             rows += [_build_resource_row(item, status) for item in batch]
@@ -304,7 +334,6 @@ def _build_resource_row(item: ResourceStatus, status: ClusterStatus) -> Row:
         item.detail,
         _format_age(item.since, status),
         failures,
-        _format_reasons(item.why),
     )
 
 
@@ -329,14 +358,17 @@ def _format_failures(count: int) -> str:
 
 
 def _format_heartbeat_age(age_ms: float | None) -> str:
-    return format_message("show-beat", age=format_ms(age_ms)) if age_ms is not None else ""
+    return format_message("show-last-heartbeat", age=format_ms(age_ms)) if age_ms is not None else ""
 
 
-def format_plan(plan: ActionPlan, colorize: Colorizer) -> list[str]:
+def format_plan(plan: ActionPlan, colorize: Colorizer, display_names: Mapping[str, str] | None = None) -> list[str]:
     """Format an action's plan with its effects, warnings and undo command, or the reason why it is refused."""
-    if plan.refused is not None:
-        return [format_message("show-refused", text=plan.refused.text)]
-    lines = [format_message("show-plan", command=plan.command or plan.action), *format_effects(plan.effects, colorize)]
+    if plan.refusal is not None:
+        return [format_message("show-refused", text=plan.refusal.text)]
+    lines = [
+        format_message("show-plan", command=plan.command or plan.action),
+        *format_effects(plan.effects, colorize, display_names),
+    ]
     if not plan.effects:
         lines.append("  " + format_message("show-nothing"))
     lines += [format_message("show-warning", text=warning.text) for warning in plan.warnings]
@@ -345,7 +377,9 @@ def format_plan(plan: ActionPlan, colorize: Colorizer) -> list[str]:
     return lines
 
 
-def format_effects(effects: Sequence[PlannedEffect], colorize: Colorizer) -> list[str]:
+def format_effects(
+    effects: Sequence[PlannedEffect], colorize: Colorizer, display_names: Mapping[str, str] | None = None
+) -> list[str]:
     """Format planned effects as a table, with each explanation below its row.
 
     Long runs of address stops are collapsed into one line.
@@ -356,35 +390,30 @@ def format_effects(effects: Sequence[PlannedEffect], colorize: Colorizer) -> lis
     ):
         batch = list(members)
         if key is None or len(batch) < MIN_COLLAPSED_ADDRESSES:
-            entries += [(_build_effect_row(effect), effect.said) for effect in batch]
+            entries += [(_build_effect_row(effect, display_names or {}), effect.message) for effect in batch]
         else:
-            kind, __, location, outage = _build_effect_row(batch[0])
+            kind, __, location, outage = _build_effect_row(batch[0], {})
             names = _format_range(effect.subject for effect in batch)
             entries.append(((kind, names, location, _format_address_count(len(batch)), outage), None))
-    lines = []
-    for line, (_row, reason) in zip(format_table([row for row, __ in entries], colorize), entries, strict=True):
-        lines += [line, f"    {reason.text}"] if reason else [line]
-    return lines
+    table = format_table([row for row, __ in entries], colorize)
+    return _add_notes(table, (reason.text if reason else None for __, reason in entries))
 
 
 def _is_plain_address_stop(effect: PlannedEffect) -> bool:
-    """True if the effect stops an address and has no explanation.
-
-    The kind matters because a group can also be named after an address.
-    """
+    """True if the planned effect only stops an IP address resource, with no explanation to display."""
     with contextlib.suppress(ValueError):
-        return effect.kind == "stop" and effect.said is None and bool(ip_address(effect.subject))
+        return effect.kind == "stop" and effect.message is None and bool(ip_address(effect.subject))
     return False
 
 
-def _build_effect_row(effect: PlannedEffect) -> Row:
+def _build_effect_row(effect: PlannedEffect, display_names: Mapping[str, str]) -> Row:
     is_restart = effect.kind == "move" and effect.node == effect.to
     nodes = (effect.node,) if is_restart else (effect.node, effect.to)
     location = " -> ".join(name for name in nodes if name and name != effect.subject)
     outage = format_message("show-outage", time=format_ms(effect.outage_ms)) if effect.outage_ms is not None else ""
     return (
         StateLabel("restart" if is_restart else effect.kind),
-        effect.subject,
+        effect.display_subject(display_names),
         StateLabel(location) if effect.kind == "mode" else location,
         outage,
     )
@@ -415,7 +444,7 @@ def format_actor(actor: ActorInfo | None) -> str:
     user = actor.name or (f"uid {actor.uid}" if actor.uid is not None else "?")
     origin = ", ".join(part for part in (actor.tool, actor.ssh.partition(" ")[0]) if part)
     return (
-        f"  {format_message('show-by', who=user)}{f' ({origin})' if origin else ''}"
+        f"  {format_message('show-by', user=user)}{f' ({origin})' if origin else ''}"
         f"{f': {actor.reason}' if actor.reason else ''}"
     )
 

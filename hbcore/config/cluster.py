@@ -56,15 +56,18 @@ class ParsedFiles(Struct, frozen=True):
 def assemble(
     parsed: ParsedFiles, node: str | None = None, file_names: tuple[str, str, str] = FILE_NAMES
 ) -> tuple[ClusterConfig | None, tuple[Problem, ...]]:
-    """Like `build_draft`, but return None instead of the configuration if it is not valid."""
+    """Combine the parsed configuration files, and return the configuration (None if invalid) and the problems.
+
+    The arguments are those of `build_draft`.
+    """
     draft, problems = build_draft(parsed, node, file_names)
     return (draft if is_valid(draft, problems) else None), problems
 
 
 def is_valid(draft: ClusterConfig, problems: Iterable[Problem]) -> bool:
-    """True if the draft may be used as the configuration.
+    """True if a configuration from `build_draft` may be run: there are no errors, and it has enough nodes.
 
-    The node count is checked separately because a missing node is not reported when an invalid line may be the cause.
+    The node count is checked separately, because a missing node is not reported if an unparsable line may contain it.
     """
     has_errors = any(problem.severity is Severity.ERROR for problem in problems)
     return not has_errors and len(draft.nodes) >= members.MIN_NODES
@@ -183,16 +186,18 @@ def _build_group(
 
 
 def _apply_policies(group: GroupLine, options: GroupOptions, report: ProblemReport) -> tuple[Resource, ...]:
-    """Return the group's resources with their policies from hbcore.yaml."""
+    """Return the group's resources with their monitoring, timeout and failure settings from hbcore.yaml."""
     resources = {r.name: r for r in group.resources}
     name_by_spec = {format_resource(r): r.name for r in group.resources}
     for entry in options.policies:
         resource = resources.get(name_by_spec.get(entry.resource, entry.resource))
         if resource is None:
             suggestion = find_closest(entry.resource, resources, 0.0) or ", ".join(resources)
-            report.error(entry.line, "care-resource", resource=entry.resource, group=group.name, near=suggestion)
+            report.error(
+                entry.line, "policy-unknown-resource", resource=entry.resource, group=group.name, closest=suggestion
+            )
         elif resource.address is not None:
-            report.error(entry.line, "care-address", resource=entry.resource)
+            report.error(entry.line, "policy-on-vip", resource=entry.resource)
         else:
             resources[resource.name] = replace(resource, policy=entry.policy)
     return tuple(resources.values())
@@ -204,7 +209,10 @@ def _check_local_node(parsed: ParsedFiles, local_node: str | None, report: Probl
     if local_node is not None and nodes and not parsed.ha_cf_failed and local_node.lower() not in names:
         is_localhost = local_node.lower().partition(".")[0] == "localhost"
         report.error(
-            nodes[0].line, "node-unnamed" if is_localhost else "node-not-here", node=local_node, nodes=", ".join(names)
+            nodes[0].line,
+            "hostname-not-set" if is_localhost else "hostname-not-listed",
+            node=local_node,
+            nodes=", ".join(names),
         )
 
 
@@ -212,7 +220,7 @@ def _check_ping_nodes(ha: HaCf, report: ProblemReport) -> None:
     peers = {link.target: link.location.line for link in ha.links if link.is_unicast}
     for ping in ha.ping_targets:
         if ping.word in peers:
-            report.error(ping.line, "ping-is-peer", word=ping.word, other=peers[ping.word])
+            report.error(ping.line, "ping-is-peer", value=ping.word, other=peers[ping.word])
 
 
 def _choose_default_timing(links: Sequence[LinkConfig], group_count: int) -> tuple[Timing, str]:
@@ -227,9 +235,10 @@ def _choose_default_timing(links: Sequence[LinkConfig], group_count: int) -> tup
 
 
 def _check_serial_speed(links: Sequence[LinkConfig], group_count: int, times: Timing, report: ProblemReport) -> None:
-    """Reject a serial link that is too slow to sustain the lease on its own.
+    """Report an error for a serial link that is too slow to carry the heartbeats at the configured timers.
 
-    Such a link is worse than none, because the peer would be heard intermittently and in one direction only.
+    The link must be fast enough to renew a group owner's lease even if all other links fail. A slower link is worse
+    than none, because the peer's heartbeats would arrive intermittently and in one direction only.
     """
     for link in links:
         if link.media is not Media.SERIAL or serial_timing.can_sustain_lease(times, group_count, link.baud):
@@ -240,15 +249,15 @@ def _check_serial_speed(links: Sequence[LinkConfig], group_count: int, times: Ti
         )
         report.error(
             link.location.line,
-            "serial-slow" if min_baud else "serial-slow-only",
+            "serial-slow" if min_baud else "serial-slow-max-baud",
             device=link.device,
             baud=link.baud,
             groups=group_count,
             keepalive=format_config_time(times.keepalive_ns),
             deadtime=format_config_time(times.deadtime_ns),
-            longer=format_config_time(minimum.keepalive_ns),
-            later=format_config_time(minimum.deadtime_ns),
-            faster=min_baud,
+            min_keepalive=format_config_time(minimum.keepalive_ns),
+            min_deadtime=format_config_time(minimum.deadtime_ns),
+            min_baud=min_baud,
         )
 
 
@@ -259,7 +268,9 @@ def _check_group_nodes(
     for group in groups:
         if group.node not in nodes:
             if group.continued_line and members.suggest_node(group.node, nodes) is None:
-                report.error(group.line, "group-continued", word=group.node, above=group.continued_line)
+                report.error(
+                    group.line, "group-missing-backslash", value=group.node, previous_line=group.continued_line
+                )
             else:
                 members.report_unknown_node(group.node, nodes, group.line, report)
             continue
@@ -269,7 +280,7 @@ def _check_group_nodes(
         # A node name among the resources suggests two joined lines. The last word cannot be the start of a group.
         for resource, line in zip(group.resources[:-1], group.resource_lines, strict=False):
             if resource.kind.lower() in nodes:
-                report.error(line, "resource-is-node", word=resource.kind)
+                report.error(line, "resource-is-node", value=resource.kind)
                 break
 
 
@@ -284,7 +295,7 @@ def _check_addresses(parsed: ParsedFiles, report: ProblemReport) -> None:
                 continue
             ip = resource.address.ip
             if ip in line_by_ip:
-                report.error(line, "vip-twice", ip=ip, other=line_by_ip[ip])
+                report.error(line, "vip-duplicate", ip=ip, other=line_by_ip[ip])
             elif ip in pings:
                 report.error(line, "vip-is-ping", ip=ip, other=pings[ip])
             elif ip in peers:
@@ -293,7 +304,7 @@ def _check_addresses(parsed: ParsedFiles, report: ProblemReport) -> None:
 
 
 def _check_block_devices(groups: Sequence[GroupLine], report: ProblemReport) -> None:
-    """Reject a block device that two groups mount. They may run on different nodes, which would corrupt it."""
+    """Reject a block device that two groups mount, since running them on different nodes would corrupt it."""
     first_use: dict[str, tuple[GroupLine, int]] = {}
     for group in groups:
         for resource, line in zip(group.resources, group.resource_lines, strict=True):
@@ -303,7 +314,7 @@ def _check_block_devices(groups: Sequence[GroupLine], report: ProblemReport) -> 
                 continue
             other, other_line = first_use.setdefault(path, (group, line))
             if other is not group:
-                report.error(line, "disk-twice", device=device, other=other_line)
+                report.error(line, "disk-duplicate", device=device, other=other_line)
 
 
 def _check_shared_services(groups: Sequence[GroupLine], report: ProblemReport) -> None:
@@ -315,7 +326,7 @@ def _check_shared_services(groups: Sequence[GroupLine], report: ProblemReport) -
                 continue
             spec = format_resource(resource)
             if group_by_spec.get(spec, group.name) != group.name:
-                report.warning(line, "script-shared", word=spec, group=group.name, other=group_by_spec[spec])
+                report.warning(line, "script-shared", value=spec, group=group.name, other=group_by_spec[spec])
             group_by_spec.setdefault(spec, group.name)
 
 
@@ -325,7 +336,7 @@ def _check_name_collisions(groups: Sequence[GroupLine], report: ProblemReport) -
     for group in groups:
         digest = zlib.crc32(group.name.encode())
         if name_by_digest.get(digest, group.name) != group.name:
-            report.error(group.line, "group-digest", group=group.name, other=name_by_digest[digest])
+            report.error(group.line, "group-hash-collision", group=group.name, other=name_by_digest[digest])
         name_by_digest.setdefault(digest, group.name)
 
 
@@ -339,28 +350,31 @@ def _index_group_options(parsed: ParsedFiles, report: ProblemReport) -> dict[str
                 options.line,
                 "yaml-group-near" if suggestion else "yaml-group",
                 group=options.group,
-                near=suggestion or "",
+                closest=suggestion or "",
             )
     group_by_title: dict[str, str] = {name: name for name in names}
     for options in parsed.yaml.groups:
         other = group_by_title.setdefault(options.title, options.group) if options.title else options.group
         if other != options.group:
-            report.error(options.title_line, "yaml-title-twice", other=other, group=options.group, title=options.title)
+            report.error(
+                options.title_line, "yaml-group-name-duplicate", other=other, group=options.group, title=options.title
+            )
     return {options.group: options for options in parsed.yaml.groups}
 
 
 def _apply_guard_modes(
     groups: tuple[GroupDef, ...], parsed: ParsedFiles, options_by_group: dict[str, GroupOptions], report: ProblemReport
 ) -> tuple[GroupDef, ...]:
-    """Return the groups with their guard mode: the group's own setting, or else the global one.
+    """Return the groups with their effective `guard` setting: their own in hbcore.yaml, or else the global one.
 
-    `required` becomes `auto` for a group that cannot be gated. That is an error if the group itself sets `required`, or
-    if it is set globally and no group can be gated.
+    The guard is a set of nftables rules that block a group's addresses once the owner's lease on the group expires. It
+    applies only to non-exclusive groups with addresses. For any other group, `required` becomes `auto`. An error is
+    reported if such a group itself sets `required`, or if `required` is set globally and the guard applies to no group.
     """
     default_mode = parsed.yaml.guard or GuardMode.AUTO
     already_reported = parsed.haresources_failed or not groups
     if default_mode is GuardMode.REQUIRED and not already_reported and not any(g.can_be_gated for g in groups):
-        report.error(parsed.yaml.guard_line, "guard-nothing")
+        report.error(parsed.yaml.guard_line, "guard-no-vips")
     result = []
     for group in groups:
         options = options_by_group.get(group.name)
@@ -368,7 +382,9 @@ def _apply_guard_modes(
         if mode is GuardMode.REQUIRED and not group.can_be_gated:
             if options is not None and options.guard is mode:
                 report.error(
-                    options.guard_line, "guard-heavy" if group.exclusive else "guard-no-address", group=group.name
+                    options.guard_line,
+                    "guard-exclusive-group" if group.exclusive else "guard-no-address",
+                    group=group.name,
                 )
             mode = GuardMode.AUTO
         result.append(replace(group, guard=mode))

@@ -102,7 +102,9 @@ def _check_unsupported_files(config_dir: Path, problems: list[Problem]) -> None:
         return
     report = ProblemReport(CLUSTER_YAML)
     conflicting = [name for name in REQUIRED_FILES if (config_dir / name).exists()]
-    report.error(0, "cluster-yaml-both" if conflicting else "cluster-yaml-later", others=", ".join(conflicting))
+    report.error(
+        0, "cluster-yaml-conflict" if conflicting else "cluster-yaml-unsupported", others=", ".join(conflicting)
+    )
     problems += report.finish()
 
 
@@ -143,7 +145,7 @@ def _read_bytes(config_dir: Path, name: str, report: ProblemReport, *, secret: b
             _report_missing(config_dir, name, report)
         return None
     except OSError as error:
-        report.error(0, "file-unreadable", why=error.strerror)
+        report.error(0, "file-unreadable", reason=error.strerror)
         return None
     file_stat = os.fstat(fd)
     if not stat.S_ISREG(file_stat.st_mode):
@@ -159,7 +161,7 @@ def _read_bytes(config_dir: Path, name: str, report: ProblemReport, *, secret: b
         try:
             data = stream.read(limit + 1)
         except OSError as error:
-            report.error(0, "file-unreadable", why=error.strerror)
+            report.error(0, "file-unreadable", reason=error.strerror)
             return None
     if len(data) > limit:
         report.error(0, "file-too-large", limit=limit)
@@ -185,4 +187,4 @@ def _report_missing(config_dir: Path, name: str, report: ProblemReport) -> None:
     except OSError:
         names = []
     suggestion = find_closest(name, [n for n in names if n not in REQUIRED_FILES], 0.7)
-    report.error(0, "file-missing-near" if suggestion else "file-missing", near=suggestion or "", dir=config_dir)
+    report.error(0, "file-missing-near" if suggestion else "file-missing", closest=suggestion or "", dir=config_dir)

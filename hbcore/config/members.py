@@ -30,9 +30,11 @@ def check_node_count(nodes: Sequence[LocatedWord], report: ProblemReport, *, has
     """
     if len(nodes) > MAX_CLUSTER_NODES:
         first_excess = nodes[MAX_CLUSTER_NODES]
-        report.error(first_excess.line, "node-many", node=first_excess.word, count=len(nodes), most=MAX_CLUSTER_NODES)
+        report.error(
+            first_excess.line, "too-many-nodes", node=first_excess.word, count=len(nodes), max=MAX_CLUSTER_NODES
+        )
     elif len(nodes) == 1 and not has_errors:
-        report.error(nodes[0].line, "node-alone", node=nodes[0].word)
+        report.error(nodes[0].line, "too-few-nodes", node=nodes[0].word)
     return MIN_NODES <= len(nodes) <= MAX_CLUSTER_NODES and not has_errors
 
 
@@ -46,9 +48,9 @@ def report_unknown_node(word: str, nodes: Sequence[str], line: int, report: Prob
     """Report an unknown node name, with a suggestion if a similar name exists."""
     suggestion = suggest_node(word, nodes)
     if suggestion is None:
-        report.error(line, "group-node", node=word, nodes=", ".join(nodes))
+        report.error(line, "group-unknown-node", node=word, nodes=", ".join(nodes))
     else:
-        report.error(line, "group-node-near", node=word, near=suggestion)
+        report.error(line, "group-unknown-node-near", node=word, closest=suggestion)
 
 
 def resolve_witnesses(entries: Sequence[LocatedWord], nodes: Sequence[str], report: ProblemReport) -> tuple[str, ...]:
@@ -59,7 +61,7 @@ def resolve_witnesses(entries: Sequence[LocatedWord], nodes: Sequence[str], repo
     names = {entry.word for entry in entries}
     resource_nodes = [node for node in nodes if node not in names]
     if names and len(resource_nodes) < MIN_RESOURCE_NODES:
-        report.error(entries[-1].line, "witness-many", left=", ".join(resource_nodes) or "none")
+        report.error(entries[-1].line, "too-many-witnesses", left=", ".join(resource_nodes) or "none")
         return ()
     return tuple(node for node in nodes if node in names)
 
@@ -81,7 +83,7 @@ def build_preference_order(
         elif entry.word in witnesses:
             report.error(entry.line, "prefer-witness", node=entry.word)
         elif entry.word == preferred_node and index:
-            report.warning(entry.line, "prefer-home", node=preferred_node)
+            report.warning(entry.line, "prefer-first-node", node=preferred_node)
     return tuple(
         dict.fromkeys((preferred_node, *(entry.word for entry in prefer), *(n for n in nodes if n not in witnesses)))
     )
@@ -103,16 +105,16 @@ def check_voting(
     if count <= 2:
         return
     if group_count > (limit := max_groups(count)):
-        report.error(nodes[-1].line, "group-many-nodes", count=count, groups=group_count, limit=limit)
+        report.error(nodes[-1].line, "too-many-groups-for-nodes", count=count, groups=group_count, limit=limit)
     for link in links:
         if link.media is Media.SERIAL:
-            report.error(link.location.line, "serial-many", device=link.device, count=count)
+            report.error(link.location.line, "serial-too-many-nodes", device=link.device, count=count)
     if count % 2 == 0 and count < MAX_NODES:
         report.note(
             nodes[-1].line,
             "votes-even-witness" if witnesses else "votes-even",
             count=count,
             majority=count // 2 + 1,
-            less=count - 1,
+            smaller_count=count - 1,
             node="".join(witnesses[-1:]),
         )

@@ -3,8 +3,9 @@
 Configured values are never adjusted. Omitted ones come from the profile named in hbcore.yaml, or from the standard
 profile (keepalive 100 ms, deadtime 500 ms, initdead 12 s), and are listed as applied defaults.
 
-If no error is reported, the resulting `Timing` has a safe lease (safety.md 1), deadtime > 2 * keepalive, initdead >=
-deadtime, and values that heartbeats can carry. The lease itself is computed in `hbcore.model.timing`.
+If no error is reported, the resulting `Timing` has deadtime > 2 * keepalive, initdead >= deadtime, and values that fit
+into a heartbeat packet. It also allows a safe lease: a group owner's lease can be renewed in time, and expires before a
+peer takes over (safety.md 1). The lease itself is computed in `hbcore.model.timing`.
 """
 
 from __future__ import annotations
@@ -80,7 +81,7 @@ def resolve(
     settings = {option: TimerSetting(ns, line, ha.report) for option, (ns, line) in ha.times.items()}
     for option, (ns, line) in yaml.times.items():
         if option in settings:
-            yaml.report.error(line, "timing-twice", option=option, place=settings[option].location)
+            yaml.report.error(line, "timing-duplicate", option=option, location=settings[option].location)
         else:
             settings[option] = TimerSetting(ns, line, yaml.report)
     if {"keepalive", "deadtime"} & settings.keys():
@@ -96,11 +97,11 @@ def resolve(
             keepalive, deadtime = map(format_config_time, fixed.values())
             yaml.report.error(
                 profile_line,
-                "profile-other",
+                "profile-conflict",
                 profile=profile,
                 keepalive=keepalive,
                 deadtime=deadtime,
-                theirs=conflict_text,
+                timers=conflict_text,
             )
             return base, ()
     timing = _apply_defaults(base, settings, has_profile=bool(profile))
@@ -128,7 +129,10 @@ def _apply_defaults(base: Timing, settings: Mapping[str, TimerSetting], *, has_p
 
 
 def _derive_keepalive(deadtime: int) -> int:
-    """Return the default keepalive in ns: a fifth of the deadtime, at most 1 s, or less if the lease requires it."""
+    """Return the default keepalive for a deadtime, both in ns: a fifth of the deadtime, but at most 1 s.
+
+    It is shortened further if a group's owner could not otherwise renew its lease safely.
+    """
     keepalive = max(MIN_KEEPALIVE_NS, min(LEGACY_KEEPALIVE_NS, deadtime // HEARTBEATS_PER_DEADTIME))
     return keepalive if _has_safe_lease(keepalive, deadtime) else _find_max_keepalive(keepalive, deadtime) or keepalive
 
@@ -142,7 +146,7 @@ def _check_timers(timing: Timing, settings: Mapping[str, TimerSetting], *, has_p
             keepalive.line,
             "keepalive-short",
             keepalive=format_config_time(keepalive.ns),
-            least=format_config_time(keepalive_ns),
+            min=format_config_time(keepalive_ns),
         )
     if keepalive and keepalive_ns > MAX_KEEPALIVE_NS:
         keepalive_ns = MAX_KEEPALIVE_NS
@@ -150,7 +154,7 @@ def _check_timers(timing: Timing, settings: Mapping[str, TimerSetting], *, has_p
             keepalive.line,
             "keepalive-long",
             keepalive=format_config_time(keepalive.ns),
-            most=format_config_time(keepalive_ns),
+            max=format_config_time(keepalive_ns),
         )
     if deadtime and deadtime_ns > MAX_DEADTIME_NS:
         deadtime_ns = MAX_DEADTIME_NS
@@ -158,7 +162,7 @@ def _check_timers(timing: Timing, settings: Mapping[str, TimerSetting], *, has_p
             deadtime.line,
             "deadtime-long",
             deadtime=format_config_time(deadtime.ns),
-            most=format_config_time(deadtime_ns),
+            max=format_config_time(deadtime_ns),
         )
     culprit = deadtime or keepalive
     if culprit and not has_profile and not _has_safe_lease(keepalive_ns, deadtime_ns):
@@ -175,25 +179,29 @@ def _check_timers(timing: Timing, settings: Mapping[str, TimerSetting], *, has_p
             setting.line,
             "grace-range",
             grace=format_config_time(setting.ns),
-            least=format_config_time(deadtime_ns),
-            most=format_config_time(MAX_DEADTIME_NS),
+            min=format_config_time(deadtime_ns),
+            max=format_config_time(MAX_DEADTIME_NS),
         )
     if (setting := settings.get("deadping")) and setting.ns <= 2 * keepalive_ns:
         setting.report.error(
             setting.line,
             "deadping-short",
             deadping=format_config_time(setting.ns),
-            least=format_config_time(2 * keepalive_ns + MS),
+            min=format_config_time(2 * keepalive_ns + MS),
         )
     if (setting := settings.get("warntime")) and not keepalive_ns < setting.ns < deadtime_ns:
-        code = "warntime-late" if setting.ns >= deadtime_ns else "warntime-early"
+        code = "warntime-long" if setting.ns >= deadtime_ns else "warntime-short"
         setting.report.warning(
-            setting.line, code, warntime=format_config_time(setting.ns), write=format_config_time(deadtime_ns // 2)
+            setting.line, code, warntime=format_config_time(setting.ns), suggestion=format_config_time(deadtime_ns // 2)
         )
 
 
 def _report_unsafe_lease(keepalive_ns: int, deadtime_ns: int, setting: TimerSetting, *, deadtime_only: bool) -> None:
-    """Report timers that allow no safe lease, and suggest the nearest deadtime and keepalive that do."""
+    """Report that the deadtime is too short for the keepalive, and suggest the nearest values that work.
+
+    The timers must leave room for an owner's lease, which heartbeats renew and which must expire before a peer takes
+    over. With `deadtime_only`, only a deadtime is suggested.
+    """
     code = "deadtime-twice-keepalive" if deadtime_ns <= 2 * keepalive_ns else "deadtime-lease"
     min_deadtime = _find_min_deadtime(keepalive_ns, deadtime_ns)
     if deadtime_only:  # the derived keepalive changes with the deadtime
@@ -203,12 +211,12 @@ def _report_unsafe_lease(keepalive_ns: int, deadtime_ns: int, setting: TimerSett
     args = {
         "deadtime": format_config_time(deadtime_ns),
         "keepalive": format_config_time(keepalive_ns),
-        "longer": format_config_time(min_deadtime),
+        "min_deadtime": format_config_time(min_deadtime),
     }
     max_keepalive = None if deadtime_only else _find_max_keepalive(keepalive_ns, deadtime_ns)
     fast = PROFILES["fast"]
     if max_keepalive is not None:
-        args["shorter"] = format_config_time(max_keepalive)
+        args["max_keepalive"] = format_config_time(max_keepalive)
     elif (keepalive_ns, deadtime_ns) == (fast.keepalive_ns, fast.deadtime_ns):
         code += "-fast"
     else:
@@ -250,12 +258,18 @@ def _has_safe_lease(keepalive: int, deadtime: int) -> bool:
 
 
 def _find_min_deadtime(keepalive: int, too_short: int) -> int:
-    """Return the shortest safe deadtime above `too_short` for this keepalive, in ns rounded to whole ms."""
+    """Return the shortest deadtime that is safe with this keepalive, in ns rounded to whole milliseconds.
+
+    The search starts above `too_short`, a deadtime that is known to be unsafe.
+    """
     return MS * _bisect(lambda ms: _has_safe_lease(keepalive, ms * MS), too_short // MS, (4 * keepalive + SECOND) // MS)
 
 
 def _find_max_keepalive(too_long: int, deadtime: int) -> int | None:
-    """Return the longest safe keepalive for this deadtime, in ns rounded to whole ms, or None if there is none."""
+    """Return the longest keepalive that is safe with this deadtime, in ns rounded to whole milliseconds, or None.
+
+    The search stays below `too_long`, a keepalive that is known to be unsafe.
+    """
     if not _has_safe_lease(MIN_KEEPALIVE_NS, deadtime):
         return None
     first_unsafe_ms = _bisect(

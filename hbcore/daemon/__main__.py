@@ -1,8 +1,9 @@
 """Entry point of the daemon process: `python -m hbcore.daemon`.
 
-Pulse gives up the node's groups after 5 s without a life sign. On an overloaded host the imports alone can take longer,
-so life signs are sent before and during them. With `--preload` (a hot restart), none are sent during them: pulse is not
-yet monitoring this process, and takes the second life sign to mean that the imports are done.
+The daemon shows pulse, its parent, that it is responsive by sending `ALIVE_PACKET`. Pulse gives up the node's groups
+after 5 s without one. On an overloaded host the imports alone can take longer, so the packet is sent before and during
+them. With `--preload` (a hot restart), none is sent during the imports: pulse is not monitoring this process yet, and
+interprets the second packet as "imports finished".
 """
 
 from __future__ import annotations
@@ -14,11 +15,14 @@ import time
 from typing import NoReturn
 
 IGNORED_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)  # meant for pulse, but often sent to the whole group
-LIFE_SIGN_INTERVAL_S = 0.5
+ALIVE_INTERVAL_S = 0.5
 
 
 class ImportProgress:
-    """A finder for `sys.meta_path` that finds nothing, but sends life signs for as long as imports make progress."""
+    """An import hook (`sys.meta_path`) that tells pulse that this process is alive while it imports modules.
+
+    It never resolves a module itself.
+    """
 
     def __init__(self, sock: socket.socket, interval_s: float) -> None:
         self._sock = sock
@@ -40,7 +44,7 @@ def main() -> NoReturn:
     fd = int(sys.argv[sys.argv.index("--fd") + 1])
     sock = socket.socket(fileno=fd)
     sock.set_inheritable(False)
-    progress = ImportProgress(sock, float("inf") if "--preload" in sys.argv else LIFE_SIGN_INTERVAL_S)
+    progress = ImportProgress(sock, float("inf") if "--preload" in sys.argv else ALIVE_INTERVAL_S)
     sys.meta_path.insert(0, progress)
     _import_asyncio()
     from hbcore import set_process_name

@@ -12,7 +12,7 @@ import os
 import sys
 import time
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
 import msgspec
@@ -22,7 +22,8 @@ from msgspec.structs import replace
 from hbcore.api.schema import ActorInfo, ClusterEvent
 from hbcore.host.process import async_writer
 from hbcore.messages import CATALOG, format_message
-from hbcore.messages.coded_text import coded, remove_subject
+from hbcore.messages.coded_text import coded, get_argument, remove_subject
+from hbcore.messages.group_names import name_groups
 from hbcore.model import events as engine_events
 from hbcore.model.effects import LogEvent
 
@@ -33,7 +34,7 @@ MAX_RATE_LIMIT_KEYS = 1000  # beyond this, events with new subjects share one li
 
 MAX_EVENTS = 2000
 FAILURE_CODES = ("start-failed", "resource-failed", "stop-failed")
-ALARM_ACK_CODE = "alarm-seen"  # an operator acknowledged an alarm
+ALARM_ACK_CODE = "alarm-acknowledged"  # an operator acknowledged an alarm
 MAX_ACKS = 100
 
 
@@ -59,7 +60,10 @@ class EventRateLimiter:
         return burst.count <= _repeat_limit(entry)
 
     def pop_suppressed(self, now_s: float) -> list[tuple[LogEvent, int]]:
-        """Remove expired bursts. Return the last event and suppressed count of those over the limit."""
+        """Return (last event, number suppressed) for each series of repeated events whose rate limit period has ended.
+
+        All ended series are forgotten, but only those that exceeded the limit are returned.
+        """
         expired = [key for key, burst in self._bursts.items() if now_s - burst.started_s >= RATE_LIMIT_PERIOD_S]
         bursts = [self._bursts.pop(key) for key in expired]
         return [
@@ -82,13 +86,24 @@ class EventLog:
         acks: The latest acknowledgment of each alarm on any node, keyed by "CODE SUBJECT".
     """
 
-    def __init__(self, node: str, logfile: str | None, on_event: Callable[[ClusterEvent], None]) -> None:
-        """Create an empty log. `on_event` is called with every new event, including those of peers."""
+    def __init__(
+        self,
+        node: str,
+        logfile: str | None,
+        on_event: Callable[[ClusterEvent], None],
+        display_names: Mapping[str, str] | None = None,
+    ) -> None:
+        """Create an empty log.
+
+        `on_event` is called with every new event, including those of peers. `display_names` maps group IDs to the names
+        used in the text of events.
+        """
         self.events: deque[ClusterEvent] = deque(maxlen=MAX_EVENTS)
         self.failures: dict[tuple[str, str], str] = {}
         self.acks: dict[str, ClusterEvent] = {}
         self._peer_events: dict[str, deque[ClusterEvent]] = {}  # by node
         self._node = node
+        self._display_names = display_names or {}
         self._path = Path(logfile) if logfile else None
         self._log_file = async_writer.AsyncWriter(self._append_to_file, self._format_dropped_line)
         self._fd = -1
@@ -104,26 +119,27 @@ class EventLog:
             self._emit(entry)
 
     def flush_suppressed(self) -> None:
-        """Log a summary of each expired burst that had suppressed events. Call this periodically."""
+        """Log how many repeated events were suppressed in each ended rate limit period. Call this periodically."""
         for last, count in self._limiter.pop_suppressed(time.monotonic()):
             args = (("count", str(count)), ("seconds", f"{RATE_LIMIT_PERIOD_S:g}"), ("last", self._format_text(last)))
-            self._emit(replace(last, code="said-again", args=args))
+            self._emit(replace(last, code="message-repeated", args=args))
 
     def _format_text(self, entry: LogEvent) -> str:
-        args = {"node": self._node, **dict(entry.args)}
-        if f"cause-{args.get('why')}" in CATALOG:  # a code from the engine; other callers pass finished text
+        args = {"node": self._node, **name_groups(entry.args, self._display_names)}
+        if f"cause-{args.get('why')}" in CATALOG:  # the engine passes the cause as a code
             args["why"] = coded(f"cause-{args['why']}")
         return coded(entry.code, **args)
 
     def _store(self, event: ClusterEvent, events: deque[ClusterEvent]) -> None:
         events.append(event)
         if event.code in FAILURE_CODES:
-            self.failures[event.node, event.about] = remove_subject(event.coded, event.about)
+            display_name = get_argument(event.coded, "group") or event.subject
+            self.failures[event.node, event.subject] = remove_subject(event.coded, display_name)
         elif event.code == ALARM_ACK_CODE and event.at >= (
-            self.acks[event.about].at if event.about in self.acks else 0.0
+            self.acks[event.subject].at if event.subject in self.acks else 0.0
         ):
-            self.acks.pop(event.about, None)
-            self.acks[event.about] = event
+            self.acks.pop(event.subject, None)
+            self.acks[event.subject] = event
             while len(self.acks) > MAX_ACKS:
                 del self.acks[next(iter(self.acks))]
 
@@ -139,7 +155,7 @@ class EventLog:
             "text": text,
             "severity": entry.severity,
             "kind": entry.kind,
-            "about": entry.about,
+            "subject": entry.about,
             "actor": actor,
         }
         event = msgspec.convert(fields, ClusterEvent)
@@ -180,7 +196,7 @@ class EventLog:
         return [event for events in (self.events, *self._peer_events.values()) for event in events]
 
     def add_peer_event(self, event: ClusterEvent) -> None:
-        """Store and publish a peer's event. Only the peer writes it to a log file.
+        """Store and publish a peer's event, without writing it to this node's log file.
 
         Duplicates are ignored: after a hot restart, the peer resends events that the previous daemon has received.
         """
@@ -210,7 +226,9 @@ class EventLog:
         return f"{stamp} {self._node} hbcored[{os.getpid()}]: {line}\n".encode()
 
     def _format_dropped_line(self, count: int) -> bytes:
-        return self._format_line(time.time(), f"warning: lines-lost: {format_message('lines-lost', count=count)}")
+        return self._format_line(
+            time.time(), f"warning: log-lines-dropped: {format_message('log-lines-dropped', count=count)}"
+        )
 
     def _append_to_file(self, data: bytes) -> None:
         """Append to the log file. This runs in the `AsyncWriter` thread, because it may block on the disk."""

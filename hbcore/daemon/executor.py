@@ -133,11 +133,12 @@ class EffectExecutor:
             self._step(*await self._mark_hung_mounts(runs, results))
 
     def _report_address_starts(self, runs: Sequence[RunOperation], results: Sequence[OperationFinished]) -> None:
-        """Report a batch of starts to the engine. Those that missed their deadline are reported one group at a time.
+        """Report the results of a batch of address starts to the engine, and the late ones one group at a time.
 
-        The engine repeats a late start as soon as it learns of it. On an overloaded host, the whole batch would miss
-        each new deadline too, and no address would ever start. Until all late starts have succeeded, the daemon also
-        uses real-time scheduling if permitted, because routine work for many groups can exhaust its share of the CPU.
+        The engine retries a start that missed its deadline as soon as it is reported. On an overloaded host, retrying
+        the whole batch would miss each new deadline too, and no address would ever start. Until all late starts have
+        succeeded, the daemon also uses real-time scheduling if permitted, because routine work for many groups can
+        exhaust its share of the CPU.
         """
         self._address_starts -= 1
         late: dict[str, list[OperationFinished]] = {}

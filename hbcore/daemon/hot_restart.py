@@ -1,7 +1,7 @@
-"""The daemon's side of a hot restart (decision 10): decide when it may exit in favor of a new hbcored.
+"""Decide when the daemon may exit so that a new hbcored can replace it (docs/decisions/0010-hot-restart.md).
 
-No running resource is left unmanaged: the new configuration defines it, or the definition in use is kept. A resource
-that is not known to be stopped counts as running. Pulse's side is `hbcore.pulse.hot_restart`.
+No running resource is left unmanaged: either the new configuration defines it, or its current definition is kept. A
+resource that is not known to be stopped counts as running. Pulse's side is `hbcore.pulse.hot_restart`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ PEER_READY_TIMEOUT_NS = 60 * SECOND  # how long a change of the node list waits 
 
 
 class HandoverCoordinator:
-    """The checks that accept, postpone or refuse a successor's handover request.
+    """The checks that accept, postpone or refuse a new hbcored's request to replace this one in a hot restart.
 
     Attributes:
         request: The request that is waiting for an answer, or None.
@@ -36,9 +36,9 @@ class HandoverCoordinator:
         self._engine, self._disk, self._log = engine, disk, log
 
     def take_due(self, now_ns: int) -> tuple[HandoverRequest, LogEvent | None] | None:
-        """Remove and return the pending request if it must be answered now.
+        """Remove and return the pending hot restart request if it must be answered now.
 
-        Nodes with different node lists ignore each other's heartbeats, so a request with a new list is held back until
+        Nodes with different node lists ignore each other's heartbeats, so a request with a new list is postponed until
         all peers are ready, for at most PEER_READY_TIMEOUT_NS.
 
         Returns:
@@ -49,20 +49,21 @@ class HandoverCoordinator:
             return None
         self._engine.state.extend_steady_state(now_ns)  # otherwise peers look late, as pulse forwards no heartbeats
         if group := find_lost_exclusion(self._engine.state, request.groups, request.digest, now_ns):
-            refusal = _make_refusal("successor-exclusive", group)
+            refusal = _make_refusal("reload-exclusive-resource-moved", group)
         elif request.voters != self._engine.state.config.voters:
             refusal = self._check_membership(request, now_ns)
             if refusal is None and (unready := self._find_unready_peers(request, now_ns)):
                 if now_ns <= self._deadline_ns:
                     return None
-                refusal = _make_refusal("successor-late", ", ".join(unready))
+                refusal = _make_refusal("reload-timeout", ", ".join(unready))
         self.request = None
         return request, refusal
 
     def _check_membership(self, request: HandoverRequest, now_ns: int) -> LogEvent | None:
-        """Return why this node may not switch to the new node list, or None.
+        """Return why this node may not switch to the new node list, or None if it may.
 
-        A passed check is not repeated, because peers that have switched in the meantime are no longer heard.
+        Once the check has passed, it is not repeated: this node ignores the heartbeats of peers that have switched
+        since.
         """
         if self.ready_digest == request.digest:
             return None
@@ -74,7 +75,7 @@ class HandoverCoordinator:
         return None
 
     def _find_unready_peers(self, request: HandoverRequest, now_ns: int) -> list[str]:
-        """Return the peers in the new list that are heard but do not report the new digest yet."""
+        """Return the live peers in the new node list that have not yet announced the new configuration's digest."""
         if self.ready_digest != request.digest:
             return []
         peers = self._engine.state.peers
@@ -93,16 +94,16 @@ class HandoverCoordinator:
     async def decide(
         self, request: HandoverRequest, active_operations: Callable[[], int], refusal: LogEvent | None = None
     ) -> bool | None:
-        """Decide whether to accept a request from `take_due`, and log the reason for a refusal.
+        """Decide whether to accept a hot restart request from `take_due`, and log the reason for a refusal.
 
         Args:
-            request: The successor's request.
+            request: The request of the new hbcored.
             active_operations: Returns the number of starts and stops in progress.
             refusal: The reason to refuse that `take_due` returned, if any.
 
         Returns:
-            True if the daemon must exit now, False if the request is refused. None if an operation began in the
-            meantime; the request is then pending again.
+            True if the daemon must exit now, False if the request is refused. None if a resource start or stop began in
+            the meantime; the request is then pending again.
         """
         if refusal is not None:
             self._log(refusal)
@@ -112,23 +113,26 @@ class HandoverCoordinator:
         return accepted
 
     async def _resolve_orphans(self, request: HandoverRequest, active_operations: Callable[[], int]) -> bool | None:
-        """Handle running resources that the new configuration lacks. The result is that of `decide`.
+        """Decide on a hot restart whose new configuration may lack resources that are running here.
 
-        If their group still exists, the successor keeps its old definition until the group next starts. A group that
+        If their group still exists, the new daemon keeps its old definition until the group next starts. A group that
         was removed entirely must be stopped first.
+
+        Returns:
+            True to accept, False to refuse, or None if an operation began meanwhile and the request is pending again.
         """
         new_names = {group.name for group in request.groups}
         orphans = dict(find_orphaned_resources(self._engine.state.groups.values(), request.groups))
         if orphans and new_names.issuperset(orphans) and await self._persist_definitions(orphans):
             for name in orphans:
-                self._log(LogEvent("successor-later", (("group", name),), "info", "config", name))
+                self._log(LogEvent("reload-deferred", (("group", name),), "info", "config", name))
             orphans = {}
         if active_operations():
             self.request = request if self.request is None else self.request  # a newer request takes precedence
             return None
         for name, resources in orphans.items():
             args = (("group", name), ("resources", abbreviate_names(resources)))
-            self._log(LogEvent("successor-orphans", args, "error", "failure", name))
+            self._log(LogEvent("reload-orphaned-resources", args, "error", "failure", name))
         return not orphans
 
     async def _persist_definitions(self, names: Collection[str]) -> bool:

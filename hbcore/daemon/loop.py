@@ -1,7 +1,7 @@
 """The daemon's event loop: pass events to the engine and execute its effects in order.
 
-All pending messages from pulse are read before the engine evaluates a timeout, so an unread heartbeat does not count as
-silence.
+All pending messages from pulse are read before the engine evaluates a timeout, so that a peer is not considered lost
+while its heartbeat is waiting to be read.
 """
 
 from __future__ import annotations
@@ -97,7 +97,7 @@ class DaemonLoop:
         self._inputs = StatusInputs(key_bits=hello.keys.weakest_bits, incarnation=hello.incarnation)
         config = hello.config
         self._history = HistoryStore(hello.node, state_dir, self._runtime)
-        self._event_log = EventLog(hello.node, config.logfile, self._on_event)
+        self._event_log = EventLog(hello.node, config.logfile, self._on_event, config.display_names)
         self._inputs.failures, self._inputs.acks = self._event_log.failures, self._event_log.acks
         self._event_log.restore(self._runtime / EVENTS_FILE)
         stored, damaged = node_state.load(state_dir, clock.unix_ns() // SECOND)
@@ -162,7 +162,7 @@ class DaemonLoop:
             hello.node,
             self._runtime / "disk-keys",
             self._on_scsi_key_changed,
-            lambda disk: self._log("locked-out", {"disk": disk, "node": hello.node}, "error"),
+            lambda disk: self._log("disk-fenced", {"disk": disk, "node": hello.node}, "error"),
         )
         self._executor = EffectExecutor(
             runner=self._runner,
@@ -223,10 +223,10 @@ class DaemonLoop:
     # -- Main loop -----------------------------------------------------------------------------------------------------
 
     async def run(self) -> int:
-        """Run until shutdown or handover, and return the exit status. Exceptions of background tasks propagate."""
+        """Run until shutdown or a hot restart, and return the exit status. Exceptions of background tasks propagate."""
         if orphans := self._runner.kill_orphans():
             self._event_log.write(
-                LogEvent("scripts-ended", (("count", str(orphans)),), "warning", "failure", self._hello.node)
+                LogEvent("orphaned-scripts-killed", (("count", str(orphans)),), "warning", "failure", self._hello.node)
             )
         await self._network.remove_stale_gates()
         await self._scsi_key.start()
@@ -237,7 +237,7 @@ class DaemonLoop:
         self._pipe.send(protocol.DaemonReady(protocol.VERSION))
         self._event_log.write(
             LogEvent(
-                "daemon-resumed" if self._hello.resumed else "daemon-started",
+                "daemon-reloaded" if self._hello.resumed else "daemon-started",
                 (("version", __version__),),
                 kind="node",
                 about=self._hello.node,
@@ -336,7 +336,7 @@ class DaemonLoop:
             await asyncio.sleep(installation.CHECK_INTERVAL_S)
 
     def _is_communicating(self) -> bool:
-        """True if a peer has been heard or initdead has passed, which is Heartbeat's definition."""
+        """True once a peer's heartbeat has arrived or initdead has passed, as in the legacy heartbeat daemon."""
         return any(peer.state(clock.now_ns()) is not PeerState.NEVER_SEEN for peer in self._engine.state.peers.values())
 
     def _log(self, code: str, args: Mapping[str, str], severity: str) -> None:
@@ -345,7 +345,7 @@ class DaemonLoop:
     # -- Engine input and effects --------------------------------------------------------------------------------------
 
     def _on_pulse_readable(self) -> None:
-        """Process pulse's messages, and handle its exit."""
+        """Process the messages from pulse. If pulse has exited, finish the shutdown or else replace pulse."""
         if received := self._drain_pulse():
             self._step_engine(*received)
         self._hand_over_if_idle()
@@ -415,14 +415,17 @@ class DaemonLoop:
         return received
 
     def _on_peer_reachable(self, node: str) -> None:
-        """Catch up with a peer's configuration if there is a mismatch, or if hbctl has ever changed the local one."""
+        """Copy the configuration of `node` in the background if it is newer than this node's.
+
+        This is checked only if the configurations differ, or if hbctl has ever changed the local one.
+        """
         if self._engine.state.config_sync.mismatch or self._config_worker.versioned:
             self._tasks.spawn(self._config_worker.catch_up(node, self._log))
 
     def _on_remote_event(self, event: ClusterEvent) -> None:
-        """Record a peer's event. After a configuration change there, schedule a catch-up.
+        """Record a peer's log event. If it reports a configuration change, check later that this node has it too.
 
-        hbctl may have died before it brought the change to this node.
+        hbctl may have died before it copied the change to this node.
         """
         self._event_log.add_peer_event(event)
         if event.code == CONFIG_WRITTEN_CODE:
@@ -465,7 +468,10 @@ class DaemonLoop:
         async_writer.exit_now(0)
 
     def _step(self, *new_events: events.Event) -> None:
-        """Pass events to the engine after pulse's pending ones, so that unread heartbeats do not count as silence."""
+        """Pass events to the engine, preceded by any unread ones from pulse.
+
+        Otherwise a peer could be considered lost while its heartbeat is waiting to be read.
+        """
         self._step_engine(*self._drain_pulse(), *new_events)
         self._hand_over_if_idle()
 
@@ -511,7 +517,7 @@ class DaemonLoop:
         self._tasks.finish(0 if clean else 1)
 
     def _hand_over_if_idle(self) -> None:
-        """Answer a pending handover request, but not while a start or stop is in progress."""
+        """Answer a new hbcored's pending request for a hot restart, unless a start or stop is in progress."""
         if self._executor.active_operations:
             return
         due = self._handover.take_due(clock.now_ns())

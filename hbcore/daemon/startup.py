@@ -57,7 +57,7 @@ def run(sock: socket.socket, argv: list[str]) -> NoReturn:
     This avoids `asyncio.run`, which would wait for threads that are blocked on a disk.
     """
     sys.setswitchinterval(SWITCH_INTERVAL_S)
-    async_writer.install_async_stderr(lambda count: format_message("lines-lost", count=count))
+    async_writer.install_async_stderr(lambda count: format_message("log-lines-dropped", count=count))
     status = 1
     try:
         status = asyncio.new_event_loop().run_until_complete(_main(sock, argv))

@@ -1,7 +1,7 @@
 """Write this node's persistent state, retry failed writes, and probe the state disk.
 
-One thread does all writes, so a disk that is full, read-only, not mounted yet or hanging blocks nothing else. The state
-that was requested last is the one that the disk ends up with.
+One thread does all writes, so a disk that is full, read-only, not mounted yet or hanging blocks nothing else. Writes
+are applied in order, so an older state never overwrites a newer one.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ LogCallback = Callable[[str, Mapping[str, str], str], None]  # message code, its
 
 
 class StateWriter:
-    """The writer and monitor of this node's state disk.
+    """The writer of this node's persistent state, which also monitors the disk that holds it.
 
     Attributes:
         error: Why the last write failed; "" if it succeeded.
-        latest: The state that was requested last.
+        latest: The state most recently passed to `save`, whether or not it has been written.
         probed: At least one write has finished, successfully or not.
     """
 
@@ -78,7 +78,7 @@ class StateWriter:
             if self.error and not previous_error:
                 self._log("persist-failed", {"error": self.error}, "error")
             elif previous_error and not self.error:
-                self._log("persist-again", {}, "info")
+                self._log("persist-restored", {}, "info")
             await sleep_until_tick(interval_s)
 
     def close(self, timeout_s: float = CLOSE_TIMEOUT_S) -> bool:

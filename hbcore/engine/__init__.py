@@ -25,6 +25,8 @@ One step, in `engine`, does the following:
 
 In this package, a peer is "heard" while its heartbeats arrive, "two-way" if they also acknowledge this node's, and
 "lost" after a deadtime of silence. A "server" is a node that may run groups, as opposed to a witness, which only votes.
+An "incarnation" is one run of hbcored, from start to stop. The "guard" is the set of nftables rules that block a
+group's addresses once its lease expires, and a "gate" is its entry for an address: open while traffic may pass.
 
 docs/internals/safety.md, cited as "safety.md" with a section number, specifies the rules that the engine implements.
 """

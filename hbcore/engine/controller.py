@@ -129,7 +129,7 @@ def find_exclusion_blocker(state: EngineState, group: Group, now_ns: int) -> str
 
 
 def _start(state: EngineState, group: Group, now_ns: int) -> None:
-    """Begin to start an idle or found group, if that is allowed now."""
+    """Begin starting a group that is stopped or was found running, if that is allowed now."""
     if group.phase is GroupPhase.FOUND and not group.lifecycle.fully_running and not group.is_current:
         group.lifecycle.begin_stop(now_ns, AfterStop.KEEP, "definition-changed")  # it then starts as configured
         return
@@ -145,7 +145,10 @@ def _start(state: EngineState, group: Group, now_ns: int) -> None:
 
 
 def _is_displaced_by_fault(state: EngineState, group: Group) -> bool:
-    """True if this is not the group's preferred node, and no operator's action explains why it starts here."""
+    """True if the group starts on this node because its preferred node has a fault.
+
+    A fault is assumed unless the group is pinned, or its preferred node is this node, has shut down or is in standby.
+    """
     preferred = state.peers.get(state.preferred_node(group))
     return (
         preferred is not None
@@ -156,9 +159,12 @@ def _is_displaced_by_fault(state: EngineState, group: Group) -> bool:
 
 
 def _resume_or_stop(state: EngineState, group: Group, now_ns: int) -> None:
-    """Restore the addresses of a suspended group if nobody has taken over, or stop it after one deadtime."""
+    """Resume a group whose addresses were removed when its lease expired, provided that nobody has taken over.
+
+    If it cannot resume within one deadtime of the expiry, stop and release it.
+    """
     if can_start_resources(state, group, now_ns) and not group.lifecycle.busy:
-        group.log.add("lapse-reopened", "warning", "start")
+        group.log.add("lease-reacquired", "warning", "start")
         group.isolated_since_ns = 0
         group.lifecycle.begin_start(now_ns)
     elif now_ns - group.lifecycle.expired_ns >= state.lease.deadtime_ns:
@@ -186,7 +192,11 @@ def _follow_placement(state: EngineState, group: Group, now_ns: int) -> None:
 
 
 def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
-    """Enter IDLE or FOUND. Resources that were found running keep running while their ownership is decided."""
+    """End the initial check of the group's resources: enter FOUND if any is running, and otherwise IDLE.
+
+    Resources that were found running keep running while their ownership is decided, unless the group has already been
+    released.
+    """
     lifecycle = group.lifecycle
     lifecycle.return_to_idle_or_found(now_ns)
     if not lifecycle.running:
@@ -205,9 +215,10 @@ def _finish_probe(state: EngineState, group: Group, now_ns: int) -> None:
 def _probe_stray_resources(state: EngineState, group: Group, now_ns: int) -> None:
     """Probe an exclusive group again because its address has appeared here while it was stopped.
 
-    Whoever added the address may have started the services too. What is found is then handled as after a boot. With two
-    nodes, the probe waits until the peer is heard and holds the group, because a node without votes could otherwise
-    adopt the resources. A director's real servers have its addresses by design.
+    Whoever added the address may have started the services too. Any running resources are then handled as if they had
+    been found at startup. With two nodes, the probe waits until the peer is heard and holds the group, because a node
+    without votes could otherwise adopt the resources. An LVS director group is never probed for this reason, because
+    its real servers have the same addresses by design.
     """
     if not group.exclusive or group.definition.is_director or not group.lifecycle.stopped:
         group.stray_address = False
@@ -219,7 +230,11 @@ def _probe_stray_resources(state: EngineState, group: Group, now_ns: int) -> Non
 
 
 def _await_resource_holder(state: EngineState, group: Group, now_ns: int) -> None:
-    """Report an unknown state while another local group may run one of this group's resources."""
+    """Hold the group in PROBING while one of its resources may still be running as part of another local group.
+
+    That happens after a configuration edit has moved a resource between groups. Meanwhile, this node reports the
+    group's state as unknown.
+    """
     was_idle = group.lifecycle.since_ns > 0  # in the initial probe, resources may be running under this definition
     if not group.is_owner and group.phase is GroupPhase.CLAIMING:
         select_policy(state).withdraw_claim(state, group, now_ns)
@@ -263,11 +278,14 @@ def _hand_over(state: EngineState, group: Group, node: str, reason: str, now_ns:
     ):
         group.ownership.record_pass_on(now_ns)
         _release(state, group, now_ns)
-        group.log.add("right-passed", kind="move", to=node, why=reason)
+        group.log.add("handed-over", kind="move", to=node, why=reason)
 
 
 def _unpin_if_failed(state: EngineState, group: Group, now_ns: int) -> None:
-    """Remove a pin to this node once the group has failed here. Each retry would stop it where it works."""
+    """Remove the operator's pin of the group to this node once the group has failed here.
+
+    Otherwise, every retry on this node would first stop the group on a node where it works.
+    """
     if group.lifecycle.failed and group.phase is GroupPhase.IDLE and state.pinned_node(group.name) == state.node_name:
         state.overrides.put("pin", group.name, "", now_s=state.unix_s(now_ns), by=state.node_name)
         group.log.add("pin-removed", "warning", "move")
@@ -284,7 +302,7 @@ def _stop_if_unwanted(state: EngineState, group: Group, now_ns: int) -> None:
 
 
 def _stop_unowned(state: EngineState, group: Group, reason: str, now_ns: int) -> None:
-    """Stop resources to which this node has no claim."""
+    """Stop the local resources of a group that this node is not entitled to run."""
     if not group.is_owner:
         select_policy(state).withdraw_claim(state, group, now_ns)
     group.lifecycle.begin_stop(now_ns, AfterStop.YIELD, reason)
@@ -301,7 +319,10 @@ def _shut_down(state: EngineState, group: Group, now_ns: int) -> None:
 
 
 def _escalate_failed_stop(state: EngineState, group: Group, now_ns: int) -> None:
-    """Stop retrying after the grace period if this node can be fenced. Reporting BLOCKED lets a peer do that."""
+    """Report an exclusive group as BLOCKED, so that a peer can fence this node, if its stop keeps failing.
+
+    This applies after the grace period, and only if this node has a fence device.
+    """
     if not group.exclusive or group.phase not in (GroupPhase.STOPPING, GroupPhase.RECOVERING):
         return
     if state.node_name in state.config.fenceable_nodes:
@@ -344,7 +365,7 @@ def _release(state: EngineState, group: Group, now_ns: int) -> None:
 
 
 def on_abandoned(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
-    """Stop what is left of a group that pulse gave up while the daemon was unresponsive."""
+    """Stop the remaining resources of a group that pulse released while the daemon was unresponsive."""
     select_policy(state).forfeit(state, group, epoch, now_ns)
     if group.phase not in (GroupPhase.PROBING, GroupPhase.IDLE):
         group.log.add("abandoned", "error", "failure")
@@ -354,8 +375,8 @@ def on_abandoned(state: EngineState, group: Group, epoch: int, now_ns: int) -> N
 def on_lease_expired(state: EngineState, group: Group, at_ns: int, now_ns: int, *, refused: bool = False) -> None:
     """Remove the group's addresses at once because pulse could not renew the lease (safety.md 4, row O6).
 
-    A group that was found running behind a working guard is left alone. The guard already silences it, and the evidence
-    that it needs to be confirmed also reopens the gate.
+    A group that was found running is left alone if the kernel guard works. The guard (nftables rules) already blocks
+    its addresses, and unblocks them once ownership is confirmed.
 
     `at_ns` is the time of the expiry. `refused` means that the kernel rejected a renewal as too late.
     """
@@ -363,7 +384,7 @@ def on_lease_expired(state: EngineState, group: Group, at_ns: int, now_ns: int, 
     if at_ns < lifecycle.opened_ns:
         return  # the expiry refers to an earlier lease
     group.election.forget_majority_before(at_ns)
-    code = "lapsed-late" if refused else "lapsed"
+    code = "lease-expired-stall" if refused else "lapsed"
     if group.phase is GroupPhase.PROBING:
         lifecycle.set_lease_expiry(at_ns)  # handled once the probe has finished
     elif group.phase is GroupPhase.FOUND and group.gated and not state.pulse.guard_error:
@@ -381,11 +402,11 @@ def on_lease_expired(state: EngineState, group: Group, at_ns: int, now_ns: int, 
 
 
 def on_address_used_by_peer(state: EngineState, group: Group, now_ns: int) -> None:
-    """Stop a group whose address the peer's host uses outside of the cluster's control.
+    """Stop a group, or record a conflict, because the peer's host uses its address outside the cluster's control.
 
-    A director only records a conflict: its real servers have the address too, and the peer may be a misconfigured one.
-    The same applies to a started exclusive group while the peer is in contact: the peer stops what it finds running
-    (`_probe_stray_resources`), which is far cheaper than moving a database.
+    For an LVS director, only a conflict is recorded: its real servers have the address too, and the peer may be a
+    misconfigured one. The same applies to a started exclusive group while the peer is in contact: the peer stops what
+    it finds running (`_probe_stray_resources`), which is far cheaper than moving a database.
     """
     probe = group.address_probe
     peer_cleans_up = group.exclusive and group.lifecycle.has_started and state.peer.is_in_contact(now_ns)

@@ -117,8 +117,9 @@ class Engine:
             version: The product version to report in heartbeats.
             votes: The votes that pulse is sending, by the group's wire ID, encoded as by `EngineState.encode_vote`.
             peer_liveness: By node index, the time from which the peer's silence counts and whether it has left.
-            incarnation: This node's incarnation, as in its heartbeats.
-            last_heartbeat_ns: When pulse last received a heartbeat; unlike `peer_heard_ns`, not moved by its stalls.
+            incarnation: The number that identifies this run of hbcored in heartbeats.
+            last_heartbeat_ns: When pulse last received a heartbeat. Unlike `peer_heard_ns`, this is not adjusted for
+                stalls of pulse.
         """
         lease = compute_lease_timing(config.timing)
         links = {link.name: PeerLink(link.name, link.media.value) for link in config.links}
@@ -245,7 +246,7 @@ class Engine:
         return engine
 
     def _restore_votes(self, votes: Mapping[int, int], now_ns: int, *, resumed: bool) -> None:
-        """Adopt the votes that pulse is already sending.
+        """Restore this node's votes from those that pulse is already sending in heartbeats.
 
         A previous pulse process may have cast other votes, so no new vote is cast until a deadtime after pulse started.
         """
@@ -300,10 +301,10 @@ class Engine:
     def _select_groups(
         self, events: Sequence[Event], affected: set[str], now_ns: int
     ) -> tuple[list[Group], list[Group]]:
-        """Return the awake groups, and the subset of them that must be evaluated in this step.
+        """Return the groups that cannot be skipped in this step ("awake"), and the subset that must be evaluated.
 
-        A group is awake if it is not idle or an event affects it. A change in the shared inputs, or a non-routine
-        event, wakes every group. If the step has only group events, only the affected groups are evaluated.
+        A group is awake if it has pending work or is named in `affected`. A non-routine event, or a change in the
+        inputs common to all groups, wakes every group. If all events concern specific groups, only those are evaluated.
         """
         shared_inputs = idle_groups.shared_inputs(self.state, now_ns)
         if shared_inputs != self._shared_inputs or not all(isinstance(event, ROUTINE_EVENTS) for event in events):
@@ -320,7 +321,10 @@ class Engine:
         return [group for name, group in self.state.groups.items() if name in affected or now_ns >= group.idle_until_ns]
 
     def _evaluate_groups(self, awake: list[Group], to_evaluate: list[Group], now_ns: int, out: list[Effect]) -> None:
-        """Run the policy and the lifecycles until nothing changes, then schedule probes and idle periods."""
+        """Evaluate the groups and run their due resource operations, repeating until nothing changes.
+
+        Then schedule address probes, and work out how long each group can be skipped. Effects are appended to `out`.
+        """
         # A node without groups must still persist its overrides.
         rounds = MAX_EVALUATION_ROUNDS if awake or not self.state.groups else 0
         for _ in range(rounds):
@@ -340,7 +344,10 @@ class Engine:
         group.idle_until_ns = idle_groups.idle_until_ns(self.state, group, now_ns, probe_due_ns)
 
     def _affected_groups(self, event: Event) -> set[str]:
-        """Return the names of the groups that a group event concerns; empty for any other event."""
+        """Return the names of the groups that an operation result, probe result or observed ARP packet concerns.
+
+        The set is empty for any other event.
+        """
         groups = self.state.groups
         match event:
             case OperationFinished(op):
@@ -366,7 +373,7 @@ class Engine:
         return self._deadline_ns
 
     def is_relevant(self, event: AddressObserved) -> bool:
-        """True if the observation could affect a group. The caller can drop it otherwise, and save a step."""
+        """True if an observed ARP or NDP packet could affect a group. If not, the caller may drop the event."""
         return event_handlers.is_relevant(self.state, event)
 
     def plan(self, now_ns: int, command: Command) -> CommandPlan:
@@ -487,8 +494,8 @@ class Engine:
     def _schedule_majority_probe(self, group: Group, cycle_ns: int, now_ns: int, out: list[Effect]) -> int:
         """Like `_schedule_probe`, for majority mode.
 
-        The owner probes to detect address conflicts, and to verify a ping failure. The other nodes probe lost nodes,
-        so that an operator can neither confirm one off nor force quorum while it answers.
+        The owner probes to detect address conflicts, and to verify a ping failure. The other nodes probe lost nodes, so
+        that an operator cannot force quorum, or confirm that a node is off, while that node still answers.
         """
         state, address_probe = self.state, group.address_probe
         holders = state.silent_holders(group, now_ns) if state.is_enabled(group.name) else []
@@ -519,16 +526,20 @@ class Engine:
         return address_probe.due_ns
 
     def _overdue_ping_ips(self, group: Group, now_ns: int) -> tuple[str, ...]:
-        """Return the addresses of the group's ping target if it has failed here but may be answering a peer."""
+        """Return the IP addresses of the group's ping target if its check has failed on this node; otherwise ().
+
+        A suspended check, whose target answers no node, does not count as failed.
+        """
         check = self.state.connectivity.get(group.environment.ping_target)
         if check is None or check.connectivity(now_ns) is not Connectivity.FAILED:
             return ()
         return self.state.config.ping_addresses(check.name)
 
     def _is_probing_suppressed(self, group: Group, now_ns: int) -> bool:
-        """True if this node may not claim the group: it has just released it, or has long had no connectivity.
+        """True if this node must not probe the group's addresses, because it could not take the group over anyway.
 
-        An unanswered probe would then prove nothing, and the peer would take the probe for a competing claim.
+        That is the case if it has just released the group, or has had no connectivity for two deadtimes. An unanswered
+        probe would then prove nothing, and the peer would mistake the probe for a competing claim.
         """
         if group.is_owner or group.holds_lease:
             return False
@@ -575,7 +586,10 @@ class Engine:
         return (self._last_report_ns // REPORT_INTERVAL_NS + 1) * REPORT_INTERVAL_NS
 
     def _finish_shutdown(self, now_ns: int, out: list[Effect]) -> None:
-        """Emit Shutdown once every group is either stopped and released, or blocked. The latter is unclean."""
+        """During a shutdown, emit `Shutdown` once every group is stopped and released, or blocked by a failed stop.
+
+        The shutdown is reported as clean only if no group is blocked.
+        """
         state = self.state
         if not state.membership.leaving or self._shutdown_emitted:
             return
@@ -604,7 +618,7 @@ class Engine:
                 continue
             code, severity = PEER_LOG_CODES[peer_state]
             if peer_state is PeerState.LOST and not peer.heard_ns:
-                code = "peer-not-met-of-many" if self.state.uses_majority else "peer-not-met"
+                code = "peer-not-seen-quorum" if self.state.uses_majority else "peer-not-seen"
             self.state.log.append(LogEvent(code, (("node", name),), severity, "node", name))
             self._logged_peer_states[name] = peer_state
 
@@ -669,7 +683,7 @@ class Engine:
 
 
 def _is_blocked(state: EngineState, group: Group) -> bool:
-    """True if a failed stop keeps the group from ever becoming idle: its own, or that of a group it waits for."""
+    """True if the group cannot become idle because a stop failed, in this group or in one that it is waiting for."""
     holder = state.find_resource_holder(group) if group.phase is GroupPhase.PROBING else None
     return (holder or group).phase is GroupPhase.BLOCKED
 
@@ -711,5 +725,5 @@ PEER_LOG_CODES = {
     PeerState.ONE_WAY: ("peer-one-way", "warning"),
     PeerState.LOST: ("peer-lost", "error"),
     PeerState.LEFT: ("peer-left-cleanly", "info"),
-    PeerState.NEVER_SEEN: ("peer-never", "info"),
+    PeerState.NEVER_SEEN: ("peer-no-heartbeat", "info"),
 }

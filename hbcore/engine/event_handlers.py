@@ -124,8 +124,8 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
 
 def _on_watchdog_status(state: EngineState, error: str) -> None:
     if error != state.pulse.watchdog_error and error not in ("none", "not yet"):
-        log_event = LogEvent("watchdog-none", (("error", error),), "warning", "failure", state.node_name)
-        state.log.append(log_event if error else LogEvent("watchdog-runs", about=state.node_name))
+        log_event = LogEvent("watchdog-inactive", (("error", error),), "warning", "failure", state.node_name)
+        state.log.append(log_event if error else LogEvent("watchdog-active", about=state.node_name))
     state.pulse.watchdog_error = error
 
 
@@ -151,7 +151,7 @@ def _on_heartbeat(state: EngineState, event: HeartbeatReceived, now_ns: int) -> 
     )
     if mismatch is not state.config_sync.mismatch:
         state.config_sync.mismatch = mismatch
-        code = "config-differs-now" if mismatch else "config-agrees"
+        code = "config-mismatch" if mismatch else "config-in-sync"
         state.log.append(LogEvent(code, (("node", peer.name),), "info", "config"))
     ages_ms = dict(
         zip((peer_report.group for peer_report in report.groups), event.heartbeat.ping_ages_ms, strict=False)
@@ -166,7 +166,7 @@ def _on_heartbeat(state: EngineState, event: HeartbeatReceived, now_ns: int) -> 
 
 
 def _on_probe_finished(state: EngineState, event: ProbeFinished, now_ns: int) -> list[Effect]:
-    """Record a probe round, and return the evidence with which pulse can renew the group's lease."""
+    """Record a probe round, and return effects that report its replies to pulse, which uses them to renew leases."""
     if state.uses_majority:
         return _on_majority_probe_finished(state, event, now_ns)
     evidence: list[Effect] = []
@@ -217,10 +217,10 @@ def _on_majority_probe_finished(state: EngineState, event: ProbeFinished, now_ns
 
 
 def _find_other_users(state: EngineState, group: Group, event: ProbeFinished) -> tuple[bytes, ...]:
-    """Return the hosts that answered the owner's probe for the group's addresses.
+    """Return the MAC addresses of other hosts that answered for the addresses of a group that runs here.
 
-    Another node counts once the previous owner's address must be gone. A witness, which never probes its own
-    addresses, would otherwise keep a stray one unnoticed.
+    Hosts outside the cluster always count. A cluster node counts only after a deadtime, by when the previous owner must
+    have removed its addresses. This exposes a leftover address on a witness, which never checks for one itself.
     """
     probe = group.address_probe
     settled = event.started_ns - group.lifecycle.since_ns >= state.lease.deadtime_ns
@@ -254,7 +254,7 @@ def _on_guard_status(state: EngineState, error: str) -> None:
     if error == "lost":
         state.log.append(LogEvent("guard-lost", (), "error", "failure", state.node_name))
     elif error:
-        state.log.append(LogEvent("guard-none", (("error", error),), "warning", "failure", state.node_name))
+        state.log.append(LogEvent("guard-unavailable", (("error", error),), "warning", "failure", state.node_name))
     elif state.pulse.guard_error not in ("", "unknown"):
         state.log.append(LogEvent("guard-restored", (), "info", "other", state.node_name))
     state.pulse.guard_error = error

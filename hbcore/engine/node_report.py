@@ -125,9 +125,10 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
 
 
 def _is_armed(state: EngineState, group: Group) -> bool:
-    """True if the group ends with its lease even when hbcored hangs. Only reported in majority mode.
+    """True if the expiry of the group's lease is enforced even when hbcored hangs. Always False in two-node mode.
 
-    The kernel guard enforces this for a non-exclusive group, and the watchdog for an exclusive one.
+    For a non-exclusive group, the kernel guard (nftables rules) blocks the addresses. For an exclusive group, the
+    watchdog resets the node.
     """
     if not state.uses_majority or (state.quorum_forced and group.exclusive):  # the watchdog is fed without votes
         return False

@@ -76,12 +76,11 @@ class LocalMembership(Struct):
     Attributes:
         leaving: hbcored has been asked to shut down.
         left: Every group has been stopped and released.
-        incarnation: This node's incarnation, which changes when hbcored is started but not when it is reloaded.
+        incarnation: Identifies this run of hbcored. It changes on a start, but not on a reload.
         quorum_seen_ns: When a real majority last included this node, or else when this daemon started.
         refused: A host with the same node name joined first, so this one takes no part (see `DuplicateNodeName`).
         duplicate_seen_ns: When another host with this node's name was last seen; 0 if never.
-        abstain_until_ns: This node casts no vote until then, because a vote of its previous incarnation may still
-            count.
+        abstain_until_ns: This node casts no vote until then, because a vote from before its restart may still count.
         observing_since_ns: Since when this node has had quorum without a stall (`hbcore.engine.membership.grace`).
     """
 
@@ -105,7 +104,7 @@ class PulseStatus(Struct):
         guard_error: Why the kernel guard is not active; "" if it is, "unknown" before the first report.
         watchdog_error: Why the watchdog is not running; "" if it is, "none" if none is configured.
         drained_ns: Pulse is known to have processed all packets up to this time; 0 before the first report.
-        steady_state: Set while pulse withholds routine heartbeats and ping replies because nothing changes.
+        steady_state: Set while pulse does not forward routine heartbeats and ping replies because nothing changes.
         initial_ping_sent_ns: By ping target, the send time of the last request that had been answered when this daemon
             started.
     """
@@ -133,7 +132,10 @@ class PulseStatus(Struct):
 
     @property
     def steady_until_ns(self) -> int:
-        """When the steady state expires unless pulse confirms it; 0 outside steady state."""
+        """When pulse's latest assurance that heartbeats are arriving on time expires.
+
+        Pulse sends this assurance instead of forwarding routine heartbeats. The value is 0 while it forwards them all.
+        """
         return 0 if self.steady_state is None else self.steady_state.at_ns + STEADY_STATE_TTL_NS
 
 
@@ -154,7 +156,7 @@ class EngineState:
         membership: This node's participation in the cluster.
         connectivity: Connectivity checks, by ping target (a ping node or gateway).
         interfaces: This node's service interfaces.
-        former_macs: MAC addresses that earlier incarnations of this node stored.
+        former_macs: This node's MAC addresses, as stored by earlier runs of hbcored.
         wall_offset_ns: Added to engine time to get Unix time.
         pending_announcements: Names of the groups whose addresses must be announced again.
         log: Node-level log events to emit at the end of the step.
@@ -237,9 +239,10 @@ class EngineState:
         return [name for name, peer in self.peers.items() if peer.state(now_ns) not in REACHABLE_STATES]
 
     def unfenced_nodes(self, now_ns: int) -> list[str]:
-        """Return the absent nodes that keep exclusive groups from starting under forced quorum; otherwise none.
+        """Under forced quorum, return the silent peers that are not confirmed off; otherwise an empty list.
 
-        They may have a majority of their own, so neither a watchdog nor a clean shutdown accounts for them.
+        They keep exclusive groups from starting. They may have a majority of their own, so neither a watchdog nor a
+        clean shutdown proves that they run nothing.
         """
         absent = self.absent_nodes(now_ns) if self.quorum_forced else []
         return [name for name in absent if not self.is_confirmed_off(self.peers[name])]
@@ -273,7 +276,10 @@ class EngineState:
         return {name for name, peer in self.peers.items() if peer.state(now_ns) in REACHABLE_STATES}
 
     def is_confirmed_off(self, peer: PeerView, incarnation: int = 0) -> bool:
-        """True if the peer is confirmed off, and the confirmation covers `incarnation` and the last one heard."""
+        """True if a fence device or an operator has confirmed that the peer is off, and that still applies.
+
+        The confirmation must cover both `incarnation` and the latest incarnation (run of hbcored) that was heard.
+        """
         confirmed_incarnation = self.overrides.value("off", peer.name)
         return confirmed_incarnation.isdecimal() and int(confirmed_incarnation) >= max(incarnation, peer.incarnation, 1)
 
@@ -296,10 +302,10 @@ class EngineState:
         )
 
     def silent_holders(self, group: Group, now_ns: int) -> list[PeerView]:
-        """Return the lost nodes that may be running an exclusive group which has no live owner. Majority mode only.
+        """Return the lost nodes that may be running an exclusive group that has no live owner. Majority mode only.
 
         These are the nodes that last reported it as active. If there is none, as after a boot, they are the node that
-        has this node's vote and the servers that have not been accounted for.
+        has this node's vote and any non-witness node that is not known to have checked for the group's resources.
         """
         if not group.exclusive or group.holds_lease:
             return []
@@ -320,7 +326,10 @@ class EngineState:
         ]
 
     def unprobed_nodes(self, group: Group, now_ns: int) -> list[str]:
-        """Return the other servers that have not established whether the group's resources run there, unless down."""
+        """Return the peers that could be running the group's resources because they have not checked for them.
+
+        Nodes that are known to be down are omitted. Under forced quorum, `unfenced_nodes` are always included.
+        """
         unfenced = self.unfenced_nodes(now_ns)
         return [
             name
@@ -343,17 +352,23 @@ class EngineState:
         return peer.state(now_ns) in REACHABLE_STATES or not group.is_located(group.definition)
 
     def can_report_located(self, group: Group, now_ns: int) -> bool:
-        """True if this node knows that no peer runs the configured exclusive group, except the one it votes for."""
+        """True if this node knows that no other node runs the exclusive group's resources.
+
+        The node that it votes for is not considered. Heartbeats carry the result as `GroupReport.located`.
+        """
         return group.is_located(group.configured) and set(self.nodes_not_stopped(group, now_ns)) <= {
             group.election.vote
         }
 
     def find_resource_holder(self, group: Group, *, active_only: bool = False) -> Group | None:
-        """Return another local group that may be running a resource that an edit has moved to or from `group`.
+        """Return another local group that may still run one of `group`'s resources after a configuration edit.
+
+        The result is None if no resource has moved to or from such a group.
 
         A running group keeps its old definition until it stops. Until then `group` must not probe, or it would adopt
         the resource as well. It reports an unknown state instead, which also keeps the other nodes from starting it.
-        This applies only if `group` is exclusive. `active_only` ignores resources that it will get at its next start.
+        This applies only if `group` is exclusive. With `active_only`, resources that only its pending definition
+        contains are ignored.
         """
         if not group.exclusive:
             return None
@@ -370,7 +385,7 @@ class EngineState:
         return None
 
     def may_run_in_another_group(self, peer: PeerView, group: Group) -> bool:
-        """True if an edit may have moved a resource of `group`, as it would start here, to a group active on the peer.
+        """True if, after a configuration edit, the peer may be running a resource of `group` in a different group.
 
         This is the remote counterpart of `find_resource_holder`. The peer can have started such a group while this node
         was off. The resources of a group are unknown unless both nodes have the same definition of it. Resources that
@@ -397,7 +412,7 @@ class EngineState:
         return [*self.active_nodes(group, now_ns), *self.unprobed_nodes(group, now_ns)] if group.exclusive else []
 
     def current_incarnation(self, peer: PeerView, now_ns: int) -> int:
-        """Return the incarnation that a confirmation must name to show that the peer is off now.
+        """Return the peer's incarnation (its run of hbcored) to record when the peer is confirmed to be off.
 
         If this node started after the peer was lost, it knows the peer's incarnations only from votes. The current Unix
         time is then used, because incarnations are numbered by their start time.
@@ -452,9 +467,9 @@ class EngineState:
     # -- Steady state --------------------------------------------------------------------------------------------------
 
     def extend_steady_state(self, now_ns: int) -> None:
-        """In steady state, treat the peers and ping targets that it covers as heard just now.
+        """Treat peers and ping targets as just heard while pulse is not forwarding their routine traffic.
 
-        This is safe because pulse ends the steady state as soon as one of them is late.
+        This is safe because pulse leaves that mode (the "steady state") as soon as one of them is late.
         """
         steady_state = self.pulse.steady_state
         if steady_state is None:
@@ -468,7 +483,7 @@ class EngineState:
                 check.assume_reply(at_ns)
 
     def end_steady_state(self, event: SteadyStateEnded) -> None:
-        """Leave the steady state, replacing the assumed timestamps with the actual ones."""
+        """Record that pulse forwards all heartbeats again, and replace the assumed timestamps with those in `event`."""
         self.pulse.steady_state = None
         for node, heard_ns, echo_ns in event.last_heartbeats:
             self.peers[self.config.name_of(node)].correct_last_heard(heard_ns, echo_ns)
@@ -477,7 +492,10 @@ class EngineState:
                 check.last_success_ns = sent_ns
 
     def steady_sources(self, now_ns: int) -> tuple[frozenset[str], frozenset[str]]:
-        """Return the peers and the ping targets whose silence pulse would report by ending the steady state."""
+        """Return the names of the peers, and of the ping targets, whose routine traffic pulse is not forwarding.
+
+        Pulse notifies the daemon if one of them falls silent. Both sets are empty while pulse forwards everything.
+        """
         steady_state = self.pulse.steady_state
         if steady_state is None or now_ns >= self.pulse.steady_until_ns:
             return frozenset(), frozenset()
@@ -500,10 +518,10 @@ class EngineState:
 
     @property
     def cluster_macs(self) -> tuple[bytes, ...]:
-        """The MAC addresses whose replies count as coming from another cluster node; empty if a server's is unknown.
+        """The MAC addresses whose probe replies count as coming from another cluster node.
 
-        This includes former addresses of this node: if one of them replies, it belongs to the machine from which this
-        one was cloned (docs/decisions/0014).
+        The result is empty until the addresses of all non-witness peers are known. It includes former addresses of this
+        node: if one of them replies, it belongs to the machine from which this one was cloned (docs/decisions/0014).
         """
         current = self.own_macs
         former = tuple(mac for mac in self.former_macs if mac not in current)
@@ -540,7 +558,10 @@ class EngineState:
         return self.preferred_node(group) == self.node_name
 
     def add_connectivity_check(self, name: str, now_ns: int) -> None:
-        """Start tracking a ping target. Its last reply is taken from pulse, but it must first prove stable."""
+        """Start tracking the replies of the ping target `name`.
+
+        The check begins with the last reply that pulse has seen, but counts as stable only after a deadtime from now.
+        """
         sent_ns = self.pulse.initial_ping_sent_ns.get(name, 0)
         self.connectivity[name] = ConnectivityCheck(name, self.lease, now_ns, sent_ns, steady_since_ns=now_ns)
 
@@ -575,7 +596,7 @@ class EngineState:
         return not self.find_local_blocker(group, now_ns, ignore=STANDBY_BLOCKERS if all_in_standby else ())
 
     def _node_blockers(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
-        """Yield all blockers except those caused by constraints between groups."""
+        """Yield the codes of the reasons why the group cannot run on `node`, ignoring constraints between groups."""
         if node == self.node_name:
             yield from self._local_blockers(group, now_ns)
         else:
@@ -587,7 +608,7 @@ class EngineState:
         return bool(self.overrides.value(FENCING_OVERRIDE, node))
 
     def _constraint_blockers(self, node: str, group: Group, now_ns: int) -> Iterator[str]:
-        """Yield the blockers caused by constraints between groups."""
+        """Yield the codes of the constraints between groups that keep the group from running on `node`."""
         return constraints.find_blockers(
             group.definition,
             node,
@@ -596,7 +617,7 @@ class EngineState:
         )
 
     def sort_by_anti_affinity(self, nodes: list[str], group: Group, now_ns: int) -> list[str]:
-        """Sort `nodes` stably so that those running a group with an `apart` constraint come last.
+        """Sort `nodes` stably so that those running a group that `group` must stay apart from come last.
 
         The constraint counts whichever of the two groups declares it.
         """
@@ -659,7 +680,10 @@ class EngineState:
                 yield Blocker.STILL_ANSWERS
 
     def _is_confirmation_disproved(self, group: Group, now_ns: int) -> bool:
-        """True if an operator has confirmed the group's lost holder off, but its address answers (decision 0018)."""
+        """True if an operator confirmed that the group's lost owner is off, but it still answers for the address.
+
+        See docs/decisions/0018.
+        """
         if group.address_probe.address_status(now_ns) is not VipStatus.PEER:
             return False
         confirmations = (self.overrides.get("off", peer.name) for peer in self.silent_holders(group, now_ns))
@@ -668,9 +692,9 @@ class EngineState:
     def is_ping_failure_actionable(self, group: Group, now_ns: int) -> bool:
         """True if a ping target that answers only other nodes justifies moving the group away from this node.
 
-        Routers treat ICMP as low-priority traffic, so a target that still answers ARP or Neighbor Discovery, or that
-        answers only intermittently, moves a non-exclusive group only after the grace period. An exclusive group always
-        waits that long, and stays for as long as the target answers ARP.
+        Routers treat ICMP as low-priority traffic. If the target still answers ARP or Neighbor Discovery, or answers
+        pings intermittently, a non-exclusive group therefore moves only after the grace period. An exclusive group
+        always waits that long, and stays for as long as the target answers ARP.
         """
         check = self.connectivity.get(group.environment.ping_target)
         if check is None or group.lifecycle.stopped:
@@ -822,10 +846,10 @@ class EngineState:
         return seen_ns > 0 and now_ns - seen_ns <= NEIGHBOUR_FRESH_NS
 
     def _is_peer_host_alive(self, group: Group, now_ns: int) -> bool | None:
-        """Return whether the peer's host answers on its base address, or None without a recent probe result.
+        """Return whether the peer's host answers on its own IP address, or None without a recent probe result.
 
         A host that cannot be probed (no known address, or no local interface) counts as alive, which can only prevent a
-        takeover. As with a veto, a host that has replied counts as alive until it is silent for a deadtime.
+        takeover. A host that has replied counts as alive until it is silent for a deadtime.
         """
         address_probe = group.address_probe
         if not self.peer_base_ips or not group.environment.device:

@@ -1,6 +1,6 @@
 """The status history and engine recordings that a node keeps on disk.
 
-`store` writes status changes and events, which the API method "past" returns to hbctl and the TUI.
+`store` writes status changes and events, which the API method "history" returns to hbctl and the TUI.
 
 `recorder` captures the input and output of every engine step for `hbctl replay` (docs/decisions/0029).
 `recording_format` encodes and decodes those files, and `recording_retention` decides which of them to keep.

@@ -1,7 +1,7 @@
 """The disk quota that the status history and the engine recordings share.
 
-Together they leave at least as much space free as they use, because the services and the node's persistent state need
-the disk more. The history takes priority over the recordings.
+Together they use at most half of the space that is available to them, because the services and the node's persistent
+state are more important. The history takes priority over the recordings.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def get_quota_bytes(state_dir: Path, subdirectory: str) -> int:
 
 
 def split_quota(free: int, history: int, recordings: int) -> dict[str, int]:
-    """Return the quota in bytes of each subdirectory, by name.
+    """Divide the disk quota between the history and the recordings, and return the bytes by subdirectory name.
 
     Args:
         free: The free space on the disk, in bytes.

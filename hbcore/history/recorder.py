@@ -60,7 +60,7 @@ class EngineRecorder:
         return effects
 
     def _run_guarded(self, operation: Callable[[], None]) -> None:
-        """Run a recording operation. An exception ends the recording instead of the daemon."""
+        """Run a recording operation. If it raises an exception, disable recording instead of crashing the daemon."""
         if self._failed:
             return
         try:
@@ -68,7 +68,7 @@ class EngineRecorder:
         except Exception as error:
             self._failed = True
             self._pending.clear()
-            self._log("recording-ended", {"error": f"{type(error).__name__}: {error}"[:200]}, "warning")
+            self._log("recording-disabled", {"error": f"{type(error).__name__}: {error}"[:200]}, "warning")
 
     def _record_step(self, step: RecordedStep) -> None:
         now_ns = step.at_ns
@@ -169,7 +169,7 @@ class RecordingFiles:
             )
 
     def _retain_incident_files(self, first: float, last: float) -> None:
-        """Mark the files around incidents between two Unix times for longer retention."""
+        """Keep the recordings from around an incident for longer. `first` and `last` are its bounds in Unix time."""
         self._incident_until = last + recording_retention.INCIDENT_MARGIN_S
         for recording in recording_retention.list_recordings(self._directory):
             if not recording.incident and recording.ended_at >= first - recording_retention.INCIDENT_MARGIN_S:

@@ -84,7 +84,7 @@ _effect_decoder: msgspec.json.Decoder[Effect] = msgspec.json.Decoder(Effect)
 
 
 def _encode_text(value: object) -> str:
-    """Encode a subclass of str, such as the `CodedText` in an operation's result, which msgspec refuses."""
+    """Convert a subclass of str, such as `CodedText`, to a plain str, because msgspec cannot encode subclasses."""
     if not isinstance(value, str):
         raise NotImplementedError(type(value))
     return str(value)

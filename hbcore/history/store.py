@@ -38,7 +38,7 @@ WRITE_RETRY_DELAY_S = 60.0
 SYNC_DELAY_S = 3.0  # after the last change, so that urgent writes get the disk first
 READ_TIMEOUT_S = 5.0
 MAX_RECENT_EVENTS, MAX_RECENT_SEGMENTS = 500, 8  # limits for reloading events at startup
-_SNAPSHOT_MARKER = b'"whole":{'
+_SNAPSHOT_MARKER = b'"snapshot":{'
 
 
 class HistoryStore:
@@ -120,7 +120,7 @@ class HistoryStore:
 
     def _start_segment(self, status: ClusterStatus, now: float) -> None:
         self._segment_bytes, self._segment_started_at = 0, now
-        self._append_record(HistoryRecord(at=status.at, whole=status, booted=self._booted))
+        self._append_record(HistoryRecord(at=status.at, snapshot=status, booted=self._booted))
         self._max_segment_bytes = max(SEGMENT_BYTES, 3 * self._segment_bytes)
         self._booted = False
         while self._pending_events:
@@ -148,13 +148,13 @@ class HistoryStore:
         """Return the encoded `HistorySegment` for the Unix time `at`.
 
         Raises:
-            ControlError: With the code "past-unread", if reading fails or takes longer than READ_TIMEOUT_S.
+            ControlError: With the code "history-unreadable", if reading fails or takes longer than READ_TIMEOUT_S.
         """
         try:
             async with asyncio.timeout(READ_TIMEOUT_S):
                 return await asyncio.get_running_loop().run_in_executor(self._reader, self._flush_and_read, at)
         except (OSError, TimeoutError) as error:
-            raise ControlError("past-unread", path=self._directory, why=str(error) or "timeout") from None
+            raise ControlError("history-unreadable", path=self._directory, reason=str(error) or "timeout") from None
 
     async def load_recent_events(self) -> list[ClusterEvent]:
         """Return the most recently recorded events, oldest first, or [] if they cannot be read."""
@@ -169,7 +169,10 @@ class HistoryStore:
     # -- Called in background threads ----------------------------------------------------------------------------------
 
     def _write_line(self, line: bytes) -> None:
-        """Append a line. A full status starts a new segment, and b"" syncs the current one to disk."""
+        """Append a line to the current history file, or start a new file if the line holds a complete status.
+
+        An empty `line` only syncs the current file to disk.
+        """
         try:
             if not line:
                 if self._fd >= 0:
@@ -238,9 +241,11 @@ def read_segment(directory: Path, node: str, at: float) -> msgspec.Raw:
         return msgspec.Raw(msgspec.json.encode(HistorySegment(node=node, now=time.time())))
     index = max((n for n, name in enumerate(names) if int(name) <= round(at * 1000)), default=0)
     lines = list(_iter_valid_lines((directory / names[index]).read_bytes()))
-    until = int(names[index + 1]) / 1000 if index + 1 < len(names) else None
-    before = int(names[index - 1]) / 1000 if index else None
-    metadata = msgspec.json.encode({"until": until, "before": before, "node": node, "now": time.time()})
+    next_start = int(names[index + 1]) / 1000 if index + 1 < len(names) else None
+    previous_start = int(names[index - 1]) / 1000 if index else None
+    metadata = msgspec.json.encode(
+        {"next_start": next_start, "previous_start": previous_start, "node": node, "now": time.time()}
+    )
     return msgspec.Raw(b'{"records":[%s],%s' % (b",".join(lines), metadata[1:]))
 
 

@@ -15,7 +15,7 @@ def now_ns() -> int:
 
 
 def unix_ns() -> int:
-    """Return the wall clock time in nanoseconds. Use it only for dates that are shown to users."""
+    """Return the wall clock time in nanoseconds. It can jump, so never use it to measure leases or timeouts."""
     return time.clock_gettime_ns(time.CLOCK_REALTIME)
 
 

@@ -38,7 +38,8 @@ class Watchdog:
     def feed(self, now_ns: int) -> None:
         """Feed the watchdog, opening the device if necessary. Failures are recorded in `error`.
 
-        Call this regularly for as long as the machine may keep running. Calls that come too early are ignored.
+        Call this regularly, or the watchdog resets the machine. Calls within FEED_INTERVAL_NS of the last feed are
+        ignored.
         """
         if not self._path or now_ns < self._due_ns:
             return
@@ -57,7 +58,7 @@ class Watchdog:
             self.close_armed()
 
     def _set_timeout(self) -> None:
-        """Set the timeout to WATCHDOG_NS. Raise OSError if that fails, because the device's own may be too long."""
+        """Set the timeout to WATCHDOG_NS. Raise OSError if that fails, because the default may be too long."""
         requested_s = WATCHDOG_NS // SECOND
         try:
             (actual_s,) = struct.unpack("i", fcntl.ioctl(self._fd, WDIOC_SETTIMEOUT, struct.pack("i", requested_s)))

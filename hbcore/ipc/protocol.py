@@ -89,8 +89,8 @@ class AddressBinding(Struct, frozen=True):
     """The location of a virtual IP address that pulse may have to remove.
 
     Attributes:
-        gated: The guard protects the address.
-        arp_only: The gate blocks only ARP for the address, not its other traffic.
+        gated: The nftables guard blocks the address when its group's lease expires.
+        arp_only: The guard blocks only ARP for the address, not its other traffic.
         valid_lifetime_s: How long the kernel keeps the address unless it is refreshed; 0 means forever.
     """
 
@@ -110,10 +110,10 @@ class SetAddresses(Struct, frozen=True, tag="set-addresses"):
 
 
 class GatesRemoved(Struct, frozen=True, tag="gates-removed"):
-    """Notice that these addresses are no longer on the host, and that the daemon is removing their gates.
+    """A notification that these addresses have left the host, and that the daemon is removing their nftables entries.
 
     If `restored` is set, the addresses are being added back under the existing ownership, and the daemon has
-    reinstalled their gates.
+    reinstalled those entries (their "gates").
     """
 
     ips: tuple[str, ...]
@@ -121,7 +121,7 @@ class GatesRemoved(Struct, frozen=True, tag="gates-removed"):
 
 
 class AddPingTargets(Struct, frozen=True, tag="add-ping-targets"):
-    """Additional addresses to ping: the gateways that serve as connectivity checks for groups."""
+    """The gateways to ping for connectivity checks, besides the configured ping nodes. Replaces the previous list."""
 
     targets: tuple[str, ...]
 
@@ -133,13 +133,13 @@ class ClientFlows(Struct, frozen=True, tag="client-connections"):
 
 
 class DaemonExiting(Struct, frozen=True, tag="daemon-exiting"):
-    """Notice that the daemon is exiting. `clean` means that all groups were stopped and released."""
+    """A notification that the daemon is exiting. `clean` means that all groups were stopped and released."""
 
     clean: bool
 
 
 class SignalReceived(Struct, frozen=True, tag="signal-received"):
-    """Notice that pulse received SIGTERM or SIGINT. The only `action` is "leave"."""
+    """A notification that pulse received SIGTERM or SIGINT. The only `action` is "leave"."""
 
     action: str
 
@@ -173,7 +173,7 @@ class HandoverReply(Struct, frozen=True, tag="handover-reply"):
 
 
 class SuccessorReady(Struct, frozen=True, tag="successor-ready"):
-    """Notice from a successor to the pulse that started it: it has loaded its configuration and can take over.
+    """The new hbcored's message to the old pulse in a hot restart: it has loaded its configuration and is ready.
 
     `cluster` (the cluster name), `groups`, `voters` and `digest` (`ClusterConfig.digest()`) describe that
     configuration.
@@ -217,7 +217,7 @@ class PulseLogEvent(Struct, frozen=True, tag="pulse-log-event"):
 
 
 class KeysReloaded(Struct, frozen=True, tag="keys-reloaded"):
-    """Notice that pulse has switched to new authentication keys."""
+    """A notification that pulse has switched to new authentication keys."""
 
     keys: Keyring
 
@@ -302,7 +302,10 @@ class _RawHeartbeat(Struct, frozen=True):
 
 
 class _RawHeartbeatReceived(Struct, frozen=True, tag=HeartbeatReceived.__struct_config__.tag):
-    """Encodes exactly like `HeartbeatReceived`, but lets the long and rarely changing report be cached."""
+    """A `HeartbeatReceived` whose node report is already encoded, so that the encoding can be cached.
+
+    The report is long and rarely changes. Both types produce the same bytes.
+    """
 
     link: str
     at_ns: int
@@ -357,7 +360,7 @@ def decode(packet: bytes) -> IpcMessage:
 
 
 class IpcChannel:
-    """One non-blocking end of the socket pair.
+    """One non-blocking end of the socket pair between pulse and the daemon.
 
     Attributes:
         dropped: The number of messages dropped because the send buffer was full.

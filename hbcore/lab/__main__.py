@@ -1,6 +1,7 @@
 """Entry point of the lab: `python -m hbcore.lab [--once [--json]]`.
 
-The process must be single-threaded until it has entered the sandbox. However it exits, the whole lab goes with it.
+The process must be single-threaded until it has entered the sandbox. When it exits for any reason, the kernel
+removes the whole lab.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ def parse_args(argv: list[str] | None = None) -> argparse.Namespace:
         "--once", action="store_true", help="run the failover scenario and exit with status 0 if it passes"
     )
     parser.add_argument("--json", action="store_true", help="with --once: print the result as JSON")
-    parser.add_argument("--patience", type=float, default=STEP_TIMEOUT_S, help="with --once: timeout per step (s)")
+    parser.add_argument("--step-timeout", type=float, default=STEP_TIMEOUT_S, help="with --once: timeout per step (s)")
     parser.add_argument("--nodes", default=",".join(LabSpec().nodes), help="comma-separated host names")
     parser.add_argument("--interfaces", default="", help="comma-separated interface name per node (default: eth0)")
     parser.add_argument("--state-mb", type=int, default=0, help="size of each node's state file system, in MB")
@@ -39,7 +40,7 @@ def parse_args(argv: list[str] | None = None) -> argparse.Namespace:
     parser.add_argument(
         "--address", default=LabSpec().address, help="virtual IP to probe; must match the configuration"
     )
-    parser.add_argument("--beat-port", type=int, default=694, help="heartbeat UDP port that `cut` blocks")
+    parser.add_argument("--heartbeat-port", type=int, default=694, help="heartbeat UDP port that `cut` blocks")
     parser.add_argument("--demo", action="store_true", help="generate a strong key and add a second web server")
     return parser.parse_args(argv)
 
@@ -55,7 +56,7 @@ def main(argv: list[str] | None = None) -> int:
         command=tuple(shlex.split(options.command)),
         disk=options.disk.resolve() if options.disk else None,
         address=options.address,
-        heartbeat_port=options.beat_port,
+        heartbeat_port=options.heartbeat_port,
         demo=options.demo,
         interfaces=tuple(filter(None, options.interfaces.split(","))),
         state_mb=options.state_mb,
@@ -84,7 +85,7 @@ async def run_lab(spec: LabSpec, options: argparse.Namespace, sandbox: LabSandbo
     if not options.once:
         await LabServer(lab).serve()
         return 0
-    demo = asyncio.create_task(FailoverDemo(lab, options.json, options.patience).run())
+    demo = asyncio.create_task(FailoverDemo(lab, options.json, options.step_timeout).run())
     loop = asyncio.get_running_loop()
     for signum in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
         loop.add_signal_handler(signum, demo.cancel)

@@ -56,8 +56,8 @@ class FailoverDemo(Struct):
         ok = failed_back and not report["two_owners"]
         self.results |= {"ok": ok, "moved": moved, "came_back": failed_back, "two_owners": report["two_owners"]}
         if report["two_owners"]:
-            self.print_message("lab-once-two-owners", conflicts=report["conflicts"])
-        self.print_message("lab-once-good" if ok else "lab-once-bad")
+            self.print_message("lab-once-split-brain", conflicts=report["conflicts"])
+        self.print_message("lab-once-passed" if ok else "lab-once-failed")
         if self.as_json:
             print(json.dumps(self.results), flush=True)
         return 0 if ok else 1

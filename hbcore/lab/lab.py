@@ -1,7 +1,8 @@
 """Build the lab's machines and inject faults into them.
 
-The nodes, a ping node, a client, an observer and a foreign host are connected to one switch. Faults are applied one at
-a time, and `Lab.get_state` reports those in effect.
+One switch connects the nodes, a ping node, a client, an observer (which sends the ARP probes) and a foreign host (a
+non-member that can cause an address conflict). Faults are applied one at a time, and `Lab.get_state` reports those
+in effect.
 
 The addresses match the tutorial's configuration in ha.d. Node N is 192.168.100.N, the ping node and gateway is .254,
 the client .200, the observer .201, the foreign host .66, and the service address .100. Each machine also has the IPv6
@@ -145,7 +146,7 @@ class Lab:
         self.client = LabClient(
             self._containers["client"], self._containers["observer"], spec.address, ECHO_PORT, names
         )
-        self._frozen: dict[str, Literal["ours", "node"]] = {}
+        self._frozen: dict[str, Literal["hbcore", "node"]] = {}
         self._heartbeat_cuts: set[tuple[str, str]] = set()
         self._unplugged: set[str] = set()
         self._blackholed: set[str] = set()
@@ -199,9 +200,9 @@ class Lab:
         With `whole_node`, stop all of its processes and drop its traffic, so that its kernel does not respond either.
         """
         node = self.get_node(name)
-        self._frozen[node.machine.name] = "node" if whole_node else "ours"
+        self._frozen[node.machine.name] = "node" if whole_node else "hbcore"
         self._apply_faults()
-        return node.signal_processes("all" if whole_node else "ours", signal.SIGSTOP)
+        return node.signal_processes("all" if whole_node else "hbcore", signal.SIGSTOP)
 
     def thaw(self, name: str) -> list[int]:
         """Undo `freeze` and return the PIDs that were sent SIGCONT."""
@@ -280,7 +281,10 @@ class Lab:
         self._apply_faults()
 
     def heal(self) -> None:
-        """Remove the impairment and all heartbeat, link and traffic cuts. Other faults stay in effect."""
+        """Undo the network faults: packet loss, ping rate limits, dropped heartbeats, and cut or silent cables.
+
+        Other faults, such as powered-off or frozen nodes, stay in effect.
+        """
         self._impairment = NetworkImpairment()
         self._heartbeat_cuts.clear()
         self._unplugged.clear()
@@ -292,7 +296,7 @@ class Lab:
         self._apply_faults()
 
     def set_foreign_host(self, active: bool) -> None:
-        """Add the service address to a host outside the cluster, or remove it."""
+        """Simulate an address conflict by adding the service address to a host outside the cluster, or undo that."""
         if active != self.foreign_host_active:
             verb, ipv6 = "add" if active else "del", ":" in self.spec.address
             address = [
@@ -307,7 +311,7 @@ class Lab:
     def _apply_faults(self) -> None:
         isolated = self._blackholed | {name for name, kind in self._frozen.items() if kind == "node"}
         ports = [*self.nodes, *self._hosts]
-        cuts = {SwitchCut("beats", s, t) for s, t in self._heartbeat_cuts}
+        cuts = {SwitchCut("heartbeats", s, t) for s, t in self._heartbeat_cuts}
         cuts |= {SwitchCut("traffic", a, b) for m in isolated for p in ports if p != m for a, b in ((m, p), (p, m))}
         self.switch.set_cuts(cuts, self._impairment)
         self.switch.set_down_ports(self._unplugged | (set() if self.ping_node_up else {"ping"}))
@@ -341,7 +345,7 @@ class Lab:
                 }
                 for name, node in self.nodes.items()
             },
-            "beats_cut": [{"from": s, "to": t} for s, t in sorted(self._heartbeat_cuts)],
+            "heartbeats_cut": [{"from": s, "to": t} for s, t in sorted(self._heartbeat_cuts)],
             "ping": self.ping_node_up,
             "foreign": self.foreign_host_active,
             "capture": self.capture is not None,

@@ -8,18 +8,18 @@ A command is {"id": any, "cmd": NAME, ...}. The response is {"id", "ok": true, "
 `->` precedes the result. NODE is a short name ("node1") or a host name. Times are CLOCK_MONOTONIC seconds, comparable
 with `time.monotonic()` in any process on this machine. PIDs and paths are valid outside the sandbox.
 
-Fault commands set the mark to the current time and return it as "at". By default, `report` measures from the mark.
+Fault commands return the current time as "at" and store it as the "mark". By default, `report` measures from the mark.
 
     start {"nodes": [NODE...]?}
         Power on these nodes; by default, all that are off.
     power_on {"node"}
     power_off {"node"} -> {"at", "link_ms", "kill_ms", "dead_ms", "gone_ms"}
-    freeze {"node", "whole": false} -> {"pids": [...]}
-        Send SIGSTOP to the hbcore processes. With "whole", stop all processes and drop the node's traffic.
+    freeze {"node", "whole_node": false} -> {"pids": [...]}
+        Send SIGSTOP to the hbcore processes. With "whole_node", stop all processes and drop the node's traffic.
     thaw {"node"} -> {"pids"}
-    kill {"node", "kind": "pulse|daemon|ours|web|all", "signal": "KILL"} -> {"pids"}
-        The kind "ours" selects all hbcore processes.
-    cut {"what": "beats", "from": NODE?, "to": NODE?}
+    kill {"node", "kind": "pulse|daemon|hbcore|web|all", "signal": "KILL"} -> {"pids"}
+        The kind "hbcore" selects all hbcore processes.
+    cut {"what": "heartbeats", "from": NODE?, "to": NODE?}
         Drop heartbeats in one direction. An omitted end means every node.
     cut {"what": "link|traffic", "node"}
         Unplug the node's cable ("link"), or drop its frames while the carrier stays up ("traffic").
@@ -56,7 +56,7 @@ REPORT holds the client's measurements:
         The interval that it covers.
     "echo", "page"
         The longest GAP in UDP echo replies, which is the outage, and in page fetches; null if there was never a reply.
-    "sent", "answered", "lost"
+    "sent", "replies", "lost"
         Counts of echo requests. A request is lost after 200 ms without a reply.
     "fetches", "pages", "pages_lost"
         The same counts for HTTP requests.
@@ -71,15 +71,15 @@ not ended yet, and "stall_ms" is the longest stall of the client itself during t
 Events have no id:
 
     {"event": "ready", "pid", "address", "sockets": {"node1": PATH},
-     "nodes": {"node1": {"host", "address", "six", "mac", "socket", "config", "state", "log"}}}
-        Sent once, when the lab is built. The nodes are still off. "six" is the node's IPv6 address.
-    {"event": "lab", "beats_cut": [{"from", "to"}], "ping": bool, "foreign": bool, "capture": bool,
-     "nodes": {"node1": {"power": "on|off", "frozen": null|"ours"|"node", "link": "up|down|silent"}}}
+     "nodes": {"node1": {"host", "address", "address6", "mac", "socket", "config", "state", "log"}}}
+        Sent once, when the lab is built. The nodes are still off. "address6" is the node's IPv6 address.
+    {"event": "lab", "heartbeats_cut": [{"from", "to"}], "ping": bool, "foreign": bool, "capture": bool,
+     "nodes": {"node1": {"power": "on|off", "frozen": null|"hbcore"|"node", "link": "up|down|silent"}}}
         Sent after each fault command, and when the power switch turns a node on or off.
-    {"event": "client", "t", "node", "page", "answers_per_s", "pages_per_s", "owners", "silent_ms", "mark",
-     "outage_ms", "page_outage_ms", "two_owners", "sent", "answered", "lost"}
-        Sent four times a second. "node" to "owners" are the fields of `ServiceSnapshot`. "silent_ms" is the time since
-        the last echo reply, or null. The last six fields cover the time since the mark.
+    {"event": "client", "t", "node", "page", "replies_per_s", "pages_per_s", "owners", "silent_ms", "mark",
+     "outage_ms", "page_outage_ms", "two_owners", "sent", "replies", "lost"}
+        Sent four times a second. The fields from "node" through "owners" cover the last 350 ms (`ServiceSnapshot`).
+        "silent_ms" is the time since the last echo reply, or null. The last six fields cover the time since the mark.
     {"event": "failed", "text", "text_ref"}
         The lab has hit a fatal error and shuts down.
 """
@@ -115,7 +115,7 @@ LabResult = dict[str, Any]
 
 
 class WorstOutages(Struct, frozen=True):
-    """The worst outages between the mark and `until`."""
+    """The longest echo and web page outages between `mark`, normally the time of the last fault, and `until`."""
 
     mark: float
     until: float
@@ -137,7 +137,7 @@ class LabServer:
             "start": self._start,
             "power_on": lambda c: lab.power_on(get_string(c, "node")),
             "power_off": lambda c: asdict(lab.power_off(get_string(c, "node"))),
-            "freeze": lambda c: {"pids": lab.freeze(get_string(c, "node"), bool(c.get("whole", False)))},
+            "freeze": lambda c: {"pids": lab.freeze(get_string(c, "node"), bool(c.get("whole_node", False)))},
             "thaw": lambda c: {"pids": lab.thaw(get_string(c, "node"))},
             "kill": self._kill,
             "cut": self._cut,
@@ -173,7 +173,7 @@ class LabServer:
     def _kill(self, command: LabCommand) -> LabResult:
         name = get_string(command, "signal", "KILL")
         if name not in SIGNALS:
-            raise LabError("lab-bad-command", why=f"signal {name!r}")
+            raise LabError("lab-bad-command", reason=f"signal {name!r}")
         return {
             "pids": self.lab.kill(
                 get_string(command, "node"), get_string(command, "kind"), signal.Signals[f"SIG{name}"]
@@ -182,19 +182,19 @@ class LabServer:
 
     def _cut(self, command: LabCommand) -> None:
         match get_string(command, "what"):
-            case "beats":
+            case "heartbeats":
                 self.lab.cut_heartbeats(command.get("from"), command.get("to"))
             case "link":
                 self.lab.cut_link(get_string(command, "node"))
             case "traffic":
                 self.lab.cut_link(get_string(command, "node"), silent=True)
             case other:
-                raise LabError("lab-bad-command", why=f"cut {other!r}")
+                raise LabError("lab-bad-command", reason=f"cut {other!r}")
 
     async def _run(self, command: LabCommand) -> LabResult:
         argv = [str(a) for a in command.get("argv") or ()]
         if not argv:
-            raise LabError("lab-bad-command", why="argv is empty")
+            raise LabError("lab-bad-command", reason="argv is empty")
         timeout_s = float(command.get("timeout", 30))
         exit_code, out, err = await self.lab.run(
             get_string(command, "node"), argv, timeout_s, str(command.get("stdin", ""))
@@ -239,7 +239,7 @@ class LabServer:
         try:
             command = json.loads(line)
             if not isinstance(command, dict):
-                raise LabError("lab-bad-command", why="not an object")
+                raise LabError("lab-bad-command", reason="not an object")
             request_id, name = command.get("id"), command.get("cmd")
             result: LabResult | None
             if name in self._fault_handlers:
@@ -249,17 +249,17 @@ class LabServer:
             elif name in self._query_handlers:
                 result = await self._query_handlers[name](command)
             else:
-                raise LabError("lab-bad-command", why=f"cmd {name!r}")
+                raise LabError("lab-bad-command", reason=f"cmd {name!r}")
             write_message({"id": request_id, "ok": True, "result": result})
         except (ValueError, TypeError, KeyError) as error:
-            write_message(build_error(request_id, "lab-bad-command", coded("lab-bad-command", why=error)))
+            write_message(build_error(request_id, "lab-bad-command", coded("lab-bad-command", reason=error)))
         except LabError as error:
             write_message(build_error(request_id, error.code, error.coded))
         except OSError as error:
-            write_message(build_error(request_id, "lab-kernel", coded("lab-kernel", why=error)))
+            write_message(build_error(request_id, "lab-kernel", coded("lab-kernel", reason=error)))
 
     def emit_stats(self) -> None:
-        """Write a "client" event, and shut down if one of the client's probes has failed."""
+        """Write the client's current measurements as a "client" event. Shut the lab down if a probe has failed."""
         client = self.lab.client
         now = time.monotonic()
         worst = self._update_worst(now)
@@ -278,18 +278,18 @@ class LabServer:
                 "page_outage_ms": worst.page_outage_ms,
                 "two_owners": worst.two_owners,
                 "sent": counts.sent,
-                "answered": counts.answered,
+                "replies": counts.replies,
                 "lost": counts.lost,
             }
         )
         if client.error:
-            write_message({"event": "failed", **text_fields(coded("lab-client-failed", why=client.error))})
+            write_message({"event": "failed", **text_fields(coded("lab-client-failed", reason=client.error))})
             self._closing.set()
 
     def _update_worst(self, now: float) -> WorstOutages:
-        """Update and return the worst outages since the mark.
+        """Update and return the longest outages since `mark`, normally the time of the last injected fault.
 
-        The mark may be old, so only the time since the previous call is evaluated and merged with the previous result.
+        That may be long ago, so only the time since the previous call is evaluated and merged with the previous result.
         """
         if self._worst.mark != self.mark:
             self._worst = WorstOutages(self.mark, self.mark)
@@ -331,7 +331,7 @@ class LabServer:
             self._fault_handlers[f"power_{action}"]({"node": name})
             write_message({"event": "lab", **self.lab.get_state()})
         elif action not in ("on", "off", "status"):
-            raise LabError("lab-bad-command", why=action)
+            raise LabError("lab-bad-command", reason=action)
         return "on" if node.is_on else "off"
 
     def _emit_ready(self) -> None:
@@ -340,7 +340,7 @@ class LabServer:
             name: {
                 "host": node.machine.hostname,
                 "address": node.machine.address,
-                "six": node.machine.address6,
+                "address6": node.machine.address6,
                 "mac": node.machine.mac,
                 "socket": lab.get_socket_path(name),
                 "config": f"{root}{node.disk.config}",
@@ -373,7 +373,7 @@ class LabServer:
 def get_string(command: LabCommand, key: str, default: str | None = None) -> str:
     value = command.get(key, default)
     if not isinstance(value, str):
-        raise LabError("lab-bad-command", why=f"{key} is missing")
+        raise LabError("lab-bad-command", reason=f"{key} is missing")
     return value
 
 
@@ -382,12 +382,15 @@ def build_error(request_id: object, code: str, text: str) -> LabResult:
 
 
 def text_fields(text: str) -> LabResult:
-    """Return the fields of a line that carry a message: its English text, and its code and arguments."""
+    """Return the JSON fields for a message: "text" in English, and "text_ref" with its code and arguments."""
     return {"text": text, "text_ref": ref_of(text)}
 
 
 def max_outage_ms(previous_ms: float | None, gap: object) -> float | None:
-    """Return the longer of a previous outage and a report's gap, or None if there is neither."""
+    """Return the larger of `previous_ms` and the duration of `gap`, or None if both are missing.
+
+    `gap` is an outage from `LabClient.build_report`: a dict with the key "ms", or None.
+    """
     gap_ms = gap["ms"] if isinstance(gap, dict) else None
     return max((ms for ms in (previous_ms, gap_ms) if ms is not None), default=None)
 

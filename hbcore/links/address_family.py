@@ -1,4 +1,4 @@
-"""One interface to the socket options and address formats that differ between IPv4 and IPv6, for the UDP links."""
+"""Hide the differences between IPv4 and IPv6 socket options and address formats from the UDP links."""
 
 from __future__ import annotations
 

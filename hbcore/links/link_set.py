@@ -105,7 +105,7 @@ class LinkSet:
 
         Args:
             limit: The maximum number of UDP datagrams to read, and of reads from each serial port.
-            keys: The keys that are accepted.
+            keys: The authentication keys that are accepted.
         """
         datagrams, frames = self._udp.drain(limit), self._serial.drain(limit)
         udp_messages = [(d, decode_datagram(d.data, keys, self._cluster, self._node_count)) for d in datagrams]
@@ -124,7 +124,7 @@ class LinkSet:
         for frame, message in serial_messages:
             if isinstance(message, RejectReason):
                 key_id = bytes([frame.data[0] & 15]) if frame.data else b""
-                self._record_rejection(frame, _SERIAL_REJECT_CODES.get(message, "link-noise"), key_id=key_id)
+                self._record_rejection(frame, _SERIAL_REJECT_CODES.get(message, "link-serial-noise"), key_id=key_id)
         return [ReceivedMessage(d.link, d.at_ns, message, d.source) for d, message in (*udp_messages, *serial_messages)]
 
     def record_verdict(self, received: ReceivedMessage, *, accepted: bool) -> None:
@@ -143,7 +143,7 @@ class LinkSet:
 
     @property
     def recent_rejections(self) -> dict[str, tuple[str, dict[str, str]]]:
-        """The message code and arguments of each link's latest rejection within REJECTION_TTL_NS."""
+        """Why each link last rejected input, as (message code, arguments), if within REJECTION_TTL_NS."""
         now_ns = self._clock.now_ns()
         return {
             link: (code, details)
@@ -171,7 +171,7 @@ def _get_reject_code(data: bytes, reject: RejectReason, cluster: bytes) -> str:
     """
     match reject:
         case RejectReason.BAD_SIGNATURE | RejectReason.UNKNOWN_KEY if envelope.peek_cluster_id(data) != cluster:
-            return "link-stranger"
+            return "link-shared-multicast-group"
         case RejectReason.BAD_SIGNATURE:
             return "link-wrong-key"
         case RejectReason.UNKNOWN_KEY:
@@ -183,4 +183,4 @@ def _get_reject_code(data: bytes, reject: RejectReason, cluster: bytes) -> str:
         case RejectReason.VERSION:
             return "link-other-version"
         case _:
-            return "link-no-beats"
+            return "link-foreign-packets"

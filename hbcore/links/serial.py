@@ -79,9 +79,10 @@ class SerialLinks:
             port.close(LinkError("link-closed"))
 
     def send(self, build_frame: Callable[[bool], bytes]) -> None:
-        """Send a frame on every port that has capacity for it now, reopening ports at intervals.
+        """Send a heartbeat frame on every port that has capacity for it now, reopening ports at intervals.
 
-        `build_frame` is called for each open port, with True if the frame should be an extended one.
+        `build_frame` is called for each open port. Its argument is True if the frame should be an extended one, which
+        also carries the service interfaces and an override.
         """
         now_ns = self._clock.now_ns()
         if now_ns >= self._next_check_ns:
@@ -94,9 +95,9 @@ class SerialLinks:
     def drain(self, max_reads: int = 1000) -> list[Datagram]:
         """Return the complete frames, using at most `max_reads` reads per port, and update `is_drained`.
 
-        The kernel does not timestamp serial input, so a frame is dated when it is read. That can only delay the
-        detection of a silent peer. It cannot extend a lease, which is based on the send time of the heartbeat that the
-        peer echoes.
+        The kernel does not timestamp serial input, so a frame's arrival time is the time at which it is read. That can
+        only delay the detection of a silent peer. It cannot extend a lease, which is based on the send time of the
+        heartbeat that the peer acknowledges.
         """
         frames: list[Datagram] = []
         unread = [port for port in self._ports if not port.read(max_reads, self._clock, frames)]
@@ -105,7 +106,7 @@ class SerialLinks:
 
 
 class _SerialPort:
-    """One serial device, with a rate limit.
+    """One serial device, rate-limited to half of the line's capacity.
 
     Each frame advances `_busy_until_ns` by twice its transmission time. One frame may be sent ahead of that time, so
     that an urgent heartbeat does not have to wait for the next regular slot.

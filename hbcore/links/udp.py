@@ -46,12 +46,14 @@ _OPEN_ERROR_CODES = {
     errno.EACCES: "link-port-denied",
     errno.EPERM: "link-port-denied",
     errno.EADDRINUSE: "link-port-busy",
-    errno.EAFNOSUPPORT: "link-not-yet",  # the IPv6 module is not loaded yet, or IPv6 is disabled
-    errno.ENETDOWN: "link-not-yet",
-    errno.ENOBUFS: "link-not-yet",
-    errno.ENOMEM: "link-not-yet",
+    errno.EAFNOSUPPORT: "link-open-retrying",  # the IPv6 module is not loaded yet, or IPv6 is disabled
+    errno.ENETDOWN: "link-open-retrying",
+    errno.ENOBUFS: "link-open-retrying",
+    errno.ENOMEM: "link-open-retrying",
 }
-TRANSIENT_ERROR_CODES = frozenset({"link-no-device", "link-port-busy", "link-not-yet"})  # opening is retried
+TRANSIENT_ERROR_CODES = frozenset(
+    {"link-interface-missing", "link-port-busy", "link-open-retrying"}
+)  # opening is retried
 _SEND_ERROR_CODES = {
     errno.ENETUNREACH: "link-unreachable",
     errno.EHOSTUNREACH: "link-unreachable",
@@ -292,7 +294,7 @@ class _UdpSocket:
     def _to_link_error(self, error: OSError, link: LinkConfig) -> LinkError:
         # if_nametoindex reports a missing interface as ENODEV, or as an error without an errno.
         if error.errno is None or error.errno in _DEVICE_GONE_ERRNOS:
-            return LinkError("link-no-device", device=link.device)
+            return LinkError("link-interface-missing", device=link.device)
         code = _OPEN_ERROR_CODES.get(error.errno, "link-open-failed")
         return LinkError(code, device=link.device, port=str(link.port), error=describe_os_error(error))
 
@@ -389,10 +391,10 @@ class _UdpSocket:
         return limit
 
     def _find_link(self, source: str, metadata: PacketMetadata) -> str | None:
-        """Return the name of the link to which a packet belongs, or None if it is stray.
+        """Return the name of the link to which a packet belongs, or None if it belongs to none.
 
         A unicast packet from an unconfigured source, such as another address of the peer, is attributed to the first
-        unicast link with a remote target. The signed content identifies the sender, not the source address.
+        unicast link with a remote target. The sender is identified by the signed content, not by the source address.
         """
         if metadata.ifindex != self._ifindex:
             return None

@@ -3,8 +3,8 @@
 The file is reloaded when it changes, and on SIGHUP. If it is invalid, the previous configuration stays in use and the
 errors are logged, by default to standard error.
 
-hbcored starts this process on each node with `--door`. It then checks the real servers all the time, but balances only
-when hbcored requests it.
+hbcored starts this process on each node with `--socket`. It then checks the real servers all the time, but balances
+only when hbcored requests it.
 """
 
 from __future__ import annotations
@@ -27,16 +27,16 @@ def main() -> int:
     """Run the load balancer and return the exit status: 2 if the file is invalid in standalone mode, otherwise 0."""
     parser = argparse.ArgumentParser(prog="hbcore.lvs", description=__doc__)
     parser.add_argument("file", type=Path)
-    parser.add_argument("--door", type=Path, metavar="SOCKET", help="control socket; stay in standby until started")
-    parser.add_argument("--copy", nargs=2, metavar=("DEVICE", "NUMBER"), help="sync connections to the other director")
+    parser.add_argument("--socket", type=Path, metavar="SOCKET", help="control socket; stay in standby until started")
+    parser.add_argument("--sync", nargs=2, metavar=("DEVICE", "NUMBER"), help="sync connections to the other director")
     options = parser.parse_args()
     hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]  # each running check needs a socket
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
     apply_memory_limit()
-    sync = ConnectionSyncConfig(options.copy[0], int(options.copy[1])) if options.copy else None
+    sync = ConnectionSyncConfig(options.sync[0], int(options.sync[1])) if options.sync else None
     watcher = LvsConfigWatcher(options.file)
-    if options.door is not None:
-        asyncio.run(serve(watcher, sync, options.door))
+    if options.socket is not None:
+        asyncio.run(serve(watcher, sync, options.socket))
         return 0
     watcher.poll(force=True)
     print(*(error.text for error in watcher.errors), sep="\n", end="\n" * bool(watcher.errors), file=sys.stderr)
@@ -49,7 +49,7 @@ def main() -> int:
 async def serve(watcher: LvsConfigWatcher, sync: ConnectionSyncConfig | None, path: Path) -> None:
     """Run the load balancer under hbcored's control, with the control socket at `path`, until SIGTERM."""
     control = DirectorControlServer()
-    balancer = LoadBalancer(watcher, sync, control.publish_log, path.with_suffix(".ours"))
+    balancer = LoadBalancer(watcher, sync, control.publish_log, path.with_suffix(".services"))
     server = await control.start(path, balancer)
     try:
         await balancer.run(standalone=False)

@@ -33,9 +33,10 @@ class LvsConfigWatcher:
         self._loaded_signature: object = None
 
     def poll(self, *, force: bool = False) -> bool:
-        """Reload the file if it has changed and settled. Return True if `config` has changed.
+        """Reload the configuration file if it has changed, and return True if `config` is different as a result.
 
-        With `force`, the file is loaded at once, even if it looks unchanged or may still be being written.
+        A changed file is loaded only once it looks the same in two consecutive calls, since it may still be being
+        written. With `force`, it is loaded at once, changed or not.
         """
         signature = self._read_signature()
         settled = force or signature == self._polled_signature
@@ -76,5 +77,6 @@ class LvsConfigWatcher:
     def _to_message(self, problem: Problem) -> Message:
         location = f"{self.file}:{problem.location.line}" if problem.location.line else str(self.file)
         return Message(
-            code=problem.code, text=coded("problem-at", place=location, text=coded(problem.code, **dict(problem.args)))
+            code=problem.code,
+            text=coded("problem-at", location=location, text=coded(problem.code, **dict(problem.args))),
         )

@@ -90,7 +90,7 @@ def format_service(service: IpvsServiceKey) -> str:
 
 
 def to_service(virtual: VirtualServiceConfig) -> IpvsServiceKey:
-    """Return the IPVS key of a resolved virtual service. A firewall mark service has its servers' address family."""
+    """Return the IPVS key of a resolved virtual service. A firewall mark service uses its servers' address family."""
     if virtual.endpoint is None:
         servers = (*virtual.real_servers, *([virtual.fallback] if virtual.fallback else []))
         return IpvsServiceKey(fwmark=virtual.mark, ipv6=any(":" in real.endpoint.host for real in servers))
@@ -135,9 +135,9 @@ def select_servers(
 ) -> dict[IpvsServerKey, IpvsServerOptions]:
     """Return the real servers that belong in a service's IPVS entry, with their options.
 
-    A drained server stays with weight 0 while it is healthy, so that it keeps its connections. A failed server is
-    omitted, or gets weight 0 with `quiescent`. If no server takes new connections, the fallback server is added, unless
-    the check type is `off`.
+    A drained server (one being taken out of service) stays with weight 0 while it is healthy, so that it keeps its
+    connections. A failed server is omitted, or gets weight 0 with `quiescent`. If no server takes new connections, the
+    fallback server is added, unless the check type is `off`.
 
     Args:
         virtual: The resolved virtual service.

@@ -1,8 +1,8 @@
 """The load balancer's main loop, which turns the configuration and the health checks into the IPVS table.
 
 An invalid configuration file changes nothing. While another director has the virtual addresses, this node's table has
-none of the services: this node may also be a real server, and would forward that director's packets again. Synchronized
-connections need no table entries until the takeover.
+none of the services: this node may also be a real server, and would forward that director's packets again. Connections
+synchronized from that director need no table entries until this node takes over.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class LoadBalancer:
 
     Attributes:
         watcher: The source of the configuration.
-        ipvs: The access to the kernel's table.
+        ipvs: Reads and writes the kernel's IPVS table.
         monitor: The health of the real servers. It is created by `run`.
         virtuals: The virtual services whose address is known, with host names resolved.
         maintenance: The real servers that are listed in the maintenance directory.
@@ -86,11 +86,14 @@ class LoadBalancer:
     @property
     def errors(self) -> list[Message]:
         """The current errors in the configuration, name resolution and IPVS."""
-        unresolved = [Message(code="lvs-name", text=coded("lvs-name", name=name)) for name in self._resolver.unresolved]
+        unresolved = [
+            Message(code="lvs-unresolved", text=coded("lvs-unresolved", name=name))
+            for name in self._resolver.unresolved
+        ]
         return [*self.watcher.errors, *unresolved, *self.ipvs.setup_errors, *self.ipvs.errors]
 
     def is_current(self) -> bool:
-        """True if the file as it is now has been read and, if this node balances, applied to the kernel."""
+        """True if the file's current content is loaded and, if this node is balancing, applied to the kernel."""
         table_outdated = bool(self.ipvs.errors) and not self._managed.services.isdisjoint(self.ipvs.table)
         return self._applied is self.watcher.config and not table_outdated and self.watcher.is_current()
 
@@ -136,7 +139,7 @@ class LoadBalancer:
         await self._sync_table()
 
     async def stop(self) -> None:
-        """Stop balancing: remove the managed services from the kernel's table. Health checks continue."""
+        """Stop balancing: remove this load balancer's services from the kernel's IPVS table. Health checks continue."""
         self.serving = False
         await self._sync_table()
 
@@ -176,22 +179,26 @@ class LoadBalancer:
         """Log each error once when it appears."""
         errors = {error.coded for error in self.errors}
         for text in sorted(errors - self._logged_errors):
-            self._log("lvs-trouble", {"file": str(self.watcher.file), "said": text}, "error")
+            self._log("lvs-problem", {"file": str(self.watcher.file), "error": text}, "error")
         self._logged_errors = errors
 
     def _log_transitions(self) -> None:
-        """Log the pending health changes: one message for all recovered servers, and one per failure reason."""
+        """Log the real servers that went up or down: one message for all recovered ones, and one per failure reason."""
         grouped: dict[tuple[bool, str], dict[str, None]] = {}
         for check, health in self._transitions:
             reason = format_result(health.last_result) if health.last_result and not health.up else ""
             grouped.setdefault((bool(health.up), reason), {})[format_endpoint(check.ip, check.port)] = None
         for (up, reason), servers in grouped.items():
-            args = {"servers": abbreviate_names(list(servers)), "said": reason}
-            self._log("lvs-came" if up else "lvs-went", args, "info" if up else "warning")
+            args = {"servers": abbreviate_names(list(servers)), "reason": reason}
+            self._log("lvs-server-up" if up else "lvs-server-down", args, "info" if up else "warning")
         self._transitions.clear()
 
     def _resolve_virtuals(self) -> None:
-        """Update `virtuals` and `maintenance`, and record the configured services as managed."""
+        """Rebuild `virtuals` from the configuration and the resolved host names, and reread `maintenance`.
+
+        The services are also recorded as belonging to this load balancer, which allows it to delete them from IPVS
+        later.
+        """
         config, self._maintenance_files = self.watcher.config or DirectorConfig(), self.watcher.list_maintenance()
         self.maintenance = frozenset(map(_parse_endpoint, self._maintenance_files))
         self._resolver.set_names(item.host for virtual in config.services for item in _list_endpoints(virtual))
@@ -210,7 +217,7 @@ class LoadBalancer:
         return {desired_table.to_service(virtual) for virtual in self.virtuals}
 
     def _update_checks(self) -> None:
-        """Update the set of health checks. A server that is active in the kernel's table starts as healthy."""
+        """Update the set of health checks. A server with a nonzero weight in the kernel's table starts as healthy."""
         checks, up = set[HealthCheck](), set[HealthCheck]()
         for virtual in self.virtuals:
             entry = self.ipvs.table.get(desired_table.to_service(virtual))

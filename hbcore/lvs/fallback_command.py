@@ -17,7 +17,7 @@ TIMEOUT_S = 60.0  # the command is killed after this time
 
 
 class FallbackCommandRunner:
-    """A runner of `fallbackcommand start|stop ADDRESS:PORT PROTOCOL`, as defined by ldirectord(8)."""
+    """Runs `fallbackcommand start|stop ADDRESS:PORT PROTOCOL`, as defined by ldirectord(8)."""
 
     def __init__(self) -> None:
         self._in_fallback = set[IpvsServiceKey]()  # services for which `start` was run

@@ -116,7 +116,7 @@ class HealthMonitor:
             try:
                 result = await self._runner.run(check, "connect" if connect_only else "")
             except CheckNotRunError as error:
-                health.last_result = make_result(False, "server-unasked", why=error)
+                health.last_result = make_result(False, "server-not-checked", reason=error)
             else:
                 late = not result.ok and time.monotonic() - started > check.timeout + TIMEOUT_SLACK_S
                 if late and not retried:  # this host stalled, so the server may have replied in time

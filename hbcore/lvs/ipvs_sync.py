@@ -66,7 +66,7 @@ class IpvsSynchronizer:
 
     @property
     def errors(self) -> list[Message]:
-        """The failure to read the table since the last `refresh`, and the changes refused in the last `apply`."""
+        """The current IPVS errors: any failure to read the table, and the changes that the kernel last refused."""
         return [*self._read_errors, *self._change_errors]
 
     async def refresh(self) -> None:
@@ -107,7 +107,7 @@ class IpvsSynchronizer:
                 ipvs.start_sync_daemons(self._sync.device, self._sync.sync_id)
             self.setup_errors = []
         except OSError as error:
-            self.setup_errors = [make_message("lvs-no-copies", error=error.strerror)]
+            self.setup_errors = [make_message("lvs-sync-failed", error=error.strerror)]
 
     def _close(self) -> None:
         if self._ipvs is not None:
@@ -165,7 +165,9 @@ class IpvsSynchronizer:
 
 
 def _describe_read_failure(error: OSError) -> Message:
-    return make_message("lvs-no-kernel" if error.errno == errno.ENOENT else "lvs-no-right", error=error.strerror)
+    return make_message(
+        "lvs-no-kernel" if error.errno == errno.ENOENT else "lvs-table-unreadable", error=error.strerror
+    )
 
 
 def _describe_failure(change: desired_table.IpvsChange, error: OSError) -> Message:

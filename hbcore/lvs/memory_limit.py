@@ -1,7 +1,7 @@
-"""Memory limit of the load balancer process, the last defense against a real server that exhausts a client library.
+"""Limit the load balancer's memory, in case a real server's response makes a client library allocate without bound.
 
 RLIMIT_DATA covers the heap and all private writable mappings (getrlimit(2)). It needs no cgroup, so it also applies
-without systemd. Only the soft limit is set, which lets the administrator's commands run without it.
+without systemd. Only the soft limit is set, so that it can be lifted for the administrator's commands.
 """
 
 from __future__ import annotations

@@ -22,7 +22,7 @@ def build_director_status(balancer: LoadBalancer) -> LvsDirector:
         file=str(balancer.watcher.file),
         serving=serving,
         services=services,
-        troubles=balancer.errors,
+        errors=balancer.errors,
         current=balancer.is_current(),
     )
 
@@ -31,7 +31,7 @@ def _build_service(virtual: VirtualServiceConfig, balancer: LoadBalancer) -> Lvs
     entry = balancer.ipvs.table.get(desired_table.to_service(virtual))
     address, name = format_service(virtual), format_service(virtual, use_hostname=True)
     return LvsService(
-        place=address,
+        endpoint=address,
         name=name if name != address else "",
         title=virtual.servicename,
         scheduler=virtual.scheduler,
@@ -48,7 +48,7 @@ def _build_servers(
         if desired_table.is_drained(virtual, real, balancer.maintenance) and health.up:
             state = "drained"
         message = format_result(health.last_result) if health.last_result else ""
-        yield _build_server(virtual, real, entry, state=state, since=health.since_s or None, said=message)
+        yield _build_server(virtual, real, entry, state=state, since=health.since_s or None, detail=message)
 
 
 def _build_fallback(virtual: VirtualServiceConfig, entry: IpvsEntry | None) -> Iterator[LvsServer]:
@@ -63,4 +63,5 @@ def _build_server(
     server = desired_table.to_server(virtual, real)
     connections = entry.connections.get(server, 0) if entry else None
     address = format_endpoint(real.endpoint.host, real.endpoint.port or server.port)
-    return LvsServer(place=address, name=real.endpoint.hostname, weight=real.weight, connections=connections, **fields)  # type: ignore[arg-type]
+    name = real.endpoint.hostname
+    return LvsServer(endpoint=address, name=name, weight=real.weight, connections=connections, **fields)  # type: ignore[arg-type]

@@ -1,12 +1,12 @@
-"""Messages that another process translates.
+"""Messages that keep their code and arguments, so that another process can translate them.
 
 `format_message` returns plain text, for output in this process. `coded` returns the same text as a `CodedText`, which
 also has a `MessageRef`: the code and the arguments. The API sends the reference next to the English text (`TextStruct`
 in `hbcore.api.schema`), and the client renders it from its own catalog, regardless of the sender's wording.
 
-String operations on a `CodedText` return a plain `str`, which stays English. To keep the reference, pass the text as
-an argument of another `coded` message, or use the functions here that join and shorten messages. msgspec does not
-encode subclasses of `str`, so call `str` on one before storing it in anything but a `TextStruct`.
+String operations on a `CodedText` return a plain `str`, which can no longer be translated. To keep the reference, pass
+the text as an argument of another `coded` message, or use the functions here that join and shorten messages. msgspec
+does not encode subclasses of `str`, so call `str` on one before storing it in anything but a `TextStruct`.
 """
 
 from __future__ import annotations
@@ -24,7 +24,10 @@ _ARGUMENT_SIZE = 8  # counted for each argument, so that empty ones are limited 
 
 
 class MessageRef(TypedDict):
-    """The code and arguments from which a text was made. An argument is literal text or another message."""
+    """The catalog code and arguments of a message, from which another process can format it in its own language.
+
+    Each argument is literal text or a nested `MessageRef`.
+    """
 
     code: str
     args: dict[str, str | MessageRef]
@@ -38,7 +41,7 @@ class CodedText(str):
 
 
 def coded(code: str, /, **args: object) -> str:
-    """Format a message like `format_message`, and keep its code and the arguments that its template uses.
+    """Format a message as a `CodedText`, a string that keeps its code and arguments for later translation.
 
     An argument is kept as a nested message if it is a `CodedText`, or has one as its attribute `coded`.
     """
@@ -55,7 +58,10 @@ def coded(code: str, /, **args: object) -> str:
 
 
 def with_ref(text: str, ref: MessageRef | None) -> str:
-    """Attach a reference to a text. Without one, return the text unchanged."""
+    """Return `text` as a translatable `CodedText` that carries the code and arguments in `ref`.
+
+    If `ref` is None, the text is returned unchanged.
+    """
     if ref is None:
         return text
     result = CodedText(text)
@@ -64,12 +70,12 @@ def with_ref(text: str, ref: MessageRef | None) -> str:
 
 
 def ref_of(text: object) -> MessageRef | None:
-    """Return the reference of a `CodedText`, and None for anything else."""
+    """Return the message code and arguments that a `CodedText` carries, or None for any other value."""
     return text.ref if isinstance(text, CodedText) else None
 
 
 def is_within_limits(ref: MessageRef) -> bool:
-    """True if a reference exceeds neither MAX_DEPTH nor MAX_SIZE."""
+    """True if a message's code and arguments are nested at most MAX_DEPTH deep and are no larger than MAX_SIZE."""
     size, level = 0, [ref]
     for _ in range(MAX_DEPTH):
         nested = []
@@ -90,7 +96,7 @@ def is_within_limits(ref: MessageRef) -> bool:
 
 
 def render(ref: MessageRef) -> str | None:
-    """Format a reference in the current language. The result is not sanitized.
+    """Format a message from its code and arguments, in the current language. The result is not sanitized.
 
     The reference may come from another host. It only selects local templates, and its arguments are inserted literally.
 
@@ -104,7 +110,7 @@ def render(ref: MessageRef) -> str | None:
 
 
 def localize(text: str) -> str:
-    """Return a `CodedText` in the current language. Other text, and one that cannot be rendered, is unchanged."""
+    """Translate a `CodedText` into the current language. Plain or untranslatable text is returned unchanged."""
     ref = ref_of(text)
     translated = render(ref) if ref and i18n.is_translating() else None
     return text if translated is None else with_ref(translated, ref)

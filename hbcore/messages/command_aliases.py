@@ -109,7 +109,7 @@ COMMAND_EQUIVALENTS: dict[str, CommandEquivalent] = {
 
 
 def render_markdown_table() -> str:
-    """Return the table in Markdown, for docs/reference/hbctl.md."""
+    """Return the hbctl equivalents of other cluster software's commands as Markdown, for docs/reference/hbctl.md."""
     rows = [
         f"| `{name}` | {equivalent.software} | `{equivalent.replacement}` | {equivalent.remark} |"
         for name, equivalent in COMMAND_EQUIVALENTS.items()

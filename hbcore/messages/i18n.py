@@ -27,9 +27,9 @@ _translations: NullTranslations | None = None
 
 
 def wants_chinese(env: Mapping[str, str]) -> bool:
-    """True if the environment selects Chinese.
+    """True if the locale variables in `env` select Chinese.
 
-    The Linux console (TERM=linux) has no font for it, so only HBCORE_LANG selects it there.
+    The Linux console (TERM=linux) has no Chinese font, so there only HBCORE_LANG can select it.
     """
     locale = next((env[name] for name in LOCALE_VARIABLES if env.get(name)), "")
     return locale.lower().startswith("zh") and (env.get("TERM") != "linux" or bool(env.get("HBCORE_LANG")))
@@ -88,7 +88,7 @@ def first_sentence(text: str) -> str:
 
 
 def _patch_argparse() -> None:
-    """Make argparse use our catalog, and wrap its help by terminal cells instead of characters."""
+    """Make argparse use the message catalog, and wrap its help by terminal cells instead of characters."""
     import argparse
 
     from hbcore.messages.text_width import wrap_text

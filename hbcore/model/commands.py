@@ -52,7 +52,7 @@ class Command(Struct, frozen=True):
 class PlanStep(Struct, frozen=True):
     """One expected consequence of a command."""
 
-    kind: str  # stop | start | move | keep | rule (a change to overrides or failure records) | mode | blocked
+    kind: str  # stop | start | move | keep | override (also for failure records) | mode | blocked
     subject: str  # name of a group, resource or node
     node: str = ""
     to: str = ""  # destination node of a move

@@ -20,7 +20,7 @@ DIRECTOR_AGENTS = ("ldirectord", "ipvsadm")
 
 
 class GuardMode(StrEnum):
-    """Whether the kernel guard blocks a group's addresses when its lease expires (safety.md 6)."""
+    """Whether nftables rules (the "guard") block a group's addresses when its lease expires (safety.md 6)."""
 
     AUTO = "auto"  # use the guard if the kernel supports it, otherwise warn
     REQUIRED = "required"  # hbcored refuses to start without kernel support
@@ -248,6 +248,11 @@ class GroupDef(Struct, frozen=True):
     after: tuple[str, ...] = ()
 
     @property
+    def display_name(self) -> str:
+        """The group's title, or its name if it has none."""
+        return self.title or self.name
+
+    @property
     def resource_keys(self) -> frozenset[str]:
         """The `Resource.key` of every resource except notifiers."""
         return frozenset(resource.key for resource in self.resources if not resource.is_notifier)
@@ -263,12 +268,15 @@ class GroupDef(Struct, frozen=True):
 
     @property
     def can_be_gated(self) -> bool:
-        """True for a non-exclusive group with an address. The guard never blocks exclusive groups (safety.md 6)."""
+        """True if the guard (the nftables rules that silence an address when its lease expires) could apply.
+
+        That requires a non-exclusive group with an address. The guard never blocks exclusive groups (safety.md 6).
+        """
         return not self.exclusive and bool(self.addresses)
 
     @property
     def is_gated(self) -> bool:
-        """True if the guard protects the group's addresses, provided that the kernel supports it."""
+        """True if the group is configured to have its addresses blocked by nftables when its lease expires."""
         return self.can_be_gated and self.guard is not GuardMode.OFF
 
     @property
@@ -414,6 +422,11 @@ class ClusterConfig(Struct, frozen=True):
     watchdog: str = ""  # path of the watchdog device; node-local
     majority: bool = False  # decide by vote even with two nodes, so that both must agree
     alerts: tuple[AlertTarget, ...] = ()  # node-local
+
+    @property
+    def display_names(self) -> dict[str, str]:
+        """The display name of each group, by ID."""
+        return {group.name: group.display_name for group in self.groups}
 
     @property
     def uses_majority(self) -> bool:

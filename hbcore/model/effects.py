@@ -1,7 +1,7 @@
 """Effects: the outputs of the engine, which the daemon executes in order.
 
-The daemon does not wait for `PersistState` to complete. The engine itself withholds effects that depend on the write
-until it receives `StatePersisted`.
+The daemon does not wait for `PersistState` to complete. The engine itself delays effects that depend on the write until
+it receives `StatePersisted`.
 
 Each `tag` identifies the effect in IPC and recordings, and must not change when the class is renamed.
 """
@@ -16,7 +16,7 @@ from hbcore.model.heartbeat import NodeReport, Override
 
 
 class PublishReport(Struct, frozen=True, tag="publish-report"):
-    """Give pulse the node report to send in subsequent heartbeats.
+    """Give the pulse process the state of this node and its groups, to be sent in subsequent heartbeats.
 
     Attributes:
         urgent: Send a heartbeat on every link immediately.
@@ -39,9 +39,9 @@ class HeldLease(Struct, frozen=True):
             left, or the connectivity check is suspended. In majority mode: quorum is forced.
         removable: The group is non-exclusive and has addresses. Pulse removes them if the lease expires or no daemon
             manages them anymore.
-        gated: The kernel guard protects the group's addresses.
-        opened_ns: When opening the gate was last authorized. 0 if the group was found running, in which case the gate
-            may be kept open but not opened.
+        gated: The kernel guard (nftables rules) blocks the group's addresses when the lease expires.
+        opened_ns: When the daemon last authorized unblocking the addresses. 0 if the group was found running, in which
+            case pulse may keep them unblocked, but must not unblock them.
         needs_majority: Only a majority of votes renews the lease.
         grace_ns: How much longer than usual the lease lasts: the grace period of an exclusive group, otherwise 0.
     """
@@ -58,7 +58,7 @@ class HeldLease(Struct, frozen=True):
 
 
 class SetLeases(Struct, frozen=True, tag="set-leases"):
-    """Replace the set of leases that pulse renews.
+    """Replace the set of leases (time-limited permissions to run a group) that the pulse process renews.
 
     Attributes:
         held: All current leases.
@@ -72,7 +72,7 @@ class SetLeases(Struct, frozen=True, tag="set-leases"):
 
 
 class ReportEvidence(Struct, frozen=True, tag="report-evidence"):
-    """Pass a probe reply to pulse as evidence for renewing a group's lease."""
+    """Tell pulse that a host answered an ARP or NDP probe, which shows connectivity and may extend a lease."""
 
     group: str
     kind: str  # what replied: "base" (the peer's base address) or "neighbour" (any other host)
@@ -97,7 +97,7 @@ class StoredGroup(Struct, frozen=True):
 
 
 class StoredConfirmation(Struct, frozen=True):
-    """The confirmation that the peer in a two-node cluster is off.
+    """A stored confirmation, by a fence device or an operator, that the peer of a two-node cluster is off.
 
     It survives a reload, but not a stop of hbcored or a crash of pulse, during which the peer may have returned.
     """

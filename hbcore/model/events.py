@@ -44,7 +44,7 @@ class Actor(Struct, frozen=True):
 
 
 class GroupEnvironment(Struct, frozen=True):
-    """What this host provides for a group.
+    """The network environment of a group on this host, and any problem that prevents it from starting here.
 
     Attributes:
         device: The interface for the group's addresses (a heartbeat interface if it has none), or "" if none is found.
@@ -173,15 +173,19 @@ class ProcessStalled(Struct, frozen=True, tag="process-stalled"):
 
 
 class ReceiveQueueDrained(Struct, frozen=True, tag="receive-queue-drained"):
-    """Pulse found no heartbeats waiting. This shows that the silence is not caused by a stall of pulse."""
+    """The pulse process had read all received heartbeats by `at_ns`.
+
+    A peer's silence up to that time is therefore real, and not the result of a local backlog or stall.
+    """
 
     at_ns: int
 
 
 class SteadyStateBegan(Struct, frozen=True, tag="steady-state-began"):
-    """Pulse stops forwarding routine heartbeats and ping replies (see `hbcore.engine.pulse.steady_state`).
+    """The cluster is stable, so pulse stops forwarding routine heartbeats and ping replies to the daemon.
 
     Until `SteadyStateEnded`, the engine may assume that they arrive on time and that the peers' reports are unchanged.
+    See `hbcore.engine.pulse.steady_state`.
     """
 
     at_ns: int
@@ -190,7 +194,9 @@ class SteadyStateBegan(Struct, frozen=True, tag="steady-state-began"):
 
 
 class SteadyStateEnded(Struct, frozen=True, tag="steady-state-ended"):
-    """Pulse forwards every heartbeat again. Carries the latest timestamps that it had withheld.
+    """Pulse has resumed forwarding every heartbeat and ping reply to the daemon.
+
+    The event carries the timestamps of the latest ones, which were not forwarded while the cluster was stable.
 
     Attributes:
         last_heartbeats: (node number, arrival time of its latest heartbeat, send time of the heartbeat it echoed).
@@ -217,13 +223,13 @@ class ElectionWon(Struct, frozen=True, tag="election-won"):
 
 
 class GuardStatus(Struct, frozen=True, tag="guard-status"):
-    """The state of the kernel guard."""
+    """Whether the guard is installed: the nftables rules that silence a group's addresses when its lease expires."""
 
     error: str  # "" if installed, "lost" if removed externally, or an errno name if the kernel cannot provide it
 
 
 class GroupsAbandoned(Struct, frozen=True, tag="groups-abandoned"):
-    """Pulse released these groups because the daemon was dead or unresponsive for too long (safety.md 7)."""
+    """The pulse process gave up these groups because the daemon was dead or hung for too long (safety.md 7)."""
 
     released: tuple[tuple[str, int], ...]  # (group, epoch of the release)
 
@@ -251,7 +257,10 @@ class CarrierChanged(Struct, frozen=True, tag="carrier-changed"):
 
 
 class CommandReceived(Struct, frozen=True, tag="command-received"):
-    """An operator issued an authorized command. This engine has just built `plan` and did not refuse it."""
+    """An operator issued an authorized command, and the engine is to execute it.
+
+    `plan` is the command's plan, which the same engine has just built without refusing it.
+    """
 
     command_id: int  # ID by which the client waits for completion
     plan: CommandPlan

@@ -123,7 +123,7 @@ class GroupReport(Struct, frozen=True):
 
     Attributes:
         group: The group's ID, which is the CRC-32 of its name.
-        epoch: The ownership epoch. Heartbeats carry up to 47 bits of it.
+        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 47 bits of it.
         digest: `GroupDef.digest()`, by which nodes compare definitions.
         failed: A start failed on the sender, and that has not expired. See also `failed_earlier`.
         ready: The sender has probed the group and is allowed and able to run it.
@@ -160,10 +160,10 @@ class GroupReport(Struct, frozen=True):
 class Override(Struct, frozen=True):
     """A setting that overrides automatic placement, usually made by an operator.
 
-    Heartbeats repeat an override until the peer has its `version`.
+    Heartbeats repeat the overrides until all nodes have the same set. An incarnation identifies one run of hbcored.
 
         kind      subject  value
-        mode      node     "online" or "standby"
+        mode      node     "standby", or "" for online
         run       group    "stopped", or "" to let it run
         pin       group    the node that it is pinned to, or ""
         clear     group    "cleared"; each new version clears the group's failures on all nodes
@@ -191,7 +191,7 @@ class InterfaceInfo(Struct, frozen=True):
 
 
 class NodeReport(Struct, frozen=True, cache_hash=True):
-    """The engine's part of a heartbeat.
+    """The state of a node and its groups, as carried in its heartbeats. The engine builds it.
 
     It changes only when the node's state does. Ages, which change constantly, are in `HeartbeatHeader` and `Heartbeat`.
     """
@@ -233,7 +233,7 @@ class HeartbeatHeader(Struct, frozen=True):
     Attributes:
         cluster: `ClusterConfig.cluster_id`, 8 bytes.
         node: The sender's index in the sorted list of node names.
-        nonce: A random number chosen when the sender's pulse started.
+        nonce: A random number chosen when the sender's pulse process started.
         echoes: One echo for each node that the sender has received heartbeats from.
         max_version: The highest wire version that the sender can decode.
         packed_echoes: The echoes in PACKED_ECHO format, used instead of `echoes`. They are decoded on demand, because

@@ -62,5 +62,5 @@ class Keyring(Struct, frozen=True):
 
     @property
     def weakest_bits(self) -> int:
-        """The strength of the weakest accepted key, which determines whether protection gap H7 applies."""
+        """The estimated strength in bits of the weakest accepted key. A low value is reported as protection gap H7."""
         return min(key.bits for key in self.keys)

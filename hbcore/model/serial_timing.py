@@ -36,10 +36,11 @@ def send_interval_ns(size: int, baud: int, keepalive_ns: int) -> int:
 
 
 def can_sustain_lease(timing: Timing, groups: int, baud: int) -> bool:
-    """True if this line alone keeps contact with the peer two-way at all times (safety.md 1 and 6).
+    """True if a serial line alone acknowledges heartbeats fast enough to renew a lease (safety.md 1 and 6).
 
-    An echo is oldest just before the next one arrives. By then a heartbeat has been transmitted, has waited up to one
-    send interval on the peer, has been echoed back, and another interval has passed. The total must fit in the lease.
+    The peer acknowledges a heartbeat by echoing it in its own. An echo is oldest just before the next one arrives. By
+    then a heartbeat has been transmitted, has waited up to one send interval on the peer, has been echoed back, and
+    another interval has passed. The total must fit in the lease. `groups` is the number of groups in a heartbeat.
 
     Raises:
         ValueError: `timing` allows no safe lease.
@@ -50,7 +51,10 @@ def can_sustain_lease(timing: Timing, groups: int, baud: int) -> bool:
 
 
 def min_baud(timing: Timing, groups: int) -> int | None:
-    """Return the lowest baud rate that sustains the lease, or None if none does."""
+    """Return the lowest baud rate that carries heartbeats for `groups` groups fast enough to renew a lease.
+
+    The result is None if no supported rate is fast enough.
+    """
     return next((baud for baud in BAUD_RATES if can_sustain_lease(timing, groups, baud)), None)
 
 

@@ -5,8 +5,8 @@ interval. This module is the only place that relates them, and it guarantees
 
     L + W + h + slack <= D
 
-An owner that stops renewing its lease is therefore silent before a peer may take over, even if their clocks drift
-(docs/decisions/0005-timing.md).
+The addresses of an owner that stops renewing its lease are therefore blocked before a peer may take over, even if their
+clocks drift (docs/decisions/0005-timing.md).
 """
 
 from __future__ import annotations
@@ -33,7 +33,10 @@ PROFILES = {  # safety.md 1
 
 
 class LeaseTiming(Struct, frozen=True):
-    """The lease parameters derived from a `Timing`."""
+    """The length of a lease and the timers related to it, derived from the configured `Timing`.
+
+    A lease is how long a group's owner may continue without new evidence that it is still connected.
+    """
 
     lease_ns: int  # L
     token_ns: int  # W
@@ -49,17 +52,24 @@ class LeaseTiming(Struct, frozen=True):
 
     @property
     def settled_ns(self) -> int:
-        """How long the peer must be silent before the owner counts as alone (safety.md 4, row O7)."""
+        """How long a peer must be silent before the owner may assume that it is not taking over (safety.md 4, O7)."""
         return self.deadtime_ns + self.claim_ns + 2 * self.keepalive_ns
+
+    @property
+    def failback_delay_ns(self) -> int:
+        """The shortest time for which a node must be stable before a group moves to it automatically."""
+        return 2 * self.deadtime_ns
 
 
 def compute_lease_timing(timing: Timing) -> LeaseTiming:
-    """Derive the lease: L = min(0.6 D, D - h - W - slack).
+    """Derive the length of a lease, and the timers related to it, from the configured timing.
 
-    `timing.max_lease_ns`, if set, replaces 0.6 D. L is 300 ms in the standard profile and 50 ms in the fast one.
+    The lease is the smaller of 60% of the deadtime (or `timing.max_lease_ns`, if set) and what remains of the deadtime
+    after one heartbeat interval, the lifetime of a renewal token and a safety margin. It is 300 ms in the standard
+    profile and 50 ms in the fast one.
 
     Raises:
-        ValueError: L < h + W, so the lease cannot be held safely.
+        ValueError: The lease would be shorter than a heartbeat interval plus the token lifetime, which is unsafe.
     """
     deadtime, keepalive, token = timing.deadtime_ns, timing.keepalive_ns, timing.token_ns
     slack = max(timing.slack_ns, -(-deadtime // DRIFT_DIVISOR))
@@ -70,21 +80,22 @@ def compute_lease_timing(timing: Timing) -> LeaseTiming:
 
 
 def unfenced_takeover_ns(lease: LeaseTiming, grace_ns: int, stop_allowance_ns: int) -> int:
-    """Return how long one of two nodes waits before it takes an exclusive group from an owner that it cannot fence.
+    """Return how long to wait, in two-node mode, before taking over an exclusive group without fencing its owner.
 
-    An isolated owner's lease ends L + G after its last evidence of connectivity. It waits another D for a chance to
-    resume, and then has the allowance to stop the group. `grace_ns` is the owner's grace period.
+    An isolated owner may keep the group for the lease time plus its grace period, `grace_ns`. It then waits one
+    deadtime for a chance to resume, and finally has `stop_allowance_ns` to stop the group. The result is the sum plus a
+    margin.
     """
     return lease.lease_ns + grace_ns + lease.deadtime_ns + stop_allowance_ns + TAKEOVER_MARGIN_NS
 
 
 def needs_realtime(timing: Timing) -> bool:
-    """True if the token lifetime or the slack is too short to be met without real-time scheduling."""
+    """True if the timing leaves less room for delays than the standard profile, and so needs real-time scheduling."""
     return timing.token_ns < STANDARD.token_ns or timing.slack_ns < STANDARD.slack_ns
 
 
 def timeout_ms(remaining_ns: int) -> int:
-    """Convert a remaining time to the timeout of a gate or token, in the whole milliseconds that nftables sets use.
+    """Convert nanoseconds to the timeout of an nftables set element: whole milliseconds, rounded down.
 
     If the result is 0, the caller must not renew: the kernel treats a timeout of 0 as infinite.
     """
@@ -92,9 +103,10 @@ def timeout_ms(remaining_ns: int) -> int:
 
 
 def address_lifetime_s(lease: LeaseTiming) -> int:
-    """Return the `valid_lft` of a virtual IP address, which serves as a slow backstop for the guard.
+    """Return the seconds after which the kernel removes a virtual IP address that is not refreshed (`valid_lft`).
 
-    It is 4 D but at least DAEMON_GRACE_NS, rounded up, so an address expires only well after its gate has closed.
+    This is a slow fallback for the nftables guard. The lifetime is four deadtimes but at least DAEMON_GRACE_NS, rounded
+    up, so an address expires only well after the guard has silenced it.
     """
     return -(-max(DAEMON_GRACE_NS, 4 * lease.deadtime_ns) // SECOND)
 

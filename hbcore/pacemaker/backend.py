@@ -70,7 +70,7 @@ ABILITIES = BackendCapabilities(
     verbs=list(planner.VERBS),
     scopes=["all"],
     edits=["add", "edit", "delete"],
-    answers=["fence-agents"],
+    queries=["fence-agents"],
     options=["prefer", "name", "note", *constraint_edit.RELATION_FORMS],
 )
 
@@ -143,7 +143,7 @@ class PacemakerBackend:
         return []  # under Pacemaker, ldirectord is an ordinary resource agent
 
     async def get_history(self, params: schema.HistoryParams) -> schema.HistorySegment:
-        raise ControlError("past-none")
+        raise ControlError("history-unsupported")
 
     async def list_agents(self, params: schema.AgentsParams) -> list[str]:
         return msgspec.json.decode(await _call_worker("agents", params), type=list[str])
@@ -156,9 +156,9 @@ class PacemakerBackend:
         if method != "apply":
             return reply
         applied = msgspec.json.decode(reply, type=schema.ApplyResult)
-        if applied.refused is not None:
+        if applied.refusal is not None:
             return applied
-        return replace(applied, ticket=self._register_action(Action(verb=GROUP_CHANGE_VERB, group=applied.group)))
+        return replace(applied, command_id=self._register_action(Action(verb=GROUP_CHANGE_VERB, group=applied.group)))
 
     async def plan_action(self, action: Action) -> schema.ActionPlan:
         return (await self._plan_action(action)).plan
@@ -178,22 +178,22 @@ class PacemakerBackend:
         for _ in range(MAX_PATCH_ATTEMPTS):
             planned = await self._plan_action(action)
             plan = planned.plan
-            if plan.refused is None and action.generation not in (None, plan.generation):
-                plan = replace(plan, refused=make_message("state-changed"))
-            if plan.refused is None and action.verb == planner.WHAT_IF_VERB:
-                plan = replace(plan, refused=make_message("only-planned"))
-            if plan.refused is not None:
+            if plan.refusal is None and action.generation not in (None, plan.generation):
+                plan = replace(plan, refusal=make_message("state-changed"))
+            if plan.refusal is None and action.verb == planner.WHAT_IF_VERB:
+                plan = replace(plan, refusal=make_message("preview-only"))
+            if plan.refusal is not None:
                 break
             if planned.command.long_running:
                 process = planner.spawn_command(planned.command)
                 break
-            plan = replace(plan, refused=await planner.execute_plan(planned))
-            if plan.refused is None or plan.refused.code != "state-changed" or time.monotonic() > retry_until_s:
+            plan = replace(plan, refusal=await planner.execute_plan(planned))
+            if plan.refusal is None or plan.refusal.code != "state-changed" or time.monotonic() > retry_until_s:
                 break
-        if plan.refused is not None:
+        if plan.refusal is not None:
             return ActionResponse(accepted=False, plan=plan)
         return ActionResponse(
-            accepted=True, plan=plan, ticket=self._register_action(action, process, " ".join(planned.command.argv))
+            accepted=True, plan=plan, command_id=self._register_action(action, process, " ".join(planned.command.argv))
         )
 
     def _register_action(
@@ -210,7 +210,9 @@ class PacemakerBackend:
         `crm_resource --wait` is not used, because it reports success for a group that could not start anywhere.
         """
         if not 0 < command_id <= len(self._submitted):
-            return SettleResult(done=True, ok=False, said=[make_message("no-such-ticket", ticket=str(command_id))])
+            return SettleResult(
+                done=True, ok=False, messages=[make_message("no-such-command-id", command_id=str(command_id))]
+            )
         submitted = self._submitted[command_id - 1]
         deadline = time.monotonic() + timeout_s
         busy, idle_polls = True, 0
@@ -222,7 +224,7 @@ class PacemakerBackend:
                 await asyncio.sleep(POLL_INTERVAL_S)
         elapsed_ms = (time.monotonic() - submitted.started_s) * 1000
         if busy:
-            return SettleResult(done=False, ok=False, said=[make_message("pcmk-busy")], elapsed_ms=elapsed_ms)
+            return SettleResult(done=False, ok=False, messages=[make_message("pcmk-busy")], elapsed_ms=elapsed_ms)
         failures = [*_describe_command_failure(submitted), *self._find_unmet_goals(submitted.action)]
         blocker = (
             stop_reasons.find_cluster_blocker(self._snapshot)
@@ -230,8 +232,8 @@ class PacemakerBackend:
             else None
         )
         if blocker is not None:  # the group was configured as requested, and starts once the blocker is gone
-            return SettleResult(done=True, ok=True, said=[blocker], elapsed_ms=elapsed_ms)
-        return SettleResult(done=True, ok=not failures, said=failures, elapsed_ms=elapsed_ms)
+            return SettleResult(done=True, ok=True, messages=[blocker], elapsed_ms=elapsed_ms)
+        return SettleResult(done=True, ok=not failures, messages=failures, elapsed_ms=elapsed_ms)
 
     async def _poll_busy(self, submitted: SubmittedAction) -> bool:
         """Refresh the status and return whether the action is still in progress.
@@ -258,11 +260,11 @@ class PacemakerBackend:
         for group in self._status.groups:
             elsewhere = action.verb == "group-move" and action.node not in group.nodes
             if action.group == group.name and (elsewhere or (action.verb == "group-stop" and group.nodes)):
-                yield make_message("pcmk-settled-on", group=group.name, nodes=", ".join(group.nodes) or "-")
-            if action.group in (None, group.name) and group.wanted == "started" and group.state != "started":
-                reasons = [*group.why, *(reason for resource in group.resources for reason in resource.why)]
+                yield make_message("pcmk-result-running", group=group.name, nodes=", ".join(group.nodes) or "-")
+            if action.group in (None, group.name) and group.target_state == "started" and group.state != "started":
+                reasons = [*group.reasons, *(reason for resource in group.resources for reason in resource.reasons)]
                 reason = reasons[0].coded if reasons else ""
-                yield make_message("pcmk-settled", group=group.name, state=group.state, why=reason)
+                yield make_message("pcmk-result", group=group.name, state=group.state, reason=reason)
 
     # -- Watching the cluster ------------------------------------------------------------------------------------------
 
@@ -306,7 +308,10 @@ class PacemakerBackend:
             watcher.cancel()
 
     async def _run_crm_mon(self) -> None:
-        """Keep a background crm_mon running. It waits while Pacemaker is down and reconnects by itself."""
+        """Keep crm_mon running in the background, because its output signals that the cluster has changed.
+
+        crm_mon is restarted if it exits. While Pacemaker is down, it waits and reconnects by itself.
+        """
         loop = asyncio.get_running_loop()
         while True:
             master_fd, slave_fd = os.openpty()
@@ -346,14 +351,14 @@ class PacemakerBackend:
         self._mark_fresh()
 
     def _add_fencing_gaps(self, status: ClusterStatus) -> ClusterStatus:
-        """Add a protection gap for nodes that no device can fence: their groups cannot fail over."""
+        """Add a warning to the protection status for nodes that no device can fence: their groups cannot fail over."""
         protection = status.protection
         gaps = (
-            [make_message("pcmk-hole-node", nodes=", ".join(self._unfenceable_nodes))]
-            if self._unfenceable_nodes and not protection.holes
+            [make_message("pcmk-gap-node", nodes=", ".join(self._unfenceable_nodes))]
+            if self._unfenceable_nodes and not protection.gaps
             else []
         )
-        return replace(status, protection=replace(protection, holes=[*protection.holes, *gaps]))
+        return replace(status, protection=replace(protection, gaps=[*protection.gaps, *gaps]))
 
     def _mark_fresh(self) -> None:
         self._status = replace(self._status, at=time.time())
@@ -398,7 +403,7 @@ class PacemakerBackend:
                     at=record.at,
                     node=record.node,
                     code="pcmk-fenced",
-                    about=record.node,
+                    subject=record.node,
                     kind="fence",
                     severity="warning",
                     text=coded(
@@ -416,8 +421,10 @@ def _operation_to_event(operation: history.OperationRecord) -> ClusterEvent:
         at=operation.at,
         node=operation.node,
         code=code,
-        about=operation.resource,
-        text=coded(code, resource=operation.resource, task=operation.task, node=operation.node, why=operation.reason),
+        subject=operation.resource,
+        text=coded(
+            code, resource=operation.resource, task=operation.task, node=operation.node, reason=operation.reason
+        ),
         kind="failure" if failed else "stop" if operation.task == "stop" else "start",
         severity="error" if failed else "info",
     )
@@ -445,7 +452,7 @@ def _extract_config_events(cib: Element) -> Iterator[ClusterEvent]:
 def _describe_command_failure(submitted: SubmittedAction) -> Iterator[Message]:
     """Yield a message if the action's process exited with an error."""
     if submitted.process is not None and submitted.process.returncode:
-        code = "pcmk-not-fenced" if submitted.action.verb == "fence" else "pcmk-ended"
+        code = "pcmk-not-fenced" if submitted.action.verb == "fence" else "pcmk-command-failed"
         yield make_message(
             code, node=submitted.action.node or "", command=submitted.command, exit=submitted.process.returncode
         )
@@ -466,4 +473,4 @@ async def _call_worker(method: str, params: schema.ApiStruct) -> msgspec.Raw:
             await call_helper(argv, msgspec.json.encode(params), timeout_s, keep_running=method == "apply")
         )
     except TimeoutError:
-        raise ControlError("files-late", seconds=f"{timeout_s:g}") from None
+        raise ControlError("config-request-timeout", seconds=f"{timeout_s:g}") from None

@@ -1,7 +1,7 @@
 """Keep cluster events across restarts, since Pacemaker records only the last operation of each resource.
 
-Events are appended to a size-limited JSON Lines file in a background thread. A full or hanging disk loses stored
-events, but affects nothing else.
+Events are appended to a size-limited JSON Lines file in a background thread. If the disk is full or hangs, events are
+not saved, but nothing else is affected.
 """
 
 from __future__ import annotations

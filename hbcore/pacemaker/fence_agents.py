@@ -35,7 +35,7 @@ async def describe_agent(name: str) -> AgentDetails:
     """Return the description and parameters of an agent from `list_agents`. For other names, `problem` is set."""
     result = await tools.run("crm_resource", "--show-metadata", name) if name in await list_agents() else None
     meta = metadata.parse_ocf_xml(result.stdout) if result is not None else None
-    agent = AgentDetails(name=name, kind="stonith", path="", short="", about=[], parameters=[])
+    agent = AgentDetails(name=name, kind="stonith", path="", summary="", description=[], parameters=[])
     if meta is None:
         return replace(agent, problem=make_message("pcmk-no-fence-agent", name=name))
     params = [
@@ -44,22 +44,27 @@ async def describe_agent(name: str) -> AgentDetails:
             required=p.required,
             type=p.content_type,
             default=p.default,
-            short=p.summary,
-            about=p.description,
+            summary=p.summary,
+            description=p.description,
         )
         for p in meta.parameters
         if p.name not in IMPLICIT_PARAMS and not p.deprecated
     ]
     host_params = [
         AgentParameter(
-            name=param, required=False, type="string", default=None, short=format_message(f"pcmk-{param[5:]}"), about=""
+            name=param,
+            required=False,
+            type="string",
+            default=None,
+            summary=format_message(f"pcmk-{param[5:]}"),
+            description="",
         )
         for param in HOST_PARAMS
     ]
     required_count = sum(param.required for param in params)
     return replace(
         agent,
-        short=meta.summary,
-        about=list(meta.description_lines),
+        summary=meta.summary,
+        description=list(meta.description_lines),
         parameters=[*params[:required_count], *host_params, *params[required_count:]],
     )

@@ -155,25 +155,25 @@ async def _build_plan(action: Action, status: ClusterStatus, operations: Sequenc
         )
     command = build_command(action)
     if command is not None and any(
-        (setting.option, setting.value) == ("stonith-action", "off") for setting in status.values
+        (setting.option, setting.value) == ("stonith-action", "off") for setting in status.settings
     ):
         command = replace(command, argv=["--fence" if arg == "--reboot" else arg for arg in command.argv])
     level = {"group-stop": 3, "fence": 4 if not action.confirm_off else 3}.get(action.verb, 2)
     plan = ActionPlan(
-        action=action.verb, command="", generation=status.generation, effects=[], warnings=[], refused=None, level=level
+        action=action.verb, command="", generation=status.generation, effects=[], warnings=[], refusal=None, level=level
     )
     if command is None:
-        return CrmCommandPlan(replace(plan, refused=make_message("pcmk-no-order")), CrmCommand([], ""))
+        return CrmCommandPlan(replace(plan, refusal=make_message("pcmk-unsupported-command")), CrmCommand([], ""))
     if (unknown := _check_names(action, status)) is not None:
-        return CrmCommandPlan(replace(plan, refused=unknown), command)
+        return CrmCommandPlan(replace(plan, refusal=unknown), command)
     plan = replace(plan, command=command.hbctl_line, undo=command.undo_line)
     if action.verb in VERBS_REQUIRING_NODE and not action.node:
         return CrmCommandPlan(
-            replace(plan, refused=make_message("pcmk-needs-node", command=command.hbctl_line)), command
+            replace(plan, refusal=make_message("pcmk-needs-node", command=command.hbctl_line)), command
         )
     reason, warnings = _check_preconditions(action, status)
     if reason is not None:
-        return CrmCommandPlan(replace(plan, refused=reason), command)
+        return CrmCommandPlan(replace(plan, refusal=reason), command)
     plan = replace(plan, warnings=warnings)
     if action.verb == "fence":
         plan_fence = _plan_confirm_off if action.confirm_off else _plan_fence
@@ -185,13 +185,13 @@ async def _build_plan(action: Action, status: ClusterStatus, operations: Sequenc
     with tools.private_temp_dir() as temp_dir:
         cib = await tools.run("cibadmin", "--query")
         if cib.exit_code:
-            return CrmCommandPlan(replace(plan, refused=describe_refusal(cib)), command)
+            return CrmCommandPlan(replace(plan, refusal=describe_refusal(cib)), command)
         before, after = Path(temp_dir, "before.xml"), Path(temp_dir, "after.xml")
         for path in (before, after):
             path.write_text(cib.stdout)
         result = await tools.run(*command.argv, cib=after)
         if result.exit_code:
-            return CrmCommandPlan(replace(plan, refused=describe_refusal(result)), command)
+            return CrmCommandPlan(replace(plan, refusal=describe_refusal(result)), command)
         actions, patch = await simulate_change(before, after, status)
     effects = actions_to_effects(actions, map_resources_to_groups(status), operations)
     return CrmCommandPlan(replace(plan, effects=[_command_to_effect(action, command), *effects]), command, patch)
@@ -204,7 +204,7 @@ def _check_names(action: Action, status: ClusterStatus) -> Message | None:
     """
     group = next((item for item in status.groups if item.name == action.group), None)
     if action.node and action.node not in [item.name for item in status.nodes]:
-        return make_message("pcmk-not-there", node=action.node)
+        return make_message("pcmk-node-unavailable", node=action.node)
     if action.group and group is None:
         return make_message("pcmk-no-group", group=action.group)
     if action.resource and (group is None or action.resource not in [item.name for item in group.resources]):
@@ -217,25 +217,26 @@ def _check_preconditions(action: Action, status: ClusterStatus) -> tuple[Message
     group = next((item for item in status.groups if item.name == action.group), None)
     if group is None:
         return None, []
-    if any(reason.code == "pcmk-group-unmanaged" for reason in group.why):
-        notice = make_message("pcmk-only-watched", group=group.name)
+    if any(reason.code == "pcmk-group-unmanaged" for reason in group.reasons):
+        notice = make_message("pcmk-refused-unmanaged", group=group.name)
         if action.verb in ("group-move", "group-promote", "group-restart"):
             return notice, []
         return None, [notice] if action.verb in ("group-start", "group-stop") else []
     if action.verb == "group-move" and group.nodes == [action.node]:
-        return make_message("pcmk-there-already", group=group.name, node=action.node), []
+        return make_message("pcmk-already-running", group=group.name, node=action.node), []
     devices = [item.name for item in status.groups if item.kind == "fencing" and item.state == "started"]
     stops_last_device = action.verb == "group-stop" and devices == [group.name]
-    return None, [make_message("pcmk-hole-stopped")] if stops_last_device else []
+    return None, [make_message("pcmk-gap-stopped")] if stops_last_device else []
 
 
 async def simulate_change(before: Path, after: Path, status: ClusterStatus) -> tuple[list[Element], str]:
-    """Return the scheduler actions that a configuration change causes, and the guarded patch that makes it.
+    """Return the actions that Pacemaker would take after a configuration change, and the CIB patch for the change.
 
     Args:
         before: A copy of the current CIB.
         after: The CIB with the change.
-        status: The current status. If it shows activity, actions that are also due without the change are left out.
+        status: The current status. If the cluster is not idle, the actions that Pacemaker would take even without the
+            change are omitted.
     """
     idle = not status.pending and all(group.state in ("started", "stopped") for group in status.groups)
     (_, actions), (_, baseline), patch = await asyncio.gather(
@@ -248,12 +249,15 @@ async def simulate_change(before: Path, after: Path, status: ClusterStatus) -> t
 
 
 async def _skip_simulation() -> tuple[None, None]:
-    """Replace `run_scheduler` when its result is not needed."""
+    """Return (None, None), as a stand-in for a `run_scheduler` call whose result is not needed."""
     return None, None
 
 
 async def make_patch(before: Path, after: Path) -> str:
-    """Return the guarded patch between two CIB files, or "" if they are equal. See `guard_patch`."""
+    """Return the XML patch that turns the CIB file `before` into `after`, or "" if they are equal.
+
+    The patch applies only while the configuration is still at the version of `before`; see `guard_patch`.
+    """
     return guard_patch((await tools.run("crm_diff", "--original", str(before), "--new", str(after))).stdout)
 
 
@@ -272,7 +276,7 @@ async def run_scheduler(*options: str) -> tuple[tools.ToolResult, list[Element] 
 
 
 async def try_patch(patch: str, cib_copy: Path) -> bool:
-    """Apply the patch to `cib_copy`, a copy of the CIB that it was made from. Return whether Pacemaker accepts it."""
+    """Test a CIB patch by applying it to the file `cib_copy`, and return True if Pacemaker accepts it."""
     return (
         not patch
         or not (await tools.run("cibadmin", "--patch", "--xml-pipe", cib=cib_copy, stdin_text=patch)).exit_code
@@ -313,7 +317,11 @@ def spawn_command(command: CrmCommand) -> subprocess.Popen[bytes]:
 
 
 def guard_patch(patch: str) -> str:
-    """Bind a crm_diff patch to the version of the configuration, but not of the ever-changing status section."""
+    """Adjust a crm_diff patch so that concurrent status updates do not invalidate it, but configuration changes do.
+
+    This removes the patch's check of `num_updates`, which every status update increments. An empty or malformed patch
+    gives "".
+    """
     diff = tools.parse_xml(patch) if patch.strip() else None
     if diff is None:
         return ""
@@ -325,15 +333,15 @@ def guard_patch(patch: str) -> str:
 
 
 def describe_refusal(result: tools.ToolResult) -> Message:
-    return make_message("pcmk-refused", why=result.error_text)
+    return make_message("pcmk-refused", reason=result.error_text)
 
 
 def _command_to_effect(action: Action, command: CrmCommand) -> PlannedEffect:
-    """Return the effect that represents the action itself and shows its Pacemaker command."""
-    description = make_message("pcmk-runs", command=" ".join(command.argv))
+    """Return the entry of a plan that shows which Pacemaker command will be run for the action."""
+    description = make_message("pcmk-command", command=" ".join(command.argv))
     if action.group:
-        return PlannedEffect(kind="rule", subject=action.group, to=action.node, said=description)
-    return PlannedEffect(kind="mode", subject=action.node or "", to=action.verb, said=description)
+        return PlannedEffect(kind="override", subject=action.group, to=action.node, message=description)
+    return PlannedEffect(kind="mode", subject=action.node or "", to=action.verb, message=description)
 
 
 async def _plan_node_loss(
@@ -346,22 +354,22 @@ async def _plan_node_loss(
         command=f"hbctl whatif {' '.join(lost)}",
         generation=status.generation,
         effects=[],
-        refused=None,
+        refusal=None,
         level=0,
         warnings=[
             make_message(
-                "pcmk-majority" if votes_left >= votes_needed else "pcmk-no-majority",
+                "pcmk-quorum-kept" if votes_left >= votes_needed else "pcmk-quorum-lost",
                 left=votes_left,
                 needed=votes_needed,
             )
         ],
     )
-    online = [member.name for member in status.nodes if member.heard in ("self", "two-way")]
+    online = [member.name for member in status.nodes if member.contact in ("self", "two-way")]
     if absent := [node for node in lost if node not in online]:
-        return replace(plan, refused=make_message("pcmk-not-there", node=", ".join(absent)), warnings=[])
+        return replace(plan, refusal=make_message("pcmk-node-unavailable", node=", ".join(absent)), warnings=[])
     result, actions = await _simulate_node_failure(*lost, has_quorum=votes_left >= votes_needed)
     if actions is None or result.exit_code:
-        return replace(plan, refused=describe_refusal(result), warnings=[])
+        return replace(plan, refusal=describe_refusal(result), warnings=[])
     for node in lost if status.protection.level != "none" and votes_left >= votes_needed else ():
         if not await list_fence_devices(node):
             return replace(plan, warnings=[*plan.warnings, make_message("pcmk-no-device", node=node)])
@@ -395,14 +403,15 @@ async def _plan_fence(
     node = next((item for item in status.nodes if item.name == action.node), None)
     if node is None or node.name == status.node:
         return replace(
-            plan, refused=make_message("pcmk-not-there" if node is None else "fence-self", node=action.node or "")
+            plan,
+            refusal=make_message("pcmk-node-unavailable" if node is None else "fence-self", node=action.node or ""),
         )
     devices = await list_fence_devices(node.name)
     if not devices:
-        return replace(plan, refused=make_message("pcmk-no-device", node=node.name))
+        return replace(plan, refusal=make_message("pcmk-no-device", node=node.name))
     _, actions = await _simulate_node_failure(node.name)
     effects = actions_to_effects(actions or (), map_resources_to_groups(status), operations)
-    warning = make_message("pcmk-switched-off", node=node.name, devices=", ".join(devices))
+    warning = make_message("pcmk-power-off-warning", node=node.name, devices=", ".join(devices))
     moves = [item for item in effects if item.subject != node.name]
     return replace(plan, effects=[*plan.effects, *moves], warnings=[warning])
 
@@ -413,12 +422,16 @@ async def _plan_confirm_off(
     """Complete the plan for confirming that a lost node is off, which lets its resources start elsewhere."""
     node = next((item for item in status.nodes if item.name == action.node), None)
     if node is None or node.state not in ("unclean", "fencing"):
-        return replace(plan, refused=make_message("pcmk-not-waited-for", node=action.node or ""))
-    if node.heard in ("self", "two-way") or any(item.peer == node.name and item.state == "up" for item in status.links):
-        return replace(plan, refused=make_message("fence-heard", node=node.name, heard="corosync"))
+        return replace(plan, refusal=make_message("pcmk-fence-not-pending", node=action.node or ""))
+    if node.contact in ("self", "two-way") or any(
+        item.peer == node.name and item.state == "up" for item in status.links
+    ):
+        return replace(plan, refusal=make_message("fence-node-alive", node=node.name, contact="corosync"))
     _, actions = await run_scheduler("--live-check")
     effects = actions_to_effects(actions or (), map_resources_to_groups(status), operations)
-    return replace(plan, effects=[*plan.effects, *effects], warnings=[make_message("fence-word", node=node.name)])
+    return replace(
+        plan, effects=[*plan.effects, *effects], warnings=[make_message("confirm-off-warning", node=node.name)]
+    )
 
 
 def _build_restart_effects(
@@ -460,13 +473,13 @@ def actions_to_effects(
         if len(members) < group_sizes[subject]:
             subject = ", ".join(members)
         if items[0].tag == "node_action":  # fencing
-            reason = make_message("pcmk-because", reasons=items[0].get("reason", ""))
-            yield PlannedEffect(kind="mode", subject=source, to=verb.lower(), said=reason)
+            reason = make_message("pcmk-reasons", reasons=items[0].get("reason", ""))
+            yield PlannedEffect(kind="mode", subject=source, to=verb.lower(), message=reason)
             continue
         reasons = "; ".join(dict.fromkeys(item.get("reason", "") for item in items if item.get("reason")))
-        explanation = make_message("pcmk-because", reasons=f"{verb}: {reasons}") if reasons else None
+        explanation = make_message("pcmk-reasons", reasons=f"{verb}: {reasons}") if reasons else None
         if any(item.get("blocked") == "true" for item in items):
-            yield PlannedEffect(kind="blocked", subject=subject, node=source, said=explanation)
+            yield PlannedEffect(kind="blocked", subject=subject, node=source, message=explanation)
         elif verb in ("move", "migrate", "restart", "recover"):
             outage_ms = _estimate_outage_ms(
                 {strip_clone_suffix(item.get("resource", "")) for item in items}, operations
@@ -477,17 +490,17 @@ def actions_to_effects(
                 node=source,
                 to=destination or source,
                 outage_ms=outage_ms,
-                said=explanation,
+                message=explanation,
             )
         elif verb in ("start", "stop"):
             yield PlannedEffect(
                 kind="start" if verb == "start" else "stop",
                 subject=subject,
                 node=source or destination,
-                said=explanation,
+                message=explanation,
             )
         else:  # promote, demote: the schema has no kinds for them yet
-            yield PlannedEffect(kind="mode", subject=subject or source, node=source, to=verb, said=explanation)
+            yield PlannedEffect(kind="mode", subject=subject or source, node=source, to=verb, message=explanation)
 
 
 def _estimate_outage_ms(names: Iterable[str], operations: Sequence[OperationRecord]) -> float | None:

@@ -39,7 +39,7 @@ async def capture() -> PacemakerSnapshot:
     """Run the tools concurrently and return their combined output.
 
     Raises:
-        ControlError: "pcmk-stopped", "pcmk-not-permitted", "pcmk-unreadable" or "timeout".
+        ControlError: "pcmk-stopped", "pcmk-not-permitted", "pcmk-unreadable" or "pcmk-tool-timeout".
     """
     mon, cib, quorum, cmap, link_stats = await asyncio.gather(
         tools.run(*CRM_MON_ARGV),
@@ -50,7 +50,7 @@ async def capture() -> PacemakerSnapshot:
     )
     mon_xml, cib_xml = _parse_result(mon), _parse_result(cib)
     if mon_xml.find("nodes/node") is None:
-        raise ControlError("pcmk-stopped", said="no nodes found")
+        raise ControlError("pcmk-stopped", output="no nodes found")
     hostname = {LOCAL_HOSTNAME_KEY: os.uname().nodename}
     return PacemakerSnapshot(
         mon_xml,
@@ -63,11 +63,11 @@ async def fetch_link_stats() -> dict[str, str]:
     """Return the link statistics of Corosync's knet transport. Older transports have none.
 
     Raises:
-        ControlError: "pcmk-stopped" if Corosync is not running, or "timeout".
+        ControlError: "pcmk-stopped" if Corosync is not running, or "pcmk-tool-timeout".
     """
     result = await tools.run("corosync-cmapctl", "-m", "stats", "stats.knet.node")
     if "CS_ERR_LIBRARY" in result.stderr:  # not running; CS_ERR_ACCESS only means that the caller is not root
-        raise ControlError("pcmk-stopped", said=result.error_text)
+        raise ControlError("pcmk-stopped", output=result.error_text)
     return parse_key_values(result.stdout)
 
 
@@ -90,7 +90,7 @@ def _parse_result(result: ToolResult) -> Element:
     if result.exit_code == tools.EXIT_NOT_PERMITTED or (result.exit_code and not has_cluster_access()):
         raise ControlError("pcmk-not-permitted")
     if result.exit_code:
-        raise ControlError("pcmk-stopped", said=result.error_text)
+        raise ControlError("pcmk-stopped", output=result.error_text)
     root = tools.parse_xml(result.stdout)
     if root is None:
         raise ControlError("pcmk-unreadable")

@@ -100,19 +100,19 @@ def build_status(snapshot: PacemakerSnapshot, operations: Sequence[OperationReco
         generation=zlib.crc32(fingerprint.encode()),
         quorum=Quorum(
             quorate=dc.get("with_quorum") == "true",
-            votes=parse_int(corosync.get("Total votes")) or sum(node.heard in ("self", "two-way") for node in nodes),
+            votes=parse_int(corosync.get("Total votes")) or sum(node.contact in ("self", "two-way") for node in nodes),
             expected=parse_int(corosync.get("Expected votes")) or len(nodes),
             mode=options.get("no-quorum-policy", ""),
         ),
-        protection=Protection(level="none" if gaps else "full", holes=gaps),
+        protection=Protection(level="none" if gaps else "full", gaps=gaps),
         nodes=nodes,
         links=list(build_links(corosync, names_by_id)),
         groups=groups,
-        rules=list(_build_overrides(cib)),
+        location_overrides=list(_build_overrides(cib)),
         at=at,
         version=f"Pacemaker {dc.get('version', '').partition('-')[0]}".strip(),
         alarms=list(_build_alarms(context.causes, operations, nodes, fence_failed, at)),
-        values=list(_build_settings(cib, corosync)),
+        settings=list(_build_settings(cib, corosync)),
         pending=sum(record.outcome == "running" for record in operations),
     )
 
@@ -150,8 +150,8 @@ def _build_node(
     return NodeStatus(
         name=name,
         state=state,
-        heard=contact,
-        why=[make_message(reason_code, node=name)] if reason_code else [],
+        contact=contact,
+        reasons=[make_message(reason_code, node=name)] if reason_code else [],
         failures=sum(bool(by_node.get(name)) for by_node in fail_counts.values()),
     )
 
@@ -210,7 +210,7 @@ def _build_group(item: Element, context: ResourceContext) -> GroupStatus:
     nodes = promoted or list(dict.fromkeys(entry.node for entry in running if entry.node))
     unmanaged = item.get("managed") == "false" and state != "blocked"
     reasons = [make_message("pcmk-group-unmanaged")] if unmanaged else []
-    first_stopped = next((entry for entry in members if not entry.node and entry.why), None)
+    first_stopped = next((entry for entry in members if not entry.node and entry.reasons), None)
     return GroupStatus(
         name=name,
         state=state,
@@ -218,11 +218,11 @@ def _build_group(item: Element, context: ResourceContext) -> GroupStatus:
         placements=placements,
         kind=kind,
         prefer=[] if multi_instance else _list_preferred_nodes(context.causes.locations.get(name, ())),
-        protection=Protection(level="full", holes=[]),
-        why=[*reasons, *(first_stopped.why[:1] if first_stopped is not None else [])],
-        resources=[replace(entry, why=[]) if entry is first_stopped else entry for entry in members],
+        protection=Protection(level="full", gaps=[]),
+        reasons=[*reasons, *(first_stopped.reasons[:1] if first_stopped is not None else [])],
+        resources=[replace(entry, reasons=[]) if entry is first_stopped else entry for entry in members],
         since=max((entry.since or 0.0 for entry in members), default=0.0) or None,
-        wanted="stopped" if disabled else "started",
+        target_state="stopped" if disabled else "started",
         failback="",
         failover_blocker=make_message("failover-unmanaged", group=name) if unmanaged and state == "started" else None,
     )
@@ -247,11 +247,15 @@ def _list_roles(item: Element) -> Iterator[str]:
 def _explain_waiting_members(
     members: list[ResourceStatus], group: str, context: ResourceContext
 ) -> list[ResourceStatus]:
-    """Mark the stopped members after the first one as waiting for it, since group members start in order."""
+    """Return a group's members, with each stopped one explained as waiting for the first member that is not running.
+
+    Members start in order, so none can start before that one. Its own explanation is unchanged.
+    """
     first_stopped = next((index for index, member in enumerate(members) if not member.node), len(members))
     return [
         replace(
-            member, why=[explain_stopped(context.causes, [member.name, group], predecessor=members[first_stopped].name)]
+            member,
+            reasons=[explain_stopped(context.causes, [member.name, group], predecessor=members[first_stopped].name)],
         )
         if index > first_stopped and not member.node and member.state == "stopped"
         else member
@@ -274,13 +278,13 @@ def _build_resource(
     state = _derive_state(item, bool(nodes), fail_count)
     last_failure = [op for op in operations if op.outcome == "failed"][-1:]
     code = "pcmk-failed-before" if state == "started" else "pcmk-op-failed"
-    reasons = [make_message(code, task=op.task, node=op.node, why=op.reason) for op in last_failure]
+    reasons = [make_message(code, task=op.task, node=op.node, reason=op.reason) for op in last_failure]
     if len(nodes) > 1:
-        reasons = [make_message("pcmk-why-twice", nodes=", ".join(nodes))]
+        reasons = [make_message("pcmk-why-multiple-active", nodes=", ".join(nodes))]
     elif item.get("orphaned") == "true":
         reasons = [make_message("pcmk-why-orphan", name=name)]
     elif state == "blocked":
-        reasons = [make_message("pcmk-why-blocked", name=name, why=last_failure[0].reason if last_failure else "-")]
+        reasons = [make_message("pcmk-why-blocked", name=name, reason=last_failure[0].reason if last_failure else "-")]
     elif node in context.unclean_nodes:
         reasons = [make_message("pcmk-why-unclean", node=node)]
     elif node is None and state != "starting":
@@ -293,7 +297,7 @@ def _build_resource(
         failcount=fail_count,
         detail=role.lower() if role in (*PROMOTED_ROLES, *UNPROMOTED_ROLES) else _format_detail(primitive),
         since=max((op.at for op in operations), default=None),
-        why=reasons,
+        reasons=reasons,
     )
 
 
@@ -374,24 +378,24 @@ def _build_alarms(
         if node.state in ("unclean", "fencing"):
             code = "pcmk-alarm-not-fenced" if node.name in fence_failed else f"pcmk-alarm-{node.state}"
             text = coded(code, node=node.name)
-            yield Alarm(code=f"pcmk-node-{node.state}", text=text, since=at, about=node.name, severity="critical")
+            yield Alarm(code=f"pcmk-node-{node.state}", text=text, since=at, subject=node.name, severity="critical")
     failed: dict[tuple[str, str], list[OperationRecord]] = {}
     for op in operations:
         if op.outcome == "failed":
             failed.setdefault((op.resource, op.task), []).append(op)
     for (resource, task), failures in failed.items():
         node_list = ", ".join(dict.fromkeys(op.node for op in failures))
-        text = coded("pcmk-alarm-failed", resource=resource, task=task, nodes=node_list, why=failures[-1].reason)
-        yield Alarm(code="pcmk-failed", text=text, since=failures[-1].at or at, about=resource)
+        text = coded("pcmk-alarm-failed", resource=resource, task=task, nodes=node_list, reason=failures[-1].reason)
+        yield Alarm(code="pcmk-failed", text=text, since=failures[-1].at or at, subject=resource)
 
 
 def _find_protection_gaps(options: Element, groups: Sequence[GroupStatus]) -> list[Message]:
     devices = [group for group in groups if group.kind == "fencing"]
     if options.get("stonith-enabled") == "false":
-        return [make_message("pcmk-hole-off")]
+        return [make_message("pcmk-gap-disabled")]
     if not devices:
-        return [make_message("pcmk-hole-none")]
-    return [] if any(group.state == "started" for group in devices) else [make_message("pcmk-hole-stopped")]
+        return [make_message("pcmk-gap-no-device")]
+    return [] if any(group.state == "started" for group in devices) else [make_message("pcmk-gap-stopped")]
 
 
 def _build_settings(cib: Element, corosync: Mapping[str, str]) -> Iterator[EffectiveSetting]:

@@ -76,7 +76,7 @@ def explain_stopped(causes: StopCauses, names: Sequence[str], predecessor: str =
         if missing := causes.missing_tickets.get(name):
             return make_message("pcmk-why-ticket", tickets=", ".join(missing))
         if name in causes.config_errors:
-            return make_message("pcmk-why-wrong", name=name, why=causes.config_errors[name])
+            return make_message("pcmk-why-invalid", name=name, reason=causes.config_errors[name])
     if predecessor:
         return make_message("pcmk-why-after", other=predecessor)
     blockers = {node: _find_node_blocker(causes, names, node) for node in causes.node_blockers}
@@ -91,28 +91,36 @@ def explain_stopped(causes: StopCauses, names: Sequence[str], predecessor: str =
             return make_message("pcmk-why-needs", other=dependency.requires)
     failures = [(node, reason) for (name, node), reason in causes.last_failures.items() if name in names]
     if failures:
-        return make_message("pcmk-why-failed", node=failures[-1][0], why=failures[-1][1], name=names[0])
+        return make_message("pcmk-why-failed", node=failures[-1][0], reason=failures[-1][1], name=names[0])
     return make_message("pcmk-why-unknown")
 
 
 def _find_node_blocker(causes: StopCauses, names: Sequence[str], node: str) -> str:
-    """Return the coded reason why the resource cannot run on the node, or "". `names` is as in `explain_stopped`."""
+    """Return a message that explains why a resource cannot run on `node`, or "" if nothing prevents it.
+
+    `names` is the resource followed by its enclosing group, clone or bundle.
+    """
     if causes.node_blockers[node]:
         return coded(causes.node_blockers[node], node=node)
     for name in names:
         if causes.threshold_reached.get((name, node)):
             return coded(
-                "pcmk-not-failed", node=node, why=causes.last_failures.get((name, node), coded("pcmk-failed-somehow"))
+                "pcmk-ineligible-failed",
+                node=node,
+                reason=causes.last_failures.get((name, node), coded("pcmk-failed-unknown")),
             )
     locations = [location for name in names for location in causes.locations.get(name, ()) if location.node == node]
     for location in locations:
         if location.score == -inf and not location.role:
             until = format_iso_datetime(location.until)[:16] if location.until else ""
             return coded(
-                "pcmk-not-banned-until" if until else "pcmk-not-banned", node=node, id=location.id, until=until
+                "pcmk-ineligible-banned-until" if until else "pcmk-ineligible-banned",
+                node=node,
+                id=location.id,
+                until=until,
             )
     if not causes.symmetric and not any(location.score > 0 for location in locations):
-        return coded("pcmk-not-allowed", node=node)
+        return coded("pcmk-ineligible-no-location", node=node)
     return ""
 
 
@@ -163,13 +171,13 @@ def _get_node_blocker_code(node: Element) -> str:
     """Return the message code of the reason why the node cannot run resources, or ""."""
     flags = {key for key, value in node.items() if value == "true"}
     for code, applies in (
-        ("pcmk-not-unclean", "unclean" in flags),
-        ("pcmk-not-offline", "online" not in flags),
-        ("pcmk-not-joined", "pending" in flags),
-        ("pcmk-not-leaving", "shutdown" in flags),
-        ("pcmk-not-maintained", "maintenance" in flags),
-        ("pcmk-not-standby", bool(flags & {"standby", "standby_onfail"})),
-        ("pcmk-not-healthy", node.get("health") == "red"),
+        ("pcmk-ineligible-unclean", "unclean" in flags),
+        ("pcmk-ineligible-offline", "online" not in flags),
+        ("pcmk-ineligible-joining", "pending" in flags),
+        ("pcmk-ineligible-shutdown", "shutdown" in flags),
+        ("pcmk-ineligible-maintenance", "maintenance" in flags),
+        ("pcmk-ineligible-standby", bool(flags & {"standby", "standby_onfail"})),
+        ("pcmk-ineligible-unhealthy", node.get("health") == "red"),
     ):
         if applies:
             return code

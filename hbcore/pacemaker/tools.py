@@ -57,7 +57,7 @@ def private_temp_dir() -> Iterator[Path]:
         with tempfile.TemporaryDirectory(prefix="hbcore-plan-", dir="/run" if os.geteuid() == 0 else None) as path:
             yield Path(path)
     except OSError as error:
-        raise ControlError("pcmk-no-room", path=error.filename or "/run", error=error.strerror) from None
+        raise ControlError("pcmk-temp-file-failed", path=error.filename or "/run", error=error.strerror) from None
 
 
 async def run(*argv: str, cib: Path | None = None, stdin_text: str = "") -> ToolResult:
@@ -69,7 +69,7 @@ async def run(*argv: str, cib: Path | None = None, stdin_text: str = "") -> Tool
         stdin_text: Standard input. Use it for text that may contain passwords, since any user can read a command line.
 
     Raises:
-        ControlError: "timeout" if the tool runs longer than `TIMEOUT_S`.
+        ControlError: "pcmk-tool-timeout" if the tool runs longer than `TIMEOUT_S`.
     """
     # crm_shadow(8) sets CIB_* variables, which would redirect the tool to a shadow copy.
     inherited = {name: value for name, value in os.environ.items() if not name.startswith("CIB_")}
@@ -88,7 +88,7 @@ async def run(*argv: str, cib: Path | None = None, stdin_text: str = "") -> Tool
     except OSError as error:
         return ToolResult(EXIT_NOT_FOUND, "", f"{argv[0]}: {error.strerror}")
     if result.returncode is None:
-        raise ControlError("timeout", where=argv[0], method="", seconds=f"{TIMEOUT_S:g}")
+        raise ControlError("pcmk-tool-timeout", tool=argv[0], seconds=f"{TIMEOUT_S:g}")
     return ToolResult(
         result.returncode, result.stdout.decode("utf-8", "replace"), result.stderr.decode("utf-8", "replace")
     )

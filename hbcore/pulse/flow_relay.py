@@ -1,7 +1,7 @@
 """Relay lists of client connections between the local daemon and the peer.
 
-A list from the peer arrives in pages. It is forwarded once, when it is complete, and only if it comes from the peer's
-current incarnation, so replayed packets cannot bring back an old list.
+A list from the peer arrives in pages. It is forwarded once, when it is complete, and only if it comes from the hbcored
+instance that is currently running on the peer, so replayed packets cannot bring back an old list.
 """
 
 from __future__ import annotations
@@ -29,7 +29,10 @@ class FlowRelay:
         self._links.send_flows(self._node_index, self._core.incarnation_key, message.flows, key)
 
     def receive_page(self, page: FlowPage, daemon: IpcChannel | None) -> HeartbeatClass:
-        """Process a page and return its class for the counters. Forward the list if it is now complete."""
+        """Process one datagram of the peer's list of client connections, and return its class for the statistics.
+
+        If it completes the list, the list is forwarded to the daemon.
+        """
         kind = self._core.classify_flow_page(page)
         if kind is HeartbeatClass.FLOW_PAGE:
             kind = self._reassembler.add_page(page)

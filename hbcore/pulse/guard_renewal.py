@@ -1,7 +1,9 @@
-"""Pulse's side of the guard: renew leases in the kernel, close gates, and refresh or remove addresses.
+"""Pulse's side of the guard: renew leases in the kernel, and block, refresh or remove addresses.
 
-Gates are opened or extended only by the steps of `hbcore.engine.pulse.leases.run_renewals`. An address is removed only
-after its gate has been closed. The daemon's side is `hbcore.daemon.drivers.guard`.
+The guard is a set of nftables rules that block a virtual IP address unless its lease is valid. Each guarded address has
+a gate, which is open while its traffic may pass. Gates are opened or extended only by the steps of
+`hbcore.engine.pulse.leases.run_renewals`. An address is removed only after its gate has been closed. The daemon's side
+is `hbcore.daemon.drivers.guard`.
 """
 
 from __future__ import annotations
@@ -23,14 +25,17 @@ CHECK_INTERVAL_NS = 105 * MS  # a flushed ruleset is detected only by polling (d
 
 
 class GuardRenewer:
-    """The executor of pulse's effects on gates and addresses.
+    """The executor of pulse's effects on virtual IP addresses and on the nftables entries (gates) that block them.
 
     Attributes:
         error: The name of the errno that explains why the kernel provides no guard, or "" if it does.
     """
 
     def __init__(self, submit: Callable[[str, Job], None]) -> None:
-        """Open the guard. `submit` runs a job outside the event loop; see `WorkerThread.submit`."""
+        """Open the netlink sockets for nftables and for address changes.
+
+        `submit` runs a job outside the event loop; see `WorkerThread.submit`.
+        """
         self._guard = Guard()
         self.error = self._guard.error
         # Must be opened first. A process's first netlink socket gets the PID as its port ID, which the daemon uses to
@@ -46,14 +51,18 @@ class GuardRenewer:
         self._removed: set[str] = set()  # addresses whose gates the daemon removed, until restored or newly owned
 
     def export_state(self) -> tuple[tuple[AddressBinding, ...], tuple[str, ...], tuple[str, ...]]:
-        """Return the address bindings, the installed gates and the removed gates, for a successor."""
+        """Return the state that the new pulse needs in a hot restart.
+
+        It consists of the address bindings, the addresses whose nftables entries (gates) are installed, and the
+        addresses whose entries the daemon has removed.
+        """
         placements = tuple(binding for bindings in self._placements.values() for binding in bindings)
         return placements, tuple(self._installed), tuple(self._removed)
 
     def restore_state(
         self, placements: tuple[AddressBinding, ...], installed: Iterable[str], removed: Iterable[str]
     ) -> None:
-        """Adopt the result of the old pulse's `export_state`. Gates that are open stay open."""
+        """Adopt the result of the old pulse's `export_state`. Addresses that carry traffic are not interrupted."""
         self.set_placements(placements)
         self._removed = set(removed)
         installed_ips = set(installed)
@@ -83,7 +92,8 @@ class GuardRenewer:
     def renew(self, renewals: Sequence[LeaseRenewal], token_ns: int) -> RenewalResults:
         """Renew leases in the kernel and return the result of each renewal.
 
-        One transaction adds all renewal tokens, then the clock is read, and a second transaction updates all gates. A
+        One nftables transaction adds a short-lived token for each lease, and then the clock is read. A second one,
+        which fails if the tokens have expired, extends the gates: the entries that let the addresses carry traffic. A
         renewal is FAILED if its group has no gated address on this host, or if the daemon has removed all of its gates.
         """
         for renewal in renewals:
@@ -108,7 +118,10 @@ class GuardRenewer:
         return results
 
     def _execute_steps(self, steps: RenewalSteps, token_ns: int) -> RenewalResults:
-        """Execute one round of steps. Renewals run in lockstep, so all steps are of the same type."""
+        """Execute the next step of each lease renewal in one nftables transaction.
+
+        Renewals run in lockstep, so the steps are either all `RenewalToken` or all `GateUpdate`.
+        """
         leases = {renewal: self._renewed[renewal] for renewal in steps}
         updates = {leases[renewal]: step for renewal, step in steps.items() if isinstance(step, GateUpdate)}
         if not updates:
@@ -120,10 +133,9 @@ class GuardRenewer:
         return {renewal: results[lease] for renewal, lease in leases.items()}
 
     def has_addresses_changed(self, renewal: LeaseRenewal) -> bool:
-        """True if the group's gated addresses have changed since the renewal.
+        """True if the group's guarded addresses have changed since `renewal` was sent to the kernel.
 
-        The kernel may then have rejected it because of a removed gate, which does not mean that the other gates
-        expired.
+        The kernel may then have rejected the renewal because an address was removed, and not because the lease expired.
         """
         return self._renewed[renewal] != self._leased_addresses(renewal.group)
 
@@ -147,18 +159,18 @@ class GuardRenewer:
     # -- Changes to the ruleset by other processes ---------------------------------------------------------------------
 
     def rebuild(self) -> str:
-        """Reinstall all gates and revoke their leases. Return "" on success, or the name of an errno."""
+        """Reinstall the guard's nftables rules with every guarded address blocked. Return an errno name, or ""."""
         error = self._guard.install_gates(())
         if not error:  # a loaded ruleset brings back the leases that were open when it was saved
             self._guard.close_gates((ip,) for ip in self._installed)
         return error
 
     def next_deadline(self) -> int:
-        """Return when `poll_guard_lost` is next due, or NEVER if no gates are installed."""
+        """Return when the nftables ruleset must next be checked, or NEVER if no address is guarded."""
         return self._checked_ns + CHECK_INTERVAL_NS if self._installed else NEVER
 
     def poll_guard_lost(self, now_ns: int) -> bool:
-        """Check the ruleset if that is due. Return True if another process has damaged the guard."""
+        """Check the nftables ruleset if due. Return True if another process has damaged the guard's rules."""
         if not self._installed or now_ns - self._checked_ns < CHECK_INTERVAL_NS:
             return False
         self._checked_ns = now_ns
@@ -168,7 +180,10 @@ class GuardRenewer:
         return self._guard.verify()
 
     def on_gates_removed(self, ips: Iterable[str]) -> None:
-        """Stop maintaining the gates of addresses that the daemon has removed. It deletes the gates itself."""
+        """Stop renewing the nftables entries (gates) of addresses that the daemon has removed.
+
+        The daemon deletes the entries itself.
+        """
         removed = set(ips)
         self._guard.forget_gates(removed)
         self._removed |= removed
@@ -176,7 +191,10 @@ class GuardRenewer:
         self._installed -= removed
 
     def on_gates_restored(self, ips: Iterable[str]) -> list[str]:
-        """Record that the daemon has reinstalled these gates. Return the groups whose gates must be reopened."""
+        """Record that the daemon has reinstalled the nftables entries (gates) of these addresses.
+
+        Return the groups that they belong to, whose addresses stay blocked until pulse unblocks them.
+        """
         restored = self._removed.intersection(ips)
         self._removed -= restored
         self._leases = {}
@@ -192,7 +210,7 @@ class GuardRenewer:
         self._guard.close_gates(map(self._leased_addresses, groups))
 
     def remove_addresses(self, groups: Sequence[str]) -> None:
-        """Close the gates and remove the addresses of groups whose lease expired or that no daemon manages."""
+        """Block and then remove the addresses of groups whose lease expired or that no daemon manages."""
         self.close_gates(groups)
         with contextlib.suppress(OSError):
             rtnetlink.delete_addresses(

@@ -53,18 +53,18 @@ class HotRestart:
         try:
             messages = self.pipe.drain()
         except ValueError:  # its group definitions have fields that this version cannot decode
-            return "successor-version"
+            return "reload-incompatible-version"
         for message in messages:
             match message:
                 case protocol.SuccessorReady():
                     if message.version != protocol.VERSION:
-                        return "successor-version"
+                        return "reload-incompatible-version"
                     if message.cluster != config.cluster or message.node != node:
-                        return "successor-cluster"
+                        return "reload-name-changed"
                     self.ready = message
                 case _:
-                    return "successor-failed"
-        return "successor-failed" if self.pipe.closed else ""
+                    return "reload-failed"
+        return "reload-failed" if self.pipe.closed else ""
 
     def hand_over(self, handover: protocol.HandoverState) -> bool:
         """Send the state to the successor. Return True if it was sent; this process must then exit.

@@ -283,7 +283,7 @@ class PulseLoop:
             pipe.send(protocol.SignalReceived("leave"))
         # The previous daemon died before it agreed to the handover, perhaps because the successor used up the memory.
         if self._hot_restart is not None:
-            self._log("successor-dropped", "error")
+            self._log("reload-process-died", "error")
             self._abort_hot_restart(self._hot_restart)
 
     def _supervise_daemon(self, now: int) -> None:
@@ -302,7 +302,7 @@ class PulseLoop:
     # -- Hot restart ---------------------------------------------------------------------------------------------------
 
     def _begin_hot_restart(self, *, managed: bool) -> None:
-        """Start a successor with the code and configuration that are on disk now.
+        """Start the hbcored that will replace this one, with the code and configuration that are on disk now.
 
         A successor that is still waiting for approval, e.g. of a new node list, is replaced because its configuration
         is older.
@@ -314,14 +314,14 @@ class PulseLoop:
         try:
             self._hot_restart = HotRestart(build_successor_args(self._settings), managed=managed)
         except OSError as error:
-            self._log("successor-failed", "error", error=error.strerror or "")
+            self._log("reload-failed", "error", error=error.strerror or "")
             return
         self._poll.register(self._hot_restart.pipe.fileno(), select.POLLIN)
 
     def _read_successor(self, restart: HotRestart) -> None:
         was_ready = restart.ready
         if code := restart.read_messages(self._settings.config, self._settings.node):
-            self._log("successor-failed-managed" if restart.managed else code, "error")
+            self._log("reload-failed-systemd" if restart.managed else code, "error")
             self._abort_hot_restart(restart)
         elif (ready := restart.ready) and not was_ready and self._daemon.pipe is not None:
             self._daemon.pipe.send(protocol.HandoverRequest(ready.groups, restart.pid, ready.voters, ready.digest))
@@ -332,10 +332,11 @@ class PulseLoop:
         self._hot_restart = None
 
     def _hand_over(self, restart: HotRestart) -> None:
-        """Send the state to the successor and exit, now that the daemon has exited. Resume if that fails.
+        """Complete a hot restart by sending the state to the new hbcored and exiting. Keep running if that fails.
 
-        The links are closed first, because the successor needs their ports. So is the watchdog, which only one process
-        can open: the successor would retry only after the watchdog's timeout.
+        This is called once the old daemon has exited. The links are closed first, because the successor needs their
+        ports. So is the watchdog, which only one process can open: the successor would retry only after the watchdog's
+        timeout.
         """
         self._links.close()
         self._watchdog.close_armed()
@@ -469,12 +470,13 @@ class PulseLoop:
                 case RemoveAddresses(groups):
                     self._gates.remove_addresses(groups)
                     if groups:
-                        print(format_message("pulse-abandons", groups=", ".join(groups)), file=sys.stderr)
+                        print(format_message("pulse-removes-vips", groups=", ".join(groups)), file=sys.stderr)
 
     def _renew_leases(self, renewals: tuple[LeaseRenewal, ...]) -> RenewalResults:
-        """Renew leases, and report FAILED for errors that the daemon caused by removing gates meanwhile.
+        """Renew leases in the kernel, and return the result of each renewal.
 
-        Such a removal means neither that the guard is missing nor that the group's other gates have expired.
+        A renewal can be rejected because the daemon has just removed an address's nftables entry (its gate). That is
+        reported as FAILED, because it does not mean that the nftables rules are missing or that the lease has expired.
         """
         results = self._gates.renew(renewals, self._core.lease_timing.token_ns)
         if {RenewalResult.GUARD_MISSING, RenewalResult.EXPIRED}.isdisjoint(results.values()):
@@ -488,7 +490,7 @@ class PulseLoop:
         return results
 
     def _confirm_guard_missing(self) -> bool:
-        """Return True if the guard is damaged, and not merely because the daemon removed gates.
+        """Return True if the guard's nftables rules are damaged, ignoring entries that the daemon removed on purpose.
 
         The daemon announces each removal in advance, so its pending messages are processed first.
         """
@@ -579,12 +581,14 @@ class PulseLoop:
 def _failed_reload(error: Exception) -> ReloadResult:
     """Return the result of a reload that could not read the configuration: the old keys stay in use."""
     return None, [
-        protocol.PulseLogEvent("keys-kept", (("problem", f"{type(error).__name__}: {error}"),), "error", "config")
+        protocol.PulseLogEvent(
+            "authkeys-invalid", (("problem", f"{type(error).__name__}: {error}"),), "error", "config"
+        )
     ]
 
 
 def build_successor_args(settings: PulseSettings) -> list[str]:
-    """Return the hbcored arguments for a successor.
+    """Return the command-line arguments for the new hbcored (the successor) in a hot restart.
 
     The node name is passed only if it was explicit. After a hostname change, the successor therefore has a different
     name and is refused: renaming a node requires a full stop and start.

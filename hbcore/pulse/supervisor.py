@@ -36,7 +36,8 @@ class DaemonSupervisor:
     def start(self, now_ns: int, *, preload: bool = False) -> IpcChannel:
         """Start a daemon and return the channel to it. Raises OSError if the process cannot be created.
 
-        With `preload`, the daemon sends no life signs during its imports, as `wait_until_loaded` requires.
+        Set `preload` if `wait_until_loaded` will be called. The daemon then sends `ALIVE_PACKET` only before and after
+        importing its modules, instead of repeatedly while it imports them.
         """
         parent_sock, child_sock = create_socket_pair()
         os.set_inheritable(child_sock.fileno(), True)
@@ -55,18 +56,19 @@ class DaemonSupervisor:
         return self.pipe
 
     def wait_until_loaded(self) -> bool:
-        """Block until the daemon has sent two life signs. Return False if it exits or times out.
+        """Block until the daemon has finished its imports. Return False if it exits or times out.
 
-        A daemon that was started with `preload` sends one before its imports and one after them.
+        The daemon must have been started with `preload`. It then sends `ALIVE_PACKET` once before its imports and once
+        after them.
         """
         assert self.pipe is not None
         self.pipe.sock.settimeout(STARTUP_TIMEOUT_S)
         try:
-            life_signs = [self.pipe.sock.recv(64) for _ in range(2)]
+            packets = [self.pipe.sock.recv(64) for _ in range(2)]
         except OSError:
             return False
         self.pipe.sock.setblocking(False)
-        return life_signs == [ALIVE_PACKET] * 2
+        return packets == [ALIVE_PACKET] * 2
 
     def on_exit(self, now_ns: int) -> None:
         """Close the channel to a daemon that has exited, reap it, and schedule the next start."""

@@ -21,7 +21,7 @@ from hbcore.sim.cluster.world import SimWorld
 from hbcore.sim.fault_spec import FaultSpec
 from hbcore.sim.network_faults import Undo
 
-KINDS_WITH_VARIANTS = frozenset({"beats", "card", "noise", "power", "disk", "agent", "ping"})
+KINDS_WITH_VARIANTS = frozenset({"heartbeats", "interface", "noise", "power", "disk", "agent", "ping"})
 
 
 def message_code(fault: FaultSpec) -> str:
@@ -53,7 +53,7 @@ def inject(world: SimWorld, fault: FaultSpec) -> None:
 
 def _revert(world: SimWorld, fault: FaultSpec, undo: Undo) -> None:
     world.checker.observe()
-    world.log_event("", "fault-ends", "info", ("what", message_code(fault)), *message_args(world, fault))
+    world.log_event("", "fault-ends", "info", ("fault", message_code(fault)), *message_args(world, fault))
     undo()
     world.checker.observe()
 
@@ -120,7 +120,7 @@ def _pause_machine(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Un
 
 
 def _pause_renewal(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
-    """Freeze the next lease renewal for `amount` ms between its token and its gate update."""
+    """Freeze hbcored for `amount` ms in the middle of its next lease renewal, between the two kernel transactions."""
     if machine.pulse is not None:
         machine.pulse.renewal_pause_ns = fault.amount * MS
 
@@ -184,7 +184,10 @@ def _restart_hbcored(world: SimWorld, machine: SimMachine) -> None:
 
 
 def _set_crash_point(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Undo:
-    """Set a `CrashPoint`. `detail` is "ACTION EFFECT_TAG...", and `amount` matching effects are executed first."""
+    """Make the node crash or stall just before its daemon executes a certain kind of effect (see `CrashPoint`).
+
+    `detail` is "ACTION EFFECT_TAG...". The first `amount` matching effects are executed normally.
+    """
     action, *effect_tags = fault.detail.split()
     machine.crash_point = CrashPoint(action, frozenset(effect_tags), fault.amount)
 
@@ -250,33 +253,33 @@ def _break_agents(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> Und
 
 
 def _run_command(world: SimWorld, machine: SimMachine, fault: FaultSpec) -> None:
-    """Run the operator command in `detail`, "VERB [GROUP]". A peer that is powered on is never confirmed off."""
+    """Run the operator command in `detail`, "VERB [GROUP]". "fence" is skipped while the peer is powered on."""
     verb, _, group = fault.detail.partition(" ")
     if verb == "fence" and machine.peer.powered:
         return
     node = {"standby": machine.name, "online": machine.name, "fence": machine.peer.name}.get(verb, "")
     refused = machine.run_command(verb, node, group)
-    world.checker.count("orders refused" if refused else f"order {verb}")
+    world.checker.count("commands refused" if refused else f"command {verb}")
 
 
 INJECTORS: dict[str, Callable[[SimWorld, SimMachine, FaultSpec], Undo | None]] = {
     **network_faults.INJECTORS,
     "freeze": _freeze_hbcored,
     "hang": _hang_daemon,
-    "still": _suspend_pulse,
+    "suspend-pulse": _suspend_pulse,
     "pause": _pause_machine,
     "renew-pause": _pause_renewal,
-    "wall": _step_wall_clock,
+    "clock-step": _step_wall_clock,
     "power": _cut_power,
-    "daemon": _kill_daemon,
-    "pulse": _kill_pulse,
-    "ours": _kill_hbcored,
-    "leave": _shut_down_hbcored,
-    "edge": _set_crash_point,
+    "kill-daemon": _kill_daemon,
+    "kill-pulse": _kill_pulse,
+    "kill-hbcored": _kill_hbcored,
+    "shutdown": _shut_down_hbcored,
+    "crash-point": _set_crash_point,
     "disk": _degrade_disk,
     "flush": _flush_ruleset,
     "address": _remove_addresses,
     "service": _kill_services,
     "agent": _break_agents,
-    "order": _run_command,
+    "command": _run_command,
 }

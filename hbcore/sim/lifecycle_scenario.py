@@ -1,8 +1,8 @@
 """Random runs in which a database is edited, moved and found running while nodes, disks and links fail.
 
 The clusters have two nodes, two and a witness, three or five, and every node has a fence device, so no protection gap
-excuses an overlap. Exclusion is judged per resource, whichever group the database belongs to. After all faults have
-been repaired, the running services must match the final configuration.
+excuses an overlap. The database must never run on two nodes, whichever group it belongs to. After all faults have been
+repaired, the running services must match the final configuration.
 
 `python -m hbcore.sim.lifecycle_scenario SEED` prints one run.
 """
@@ -48,7 +48,10 @@ FAULT_PHASE_MS, SETTLE_TIMEOUT_S, RELOAD_INTERVAL_NS = 25_000, 40, SECOND // 2
 
 
 class ResourceExclusionChecker(MajorityChecker):
-    """A check that the database never runs on two machines. The proxy may start at boot, so it is exempt."""
+    """A check that the scenario's database never runs on two machines.
+
+    The scenario's other service, a proxy, is exempt because the init system may start it at boot.
+    """
 
     def check_single_owner(self, machine: SimMachine, group: str) -> None:
         hosts = [other.name for other in self.world.machines if DATABASE in other.kernel.services]
@@ -133,7 +136,10 @@ def _command(scenario: LifecycleScenario, rng: RandomStream) -> None:
 
 
 def _autostart(scenario: LifecycleScenario, rng: RandomStream) -> None:
-    """Crash the owner. Its init system starts the proxy at boot, possibly behind a partition."""
+    """Crash the database's node, and have its init system start the proxy service at boot, outside the cluster.
+
+    In half of the cases, a firewall also cuts the node off from its peers.
+    """
     world = scenario.world
     machine = next(
         (server for server in scenario.servers if DATABASE in server.kernel.services), rng.choice(scenario.servers)
@@ -166,8 +172,8 @@ def _rollback(scenario: LifecycleScenario, rng: RandomStream) -> None:
 def _restore_memory(scenario: LifecycleScenario, rng: RandomStream) -> None:
     """Take a snapshot of a virtual machine with its memory now, and revert to it later.
 
-    Two cases are left out, because no protocol survives them (docs/guide/quorum.md): reviving a database that has been
-    stopped since, and erasing the machine's vote for a new owner that it cannot hear.
+    Two cases are left out, because no protocol can handle them safely (docs/guide/quorum.md): reviving a database that
+    has been stopped since, and erasing the machine's vote for a new owner that it cannot hear.
     """
     machine = rng.choice(scenario.world.machines)
     snapshot = machine.take_snapshot()
@@ -259,7 +265,7 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
     for number in range(int(rng.uniform(1, 9))):
         fault_rng = RandomStream(seed, f"fault {number}")
         fault = fault_rng.weighted_choice(list(FAULTS.items()))
-        world.checker.count(f"fault {fault.__name__[1:]}")
+        world.checker.count(f"fault {majority_scenario.fault_kind(fault)}")
         world.schedule(
             2 * SECOND + fault_rng.duration_ns(0, FAULT_PHASE_MS - 11_000), partial(fault, scenario, fault_rng)
         )
@@ -283,7 +289,7 @@ def run_seed(seed: int, on_start: Callable[[SimWorld], None] | None = None) -> M
 
 
 def _settle(scenario: LifecycleScenario) -> bool:
-    """Repair everything, run the commands that the status calls for, and return whether the cluster then serves.
+    """Repair all faults, run the commands that an operator would, and return whether all services then run.
 
     An edit takes effect when its group has stopped, and a failed stop must be cleared. Nothing else may need a command.
     The time limit is suspended while the result of a fence is unknown: if the fencer has restarted, its target starts

@@ -208,8 +208,13 @@ def run_measured(world: SimWorld, duration_ns: int) -> None:
 def inject_random_fault(world: SimWorld, rng: RandomStream) -> None:
     machine = rng.choice(world.machines)
     inject = rng.weighted_choice(list(FAULTS.items()))
-    world.checker.count(f"fault {inject.__name__[1:]}")
+    world.checker.count(f"fault {fault_kind(inject)}")
     inject(world, machine, rng)
+
+
+def fault_kind(inject: Callable[..., None]) -> str:
+    """Return the name under which a fault is counted, which is its function's name: "slow-stop" for `_slow_stop`."""
+    return inject.__name__[1:].replace("_", "-")
 
 
 def _power(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
@@ -219,7 +224,7 @@ def _power(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
         world.schedule(rng.duration_ns(50, 6_000), lambda: None if machine.powered else machine.boot())
 
 
-def _cut(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
+def _cut_heartbeats(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     """Cut the heartbeats between the machine and some of its peers, in one or both directions."""
     cut = world.network.heartbeats_cut
     paths = set[tuple[str, int, int]]()
@@ -235,7 +240,7 @@ def _heartbeat_paths(world: SimWorld, source: SimMachine, target: SimMachine) ->
     return {(device, source.index, target.index) for device in world.network.link_interfaces}
 
 
-def _part(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
+def _partition(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     """Split the cluster into two partitions that do not receive each other's heartbeats."""
     cut = world.network.heartbeats_cut
     side = {node.index for node in world.machines if rng.chance(0.5)}
@@ -276,17 +281,17 @@ def _hang(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
         world.schedule(rng.duration_ns(500, 8_000), lambda: machine.resume_daemon() if machine.daemon_hung else None)
 
 
-def _daemon(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
+def _kill_daemon(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     if machine.awake:
         machine.kill_daemon()
 
 
-def _pulse(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
+def _kill_pulse(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     if machine.awake and machine.pulse is not None:
         machine.kill_pulse()
 
 
-def _leave(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
+def _shutdown(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
     """Shut hbcored down cleanly, and start it again later."""
     if machine.awake and machine.pulse is not None:
         machine.request_shutdown()
@@ -329,14 +334,14 @@ def _slow_stop(world: SimWorld, machine: SimMachine, rng: RandomStream) -> None:
 
 FAULTS: dict[Callable[[SimWorld, SimMachine, RandomStream], None], float] = {
     _power: 3.0,
-    _cut: 3.0,
-    _part: 1.5,
+    _cut_heartbeats: 3.0,
+    _partition: 1.5,
     _freeze: 2.0,
     _hang: 1.0,
     _pause: 0.5,
-    _daemon: 1.0,
-    _pulse: 1.0,
-    _leave: 1.0,
+    _kill_daemon: 1.0,
+    _kill_pulse: 1.0,
+    _shutdown: 1.0,
     _ping: 1.5,
     _unplug: 2.0,
     _firewall: 1.5,

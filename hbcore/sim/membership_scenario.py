@@ -113,7 +113,7 @@ class MembershipRollout:
         return machine.pulse is not None and not machine.config.uses_majority
 
     def _shut_down_removed(self, machine: SimMachine, config: ClusterConfig) -> None:
-        """Keep requesting the shutdown of a removed node while `config` is the current list.
+        """Repeatedly request the shutdown of a removed node for as long as `config` is the current list.
 
         A node must not keep running after its removal, and a single request is not enough if it hangs or reboots.
         """

@@ -143,9 +143,9 @@ def _replay_heartbeats(world: SimWorld, machine: SimMachine, fault: FaultSpec) -
 
 
 INJECTORS: dict[str, Callable[[SimWorld, SimMachine, FaultSpec], Undo | None]] = {
-    "beats": _cut_heartbeats,
-    "all-beats": _cut_all_heartbeats,
-    "card": _fail_interface,
+    "heartbeats": _cut_heartbeats,
+    "all-heartbeats": _cut_all_heartbeats,
+    "interface": _fail_interface,
     "flap": _flap_interface,
     "switch": _fail_switch,
     "pair": _separate_nodes,

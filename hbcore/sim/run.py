@@ -169,12 +169,15 @@ def takeover_limit_ns(plan: RunPlan) -> int:
 
 
 def settle_limit_ns(plan: RunPlan) -> int:
-    """Return the time that invariant L1 allows for recovery: initdead plus the takeover limit."""
+    """Return how long the cluster may take to recover after the final repair: initdead plus the takeover limit."""
     return plan.config.timing.initdead_ns + takeover_limit_ns(plan)
 
 
 def _settle(world: SimWorld, limit_ns: int) -> bool:
-    """Clear all overrides and wait until each group has one owner. On timeout, record L1 and return False."""
+    """Undo standby, stops and pins, and return whether each group gets exactly one owner within `limit_ns`.
+
+    On timeout, a violation of the liveness invariant L1 is recorded.
+    """
     end_ns = world.now + limit_ns
     command_rounds = 0
     while world.now < end_ns:

@@ -193,9 +193,9 @@ def build_group(index: int, kind: str, prefer: tuple[str, ...]) -> GroupDef:
 
 # The relative frequency of each kind of fault. A run draws from a random subset of the kinds.
 _FAULT_WEIGHTS = {
-    "beats": 3.0,
-    "all-beats": 1.5,
-    "card": 3.0,
+    "heartbeats": 3.0,
+    "all-heartbeats": 1.5,
+    "interface": 3.0,
     "flap": 0.8,
     "switch": 1.2,
     "pair": 1.2,
@@ -207,40 +207,40 @@ _FAULT_WEIGHTS = {
     "hang": 1.0,
     "pause": 0.8,
     "renew-pause": 1.0,
-    "wall": 0.3,
+    "clock-step": 0.3,
     "power": 3.0,
-    "daemon": 1.6,
-    "pulse": 1.0,
-    "ours": 1.2,
-    "leave": 1.0,
-    "edge": 1.5,
+    "kill-daemon": 1.6,
+    "kill-pulse": 1.0,
+    "kill-hbcored": 1.2,
+    "shutdown": 1.0,
+    "crash-point": 1.5,
     "disk": 0.8,
     "flush": 0.8,
     "address": 0.6,
     "service": 0.8,
     "agent": 0.8,
-    "order": 2.0,
+    "command": 2.0,
 }
 _FOLLOW_UP_FAULTS = {  # kind -> (probability of a follow-up fault, its possible kinds)
-    "foreign": (0.7, ("power", "ours")),
-    "agent": (0.7, ("power", "leave")),
+    "foreign": (0.7, ("power", "kill-hbcored")),
+    "agent": (0.7, ("power", "shutdown")),
     "disk": (0.7, ("power",)),
     "flush": (0.7, ("freeze",)),
     "ping": (0.7, ("power",)),
-    "order": (0.7, ("power",)),
+    "command": (0.7, ("power",)),
     "power": (0.4, ("fence",)),
 }
 _BENIGN_FAULTS = (
     "ping",
     "replay",
     "renew-pause",
-    "wall",
-    "daemon",
+    "clock-step",
+    "kill-daemon",
     "disk",
     "flush",
     "address",
     "service",
-    "order",
+    "command",
     "hang",
     "freeze",
 )
@@ -255,7 +255,10 @@ _CRASH_POINT_EFFECTS = (
 
 
 def _applicable_fault_weights(config: ClusterConfig, supports_guard: tuple[bool, bool]) -> dict[str, float]:
-    """Return the weights without the kinds that cannot affect this cluster, which would falsely count as covered."""
+    """Return the relative frequency of each kind of fault that can affect this cluster.
+
+    The other kinds are omitted, because injecting them would count as coverage without testing anything.
+    """
     has_addresses = any(group.addresses for group in config.groups)
     gated = any(group.is_gated for group in config.groups) and any(supports_guard)
     has_scripts = any(resource.agent == "script" for group in config.groups for resource in group.resources)
@@ -276,7 +279,7 @@ def _draw_faults(seed: int, target: FaultTarget, *, check_accuracy: bool) -> tup
     names = [kind for kind in (_BENIGN_FAULTS if check_accuracy else _FAULT_WEIGHTS) if kind in target.fault_weights]
     kinds = [(kind, target.fault_weights[kind]) for kind in names if rng.chance(0.45)] or [("power", 1.0)]
     if check_accuracy and kinds == [("power", 1.0)]:
-        kinds = [("order", 1.0)]
+        kinds = [("command", 1.0)]
     count = int(rng.uniform(1, 9))
     start_ns = target.draw_duration_ns(rng, 1_000, 20_000)
     burst = rng.chance(0.5)  # faults close together, so that one hits the consequences of another
@@ -300,7 +303,7 @@ def _draw_follow_up(rng: RandomStream, fault: FaultSpec, kind: str, target: Faul
     The kind "fence" is an operator's confirmation, on the other node, that the failed node is off.
     """
     earliest_ns = fault.at_ns + target.draw_duration_ns(rng, 50, 3_000)
-    follow_up = _draw_fault(rng, earliest_ns, "order" if kind == "fence" else kind, target, check_accuracy=False)
+    follow_up = _draw_fault(rng, earliest_ns, "command" if kind == "fence" else kind, target, check_accuracy=False)
     if kind == "fence":
         follow_up = replace(follow_up, detail=kind)
     return replace(
@@ -321,9 +324,9 @@ def _draw_fault(rng: RandomStream, at_ns: int, kind: str, target: FaultTarget, *
     duration_ns = min(duration_ns, max(0, int(FAULTS_END_NS * target.time_scale) - at_ns))
     detail, amount = "", 0
     match kind:
-        case "beats":
+        case "heartbeats":
             device, detail = rng.choice([link.device for link in config.links]), rng.choice(("to", "from", "both"))
-        case "card":
+        case "interface":
             detail = rng.choice(("down", "silent", "no-tx", "no-rx"))
         case "flap":
             amount, duration_ns = int(rng.uniform(30, 900)), duration_ns or 5 * SECOND
@@ -336,7 +339,7 @@ def _draw_fault(rng: RandomStream, at_ns: int, kind: str, target: FaultTarget, *
             detail = rng.weighted_choice([("", 3.0), ("one", 1.0)])
         case "renew-pause":
             amount = int(rng.uniform(5, 120) if check_accuracy or rng.chance(0.6) else rng.uniform(40, 9_000))
-        case "wall":
+        case "clock-step":
             amount = int(rng.uniform(-7200, 7200))
         case "freeze" if check_accuracy:
             duration_ns = min(config.timing.deadtime_ns * 2 // 5, max(duration_ns, 5 * MS))
@@ -344,7 +347,7 @@ def _draw_fault(rng: RandomStream, at_ns: int, kind: str, target: FaultTarget, *
             duration_ns = rng.duration_ns(100, 4_000)
         case "power":
             detail = rng.weighted_choice([("", 8.0), ("wiped", 1.0), ("stale", 1.0)])
-        case "edge":
+        case "crash-point":
             action = rng.weighted_choice(
                 [("power", 3.0), ("daemon", 3.0), ("pulse", 3.0), ("freeze", 2.0), ("hang", 1.0)]
             )
@@ -359,7 +362,7 @@ def _draw_fault(rng: RandomStream, at_ns: int, kind: str, target: FaultTarget, *
             duration_ns = max(duration_ns, rng.duration_ns(5_000, 20_000))
             if detail.startswith("hangs"):
                 at_ns, duration_ns = min(at_ns, 9 * SECOND), rng.duration_ns(100, 3_000)
-        case "order":
+        case "command":
             name = rng.choice(config.groups).name
             detail = rng.choice(
                 (

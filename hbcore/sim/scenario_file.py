@@ -5,13 +5,13 @@ The same text always produces the same log, which consists of message codes and 
     cluster exclusive      one word per group: non-exclusive | exclusive | plain | bare (see `scenario.build_group`)
     links eth0             the heartbeat interfaces; addresses, ping node and clients are on eth0
     without ping guard     features to disable: ping, guard, failback
-    with neighbours        other hosts on eth0 respond too
+    with neighbors         other hosts on eth0 respond too
     scripts 900            the duration of a start or stop, in ms
     disk 50                the duration of a write, in ms
     2.0 boot node2         boot a node at this time, in seconds, instead of at 0
     10.0 freeze node1 for 5
-    12.0 beats node1 eth0 to
-    20.0 order node2 takeover
+    12.0 heartbeats node1 eth0 to
+    20.0 command node2 takeover
     ends 30                the length of the run, in seconds
 
 A fault line has a time and a kind from `faults.INJECTORS`, optionally followed by a node, an interface, `for SECONDS`,
@@ -61,7 +61,7 @@ def parse_scenario(text: str) -> tuple[RunPlan, float]:
                     pass
                 case ["without", *features] if set(features) <= {"ping", "guard", "failback"}:
                     disabled.update(features)
-                case ["with", "neighbours"]:
+                case ["with", "neighbors"]:
                     has_neighbors = True
                 case ["scripts", ms]:
                     agent = AgentBehavior(int(ms) * MS, int(ms) * MS)
@@ -137,7 +137,7 @@ def run_scenario(
             current = world.active_nodes(group)
             for index in (0, 1):
                 if (index in current) is not (index in previous):
-                    code = "sim-answers" if index in current else "sim-silent"
+                    code = "sim-serving" if index in current else "sim-not-serving"
                     world.log_event("", code, "info", ("node", world.machines[index].name), ("group", group))
             owners[group] = current
     checker.observe()

@@ -40,5 +40,5 @@ async def _main() -> None:
 
 
 if __name__ == "__main__":
-    set_process_name("hbcored-channel")
+    set_process_name("hbcored-tunnel")
     asyncio.run(_main())

@@ -33,7 +33,7 @@ class CertificateAuthority(Struct, frozen=True):
 
 
 def derive_authority(key: AuthKey, cluster_id: bytes) -> CertificateAuthority:
-    """Derive the authority for `key`. `cluster_id` separates clusters that use the same key."""
+    """Derive the certificate authority from `key`. `cluster_id` keeps clusters that use the same key apart."""
     seed = HKDF(SHA256(), 32, cluster_id, HKDF_INFO).derive(key.secret)
     private_key = Ed25519PrivateKey.from_private_bytes(seed)
     name = hashlib.sha256(b"name" + seed).hexdigest()[:16]  # OpenSSL finds an issuer by its name

@@ -106,7 +106,7 @@ class Tunnel:
                         "port": str(listener.port),
                         "error": error.strerror or str(error),
                     }
-                    self._on_problem(TunnelProblem("channel-no-port", args))
+                    self._on_problem(TunnelProblem("tunnel-listen-failed", args))
                     reported = True
                 await asyncio.sleep(RETRY_INTERVAL_S)
 
@@ -128,7 +128,7 @@ class Tunnel:
         )
 
     async def _serve_peer(self, connection: socket.socket, node: str) -> None:
-        """Authenticate a peer, introduce it to the control socket and relay data in both directions."""
+        """Authenticate a peer, connect to the local control socket on its behalf and relay data in both directions."""
         remote: Streams | None = None
         try:
             remote = await _accept_tls(connection, self._tls.server)
@@ -192,11 +192,12 @@ class Tunnel:
         """Open a TLS connection to `node`, trying each of its addresses in turn.
 
         Raises:
-            ControlError: With the code "channel-unheard" if no address is known, or "channel-unreachable" if all fail.
+            ControlError: With the code "tunnel-no-heartbeat" if no address is known, or "tunnel-unreachable" if all
+                fail.
         """
         addresses = self.addresses.get(node)
         if not addresses:
-            raise ControlError("channel-unheard", node=node)
+            raise ControlError("tunnel-no-heartbeat", node=node)
         reason = ""
         for address, port in addresses:
             try:
@@ -212,7 +213,7 @@ class Tunnel:
                 return reader, writer
             writer.transport.abort()
             reason = f"{address}:{port}: {get_common_name(writer.get_extra_info('peercert'))}"
-        raise ControlError("channel-unreachable", node=node, why=reason)
+        raise ControlError("tunnel-unreachable", node=node, reason=reason)
 
 
 async def _connect_from_privileged_port(address: str, port: int) -> socket.socket:

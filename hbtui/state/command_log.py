@@ -29,7 +29,7 @@ class CommandLogEntry(Struct):
         command: The equivalent `hbctl` command line.
         reason: The reason that the user gave.
         refusal: Why it was refused, or "".
-        ticket: The ID by which its completion is tracked, or 0.
+        command_id: The ID by which its completion is tracked, or 0.
         result: The latest report on its completion.
         undo_steps: The remaining steps to undo it, in order.
     """
@@ -39,13 +39,13 @@ class CommandLogEntry(Struct):
     command: str
     reason: str = ""
     refusal: str = ""
-    ticket: int = 0
+    command_id: int = 0
     result: SettleResult | None = None
     undo_steps: list[UndoStep] = field(default_factory=list)
 
     @property
     def in_progress(self) -> bool:
-        return bool(self.ticket) and (self.result is None or not self.result.done)
+        return bool(self.command_id) and (self.result is None or not self.result.done)
 
 
 class CommandLog(Struct):
@@ -55,14 +55,14 @@ class CommandLog(Struct):
 
     def record_action(self, at: float, target: str, action: Action, outcome: ActionResponse) -> None:
         plan = outcome.plan
-        refusal = plan.refused.text if plan.refused else ""
+        refusal = plan.refusal.text if plan.refusal else ""
         undo_steps = parse_undo(plan.undo) if outcome.accepted else []
         self._add(
-            CommandLogEntry(at, target, plan.command, action.reason, refusal, outcome.ticket, undo_steps=undo_steps)
+            CommandLogEntry(at, target, plan.command, action.reason, refusal, outcome.command_id, undo_steps=undo_steps)
         )
 
     def record_config_change(self, at: float, target: str, command: str, refusal: str) -> None:
-        """Log a configuration change. Only the most recent successful one can be undone."""
+        """Log a configuration change. Only the most recent successful change can be undone."""
         if not refusal:
             for entry in self.entries:
                 entry.undo_steps = [step for step in entry.undo_steps if isinstance(step, Action)]
@@ -85,10 +85,10 @@ class CommandLog(Struct):
             entry.undo_steps = []
 
     def finish_undo_step(self, entry: CommandLogEntry, sent: bool) -> None:
-        """Remove an entry's first undo step, which was either executed or no longer applicable.
+        """Remove the first undo step of `entry`, because it was executed (`sent`) or no longer applies.
 
-        If it was executed (`sent`), the resulting log entry loses its own undo steps, so that the next undo continues
-        with older commands instead of reverting this one.
+        Executing a step adds a log entry of its own. That entry is made non-undoable, so that the next undo continues
+        with older commands instead of reverting the undo.
         """
         entry.undo_steps = entry.undo_steps[1:]
         if sent:
@@ -113,13 +113,13 @@ def _parse_action(args: Sequence[str]) -> Action | None:
 
 
 def describe_result(entry: CommandLogEntry) -> tuple[str, str]:
-    """Return the text and tone that describe a command's outcome."""
+    """Return a command's outcome as (text, tone), where the tone is a style name such as "ok" or "bad"."""
     if entry.refusal:
-        return format_message("tui-ran-refused", why=entry.refusal), "bad"
+        return format_message("tui-command-refused", reason=entry.refusal), "bad"
     if entry.in_progress:
-        return format_message("tui-ran-under-way"), "busy"
+        return format_message("tui-command-running"), "busy"
     if entry.result is not None and not entry.result.ok:
-        return "; ".join(message.text for message in entry.result.said) or format_message(
-            "tui-ran-not-as-planned"
+        return "; ".join(message.text for message in entry.result.messages) or format_message(
+            "tui-command-not-as-planned"
         ), "warn"
-    return format_message("tui-ran-done"), "ok"
+    return format_message("tui-command-done"), "ok"

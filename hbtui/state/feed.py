@@ -1,4 +1,4 @@
-"""Keep a session open to each target and write its updates into the store.
+"""Keep a session open to each target (a node's control socket or SSH address) and write its updates into the store.
 
 All sessions stay open at once, so that the display can switch to another node at any moment. Nodes that are not targets
 are polled (hbcore/api/client/peer_sessions.py). The feed is the store's only writer, and painting never waits for the
@@ -26,7 +26,10 @@ from hbtui.state.model import TOOL_NAME, AppModel
 
 
 class StatusFeed:
-    """The sessions that keep a model up to date. `on_change` is called on the event loop after each update."""
+    """The connections to the cluster's nodes, which write incoming statuses and events into the TUI's model.
+
+    `on_change` is called on the event loop after each update.
+    """
 
     def __init__(
         self,
@@ -79,7 +82,11 @@ class StatusFeed:
         await self._close_sessions(sessions, tasks)
 
     async def disconnect(self, transport: str) -> None:
-        """Close all sessions. Until `switch_cluster`, the store has one unconnected source labeled `transport`."""
+        """Close all connections and clear the model.
+
+        Until `switch_cluster` is called, the TUI shows a placeholder connection of the type `transport`, such as
+        "demo".
+        """
         sessions, tasks = self._sessions, self._tasks
         self.set_targets(())
         self._model.store.add_source("").transport = transport
@@ -116,7 +123,7 @@ class StatusFeed:
             case Connected():
                 source.phase, source.attempts, source.reason = "live", 0, ""
                 source.role, source.node = update.hello.role, update.hello.node
-                source.capabilities = update.hello.abilities
+                source.capabilities = update.hello.capabilities
                 if source.status is not None:
                     source.phase = "connecting"  # the stored status is old; wait for a new one
             case StatusUpdate():
@@ -130,7 +137,10 @@ class StatusFeed:
                 source.retry_at = model.clock() + update.retry_in_s if update.retry_in_s is not None else float("inf")
 
     def _update_polled_peers(self) -> None:
-        """Poll the nodes that are not targets, once it is known which node each target is."""
+        """Start polling the status of the cluster nodes to which the user did not connect directly.
+
+        This does nothing until the direct connections have reported their node names.
+        """
         sources, current = self._model.store.sources.values(), self._model.source
         if any(source.phase == "connecting" and not source.node for source in sources) or current.status is None:
             return

@@ -13,8 +13,8 @@ from collections.abc import Callable, Mapping
 FilterFields = Mapping[str, str]
 RowFilter = Callable[[FilterFields], bool]
 
-FIELDS = ("name", "state", "node", "home", "moved", "kind")
-_DEFAULT_FIELDS = ("name", "state", "node", "home", "kind")  # for terms without a prefix; omits yes/no fields
+FIELDS = ("name", "state", "node", "prefer", "moved", "kind")
+_DEFAULT_FIELDS = ("name", "state", "node", "prefer", "kind")  # for terms without a prefix; omits yes/no fields
 
 
 def _parse_term(term: str) -> RowFilter:

@@ -1,7 +1,8 @@
 """Navigate the history that the nodes have recorded, and render its timeline.
 
-The status at a point in time is always one that a single node recorded then. Browsing history does not affect the live
-state. Times are Unix seconds.
+Each node serves its history in segments, which are consecutive runs of recorded statuses and events. The status shown
+for a point in time always comes from one node; it is never merged from several. Browsing history does not affect the
+live state. Times are Unix seconds.
 """
 
 from __future__ import annotations
@@ -78,7 +79,7 @@ class HistoryCursor:
         return None
 
     async def step(self, at: float, direction: int, *, problems_only: bool = False) -> HistoryPoint | None:
-        """Return the history point of the adjacent event, or None if there is none.
+        """Return the cluster's state at the recorded event just before or after `at`, or None if there is none.
 
         Args:
             at: The Unix time to start from.
@@ -122,7 +123,7 @@ class HistoryCursor:
         if (
             segment is None
             or not segment.records
-            or not segment.records[0].at <= at < (segment.until or segment.records[-1].at + 1)
+            or not segment.records[0].at <= at < (segment.next_start or segment.records[-1].at + 1)
         ):
             segment = self._segments[node] = await self._fetch(at, node)
         return segment
@@ -140,7 +141,7 @@ class HistoryCursor:
                 and (event.at - at) * direction > 0
                 and (not problems_only or event.severity in PROBLEM_SEVERITIES)
             ]
-            boundary = segment.until if direction > 0 else segment.before
+            boundary = segment.next_start if direction > 0 else segment.previous_start
             if times or boundary is None:
                 return min(times, key=lambda event_at: abs(event_at - at), default=None)
             segment = await self._get_segment(node, boundary)
@@ -151,9 +152,9 @@ class HistoryCursor:
         An idle daemon records nothing either, so a gap counts as downtime only if the next segment begins with a daemon
         start.
         """
-        if segment.until is None or not segment.records or at <= segment.records[-1].at + STATUS_WRITE_DELAY_S:
+        if segment.next_start is None or not segment.records or at <= segment.records[-1].at + STATUS_WRITE_DELAY_S:
             return True
-        next_segment = await self._fetch(segment.until, node)
+        next_segment = await self._fetch(segment.next_start, node)
         if not next_segment.records:
             return True
         next_start = next_segment.records[0].at

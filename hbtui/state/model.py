@@ -1,7 +1,7 @@
 """The state that all screens share, and the only path by which they change the cluster.
 
-Every request that changes the cluster goes through `AppModel.act` or `AppModel.apply`. Both refuse the viewer role,
-whichever key, command or dialog made the request, and the daemon checks the role again.
+Every request that changes the cluster goes through `AppModel.act` or `AppModel.apply`. Both reject it if the user has
+the read-only viewer role, whichever key, command or dialog made it, and the daemon checks the role again.
 """
 
 from __future__ import annotations
@@ -84,16 +84,16 @@ class AppModel(Struct):
 
     @property
     def source(self) -> StatusSource:
-        """The displayed source. While history is being viewed, it carries the historical status."""
+        """The connection whose status is on screen. In the history view, it holds the past status being shown."""
         if self.history_point is None:
             return self.live_source
         return msgspec.structs.replace(
-            self.live_source, status=self.history_point.status, received_at=self.clock(), phase="past"
+            self.live_source, status=self.history_point.status, received_at=self.clock(), phase="history"
         )
 
     @property
     def live_source(self) -> StatusSource:
-        """The displayed source with its live status. The model always has at least one source."""
+        """The connection whose status is on screen, with its current status even in the history view."""
         source = self.store.select_source(self.clock())
         assert source is not None, "the model always has a target"
         return source
@@ -142,12 +142,17 @@ class AppModel(Struct):
     def is_folded(self, group: str) -> bool:
         return self.folds.get(group, self._fold_by_default)
 
+    @property
+    def display_names(self) -> dict[str, str]:
+        """The display name of each group, by ID."""
+        return self.status.display_names if self.status else {}
+
     def short_name(self, node: str) -> str:
         status = self.status
         return formatting.build_short_names([n.name for n in status.nodes]).get(node, node) if status else node
 
     def history_peers(self) -> list[str]:
-        """Return the first two other nodes, online or not, to query for history."""
+        """Return up to two other nodes, online or not, whose history can fill gaps in that of the connected node."""
         status = self.store.sources[self.source.target].status
         return [node.name for node in status.nodes if node.name != status.node][:2] if status is not None else []
 
@@ -236,21 +241,24 @@ class AppModel(Struct):
         return next((node for node in status.nodes if node.name == node_name), None)
 
     def is_pinned(self, group: str) -> bool:
-        return self.status is not None and any(override.group == group for override in self.status.rules)
+        return self.status is not None and any(override.group == group for override in self.status.location_overrides)
 
     # -- Commands ------------------------------------------------------------------------------------------------------
 
     def read_only_reason(self) -> str | None:
         """Return the message code of the reason why the cluster cannot be changed now, or None if it can."""
         if self.history_point is not None:
-            return "tui-then-fixed"
+            return "tui-history-read-only"
         if self.source.phase == "live" and self.source.role == "viewer":
             return "tui-viewer"
         return None if self.find_client(self.source.target) is not None else "tui-not-connected"
 
     @property
     def can_act(self) -> bool | None:
-        """The state of keys that change the cluster, as in Textual: True enabled, None grayed out, False hidden."""
+        """Whether the user may change the cluster: True if so, None if not at the moment, False for the viewer role.
+
+        Textual enables, grays out or hides a key binding for these three values.
+        """
         reason = self.read_only_reason()
         return True if reason is None else False if reason == "tui-viewer" else None
 
@@ -268,7 +276,7 @@ class AppModel(Struct):
     def _require_live(self) -> None:
         """Raise `ControlError` while history is displayed, so that the user cannot act on outdated state."""
         if self.history_point is not None:
-            raise ControlError("tui-then-fixed")
+            raise ControlError("tui-history-read-only")
 
     async def draft(self, target: str, args: Sequence[str]) -> DraftResult:
         """Preview the configuration change `hbctl group ARGS` without applying it.
@@ -293,7 +301,7 @@ class AppModel(Struct):
         if self.store.sources[target].role == "viewer":
             raise ControlError("tui-viewer")
         result = await self.get_client(target).apply_change(args, draft.base)
-        self.log.record_config_change(time.time(), target, draft.command, result.refused.text if result.refused else "")
+        self.log.record_config_change(time.time(), target, draft.command, result.refusal.text if result.refusal else "")
         return result
 
     async def plan(self, target: str, action: Action) -> ActionPlan:
@@ -315,7 +323,7 @@ class AppModel(Struct):
         if self.store.sources[target].role == "viewer":
             raise ControlError("tui-viewer")
         if action.verb == "fence" and action.confirm_off and self.is_responding(action.node or ""):
-            raise ControlError("tui-still-speaks", node=self.short_name(action.node or ""))
+            raise ControlError("tui-node-still-up", node=self.short_name(action.node or ""))
         outcome = await self.get_client(target).execute_action(msgspec.structs.replace(action, tool=TOOL_NAME))
         self.log.record_action(time.time(), target, action, outcome)
         return outcome

@@ -1,5 +1,8 @@
 """Compare the statuses of all nodes to find contradictions, and list the resulting alarms.
 
+A node's view is the cluster status as that node reports it. A contradiction is a disagreement between views, such as
+two nodes that both run the same group.
+
 An alarm from the comparison lasts until the nodes report something different. Losing the TUI's connection to a node
 does not clear it.
 """
@@ -58,7 +61,7 @@ class NodeViewSet(Struct):
     _view_cache: dict[str, NodeView] = field(default_factory=dict)  # by target
 
     def by_node(self, store: StatusStore) -> dict[str, NodeView]:
-        """Return the newest view from each node, whether it came from a target or from polling."""
+        """Return each node's newest own status by node name, from either a direct connection or background polling."""
         views = {node: peer.view for node, peer in self.polled_peers.items() if peer.view is not None}
         for target, source in store.sources.items():
             if source.status is None:
@@ -72,7 +75,7 @@ class NodeViewSet(Struct):
         return views
 
     def update_contradictions(self, store: StatusStore, now: float) -> bool:
-        """Compare the views again, and return whether the set of confirmed contradictions changed."""
+        """Compare the nodes' statuses again, and return True if the set of confirmed disagreements has changed."""
         confirmed_before = {contradiction.key for contradiction in self.contradictions if contradiction.confirmed}
         views = list(self.by_node(store).values())
         self.contradictions = find_contradictions(views, self.contradictions, now)
@@ -90,12 +93,12 @@ class NodeViewSet(Struct):
         }
 
     def dismiss_dual_run(self) -> None:
-        """Clear `dual_run` now that the user has seen it, unless a group is still running on two nodes."""
+        """Dismiss the notice that a group ran on two nodes at once, unless a group still does."""
         if not any(contradiction.confirmed and contradiction.kind == "owners" for contradiction in self.contradictions):
             self.dual_run = None
 
     def list_alarms(self, store: StatusStore, source: StatusSource, now: float) -> list[AlarmEntry]:
-        """Return the alarms from the comparison, then those that the nodes report, each most severe first."""
+        """Return the alarms found by comparing the nodes' statuses, then the nodes' own, each most severe first."""
         if source.status is None:
             return []
         views = self.by_node(store)
@@ -114,19 +117,19 @@ class NodeViewSet(Struct):
 
 
 def _iter_peer_alarms(source: StatusSource, views: Mapping[str, NodeView], now: float) -> Iterator[Alarm]:
-    """Yield the alarms of the nodes other than the source, in full where the node itself is reachable.
+    """Yield the alarms of all nodes except the one whose status is displayed (`source`).
 
-    Otherwise the summary from its heartbeats is used. While the source is stale, its list of the nodes that have alarms
-    is outdated, so every reachable node's own status is checked.
+    A node's alarms come from its own status in `views` if that is fresh, and otherwise from the summary in its
+    heartbeats. While `source` is stale, it cannot tell which nodes have alarms, so every fresh status is checked.
     """
     assert source.status is not None
-    listed = {(alarm.code, alarm.about) for alarm in source.status.alarms}
+    listed = {(alarm.code, alarm.subject) for alarm in source.status.alarms}
     for node in source.status.nodes:
         view = views.get(node.name)
-        if view is None or view.is_stale(now) or source.phase == "past":
+        if view is None or view.is_stale(now) or source.phase == "history":
             yield from node.alarms
         elif node.name != source.status.node and (node.alarms or not source.is_fresh(now)):
             for alarm in view.status.alarms:
-                if (alarm.code, alarm.about) not in listed:
-                    listed.add((alarm.code, alarm.about))
+                if (alarm.code, alarm.subject) not in listed:
+                    listed.add((alarm.code, alarm.subject))
                     yield replace(alarm, text=format_message("alarm-on-node", node=node.name, text=alarm.text))

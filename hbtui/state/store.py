@@ -18,7 +18,7 @@ from hbtui.state.latency_history import LatencyHistory
 STALE_AFTER_S = 3.0  # three missed updates: the server sends at least one a second (hbcore.api.schema)
 MAX_EVENTS = 2000
 
-SourcePhase = Literal["connecting", "live", "lost", "past"]  # "past": a historical status (history_cursor.py)
+SourcePhase = Literal["connecting", "live", "lost", "history"]  # "history": a historical status (history_cursor.py)
 
 
 class StatusSource(Struct):
@@ -55,17 +55,20 @@ class StatusSource(Struct):
 
     def is_fresh(self, now: float) -> bool:
         """True if the status is live and younger than `STALE_AFTER_S`. A historical status is always fresh."""
-        return self.phase == "past" or (
+        return self.phase == "history" or (
             self.status is not None and self.phase == "live" and self.age(now) < STALE_AFTER_S
         )
 
     def supports(self, capability: str) -> bool:
-        """True if the backend has the capability, if its capabilities are unknown, or if `capability` is ""."""
+        """True if the cluster's backend supports an action, edit or query, named as in `BackendCapabilities`.
+
+        Also True if the capabilities are not known yet, or if `capability` is "".
+        """
         capabilities = self.capabilities
         return (
             not capability
             or capabilities is None
-            or capability in (*capabilities.verbs, *capabilities.edits, *capabilities.answers)
+            or capability in (*capabilities.verbs, *capabilities.edits, *capabilities.queries)
         )
 
     def has_option(self, option: str) -> bool:
@@ -79,7 +82,7 @@ class StatusSource(Struct):
 
 
 def sort_alarms(alarms: Iterable[Alarm]) -> list[Alarm]:
-    """Return the alarms with critical ones first, and newest first within each class."""
+    """Return the critical alarms followed by the others, each newest first."""
     return sorted(alarms, key=lambda alarm: (alarm.severity != "critical", -alarm.since))
 
 
@@ -88,7 +91,7 @@ def _event_sort_key(event: ClusterEvent) -> tuple[float, str, int]:
 
 
 class StatusStore(Struct):
-    """The sources by target, with the events and latencies received from all of them."""
+    """The latest status from each connection (`StatusSource`), with the events and latencies from all of them."""
 
     sources: dict[str, StatusSource] = field(default_factory=dict)
     events: list[ClusterEvent] = field(default_factory=list)
@@ -122,7 +125,7 @@ class StatusStore(Struct):
         return added
 
     def select_source(self, now: float) -> StatusSource | None:
-        """Select and return the source to display, or None if there are no sources.
+        """Choose and return the connection whose status is displayed, or None if there are no connections.
 
         The current source is kept while it is fresh, and is otherwise replaced by the most recently updated fresh one.
         If none is fresh, the current source is kept if it has a status; failing that, the one with the newest status is

@@ -1,8 +1,8 @@
 """Deliver keys strictly in order, and discard those typed before the user could see what they would act on.
 
 A key is delivered only after the previous one has been fully handled. The letters after `/` therefore reach the filter
-and not the screen behind it, even if they all arrive at once. Keys typed before the terminal has displayed a prompt, or
-the closing of a dialog, are dropped.
+and not the screen behind it, even if they all arrive at once. When a prompt opens or a dialog closes, keys are dropped
+until the terminal has displayed that change.
 """
 
 from __future__ import annotations
@@ -22,7 +22,6 @@ from textual.worker import WorkerError
 
 # DSR 6 of ECMA-48. The terminal replies once it has processed all earlier output, and the reply is queued behind
 # everything typed until then.
-# typed until then.
 CURSOR_POSITION_QUERY = "\x1b[6n"
 TERMINAL_REPLY_TIMEOUT_S = 3.0  # the longest that input is blocked if the terminal does not reply
 PALETTE_SEARCH_TIMEOUT_S = 2.0
@@ -127,7 +126,9 @@ class TypeaheadApp(App[int]):
         return (self.screen, self.focused) if self.screen_stack else (None, None)
 
     async def _round_trip_marker(self) -> None:
-        """Wait until the message queues from the focused widget up to the app have handled their current contents.
+        """Wait until all pending messages between the focused widget and the app have been handled.
+
+        This posts a `Marker` message behind them and waits for it to arrive.
 
         The marker passes through the app's queue twice, to also cover messages that the app posted to itself.
         """

@@ -73,20 +73,24 @@ def render_page(
             lines += _render_alarm(item, wall_time, short_names, glyphs)
     confirmed = [item for item in contradictions if item.confirmed]
     if dual_run is not None and not confirmed:
-        nodes = format_message("tui-both").join(short_names.get(node, node) for node in dual_run.nodes)
+        nodes = format_message("tui-and").join(short_names.get(node, node) for node in dual_run.nodes)
         since, until = format_time(wall_time - now + dual_run.since), format_time(wall_time - now + dual_run.until)
         lines.append(
             (
                 (
                     format_message(
-                        "tui-ran-twice", group=dual_run.group.display_name, nodes=nodes, since=since, until=until
+                        "tui-split-brain-resolved",
+                        group=dual_run.group.display_name,
+                        nodes=nodes,
+                        since=since,
+                        until=until,
                     ),
                     "warn",
                 ),
             )
         )
         if dual_run.group.exclusive:
-            lines.append(((format_message("tui-past-data"), "text"),))
+            lines.append(((format_message("tui-split-brain-data"), "text"),))
     if confirmed:
         lines += [
             _blank_line(),
@@ -149,12 +153,12 @@ def render_matrix(
     names = [node.name for node in status.nodes]
     partitions = find_partitions(list(views.values()), contradictions)
     letters = {node: chr(ord("A") + number) for number, partition in enumerate(partitions) for node in partition.nodes}
-    titles = {node: format_message("tui-belief-says", node=short_names.get(node, node)) for node in names}
+    titles = {node: format_message("tui-node-view-title", node=short_names.get(node, node)) for node in names}
     title_width = max(cell_len(text) for text in titles.values())
     widths = {node: max(7, cell_len(short_names.get(node, node))) for node in names}
     header = [(" " * (title_width + 2), "muted")]
     header += [(short_names.get(node, node).ljust(widths[node] + 2), "muted") for node in names]
-    lines: Lines = [(*header, (format_message("tui-belief-head"), "muted"))]
+    lines: Lines = [(*header, (format_message("tui-node-view-header"), "muted"))]
     conflicting_groups = {
         contradiction.group
         for contradiction in contradictions
@@ -170,7 +174,7 @@ def render_matrix(
                     *runs,
                     (
                         format_message(
-                            "tui-belief-none", why=formatting.shorten_node_names(reason, short_names) or "-"
+                            "tui-node-view-no-data", reason=formatting.shorten_node_names(reason, short_names) or "-"
                         ),
                         "muted",
                     ),
@@ -185,7 +189,7 @@ def render_matrix(
             runs.append((pad(_(label), widths[other] + 2), "muted" if stale else tone))
         quorum = view.status.quorum
         partition_label = f"{letters.get(node, '-')} " if len(partitions) > 1 else ""
-        votes = f"{quorum.votes}/{quorum.expected}" if quorum.mode != "classic" else ""
+        votes = f"{quorum.votes}/{quorum.expected}" if quorum.mode != "two-node" else ""
         runs.append((f"{partition_label}{votes}".ljust(7), "muted" if stale or quorum.quorate else "bad"))
         runs.append((formatting.format_age(now - view.received_at).ljust(7), "warn" if stale else "muted"))
         active_groups = {
@@ -200,7 +204,7 @@ def render_matrix(
     lost_nodes = [node for node in stale_nodes if any(view.contact.get(node) == "lost" for view in views.values())]
     return [
         *lines,
-        *(((format_message("tui-belief-ask", node=short_names.get(node, node)), "warn"),) for node in lost_nodes),
+        *(((format_message("tui-node-view-hint", node=short_names.get(node, node)), "warn"),) for node in lost_nodes),
     ]
 
 
@@ -211,7 +215,7 @@ def _render_options(
     critical = any(
         contradiction.confirmed and contradiction.kind in ("owners", "cut") for contradiction in contradictions
     )
-    lines: Lines = [((format_message("tui-choices"), "title"),)]
+    lines: Lines = [((format_message("tui-recovery-options"), "title"),)]
     if critical:
         lines.append(((formatting.shorten_node_names(advice, short_names), "strong"),))
     for number, option in enumerate(list_recovery_options(views, contradictions), 1):

@@ -19,13 +19,13 @@ def build_row(name: str, source: StatusSource, is_current: bool, view: ViewConte
     title = cell(f"{'*' if is_current else ' '} {name}", "title" if is_current else "strong")
     fresh = source.is_fresh(view.now)
     if status is None:
-        text = source.reason or format_message("tui-fleet-asking")
+        text = source.reason or format_message("tui-clusters-connecting")
         return Row(
             f"cluster:{name}", (title, cell("-", "muted"), (), (), cell(text, "warn" if source.reason else "muted"))
         )
-    tone, health_label = header.describe_health(source, view.now)
+    health_label, tone = header.describe_health(source, view.now)
     online = [node.state == "online" for node in status.nodes]
-    started = [group.state == "started" for group in status.groups if group.wanted == "started"]
+    started = [group.state == "started" for group in status.groups if group.target_state == "started"]
     summary = describe_worst_problem(status) if fresh else header.describe_freshness(source, view.now)[0]
     return Row(
         f"cluster:{name}",
@@ -44,9 +44,9 @@ def describe_worst_problem(status: ClusterStatus) -> str:
     short_names = formatting.build_short_names([node.name for node in status.nodes])
     problems = [alarm.text for alarm in sort_alarms(status.all_alarms)[:1]]
     problems += [
-        f"{group.display_name} {_(group.state)}: {join_messages(group.why)}"
+        f"{group.display_name} {_(group.state)}: {join_messages(group.reasons)}"
         for group in status.groups
-        if group.wanted == "started" and group.state != "started"
+        if group.target_state == "started" and group.state != "started"
     ]
     problems += [f"{node.name} {_(node.state)}" for node in status.nodes if node.state != "online"]
     problems += [problem.text for problem in evaluate_health(status).problems]

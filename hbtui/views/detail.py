@@ -111,13 +111,16 @@ def render_output(outputs: Sequence[OperationOutput], shorten: Callable[[str], s
     """Return the output of resource operations, newest first. `shorten` abbreviates a node name."""
     lines: Lines = []
     for output in sorted(outputs, key=lambda run: -run.at):
-        exit_text = format_message("tui-printed-exit", exit=output.exit) if output.exit is not None else ""
+        exit_text = format_message("tui-output-exit", exit=output.exit_code) if output.exit_code is not None else ""
         tone = "bad" if output.outcome in ("failed", "unknown") else "strong"
         operation, outcome = f"{output.operation} {output.resource}", _(output.outcome)
-        summary = format_message("tui-printed", what=operation, node=shorten(output.node), outcome=outcome) + exit_text
-        duration = formatting.format_latency(output.took_ms)
+        summary = (
+            format_message("tui-output-header", operation=operation, node=shorten(output.node), outcome=outcome)
+            + exit_text
+        )
+        duration = formatting.format_latency(output.duration_ms)
         lines.append(((f"{format_datetime(output.at)} ", "muted"), (summary, tone), (f", {duration}", "muted")))
-        lines += [((f"  {line}", "text"),) for line in output.lines or [output.said]]
+        lines += [((f"  {line}", "text"),) for line in output.lines or [output.detail]]
         lines.append((("", "text"),))
     return lines or [((format_message("tui-output-none"), "muted"),)]
 
@@ -129,11 +132,11 @@ def _format_since(status: ClusterStatus, view: ViewContext, since: float | None)
 
 def _render_node(status: ClusterStatus, node: NodeStatus, view: ViewContext) -> Lines:
     style = get_state_style(NODE_STYLES, node.state)
-    tone, contact = CONTACT_STYLES.get(node.heard, ("muted", node.heard))
-    connectivity_tone, connectivity = CONNECTIVITY_STYLES.get(node.control, ("muted", node.control))
+    tone, contact = CONTACT_STYLES.get(node.contact, ("muted", node.contact))
+    connectivity_tone, connectivity = CONNECTIVITY_STYLES.get(node.connectivity, ("muted", node.connectivity))
     groups = [g.name for g in status.groups if node.name in g.nodes]
     lines = [heading_line(view.glyphs[style.glyph], style.tone, node.name, (style.label, style.tone))]
-    lines += message_lines("cause", node.why)
+    lines += message_lines("cause", node.reasons)
     lines.append(
         labeled_line(
             "heartbeat", (_(contact), tone), (f"   {_('connectivity')} ", "muted"), (_(connectivity), connectivity_tone)
@@ -141,7 +144,7 @@ def _render_node(status: ClusterStatus, node: NodeStatus, view: ViewContext) -> 
     )
     lines.append(labeled_line("runs", (", ".join(groups) or _("nothing"), "text" if groups else "muted")))
     if _can_shut_down(status, node) and not groups:
-        lines.append(labeled_line("", (format_message("tui-node-may-go"), "ok")))
+        lines.append(labeled_line("", (format_message("tui-node-safe-to-stop"), "ok")))
     links = [link for link in status.links if link.peer == node.name]
     for index, link in enumerate(links):
         link_style = get_state_style(LINK_STYLES, link.state)
@@ -178,16 +181,16 @@ def _render_latency(status: ClusterStatus, view: ViewContext, key: str) -> Lines
         median = samples[len(samples) // 2]
         lost_count = sum(1 for sample in cells if sample is not None and math.isinf(sample))
         best_text, median_text, worst_text = map(formatting.format_latency, (samples[0], median, samples[-1]))
-        lost_text = f"  {format_message('tui-curve-down', count=lost_count, all=MAX_BUCKETS)}" if lost_count else ""
+        lost_text = f"  {format_message('tui-graph-down', count=lost_count, all=MAX_BUCKETS)}" if lost_count else ""
         lines.append(
             labeled_line(
                 "",
-                (format_message("tui-curve", best=best_text, median=median_text, worst=worst_text), "text"),
+                (format_message("tui-graph", min=best_text, median=median_text, max=worst_text), "text"),
                 (lost_text, "bad"),
             )
         )
     lines.append(
-        labeled_line("scale", (format_message("tui-curve-scale", dead=formatting.format_latency(dead_ms)), "muted"))
+        labeled_line("scale", (format_message("tui-graph-scale", deadtime=formatting.format_latency(dead_ms)), "muted"))
     )
     return lines
 
@@ -248,11 +251,13 @@ def override_line(override: LocationOverride) -> Cell:
     )
     reason = f' "{override.reason}"' if override.reason else ""
     requested_by = (
-        format_message("tui-asked", who=override.by, time=format_iso_datetime(override.at)) if override.by else ""
+        format_message("tui-requested-by", user=override.by, time=format_iso_datetime(override.at))
+        if override.by
+        else ""
     )
     return labeled_line(
         override.kind,
-        (format_message("tui-pinned", node=override.node, asked=requested_by, until=until) + reason, "warn"),
+        (format_message("tui-pinned", node=override.node, requested_by=requested_by, until=until) + reason, "warn"),
     )
 
 
@@ -268,10 +273,14 @@ def _render_group(status: ClusterStatus, group: GroupStatus, view: ViewContext) 
             _format_since(status, view, group.since),
         )
     ]
-    lines += message_lines("cause", group.why, "warn" if is_displaced(group) or group.state != "started" else "text")
-    lines += [override_line(override) for override in status.rules if override.group == group.name]
+    lines += message_lines(
+        "cause", group.reasons, "warn" if is_displaced(group) or group.state != "started" else "text"
+    )
+    lines += [override_line(override) for override in status.location_overrides if override.group == group.name]
     lines.append(labeled_line("preferred", (" > ".join(group.prefer) or "-", "text")))
-    policies = [(label, text) for label, text in ((_("target"), group.wanted), (_("failback"), group.failback)) if text]
+    policies = [
+        (label, text) for label, text in ((_("target"), group.target_state), (_("failback"), group.failback)) if text
+    ]
     lines.append(
         labeled_line(
             "policy",
@@ -316,7 +325,7 @@ def _render_resource(status: ClusterStatus, group: GroupStatus, resource: Resour
             _format_since(status, view, resource.since),
         )
     ]
-    lines += message_lines("cause", resource.why, "warn")
+    lines += message_lines("cause", resource.reasons, "warn")
     lines.append(labeled_line("agent", (resource.agent, "text"), (f"   {_('group')} ", "muted"), (group.name, "text")))
     lines.append(labeled_line("detail", (resource.detail or "-", "text")))
     lines.append(labeled_line("failures", (str(resource.failcount), "warn" if resource.failcount else "text")))
@@ -334,8 +343,8 @@ def _render_event(event: ClusterEvent, view: ViewContext) -> Lines:
             (f"   {format_message('tui-event-number', code=event.code, id=event.id)}", "muted"),
         )
     )
-    if event.about:
-        lines.append(labeled_line("subject", (event.about, "text")))
+    if event.subject:
+        lines.append(labeled_line("subject", (event.subject, "text")))
     actor = event.actor
     if actor is not None:
         parts = [
@@ -354,29 +363,36 @@ def _render_gaps(protection: Protection, view: ViewContext) -> Lines:
     tone = PROTECTION_TONES.get(protection.level, "warn")
     return [
         labeled_line("protection", (format_level(protection.level), tone)),
-        *message_lines("", protection.holes, "warn"),
+        *message_lines("", protection.gaps, "warn"),
     ]
 
 
 def render_protection(status: ClusterStatus, view: ViewContext) -> Lines:
-    """Return the protection level, each protection gap, the defaults in effect and the configured values."""
+    """Return the lines of the protection pane.
+
+    They show the level of split-brain protection, each gap in it, the defaults in effect and the configured values.
+    """
     level = status.protection.level
     lines: Lines = [
         ((format_level(level), PROTECTION_TONES.get(level, "warn")), (": " + format_message(f"level-{level}"), "muted"))
     ]
-    gaps = status.protection.holes
+    gaps = status.protection.gaps
     lines += [((f" {view.glyphs.warn} ", "warn"), (gap.text, "warn")) for gap in gaps]
     if not gaps:
-        lines.append(((f" {view.glyphs.ok} ", "ok"), (format_message("tui-no-holes"), "ok")))
-    defaults = [setting for setting in status.values if setting.source == "ours"]
-    configured = [setting for setting in status.values if setting.source == "file"]
+        lines.append(((f" {view.glyphs.ok} ", "ok"), (format_message("tui-no-gaps"), "ok")))
+    defaults = [setting for setting in status.settings if setting.source == "default"]
+    configured = [setting for setting in status.settings if setting.source == "file"]
     if defaults:
         profile = defaults[0].profile
-        origin = format_message("tui-values-profile", name=profile) if profile else format_message("tui-values-ours")
+        origin = (
+            format_message("tui-defaults-profile", name=profile) if profile else format_message("tui-defaults-built-in")
+        )
         runs: list[tuple[str, str]] = [(f"{_('defaults')} ", "muted"), (origin + " ", "muted")]
         for index, setting in enumerate(defaults):
             heartbeat_default = (
-                f" {format_message('tui-heartbeats', value=setting.heartbeats)}" if setting.heartbeats else ""
+                f" {format_message('tui-heartbeat-default', value=setting.heartbeat_default)}"
+                if setting.heartbeat_default
+                else ""
             )
             comma = "" if index == len(defaults) - 1 else ", "
             runs += [(f"{setting.option} ", "text"), (setting.value, "strong"), (heartbeat_default + comma, "muted")]

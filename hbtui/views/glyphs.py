@@ -88,7 +88,7 @@ def select_glyphs(setting: str = "auto", encoding: str | None = "utf-8", env: Ma
 
 
 class StateStyle(Struct, frozen=True):
-    """The appearance of a state. `glyph` is the name of a field of `Glyphs`."""
+    """How a state is displayed: its symbol, style and label. `glyph` is the name of a field of `Glyphs`."""
 
     glyph: str
     tone: Tone
@@ -150,10 +150,10 @@ EVENT_GLYPHS = {
     "other": "dot",
 }
 SEVERITY_TONES = {"info": "text", "warning": "warn", "error": "bad"}
-PROTECTION_TONES = {"full": "ok", "address": "ok", "classic": "warn", "none": "bad"}
+PROTECTION_TONES = {"full": "ok", "address": "ok", "two-node": "warn", "none": "bad"}
 CONNECTIVITY_STYLES = {
     "ok": ("ok", "ok"),
-    "no": ("bad", "no"),
+    "failed": ("bad", "no"),
     "suspended": ("warn", "suspended"),
     "none": ("muted", "none"),
 }

@@ -1,7 +1,7 @@
 """Render the dashboard's header: the top line, the status line and the alarm lines.
 
-In a narrow terminal, the least important parts are dropped first. The age of the data is always visible, in words as
-well as in color.
+In a narrow terminal, the least important parts are dropped first. Whether the data is live or stale is always shown, in
+words as well as in color.
 """
 
 from __future__ import annotations
@@ -28,13 +28,16 @@ MIN_GAP_WIDTH = 2  # minimum cells between the left and right parts of the top l
 
 
 def describe_health(source: StatusSource, now: float, split_brain_alarms: Sequence[Alarm] = ()) -> TextRun:
-    """Return a source's health as (tone, label), taking into account the alarms from comparing the nodes."""
+    """Return the cluster's health for the header, as (text, style name).
+
+    It is evaluated from the status of the connection `source`, plus the alarms found by comparing the nodes' statuses.
+    """
     status, state = source.status, "unknown"
     if status is not None:
         state = evaluate_health(
             replace(status, alarms=[*split_brain_alarms, *status.alarms]), stale=not source.is_fresh(now)
         ).state
-    return _HEALTH_TONES[state], format_message(f"tui-health-{state}")
+    return format_message(f"tui-health-{state}"), _HEALTH_TONES[state]
 
 
 def line_width(runs: Cell) -> int:
@@ -42,7 +45,7 @@ def line_width(runs: Cell) -> int:
 
 
 def describe_freshness(source: StatusSource, now: float) -> TextRun:
-    """Return the text and tone that describe a source's connection and the age of its data.
+    """Return (text, style name) for the header's indicator of the connection state and the age of its data.
 
     Examples: "live", "live 1.3 s", "stale 4.2 s", "reconnecting in 2 s, data 4.2 s old", "connecting".
     """
@@ -52,7 +55,7 @@ def describe_freshness(source: StatusSource, now: float) -> TextRun:
 
 
 def _describe_phase(source: StatusSource, now: float) -> TextRun:
-    """Return the text and tone for a source's connection state.
+    """Return (text, style name) for the state of a connection: live, stale, lost or connecting.
 
     Ages below `SHOW_AGE_AFTER_S` are omitted. Nodes send their status once a second, so such an age carries no
     information and would only cause constant repaints.
@@ -95,7 +98,7 @@ def render_top_line(
     """
     separator: TextRun = (f" {glyphs.bar} ", "muted")
     status = current.status
-    if current.phase == "past" and status is not None:
+    if current.phase == "history" and status is not None:
         return render_history_line(sources, status, now, wall_time, width)
     runs: list[TextRun] = [(f" {status.cluster if status else 'hbtui'} ", "badge")]
     role: list[TextRun] = (
@@ -105,7 +108,7 @@ def render_top_line(
     connection = f"{current.transport} {short_names.get(current.name, current.name)}".strip()
     parts: list[list[TextRun]] = [role, [(connection, "text")], [describe_freshness(current, now)]]
     if status is not None:
-        tone, health_label = describe_health(current, now, split_brain_alarms)
+        health_label, tone = describe_health(current, now, split_brain_alarms)
         parts.append([(health_label, tone)])
     parts.append([(format_time(wall_time) if width >= 100 else format_time(wall_time)[:5], "muted")])
     tail: list[TextRun] = []
@@ -133,15 +136,17 @@ def render_top_line(
 def render_history_line(
     sources: list[StatusSource], status: ClusterStatus, now: float, wall_time: float, width: int
 ) -> Cell:
-    """Return the top line for the history view, fully highlighted and with the live health if it fits."""
+    """Return the highlighted top line that shows which past moment is displayed and, if it fits, the health now."""
     live_health = next(
-        (describe_health(source, now)[1] for source in sources if source.is_fresh(now)),
+        (describe_health(source, now)[0] for source in sources if source.is_fresh(now)),
         format_message("tui-health-unknown"),
     )
     node = formatting.build_short_names([member.name for member in status.nodes]).get(status.node, status.node)
     ago = formatting.format_duration(wall_time - status.at)
-    text = format_message("tui-past-line", at=format_datetime(status.at), ago=ago, cluster=status.cluster, node=node)
-    return_hint = format_message("tui-past-back", health=live_health)
+    text = format_message(
+        "tui-history-banner", at=format_datetime(status.at), ago=ago, cluster=status.cluster, node=node
+    )
+    return_hint = format_message("tui-history-keys", health=live_health)
     spare_width = width - text_width.display_width(text) - text_width.display_width(return_hint)
     return ((text + (" " * spare_width + return_hint if spare_width > 1 else ""), "alarm"),)
 
@@ -151,15 +156,15 @@ def render_tiny_line(source: StatusSource, now: float, split_brain_alarms: Seque
     status = source.status
     if status is None:
         return ((source.target, "text"), (" ", "text"), describe_freshness(source, now))
-    tone, health_label = describe_health(source, now, split_brain_alarms)
+    health_label, tone = describe_health(source, now, split_brain_alarms)
     runs: list[TextRun] = [(status.cluster + " ", "strong"), (health_label, tone)]
-    if source.phase == "past":
+    if source.phase == "history":
         runs = [(f"{_('HISTORY')} {format_time(status.at)} ", "alarm"), *runs]
     if not source.is_fresh(now):
         runs += [(" ", "text"), describe_freshness(source, now)]
     for group in status.groups:
         if group.state != "started":
-            runs.append((f" {group.name} {_(group.state)}", "bad"))
+            runs.append((f" {group.display_name} {_(group.state)}", "bad"))
     return (*runs, (f" {format_message('tui-help-key')}", "muted"))
 
 
@@ -197,9 +202,9 @@ def render_status_line(status: ClusterStatus, glyphs: Glyphs, width: int) -> Cel
                 ),
             ]
         )
-    for setting in status.values:
+    for setting in status.settings:
         if setting.option == "deadtime":
-            default_label = f" {_('default')}" if setting.source == "ours" else ""
+            default_label = f" {_('default')}" if setting.source == "default" else ""
             parts.append([("deadtime ", "muted"), (setting.value, "text"), (default_label, "muted")])
     while len(parts) > 1 and sum(line_width(tuple(p)) + 3 for p in parts) - 1 > width:
         parts.pop()
@@ -210,13 +215,13 @@ def render_status_line(status: ClusterStatus, glyphs: Glyphs, width: int) -> Cel
 
 
 def describe_protection(status: ClusterStatus) -> str:
-    """Return the protection level, followed by the number of protection gaps if there are any."""
-    gap_count, level = len(status.protection.holes), format_level(status.protection.level)
-    return format_message("tui-holes", level=level, count=gap_count) if gap_count else level
+    """Return the split-brain protection level, followed by the number of gaps in that protection, if any."""
+    gap_count, level = len(status.protection.gaps), format_level(status.protection.level)
+    return format_message("tui-gaps", level=level, count=gap_count) if gap_count else level
 
 
 def format_level(level: str) -> str:
-    return format_message(f"tui-level-{level}")
+    return format_message(f"tui-protection-{level}")
 
 
 def _render_counts(name: str, states: list[bool], glyphs: Glyphs) -> list[TextRun]:

@@ -16,7 +16,7 @@ _EFFECT_STYLES = {
     "start": ("start", "ok"),
     "move": ("move", "busy"),
     "keep": ("keep", "muted"),
-    "rule": ("override", "calm"),
+    "override": ("override", "calm"),
     "mode": ("mode", "calm"),
     "blocked": ("BLOCKED", "bad"),
 }
@@ -43,8 +43,8 @@ def render_effect(
     )
     if effect.kind == "move" and effect.outage_ms is None:
         outage = format_message("show-outage-unknown")
-    subject = (f"{model.short_name(effect.subject):<16} ", "strong")
+    subject = (f"{model.short_name(effect.display_subject(model.display_names)):<16} ", "strong")
     line: Cell = (mark, (f"{pad(_(label), 8)} ", tone), subject, (location, "text"), (f"  {outage}", "warn"))
-    if effect.said is None:
+    if effect.message is None:
         return [line]
-    return [line, *wrap_runs(((" " * 11, "text"), (model.shorten_names(effect.said.text), "muted")), width)]
+    return [line, *wrap_runs(((" " * 11, "text"), (model.shorten_names(effect.message.text), "muted")), width)]

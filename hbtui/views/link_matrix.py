@@ -47,7 +47,7 @@ def build_columns(statuses: StatusByNode, width: int) -> tuple[Column, ...]:
 
 
 def _max_links_per_peer(statuses: StatusByNode) -> int:
-    """Return the largest number of links between two nodes, checking only the first eight peers."""
+    """Return the most heartbeat links that any node has to one peer, at least 1. Only eight peers are sampled."""
     counts = [
         sum(link.peer == node.name for link in status.links)
         for status in statuses.values()
@@ -104,7 +104,7 @@ def render_node_links(statuses: StatusByNode, node: str, latencies: LatencyHisto
     """Return the state and latency of each link and ping node of `node`, noting where the peer disagrees."""
     status = statuses.get(node)
     if status is None:
-        return [((format_message("tui-links-unasked", node=node), "muted"),)]
+        return [((format_message("tui-links-no-status", node=node), "muted"),)]
     short_names, thresholds, series_by_key = (
         collect_node_names(statuses),
         get_thresholds(status),
@@ -141,7 +141,9 @@ def render_node_links(statuses: StatusByNode, node: str, latencies: LatencyHisto
         )
         if peer_link is not None and peer_link.state != link.state:
             text = format_message(
-                "tui-links-other", node=short_names[link.peer], word=get_state_style(LINK_STYLES, peer_link.state).label
+                "tui-links-peer-reports",
+                node=short_names[link.peer],
+                value=get_state_style(LINK_STYLES, peer_link.state).label,
             )
             lines.append(((f"    {text}", "warn"),))
     lines += [

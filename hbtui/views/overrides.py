@@ -48,7 +48,7 @@ def list_overrides(status: ClusterStatus) -> list[OverrideEntry]:
 
 
 def _iter_location_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
-    for override in status.rules:
+    for override in status.location_overrides:
         text = format_message(
             f"tui-override-{override.kind}", group=_group_display_name(status, override), node=override.node
         )
@@ -60,15 +60,15 @@ def _iter_location_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
 
 
 def _group_display_name(status: ClusterStatus, override: LocationOverride) -> str:
-    return next((group.display_name for group in status.groups if group.name == override.group), override.group)
+    return status.display_names.get(override.group, override.group)
 
 
 def _iter_state_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
-    """Yield the overrides implied by node and group states.
+    """Yield an entry for each node in standby or maintenance, and for each stopped or unmanaged group.
 
-    Every backend reports these states, but not always the user who set them or the time.
+    Every backend reports these states, but not always who set them or when.
     """
-    by_subject = {(override.kind, override.subject): override for override in status.standing}
+    by_subject = {(override.kind, override.subject): override for override in status.state_overrides}
 
     def make_entry(kind: str, name: str, display_name: str, clear_action: Action) -> OverrideEntry:
         override = by_subject.get((kind, name)) or StateOverride(kind=kind, subject=name)
@@ -86,14 +86,14 @@ def _iter_state_overrides(status: ClusterStatus) -> Iterator[OverrideEntry]:
         if verb := {"standby": "online", "maintenance": "maintenance-off"}.get(node.state):
             yield make_entry(node.state, node.name, node.name, Action(verb=verb, node=node.name))
     for group in status.groups:
-        if group.wanted == "stopped":
+        if group.target_state == "stopped":
             yield make_entry("stopped", group.name, group.display_name, Action(verb="group-start", group=group.name))
-        if any(message.code == "pcmk-group-unmanaged" for message in group.why):
+        if any(message.code == "pcmk-group-unmanaged" for message in group.reasons):
             yield make_entry("unmanaged", group.name, group.display_name, Action(verb="group-manage", group=group.name))
 
 
 def build_columns(width: int) -> tuple[Column, ...]:
-    """Return the columns for a table that is `width` cells wide. HELD is the age of the override."""
+    """Return the columns of the overrides table for a width of `width` cells. A narrow table omits UNTIL."""
     wide = width >= UNTIL_COLUMN_MIN_WIDTH
     columns = (Column("OVERRIDE", 0), Column("BY", 12 if wide else 8), Column("AGE", 6, align_right=True))
     return (*columns, Column("UNTIL", 16)) if wide else columns
@@ -112,7 +112,7 @@ def build_rows(status: ClusterStatus, view: ViewContext) -> list[Row]:
         )
         if view.width >= UNTIL_COLUMN_MIN_WIDTH:
             until = (
-                format_iso_datetime(entry.expires)[:16] if entry.expires else format_message("tui-override-for-ever")
+                format_iso_datetime(entry.expires)[:16] if entry.expires else format_message("tui-override-no-expiry")
             )
             cells = (*cells, cell(until, "muted" if entry.expires else "warn"))
         rows.append(Row(entry.key, cells))

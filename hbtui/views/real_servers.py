@@ -32,7 +32,7 @@ def build_columns(width: int) -> tuple[Column, ...]:
 
 def server_key(service: LvsService, server: LvsServer) -> str:
     """Return the key of a real server's row and of its sample series."""
-    return f"server:{service.place} {server.place}"
+    return f"server:{service.endpoint} {server.endpoint}"
 
 
 def build_rows(
@@ -54,7 +54,10 @@ def build_rows(
 
 
 def primary_directors(directors: Sequence[LvsDirector]) -> list[LvsDirector]:
-    """Return one director per configuration file: the active one, or else the first, which is the queried node."""
+    """Return one load balancer report per configuration file, preferably from the node that is balancing.
+
+    If no node is, the first report is used, which comes from the connected node.
+    """
     by_file: dict[str, LvsDirector] = {}
     for director in directors:
         if director.file not in by_file or (director.serving and not by_file[director.file].serving):
@@ -69,24 +72,24 @@ def _director_rows(
     series_by_key: Mapping[str, SampleSeries],
     now: float,
 ) -> Iterator[Row]:
-    role_text = format_message("tui-lvs-serves" if director.serving else "tui-lvs-waits", node=director.node)
-    for problem in director.troubles:
+    role_text = format_message("tui-lvs-active" if director.serving else "tui-lvs-standby", node=director.node)
+    for problem in director.errors:
         yield from note_rows(f"why:{director.file}/{problem.code}", problem.text, True, view)
     for service in director.services:
-        title = "  ".join(filter(None, (service.place, service.title, service.scheduler)))
-        yield Row(f"service:{service.place}", (((title, "strong"), (f"  {role_text}", "muted")),), is_note=True)
+        title = "  ".join(filter(None, (service.endpoint, service.title, service.scheduler)))
+        yield Row(f"service:{service.endpoint}", (((title, "strong"), (f"  {role_text}", "muted")),), is_note=True)
         for server in service.servers:
             key = server_key(service, server)
             yield Row(key, tuple(_server_cells(server, view, series_by_key.get(key), now)))
             if server.state == "down":
-                yield from note_rows(f"why:{key}", server.said, True, view)
+                yield from note_rows(f"why:{key}", server.detail, True, view)
             peers = [peer for peer in directors if peer.file == director.file and peer.node != director.node]
             yield from _disagreement_rows(key, service, server, peers, view)
 
 
 def _server_cells(server: LvsServer, view: ViewContext, series: SampleSeries | None, now: float) -> Iterator[Cell]:
     style = get_state_style(SERVER_STYLES, server.state)
-    yield ((f"  {view.glyphs[style.glyph]} ", style.tone), (server.place, "strong"), (f"  {server.name}", "muted"))
+    yield ((f"  {view.glyphs[style.glyph]} ", style.tone), (server.endpoint, "strong"), (f"  {server.name}", "muted"))
     yield cell(style.label, style.tone)
     yield cell(str(server.weight))
     yield cell("-" if server.connections is None else str(server.connections))
@@ -112,14 +115,14 @@ def _disagreement_rows(
         servers = [
             peer_server
             for peer_service in peer.services
-            if peer_service.place == service.place
+            if peer_service.endpoint == service.endpoint
             for peer_server in peer_service.servers
         ]
         matches = [
             peer_server
             for peer_server in servers
-            if peer_server.place == server.place and peer_server.state != "fallback"
+            if peer_server.endpoint == server.endpoint and peer_server.state != "fallback"
         ]
         if matches and {matches[0].state, server.state} == {"up", "down"}:
-            text = format_message(f"tui-lvs-{matches[0].state}-there", node=peer.node, said=matches[0].said)
+            text = format_message(f"tui-lvs-{matches[0].state}-from-peer", node=peer.node, reason=matches[0].detail)
             yield from note_rows(f"why:{key}/{peer.node}", text, True, view)

@@ -115,7 +115,7 @@ def join_messages(messages: Sequence[Message]) -> str:
 
 def get_timing_ms(status: ClusterStatus, option: str, default: float) -> float:
     """Return a timing option from the status in milliseconds, or `default` if it is missing or invalid."""
-    for setting in status.values:
+    for setting in status.settings:
         if setting.option == option:
             return formatting.parse_duration_ms(setting.value) or default
     return default
@@ -171,7 +171,7 @@ def node_rows(status: ClusterStatus, view: ViewContext) -> list[Row]:
             rows.append(_node_row(status, view, node, links, short_names, thresholds))
             rows += note_rows(
                 f"why:node:{node.name}",
-                formatting.shorten_node_names(join_messages(node.why), short_names),
+                formatting.shorten_node_names(join_messages(node.reasons), short_names),
                 node.state not in ("online", "standby"),
                 view,
             )
@@ -186,7 +186,7 @@ def node_rows(status: ClusterStatus, view: ViewContext) -> list[Row]:
 
 def node_fields(node: NodeStatus) -> dict[str, str]:
     """Return the fields of a node that the row filter matches against."""
-    return {"name": node.name, "node": node.name, "state": f"{node.state} {node.heard}", "kind": "node"}
+    return {"name": node.name, "node": node.name, "state": f"{node.state} {node.contact}", "kind": "node"}
 
 
 def _node_row(
@@ -198,7 +198,7 @@ def _node_row(
     thresholds: Thresholds,
 ) -> Row:
     style = get_state_style(NODE_STYLES, node.state)
-    tone, contact = CONTACT_STYLES.get(node.heard, ("muted", node.heard))
+    tone, contact = CONTACT_STYLES.get(node.contact, ("muted", node.contact))
     star = " *" if node.name == status.coordinator else ""
     name: Cell = ((view.glyphs[style.glyph] + " ", style.tone), (short_names[node.name], "strong"), (star, "muted"))
     best = best_link(links)
@@ -208,7 +208,7 @@ def _node_row(
     )
     cells: tuple[Cell, ...] = (name, cell(style.label, style.tone), cell(_(contact), tone), sparkline, rtt)
     if view.width >= WIDE_MIN_WIDTH:
-        groups = [group.name for group in status.groups if node.name in group.nodes]
+        groups = [group.display_name for group in status.groups if node.name in group.nodes]
         cells = (*cells, cell(" ".join(groups) or "-", "text" if groups else "muted"))
     return Row(f"node:{node.name}", cells)
 
@@ -246,7 +246,7 @@ def _latency_tone(link: LinkStatus | None, thresholds: Thresholds) -> str:
 
 
 def note_rows(key: str, text: str, is_problem: bool, view: ViewContext) -> list[Row]:
-    """Wrap a message into indented note rows, truncated to two lines, or three for a problem.
+    """Return unselectable table rows that show a message, cut to two lines, or to three for a problem.
 
     The detail pane shows the full text.
     """
@@ -258,7 +258,7 @@ def note_rows(key: str, text: str, is_problem: bool, view: ViewContext) -> list[
 
 
 def paragraph_rows(key: str, text: str, view: ViewContext, tone: str = "muted") -> list[Row]:
-    """Wrap a message into note rows without truncating it."""
+    """Return unselectable table rows that show a whole message, wrapped to the width of the view."""
     lines = wrap_runs(((text, tone),), max(20, view.width))
     return [Row(f"{key}/{index}", (line,), is_note=True) for index, line in enumerate(lines)]
 
@@ -267,7 +267,7 @@ def paragraph_rows(key: str, text: str, view: ViewContext, tone: str = "muted") 
 
 
 def group_columns(width: int, names: Iterable[str]) -> tuple[Column, ...]:
-    """Return the columns of the groups pane. ON and PREFERS fit the nodes' short `names`, up to a limit."""
+    """Return the columns of the groups pane. Those that show a node are sized for the node `names`, up to a limit."""
     node_width = min(max([5, *(len(name) for name in names)]), 16 if width >= WIDE_MIN_WIDTH else 8)
     columns = (
         Column("GROUP / RESOURCE", 20 if width >= WIDE_MIN_WIDTH else 0),
@@ -283,7 +283,7 @@ def group_columns(width: int, names: Iterable[str]) -> tuple[Column, ...]:
 def group_rows(status: ClusterStatus, view: ViewContext) -> list[Row]:
     """Return the rows of the groups pane. Unless a filter is active, unchanged groups come from the row cache."""
     short_names = formatting.build_short_names([node.name for node in status.nodes])
-    overrides = {override.group: override for override in status.rules}
+    overrides = {override.group: override for override in status.location_overrides}
     rows: list[Row] = []
     now = status.at + view.lag
     for group in status.groups:
@@ -306,7 +306,10 @@ def group_rows(status: ClusterStatus, view: ViewContext) -> list[Row]:
 
 
 def _time_bucket(now: float, changed_at: float) -> int:
-    """Return a value that changes when SINCE must be updated: every second for an hour, then every minute."""
+    """Return a cache key that changes whenever the age shown in the SINCE column must be redrawn.
+
+    That is every second during the first hour after `changed_at`, and every minute after that.
+    """
     return int(now) if now - changed_at < 3600 else -int(now // 60)
 
 
@@ -328,7 +331,7 @@ def _build_group_rows(
 
 
 def needs_attention(group: GroupStatus) -> bool:
-    """True if the group is in trouble or displaced, so that the reason is highlighted above its resources."""
+    """True if the group is failed, blocked or in an unknown state, or is running on a non-preferred node."""
     return group.state in ("failed", "blocked", "unknown") or is_displaced(group)
 
 
@@ -345,7 +348,7 @@ def group_fields(group: GroupStatus) -> dict[str, str]:
         "name": f"{group.title} {group.name}".strip(),
         "state": group.state,
         "node": " ".join(group.nodes),
-        "home": preferred,
+        "prefer": preferred,
     }
     return {**fields, "moved": displaced, "kind": "group"}
 
@@ -421,8 +424,8 @@ def _reason_rows(
     group: GroupStatus, override: LocationOverride | None, short_names: Mapping[str, str], view: ViewContext
 ) -> list[Row]:
     reasons = [describe_override(override, short_names)] if override is not None else []
-    reasons += [message.text for message in group.why if override is None or "pin" not in message.code]
-    reasons += [message.text for resource in group.resources for message in resource.why]
+    reasons += [message.text for message in group.reasons if override is None or "pin" not in message.code]
+    reasons += [message.text for resource in group.resources for message in resource.reasons]
     if view.is_folded(group.name) and not needs_attention(group):
         return []
     return note_rows(
@@ -480,7 +483,7 @@ def event_key(event: ClusterEvent) -> str:
 def event_fields(event: ClusterEvent) -> dict[str, str]:
     """Return the fields of an event that the row filter matches against."""
     return {
-        "name": f"{event.text} {event.about} {event.code}",
+        "name": f"{event.text} {event.subject} {event.code}",
         "state": event.severity,
         "node": event.node,
         "kind": event.kind,
@@ -506,5 +509,5 @@ def event_rows(
 
 
 def is_event_about(event: ClusterEvent, subject: str) -> bool:
-    """True if `subject` is the event's reporting node or object, or appears in its text."""
-    return subject in (event.node, event.about) or subject in event.text
+    """True if `subject` is the node that reported the event, is the event's subject, or appears in its text."""
+    return subject in (event.node, event.subject) or subject in event.text

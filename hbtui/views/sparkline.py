@@ -46,7 +46,7 @@ class SampleSeries:
 
 
 def scale_step(rtt_ms: float, high_ms: float, steps: int) -> int:
-    """Return the step, from 0 to `steps` - 1, of `rtt_ms` on the log scale from `SCALE_MIN_MS` to `high_ms`."""
+    """Return the bar height, 0 to `steps` - 1, for a latency on a log scale from `SCALE_MIN_MS` to `high_ms`."""
     if rtt_ms <= SCALE_MIN_MS:
         return 0
     fraction = math.log(rtt_ms / SCALE_MIN_MS) / math.log(max(high_ms, SCALE_MIN_MS * 2) / SCALE_MIN_MS)
@@ -59,7 +59,8 @@ def render_sparkline(
 ) -> tuple[TextRun, ...]:
     """Return a sparkline with one cell per sample and `dead_ms` at the top of its scale.
 
-    The tone changes at `warn_ms` and `dead_ms` (warntime and deadtime), so that it can be read without an axis.
+    The color changes at `warn_ms` and `dead_ms` (warntime and deadtime), so that the sparkline can be read without an
+    axis.
     """
     runs: list[TextRun] = []
     for sample in samples:

@@ -1,8 +1,8 @@
 """Render the banner that appears on every screen while the nodes contradict each other.
 
-The first line shows the problem, its duration and the key for details, which is never truncated. The second shows which
-nodes run which groups. An acknowledgment is added to the banner but never hides it. After a group has run on two nodes,
-a notice remains until the user has seen the alarms page.
+The first line shows the problem, its duration and the key that opens the details; only the problem text is ever
+truncated. The second line shows which nodes run which groups. An acknowledgment is added to the banner but never hides
+it. After a group has run on two nodes, a notice remains until the user has seen the alarms page.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ def render_active(
     tone = "alarm" if worst.alarm.severity == "critical" else "warn"
     short_names = formatting.build_short_names([view.node for view in views])
     more = f" +{len(conflicts) - 1}" if len(conflicts) > 1 else ""
-    suffix = f"{more}  {formatting.format_duration(now - worst.alarm.since)}  {format_message('tui-band-key')} "
+    suffix = f"{more}  {formatting.format_duration(now - worst.alarm.since)}  {format_message('tui-banner-key')} "
     text = formatting.shorten_node_names(worst.alarm.text, short_names)
     max_width = width - cell_len(suffix) - 4
     text = text if cell_len(text) <= max_width else first_sentence(text)
@@ -51,7 +51,9 @@ def render_active(
     lines = [_render_line(text + suffix, tone, glyphs, width)]
     if height >= TWO_LINE_MIN_HEIGHT and tone == "alarm":
         acknowledged = (
-            [format_message("tui-band-seen", by=worst.acknowledgment.by)] if worst.acknowledgment is not None else []
+            [format_message("tui-banner-acknowledged", by=worst.acknowledgment.by)]
+            if worst.acknowledgment is not None
+            else []
         )
         lines.append(
             _render_line(
@@ -66,9 +68,9 @@ def render_active(
 
 def render_resolved(dual_run: DualRun, short_names: Mapping[str, str], glyphs: Glyphs, width: int) -> list[Cell]:
     """Return the notice that a group ran on two nodes, so that possible conflicting writes are not overlooked."""
-    nodes = format_message("tui-both").join(short_names.get(node, node) for node in dual_run.nodes)
+    nodes = format_message("tui-and").join(short_names.get(node, node) for node in dual_run.nodes)
     duration = formatting.format_duration(dual_run.until - dual_run.since)
-    text = format_message("tui-band-over", group=dual_run.group.display_name, nodes=nodes, span=duration)
+    text = format_message("tui-banner-resolved", group=dual_run.group.display_name, nodes=nodes, duration=duration)
     return [_render_line(text, "warn", glyphs, width)]
 
 
@@ -82,12 +84,12 @@ def _describe_partitions(
         names = sorted({display_names[name] for active in active_per_node for name in active})
         more = f", +{len(names) - MAX_GROUP_NAMES}" if len(names) > MAX_GROUP_NAMES else ""
         yield format_message(
-            "tui-band-runs",
+            "tui-banner-runs",
             nodes=", ".join(short_names.get(node, node) for node in partition.nodes),
-            votes=format_message("tui-band-votes", votes=partition.votes, expected=partition.expected_votes)
+            votes=format_message("tui-banner-votes", votes=partition.votes, expected=partition.expected_votes)
             if partition.votes
             else "",
-            groups=", ".join(names[:MAX_GROUP_NAMES]) + more or format_message("tui-band-nothing"),
+            groups=", ".join(names[:MAX_GROUP_NAMES]) + more or format_message("tui-banner-nothing"),
         )
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from hbcore.api.schema import DraftResult
 from hbcore.messages import format_message
 from hbtui.views.glyphs import Tone
@@ -10,27 +12,31 @@ FINDING_TONES: dict[str, Tone] = {"error": "bad", "warning": "warn", "note": "mu
 
 
 def needs_review(draft: DraftResult) -> bool:
-    """True if the draft has a refusal, error or warning that the user should read before applying it."""
-    return any(tone != "muted" for _, tone in list_messages(draft))
+    """True if the preview of a configuration change has a refusal, error or warning that the user should read."""
+    return any(tone != "muted" for _, tone in list_messages(draft, {}))
 
 
-def list_messages(draft: DraftResult) -> list[tuple[str, Tone]]:
+def list_messages(draft: DraftResult, display_names: Mapping[str, str]) -> list[tuple[str, Tone]]:
     """Return (text, tone) pairs for the change's impact on groups and nodes, then for the nodes' findings.
 
     Findings are listed once each, most severe first. One that only some nodes report is prefixed with their names. For
     a refused change, the only message is the refusal.
     """
-    if draft.refused is not None:
-        return [(format_message("tui-plan-refused", why=draft.refused.text), "bad")]
-    messages = [(format_message("review-stops", group=group), "warn") for group in draft.stops]
-    messages += [(format_message("review-later", group=group), "warn") for group in draft.later]
+    if draft.refusal is not None:
+        return [(format_message("tui-plan-refused", reason=draft.refusal.text), "bad")]
+    messages = [
+        (format_message("review-stops", group=display_names.get(group, group)), "warn") for group in draft.stops
+    ]
+    messages += [
+        (format_message("review-deferred", group=display_names.get(group, group)), "warn") for group in draft.deferred
+    ]
     messages += [(format_message("review-down", node=node), "warn") for node in draft.down]
     nodes_by_message: dict[tuple[str, str], list[str]] = {}
     for severity in FINDING_TONES:
-        for node, findings in draft.found.items():
+        for node, findings in draft.findings.items():
             for finding in findings:
                 if finding.severity == severity:
                     nodes_by_message.setdefault((finding.text, FINDING_TONES[severity]), []).append(node)
     for (text, tone), nodes in nodes_by_message.items():
-        messages.append((text if len(nodes) == len(draft.found) else f"{', '.join(nodes)}: {text}", tone))
+        messages.append((text if len(nodes) == len(draft.findings) else f"{', '.join(nodes)}: {text}", tone))
     return messages

@@ -80,7 +80,10 @@ class LineView(ScrollView, can_focus=True):
         return resolved
 
     def build_strip(self, runs: Cell, width: int, cursor: bool = False) -> Strip:
-        """Return a strip of at most `width` cells for the text runs. `cursor` adds the cursor highlight."""
+        """Convert (text, style name) pairs to one line for Textual to paint, truncated to `width` cells.
+
+        With `cursor`, the line is highlighted as the cursor row.
+        """
         segments, remaining = [], width
         for text, tone in runs:
             size = cell_len(text)

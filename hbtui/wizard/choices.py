@@ -34,7 +34,7 @@ def list_choices(
         case "services":
             return _merge_choices(
                 {
-                    inventory.node: {item.word: _format_service(item) for item in inventory.services}
+                    inventory.node: {item.name: _format_service(item) for item in inventory.services}
                     for inventory in inventories
                 }
             )
@@ -53,11 +53,11 @@ def find_web_server(inventories: Sequence[NodeInventory], used: AbstractSet[str]
     `used` holds the names of the existing resources.
     """
     used_names = {name.removesuffix(".service") for name in used}
-    services_per_node = [{service.word for service in inventory.services} for inventory in inventories]
+    services_per_node = [{service.name for service in inventory.services} for inventory in inventories]
     for service in inventories[0].services if inventories else ():
-        name = service.word.removeprefix("systemd:")
-        if name in WEB_SERVERS and name not in used_names and all(service.word in specs for specs in services_per_node):
-            return service.word
+        name = service.name.removeprefix("systemd:")
+        if name in WEB_SERVERS and name not in used_names and all(service.name in specs for specs in services_per_node):
+            return service.name
     return ""
 
 
@@ -80,8 +80,10 @@ def _merge_choices(choices_by_node: dict[str, dict[str, str]]) -> list[tuple[str
 
 def _format_service(service: ServiceInfo) -> str:
     """Return a service's label, flagging one that starts at boot and would thus run even without the group."""
-    return service.word + f"   {_('starts at boot')}" * service.at_boot
+    return service.name + f"   {_('starts at boot')}" * service.enabled_at_boot
 
 
 def _format_disk(disk: DiskInfo) -> str:
-    return " ".join(filter(None, (disk.device, disk.fs, disk.label, formatting.format_size(disk.size), disk.mounted)))
+    return " ".join(
+        filter(None, (disk.device, disk.fs, disk.label, formatting.format_size(disk.size), disk.mount_point))
+    )

@@ -66,14 +66,14 @@ class GroupFormData(Struct):
     def from_template(cls, template: GroupTemplate) -> GroupFormData:
         """Return the form data for a new group, with the template's resources and their defaults."""
         return cls(
-            format_message("tui-form-new", what=_(template.title)),
+            format_message("tui-form-new", template=_(template.title)),
             [templates.new_resource(kind) for kind in template.kinds],
         )
 
     @classmethod
     def from_config(cls, group: str, config: GroupConfigInfo) -> GroupFormData:
         """Return the form data for editing an existing group."""
-        options = {"prefer": config.home, "name": config.title, "note": config.note, **config.relations}
+        options = {"prefer": config.preferred_node, "name": config.title, "note": config.note, **config.relations}
         resources = [templates.parse_spec(spec) for spec in config.resources]
         title = format_message("tui-form-edit", group=config.title or group)
         return cls(title, resources, dict(options), group, config.resources, options)

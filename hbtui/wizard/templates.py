@@ -226,7 +226,7 @@ def resource_from_agent(spec: str, parameters: Sequence[AgentParameter]) -> Wiza
         FormField(
             name,
             name[:LABEL_WIDTH],
-            f"{name}: {by_name[name].short}",
+            f"{name}: {by_name[name].summary}",
             hint=by_name[name].default or "",
             required=by_name[name].required,
         )
@@ -243,10 +243,10 @@ def resource_from_agent(spec: str, parameters: Sequence[AgentParameter]) -> Wiza
 def dependent_changes(
     resources: Sequence[WizardResource], resource: WizardResource, key: str, value: str
 ) -> Iterator[tuple[WizardResource, str, str]]:
-    """Yield (resource, key, value) for each field to update when the user sets `key` of `resource` to `value`.
+    """Yield (resource, field key, new value) for each field that depends on the one just edited.
 
-    The file system type switches between ext4 and nfs with the device, and a database's data directory follows the
-    mount point of its disk.
+    The user has set the field `key` of `resource` to `value`. The file system type switches between ext4 and nfs to
+    suit the device, and a database's data directory changes along with the mount point of its disk.
     """
     if key == "device" and resource.values.get("fstype") == ("ext4" if ":/" in value else "nfs"):
         yield resource, "fstype", "nfs" if ":/" in value else "ext4"
@@ -257,7 +257,7 @@ def dependent_changes(
 
 
 def format_spec(kind: WizardResourceKind, values: Mapping[str, str]) -> str:
-    """Return the haresources spec for the field values, omitting trailing empty arguments."""
+    """Return a resource in haresources syntax, built from its form field values without trailing empty arguments."""
     params = {
         form_field.key: values.get(form_field.key, "").strip()
         for form_field in kind.fields
@@ -270,7 +270,7 @@ def format_spec(kind: WizardResourceKind, values: Mapping[str, str]) -> str:
 
 
 def parse_spec(spec: str) -> WizardResource:
-    """Return the form's resource for a haresources spec, of kind `OTHER` if no specific kind can reproduce it."""
+    """Convert a resource in haresources syntax to its form entry, of kind `OTHER` if no specific kind fits it."""
     for kind in (ADDRESS, DISK, DATABASE, SERVICE):
         values = _parse_values(kind, spec)
         if values is not None and format_spec(kind, values) == spec:
@@ -279,7 +279,7 @@ def parse_spec(spec: str) -> WizardResource:
 
 
 def _parse_values(kind: WizardResourceKind, spec: str) -> dict[str, str] | None:
-    """Return the field values of a spec, or None if it is not of this kind."""
+    """Return the form field values for a resource in haresources syntax, or None if it is not of this kind."""
     keys = [form_field.key for form_field in kind.fields]
     agent, *args = spec.split("::")
     if kind is ADDRESS:

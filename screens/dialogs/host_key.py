@@ -46,7 +46,7 @@ class HostKeyDialog(ModalScreen[str]):
     def on_mount(self) -> None:
         host_key = self.host_key
         endpoint = f"[{host_key.host}]:{host_key.port}"
-        text = format_message("tui-host-unknown", where=endpoint)
+        text = format_message("tui-host-unknown", target=endpoint)
         key = ((host_key.key_type + " ", "muted"), (host_key.fingerprint, "strong"))
         advice = format_message("tui-host-compare")
         self.query_one("#question", Bar).show([((text, "text"),), (), key, (), ((advice, "muted"),)])

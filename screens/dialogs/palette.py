@@ -86,7 +86,7 @@ def _iter_actions(status: ClusterStatus) -> Iterator[tuple[str, Action]]:
 
 
 class PaletteProvider(Provider):
-    """The Textual command provider for the palette. A query that is a time also offers the history view."""
+    """The Textual command provider for the palette. If the query is a time, it also offers to show the history then."""
 
     @property
     def _host(self) -> PaletteHost:
@@ -99,13 +99,13 @@ class PaletteProvider(Provider):
     async def search(self, query: str) -> Hits:
         at = parse_timestamp(query, time.time())
         if at is not None and self._host.is_action_enabled("history"):
-            name = format_message("tui-past-to", at=format_datetime(at))
+            name = format_message("tui-history-go-to", at=format_datetime(at))
             yield Hit(
                 1.0,
                 Content(name),
                 partial(self._host.show_history, at),
                 text=name,
-                help=format_message("tui-past-help"),
+                help=format_message("tui-history-help"),
             )
         matcher = self.matcher(query)
         for name, text, run in iter_commands(self._host):

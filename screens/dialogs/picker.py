@@ -17,7 +17,7 @@ from hbtui.widgets.live_table import LiveTable
 class PickerDialog(ModalScreen[str]):
     """A modal list, dismissed with the key of the chosen row, or with "" if it is canceled."""
 
-    BINDINGS = [Binding("escape,q,question_mark,f1", "leave", "Close", id="choose.leave")]
+    BINDINGS = [Binding("escape,q,question_mark,f1", "leave", "Close", id="picker.close")]
 
     def __init__(self, title: str, columns: tuple[Column, ...], rows: list[Row], glyphs: Glyphs, hint: Cell) -> None:
         super().__init__()

@@ -1,7 +1,9 @@
-"""The plan dialog: show the effects of a command, confirm it with `y`, and follow it until it has settled.
+"""The plan dialog: show the effects of a command, confirm it with `y`, and show its progress until it has finished.
 
-The request carries the generation of the displayed plan, so either exactly that plan runs or nothing does. Pressing
-Enter when the dialog opens never applies the plan. The dialog is not opened for viewers.
+The request carries the displayed plan's `generation`, which identifies the cluster state that it was computed from, so
+either exactly that plan runs or nothing does.
+
+Pressing Enter when the dialog opens never applies the plan. The dialog is not opened for viewers.
 """
 
 from __future__ import annotations
@@ -38,7 +40,7 @@ MAX_REASON_LENGTH = 200
 
 
 def is_effect_done(effect: PlannedEffect, status: ClusterStatus) -> bool | None:
-    """True if the status shows the effect, False if it does not yet, and None if it cannot show it."""
+    """Return whether a planned effect has happened according to `status`, or None if a status cannot show that."""
     group = next((g for g in status.groups if g.name == effect.subject), None)
     if group is None:
         node = next((n for n in status.nodes if n.name == effect.subject), None)
@@ -62,7 +64,7 @@ class PlanDialog(ModalScreen[bool]):
     """
 
     BINDINGS = [
-        Binding("escape", "leave", "Cancel", id="plan.leave"),
+        Binding("escape", "leave", "Cancel", id="plan.cancel"),
         Binding("y", "apply", "Apply", id="plan.apply"),
         Binding("o", "scope", "Scope", id="plan.scope"),
         Binding("r", "reason", "Reason", id="plan.reason"),
@@ -91,18 +93,20 @@ class PlanDialog(ModalScreen[bool]):
 
     @property
     def title_text(self) -> str:
-        names = {"node": self.model.short_name(self.action.node or ""), "group": self.action.group or ""}
+        groups = self.model.status.groups if self.model.status else ()
+        group = next((g.display_name for g in groups if g.name == self.action.group), self.action.group or "")
+        names = {"node": self.model.short_name(self.action.node or ""), "group": group}
         cluster = self.model.status.cluster if self.model.status else ""
         verb = "fence-off" if self.action.verb == "fence" and self.action.confirm_off else self.action.verb
         return f"{format_message(f'tui-title-{verb}', **names)}  ({cluster})"
 
     @property
     def refused(self) -> bool:
-        return self.plan is not None and self.plan.refused is not None
+        return self.plan is not None and self.plan.refusal is not None
 
     @property
     def scopes(self) -> list[Scope]:
-        """The scopes to choose from for this command; empty if there is no choice."""
+        """The options for which groups a standby or takeover moves, such as "local"; [] if there is no choice."""
         capabilities = self.model.source.capabilities
         supported = [scope for scope in SCOPES if capabilities is None or scope in capabilities.scopes]
         return supported if self.action.verb in ("standby", "takeover") and len(supported) > 1 else []
@@ -159,9 +163,9 @@ class PlanDialog(ModalScreen[bool]):
 
     @work(exclusive=True, group="plan", exit_on_error=False)
     async def fetch_plan(self, note: Cell = ()) -> None:
-        """Fetch a new plan for the action, and show it with `note`."""
+        """Ask the node what the action would do now, and show that plan with the status message `note`."""
         self.plan = None
-        self.note = ((format_message("tui-plan-asking", node=self.model.source.name), "muted"),)
+        self.note = ((format_message("tui-plan-loading", node=self.model.source.name), "muted"),)
         self.paint()
         try:
             self.plan = await self.model.plan(self.target, msgspec.structs.replace(self.action, generation=None))
@@ -169,7 +173,7 @@ class PlanDialog(ModalScreen[bool]):
             if self.confirm_name:
                 self.call_after_refresh(self.name_input.focus)  # it can take the focus only once it is visible
         except ControlError as error:
-            self.note = ((format_message("tui-plan-failed", why=str(error)), "bad"),)
+            self.note = ((format_message("tui-plan-failed", reason=str(error)), "bad"),)
         self.paint()
         discard_typeahead(self)
 
@@ -181,7 +185,7 @@ class PlanDialog(ModalScreen[bool]):
         if not self.widgets_ready:
             return
         running = self.running_since is not None
-        confirmable = self.plan is not None and self.plan.refused is None and not running and self.plan.level > 0
+        confirmable = self.plan is not None and self.plan.refusal is None and not running and self.plan.level > 0
         blocker = self.find_blocker()
         self.details_bar.show(self.build_lines())
         self.name_input.display = confirmable and bool(self.confirm_name)
@@ -197,7 +201,7 @@ class PlanDialog(ModalScreen[bool]):
     def render_keys(self) -> Cell:
         if self.running_since is not None:
             hints = [("Esc", "close" if self.finished else "leave it running")]
-        elif self.plan is None or self.plan.refused is not None or not self.plan.level:
+        elif self.plan is None or self.plan.refusal is not None or not self.plan.level:
             hints = [("Esc", "close")]
         elif isinstance(self.focused, Input):  # letter keys go into the field
             hints = [("Enter", "next"), ("Esc", "cancel")]
@@ -216,8 +220,8 @@ class PlanDialog(ModalScreen[bool]):
         plan = self.plan
         if plan is None:
             return [((" ", "text"),)]
-        if plan.refused is not None:
-            text = format_message("tui-plan-refused", why=self.model.shorten_names(plan.refused.text))
+        if plan.refusal is not None:
+            text = format_message("tui-plan-refused", reason=self.model.shorten_names(plan.refusal.text))
             return [*wrap_runs(((text, "bad"),), self.details_bar.size.width), *self.command_lines(plan)]
         max_lines = max(4, self.size.height - 18)
         lines = [line for effect in plan.effects for line in self.effect_lines(effect)]
@@ -282,17 +286,18 @@ class PlanDialog(ModalScreen[bool]):
         if self.undoable:
             key = format_keys(BY_ID["ui.undo"], self.model.keymap)[0]
             summary = (*summary, (f"  {format_message('tui-undo-key', key=key)}", "muted"))
-        return [summary, *(((f"  {message.text}", tone),) for message in result.said)]
+        return [summary, *(((f"  {message.text}", tone),) for message in result.messages)]
 
     # -- Confirmation --------------------------------------------------------------------------------------------------
 
     def find_blocker(self) -> str | None:
         """Return the reason why the plan cannot be applied now, or None if it can.
 
-        The reason is "" if there is nothing to apply. For a level 4 plan, this also starts the confirmation countdown
-        once the name is correct, and resets it while the name is not.
+        The reason is "" if there is nothing to apply. For the riskiest plans (level 4), this also starts the
+        confirmation countdown once the user has typed the required node or group name, and resets it while the typed
+        name is wrong.
         """
-        if self.plan is None or self.plan.refused is not None or self.running_since is not None or not self.plan.level:
+        if self.plan is None or self.plan.refusal is not None or self.running_since is not None or not self.plan.level:
             return ""
         if self.plan.level >= 4 and self.model.source.age(self.model.clock()) > MAX_STATUS_AGE_S:
             return format_message(
@@ -305,7 +310,7 @@ class PlanDialog(ModalScreen[bool]):
             now = self.model.clock()
             self.armed_at = self.armed_at or now + CONFIRM_DELAY_S
             if now < self.armed_at:
-                return format_message("tui-plan-armed", seconds=f"{self.armed_at - now:.0f}")
+                return format_message("tui-plan-countdown", seconds=f"{self.armed_at - now:.0f}")
         return None
 
     def action_apply(self) -> None:
@@ -319,7 +324,10 @@ class PlanDialog(ModalScreen[bool]):
             self.action_apply()
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
-        """Focus the name field until the name is correct, then Apply or Cancel. Enter never applies."""
+        """Handle Enter in a text field by moving the focus; Enter alone never applies the plan.
+
+        The focus goes to the confirmation name while that is incorrect, and otherwise to Apply or Cancel.
+        """
         ready = event.input.id == "typed" and self.find_blocker() is None
         (self.name_input if self.name_missing else self.apply_button if ready else self.cancel_button).focus()
 
@@ -350,12 +358,12 @@ class PlanDialog(ModalScreen[bool]):
 
     def action_leave(self) -> None:
         if self.running_since is not None and not self.finished:
-            self.notify(format_message("tui-settling"))
+            self.notify(format_message("tui-plan-pending"))
         self.dismiss(self.running_since is not None)
 
     @work(exclusive=True, group="apply", exit_on_error=False)
     async def apply_plan(self) -> None:
-        """Send the displayed plan and wait for it to settle.
+        """Execute the displayed action, and wait until the cluster has finished it.
 
         If the daemon refuses it as out of date, a new plan is shown for confirmation.
         """
@@ -370,12 +378,12 @@ class PlanDialog(ModalScreen[bool]):
             outcome = await self.model.act(self.target, action)
         except ControlError as error:
             self.running_since = None
-            self.note = ((format_message("tui-plan-failed", why=str(error)), "bad"),)
+            self.note = ((format_message("tui-plan-failed", reason=str(error)), "bad"),)
             self.paint()
             return
         if not outcome.accepted:
             self.running_since = None
-            refusal = outcome.plan.refused
+            refusal = outcome.plan.refusal
             if refusal is not None and refusal.code == "state-changed":
                 self.name_input.value = ""
                 self.fetch_plan(((format_message("tui-plan-changed"), "warn"),))
@@ -386,13 +394,13 @@ class PlanDialog(ModalScreen[bool]):
         self.plan, self.note = outcome.plan, ()
         self.log_entry = self.model.log.entries[-1]
         self.cancel_button.focus()
-        await self.wait_until_settled(outcome.ticket)
+        await self.wait_until_settled(outcome.command_id)
 
     async def wait_until_settled(self, ticket: int) -> None:
         self.paint()
         try:
             self.settle_result = await self.model.get_client(self.target).wait_settled(ticket, SETTLE_TIMEOUT_S)
         except ControlError as error:
-            self.note = ((format_message("tui-plan-unknown", why=str(error)), "warn"),)
+            self.note = ((format_message("tui-plan-unknown", reason=str(error)), "warn"),)
         self.finished = True
         self.paint()

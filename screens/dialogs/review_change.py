@@ -1,7 +1,7 @@
 """The review dialog: show a configuration change and each node's findings, confirm with `y`, and show progress.
 
-Either the displayed change is applied or nothing is. A `y` typed before the draft has arrived takes effect only if the
-draft contains nothing that needs review.
+Either the displayed change is applied or nothing is. A `y` typed before the preview of the change (the draft) has
+arrived takes effect only if the preview contains no refusal, error or warning.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class ReviewDialog(ModalScreen[bool]):
     """
 
     BINDINGS = [
-        Binding("escape", "leave", "Back", id="change.leave"),
+        Binding("escape", "leave", "Back", id="change.back"),
         Binding("y", "apply", "Apply", id="change.apply"),
         Binding("c", "copy", "Copy command", id="change.copy"),
         Binding("r", "retry", "Retry", id="change.retry"),
@@ -71,7 +71,7 @@ class ReviewDialog(ModalScreen[bool]):
 
     @property
     def refused(self) -> bool:
-        return self.draft is not None and self.draft.refused is not None
+        return self.draft is not None and self.draft.refusal is not None
 
     @property
     def name_missing(self) -> bool:
@@ -105,15 +105,15 @@ class ReviewDialog(ModalScreen[bool]):
 
     @work(exclusive=True, group="draft", exit_on_error=False)
     async def fetch_draft(self, note: Cell = ()) -> None:
-        """Fetch a draft of the change against the current configuration, and show it with `note`."""
-        self.note = ((format_message("tui-change-asking"), "muted"),)
+        """Ask the node for a preview of the change, with its diff and findings, and show it with the message `note`."""
+        self.note = ((format_message("tui-change-validating"), "muted"),)
         self.draft_failed = False
         self.paint()
         try:
             self.draft = await self.model.draft(self.target, self.args)
             self.note = note
         except ControlError as error:
-            self.note = ((format_message("tui-plan-failed", why=str(error)), "bad"),)
+            self.note = ((format_message("tui-plan-failed", reason=str(error)), "bad"),)
             self.draft_failed = True
         self.paint()
         if not self.name_input.display:
@@ -130,9 +130,9 @@ class ReviewDialog(ModalScreen[bool]):
         The reason is "" if there is nothing to apply.
         """
         draft = self.draft
-        if draft is None or draft.refused is not None or self.sent_at is not None or not draft.files:
+        if draft is None or draft.refusal is not None or self.sent_at is not None or not draft.files:
             return ""
-        if any(finding.severity == "error" for findings in draft.found.values() for finding in findings):
+        if any(finding.severity == "error" for findings in draft.findings.values() for finding in findings):
             return format_message("tui-change-errors")
         if self.name_missing:
             return format_message("tui-plan-type", name=self.confirm_name)
@@ -155,20 +155,20 @@ class ReviewDialog(ModalScreen[bool]):
         if status is None or not self.config_digest:
             return
         online_nodes = [node for node in status.nodes if node.state != "offline"]
-        if not self.model.stale and all(node.definition == self.config_digest for node in online_nodes):
+        if not self.model.stale and all(node.config_digest == self.config_digest for node in online_nodes):
             self.elapsed_s = now - self.sent_at
             self.note = (
                 (format_message("tui-change-done", elapsed=formatting.format_latency(self.elapsed_s * 1000)), "ok"),
             )
         elif now - self.sent_at > RELOAD_TIMEOUT_S:
             self.elapsed_s = now - self.sent_at
-            self.note = ((format_message("tui-change-late", elapsed=formatting.format_age(self.elapsed_s)), "warn"),)
+            self.note = ((format_message("tui-change-timeout", elapsed=formatting.format_age(self.elapsed_s)), "warn"),)
 
     def paint(self) -> None:
         if not self.widgets_ready:
             return
         blocker = self.find_blocker()
-        confirmable = self.sent_at is None and self.draft is not None and self.draft.refused is None
+        confirmable = self.sent_at is None and self.draft is not None and self.draft.refusal is None
         self.details_bar.show(self.build_lines())
         self.name_input.display = (
             bool(self.confirm_name) and self.sent_at is None and not (self.refused or self.draft_failed)
@@ -192,13 +192,15 @@ class ReviewDialog(ModalScreen[bool]):
         draft, width = self.draft, self.details_bar.size.width or 76
         if draft is None:
             return [((" ", "text"),)]
-        if draft.refused is not None:
+        if draft.refusal is not None:
             return [
-                line for text, tone in validation.list_messages(draft) for line in wrap_runs(((text, tone),), width)
+                line
+                for text, tone in validation.list_messages(draft, self.model.display_names)
+                for line in wrap_runs(((text, tone),), width)
             ]
         messages = [
             line
-            for text, tone in validation.list_messages(draft)
+            for text, tone in validation.list_messages(draft, self.model.display_names)
             for line in wrap_runs(((" ! ", tone), (self.model.shorten_names(text), tone)), width)
         ]
         command = wrap_runs(((pad(_("command"), 9), "muted"), (draft.command, "text")), width)
@@ -271,21 +273,21 @@ class ReviewDialog(ModalScreen[bool]):
         self.dismiss(self.applied)
 
     async def wait_until_settled(self, ticket: int) -> None:
-        """Wait for the backend to report that the change has settled, and show the result."""
+        """Wait for the backend to report that the cluster has finished applying the change, and show the result."""
         assert self.sent_at is not None, "the change has been sent"
         try:
             result = await self.model.get_client(self.target).wait_settled(ticket, RELOAD_TIMEOUT_S)
         except ControlError as error:
-            self.note = ((format_message("tui-plan-unknown", why=str(error)), "warn"),)
+            self.note = ((format_message("tui-plan-unknown", reason=str(error)), "warn"),)
             self.elapsed_s = self.model.clock() - self.sent_at
             return
         self.elapsed_s = self.model.clock() - self.sent_at
-        if result.ok and not result.said:
+        if result.ok and not result.messages:
             self.note = (
                 (format_message("tui-plan-done", elapsed=formatting.format_latency(self.elapsed_s * 1000)), "ok"),
             )
         else:
-            text = " ".join(message.text for message in result.said)
+            text = " ".join(message.text for message in result.messages)
             self.note = ((text, "bad" if result.done and not result.ok else "warn"),)
 
     @work(exclusive=True, group="apply", exit_on_error=False)
@@ -296,16 +298,16 @@ class ReviewDialog(ModalScreen[bool]):
         self.paint()
         try:
             result = await self.model.apply(self.target, self.args, self.draft)
-            refusal = result.refused
+            refusal = result.refusal
         except ControlError as error:
             refusal = error.message
         if refusal is None:
             self.applied = True
-            self.config_digest = result.definition
+            self.config_digest = result.config_digest
             self.note = ((format_message("tui-change-loading"), "busy"),)
             self.cancel_button.focus()
-            if result.ticket:
-                await self.wait_until_settled(result.ticket)
+            if result.command_id:
+                await self.wait_until_settled(result.command_id)
         else:
             self.sent_at = self.draft = None
             self.fetch_draft(((refusal.text, "bad"),))

@@ -51,7 +51,7 @@ def assert_replay_is_identical(run: Callable[[], object], path: Path) -> None:
         for part in split_by_file(recording):
             path.write_bytes(RecordingEncoder().encode(part))
             result = replay_recording(path)
-            assert result.is_identical, result.first or result.broke
+            assert result.is_identical, result.first_difference or result.error
             effect_counts.update(
                 type(effect).__name__ for step in part if isinstance(step, RecordedStep) for effect in step.effects
             )

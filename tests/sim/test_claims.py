@@ -26,7 +26,7 @@ def test_standby_with_failed_interface_does_not_claim_on_unanswered_probes(profi
     timing = PROFILES[profile]
     for tenth in range(7, 11):
         failure_s = CUT_S + timing.deadtime_ns * tenth / 10**10
-        text = f"links eth1\n{CUT_S} all-beats\n{failure_s} card node2 eth0 silent\nends {CUT_S + 15}\n"
+        text = f"links eth1\n{CUT_S} all-heartbeats\n{failure_s} interface node2 eth0 silent\nends {CUT_S + 15}\n"
         plan, seconds = scenario_file.parse_scenario(text)
         world, checker = scenario_file.run_scenario(replace(plan, config=replace(plan.config, timing=timing)), seconds)
         assert not checker.overlaps, tenth

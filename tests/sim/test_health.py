@@ -41,7 +41,7 @@ def health_by_node(world: SimWorld) -> list[ClusterHealth]:
 
 
 def problem_codes(result: ClusterHealth) -> set[tuple[str, str]]:
-    return {(problem.code, problem.about) for problem in result.problems}
+    return {(problem.code, problem.subject) for problem in result.problems}
 
 
 def collect_alerts(world: SimWorld, seconds: int, planned: tuple[str, ...] = (), sender: int = 0) -> list[Incident]:

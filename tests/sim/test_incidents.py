@@ -21,7 +21,7 @@ def test_all_ten_lab_incidents_are_recorded() -> None:
 def test_replay_reproduces_the_recorded_decisions(name: str) -> None:
     results = replay_recordings(INCIDENTS_DIR / name)
     for path, result in results.items():
-        assert result.is_identical, f"{name}/{path}: {result.first or result.broke}"
+        assert result.is_identical, f"{name}/{path}: {result.first_difference or result.error}"
     assert replay_recordings(INCIDENTS_DIR / name) == results
     if incident := INCIDENTS.get(name):
         codes = [

@@ -32,7 +32,7 @@ from tests.sim.model.search import Finding, SearchResult
 
 
 def format_findings(result: SearchResult) -> list[str]:
-    return [f"{f.hole or 'NO GAP'} {f.what}: " + " ".join(f"t{t} {e}" for t, e in f.path) for f in result.findings]
+    return [f"{f.gap or 'NO GAP'} {f.verdict}: " + " ".join(f"t{t} {e}" for t, e in f.path) for f in result.findings]
 
 
 # -- Searches ----------------------------------------------------------------------------------------------------------
@@ -57,9 +57,9 @@ def search_marks(run: SearchSpec) -> list[pytest.MarkDecorator]:
 def test_search_finds_only_documented_protection_gaps(run: SearchSpec, asked: dict[object, TransitionCache]) -> None:
     result = run.search(asked[run.family])
     assert result.states > 700
-    assert {f.hole for f in result.findings} <= run.excused_gaps, format_findings(result)
+    assert {f.gap for f in result.findings} <= run.excused_gaps, format_findings(result)
     if run.kind != "non-exclusive" and run.faults == 2:
-        assert {"H1", "H4"} <= {f.hole for f in result.findings}, "the search must find the known protection gaps"
+        assert {"H1", "H4"} <= {f.gap for f in result.findings}, "the search must find the known protection gaps"
 
 
 @pytest.mark.slow
@@ -69,7 +69,7 @@ def test_unheard_release_is_not_reclaimed_before_the_peer_can_notice() -> None:
 
 
 UNHEARD_RELEASE_SEARCH = replace(
-    SearchSpec("T1", "web", 2, 1), allowed=frozenset({"break wire A>B", "break card A", "heal card A"})
+    SearchSpec("T1", "web", 2, 1), allowed=frozenset({"break wire A>B", "break interface A", "heal interface A"})
 )
 CUTS = frozenset({"break wire A>B", "break wire B>A", "break pair"})
 
@@ -78,14 +78,14 @@ CUTS = frozenset({"break wire A>B", "break wire B>A", "break pair"})
 def test_three_cuts_split_a_non_exclusive_group_in_gap_h2() -> None:
     """All direct paths are cut while both nodes still reach the ping node."""
     result = replace(SearchSpec("T1", "non-exclusive", 3, 0), allowed=CUTS).search()
-    assert {f.hole for f in result.findings} == {"H2"}, format_findings(result)
+    assert {f.gap for f in result.findings} == {"H2"}, format_findings(result)
 
 
 @pytest.mark.system
 def test_partition_without_ping_node_splits_the_group_in_gap_h3() -> None:
     for run in build_specs("non-exclusive", 2, 0, has_ping_node=False):
         result = run.search()
-        assert {f.hole for f in result.findings} == {"H3"}, format_findings(result)
+        assert {f.gap for f in result.findings} == {"H3"}, format_findings(result)
 
 
 # -- Mutants: the check must be able to fail ---------------------------------------------------------------------------
@@ -160,7 +160,7 @@ def test_search_finds_a_violation_when_a_rule_is_removed(monkeypatch: pytest.Mon
     patch, run, verdict = MUTANTS[name]
     patch(monkeypatch)
     finding = run.find_first_violation()
-    assert finding is not None and finding.what == verdict, finding
+    assert finding is not None and finding.verdict == verdict, finding
 
 
 # -- The encoded states match the engine's -----------------------------------------------------------------------------
@@ -255,7 +255,9 @@ def _echo_of_previous_incarnation(echo: Echo) -> Echo:
 
 REPLAYED_SEARCHES = [
     (
-        replace(SearchSpec("T1", "exclusive", 2, 0), allowed=frozenset({"freeze A", "break pair", "break card A"})),
+        replace(
+            SearchSpec("T1", "exclusive", 2, 0), allowed=frozenset({"freeze A", "break pair", "break interface A"})
+        ),
         {"H1", "H4"},
     ),
     (SearchSpec("T2", "bare", 2, 0), {"H4"}),  # its H1 path needs a takeover that does not wait for the owner to stop
@@ -278,9 +280,9 @@ def test_path_to_each_protection_gap_causes_two_owners_in_the_simulator(run: Sea
     The last event is also tried one tick earlier: an urgent heartbeat arrives immediately in the simulator, but in the
     next tick in the model.
     """
-    splits = [f for f in run.search().findings if f.what.startswith("two")]
+    splits = [f for f in run.search().findings if f.verdict.startswith("two")]
     timings = [(early, tenth) for early in (0, 1) for tenth in range(10)]
-    assert {f.hole for f in splits if any(_causes_excused_overlap(run, f, *moment) for moment in timings)} == holes
+    assert {f.gap for f in splits if any(_causes_excused_overlap(run, f, *moment) for moment in timings)} == holes
 
 
 def _causes_excused_overlap(run: SearchSpec, finding: Finding, early: int, tenth: int) -> bool:

@@ -123,7 +123,9 @@ def test_ordinary_takeovers_raise_no_alarm(runs: int, soak: bool) -> None:
 @pytest.mark.parametrize("seed", range(5))
 def test_partition_and_second_owner_are_reported_in_time(seed: int) -> None:
     """Protection gap H2: every path between the two nodes is cut, so both run the group."""
-    plan, _ = scenario_file.parse_scenario("cluster non-exclusive\nlinks eth0 eth1\n10.0 all-beats\n10.0 pair eth0\n")
+    plan, _ = scenario_file.parse_scenario(
+        "cluster non-exclusive\nlinks eth0 eth1\n10.0 all-heartbeats\n10.0 pair eth0\n"
+    )
     observers: list[StatusObserver] = []
     world, _ = scenario_file.run_scenario(
         plan, 20, on_start=lambda world: observers.append(StatusObserver(world, seed))

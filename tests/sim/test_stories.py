@@ -19,7 +19,7 @@ def test_story_matches_its_transcript(text: str) -> None:
 
 @pytest.mark.parametrize("name", STORIES)
 def test_two_owners_appear_only_in_stories_about_a_protection_gap(name: str) -> None:
-    expected_gap = re.match(r"hole_(H\d)", name)
+    expected_gap = re.match(r"gap_(H\d)", name)
     gaps = set(re.findall(r"^two owners of .*: (.*)$", STORIES[name], re.MULTILINE))
     assert gaps <= ({expected_gap[1], "H4"} if expected_gap else set())
     assert "VIOLATION" not in STORIES[name]

@@ -33,7 +33,7 @@ def test_node_lost_after_ten_daemon_crashes_does_not_violate_l3() -> None:
 
     The peer is then right to declare the node lost (seed 9907).
     """
-    crashes = tuple(FaultSpec(at * SECOND, "daemon", 1) for at in (15, 16, 17, 18, 20, 23, 28, 33, 38, 43))
+    crashes = tuple(FaultSpec(at * SECOND, "kill-daemon", 1) for at in (15, 16, 17, 18, 20, 23, 28, 33, 38, 43))
     plan = RunPlan(seed=1, config=draw_plan(1).config, faults=crashes, check_accuracy=True)
     worlds: list[SimWorld] = []
     result = run_plan(plan, on_start=worlds.append)
@@ -60,7 +60,7 @@ def test_machine_paused_during_its_claim_causes_an_overlap_in_gap_h5() -> None:
             (),
             (build_group(0, "non-exclusive", NODE_NAMES[::-1]), build_group(1, "exclusive", NODE_NAMES)),
             (
-                FaultSpec(16 * SECOND, "card", 0, "eth0", 25 * SECOND, 0, "silent"),
+                FaultSpec(16 * SECOND, "interface", 0, "eth0", 25 * SECOND, 0, "silent"),
                 FaultSpec(17 * SECOND, "noise", 1, "eth1", 4 * SECOND, 826, "slow"),
             ),
             {"H3"},
@@ -68,7 +68,7 @@ def test_machine_paused_during_its_claim_causes_an_overlap_in_gap_h5() -> None:
         (
             (PING_NODE_IP,),
             (build_group(0, "non-exclusive", NODE_NAMES),),
-            (FaultSpec(15 * SECOND, "pair", 0, "eth0"), FaultSpec(15_600 * MS, "card", 0, "eth0", 0, 0, "no-tx")),
+            (FaultSpec(15 * SECOND, "pair", 0, "eth0"), FaultSpec(15_600 * MS, "interface", 0, "eth0", 0, 0, "no-tx")),
             {"H2"},
         ),
     ],

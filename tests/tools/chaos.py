@@ -83,7 +83,7 @@ class Round:
         self.cluster.power_off(node)
 
     def pause(self, node: str) -> None:
-        self.cluster.freeze(node, whole=True)
+        self.cluster.freeze(node, whole_node=True)
 
     def freeze(self, node: str) -> None:
         self.cluster.freeze(node)

@@ -144,8 +144,8 @@ FAULTS = [
     Fault("service", "The service was started manually on node2.",
           "cp /bin/sleep /run/apache2; /run/apache2 900 >/dev/null 2>&1 &",
           "apache2", "node2", "node2"),
-    Fault("link", "All heartbeats are cut.", 'lab:cut {"what": "beats"}', "sends no heartbeats|is unreachable"),
-    Fault("link", "Heartbeats are cut from node1 to node2.", 'lab:cut {"what": "beats", "from": "node1"}',
+    Fault("link", "All heartbeats are cut.", 'lab:cut {"what": "heartbeats"}', "sends no heartbeats|is unreachable"),
+    Fault("link", "Heartbeats are cut from node1 to node2.", 'lab:cut {"what": "heartbeats", "from": "node1"}',
           "does not receive them"),
     Fault("link", "node1's cable is pulled.", 'lab:cut {"what": "link", "node": "node1"}', "carrier|lost its network"),
     Fault("link", "node2's cable is pulled.", 'lab:cut {"what": "link", "node": "node2"}', "unreachable"),
@@ -286,8 +286,8 @@ def extract_status_message(status: dict[str, Any]) -> str:
     state.
     """
     messages = [alarm["text"] for alarm in status["alarms"]]
-    messages += [reason["text"] for group in status["groups"] for reason in group["why"]]
-    messages += [reason["text"] for node in status["nodes"] for reason in node["why"]]
+    messages += [reason["text"] for group in status["groups"] for reason in group["reasons"]]
+    messages += [reason["text"] for node in status["nodes"] for reason in node["reasons"]]
     return str(messages[0]) if messages else "-"
 
 
@@ -322,7 +322,7 @@ def restore_cluster(cluster: Cluster, fault: Fault, config: Path) -> None:
                 shutil.copy2(path, node_path)
                 changed = True
         run_shell(cluster, node, "pkill apache2; pkill keepalived; true")
-        if not cluster.pids(node, "ours"):
+        if not cluster.pids(node, "hbcore"):
             run_shell(cluster, node, f"setsid {' '.join(HBCORED)} </dev/null >>/var/log/hbcored.err 2>&1 &")
         elif changed:
             run_shell(cluster, node, "pkill -HUP -x hbcored; hbctl restart")

@@ -377,7 +377,7 @@ def is_running_version(system: Container, version: str) -> bool:
 
 def is_peer_connected(system: Container) -> bool:
     nodes = system.status().get("nodes", [])
-    return [node["heard"] for node in nodes if node["heard"] != "self"] == ["two-way"]
+    return [node["contact"] for node in nodes if node["contact"] != "self"] == ["two-way"]
 
 
 def format_client_stats(stats: Mapping[str, int]) -> str:

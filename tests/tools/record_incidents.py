@@ -122,8 +122,8 @@ INCIDENTS = {
     "daemon-killed": Incident(_kill_daemon, "node1", "group-found"),
     "pulse-killed": Incident(_kill_pulse, "node1", "group-found"),
     "address-removed": Incident(_remove_address, "node1", "address-gone"),
-    "foreign-machine": Incident(_cause_address_conflict, "node1", "vip-conflict"),
-    "ordered-away": Incident(_toggle_standby, "node1", "asked-standby"),
+    "address-conflict": Incident(_cause_address_conflict, "node1", "vip-conflict"),
+    "standby-command": Incident(_toggle_standby, "node1", "asked-standby"),
 }
 
 

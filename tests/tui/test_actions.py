@@ -177,7 +177,7 @@ async def test_review_can_be_retried_after_a_failed_request() -> None:
 def status_with_lost_peer() -> ClusterStatus:
     """Return a status in which node2 is lost."""
     status = healthy_status()
-    nodes = [msgspec.structs.replace(node, heard="lost") if node.heard != "self" else node for node in status.nodes]
+    nodes = [msgspec.structs.replace(node, contact="lost") if node.contact != "self" else node for node in status.nodes]
     return msgspec.structs.replace(status, nodes=nodes)
 
 
@@ -217,7 +217,7 @@ async def test_refused_plan_shows_the_reason_and_cannot_be_applied() -> None:
         original = tui.cluster.plan_action
 
         async def refusing_plan(action: Action) -> ActionPlan:
-            return msgspec.structs.replace(await original(action), refused=refusal)
+            return msgspec.structs.replace(await original(action), refusal=refusal)
 
         tui.cluster.plan_action = refusing_plan  # type: ignore[method-assign]
         await tui.press("s")

@@ -32,7 +32,7 @@ async def test_wide_layout_shows_all_panes() -> None:
             "live",
             "OK",
             "quorum ✔ 2/2",
-            "protection two-node, 4 risks",
+            "protection two-node, 4 gaps",
             "pending 0",
             "1 Nodes 2/2",
             "node1",
@@ -52,7 +52,7 @@ async def test_wide_layout_shows_all_panes() -> None:
             "3 Detail",
             "4 Events",
             "joined the cluster",
-            "5 Protection: two-node, 4 risks",
+            "5 Protection: two-node, 4 gaps",
             "H1: a paused or isolated peer",
             "H2:",
             "H6:",
@@ -71,7 +71,7 @@ async def test_wide_layout_shows_all_panes() -> None:
 async def test_narrow_layout_gives_access_to_the_same_information() -> None:
     async with running_tui(NARROW) as tui:
         await tui.shows("0.4 ms")
-        for expected in ("web", "live", "two-node, 4 risks", "node2", "two-way", "eth0", "httpd", "4 Events", "? Help"):
+        for expected in ("web", "live", "two-node, 4 gaps", "node2", "two-way", "eth0", "httpd", "4 Events", "? Help"):
             assert expected in tui.text, expected
         assert [len(line) for line in tui.lines] == [80] * 24
         await tui.press("5")

@@ -30,11 +30,11 @@ def record_incident(tui: TuiDriver) -> float:
     assert failure is not None and recovery is not None
 
     def event(number: int, at: float, text: str, **extra: str) -> HistoryRecord:
-        fields = {"id": number, "at": at, "node": NODE1, "code": "x", "text": text, "about": NODE2, **extra}
+        fields = {"id": number, "at": at, "node": NODE1, "code": "x", "text": text, "subject": NODE2, **extra}
         return HistoryRecord(at=at, event=msgspec.convert(fields, ClusterEvent))
 
     tui.cluster.records = [
-        HistoryRecord(at=start - 600, whole=healthy),
+        HistoryRecord(at=start - 600, snapshot=healthy),
         event(1, start, "node2 does not hear us", severity="error", kind="link"),
         HistoryRecord(at=start + 1, changes=failure),
         event(2, start + 60, "somebody looked"),
@@ -120,19 +120,24 @@ async def test_history_comes_from_a_peer_while_the_local_node_was_down() -> None
     restart = event(1199, NODE1, "daemon-started")
     segments = {
         "": [
-            HistorySegment(node=NODE1, records=[HistoryRecord(at=1000, whole=status1), event(1050, NODE1)], until=1200),
-            HistorySegment(node=NODE1, records=[HistoryRecord(at=1200, whole=status1), restart, takeover], before=1000),
+            HistorySegment(
+                node=NODE1, records=[HistoryRecord(at=1000, snapshot=status1), event(1050, NODE1)], next_start=1200
+            ),
+            HistorySegment(
+                node=NODE1, records=[HistoryRecord(at=1200, snapshot=status1), restart, takeover], previous_start=1000
+            ),
         ],
         NODE2: [
             HistorySegment(
-                node=NODE2, records=[HistoryRecord(at=1000, whole=status2), event(1050, NODE1), takeover, restart]
+                node=NODE2, records=[HistoryRecord(at=1000, snapshot=status2), event(1050, NODE1), takeover, restart]
             )
         ],
     }
 
     async def fetch_segment(at: float, node: str) -> HistorySegment:
         return next(
-            (segment for segment in segments[node] if segment.until is None or at < segment.until), segments[node][-1]
+            (segment for segment in segments[node] if segment.next_start is None or at < segment.next_start),
+            segments[node][-1],
         )
 
     cursor = HistoryCursor(fetch_segment, lambda: [NODE2])

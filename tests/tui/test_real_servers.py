@@ -16,14 +16,14 @@ TIMEOUT_TEXT = "No response within 2 s."
 
 
 def director(node: str, serving: bool, *servers: LvsServer) -> LvsDirector:
-    service = LvsService(place=WEB, title="shop", scheduler="rr", servers=list(servers))
+    service = LvsService(endpoint=WEB, title="shop", scheduler="rr", servers=list(servers))
     return LvsDirector(node=node, file="/etc/ha.d/ldirectord.cf", serving=serving, services=[service])
 
 
 async def test_active_director_is_shown_with_the_standbys_disagreement() -> None:
     since = time.time() - 90_000  # displayed in hours, so a slow run cannot change the text
-    first = LvsServer(place="10.0.0.1:80", weight=5, state="up", since=since, connections=12)
-    second = LvsServer(place="10.0.0.2:80", state="down", since=since, said=TIMEOUT_TEXT, connections=0)
+    first = LvsServer(endpoint="10.0.0.1:80", weight=5, state="up", since=since, connections=12)
+    second = LvsServer(endpoint="10.0.0.2:80", state="down", since=since, detail=TIMEOUT_TEXT, connections=0)
     for size in (WIDE, NARROW):
         async with running_tui(size) as tui:
             tui.cluster.lvs_directors = [
@@ -32,7 +32,7 @@ async def test_active_director_is_shown_with_the_standbys_disagreement() -> None
             ]
             await tui.press("b")
             await tui.shows(WEB, "shop", "active on node1", "10.0.0.1:80", "1d01h")
-            await tui.shows("DOWN", TIMEOUT_TEXT, "healthy from")
+            await tui.shows("DOWN", TIMEOUT_TEXT, "sees it as healthy")
             (line,) = (line for line in tui.lines if "10.0.0.1:80" in line)
             assert " up " in line and " 5 " in line and " 12 " in line
             await tui.press("escape")
@@ -42,7 +42,7 @@ async def test_active_director_is_shown_with_the_standbys_disagreement() -> None
 async def test_director_error_is_shown() -> None:
     async with running_tui(NARROW) as tui:
         error = Message(code="lvs-no-kernel", text="the kernel has no IPVS")
-        tui.cluster.lvs_directors = [replace(director(NODE1, False), troubles=[error])]
+        tui.cluster.lvs_directors = [replace(director(NODE1, False), errors=[error])]
         await tui.press("b")
         await tui.shows("the kernel has no IPVS", "not active on any node")
 

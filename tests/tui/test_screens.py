@@ -46,12 +46,12 @@ async def test_overrides_screen_lists_and_clears_overrides() -> None:
     for size in SIZES:
         async with running_tui(size, degraded_status()) as tui:
             stopped = replace(
-                tui.cluster.current_status.groups[0], name="db", wanted="stopped", state="stopped", node=None
+                tui.cluster.current_status.groups[0], name="db", target_state="stopped", state="stopped", node=None
             )
             override = StateOverride(
                 kind="stopped", subject="db", by="mallory", at="2026-11-01T09:00:00Z", reason="disk swap"
             )
-            tui.cluster.update_status(groups=[*tui.cluster.current_status.groups, stopped], standing=[override])
+            tui.cluster.update_status(groups=[*tui.cluster.current_status.groups, stopped], state_overrides=[override])
             await tui.press("r")
             await tui.shows("Manual overrides", "db is stopped", "mallory", "disk swap", f"{GROUP} pinned to node2")
             text = tui.text
@@ -64,7 +64,7 @@ async def test_overrides_screen_lists_and_clears_overrides() -> None:
             await tui.press("y")
             await tui.shows("Done after")
             assert executed_verbs(tui) == ["group-clear"]
-            tui.cluster.update_status(rules=[])
+            tui.cluster.update_status(location_overrides=[])
             await tui.press("escape")
             await tui.hides(f"{GROUP} pinned to node2")
 

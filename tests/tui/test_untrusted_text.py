@@ -72,6 +72,6 @@ async def test_unknown_state_values_are_displayed_as_unknown() -> None:
     group = msgspec.structs.replace(
         status.groups[0], resources=[msgspec.structs.replace(status.groups[0].resources[0], state="promoted")]
     )
-    node = msgspec.structs.replace(status.nodes[0], heard="by-rumour", control="maybe")
+    node = msgspec.structs.replace(status.nodes[0], contact="by-rumour", connectivity="maybe")
     async with running_tui(WIDE, msgspec.structs.replace(status, groups=[group], nodes=[node, status.nodes[1]])) as tui:
         await tui.shows("? 192.168.100.100", "promoted", "by-rumo")

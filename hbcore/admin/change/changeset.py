@@ -41,12 +41,12 @@ class Changeset(Struct, frozen=True):
 
     Attributes:
         store: This node's version store.
-        before: The current contents of the files.
+        before: The current contents of the configuration files, by name.
         after: Their new contents.
         rollout: Access to the running cluster, or None to change only the local files.
         validations: The validation result of each node. The only key is "" if `rollout` is None.
         node_change: The edit of the node list that each node applies to its own ha.cf, if any.
-        needs_quorum: See `prepare`.
+        needs_quorum: Whether the change is refused without quorum; see `prepare`.
     """
 
     store: VersionStore
@@ -64,17 +64,20 @@ class Changeset(Struct, frozen=True):
 
     @property
     def has_errors(self) -> bool:
-        return any(finding.severity == "error" for result in self.validations.values() for finding in result.found)
+        return any(finding.severity == "error" for result in self.validations.values() for finding in result.findings)
 
     @property
     def removed_groups(self) -> list[str]:
-        """The groups to stop first, including those that the daemon still has after a manual removal from the files."""
+        """The groups that the new configuration no longer contains, which must be stopped before it is written.
+
+        This includes groups that were deleted from haresources by hand but are still loaded in the daemon.
+        """
         known = self.rollout.groups if self.rollout is not None else _parse_groups(self.before)
         return sorted(set(known) - set(_parse_groups(self.after)))
 
     @property
     def renamed_groups(self) -> dict[str, str]:
-        """The previous name for each new group name, or "" if the group itself is new.
+        """A mapping from each group name that the change introduces to its old name, or to "" for a new group.
 
         By default a group is named after its first resource, so changing that resource renames the group.
         """
@@ -133,7 +136,7 @@ class Changeset(Struct, frozen=True):
             digest=compute_shared_digest(self.after),
             at=at,
             by=author,
-            what=command,
+            command=command,
             reason=reason,
             files=files,
             nodes=node_change_to_api(self.node_change),
@@ -158,14 +161,16 @@ class Changeset(Struct, frozen=True):
                 continue
             except ControlError as error:
                 if updated_nodes:
-                    raise ControlError("review-partly", node=node, why=error, done=", ".join(updated_nodes)) from None
+                    raise ControlError(
+                        "review-partly-written", node=node, reason=error, done=", ".join(updated_nodes)
+                    ) from None
                 rollout.start_groups(stopped, reason)
-                raise ControlError("review-elsewhere", node=node, why=error) from None
+                raise ControlError("review-rejected-by-peer", node=node, reason=error) from None
             updated_nodes.append(node)
         return number
 
     def require_quorum(self) -> None:
-        """Raise ControlError if the change is replicated and the cluster may not accept it now."""
+        """Raise ControlError if this is a cluster-wide change that needs quorum, and quorum is missing."""
         if self.rollout is not None and self.needs_quorum:
             self.rollout.require_quorum()
 
@@ -191,7 +196,7 @@ class Changeset(Struct, frozen=True):
                 id=version.id,
                 at=version.at,
                 by=version.by,
-                command=version.what,
+                command=version.command,
                 reason=version.reason,
                 nodes=msgspec.to_builtins(version.nodes),
             )
@@ -202,14 +207,14 @@ class Changeset(Struct, frozen=True):
             raise ControlError("receive-failed", path=error.filename or "-", error=error.strerror or error) from None
 
     def reload(self, *, simultaneous: bool = False) -> None:
-        """Make every node that is up load the new configuration, one at a time unless `simultaneous` is set.
+        """Make every running node load the new configuration, one at a time unless `simultaneous` is set.
 
         Raises:
             ControlError: A node did not load it.
         """
         if self.rollout is not None:
             self.rollout.reload(
-                {node: result.definition for node, result in self.validations.items()}, simultaneous=simultaneous
+                {node: result.config_digest for node, result in self.validations.items()}, simultaneous=simultaneous
             )
 
     def verify(self) -> None:
@@ -239,12 +244,12 @@ def prepare(
 ) -> Changeset:
     """Create a changeset and validate it on every node that is up.
 
-    Every replicated edit passes through this function.
+    Every cluster-wide configuration change passes through this function.
 
     Args:
         config_dir: The configuration directory.
         store: Its version store.
-        before: The current contents of the files.
+        before: The current contents of the configuration files, by name.
         after: Their new contents.
         local_only: Change only this node's files, even if the cluster is running.
         node_change: The edit of the node list, if any.
@@ -263,24 +268,31 @@ def prepare(
         for node in rollout.peers:
             if validations[node].base != compute_shared_digest(before):
                 latest = rollout.fetch_latest_version(node)
-                code = "files-newer" if latest.what and latest.digest == validations[node].base else "files-differ"
-                raise ControlError(code, node=node, here=rollout.local_node, by=latest.by, what=latest.what)
+                code = (
+                    "config-newer-on-peer"
+                    if latest.command and latest.digest == validations[node].base
+                    else "config-differs-on-peer"
+                )
+                raise ControlError(code, node=node, local_node=rollout.local_node, by=latest.by, command=latest.command)
         new_groups = _parse_groups(after)
         for group, resource in ((group, resource) for group, names in new_groups.items() for resource in names):
             owners = rollout.groups_by_resource.get(resource, {group})
             former_owners = [owner for owner in owners if owner in new_groups and resource not in new_groups[owner]]
             if group not in owners and former_owners:  # a removed group is stopped first, so it is no obstacle
-                raise ControlError("still-runs", resource=resource, group=former_owners[0])
+                raise ControlError(
+                    "resource-still-in-use", resource=resource, group=rollout.display_name(former_owners[0])
+                )
     draft = Changeset(store, before, after, rollout, validations, node_change, needs_quorum)
     draft.require_quorum()
     return draft
 
 
 def stop_leftovers(config_dir: Path) -> None:
-    """Stop the local resources of groups that are no longer in the configuration in `config_dir`.
+    """Stop the groups that are partly running on this node but no longer in the configuration in `config_dir`.
 
-    A node that missed a rename or deletion may boot with a service of the old group running. That keeps it from loading
-    the change, which in turn keeps the new group from starting. A fully started group is left to the operator.
+    A node that was down when a group was renamed or deleted may boot with one of that group's services running. That
+    service prevents the node from loading the new configuration, so the new group cannot start. Fully started groups
+    are not stopped; the operator must decide about those.
 
     Raises:
         ControlError: A group did not stop.
@@ -300,7 +312,7 @@ def get_invoking_user() -> str:
 
 
 def _compute_signature(resources: Mapping[str, Resource]) -> tuple[object, ...]:
-    """Return a key that identifies a list of resources regardless of their names."""
+    """Return a key that is equal for two groups with the same resources in the same order, whatever their names."""
     return tuple((resource.agent, resource.kind, resource.args, resource.address) for resource in resources.values())
 
 

@@ -88,7 +88,7 @@ async def read_group_definition(name: str) -> GroupConfigInfo:
     relations = constraint_edit.read_relations(cib, group)
     specs = [primitives.format_spec(member) for member in groups.get_members(cib, group).values()]
     return GroupConfigInfo(
-        home=" ".join(relations.pop(constraint_edit.PREFERRED_NODE)),
+        preferred_node=" ".join(relations.pop(constraint_edit.PREFERRED_NODE)),
         resources=specs,
         note=groups.find_element(cib, group).get("description", ""),
         title=group,
@@ -102,11 +102,11 @@ async def preview_change(argv: Sequence[str]) -> DraftResult:
     try:
         change = await _build_change(argv)
     except ControlError as error:
-        return DraftResult(command=command, refused=error.message)
+        return DraftResult(command=command, refusal=error.message)
     return DraftResult(
         command=command,
         files=dict(change.diffs),
-        found={change.node: list(change.findings)},
+        findings={change.node: list(change.findings)},
         stops=list(change.to_stop),
         base=change.digest,
         effects=list(change.effects),
@@ -116,14 +116,14 @@ async def preview_change(argv: Sequence[str]) -> DraftResult:
 async def apply_change(params: ApplyParams) -> ApplyResult:
     """Apply a previewed change. Return once the CIB is updated, without waiting for the resulting transition.
 
-    Errors are returned in `ApplyResult.refused`.
+    Errors are returned in `ApplyResult.refusal`.
     """
     try:
-        change = await _build_change(params.words)
+        change = await _build_change(params.argv)
         if change.digest != params.base:
             raise ControlError("state-changed")
         if any(finding.severity == "error" for finding in change.findings):
-            raise ControlError("pcmk-wrong")
+            raise ControlError("pcmk-config-invalid")
         try:
             await _stop_resources(change.to_stop)
             return ApplyResult(group=await _commit_change(params))
@@ -133,7 +133,7 @@ async def apply_change(params: ApplyParams) -> ApplyResult:
                     await _patch_cib(partial(groups.release_holds, names=list(change.to_stop)))
             raise
     except ControlError as error:
-        return ApplyResult(refused=error.message)
+        return ApplyResult(refusal=error.message)
 
 
 async def _commit_change(params: ApplyParams) -> str:
@@ -143,7 +143,7 @@ async def _commit_change(params: ApplyParams) -> str:
         ControlError: The change no longer matches its preview, or Pacemaker refused it.
     """
     for _ in range(MAX_PATCH_ATTEMPTS):
-        change = await _build_change(params.words)
+        change = await _build_change(params.argv)
         if change.digest != params.base:
             break
         refusal = await planner.apply_patch(change.patch)
@@ -176,14 +176,14 @@ async def _build_change(argv: Sequence[str]) -> CibChange:
         rejected = not await planner.try_patch(patch, old_path)
     findings = list(_check_changed_resources(before, after, group))
     for text in [item for item in new_problems if item not in old_problems] or ["-"] * rejected:
-        text = coded("pcmk-forbidden", why=text) if rejected else text
+        text = coded("pcmk-schema-violation", reason=text) if rejected else text
         findings.append(
-            ConfigFinding(severity="error" if rejected else "warning", code="pcmk-verify", text=text, place=group)
+            ConfigFinding(severity="error" if rejected else "warning", code="pcmk-verify", text=text, location=group)
         )
     blocker = find_cluster_blocker(replace(state, cib=after))
     is_relevant = blocker is not None and (bool(group) or blocker != find_cluster_blocker(state))
     if blocker is not None and is_relevant and not any(item.severity == "error" for item in findings):
-        findings.append(ConfigFinding(severity="warning", code=blocker.code, text=blocker.coded, place=group))
+        findings.append(ConfigFinding(severity="warning", code=blocker.code, text=blocker.coded, location=group))
     group_by_resource = {**planner.map_resources_to_groups(status), **groups.map_resources_to_groups(after)}
     effects = [*planner.actions_to_effects(actions, group_by_resource, operations)]
     effects += [
@@ -242,7 +242,10 @@ def _edit_cib(args: argparse.Namespace, cib: Element, nodes: Sequence[str]) -> s
 
 
 def _resolve_member(given: str, members: Mapping[str, PrimitiveSpec]) -> str:
-    """Return the ID of a group member, given its name in `hbctl status` or its `primitives.format_spec` form."""
+    """Return the CIB ID of the resource in `members` that the user's input `given` refers to.
+
+    The input is either the resource's name in `hbctl status`, possibly abbreviated, or its haresources notation.
+    """
     for name, member in members.items():
         if given == primitives.format_spec(member):
             return name
@@ -315,10 +318,12 @@ def _check_changed_resources(before: Element, after: Element, group: str) -> Ite
         )
         if duplicate is not None:
             text = coded("pcmk-address-used", ip=ip, group=group_by_resource[duplicate])
-            yield ConfigFinding(severity="error", code="pcmk-address-used", text=text, place=group, about=subjects)
+            yield ConfigFinding(severity="error", code="pcmk-address-used", text=text, location=group, values=subjects)
         for item in _check_resource(spec):
             text = coded(item.code, **dict(item.args))
-            yield ConfigFinding(severity=item.severity.value, code=item.code, text=text, place=group, about=subjects)
+            yield ConfigFinding(
+                severity=item.severity.value, code=item.code, text=text, location=group, values=subjects
+            )
 
 
 def _check_resource(spec: PrimitiveSpec) -> Sequence[Problem]:
@@ -329,7 +334,9 @@ def _check_resource(spec: PrimitiveSpec) -> Sequence[Problem]:
         suggestion = (
             f"systemd:{agent.suggested_unit.removesuffix('.service')}" if agent.suggested_unit else agent.suggestion
         )
-        findings.error(0, "pcmk-no-script-near" if suggestion else "pcmk-no-script", kind=agent.kind, near=suggestion)
+        findings.error(
+            0, "pcmk-no-script-near" if suggestion else "pcmk-no-script", kind=agent.kind, closest=suggestion
+        )
     elif spec.agent[0] == "stonith":
         for name in spec.parameters:
             if name.startswith("pcmk_") and not fence_agents.PCMK_PARAM_PATTERN.fullmatch(name):
@@ -354,10 +361,11 @@ async def _run_crm_verify(cib_path: Path) -> list[str]:
 
 
 def _find_resources_to_stop(before: Element, after: Element, running: Set[str]) -> dict[str, list[str]]:
-    """Return the running resources that the change removes, in the form of `CibChange.to_stop`.
+    """Return the running resources that the change removes, keyed by the group or resource to stop.
 
-    They must be stopped first, while Pacemaker still knows their order. An address that is removed from a remaining
-    group is exempt: it depends on nothing, and stopping it first would interrupt every resource that starts after it.
+    They must be stopped before the change, while Pacemaker still knows their stop order. An IP address that is removed
+    from a group that remains is not included: it depends on nothing, and stopping it first would interrupt every
+    resource that starts after it.
     """
     remaining, to_stop = groups.map_resources_to_groups(after), dict[str, list[str]]()
     for name in groups.list_names(before):
@@ -371,7 +379,10 @@ def _find_resources_to_stop(before: Element, after: Element, running: Set[str]) 
 
 
 async def _simulate_interruptions(cib: Element, to_stop: Mapping[str, Sequence[str]], temp_dir: Path) -> list[Element]:
-    """Return a restart action for each remaining resource that stopping `to_stop` would interrupt."""
+    """Predict which other resources Pacemaker would also stop while those in `to_stop` are being stopped.
+
+    Each is returned as a scheduler action of type "restart", for the preview.
+    """
     if not to_stop:
         return []
     held_cib, path = copy.deepcopy(cib), temp_dir / "held.xml"
@@ -392,7 +403,10 @@ async def _simulate_interruptions(cib: Element, to_stop: Mapping[str, Sequence[s
 
 
 def _compute_hold_expiry() -> str:
-    """Return the ISO 8601 time at which held resources start again, in case this process dies."""
+    """Return the ISO 8601 time at which a temporary stop (`groups.hold_stopped`) set now should expire.
+
+    The expiry lets the resources start again if this process dies before it lifts the stop.
+    """
     return (datetime.now(UTC) + timedelta(seconds=STOP_TIMEOUT_S)).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
@@ -415,7 +429,13 @@ async def _patch_cib(modify: Callable[[Element], None]) -> None:
 
 
 async def _stop_resources(to_stop: Mapping[str, Sequence[str]]) -> None:
-    """Stop the given groups and resources with a temporary hold, and wait. Raises ControlError if any stays up."""
+    """Stop groups and resources through a self-expiring CIB setting, and wait until they are down.
+
+    `to_stop` has the form of `CibChange.to_stop`.
+
+    Raises:
+        ControlError: A resource is still running and cannot be stopped, or did not stop in time.
+    """
     if not to_stop:
         return
 
@@ -435,7 +455,7 @@ async def _stop_resources(to_stop: Mapping[str, Sequence[str]]) -> None:
         )
         if stuck or time.monotonic() > deadline:
             raise ControlError(
-                "pcmk-not-stopped", names=", ".join(still_running), why=await _find_stop_blocker(still_running)
+                "pcmk-not-stopped", names=", ".join(still_running), reason=await _find_stop_blocker(still_running)
             )
         await asyncio.sleep(POLL_INTERVAL_S)
 
@@ -451,7 +471,7 @@ async def _filter_running(names: Sequence[str]) -> list[str]:
 
 
 async def _find_stop_blocker(names: Sequence[str]) -> str:
-    """Return the first reason in the status why the resources do not stop, or ""."""
+    """Return a message from the cluster status that explains why these resources do not stop, or "" if none does."""
     state = await snapshot.capture()
     status = build_status(state, history.parse_operations(state.cib), time.time())
     affected_groups = [
@@ -462,7 +482,7 @@ async def _find_stop_blocker(names: Sequence[str]) -> str:
     failed = [
         resource for group in affected_groups for resource in group.resources if resource.state in ("blocked", "failed")
     ]
-    reasons = [reason.coded for resource in failed for reason in resource.why] or [
-        reason.coded for group in affected_groups for reason in group.why
+    reasons = [reason.coded for resource in failed for reason in resource.reasons] or [
+        reason.coded for group in affected_groups for reason in group.reasons
     ]
     return reasons[0] if reasons else ""

@@ -38,7 +38,7 @@ async def handle_request(params: msgspec.Struct) -> Any:
     match params:
         case GroupConfigParams(group=name):
             return await cib.read_group_definition(name)
-        case DraftParams(words=argv):
+        case DraftParams(argv=argv):
             return await cib.preview_change(argv)
         case ApplyParams():
             return await cib.apply_change(params)
@@ -52,7 +52,7 @@ async def handle_request(params: msgspec.Struct) -> Any:
                 if name.startswith(fence_agents.CLASS_PREFIX)
                 else offline_agents.describe_agent
             )(name)
-    raise ControlError("pcmk-no-order")
+    raise ControlError("pcmk-unsupported-command")
 
 
 async def _run_with_timeout(job: Coroutine[Any, Any, Any], timeout_s: float | None) -> Any:
@@ -61,7 +61,7 @@ async def _run_with_timeout(job: Coroutine[Any, Any, Any], timeout_s: float | No
         async with asyncio.timeout(timeout_s):
             return await job
     except TimeoutError:
-        raise ControlError("files-late", seconds=f"{timeout_s:g}") from None
+        raise ControlError("config-request-timeout", seconds=f"{timeout_s:g}") from None
 
 
 def main() -> int:

@@ -47,64 +47,68 @@ class FileOffer(msgspec.Struct, frozen=True):
 
 
 class FileComparison(msgspec.Struct, frozen=True):
-    """How an offered file compares with the receiver's copy.
+    """How a configuration file sent by another node compares with the receiving node's copy.
 
     Attributes:
         name: The file name.
         state: The result of the comparison.
-        now: The receiver's current contents; None if the file is absent or secret.
+        current: The receiver's current contents; None if the file is absent or secret.
         digest: The SHA-256 digest of the current contents.
     """
 
     name: str
     state: Literal["absent", "same", "differs"]
-    now: bytes | None = None
+    current: bytes | None = None
     digest: str = ""
 
 
 class OfferReply(msgspec.Struct, frozen=True):
-    """The receiver's assessment of an offer.
+    """The receiving node's verdict on the configuration files that another node offers to copy to it.
 
     Attributes:
         dir: The receiver's configuration directory.
         files: The comparison for each offered file.
-        wrong: The output of `hbctl check` for the resulting configuration.
+        problems: The output of `hbctl check` for the resulting configuration.
         refused: True if that output contains an error.
         error: Why the offer could not be assessed, or "".
     """
 
     dir: str = ""
     files: list[FileComparison] = []
-    wrong: list[str] = []
+    problems: list[str] = []
     refused: bool = False
     error: str = ""
 
 
 class InstallFilesRequest(msgspec.Struct, frozen=True):
-    """The sender's decision on its offer.
+    """The sending node's instruction whether to install the configuration files that it has offered.
 
     Attributes:
-        really: Replace the files.
-        reread: Then make a running hbcored reload authkeys.
+        confirmed: Replace the files.
+        reload_keys: Then make a running hbcored reload authkeys.
         start: Then start hbcored through systemd.
     """
 
-    really: bool
-    reread: bool = False
+    confirmed: bool
+    reload_keys: bool = False
     start: bool = False
 
 
 class InstallFilesReply(msgspec.Struct, frozen=True):
-    """The result of installing the files. `kept` lists the backup copies that were made."""
+    """The result of installing the files. `backups` lists the backup copies that were made."""
 
     replaced: list[str] = []
-    kept: list[str] = []
+    backups: list[str] = []
     error: str = ""
     started: bool = False
 
 
 def run() -> int:
-    """Serve one session on stdin and stdout. Return the exit code: 1 if an error was reported, otherwise 0."""
+    """Receive configuration files from another node over stdin and stdout, and install them if it confirms.
+
+    Returns:
+        The exit code: 1 if an error was reported to the sender, otherwise 0.
+    """
     config_dir = Path(os.environ.get("HBCORE_CONFIG") or "/etc/ha.d").absolute()
     try:
         offered = _unpack_offer(_read_message(FileOffer))
@@ -118,14 +122,14 @@ def run() -> int:
         if (
             offer_reply.refused
             or not (line := sys.stdin.buffer.readline(MAX_LINE_BYTES))
-            or not (request := _decode_message(line, InstallFilesRequest)).really
+            or not (request := _decode_message(line, InstallFilesRequest)).confirmed
         ):
             return 0
     except (RejectedFilesError, OSError) as error:
         _write_message(InstallFilesReply(error=_format_error(error)))
         return 1
     result = _install_files(config_dir, offered, before)
-    if request.reread and not result.error:
+    if request.reload_keys and not result.error:
         result = msgspec.structs.replace(result, error=asyncio.run(reload_authkeys()))
     if request.start and not result.error:
         result = msgspec.structs.replace(result, started=start_service())
@@ -138,7 +142,7 @@ def _unpack_offer(offer: FileOffer) -> dict[str, bytes]:
         if file.name not in CONFIG_FILES:
             raise RejectedFilesError(format_message("receive-name", name=file.name[:64]))
         if len(file.data) > get_size_limit(file.name):
-            raise RejectedFilesError(format_message("receive-large", name=file.name, most=get_size_limit(file.name)))
+            raise RejectedFilesError(format_message("receive-large", name=file.name, max=get_size_limit(file.name)))
     return {file.name: file.data for file in offer.files}
 
 
@@ -199,7 +203,10 @@ def _choose_file_mode(path: Path) -> int:
 
 
 def _restrict_permissions(path: Path) -> None:
-    """Remove group and world access. An unchanged file is not rewritten, so it may still have them."""
+    """Set the file's mode to 0600 if its group or other users have any access.
+
+    This is needed for a file whose contents are unchanged, because such a file is not rewritten.
+    """
     if stat.S_IMODE(path.stat().st_mode) & 0o077:
         path.chmod(0o600)
 
@@ -212,7 +219,7 @@ def _decode_message(line: bytes, message_type: type[T]) -> T:
     try:
         return decode(line, message_type)
     except MalformedMessageError as error:
-        raise RejectedFilesError(format_message("receive-wrong", error=error)) from None
+        raise RejectedFilesError(format_message("receive-invalid", error=error)) from None
 
 
 def _write_message(message: OfferReply | InstallFilesReply) -> None:

@@ -15,7 +15,7 @@ from hbcore.messages import format_message
 
 RELOAD_TIMEOUT_S = 20.0
 POLL_INTERVAL_S = 0.05
-_RESULT_CODES = ("keys-taken", "keys-kept")
+_RESULT_CODES = ("authkeys-reloaded", "authkeys-invalid")
 
 
 async def reload_authkeys() -> str:
@@ -38,6 +38,6 @@ async def reload_authkeys() -> str:
                             return "" if event.code == _RESULT_CODES[0] else event.text
                     await asyncio.sleep(POLL_INTERVAL_S)
     except TimeoutError:
-        return format_message("reread-late", seconds=f"{RELOAD_TIMEOUT_S:g}")
+        return format_message("reload-unconfirmed", seconds=f"{RELOAD_TIMEOUT_S:g}")
     except (ControlError, OSError) as error:
         return str(error)

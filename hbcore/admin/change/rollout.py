@@ -39,12 +39,12 @@ FAILOVER_WAIT_S = 3.0  # time for another node to take over a group whose start 
 INACTIVE_STATES = ("stopped", "failed")  # a group is stopped after a failed start
 RETRYABLE_ERRORS = (
     "no-daemon",
-    "no-daemon-there",
-    "channel-unheard",
-    "channel-unreachable",
+    "no-remote-daemon",
+    "tunnel-no-heartbeat",
+    "tunnel-unreachable",
     "lost",
     "timeout",
-    "bad-answer",
+    "bad-response",
 )
 
 T = TypeVar("T")
@@ -55,7 +55,7 @@ class NodeWentDownError(ControlError):
     """A peer went down during the rollout."""
 
     def __init__(self, node: str) -> None:
-        super().__init__("node-went", node=node)
+        super().__init__("change-node-down", node=node)
 
 
 class Rollout:
@@ -77,8 +77,8 @@ class Rollout:
 
     def __init__(self, runtime_dir: Path, status: ClusterStatus) -> None:
         self.local_node = status.node
-        self.config_digest = next(node.definition for node in status.nodes if node.name == status.node)
-        self.down_nodes = [node.name for node in status.nodes if node.state == "offline" or node.heard == "never"]
+        self.config_digest = next(node.config_digest for node in status.nodes if node.name == status.node)
+        self.down_nodes = [node.name for node in status.nodes if node.state == "offline" or node.contact == "never"]
         self.peers = [node.name for node in status.nodes if node.name not in (self.local_node, *self.down_nodes)]
         self.nodes = [node.name for node in status.nodes]
         self.confirmed_down = _list_confirmed_down(status)
@@ -104,12 +104,16 @@ class Rollout:
                 return None
             raise
 
-    def require_quorum(self) -> None:
-        """Raise ControlError if the absent nodes could accept a conflicting change at the same time.
+    def display_name(self, group: str) -> str:
+        """Return the display name of the group with the ID `group`, or the ID if the daemon does not know it."""
+        return self.groups[group].display_name if group in self.groups else group
 
-        With three or more nodes, a majority must take part in the change. With two, the peer must take part, have left
-        cleanly, or be fenced or confirmed off. Nodes that were lost since this object was created do not count.
-        Forced quorum suffices in either case.
+    def require_quorum(self) -> None:
+        """Raise ControlError unless enough nodes are up to rule out a conflicting change on the others.
+
+        With three or more nodes, a majority must be up. With two, the peer must be up, have shut down cleanly, or be
+        fenced or confirmed off. A node that has gone offline since this object was created counts as down. The check
+        always passes if an operator has forced quorum.
         """
         present, confirmed_down, forced = {self.local_node, *self.peers}, self.confirmed_down, self.quorum_forced
         with contextlib.suppress(ControlError):  # the daemon is reloading
@@ -125,35 +129,42 @@ class Rollout:
             raise ControlError("change-peer-unknown", node=absent[0])
 
     def inherit_overrides(self, group: str, old_name: str, reason: str) -> None:
-        """Clear stale overrides of `group`, and give it those of `old_name`, which is being renamed to it.
+        """Carry a group's operator overrides (stopped, or pinned to a node) over from `old_name` to its new name.
 
-        Call this before the configuration contains `group`. `old_name` is "" for a new group.
+        Overrides left from an earlier group called `group` are cleared. `old_name` is "" for a new group. Call this
+        before the configuration contains `group`.
         """
         action = Action(verb="group-inherit", group=group, resource=old_name, reason=reason)
         outcome = local_daemon.call(lambda client: client.execute_action(action))
-        if (refusal := outcome.plan.refused) is not None:
-            if refusal.code not in ("nothing-to-inherit", "group-is-there", "unknown-verb"):
+        if (refusal := outcome.plan.refusal) is not None:
+            if refusal.code not in ("nothing-to-inherit", "group-still-exists", "unknown-verb"):
                 raise ControlError(refusal.code, refusal.coded)
             return
         result = local_daemon.call(
-            lambda client: client.wait_settled(outcome.ticket, REQUEST_TIMEOUT_S), timeout_s=2 * REQUEST_TIMEOUT_S
+            lambda client: client.wait_settled(outcome.command_id, REQUEST_TIMEOUT_S), timeout_s=2 * REQUEST_TIMEOUT_S
         )
         if not result.ok:
-            raise ControlError(result.said[0].code, result.said[0].coded)
+            raise ControlError(result.messages[0].code, result.messages[0].coded)
 
     def await_started(self, name: str) -> None:
         """Wait until a newly loaded group has started on any node. Raise ControlError if it does not."""
         began_s = last_ok_s = time.monotonic()
-        while (group := self._fetch_group(name)) is not None and group.wanted == "started" and group.state != "started":
+        while (
+            (group := self._fetch_group(name)) is not None
+            and group.target_state == "started"
+            and group.state != "started"
+        ):
             now = time.monotonic()
             last_ok_s = last_ok_s if group.state == "failed" else now
             if now - last_ok_s > FAILOVER_WAIT_S or now - began_s > (
                 TRANSITION_TIMEOUT_S if group.state == "starting" else EFFECT_TIMEOUT_S
             ):
-                raise ControlError("group-not-started", group=name, state=group.state, why=_format_reasons(group))
+                raise ControlError(
+                    "group-not-started", group=group.display_name, state=group.state, reason=_format_reasons(group)
+                )
             time.sleep(POLL_INTERVAL_S)
         if group is None:
-            raise ControlError("group-not-started", group=name, state="unknown", why="")
+            raise ControlError("group-not-started", group=name, state="unknown", reason="")
 
     def await_directors(self, file: str) -> None:
         """Wait until the load balancers that use `file` have applied it on every node. Raise ControlError otherwise.
@@ -169,8 +180,8 @@ class Rollout:
                     if Path(director.file).name == file and not director.current
                 ]:
                     if time.monotonic() > deadline:
-                        reason = join_sentences(problem.coded for problem in pending[0].troubles)
-                        raise ControlError("director-not-loaded", node=node, why=reason)
+                        reason = join_sentences(problem.coded for problem in pending[0].errors)
+                        raise ControlError("director-not-loaded", node=node, reason=reason)
                     time.sleep(POLL_INTERVAL_S)
 
     def _fetch_directors(self, node: str) -> list[LvsDirector]:
@@ -181,16 +192,17 @@ class Rollout:
         return [director for director in directors if director.node == node]
 
     def stop_groups(self, groups: Iterable[str], reason: str) -> list[str]:
-        """Stop the groups, and return those that the operator had not stopped before.
+        """Stop the groups and wait until they are down. Return those whose target state was "started".
 
         Raises:
-            ControlError: A group did not stop. The groups are then enabled again, since the change is abandoned.
+            ControlError: A group did not stop. The change is then abandoned, and the groups stopped so far are started
+                again.
         """
         stopped: list[str] = []
         try:
             for name in groups:
                 group = self._fetch_group(name)
-                if group is not None and group.wanted == "started":
+                if group is not None and group.target_state == "started":
                     self._run_group_command("group-stop", name, reason)
                     stopped.append(name)
                 self._await_stopped(name)
@@ -213,21 +225,25 @@ class Rollout:
         deadline = time.monotonic() + TRANSITION_TIMEOUT_S
         while (group := self._fetch_group(name)) is not None and group.state not in INACTIVE_STATES:
             if group.state in ("blocked", "unknown") or time.monotonic() > deadline:
-                raise ControlError("group-not-stopped", group=name, state=group.state, why=_format_reasons(group))
+                raise ControlError(
+                    "group-not-stopped", group=group.display_name, state=group.state, reason=_format_reasons(group)
+                )
             time.sleep(POLL_INTERVAL_S)
 
     def start_groups(self, groups: Iterable[str], reason: str) -> None:
-        """Enable the groups that `stop_groups` stopped for an abandoned change.
+        """Request the start of the groups that `stop_groups` stopped, after the change has been abandoned.
+
+        This does not wait for them to start.
 
         Raises:
-            ControlError: Some of them could not be enabled.
+            ControlError: The request failed for at least one group.
         """
         still_stopped = []
         for name in groups:
             try:
                 self._run_group_command("group-start", name, reason)
             except ControlError:  # for example, quorum was lost meanwhile
-                still_stopped.append(name)
+                still_stopped.append(self.display_name(name))
         if still_stopped:
             raise ControlError("groups-left-stopped", groups=", ".join(still_stopped))
 
@@ -237,7 +253,7 @@ class Rollout:
 
     def _run_group_command(self, verb: str, group: str, reason: str) -> None:
         action = Action(verb=verb, group=group, reason=reason)
-        refusal = local_daemon.call(lambda client: client.execute_action(action)).plan.refused
+        refusal = local_daemon.call(lambda client: client.execute_action(action)).plan.refusal
         if refusal is not None:
             raise ControlError(refusal.code, refusal.coded)
 
@@ -258,7 +274,7 @@ class Rollout:
         return results
 
     def survey_peers(self) -> list[NodeInventory]:
-        """Return the inventories of the peers. A peer that fails to answer is skipped without a retry."""
+        """Return the services and disks available on each peer. A peer that does not answer is skipped."""
 
         async def survey_peer(node: str) -> list[NodeInventory]:
             with contextlib.suppress(ControlError):
@@ -278,13 +294,16 @@ class Rollout:
         return self._call_peer(node, lambda client: client.list_config_versions())[0]
 
     def push_version(self, node: str, version: ConfigVersionInfo, base_digest: str) -> None:
-        """Write a version on a peer, provided that the digest of its shared files is still `base_digest`.
+        """Write a configuration version on a peer, unless the peer's configuration has changed in the meantime.
+
+        `base_digest` is the digest that the peer's replicated files (haresources, hbcore.yaml and ldirectord.cf) must
+        still have.
 
         Raises:
             NodeWentDownError: The peer went down.
             ControlError: The peer refused the version or is unreachable.
         """
-        refusal = self._call_peer(node, lambda client: client.install_config(version, base_digest)).refused
+        refusal = self._call_peer(node, lambda client: client.install_config(version, base_digest)).refusal
         if refusal is not None:
             raise ControlError(refusal.code, refusal.coded)
 
@@ -292,7 +311,7 @@ class Rollout:
         """Make every node that is up load its new configuration, this node last.
 
         Args:
-            digests: The expected configuration digest of each node, from `ValidateConfigResult.definition`.
+            digests: The expected configuration digest of each node, from `ValidateConfigResult.config_digest`.
             simultaneous: Start all reloads before waiting for any, for changes in which the nodes wait for each other.
 
         Raises:
@@ -323,11 +342,11 @@ class Rollout:
         while self._fetch_config_digest(node) != digest:
             self._raise_if_down(node)
             if time.monotonic() > deadline:
-                raise ControlError("load-late", node=node, seconds=f"{RELOAD_TIMEOUT_S:g}")
+                raise ControlError("config-load-timeout", node=node, seconds=f"{RELOAD_TIMEOUT_S:g}")
             time.sleep(POLL_INTERVAL_S)
 
     def _raise_if_down(self, node: str) -> None:
-        """Raise NodeWentDownError if a peer is down, and record it among the nodes that catch up later."""
+        """Raise NodeWentDownError if the peer is offline, after moving it from `peers` to `down_nodes`."""
         if node in self.peers:
             with contextlib.suppress(ControlError):  # the local daemon is reloading
                 if any(peer.name == node and peer.state == "offline" for peer in local_daemon.get_status().nodes):
@@ -339,7 +358,7 @@ class Rollout:
     def _fetch_config_digest(self, name: str) -> str:
         """Return the digest of the configuration that a node uses, or "" if the status is unavailable."""
         try:
-            return next(node.definition for node in local_daemon.get_status().nodes if node.name == name)
+            return next(node.config_digest for node in local_daemon.get_status().nodes if node.name == name)
         except ControlError:
             return ""
 
@@ -358,7 +377,7 @@ class Rollout:
                 ConnectionTarget(socket=node_socket_path(self._runtime_dir, node)), tool="hbctl"
             ) as client:
                 if client.hello.role != "admin":
-                    raise ControlError("change-looks-only", node=node)
+                    raise ControlError("change-weak-key", node=node)
                 return await request(client)
 
         deadline = time.monotonic() + REQUEST_TIMEOUT_S
@@ -376,7 +395,8 @@ class Rollout:
 
 def _format_reasons(group: GroupStatus) -> str:
     return join_sentences(
-        message.coded for message in [*group.why, *(reason for resource in group.resources for reason in resource.why)]
+        message.coded
+        for message in [*group.reasons, *(reason for resource in group.resources for reason in resource.reasons)]
     )
 
 
@@ -385,11 +405,13 @@ def _list_confirmed_down(status: ClusterStatus) -> list[str]:
     return [
         node.name
         for node in status.nodes
-        if any(reason.code in ("node-stopped", "declared-off") for reason in node.why)
+        if any(reason.code in ("node-stopped", "declared-off") for reason in node.reasons)
     ]
 
 
 def node_change_to_api(change: NodeEdit | None) -> NodeChange | None:
     if change is None:
         return None
-    return NodeChange(add=change.add, drop=change.remove, ucast=list(change.ucast), gone=list(change.old_addresses))
+    return NodeChange(
+        add=change.add, remove=change.remove, ucast=list(change.ucast), removed_addresses=list(change.old_addresses)
+    )

@@ -31,7 +31,7 @@ STALE_AFTER_S = 600.0  # far longer than any validation takes
 
 
 class RejectedFilesError(Exception):
-    """The offered files cannot be accepted. The message is meant for the sender."""
+    """The configuration files sent by another node cannot be accepted. The message is shown to the sender."""
 
 
 @contextmanager
@@ -101,11 +101,15 @@ def validate_files(
     ]
     if running_digest and current.config is not None and f"{current.config.digest():08x}" != running_digest:
         findings.append(
-            ConfigFinding(severity="warning", code="files-pending", text=coded("files-pending"), place="ha.cf")
+            ConfigFinding(
+                severity="warning", code="config-edits-pending", text=coded("config-edits-pending"), location="ha.cf"
+            )
         )
     config_digest = f"{result.config.digest():08x}" if result.config else ""
     return ValidateConfigResult(
-        found=findings, definition=config_digest, base=compute_shared_digest(VersionStore(config_dir).read_files())
+        findings=findings,
+        config_digest=config_digest,
+        base=compute_shared_digest(VersionStore(config_dir).read_files()),
     )
 
 
@@ -124,8 +128,8 @@ def _problem_to_api(problem: Problem) -> ConfigFinding:
         severity=severity,
         code=problem.code,
         text=coded(problem.code, **dict(problem.args)),
-        place=location,
-        about=subjects,
+        location=location,
+        values=subjects,
     )
 
 
@@ -141,5 +145,5 @@ def read_config_file(path: Path) -> bytes | None:
     except FileNotFoundError:
         return None
     if len(data) > get_size_limit(path.name):
-        raise RejectedFilesError(coded("receive-large", name=path, most=get_size_limit(path.name)))
+        raise RejectedFilesError(coded("receive-large", name=path, max=get_size_limit(path.name)))
     return data

@@ -60,7 +60,7 @@ def main() -> int:
     method, request = sys.argv[1], sys.stdin.buffer.read()
     if method == "catch-up":
         result = asyncio.run(catch_up(config_dir, runtime_dir, msgspec.json.decode(request, type=str)))
-        if result.taken or result.definition:
+        if result.copied or result.config_digest:
             with contextlib.suppress(ControlError):  # the daemon then refuses to load, and logs what still runs
                 changeset.stop_leftovers(config_dir)
         write_reply(result)
@@ -93,9 +93,9 @@ def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
     match params:
         case GroupConfigParams(group=name):
             return group.read_group_definition(config_dir, store, name)
-        case InventoryParams(own=local_only):
+        case InventoryParams(local_only=local_only):
             return survey_nodes(config_dir, local_only=local_only)
-        case DraftParams(words=argv):
+        case DraftParams(argv=argv):
             return preview_change(config_dir, store, argv)
         case ConfigVersionParams(id=id):
             stored = next((candidate for candidate in store.list_versions() if candidate.id == id), None)
@@ -109,7 +109,7 @@ def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
                 {name: files.get(name) for name in SHARED_FILES} | apply_node_change(store, nodes),
                 running_digest,
             )
-        case InstallConfigParams(version=version, onto=base_digest):
+        case InstallConfigParams(version=version, base=base_digest):
             return accept_version(store, version, base_digest)
         case _:
             return list_versions(store)
@@ -121,14 +121,14 @@ def preview_change(config_dir: Path, store: VersionStore, argv: Sequence[str]) -
     try:
         draft = _build_draft(config_dir, store, argv)
     except ControlError as error:
-        return DraftResult(command=command, refused=error.message)
-    findings = {node: result.found for node, result in draft.validations.items()}
+        return DraftResult(command=command, refusal=error.message)
+    findings = {node: result.findings for node, result in draft.validations.items()}
     return DraftResult(
         command=command,
         files=draft.diff_files(),
-        found=findings,
+        findings=findings,
         stops=draft.removed_groups,
-        later=draft.deferred_groups,
+        deferred=draft.deferred_groups,
         down=draft.down_nodes,
         base=config_versions.compute_shared_digest(draft.before),
     )
@@ -149,19 +149,17 @@ def apply_change(config_dir: Path, params: ApplyParams) -> int:
     store = VersionStore(config_dir)
     store.complete_pending()
     try:
-        draft = _build_draft(config_dir, store, params.words)
+        draft = _build_draft(config_dir, store, params.argv)
         if config_versions.compute_shared_digest(draft.before) != params.base:
             raise ControlError("review-changed", name=config_dir)  # the digest does not identify the file
         if draft.has_errors:
             raise ControlError("review-refused")
-        number = draft.write(
-            _select_command_module(params.words).format_command(params.words), params.reason, params.by
-        )
+        number = draft.write(_select_command_module(params.argv).format_command(params.argv), params.reason, params.by)
     except ControlError as error:
-        write_reply(ApplyResult(refused=error.message))
+        write_reply(ApplyResult(refusal=error.message))
         return 0
     local_result = draft.validations[draft.rollout.local_node if draft.rollout else ""]
-    write_reply(ApplyResult(version=number, definition=local_result.definition))
+    write_reply(ApplyResult(version=number, config_digest=local_result.config_digest))
     try:
         draft.reload()
     except ControlError as error:
@@ -182,7 +180,10 @@ def _select_command_module(argv: Sequence[str]) -> Any:
 
 
 def list_versions(store: VersionStore) -> list[ConfigVersionInfo]:
-    """Return the configuration versions, newest first. Manual edits appear as a first version with an empty ID."""
+    """Return the configuration versions, newest first.
+
+    If the configuration was edited by hand since the last version, an extra entry with the ID "" comes first.
+    """
     versions = [version_to_api(version) for version in store.list_versions()]
     current = store.list_refs()[0]
     return versions if current.id else [ConfigVersionInfo(id="", digest=current.digest), *versions]
@@ -195,7 +196,7 @@ def version_to_api(version: config_versions.StoredVersion, *, with_files: bool =
         digest=config_versions.compute_shared_digest(version.files),
         at=version.at,
         by=version.by,
-        what=version.command,
+        command=version.command,
         reason=version.reason,
         files=texts,
         nodes=msgspec.convert(version.nodes, NodeChange | None),
@@ -206,19 +207,25 @@ def apply_node_change(store: VersionStore, node_change: NodeChange | None) -> di
     """Return {"ha.cf": contents} with the node list edited, or {} if `node_change` is None. Nothing is written."""
     if node_change is None:
         return {}
-    edit = node_edit.NodeEdit(node_change.add, node_change.drop, tuple(node_change.ucast), tuple(node_change.gone))
+    edit = node_edit.NodeEdit(
+        node_change.add, node_change.remove, tuple(node_change.ucast), tuple(node_change.removed_addresses)
+    )
     text = (store.read_files()["ha.cf"] or b"").decode("utf-8", "surrogateescape")
     return {"ha.cf": node_edit.edit_ha_cf(text, edit).encode("utf-8", "surrogateescape")}
 
 
 def accept_version(store: VersionStore, version: ConfigVersionInfo, base_digest: str) -> InstallConfigResult:
-    """Write a version made on another node, provided that the digest of the shared files is still `base_digest`."""
+    """Write a configuration version received from another node, or return why it is refused.
+
+    It is refused unless this node's replicated files (haresources, hbcore.yaml and ldirectord.cf) still have the digest
+    `base_digest`.
+    """
     stored = config_versions.StoredVersion(
         number=0,
         id=version.id,
         at=version.at,
         by=version.by,
-        command=version.what,
+        command=version.command,
         reason=version.reason,
         files=version.files,
         nodes=msgspec.to_builtins(version.nodes),
@@ -227,10 +234,10 @@ def accept_version(store: VersionStore, version: ConfigVersionInfo, base_digest:
         store.apply_remote(stored, base_digest, apply_node_change(store, version.nodes))
     except ConcurrentChangeError:
         newest = store.list_versions()[0]
-        code = "take-changed" if newest.command else "take-by-hand"
-        return InstallConfigResult(refused=Message(code=code, text=coded(code, by=newest.by, what=newest.command)))
+        code = "config-changed-by" if newest.command else "config-edited-manually"
+        return InstallConfigResult(refusal=Message(code=code, text=coded(code, by=newest.by, command=newest.command)))
     except OSError as error:
-        return InstallConfigResult(refused=_describe_write_error(error))
+        return InstallConfigResult(refusal=_describe_write_error(error))
     return InstallConfigResult()
 
 
@@ -251,7 +258,7 @@ async def catch_up(config_dir: Path, runtime_dir: Path, node: str) -> CatchUpRes
                 local_refs, [VersionRef(version.id, version.digest) for version in peer_versions]
             )
             if relation is VersionRelation.DIVERGED:
-                return CatchUpResult(code="files-apart", args={"node": node})
+                return CatchUpResult(code="config-diverged", args={"node": node})
             missed = peer_versions[
                 : config_versions.count_missing(
                     local_refs, [VersionRef(version.id, version.digest) for version in peer_versions]
@@ -266,7 +273,7 @@ async def catch_up(config_dir: Path, runtime_dir: Path, node: str) -> CatchUpRes
                 and store.read_files() == store.list_versions()[0].files
             ):
                 # ha.cf was not edited either
-                return CatchUpResult(definition=validate_files(config_dir, {}).definition)
+                return CatchUpResult(config_digest=validate_files(config_dir, {}).config_digest)
             if relation is not VersionRelation.BEHIND and not node_changes:
                 return CatchUpResult()
             to_fetch = [*reversed(node_changes), *([] if peer_versions[0] in node_changes else peer_versions[:1])]
@@ -276,17 +283,17 @@ async def catch_up(config_dir: Path, runtime_dir: Path, node: str) -> CatchUpRes
     for version in fetched:
         if refusal := _validate_and_accept(store, config_dir, version):
             return CatchUpResult(
-                code="files-not-caught", args={"node": node, "said": str(refusal)}, said_ref=ref_of(refusal)
+                code="config-sync-failed", args={"node": node, "error": str(refusal)}, error_ref=ref_of(refusal)
             )
-    return CatchUpResult(True, "files-caught", {"node": node, "what": fetched[-1].what, "by": fetched[-1].by})
+    return CatchUpResult(True, "config-synced", {"node": node, "command": fetched[-1].command, "by": fetched[-1].by})
 
 
 def _validate_and_accept(store: VersionStore, config_dir: Path, version: ConfigVersionInfo) -> str:
     """Validate and write a peer's version. Return the reason for refusing it, or "" on success."""
-    findings = validate_files(config_dir, {**version.files, **apply_node_change(store, version.nodes)}).found
+    findings = validate_files(config_dir, {**version.files, **apply_node_change(store, version.nodes)}).findings
     if errors := [finding for finding in findings if finding.severity == "error"]:
         return errors[0].coded
-    refusal = accept_version(store, version, store.list_refs()[0].digest).refused
+    refusal = accept_version(store, version, store.list_refs()[0].digest).refusal
     return refusal.coded if refusal is not None else ""
 
 

@@ -23,6 +23,6 @@ def find_problems(config: ClusterConfig) -> tuple[Problem, ...]:
                 read_secret(path)
             except OSError as error:
                 findings.warning(
-                    device.location.line, "fencing-file", path=path, node=device.node, why=error.strerror or ""
+                    device.location.line, "fencing-file", path=path, node=device.node, reason=error.strerror or ""
                 )
     return findings.finish()

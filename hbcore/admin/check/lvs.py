@@ -29,10 +29,12 @@ def find_problems(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...
             if not isinstance(agent, ResolvedAgent) or agent.kind is not AgentClass.DIRECTOR:
                 continue
             if agent.path == NO_DIRECTOR_FILE:
-                findings.note(group.location.line, "lvs-swap", word=resource.kind)
+                findings.note(group.location.line, "lvs-swap", value=resource.kind)
                 continue
             if group_by_file.setdefault(agent.path, group) is not group:
-                findings.error(group.location.line, "lvs-shared", file=agent.path, other=group_by_file[agent.path].name)
+                findings.error(
+                    group.location.line, "lvs-shared", file=agent.path, other=group_by_file[agent.path].display_name
+                )
                 continue
             file_problems += _check_director_file(agent.path, config_dir, group)
     return (
@@ -69,7 +71,7 @@ def _check_director_file(file: Path, config_dir: Path, group: GroupDef) -> Itera
             and is_ip_address(virtual.endpoint.host)
             and virtual.endpoint.host not in group_ips
         ):
-            findings.warning(virtual.line, "lvs-no-address", ip=virtual.endpoint.host, group=group.name)
+            findings.warning(virtual.line, "lvs-no-address", ip=virtual.endpoint.host, group=group.display_name)
     yield from findings.finish()
 
 

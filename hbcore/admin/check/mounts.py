@@ -66,13 +66,19 @@ def find_problems(
             if mount.fstype not in fstypes:
                 suggestion = find_closest(mount.fstype, {*KNOWN_FSTYPES, *fstypes}) or ""
                 findings.warning(
-                    line, "mount-kind-near" if suggestion else "mount-kind", kind=mount.fstype, near=suggestion
+                    line, "mount-fstype-near" if suggestion else "mount-fstype", kind=mount.fstype, closest=suggestion
                 )
         other = group_by_mount_point.setdefault(mount.directory, mount.group)
         if mount.directory and other is not mount.group:
-            findings.warning(line, "mount-twice", folder=mount.directory, group=mount.group.name, other=other.name)
+            findings.warning(
+                line,
+                "mount-point-duplicate",
+                directory=mount.directory,
+                group=mount.group.display_name,
+                other=other.display_name,
+            )
         if mount.path and not os.path.exists(mount.path):
-            findings.warning(line, "disk-missing", device=mount.device, group=mount.group.name)
+            findings.warning(line, "disk-missing", device=mount.device, group=mount.group.display_name)
         elif mount.path and os.path.realpath(mount.path) in boot_devices:
             findings.warning(line, "disk-at-boot", device=mount.device, file=fstab)
     return findings.finish()

@@ -1,7 +1,7 @@
-"""Let OCF agents validate their parameters with `validate-all` (OCF resource agent API 1.1, "Actions").
+"""Check the parameters of OCF resources with `validate-all` (OCF resource agent API 1.1, "Actions").
 
-The agents run concurrently and with a timeout. Their complaints are only warnings, because what an agent is missing now
-may be provided by an earlier resource of its group.
+The agents run concurrently and with a timeout. Failures are reported only as warnings, because a missing prerequisite
+may be provided by an earlier resource once the group starts.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ async def _validate_all(config: ClusterConfig, config_dir: Path, skip: Collectio
                 reason = await _run_validation(agent, resource, env, Path(temp_dir), search_paths.ocf_root)
             # Ignore complaints about paths on a file system that is mounted only while its group runs.
             if reason and not any(mount_point in reason for mount_point in unmounted):
-                findings.warning(group.location.line, "agent-complains", resource=resource.name, said=reason)
+                findings.warning(group.location.line, "agent-validation-failed", resource=resource.name, output=reason)
 
         targets = [(g, r) for g in config.groups for r in g.resources if r.address is None and r not in skip]
         await asyncio.gather(*(validate(group, resource) for group, resource in targets))

@@ -1,8 +1,9 @@
 """The preflight checks that `hbctl check` reports and that hbcored must pass to start.
 
 They cover what depends on this host: agents and their parameters, interfaces, subnets, local addresses, settings that
-would silence or disable a virtual address, real-time scheduling, and the kernel guard. They also report the protection
-gaps that follow from the configuration alone (safety.md 4: H3, and H6 if the guard is turned off;
+would make a virtual IP address unreachable, real-time scheduling, and support for the guard (the nftables rules that
+block a group's addresses when its owner's lease expires). They also report protection gaps, failures in which a group
+could run twice, that follow from the configuration alone (safety.md 4: H3, and H6 if the guard is turned off;
 `hbcore.config.parsers.authkeys` reports H7).
 
 The checks change nothing. Those that may open sockets (users, static and loopback addresses, the guard) run last, and
@@ -125,7 +126,7 @@ def run_preflight(
             problems += _check_realtime(config)
         elif check_host:
             findings = ProblemReport("ha.cf")
-            findings.note(0, "node-elsewhere", node=local_node)
+            findings.note(0, "host-not-a-node", node=local_node)
             problems += findings.finish()
         if check_host and not has_errors(problems):
             problems += _check_respawn_users(config)
@@ -197,42 +198,58 @@ def problems_to_json(problems: Iterable[Problem]) -> list[dict[str, str | int]]:
 
 
 def _check_settings(config: ClusterConfig) -> list[Problem]:
-    """Report the protection gaps and implied settings that an operator should know before the first start."""
+    """Return warnings and notes about a valid configuration that an operator should read before the first start.
+
+    They cover weak protection, such as no ping node or a single link, and choices made implicitly, such as default
+    timers and which groups are exclusive.
+    """
     ha_cf = ProblemReport("ha.cf")
     if not config.pings:
-        ha_cf.warning(0, "no-control")
+        ha_cf.warning(0, "no-ping-node")
     if len(interfaces := {link.device for link in config.links}) == 1:
-        ha_cf.note(0, "one-link-of-many" if config.uses_majority else "one-link", device=next(iter(interfaces)))
+        ha_cf.note(
+            0, "single-link-multi-node" if config.uses_majority else "single-link", device=next(iter(interfaces))
+        )
     deadtime_ns = config.timing.deadtime_ns
     if deadtime_ns >= SLOW_DEADTIME_NS and "deadtime" not in (c.option for c in config.applied_defaults):
-        ha_cf.note(0, "deadtime-slow", deadtime=format_time(deadtime_ns), ours=format_time(STANDARD.deadtime_ns))
+        ha_cf.note(0, "deadtime-slow", deadtime=format_time(deadtime_ns), default=format_time(STANDARD.deadtime_ns))
     if differing := [c for c in config.applied_defaults if c.value != c.heartbeat_default]:
         summary = ", ".join(f"{c.option} {c.value} ({c.heartbeat_default})" for c in differing)
-        ha_cf.note(0, "chosen", profile=config.applied_defaults[0].profile, listed=summary)
+        ha_cf.note(0, "profile-defaults", profile=config.applied_defaults[0].profile, settings=summary)
     if config.logfile and not os.path.isdir(os.path.dirname(config.logfile)):
-        ha_cf.warning(0, "log-no-folder", path=config.logfile, folder=os.path.dirname(config.logfile))
+        ha_cf.warning(0, "log-directory-missing", path=config.logfile, directory=os.path.dirname(config.logfile))
     haresources = ProblemReport("haresources")
     for group in config.groups:
-        reason = format_message(group.exclusive_reason, of=group.exclusive_source)
+        reason = format_message(group.exclusive_reason, source=group.exclusive_source)
         exclusivity = format_exclusivity(group.exclusive)
         if group.exclusive_reason == "weight-unknown-agent":
             haresources.note(
-                group.location.line, "group-weight-unknown", group=group.name, exclusivity=exclusivity, why=reason
+                group.location.line,
+                "group-exclusivity-assumed",
+                group=group.display_name,
+                exclusivity=exclusivity,
+                reason=reason,
             )
         else:
-            haresources.note(group.location.line, "group-weight", group=group.name, exclusivity=exclusivity, why=reason)
+            haresources.note(
+                group.location.line,
+                "group-exclusivity",
+                group=group.display_name,
+                exclusivity=exclusivity,
+                reason=reason,
+            )
         if config.presumes_stop(group):
             lease, allowance_ns = compute_lease_timing(config.timing), config.timing.stop_allowance_ns
             delay = format_time(unfenced_takeover_ns(lease, lease.grace_ns, allowance_ns))
             haresources.note(
                 group.location.line,
                 "unfenced-delay",
-                group=group.name,
+                group=group.display_name,
                 delay=delay,
                 allowance=format_time(allowance_ns),
             )
         if group.guard is GuardMode.OFF and group.can_be_gated:
-            haresources.warning(group.location.line, "guard-off", group=group.name)
+            haresources.warning(group.location.line, "guard-off", group=group.display_name)
     return [*ha_cf.finish(), *haresources.finish()]
 
 
@@ -288,11 +305,11 @@ def _check_start_timeout(agent: ResolvedAgent, resource: Resource, group: GroupD
         if unit_timeout_s * SECOND > DEFAULT_RESOURCE_POLICY.start_ns:
             findings.warning(
                 group.location.line,
-                "unit-patience",
+                "unit-start-timeout",
                 unit=agent.name,
                 seconds=unit_timeout_s,
-                ours=DEFAULT_RESOURCE_POLICY.start_ns // SECOND,
-                group=group.name,
+                timeout=DEFAULT_RESOURCE_POLICY.start_ns // SECOND,
+                group=group.display_name,
                 resource=resource.name,
             )
 
@@ -301,7 +318,7 @@ def _check_permissions(path: Path, line: int, findings: ProblemReport) -> None:
     """Warn if an agent is world-writable, because it runs as root."""
     with contextlib.suppress(OSError):
         if path.stat().st_mode & stat.S_IWOTH:
-            findings.warning(line, "script-open", path=path)
+            findings.warning(line, "script-world-writable", path=path)
 
 
 def report_missing_agent(missing: MissingAgent, line: int, config_dir: Path, findings: ProblemReport) -> None:
@@ -314,7 +331,8 @@ def report_missing_agent(missing: MissingAgent, line: int, config_dir: Path, fin
         code,
         kind=missing.kind,
         path=missing.path,
-        near=missing.suggestion,
+        closest=missing.suggestion,
+        interpreter=missing.suggestion,
         unit=missing.suggested_unit,
         dir=config_dir / "resource.d",
     )
@@ -330,7 +348,7 @@ def _check_ocf_parameters(agent: ResolvedAgent, resource: Resource, line: int, f
     for name in sorted(given - declared.keys()) if declared else ():
         suggestion = find_closest(name, declared)
         if suggestion:
-            findings.error(line, "ocf-param-near", resource=resource.name, name=name, near=suggestion)
+            findings.error(line, "ocf-param-near", resource=resource.name, name=name, closest=suggestion)
         else:
             findings.warning(
                 line,
@@ -367,7 +385,7 @@ def _check_respawn_users(config: ClusterConfig) -> tuple[Problem, ...]:
                 "respawn-no-user-near" if suggestion else "respawn-no-user",
                 user=respawn.user,
                 program=respawn.argv[0],
-                near=suggestion or "",
+                closest=suggestion or "",
             )
     return findings.finish()
 
@@ -386,7 +404,7 @@ def _check_network(config: ClusterConfig, proc: Path) -> list[Problem]:
             suggestion = _suggest_interface(link.device, config, devices, subnets)
             _report_missing_interface(link.device, suggestion, devices, "device-missing", link.location.line, ha_cf)
         elif master := find_master(link.device):
-            ha_cf.warning(link.location.line, "device-port", device=link.device, whole=master)
+            ha_cf.warning(link.location.line, "device-is-member-port", device=link.device, master=master)
     for link in config.links:
         if (
             link.is_unicast
@@ -397,7 +415,7 @@ def _check_network(config: ClusterConfig, proc: Path) -> list[Problem]:
     local_ips = list_local_addresses(proc)
     for ip in dict.fromkeys(ip.partition("%")[0] for ping in config.pings for ip in config.ping_addresses(ping)):
         if ip in local_ips:
-            ha_cf.error(0, "ping-is-own", word=ip)
+            ha_cf.error(0, "ping-is-local", value=ip)
     for group in config.groups:
         unplaced_ips: dict[str | None, list[str]] = {}  # by missing interface; None if no subnet matches
         for address in group.addresses:
@@ -405,16 +423,16 @@ def _check_network(config: ClusterConfig, proc: Path) -> list[Problem]:
             if device is None or device not in devices:
                 unplaced_ips.setdefault(device, []).append(address.ip)
             elif master := find_master(device):
-                haresources.warning(group.location.line, "device-port", device=device, whole=master)
+                haresources.warning(group.location.line, "device-is-member-port", device=device, master=master)
             elif interface_subnet := _find_narrower_subnet(address, device, subnets):
                 haresources.warning(
                     group.location.line,
-                    "vip-wide",
+                    "vip-prefix-too-short",
                     ip=address.ip,
                     mask=address.prefix,
                     device=device,
                     subnet=interface_subnet,
-                    right=interface_subnet.prefixlen,
+                    subnet_prefix=interface_subnet.prefixlen,
                 )
             elif ":" in address.ip:
                 if not is_ipv6_enabled(device, proc):
@@ -461,23 +479,23 @@ def _report_missing_interface(
     interface's alternative name is an error.
     """
     if primary_name := resolve_altname(device):
-        findings.error(line, "device-altname", device=device, real=primary_name)
+        findings.error(line, "device-altname", device=device, primary_name=primary_name)
         return
     findings.warning(
         line,
         code + "-near" * bool(suggestion),
         device=device,
-        near=suggestion,
+        closest=suggestion,
         devices=vip_placement.format_names(devices),
         **args,
     )
 
 
 def _find_narrower_subnet(address: Address, device: str, subnets: Subnets) -> IPv4Network | IPv6Network | None:
-    """Return the interface's subnet if the address is configured with a shorter prefix, otherwise None.
+    """Return the subnet of `device` that contains `address` if the address has too short a prefix, otherwise None.
 
-    With that prefix, hosts outside the real subnet would be treated as on-link instead of being reached through the
-    router.
+    For example, 10.0.0.5/16 on a /24 network would make hosts outside the real subnet appear to be on-link, instead of
+    being reached through the router.
     """
     ip = ip_address(address.ip)
     subnet = next((net for net, interface in subnets if interface == device and ip in net), None)
@@ -497,11 +515,11 @@ def _check_serial_link(link: LinkConfig, findings: ProblemReport) -> None:
     """Check a serial device. A missing one is only a warning, because hbcored keeps waiting for it to be plugged in."""
     try:
         if not stat.S_ISCHR(os.stat(link.device).st_mode):
-            findings.error(link.location.line, "serial-no-line", device=link.device)
+            findings.error(link.location.line, "serial-not-tty", device=link.device)
         elif not os.access(link.device, os.R_OK | os.W_OK):
-            findings.warning(link.location.line, "serial-no-right", device=link.device)
+            findings.warning(link.location.line, "serial-permission-denied", device=link.device)
     except OSError:
-        findings.warning(link.location.line, "serial-not-there", device=link.device)
+        findings.warning(link.location.line, "serial-device-missing", device=link.device)
 
 
 def _check_realtime(config: ClusterConfig) -> tuple[Problem, ...]:
@@ -512,10 +530,10 @@ def _check_realtime(config: ClusterConfig) -> tuple[Problem, ...]:
 
 
 def _check_static_addresses(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
-    """Report virtual addresses that are this host's static address, which a failover would take away from it.
+    """Report virtual IP addresses that are really static addresses of this host. A failover would remove them.
 
-    An address counts as static if it has no alias label and is the host's only source of its subnet. IPv6 addresses
-    have no labels, so they are not checked.
+    An address counts as static if it has no alias label (such as eth0:0), and the host has no non-virtual, unlabeled
+    address in the same subnet. IPv6 addresses have no labels, so they are not checked.
     """
     findings = ProblemReport("haresources")
     vips = {address.ip for group in config.groups for address in group.addresses}
@@ -531,12 +549,15 @@ def _check_static_addresses(config: ClusterConfig, proc: Path) -> tuple[Problem,
         for ip in (address.ip for address in group.addresses if address.ip in unaliased):
             subnet = next((net for net, device in subnets if device == unaliased[ip] and ip_address(ip) in net), None)
             if subnet is not None and not any(ip_address(other) in subnet for other in non_vips):
-                findings.error(group.location.line, "vip-is-own", ip=ip, device=unaliased[ip], subnet=subnet)
+                findings.error(group.location.line, "vip-is-static", ip=ip, device=unaliased[ip], subnet=subnet)
     return findings.finish()
 
 
 def _check_loopback_vips(config: ClusterConfig, proc: Path) -> tuple[Problem, ...]:
-    """Warn about a load balancer's virtual address on lo if this host would answer ARP for it alongside the owner."""
+    """Warn if a virtual IP address is also on lo, as on an LVS real server, and arp_ignore does not hide it.
+
+    This host would then answer ARP requests for the address even while another node runs its group.
+    """
     findings = ProblemReport("haresources")
     if not {address.ip for group in config.groups for address in group.addresses} & list_local_addresses(proc):
         return ()  # avoids opening a netlink socket
@@ -554,24 +575,34 @@ def _check_loopback_vips(config: ClusterConfig, proc: Path) -> tuple[Problem, ..
 
 
 def _get_silencing_arp_ignore(device: str, mode: int) -> int:
-    """Return the arp_ignore mode if it suppresses all ARP replies on the interface, otherwise 0.
+    """Return `mode`, a value of the arp_ignore sysctl, if it suppresses all ARP replies on `device`, otherwise 0.
 
-    Mode 8 always does, and modes 1 and 2 do on lo. The address would then appear to be free (safety.md 5).
+    Mode 8 always does, and modes 1 and 2 do on lo. A peer that probes an address in use here would then conclude that
+    it is free (safety.md 5).
     """
     return mode if mode == 8 or (device == "lo" and mode in (1, 2)) else 0
 
 
 def _check_required_guard(config: ClusterConfig) -> tuple[Problem, ...]:
-    """Report an error if a group requires the guard and this host cannot provide it."""
+    """Return an error if a group has `guard: required` but this host's kernel cannot provide the guard.
+
+    The guard is a set of nftables rules that block a group's addresses when its owner's lease expires.
+    """
     findings = ProblemReport("hbcore.yaml")
     required = [group.name for group in config.groups if group.guard is GuardMode.REQUIRED]
     if required and (error := probe_guard_error()):
-        findings.error(0, "guard-impossible", groups=", ".join(required), error=error)
+        findings.error(0, "guard-unsupported", groups=", ".join(required), error=error)
     return findings.finish()
 
 
 def probe_guard_error() -> str:
-    """Test the kernel guard without leaving rules behind. Return the errno name, or "" if it works."""
+    """Test whether this host can set up the guard, the nftables rules that block addresses on lease expiry.
+
+    No rules are left behind.
+
+    Returns:
+        The errno name of the failure, such as "EPERM", or "" on success.
+    """
     # opens sockets, so only used once the configuration is valid
     from hbcore.host.firewall.guard import Guard as KernelGuard
 

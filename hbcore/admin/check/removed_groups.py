@@ -27,7 +27,7 @@ def check_removed_groups(config: ClusterConfig) -> tuple[Problem, ...]:
         resource_names = {r.name for r in group.resources}
         renamed = next((g for g in config.groups if resource_names & {r.name for r in g.resources}), None)
         if renamed is None:
-            findings.warning(0, "group-left-out", group=group.name)
+            findings.warning(0, "group-removed-while-running", group=group.display_name)
         else:
-            findings.warning(renamed.location.line, "group-renamed", group=group.name, now=renamed.name)
+            findings.warning(renamed.location.line, "group-renamed", group=group.name, new_name=renamed.name)
     return findings.finish()

@@ -1,6 +1,6 @@
-"""Check that the `ucast` lines reach every node. Each line addresses one host, so each peer needs its own.
+"""Check that ha.cf has enough `ucast` lines. Each line addresses one host, so each peer needs its own.
 
-An interface that has no address yet can only make the check more lenient, so a node is not refused while it boots.
+Missing local addresses never cause an error, so a node passes the check while its interfaces are still coming up.
 """
 
 from __future__ import annotations
@@ -18,16 +18,16 @@ HOSTS_FILE = Path("/etc/hosts")
 def find_problems(
     config: ClusterConfig, local_node: str, local_ips: Collection[str] = (), hosts_file: Path = HOSTS_FILE
 ) -> tuple[Problem, ...]:
-    """Return an error if a cluster that uses majority voting has too few `ucast` lines.
+    """Return an error if a cluster that uses majority voting lacks `ucast` lines for some nodes.
 
-    Every peer must be listed equally often: on one interface, on two, or each on its own cable. ha.cf is either the
-    same on all nodes and also lists this one, or is specific to this node.
+    The check counts the lines, and expects the same number for every node. An ha.cf that is shared by all nodes also
+    lists this node; a node-specific one lists only the peers.
 
     Args:
         config: The configuration.
         local_node: This node's name.
         local_ips: This host's addresses if it is `local_node`, otherwise empty.
-        hosts_file: The file used to work out which nodes are missing.
+        hosts_file: The hosts(5) file, which is used to name the missing nodes in the error.
     """
     findings = ProblemReport("ha.cf")
     ucast_links = [link for link in config.links if link.is_unicast]
@@ -46,7 +46,7 @@ def find_problems(
             last.location.line, "ucast-missing", nodes=", ".join(missing), option=last.media, device=last.device
         )
     else:
-        findings.error(last.location.line, "ucast-few", lines=len(ucast_links), count=node_count)
+        findings.error(last.location.line, "ucast-too-few", lines=len(ucast_links), count=node_count)
     return findings.finish()
 
 

@@ -1,6 +1,6 @@
 """Collect the facts about this node for `hbctl doctor`.
 
-Every probe is read-only and limited in time and size. What cannot be determined is listed in `NodeFacts.unseen` or
+Every probe is read-only and limited in time and size. What cannot be determined is listed in `NodeFacts.unchecked` or
 omitted, never guessed. The `root` arguments give the directory that contains /proc, /sys and /etc.
 """
 
@@ -85,24 +85,27 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         unchecked.append("daemon")
     processes = dict(list_processes(root))
     local_ips = sorted(procfs_net.list_local_addresses(root / "proc"))
+    display_names = config.display_names if config else {}  # as in `services`, even if hbcored has not reloaded
     base_facts = NodeFacts(
         node=node,
         uname=uname,
-        config=str(config_dir),
+        config_dir=str(config_dir),
         problems=convert_problems(config_dir, preflight_result.problems),
-        resolved=resolve_hostname(node),
+        resolved_addresses=resolve_hostname(node),
         addresses=local_ips[:MAX_ITEMS],
         macs=list_mac_addresses(root)[:MAX_ITEMS],
         managers=list(find_other_managers(root, set(processes.values())))[:MAX_ITEMS],
-        daemon=daemon_error != "no-daemon",
-        at_boot=not (root / "run/systemd/system").is_dir() or is_enabled_at_boot("hbcored.service", root),
+        daemon_running=daemon_error != "no-daemon",
+        enabled_at_boot=not (root / "run/systemd/system").is_dir() or is_enabled_at_boot("hbcored.service", root),
         files=list(compute_file_digests(config_dir)),
-        unseen=unchecked,
-        held=[g.name for g in status.groups if g.node == status.node][:MAX_ITEMS] if status else [],
+        unchecked=unchecked,
+        local_groups=[display_names.get(g.name, g.name) for g in status.groups if g.node == status.node][:MAX_ITEMS]
+        if status
+        else [],
         alarms=[AlarmFact(a.code, a.severity, a.text[:MAX_TEXT_CHARS]) for a in status.alarms][:MAX_ITEMS]
         if status
         else [],
-        down=list(find_down_groups(status))[:MAX_ITEMS] if status else [],
+        down_groups=list(find_down_groups(status))[:MAX_ITEMS] if status else [],
         audited=is_netfilter_audited(root, set(processes.values())),
         links=[LinkFact(link.name, link.state, link.reason or "") for link in status.links][:MAX_ITEMS]
         if status
@@ -120,10 +123,10 @@ def collect_facts(config_dir: Path, root: Path = ROOT) -> NodeFacts:
         "pings": list(config.pings),
         "services": list(find_managed_services(config, root, set(processes.values())))[:MAX_ITEMS],
         "users": list(find_service_users(config))[:MAX_ITEMS],
-        "folders": list(find_missing_mount_points(config, root))[:MAX_ITEMS],
-        "owners": list(find_unknown_owners(config, root))[:MAX_ITEMS],
-        "taken": [] if status else list(find_occupied_ports(root, ports)),
-        "shut": list(find_blocked_ports(ruleset or [], required_packets))[:MAX_ITEMS],
+        "missing_mount_points": list(find_missing_mount_points(config, root))[:MAX_ITEMS],
+        "unknown_owners": list(find_unknown_owners(config, root))[:MAX_ITEMS],
+        "occupied_ports": [] if status else list(find_occupied_ports(root, ports)),
+        "blocked_ports": list(find_blocked_ports(ruleset or [], required_packets))[:MAX_ITEMS],
     }
     return NodeFacts(**{name: getattr(base_facts, name) for name in base_facts.__struct_fields__} | config_facts)
 
@@ -158,10 +161,12 @@ def compute_file_digests(config_dir: Path) -> Iterator[ConfigFileDigest]:
 
 def find_down_groups(status: ClusterStatus) -> Iterator[DownGroup]:
     """Yield the groups that should be running but are not, except those that already have an alarm."""
-    alarmed = {alarm.about for alarm in status.alarms}
+    alarmed = {alarm.subject for alarm in status.alarms}
     for group in status.groups:
         if group.is_down and group.name not in alarmed:
-            yield DownGroup(group.name, "; ".join(reason.text for reason in group.why)[:MAX_TEXT_CHARS] or "-")
+            yield DownGroup(
+                group.display_name, "; ".join(reason.text for reason in group.reasons)[:MAX_TEXT_CHARS] or "-"
+            )
 
 
 # -- Names and addresses -----------------------------------------------------------------------------------------------
@@ -198,12 +203,16 @@ def find_managed_services(config: ClusterConfig, root: Path, running: set[str]) 
                 program_running = not has_systemd and bool({name[:15], f"{name}d"[:15]} & running)
                 if enabled or active or program_running:
                     yield ServiceFact(
-                        group.name, resource.name, unit if has_systemd else name, enabled, active or program_running
+                        group.display_name,
+                        resource.name,
+                        unit if has_systemd else name,
+                        enabled,
+                        active or program_running,
                     )
 
 
 def is_enabled_at_boot(unit: str, root: Path, has_systemd: bool = True) -> bool:
-    """True if a unit has a link from `systemctl enable` or, without systemd, from update-rc.d."""
+    """True if the service starts at boot, based on the symlinks from `systemctl enable` or update-rc.d."""
     if has_systemd:
         dependency_dirs = (
             f for f in list_directory(root / "etc/systemd/system") if f.suffix in (".wants", ".requires")
@@ -230,7 +239,7 @@ def _get_service_names(resource: Resource) -> tuple[str, ...]:
 
 
 def find_service_users(config: ClusterConfig) -> Iterator[UserFact]:
-    """Yield the existing accounts that the configured services may run as, and those of `respawn` lines."""
+    """Yield the existing user accounts that the configured services or `respawn` programs may run as."""
     candidates = {respawn.user for respawn in config.respawn}
     for resource in (r for group in config.groups for r in group.resources if r.address is None):
         names = set(list_service_names(resource.kind.rpartition(":")[2].removesuffix(".service")))
@@ -247,11 +256,11 @@ def find_missing_mount_points(config: ClusterConfig, root: Path) -> Iterator[Mis
     """Yield the configured mount points that are not directories on this host."""
     for mount in iter_mounts(config.groups):
         if mount.directory.startswith("/") and not (root / mount.directory.lstrip("/")).is_dir():
-            yield MissingMountPoint(mount.group.name, mount.directory)
+            yield MissingMountPoint(mount.group.display_name, mount.directory)
 
 
 def find_unknown_owners(config: ClusterConfig, root: Path) -> Iterator[UnknownFileOwner]:
-    """Yield the unknown or `nobody` owners of top-level files in the groups' mounted file systems.
+    """Yield the UIDs that own top-level files in a group's mounted file system but are unknown here or `nobody`.
 
     A subprocess lists the files, because the server of a network share may hang.
     """
@@ -261,7 +270,7 @@ def find_unknown_owners(config: ClusterConfig, root: Path) -> Iterator[UnknownFi
             uid_lines = capture_output(["find", mount.directory, "-maxdepth", "1", "-printf", "%U\\n"])
             for uid in sorted({int(line) for line in uid_lines.splitlines()}):
                 if uid == NOBODY_UID or not _is_known_uid(uid):
-                    yield UnknownFileOwner(mount.group.name, mount.directory, uid)
+                    yield UnknownFileOwner(mount.group.display_name, mount.directory, uid)
 
 
 def _is_known_uid(uid: int) -> bool:
@@ -276,7 +285,7 @@ def _is_known_uid(uid: int) -> bool:
 
 
 def find_occupied_ports(root: Path, ports: set[int]) -> Iterator[OccupiedPort]:
-    """Yield the UDP ports that other programs hold. hbcored is ignored: it may be running without answering."""
+    """Yield those of the UDP `ports` that a program other than hbcored has bound."""
     for port, program in find_udp_port_owners(root, ports):
         if not program.startswith("hbcored"):
             yield OccupiedPort(port, program)
@@ -290,10 +299,10 @@ def find_other_managers(root: Path, running: set[str]) -> Iterator[ClusterManage
 
 
 def is_netfilter_audited(root: Path, running: set[str]) -> bool:
-    """True if auditd is running and logs every nftables commit.
+    """True if auditd is running and has no rule for NETFILTER_CFG, so that it logs every nftables commit.
 
-    The guard commits 20 times per second for each group, which shortens the audit history to two hours. An `exclude`
-    rule for NETFILTER_CFG prevents that (auditctl(8)).
+    hbcored commits to nftables 20 times per second to renew the leases of its addresses. Logging that would flood the
+    audit log, which would then cover only two hours. An `exclude` rule for NETFILTER_CFG prevents this (auditctl(8)).
     """
     rules = "".join(read_text(path) for path in sorted((root / "etc/audit/rules.d").glob("*.rules")))
     return "auditd" in running and "NETFILTER_CFG" not in rules + read_text(root / "etc/audit/audit.rules")

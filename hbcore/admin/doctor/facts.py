@@ -19,7 +19,7 @@ BoundedInt = Annotated[int, Meta(ge=0, le=2**32)]
 
 
 class DoctorRequest(msgspec.Struct, frozen=True):
-    what: Literal["facts", "clock"]
+    kind: Literal["facts", "clock"]
 
 
 class ClockReply(msgspec.Struct, frozen=True):
@@ -31,10 +31,10 @@ class ClockReply(msgspec.Struct, frozen=True):
 class ConfigProblemFact(msgspec.Struct, frozen=True):
     """An error or warning from `hbctl check`.
 
-    `place` is "file" or "file:line". `kind` is the problem's argument of that name, such as a missing agent, or "".
+    `location` is "file" or "file:line". `kind` is the problem's argument of that name, such as a missing agent, or "".
     """
 
-    place: BoundedText
+    location: BoundedText
     severity: Literal["error", "warning"]
     code: BoundedText
     text: BoundedText
@@ -48,14 +48,14 @@ class ServiceFact(msgspec.Struct, frozen=True):
     resource: BoundedText
     unit: BoundedText
     enabled: bool
-    runs: bool
+    running: bool
 
 
 class ClusterManagerFact(msgspec.Struct, frozen=True):
     """Another cluster manager that is running or enabled on the node."""
 
     name: BoundedText
-    runs: bool
+    running: bool
 
 
 class UserFact(msgspec.Struct, frozen=True):
@@ -81,10 +81,10 @@ class OccupiedPort(msgspec.Struct, frozen=True):
 class BlockedPort(msgspec.Struct, frozen=True):
     """A port on which the firewall chain `chain` drops a peer's heartbeats (UDP) or tunnel connections (TCP)."""
 
-    device: BoundedText
+    interface: BoundedText
     port: BoundedInt
     chain: BoundedText
-    kind: Literal["udp", "tcp"] = "udp"
+    protocol: Literal["udp", "tcp"] = "udp"
 
 
 class UnknownFileOwner(msgspec.Struct, frozen=True):
@@ -107,11 +107,14 @@ class DownGroup(msgspec.Struct, frozen=True):
     """A group that should be running but is not, with the reason that hbcored reports."""
 
     group: BoundedText
-    why: BoundedText
+    reason: BoundedText
 
 
 class ConfigFileDigest(msgspec.Struct, frozen=True):
-    """A truncated file digest. For authkeys it shows a difference, but is too short for testing guessed keys."""
+    """A truncated digest of a configuration file, for comparing the file between nodes.
+
+    The digest of authkeys is deliberately too short to verify a guessed key.
+    """
 
     name: BoundedText
     digest: BoundedText
@@ -129,53 +132,53 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         node: The node name that hbcored uses.
         uname: The kernel's host name.
-        config: The path of the configuration directory.
+        config_dir: The path of the configuration directory.
         nodes: The configured nodes.
         problems: The errors and warnings of `hbctl check`.
-        resolved: The addresses that the node resolves its own name to.
+        resolved_addresses: The addresses that the node resolves its own name to.
         addresses: Its IP addresses.
         macs: Its MAC addresses.
         pings: The configured ping nodes.
         services: The managed services that are enabled at boot or running.
         users: The accounts that those services may run as.
-        folders: The missing mount points.
+        missing_mount_points: The missing mount points.
         managers: Other cluster managers.
-        taken: The heartbeat ports that other programs hold.
-        shut: The required ports that the firewall blocks.
+        occupied_ports: The heartbeat ports that other programs hold.
+        blocked_ports: The required ports that the firewall blocks.
         links: The heartbeat links in hbcored's status.
-        daemon: Whether hbcored is running.
-        held: The groups that hbcored has on this node, in any state.
-        at_boot: Whether hbcored is enabled at boot; always True without systemd.
+        daemon_running: Whether hbcored is running.
+        local_groups: The groups that hbcored has on this node, in any state.
+        enabled_at_boot: Whether hbcored is enabled at boot; always True without systemd.
         alarms: hbcored's alarms.
-        down: The groups that hbcored reports as down.
+        down_groups: The groups that hbcored reports as down.
         files: The digests of the configuration files.
-        owners: The unknown owners of files in the groups' file systems.
-        audited: Whether auditd logs every renewal of the guard.
-        unseen: What could not be inspected: "daemon" or "firewall".
+        unknown_owners: The unknown owners of files in the groups' file systems.
+        audited: Whether auditd logs every nftables commit, of which hbcored makes 20 per second.
+        unchecked: What could not be inspected: "daemon" or "firewall".
     """
 
     node: BoundedText
     uname: BoundedText
-    config: BoundedText
+    config_dir: BoundedText
     nodes: BoundedTextList = []
     problems: Annotated[list[ConfigProblemFact], Meta(max_length=MAX_ITEMS)] = []
-    resolved: BoundedTextList = []
+    resolved_addresses: BoundedTextList = []
     addresses: BoundedTextList = []
     macs: BoundedTextList = []
     pings: BoundedTextList = []
     services: Annotated[list[ServiceFact], Meta(max_length=MAX_ITEMS)] = []
     users: Annotated[list[UserFact], Meta(max_length=MAX_ITEMS)] = []
-    folders: Annotated[list[MissingMountPoint], Meta(max_length=MAX_ITEMS)] = []
+    missing_mount_points: Annotated[list[MissingMountPoint], Meta(max_length=MAX_ITEMS)] = []
     managers: Annotated[list[ClusterManagerFact], Meta(max_length=MAX_ITEMS)] = []
-    taken: Annotated[list[OccupiedPort], Meta(max_length=MAX_ITEMS)] = []
-    shut: Annotated[list[BlockedPort], Meta(max_length=MAX_ITEMS)] = []
+    occupied_ports: Annotated[list[OccupiedPort], Meta(max_length=MAX_ITEMS)] = []
+    blocked_ports: Annotated[list[BlockedPort], Meta(max_length=MAX_ITEMS)] = []
     links: Annotated[list[LinkFact], Meta(max_length=MAX_ITEMS)] = []
-    daemon: bool = False
-    held: BoundedTextList = []
-    at_boot: bool = True
+    daemon_running: bool = False
+    local_groups: BoundedTextList = []
+    enabled_at_boot: bool = True
     alarms: Annotated[list[AlarmFact], Meta(max_length=MAX_ITEMS)] = []
-    down: Annotated[list[DownGroup], Meta(max_length=MAX_ITEMS)] = []
+    down_groups: Annotated[list[DownGroup], Meta(max_length=MAX_ITEMS)] = []
     files: Annotated[list[ConfigFileDigest], Meta(max_length=MAX_ITEMS)] = []
-    owners: Annotated[list[UnknownFileOwner], Meta(max_length=MAX_ITEMS)] = []
+    unknown_owners: Annotated[list[UnknownFileOwner], Meta(max_length=MAX_ITEMS)] = []
     audited: bool = False
-    unseen: BoundedTextList = []
+    unchecked: BoundedTextList = []

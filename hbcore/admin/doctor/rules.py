@@ -15,10 +15,10 @@ from hbcore.model.config import SECOND, Severity
 
 MAX_CLOCK_SKEW_NS = SECOND  # skew confuses logs and the expiry of overrides; leases do not use the wall clock
 PROBLEM_FIXES = {
-    "node-not-here": "name",
+    "hostname-not-listed": "name",
     "key-weak": "key",
     "authkeys-mode": "mode",
-    "guard-impossible": "guard",
+    "guard-unsupported": "guard",
     "fast-needs-realtime": "realtime",
     "device-missing": "device",
     "device-missing-near": "device",
@@ -29,12 +29,12 @@ PROBLEM_FIXES = {
     "file-unreadable": "root",
 }
 ALARM_FIXES = {
-    "alarm-namesake": "fix-namesake",
-    "alarm-refused": "fix-namesake",
-    "alarm-beside": "fix-namesake",
-    "alarm-last-life": "fix-last-life",
+    "alarm-duplicate-node-name": "fix-duplicate-node-name",
+    "alarm-join-refused": "fix-duplicate-node-name",
+    "alarm-duplicate-node-ignored": "fix-duplicate-node-name",
+    "alarm-restart-would-fail": "fix-reinstall",
 }
-ALARMS_COVERED_BY_CHECK = ("alarm-device",)
+ALARMS_COVERED_BY_CHECK = ("alarm-interface-missing",)
 MISSING_AGENT_CODES = ("script-missing", "agent-missing", "unit-missing")
 
 
@@ -59,35 +59,47 @@ class DoctorFinding(Struct, frozen=True):
 
 
 def diagnose_node(facts: NodeFacts, peer: NodeFacts | None = None) -> Iterator[DoctorFinding]:
-    """Yield the findings for one node. With `peer`, fixes can point out what is missing on this node only."""
+    """Yield the problems found in the facts that `hbctl doctor` has collected about one node.
+
+    If another node's facts are given as `peer`, a suggested fix can mention that the peer has what this node lacks.
+    """
     yield from _diagnose_config(facts, peer)
     yield from _diagnose_daemon(facts, peer)
     if facts.audited:
-        yield _make_warning(facts, "audited", "audited")
+        yield _make_warning(facts, "audit-flood", "audit-flood")
     yield from _diagnose_hostname(facts)
     yield from _diagnose_services(facts)
     for manager in facts.managers:
-        if manager.runs:
-            yield _make_error(facts, "manager-runs", "manager", name=manager.name)
+        if manager.running:
+            yield _make_error(facts, "manager-running", "manager", name=manager.name)
         else:
             yield _make_warning(facts, "manager-enabled", "manager-enabled", name=manager.name)
-    for occupied in facts.taken:
-        yield _make_error(facts, "port-taken", "port-taken", port=occupied.port, program=occupied.program or "?")
-    for blocked in facts.shut:
-        args = {"port": blocked.port, "device": blocked.device, "chain": blocked.chain}
-        if blocked.kind == "udp":
-            yield _make_error(facts, "port-shut", "port-shut", **args)
+    for occupied in facts.occupied_ports:
+        yield _make_error(facts, "port-in-use", "port-in-use", port=occupied.port, program=occupied.program or "?")
+    for blocked in facts.blocked_ports:
+        args = {"port": blocked.port, "device": blocked.interface, "chain": blocked.chain}
+        if blocked.protocol == "udp":
+            yield _make_error(facts, "port-blocked", "port-blocked", **args)
         else:
-            yield _make_warning(facts, "channel-shut", "port-shut", **args)
-    for mount_point in facts.folders:
-        fix = "folder" if peer is None or any(f.path == mount_point.path for f in peer.folders) else "folder-as-there"
-        yield _make_error(
-            facts, "folder", fix, group=mount_point.group, path=mount_point.path, other=peer.node if peer else ""
+            yield _make_warning(facts, "tunnel-port-blocked", "port-blocked", **args)
+    for mount_point in facts.missing_mount_points:
+        fix = (
+            "mount-point"
+            if peer is None or any(f.path == mount_point.path for f in peer.missing_mount_points)
+            else "mount-point-like-peer"
         )
-    for owner in facts.owners:
-        yield _make_warning(facts, "owner", "owner", group=owner.group, path=owner.path, uid=owner.uid)
-    for subject in facts.unseen:
-        yield DoctorFinding(facts.node, Severity.NOTE, f"dr-unseen-{subject}", f"fix-unseen-{subject}")
+        yield _make_error(
+            facts,
+            "mount-point-missing",
+            fix,
+            group=mount_point.group,
+            path=mount_point.path,
+            other=peer.node if peer else "",
+        )
+    for owner in facts.unknown_owners:
+        yield _make_warning(facts, "unknown-owner", "owner", group=owner.group, path=owner.path, uid=owner.uid)
+    for subject in facts.unchecked:
+        yield DoctorFinding(facts.node, Severity.NOTE, f"dr-unchecked-{subject}", f"fix-unchecked-{subject}")
 
 
 def diagnose_pair(local: NodeFacts, peer: NodeFacts, offset_ns: int, uncertainty_ns: int) -> Iterator[DoctorFinding]:
@@ -103,27 +115,29 @@ def diagnose_pair(local: NodeFacts, peer: NodeFacts, offset_ns: int, uncertainty
         yield _make_error(local, "peer-is-self", "peer-is-self", node=local.node)
         return
     if local.node == peer.node:
-        macs = {"here": ", ".join(local.macs) or "?", "there": ", ".join(peer.macs) or "?"}
-        yield _make_error(local, "namesake", "namesake", node=local.node, **macs)
+        macs = {"local_macs": ", ".join(local.macs) or "?", "peer_macs": ", ".join(peer.macs) or "?"}
+        yield _make_error(local, "duplicate-node-name", "duplicate-node-name", node=local.node, **macs)
     elif local.nodes and peer.node not in local.nodes:
-        yield _make_error(peer, "stranger", "stranger", node=peer.node, nodes=", ".join(local.nodes))
+        yield _make_error(peer, "unlisted-host", "unlisted-host", node=peer.node, nodes=", ".join(local.nodes))
     if abs(offset_ns) - uncertainty_ns > MAX_CLOCK_SKEW_NS:
         direction = "dr-ahead" if offset_ns > 0 else "dr-behind"
         seconds = f"{abs(offset_ns) / SECOND:.1f}"
-        yield _make_warning(peer, "clock", "clock", node=peer.node, other=local.node, word=direction, seconds=seconds)
+        yield _make_warning(
+            peer, "clock-skew", "clock", node=peer.node, other=local.node, direction=direction, seconds=seconds
+        )
     yield from _compare_users(local, peer)
     file_findings = list(_compare_files(local, peer))
     yield from file_findings
-    if any(facts.code == "dr-keys" for facts in file_findings):
+    if any(facts.code == "dr-keys-differ" for facts in file_findings):
         return  # with different keys, the nodes cannot read each other's heartbeats anyway
     for facts, other in ((local, peer), (peer, local)):
         for ping in facts.pings:
             if ping in other.addresses:
                 yield _make_error(facts, "ping-member", "ping-member", ping=ping, node=other.node)
-        if facts.daemon and other.daemon:
+        if facts.daemon_running and other.daemon_running:
             for link in facts.links:
                 if link.state in ("down", "one-way"):
-                    yield _make_error(facts, "link", "link", link=link.name, state=link.state, other=other.node)
+                    yield _make_error(facts, "link-down", "link", link=link.name, state=link.state, other=other.node)
 
 
 def sort_findings(findings: Iterable[DoctorFinding]) -> list[DoctorFinding]:
@@ -141,34 +155,39 @@ def has_problems(findings: Iterable[DoctorFinding]) -> bool:
 
 def _diagnose_config(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[DoctorFinding]:
     for problem in facts.problems:
-        fix = PROBLEM_FIXES.get(problem.code, "place")
+        fix = PROBLEM_FIXES.get(problem.code, "edit")
         if peer is not None and problem.code.startswith(MISSING_AGENT_CODES) and not _lacks_same_agent(peer, problem):
-            fix = "as-there"
+            fix = "install-like-peer"
         args = {
-            "config": facts.config,
-            "place": problem.place,
+            "config": facts.config_dir,
+            "location": problem.location,
             "kind": problem.kind,
             "node": facts.node,
             "other": peer.node if peer else "",
         }
         yield DoctorFinding(
-            facts.node, Severity(problem.severity), problem.code, f"fix-{fix}", args, f"{problem.place}: {problem.text}"
+            facts.node,
+            Severity(problem.severity),
+            problem.code,
+            f"fix-{fix}",
+            args,
+            f"{problem.location}: {problem.text}",
         )
 
 
 def _diagnose_daemon(facts: NodeFacts, peer: NodeFacts | None) -> Iterator[DoctorFinding]:
     """Yield findings if hbcored is not running or not enabled, and for its alarms and down groups."""
-    if not facts.daemon:
-        severity = Severity.ERROR if peer is not None and peer.daemon else Severity.NOTE
-        yield DoctorFinding(facts.node, severity, "dr-off", "fix-off")
-    elif not facts.at_boot:
-        yield _make_warning(facts, "not-at-boot", "not-at-boot")
+    if not facts.daemon_running:
+        severity = Severity.ERROR if peer is not None and peer.daemon_running else Severity.NOTE
+        yield DoctorFinding(facts.node, severity, "dr-daemon-stopped", "fix-daemon-stopped")
+    elif not facts.enabled_at_boot:
+        yield _make_warning(facts, "daemon-not-enabled", "daemon-not-enabled")
     for alarm in facts.alarms:
         if alarm.code not in ALARMS_COVERED_BY_CHECK:
             severity = Severity.ERROR if alarm.severity == "critical" else Severity.WARNING
             yield DoctorFinding(facts.node, severity, alarm.code, ALARM_FIXES.get(alarm.code, ""), text=alarm.text)
-    for down_group in facts.down:
-        yield _make_error(facts, "down", "down", group=down_group.group, why=down_group.why)
+    for down_group in facts.down_groups:
+        yield _make_error(facts, "group-down", "group-down", group=down_group.group, reason=down_group.reason)
 
 
 def _compare_files(local: NodeFacts, peer: NodeFacts) -> Iterator[DoctorFinding]:
@@ -181,9 +200,9 @@ def _compare_files(local: NodeFacts, peer: NodeFacts) -> Iterator[DoctorFinding]
             args = {"name": name, "node": local.node}
             is_authkeys = name == "authkeys"
             yield (
-                _make_error(peer, "keys", "keys", **args)
+                _make_error(peer, "keys-differ", "keys", **args)
                 if is_authkeys
-                else _make_warning(peer, "files", "files", **args)
+                else _make_warning(peer, "config-differs", "config-differs", **args)
             )
 
 
@@ -193,14 +212,19 @@ def _lacks_same_agent(peer: NodeFacts, problem: ConfigProblemFact) -> bool:
 
 def _diagnose_hostname(facts: NodeFacts) -> Iterator[DoctorFinding]:
     if facts.uname.lower() != facts.node:
-        yield _make_warning(facts, "name", "uname", node=facts.node, uname=facts.uname)
+        yield _make_warning(facts, "node-name-override", "uname", node=facts.node, uname=facts.uname)
     if facts.uname.lower().partition(".")[0] == "localhost":
         return  # the host needs a name first, which `hbctl check` reports
-    if not facts.resolved:
+    if not facts.resolved_addresses:
         yield _make_warning(facts, "unresolved", "hosts", node=facts.node, address=_pick_routable_address(facts))
-    elif all(ip.startswith("127.") or ip == "::1" for ip in facts.resolved):
+    elif all(ip.startswith("127.") or ip == "::1" for ip in facts.resolved_addresses):
         yield _make_warning(
-            facts, "loopback", "hosts", node=facts.node, ip=facts.resolved[0], address=_pick_routable_address(facts)
+            facts,
+            "loopback",
+            "hosts",
+            node=facts.node,
+            ip=facts.resolved_addresses[0],
+            address=_pick_routable_address(facts),
         )
 
 
@@ -213,14 +237,14 @@ def _pick_routable_address(facts: NodeFacts) -> str:
 def _diagnose_services(facts: NodeFacts) -> Iterator[DoctorFinding]:
     for service in facts.services:
         args = {"unit": service.unit, "group": service.group, "resource": service.resource}
-        runs_unmanaged = service.runs and service.group not in facts.held
+        runs_unmanaged = service.running and service.group not in facts.local_groups
         if service.enabled:
-            code, fix = ("enabled-runs", "disable-now") if runs_unmanaged else ("enabled", "disable")
+            code, fix = ("service-enabled-running", "disable-now") if runs_unmanaged else ("service-enabled", "disable")
             yield _make_error(facts, code, fix if _is_systemd_unit(service) else "rc", **args)
         elif runs_unmanaged:
             yield _make_error(
                 facts,
-                "runs" if facts.daemon else "runs-before",
+                "service-running" if facts.daemon_running else "service-running-no-daemon",
                 "stop" if _is_systemd_unit(service) else "kill",
                 **args,
             )
@@ -237,7 +261,7 @@ def _compare_users(local: NodeFacts, peer: NodeFacts) -> Iterator[DoctorFinding]
         if peer_user is not None and (user.uid, user.gid) != (peer_user.uid, peer_user.gid):
             yield _make_error(
                 peer,
-                "user",
+                "uid-mismatch",
                 "user",
                 user=user.name,
                 node=local.node,

@@ -1,8 +1,9 @@
 """Adapt a configuration to the simulator for `hbctl drill`.
 
 Every difference between the real cluster and the simulated one is reported as an assumption. If the simulator cannot
-model a protection exactly, it normally simulates a weaker one. The exception is the guard, which is assumed to work if
-it cannot be tested or the cluster uses majority voting.
+model a protection exactly, it normally simulates a weaker one. The exception is the guard, the nftables rules that
+block a group's addresses when its lease expires. It is assumed to work if it cannot be tested or the cluster uses
+majority voting.
 """
 
 from __future__ import annotations
@@ -54,7 +55,7 @@ def load_drill_setup(path: Path) -> DrillSetup:
         guard_capable and all(group.is_gated or not group.can_be_gated for group in config.groups)
     ):
         config = replace(config, groups=tuple(replace(group, guard=GuardMode.AUTO) for group in config.groups))
-        guard_notes = (("drill-guard-taken", ()),)
+        guard_notes = (("drill-guard-assumed", ()),)
     config, ping_notes = _check_ping_nodes(config, list_connected_subnets() if is_member else [])
     return DrillSetup(
         config,
@@ -66,7 +67,7 @@ def load_drill_setup(path: Path) -> DrillSetup:
 def _load_config(path: Path) -> ClusterConfig:
     config, _, _ = load_valid_config(path, "drill")
     if not config.groups:
-        raise ControlError("drill-no-group", where=path.absolute() / "haresources", what=format_message("no-group"))
+        raise ControlError("drill-no-group", location=path.absolute() / "haresources", error=format_message("no-group"))
     return config
 
 
@@ -85,30 +86,39 @@ def _check_startup(path: Path) -> tuple[Assumption, ...]:
 
 
 def _check_guard_support(config: ClusterConfig, *, is_member: bool) -> tuple[bool, tuple[Assumption, ...]]:
-    """Return whether to simulate a working guard, and a note on why. Only a cluster node can test its kernel."""
+    """Return whether the simulated nodes should have a working nftables guard, and notes that tell the user why.
+
+    This host's kernel is tested only if it is a cluster node (`is_member`). Otherwise the guard is assumed to work.
+    """
     if not any(group.is_gated for group in config.groups):
         return True, ()
     error = probe_guard_error() if is_member else ""
     if not is_member or (error == "EPERM" and os.geteuid() != 0):
-        return True, (("drill-guard-unasked", ()),)
-    return (False, (("drill-guard-none", (("error", error),)),)) if error else (True, (("drill-guard-here", ()),))
+        return True, (("drill-guard-untested", ()),)
+    return (
+        (False, (("drill-guard-unavailable", (("error", error),)),))
+        if error
+        else (True, (("drill-guard-verified", ()),))
+    )
 
 
 def _check_ping_nodes(config: ClusterConfig, subnets: Subnets) -> tuple[ClusterConfig, tuple[Assumption, ...]]:
-    """Keep the ping nodes only if each group has one in a subnet of its interface, as hbcored requires (safety.md 1).
+    """Return the configuration to simulate, without its ping nodes if they are unusable, and notes for the user.
 
-    `subnets` are those of this machine if it is a node, else empty.
+    hbcored uses a ping node for a group only if it is in a subnet of the group's interface (safety.md 1). If any group
+    is known to have no such ping node, all are removed. `subnets` are those of this host if it is a cluster node, and
+    otherwise empty.
     """
-    networks = {group.name: _find_interface_subnets(group, subnets) for group in config.groups}
+    networks = {group.display_name: _find_interface_subnets(group, subnets) for group in config.groups}
     without_ping = [
         name
         for name, nets in networks.items()
         if nets and not any(_is_ping_in_subnets(config, ping, nets) for ping in config.pings)
     ]
-    unverified = [group.name for group in config.groups if group.addresses and not networks[group.name]]
+    unverified = [group.display_name for group in config.groups if group.addresses and not networks[group.display_name]]
     if without_ping or not config.pings:
-        return replace(config, pings=()), (("drill-no-control", (("groups", ", ".join(without_ping or networks)),)),)
-    return config, (("drill-control-near", (("groups", ", ".join(unverified)),)),) if unverified else ()
+        return replace(config, pings=()), (("drill-no-ping-node", (("groups", ", ".join(without_ping or networks)),)),)
+    return config, (("drill-ping-node-assumed", (("groups", ", ".join(unverified)),)),) if unverified else ()
 
 
 def _is_ping_in_subnets(config: ClusterConfig, ping: str, nets: list[IPv4Network | IPv6Network]) -> bool:

@@ -17,15 +17,17 @@ from hbcore.model.timing import WATCHDOG_NS, WATCHDOG_RESET_NS, address_lifetime
 
 def _explain_power_loss(cluster: ClusterDescription) -> FaultExplanation:
     deadtime_ns = cluster.lease.deadtime_ns
-    behavior = cluster.describe_groups("m-light", "gated", "bare", after=cluster.deadtime)
+    behavior = cluster.describe_groups("quorum-power-non-exclusive", "gated", "bare", after=cluster.deadtime)
     behavior += cluster.describe_groups(
-        "m-light", "open", after=format_time(deadtime_ns + address_lifetime_s(cluster.lease) * SECOND)
+        "quorum-power-non-exclusive",
+        "open",
+        after=format_time(deadtime_ns + address_lifetime_s(cluster.lease) * SECOND),
     )
-    behavior += cluster.describe_groups("x-fenced", "fenced", grace=cluster.grace)
+    behavior += cluster.describe_groups("behavior-fenced", "fenced", grace=cluster.grace)
     behavior += cluster.describe_groups(
-        "m-watched", "watched", after=format_time(deadtime_ns + cluster.lease.grace_ns + WATCHDOG_RESET_NS)
+        "quorum-power-watchdog", "watched", after=format_time(deadtime_ns + cluster.lease.grace_ns + WATCHDOG_RESET_NS)
     )
-    behavior += cluster.describe_groups("m-waits", *UNFENCED_KINDS)
+    behavior += cluster.describe_groups("quorum-power-unfenced", *UNFENCED_KINDS)
     return FaultExplanation(
         "when-power", (*behavior, *two_node.describe_delayed_takeovers(cluster), *two_node.describe_failback(cluster))
     )
@@ -33,50 +35,66 @@ def _explain_power_loss(cluster: ClusterDescription) -> FaultExplanation:
 
 def _explain_freeze(cluster: ClusterDescription) -> FaultExplanation:
     silenced_after = format_time(cluster.lease.lease_ns + cluster.lease.token_ns)
-    behavior = cluster.describe_groups("m-silenced", "gated", silent=silenced_after)
-    behavior += cluster.describe_groups("m-expires", "open", valid=f"{address_lifetime_s(cluster.lease)} s")
-    return FaultExplanation("when-frozen", (("m-as-power", {}), *behavior))
+    behavior = cluster.describe_groups("quorum-frozen-guarded", "gated", delay=silenced_after)
+    behavior += cluster.describe_groups(
+        "quorum-frozen-unguarded", "open", valid=f"{address_lifetime_s(cluster.lease)} s"
+    )
+    return FaultExplanation("when-frozen", (("quorum-same-as-power-loss", {}), *behavior))
 
 
 def _explain_minority(cluster: ClusterDescription) -> FaultExplanation:
     behavior = cluster.describe_groups(
-        "m-minority-light", *VIP_KINDS, "bare", lease=format_time(cluster.lease.lease_ns), majority=cluster.majority
+        "quorum-minority-non-exclusive",
+        *VIP_KINDS,
+        "bare",
+        lease=format_time(cluster.lease.lease_ns),
+        majority=cluster.majority,
     )
     behavior += cluster.describe_groups(
-        "m-minority-watched",
+        "quorum-minority-watchdog",
         "watched",
         grace=cluster.grace,
         watchdog=format_time(WATCHDOG_NS),
         majority=cluster.majority,
     )
-    behavior += cluster.describe_groups("m-minority-heavy", *UNFENCED_KINDS, "fenced")
-    return FaultExplanation("when-minority", tuple(behavior))
+    behavior += cluster.describe_groups("quorum-minority-exclusive", *UNFENCED_KINDS, "fenced")
+    return FaultExplanation("when-quorum-lost", tuple(behavior))
 
 
 def _explain_partition(cluster: ClusterDescription) -> FaultExplanation:
-    even_split: list[MessageSpec] = [("m-even", {})] if len(cluster.config.nodes) % 2 == 0 else []
-    return FaultExplanation("when-parted", (("m-parted", {"majority": cluster.majority}), *even_split))
+    even_split: list[MessageSpec] = [("quorum-even-split", {})] if len(cluster.config.nodes) % 2 == 0 else []
+    return FaultExplanation("when-partition", (("quorum-partition", {"majority": cluster.majority}), *even_split))
 
 
 def _explain_witness_loss(cluster: ClusterDescription) -> FaultExplanation | None:
     if not cluster.config.witnesses:
         return None
     remaining = cluster.tolerated_failures - 1
-    return FaultExplanation("when-witness", (("m-witness" if remaining else "m-witness-last", {"left": remaining}),))
+    return FaultExplanation(
+        "when-witness", (("quorum-witness" if remaining else "quorum-witness-no-margin", {"left": remaining}),)
+    )
 
 
 def _explain_interface_failure(cluster: ClusterDescription) -> FaultExplanation:
-    behavior: MessageSpec = ("m-card", {"ping": cluster.ping_nodes}) if cluster.config.pings else ("m-card-gateway", {})
-    return FaultExplanation("when-card", (behavior,))
+    behavior: MessageSpec = (
+        ("quorum-interface-ping", {"ping": cluster.ping_nodes})
+        if cluster.config.pings
+        else ("quorum-interface-gateway", {})
+    )
+    return FaultExplanation("when-interface", (behavior,))
 
 
 def _explain_pause(cluster: ClusterDescription) -> FaultExplanation:
     groups = cluster.format_groups(*VIP_KINDS, "bare", "watched")
-    return FaultExplanation("when-paused", (("m-as-power", {}),), gaps=(describe_gap("H5", groups),) if groups else ())
+    return FaultExplanation(
+        "when-paused", (("quorum-same-as-power-loss", {}),), gaps=(describe_gap("H5", groups),) if groups else ()
+    )
 
 
 def _explain_boot(cluster: ClusterDescription) -> FaultExplanation:
-    return FaultExplanation("when-boots", (("m-boot", {"majority": cluster.majority, "deadtime": cluster.deadtime}),))
+    return FaultExplanation(
+        "when-boot-quorum", (("quorum-boot", {"majority": cluster.majority, "deadtime": cluster.deadtime}),)
+    )
 
 
 EXPLAINERS: tuple[Callable[[ClusterDescription], FaultExplanation | None], ...] = (

@@ -34,12 +34,12 @@ class ClusterDescription(Struct, frozen=True):
 
     def format_groups(self, *kinds: str) -> str:
         """Return the comma-separated names of the groups of the given kinds (see `classify_group`)."""
-        return ", ".join(g.name for g in self.config.groups if self.classify_group(g) in kinds)
+        return ", ".join(g.display_name for g in self.config.groups if self.classify_group(g) in kinds)
 
     def classify_group(self, group: GroupDef) -> str:
         """Return the kind of protection that a group has.
 
-        - "gated": non-exclusive, with addresses that the guard protects.
+        - "gated": non-exclusive, with addresses that the nftables guard blocks when the owner's lease expires.
         - "open": non-exclusive, with addresses but no guard.
         - "bare": non-exclusive, without addresses.
         - "fenced": exclusive, and every node that can run it can be fenced.
@@ -58,7 +58,10 @@ class ClusterDescription(Struct, frozen=True):
         return "gated" if group.is_gated else "open"
 
     def describe_groups(self, code: str, *kinds: str, **args: object) -> list[MessageSpec]:
-        """Return a list with the message `code` for the groups of the given kinds, or [] if there are none."""
+        """Return one message, as [(code, arguments)], about the groups whose `classify_group` result is in `kinds`.
+
+        Their names are added to `args` as "groups". The list is empty if there are no such groups.
+        """
         groups = self.format_groups(*kinds)
         return [(code, {"groups": groups, **args})] if groups else []
 
@@ -78,7 +81,11 @@ class ClusterDescription(Struct, frozen=True):
 
     @property
     def takeover_delay(self) -> str:
-        """The time until a takeover: the deadtime plus the claim, which lasts at least one round of ARP probes."""
+        """The formatted time from a node's failure until another node takes over its groups.
+
+        It is the deadtime plus the claim period, in which the new owner announces the takeover and probes the addresses
+        with at least one round of ARP requests.
+        """
         return format_time(self.lease.deadtime_ns + max(self.lease.claim_ns, ROUND_NS))
 
     @property
@@ -127,5 +134,8 @@ class FaultExplanation(Struct, frozen=True):
 
 
 def describe_gap(code: str, groups: str = "", **args: object) -> MessageSpec:
-    """Return the message for a protection gap such as "H1". `groups` lists the affected groups; "" means all."""
-    return f"hole-{code}", {"groups": groups, **args}
+    """Return the message, as (code, arguments), for a protection gap: a failure that can make a group run twice.
+
+    `code` is the gap's ID in safety.md, such as "H1". `groups` names the affected groups; "" means all.
+    """
+    return f"gap-{code}", {"groups": groups, **args}

@@ -32,26 +32,29 @@ def _get_failure_key(policy: ResourcePolicy) -> Hashable:
 
 def _describe_failure_policy(policy: ResourcePolicy, names: str) -> MessageSpec:
     args = {
-        "who": names,
-        "every": format_time(policy.monitor_ns),
+        "resources": names,
+        "interval": format_time(policy.monitor_ns),
         "restarts": policy.restarts,
         "failure_timeout": format_time(policy.failure_timeout_ns),
     }
     if not policy.monitor_ns:
-        return "x-service-never", args
+        return "behavior-service-unmonitored", args
     if policy.on_fail is OnFail.IGNORE:
-        return "x-service-ignore", args
+        return "behavior-service-ignore", args
     if policy.on_fail is OnFail.MOVE or not policy.restarts:
-        return "x-service-move", args
-    return "x-service", args
+        return "behavior-service-move", args
+    return "behavior-service", args
 
 
 def describe_timeouts(
     code: str, groups: Sequence[GroupDef], get_timeout_ns: Callable[[ResourcePolicy], int]
 ) -> list[MessageSpec]:
-    """Return the message `code` once for each distinct timeout that `get_timeout_ns` reads from the policies."""
+    """Return a message for each distinct value of one timeout, naming the resources that have that value.
+
+    `code` is the message code, and `get_timeout_ns` selects the timeout from a resource's policy.
+    """
     return [
-        (code, {"who": names, "limit": format_time(get_timeout_ns(policy))})
+        (code, {"resources": names, "limit": format_time(get_timeout_ns(policy))})
         for policy, names in _group_by_policy(groups, get_timeout_ns)
     ]
 
@@ -59,9 +62,11 @@ def describe_timeouts(
 def _group_by_policy(
     groups: Sequence[GroupDef], key: Callable[[ResourcePolicy], Hashable]
 ) -> list[tuple[ResourcePolicy, str]]:
-    """Group the resources by `key`, and return a representative policy and the formatted names for each set.
+    """Partition the non-address resources into sets whose policies give the same value of `key`.
 
-    The names are "" if there is only one set.
+    Returns:
+        For each set, the policy of one member and the formatted names of all. The names are "" if there is only one
+        set.
     """
     buckets: dict[Hashable, tuple[ResourcePolicy, list[str]]] = {}
     for group in groups:
@@ -69,12 +74,12 @@ def _group_by_policy(
             name = (
                 resource.name
                 if len(groups) == 1
-                else format_message("explain-of", resource=resource.name, group=group.name)
+                else format_message("explain-resource-in-group", resource=resource.name, group=group.display_name)
             )
             buckets.setdefault(key(resource.policy), (resource.policy, []))[1].append(name)
     if len(buckets) == 1:
         return [(policy, "") for policy, _ in buckets.values()]
-    return [(policy, format_message("explain-who", names=", ".join(names))) for policy, names in buckets.values()]
+    return [(policy, format_message("explain-subject", names=", ".join(names))) for policy, names in buckets.values()]
 
 
 def list_custom_settings(group: GroupDef) -> Iterator[tuple[str, str]]:

@@ -1,7 +1,8 @@
 """A minimal HTTP server for GET /metrics.
 
-Clients are unauthenticated, so their cost is limited. The daemon is queried at most once per CACHE_TTL_S. A request may
-take MAX_REQUEST_BYTES and REQUEST_TIMEOUT_S, and at MAX_CONNECTIONS a new connection evicts the oldest one.
+Clients are unauthenticated, so the load that they can cause is limited. The daemon is queried at most once per
+CACHE_TTL_S. A request is limited to MAX_REQUEST_BYTES and must finish within REQUEST_TIMEOUT_S. When MAX_CONNECTIONS
+are open, a new connection closes the oldest one.
 """
 
 from __future__ import annotations
@@ -44,11 +45,11 @@ async def _serve(host: str, port: int, collect: MetricsCollector) -> None:
             MetricsServer(collect).handle_connection, host, port, limit=MAX_REQUEST_BYTES
         )
     except OSError as error:
-        raise ControlError("metrics-no-address", address=host, port=port, error=error.strerror) from None
+        raise ControlError("metrics-listen-failed", address=host, port=port, error=error.strerror) from None
     url_host = f"[{host}]" if ":" in host else host
     bound_port = server.sockets[0].getsockname()[1]
     if not ip_address(host).is_loopback:
-        sys.stderr.write(format_message("metrics-open", address=url_host) + "\n")
+        sys.stderr.write(format_message("metrics-exposed", address=url_host) + "\n")
     sys.stderr.write(format_message("metrics-served", url=f"http://{url_host}:{bound_port}/metrics") + "\n")
     sys.stderr.flush()
     async with server:

@@ -63,7 +63,7 @@ def build_metrics(status: ClusterStatus, directors: Sequence[LvsDirector] = ()) 
 
 
 def get_cluster_label(status: ClusterStatus) -> str:
-    """Return a label that identifies the cluster: its name or, if that is a default, its lowest node name."""
+    """Return the `cluster` label: the cluster's name or, if that is a default, the alphabetically first node name."""
     nodes = [node.name for node in status.nodes] if status.cluster in DEFAULT_CLUSTER_NAMES else []
     return min(nodes, default=status.cluster)
 
@@ -97,7 +97,7 @@ def _build_cluster_metrics(status: ClusterStatus) -> Iterator[Metric]:
     yield _make_gauge("hbcore_quorum_votes", status.quorum.votes)
     yield _make_gauge("hbcore_quorum_votes_expected", status.quorum.expected)
     yield Metric("hbcore_protection", _make_state_samples(status.protection.level, get_args(ProtectionLevel), "level"))
-    yield _make_gauge("hbcore_orders_pending", status.pending)
+    yield _make_gauge("hbcore_commands_pending", status.pending)
     yield Metric(
         "hbcore_alarms",
         [
@@ -109,12 +109,16 @@ def _build_cluster_metrics(status: ClusterStatus) -> Iterator[Metric]:
     yield Metric(
         "hbcore_alarm",
         [
-            Sample({"code": a.code, "about": titles.get(a.about, a.about), "severity": a.severity, "text": a.text}, 1)
+            Sample(
+                {"code": a.code, "subject": titles.get(a.subject, a.subject), "severity": a.severity, "text": a.text}, 1
+            )
             for a in status.alarms
         ],
     )
-    overrides = [{"group": titles.get(r.group, r.group), "node": r.node, "kind": r.kind} for r in status.rules]
-    yield Metric("hbcore_rule", [Sample(labels, 1) for labels in overrides])
+    overrides = [
+        {"group": titles.get(r.group, r.group), "node": r.node, "kind": r.kind} for r in status.location_overrides
+    ]
+    yield Metric("hbcore_location_override", [Sample(labels, 1) for labels in overrides])
     counter_samples = [Sample({"class": kind}, count) for kind, count in sorted(status.counters.items())]
     yield Metric("hbcore_datagrams_total", counter_samples, "counter")
 
@@ -125,19 +129,22 @@ def _build_node_metrics(status: ClusterStatus) -> Iterator[Metric]:
         "hbcore_node_state",
         [s for labels, n in nodes for s in _make_state_samples(n.state, get_args(NodeState), **labels)],
     )
-    connectivity_values = {"ok": 1, "no": 0}
+    connectivity_values = {"ok": 1, "failed": 0}
     network_samples = [
-        Sample(labels, connectivity_values[node.control])
+        Sample(labels, connectivity_values[node.connectivity])
         for labels, node in nodes
-        if node.control in connectivity_values
+        if node.connectivity in connectivity_values
     ]
     yield Metric("hbcore_node_network_up", network_samples)
     devices = [
-        ({"node": device.node, "agent": device.agent}, device) for device in status.power if device.asked is not None
+        ({"node": device.node, "agent": device.agent}, device)
+        for device in status.fence_devices
+        if device.checked_at is not None
     ]
     yield Metric("hbcore_fence_device_up", [Sample(labels, not device.error) for labels, device in devices])
     yield Metric(
-        "hbcore_fence_device_asked_timestamp_seconds", [Sample(labels, device.asked or 0) for labels, device in devices]
+        "hbcore_fence_device_last_check_timestamp_seconds",
+        [Sample(labels, device.checked_at or 0) for labels, device in devices],
     )
 
 
@@ -150,8 +157,10 @@ def _build_link_metrics(status: ClusterStatus) -> Iterator[Metric]:
     yield Metric(
         "hbcore_link_round_trip_seconds", _make_duration_samples((labels, link.rtt_ms) for labels, link in links)
     )
-    yield Metric("hbcore_link_silence_seconds", _make_duration_samples((labels, link.age_ms) for labels, link in links))
-    yield Metric("hbcore_link_late_beats", [Sample(labels, link.late) for labels, link in links])
+    yield Metric(
+        "hbcore_link_heartbeat_age_seconds", _make_duration_samples((labels, link.age_ms) for labels, link in links)
+    )
+    yield Metric("hbcore_link_late_heartbeats", [Sample(labels, link.late) for labels, link in links])
     pings = [({"ping": ping.name}, ping) for ping in status.pings]
     yield Metric("hbcore_ping_up", [Sample(labels, ping.state == "up") for labels, ping in pings])
     yield Metric(
@@ -165,17 +174,19 @@ def _build_group_metrics(status: ClusterStatus) -> Iterator[Metric]:
         "hbcore_group_state",
         [s for labels, g in groups for s in _make_state_samples(g.state, get_args(GroupState), **labels)],
     )
-    yield Metric("hbcore_group_wanted", [Sample(labels, group.wanted == "started") for labels, group in groups])
+    yield Metric("hbcore_group_enabled", [Sample(labels, group.target_state == "started") for labels, group in groups])
     single_instance = [(labels, group) for labels, group in groups if not group.placements]
     yield Metric(
-        "hbcore_group_here",
+        "hbcore_group_active",
         [
             Sample({**labels, "node": status.node}, _is_running_locally(group, status))
             for labels, group in single_instance
         ],
     )
     placed = [(labels, group) for labels, group in single_instance if group.prefer and group.node]
-    yield Metric("hbcore_group_at_home", [Sample(labels, group.node == group.prefer[0]) for labels, group in placed])
+    yield Metric(
+        "hbcore_group_on_preferred_node", [Sample(labels, group.node == group.prefer[0]) for labels, group in placed]
+    )
     resources = [
         ({**labels, "resource": resource.name}, resource) for labels, group in groups for resource in group.resources
     ]
@@ -192,7 +203,7 @@ def _is_running_locally(group: GroupStatus, status: ClusterStatus) -> bool:
 def _build_director_metrics(directors: Sequence[LvsDirector]) -> Iterator[Metric]:
     yield Metric("hbcore_balancer_active", [Sample({"file": item.file}, item.serving) for item in directors])
     servers = [
-        ({"service": service.place, "server": server.place}, server)
+        ({"service": service.endpoint, "server": server.endpoint}, server)
         for director in directors
         for service in director.services
         for server in service.servers
@@ -218,7 +229,10 @@ def _add_labels(labels: Labels, metric: Metric) -> Metric:
 
 
 def _make_state_samples(current: str, states: Sequence[str], label: str = "state", /, **labels: str) -> list[Sample]:
-    """Return one sample per state, 1 for the current one, so that no series appears or vanishes on a change."""
+    """Return a sample for each possible state, with the value 1 for `current` and 0 for the others.
+
+    Exporting all states keeps time series from appearing and vanishing when the state changes.
+    """
     return [Sample({**labels, label: state}, state == current) for state in states]
 
 

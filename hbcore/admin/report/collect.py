@@ -61,7 +61,7 @@ async def _fetch_records(client: ApiClient, node: str, since: float, until: floa
     while cursor is not None and cursor <= until:
         page = await client.get_history(cursor, node)
         records += page.records
-        cursor = page.until
+        cursor = page.next_start
     return records
 
 

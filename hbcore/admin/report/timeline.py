@@ -22,12 +22,12 @@ from hbcore.messages.coded_text import get_argument, ref_of, remove_subject
 FaultKind = Literal["node", "service", "link", "alarm"]
 
 FAILURE_EVENTS = ("resource-failed", "start-failed", "stop-failed", "stop-blocked")
-NO_FAILOVER_ALARMS = ("why-start-failed-here", "alarm-no-spare", "group-blocked")  # raised after a failure
+NO_FAILOVER_ALARMS = ("why-start-failed-here", "alarm-no-failover-target", "group-blocked")  # raised after a failure
 FAILURE_DETAILS = {"start-failed": "unstartable", "stop-failed": "stuck", "stop-blocked": "stuck"}
 SPLIT_BRAIN_CODES = ("both-hold", "yielded", "peer-answers")  # a service ran on two nodes
-STALL_EVENTS = ("stalled", "abandoned", "lapsed-late")  # logged by a node after it has stalled
+STALL_EVENTS = ("stalled", "abandoned", "lease-expired-stall")  # logged by a node after it has stalled
 # Alarms that a node raises as a result of being isolated.
-ISOLATION_ALARMS = ("alarm-control", "alarm-control-restless", "alarm-share", "alarm-power")
+ISOLATION_ALARMS = ("alarm-ping-unreachable", "alarm-ping-flapping", "alarm-share", "alarm-fence-device")
 # Alarms that are not faults of their own, because a node, service or link fault covers them.
 SECONDARY_ALARMS = (
     *SPLIT_BRAIN_CODES,
@@ -36,7 +36,7 @@ SECONDARY_ALARMS = (
     *SUPPRESSED_CODES,
     *NO_FAILOVER_ALARMS,
     "alarm-link",
-    "alarm-device",
+    "alarm-interface-missing",
 )
 PLANNED_STOP_CAUSES = ("stopped-by-operator", "pinned", "standby-here", "leaving", "failback")
 ABSENT_STATES = ("lost", "left", "never")
@@ -68,14 +68,14 @@ class ServiceOutage(Struct):
         since: The start of the outage.
         until: Its end, or None if it is ongoing.
         node: The node that started the group again.
-        ordered: True if the outage was planned: an operator's command, a shutdown or a failback.
+        planned: True if the outage was planned: an operator's command, a shutdown or a failback.
     """
 
     group: str
     since: float
     until: float | None = None
     node: str = ""
-    ordered: bool = False
+    planned: bool = False
 
 
 class TimelineFault(Struct):
@@ -83,23 +83,24 @@ class TimelineFault(Struct):
 
     Attributes:
         kind: What failed.
-        about: The node, group or link that failed, or the subject of the alarm.
+        subject: The node, group or link that failed, or the subject of the alarm.
         node: The node on which the fault was observed.
         since: The start of the fault.
         until: Its end, or None if it is ongoing.
-        fate: For a node, "off", "booted", "restarted", "froze" or "cut". For a service, "unstartable", "stuck" or "".
-            For an alarm, its code.
-        said: The reasons that the nodes reported.
+        detail: How it failed. For a node, "off" (no history available), "booted" (the host rebooted), "restarted"
+            (hbcored did), "froze" (it stalled) or "cut" (it lost contact). For a service, "unstartable" (its start
+            failed), "stuck" (its stop failed) or "". For an alarm, its code.
+        reasons: The reasons that the nodes reported.
         outages: The service outages attributed to the fault.
     """
 
     kind: FaultKind
-    about: str
+    subject: str
     node: str
     since: float
     until: float | None = None
-    fate: str = ""
-    said: list[str] = field(default_factory=list)
+    detail: str = ""
+    reasons: list[str] = field(default_factory=list)
     outages: list[ServiceOutage] = field(default_factory=list)
 
 
@@ -136,7 +137,7 @@ def build_timeline(
     planned: list[ServiceOutage] = []
     for outage in _find_outages(histories, in_range, node_faults, history_start):
         if outage.until is None or outage.until >= since:
-            cause = None if outage.ordered else _find_cause(outage, faults)
+            cause = None if outage.planned else _find_cause(outage, faults)
             (planned if cause is None else cause.outages).append(outage)
     split_brain = [event for event in in_range if event.code in SPLIT_BRAIN_CODES and event.at >= since]
     return FaultTimeline(
@@ -157,27 +158,36 @@ def _find_status_at(history: NodeHistory, at: float) -> ClusterStatus | None:
 
 
 def _find_node_faults(histories: Sequence[NodeHistory], events: Sequence[ClusterEvent]) -> list[TimelineFault]:
-    """Find the periods in which nodes were lost. Concurrent losses are attributed to as few nodes as possible."""
+    """Return a fault for each period in which a node was out of contact.
+
+    Both sides of a partition report the other as lost, so concurrent reports are attributed to as few nodes as
+    possible.
+    """
     faults: list[TimelineFault] = []
     losses = [event for event in events if event.code in ("peer-lost", "peer-one-way")]
     while losses:
         began_at = losses[0].at
-        already_lost = {earlier.about for earlier in faults if earlier.until is None or earlier.until > began_at}
+        already_lost = {earlier.subject for earlier in faults if earlier.until is None or earlier.until > began_at}
         concurrent = [
-            e for e in losses if e.at - began_at < CORRELATION_WINDOW_S and not already_lost & {e.node, e.about}
+            e for e in losses if e.at - began_at < CORRELATION_WINDOW_S and not already_lost & {e.node, e.subject}
         ]
         losses = [event for event in losses if event.at - began_at >= CORRELATION_WINDOW_S]
         while concurrent:
-            first, mentions = concurrent[0], Counter(name for event in concurrent for name in (event.node, event.about))
-            lost_node = max(mentions, key=lambda name: (mentions[name], name == first.about))
-            related = [event for event in concurrent if lost_node in (event.node, event.about)]
+            first, mentions = (
+                concurrent[0],
+                Counter(name for event in concurrent for name in (event.node, event.subject)),
+            )
+            lost_node = max(mentions, key=lambda name: (mentions[name], name == first.subject))
+            related = [event for event in concurrent if lost_node in (event.node, event.subject)]
             concurrent = [event for event in concurrent if event not in related]
-            observer = related[0].about if related[0].node == lost_node else related[0].node
+            observer = related[0].subject if related[0].node == lost_node else related[0].node
             fault = TimelineFault(
                 "node", lost_node, observer, min(_find_last_heartbeat_time(histories, event) for event in related)
             )
             rejoin_times = (
-                e.at for e in events if e.code == "peer-two-way" and e.at > began_at and lost_node in (e.node, e.about)
+                e.at
+                for e in events
+                if e.code == "peer-two-way" and e.at > began_at and lost_node in (e.node, e.subject)
             )
             fault.until = next(rejoin_times, None)
             is_brief = fault.until is not None and fault.until - began_at < CORRELATION_WINDOW_S
@@ -192,7 +202,7 @@ def _find_last_heartbeat_time(histories: Sequence[NodeHistory], event: ClusterEv
     for history in histories:
         next_status = next((s for at, s in history.snapshots if history.node == event.node and at > event.at), None)
         for alarm in next_status.alarms if next_status else []:
-            if alarm.code in CONTACT_LOST_CODES and alarm.about == event.about and alarm.since <= event.at:
+            if alarm.code in CONTACT_LOST_CODES and alarm.subject == event.subject and alarm.since <= event.at:
                 return alarm.since
     return event.at - (_find_deadtime_s(histories) if event.code == "peer-lost" else 0.0)
 
@@ -202,7 +212,7 @@ def _find_deadtime_s(histories: Sequence[NodeHistory]) -> float:
         setting.value
         for history in histories
         for _, s in history.snapshots[:1]
-        for setting in s.values
+        for setting in s.settings
         if setting.option == "deadtime"
     )
     number, _, unit = next(values, "0 s").partition(" ")
@@ -212,23 +222,27 @@ def _find_deadtime_s(histories: Sequence[NodeHistory]) -> float:
 def _classify_node_fault(
     fault: TimelineFault, histories: Sequence[NodeHistory], events: Sequence[ClusterEvent]
 ) -> TimelineFault:
-    """Set the fault's `fate` from the lost node's own history, or to "off" without one. Return the fault."""
-    node_history = next((history for history in histories if history.node == fault.about), None)
+    """Determine why a node was lost, store the answer in `fault.detail`, and return `fault`.
+
+    The lost node's own history shows whether it rebooted, restarted hbcored, stalled or was only cut off. If that
+    history is unavailable, the node is presumed to be off.
+    """
+    node_history = next((history for history in histories if history.node == fault.subject), None)
     end = (fault.until or float("inf")) + STATUS_LAG_S
     if node_history is None:
-        fault.fate = "off"
+        fault.detail = "off"
     elif any(fault.since < at < end for at in node_history.boot_times):
-        fault.fate = "booted"
+        fault.detail = "booted"
     elif any(fault.since < at < end for at in node_history.daemon_start_times):
-        fault.fate = "restarted"
+        fault.detail = "restarted"
     elif any(
-        event.node == fault.about and event.code in STALL_EVENTS and fault.since < event.at < end for event in events
+        event.node == fault.subject and event.code in STALL_EVENTS and fault.since < event.at < end for event in events
     ):
-        fault.fate = "froze"
+        fault.detail = "froze"
     else:
-        fault.fate = "cut"
-        fault.said = _find_link_reasons(
-            histories, fault.since, fault.until, lambda status, link: status.node in (fault.about, fault.node)
+        fault.detail = "cut"
+        fault.reasons = _find_link_reasons(
+            histories, fault.since, fault.until, lambda status, link: status.node in (fault.subject, fault.node)
         )
     return fault
 
@@ -241,10 +255,10 @@ def _find_link_faults(histories: Sequence[NodeHistory], events: Sequence[Cluster
     recovered_at: dict[str, float | None] = {}
     for event in events:
         if event.code != "link-lost" or (
-            event.about in recovered_at and (recovered_at[event.about] or event.at) >= event.at
+            event.subject in recovered_at and (recovered_at[event.subject] or event.at) >= event.at
         ):
             continue
-        link_name = event.about
+        link_name = event.subject
         ends = [
             _find_first_time(
                 history,
@@ -261,7 +275,7 @@ def _find_link_faults(histories: Sequence[NodeHistory], events: Sequence[Cluster
             until,
             lambda status, link: link.name == link_name and _are_all_nodes_present(status),  # noqa: B023
         )
-        yield TimelineFault("link", link_name, event.node, event.at, until, said=reasons)
+        yield TimelineFault("link", link_name, event.node, event.at, until, reasons=reasons)
 
 
 def _find_link_reasons(
@@ -289,33 +303,33 @@ def _find_link_reasons(
                         key = history.node, link.name, link.reason
                         durations[key] = durations.get(key, 0.0) + end - at
     longest = {(node, link): text for node, link, text in sorted(durations, key=lambda key: durations[key])}
-    reasons = [format_message("report-says", node=node, text=text) for (node, _), text in sorted(longest.items())]
+    reasons = [format_message("report-quote", node=node, text=text) for (node, _), text in sorted(longest.items())]
     return list(dict.fromkeys(reasons))
 
 
 def _are_all_nodes_present(status: ClusterStatus) -> bool:
-    return not any(node.heard in ABSENT_STATES for node in status.nodes)
+    return not any(node.contact in ABSENT_STATES for node in status.nodes)
 
 
 # -- Services ----------------------------------------------------------------------------------------------------------
 
 
 def _find_service_faults(histories: Sequence[NodeHistory], events: Sequence[ClusterEvent]) -> Iterator[TimelineFault]:
-    """Yield the failures of groups. Each lasts until the group could run on the same node again."""
+    """Yield a fault for each failure of a group on a node. It lasts until that node can run the group again."""
     faults: dict[tuple[str, str], TimelineFault] = {}
     restarted: set[tuple[str, str]] = set()  # groups that have started on a node since they last failed there
     for event in events:
-        key = event.about, event.node
+        key = event.subject, event.node
         if event.code == "group-started":
             restarted.add(key)
         elif event.code in FAILURE_EVENTS:
             if key in restarted and key in faults and faults[key].until is not None:
                 yield faults.pop(key)
             restarted.discard(key)
-            text = remove_subject(event.text, event.about)
-            fault = faults.setdefault(key, TimelineFault("service", event.about, event.node, event.at))
-            fault.said = list(dict.fromkeys([*fault.said, text]))
-            fault.fate = FAILURE_DETAILS.get(event.code, fault.fate)
+            text = remove_subject(event.text, get_argument(event.coded, "group") or event.subject)
+            fault = faults.setdefault(key, TimelineFault("service", event.subject, event.node, event.at))
+            fault.reasons = list(dict.fromkeys([*fault.reasons, text]))
+            fault.detail = FAILURE_DETAILS.get(event.code, fault.detail)
             fault.until = _find_recovery_time(histories, event)
     yield from faults.values()
 
@@ -335,9 +349,9 @@ def _find_recovery_time(histories: Sequence[NodeHistory], event: ClusterEvent) -
 
 
 def _is_blocked_on_node(status: ClusterStatus, event: ClusterEvent) -> bool:
-    node_absent = any(node.name == event.node and node.heard in ABSENT_STATES for node in status.nodes)
+    node_absent = any(node.name == event.node and node.contact in ABSENT_STATES for node in status.nodes)
     return node_absent or any(
-        alarm.code in NO_FAILOVER_ALARMS and alarm.about == event.about for alarm in status.alarms
+        alarm.code in NO_FAILOVER_ALARMS and alarm.subject == event.subject for alarm in status.alarms
     )
 
 
@@ -354,17 +368,17 @@ def _find_outages(
         times = [
             fault.since
             for fault in node_faults
-            if fault.since <= event.at and owners.get(event.about) in (fault.about, fault.node)
+            if fault.since <= event.at and owners.get(event.subject) in (fault.subject, fault.node)
         ]
         return max(times, default=event.at)
 
     for event in events:
-        group = event.about
+        group = event.subject
         match event.code:
             case "resource-failed" | "start-failed" | "stop-failed":
-                ongoing.setdefault(group, ServiceOutage(group, event.at)).ordered = False
+                ongoing.setdefault(group, ServiceOutage(group, event.at)).planned = False
             case "group-stopped":
-                ongoing.setdefault(group, ServiceOutage(group, event.at, ordered=_is_planned_stop(event)))
+                ongoing.setdefault(group, ServiceOutage(group, event.at, planned=_is_planned_stop(event)))
             case "taken-over":
                 ongoing.setdefault(group, ServiceOutage(group, find_owner_loss_time(event)))
             case "group-started":
@@ -394,13 +408,16 @@ def _is_group_started(groups: Iterable[GroupStatus], name: str) -> bool:
 
 
 def _find_cause(outage: ServiceOutage, faults: Sequence[TimelineFault]) -> TimelineFault | None:
-    """Return the latest fault that could have caused the outage, preferring a failure of the group at that time."""
+    """Return the node or service fault that most likely caused an outage, or None if none was in progress.
+
+    A failure of the group itself at the start of the outage is preferred; otherwise the latest fault is chosen.
+    """
     candidates = [
         fault
         for fault in faults
         if fault.since <= outage.since + STATUS_LAG_S
         and (fault.until is None or fault.until >= outage.since)
-        and (fault.kind == "node" or (fault.kind == "service" and fault.about == outage.group))
+        and (fault.kind == "node" or (fault.kind == "service" and fault.subject == outage.group))
     ]
     direct = [
         fault for fault in candidates if fault.kind == "service" and abs(fault.since - outage.since) < STATUS_LAG_S
@@ -412,31 +429,36 @@ def _find_cause(outage: ServiceOutage, faults: Sequence[TimelineFault]) -> Timel
 
 
 def _find_alarm_faults(histories: Sequence[NodeHistory], since: float, until: float) -> Iterator[TimelineFault]:
-    """Yield a fault for each alarm that no other kind of fault covers and that lasted long enough for an alert."""
+    """Yield a fault for each alarm in the period that lasted long enough to trigger a notification.
+
+    Alarms that only repeat a node, link or service fault are skipped.
+    """
     candidates: list[tuple[Alarm, TimelineFault]] = []
     for history in histories:
         ongoing: dict[tuple[str, str], TimelineFault] = {}
         for at, status in history.snapshots:
-            active = {(alarm.code, alarm.about): alarm for alarm in status.alarms if alarm.code not in SECONDARY_ALARMS}
+            active = {
+                (alarm.code, alarm.subject): alarm for alarm in status.alarms if alarm.code not in SECONDARY_ALARMS
+            }
             for key in ongoing.keys() - active.keys():
                 ongoing.pop(key).until = at
             for key, alarm in active.items():
                 if key not in ongoing:
-                    ongoing[key] = TimelineFault("alarm", alarm.about, history.node, alarm.since, fate=alarm.code)
+                    ongoing[key] = TimelineFault("alarm", alarm.subject, history.node, alarm.since, detail=alarm.code)
                     candidates.append((alarm, ongoing[key]))
-                ongoing[key].said = [alarm.text]
+                ongoing[key].reasons = [alarm.text]
     reported: set[str] = set()
     for alarm, fault in candidates:
         duration_s = (fault.until or until) - fault.since
         in_range = fault.since <= until and (fault.until or until) >= since
-        if in_range and duration_s >= DELAY_BY_SEVERITY_S[alarm.severity] and fault.said[0] not in reported:
-            reported.add(fault.said[0])  # several nodes may raise the same alarm
+        if in_range and duration_s >= DELAY_BY_SEVERITY_S[alarm.severity] and fault.reasons[0] not in reported:
+            reported.add(fault.reasons[0])  # several nodes may raise the same alarm
             yield fault
 
 
 def _is_caused_by_isolation(alarm: TimelineFault, node_faults: Sequence[TimelineFault]) -> bool:
     """True if the alarm is a side effect of a node fault: an isolated node cannot reach other hosts either."""
-    return alarm.fate in ISOLATION_ALARMS and any(
+    return alarm.detail in ISOLATION_ALARMS and any(
         fault.since - STATUS_LAG_S <= alarm.since <= (fault.until or float("inf")) + STATUS_LAG_S
         for fault in node_faults
     )

@@ -1,8 +1,9 @@
 """Evaluate the health of a cluster from one node's status.
 
 This is the only definition of health. `hbctl status`, `hbctl health`, the TUI, the metrics and the alerts use it, with
-both backends. The result is "ok" only if the status is fresh, every wanted group runs exactly once, a failover could
-succeed now, and no node reports an alarm. docs/guide/monitoring.md lists the checks and their maximum ages.
+both backends. The result is "ok" only if the status is fresh, every group that should be running runs exactly once, a
+failover could succeed now, and no node reports an alarm. docs/guide/monitoring.md lists the checks and their maximum
+ages.
 
 The functions are pure, so they also work on recorded and simulated statuses.
 """
@@ -22,7 +23,7 @@ HealthState = Literal["ok", "warning", "critical", "unknown"]
 WORST_FIRST: tuple[HealthState, ...] = ("critical", "warning", "unknown", "ok")
 MAX_STATUS_AGE_S = 30.0  # of a status that was requested; a working daemon builds a new one for each request
 
-# Codes of the problems of a wanted group that is not confirmed to be running.
+# Problem codes for a group that should be running but is not confirmed to be.
 GROUP_DOWN = "health-group-down"
 GROUP_OWNER_LOST = "health-group-owner-lost"
 GROUP_PENDING = "health-group"  # starting, stopping or being probed
@@ -31,25 +32,25 @@ GROUP_PENDING = "health-group"  # starting, stopping or being probed
 # state of its group makes the result critical.
 LOST_REDUNDANCY_CODES = frozenset(
     {
-        "alarm-lost",
-        "alarm-lost-of-many",
-        "alarm-not-met",
-        "alarm-unheard",
+        "alarm-lost-node",
+        "alarm-lost-node-quorum",
+        "alarm-node-not-seen",
+        "alarm-no-heartbeat",
         "alarm-disk",
         "alarm-disk-lock",
-        "alarm-last-life",
-        "split-apart",
+        "alarm-restart-would-fail",
+        "split-partial-partition",
         "why-start-failed-here",
     }
 )
 
 
 class HealthProblem(Struct, frozen=True):
-    """One reason why the cluster is not healthy. `about` names a node, group or link, or is empty."""
+    """One reason why the cluster is not healthy. `subject` names a node, group or link, or is empty."""
 
     state: HealthState
     code: str
-    about: str
+    subject: str
     text: str
 
 
@@ -59,8 +60,8 @@ class ClusterHealth(Struct, frozen=True):
     Attributes:
         state: The state of the worst problem, or "ok" if there is none.
         problems: The problems, worst first.
-        manual_failover: The wanted groups that, by configuration, wait for an operator if their node is lost. This is a
-            risk that the administrator has chosen, not a problem.
+        manual_failover: The groups that should be running and that, by configuration, wait for an operator if their
+            node is lost. This is a risk that the administrator has chosen, not a problem.
     """
 
     state: HealthState
@@ -75,16 +76,18 @@ def evaluate_health(status: ClusterStatus, *, stale: bool = False) -> ClusterHea
             "unknown", [HealthProblem("unknown", "health-stale", status.node, format_message("health-stale"))]
         )
     problems = [
-        HealthProblem(classify_alarm(alarm), alarm.code, alarm.about, alarm.text) for alarm in status.all_alarms
+        HealthProblem(classify_alarm(alarm), alarm.code, alarm.subject, alarm.text) for alarm in status.all_alarms
     ]
-    explained = {(problem.about, problem.state) for problem in problems}
+    explained = {(problem.subject, problem.state) for problem in problems}
     problems += [
         problem
         for problem in (*find_group_problems(status), *_find_cluster_problems(status), *_find_failover_problems(status))
-        if explained.isdisjoint({(problem.about, problem.state), (problem.about, "critical")})
+        if explained.isdisjoint({(problem.subject, problem.state), (problem.subject, "critical")})
     ]
     problems.sort(key=lambda problem: WORST_FIRST.index(problem.state))
-    manual = [group.display_name for group in status.groups if group.wanted == "started" and group.takeover == "manual"]
+    manual = [
+        group.display_name for group in status.groups if group.target_state == "started" and group.takeover == "manual"
+    ]
     return ClusterHealth(problems[0].state if problems else "ok", problems, manual)
 
 
@@ -94,14 +97,14 @@ def classify_alarm(alarm: Alarm) -> HealthState:
 
 
 def find_group_problems(status: ClusterStatus) -> Iterator[HealthProblem]:
-    """Yield a problem for each service group that is not confirmed to be in its wanted state."""
+    """Yield a problem for each group that is not confirmed to be in its target state. Fence devices are skipped."""
     absent = {node.name for node in status.nodes if node.state in ("offline", "unclean", "fencing")}
     for group in status.groups:
         if group.kind == "fencing" or group.state == "started":
             continue
         if group.is_down:
             yield _make_group_problem("critical", GROUP_DOWN, group)
-        elif group.wanted == "started" and group.node in absent:
+        elif group.target_state == "started" and group.node in absent:
             yield _make_group_problem("critical", GROUP_OWNER_LOST, group)
         elif group.state != "stopped":
             yield _make_group_problem("unknown" if group.state == "unknown" else "warning", GROUP_PENDING, group)
@@ -112,7 +115,7 @@ def _make_group_problem(state: HealthState, code: str, group: GroupStatus) -> He
 
 
 def describe_group_problem(code: str, group: GroupStatus) -> str:
-    """Return the message for a problem code from `find_group_problems`, as a `CodedText`."""
+    """Return the translatable message for one of a group's problems. `code` comes from `find_group_problems`."""
     return coded(code, group=group.display_name, state=group.state, node=group.node)
 
 

@@ -1,12 +1,12 @@
 """Detect a split brain by comparing the statuses that the nodes report.
 
 Two statuses are never taken at the same moment, so every takeover makes them disagree briefly. A contradiction is
-therefore confirmed only after both nodes have repeated it, and neither has retracted it for another CONFIRM_GRACE_S.
-That is sufficient because a dead node repeats nothing, a node that resumes after a stall corrects itself, and hbcored
-reports changes immediately.
+therefore confirmed only if it also appears in a later status from both nodes, and then persists for CONFIRM_GRACE_S.
+That is sufficient because a dead node sends no further status, a node that resumes after a stall corrects its status,
+and hbcored reports changes immediately.
 
-A confirmed contradiction lasts until one of the nodes reports otherwise. A node without a view contradicts no other
-node. The functions are pure.
+A confirmed contradiction lasts until a new status from one of the nodes resolves it. Nodes whose status is unavailable
+are left out of the comparison. The functions are pure.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from msgspec.structs import replace
 
 from hbcore.api.schema import ClusterStatus
 
-# "owners": both nodes run the same group. "cut": neither receives the other's heartbeats. "deaf": the second receives
-# the first's, but not vice versa. "places": they are in contact, but disagree about where a group runs.
-ContradictionKind = Literal["owners", "cut", "deaf", "places"]
+# "owners": both nodes run the same group. "cut": neither receives the other's heartbeats. "one-way": the second
+# receives the first's, but not vice versa. "placement": they are in contact, but disagree about where a group runs.
+ContradictionKind = Literal["owners", "cut", "one-way", "placement"]
 
 CONFIRM_GRACE_S = 0.5
 PLACEMENT_GRACE_S = 0.6  # a node's report of a remote group can be a second old, so wait for a later one
@@ -38,7 +38,7 @@ class NodeView(Struct, frozen=True):
         received_at: When the status arrived.
         active_since: The groups that are active on this node, and since when.
         groups_by_node: The groups that this node believes to be on each node.
-        contact: `NodeStatus.heard` for each other node.
+        contact: `NodeStatus.contact` for each other node.
         fenced_nodes: The nodes that it knows to be fenced or confirmed off.
         interval_s: The expected time between two statuses from this node.
     """
@@ -68,8 +68,10 @@ class Contradiction(Struct, frozen=True):
     """A disagreement between the statuses of two nodes. All times are in seconds on the client's clock.
 
     Attributes:
-        nodes: The two nodes. For "deaf", the first is the one that receives nothing. For "places", the first is the one
-            whose view of the second is wrong.
+        kind: "owners" (both run the same group), "cut" (neither receives the other's heartbeats), "one-way" (only one
+            does) or "placement" (they disagree about where a group runs).
+        nodes: The two nodes. For "one-way", the first is the one that receives nothing. For "placement", the first is
+            the one whose view of the second is wrong.
         group: The affected group, or "".
         since: When the condition began, according to the statuses.
         first_seen_at: When the client first detected it.
@@ -91,7 +93,10 @@ class Contradiction(Struct, frozen=True):
 
 
 def build_node_view(status: ClusterStatus, received_at: float, interval_s: float = 1.0) -> NodeView:
-    """Index a node's status for comparison. See `NodeView` for the arguments."""
+    """Wrap a node's status in a `NodeView`, with the lookup tables needed to compare it with other nodes' statuses.
+
+    `NodeView` describes the arguments.
+    """
     active_since: dict[str, float] = {}
     groups_by_node: dict[str, set[str]] = {}
     for group in status.groups:
@@ -104,8 +109,8 @@ def build_node_view(status: ClusterStatus, received_at: float, interval_s: float
         received_at,
         active_since,
         {node: frozenset(names) for node, names in groups_by_node.items()},
-        {node.name: node.heard for node in status.nodes if node.name != status.node},
-        frozenset(node.name for node in status.nodes if any(reason.code == "declared-off" for reason in node.why)),
+        {node.name: node.contact for node in status.nodes if node.name != status.node},
+        frozenset(node.name for node in status.nodes if any(reason.code == "declared-off" for reason in node.reasons)),
         interval_s,
     )
 
@@ -113,7 +118,7 @@ def build_node_view(status: ClusterStatus, received_at: float, interval_s: float
 def find_contradictions(
     views: Sequence[NodeView], previous: Sequence[Contradiction], now: float
 ) -> tuple[Contradiction, ...]:
-    """Return the current contradictions between the views, most serious first.
+    """Return the disagreements between the statuses that the nodes report, most serious first.
 
     Args:
         views: The latest view of each node.
@@ -136,13 +141,16 @@ def find_contradictions(
                 if tracked.confirmed
                 else _update_confirmation(tracked, min(first.received_at, second.received_at), now)
             )
-    order: tuple[ContradictionKind, ...] = ("owners", "cut", "deaf", "places")
+    order: tuple[ContradictionKind, ...] = ("owners", "cut", "one-way", "placement")
     return tuple(sorted(contradictions, key=lambda item: (order.index(item.kind), item.since)))
 
 
 def _update_confirmation(contradiction: Contradiction, oldest_received_at: float, now: float) -> Contradiction:
-    """Advance a contradiction toward confirmation. `oldest_received_at` is that of the older view."""
-    if contradiction.kind == "places":
+    """Return the contradiction, marked as confirmed if both nodes have kept reporting it for long enough.
+
+    `oldest_received_at` is the arrival time of the older of the two nodes' latest statuses.
+    """
+    if contradiction.kind == "placement":
         return replace(contradiction, confirmed=oldest_received_at - contradiction.first_seen_at >= PLACEMENT_GRACE_S)
     if oldest_received_at <= contradiction.first_seen_at:
         return contradiction
@@ -161,9 +169,9 @@ def _compare_views(first: NodeView, second: NodeView, now: float) -> Iterator[Co
             "cut", nodes, "", max(first.last_heartbeat_at(second.node), second.last_heartbeat_at(first.node)), now
         )
     elif first_contact == "lost" and second_contact in IN_CONTACT_STATES:
-        yield Contradiction("deaf", nodes, "", first.last_heartbeat_at(second.node), now)
+        yield Contradiction("one-way", nodes, "", first.last_heartbeat_at(second.node), now)
     elif second_contact == "lost" and first_contact in IN_CONTACT_STATES:
-        yield Contradiction("deaf", (second.node, first.node), "", second.last_heartbeat_at(first.node), now)
+        yield Contradiction("one-way", (second.node, first.node), "", second.last_heartbeat_at(first.node), now)
     elif first_contact == second_contact == "two-way":
         # Nodes load a new configuration one by one, so for a while only some of them know an added or deleted group.
         shared = {group.name for group in first.status.groups} & {group.name for group in second.status.groups}
@@ -172,4 +180,4 @@ def _compare_views(first: NodeView, second: NodeView, now: float) -> Iterator[Co
             for group in shared & (
                 observer.groups_by_node.get(subject.node, empty) ^ subject.groups_by_node.get(subject.node, empty)
             ):
-                yield Contradiction("places", (observer.node, subject.node), group, now, now)
+                yield Contradiction("placement", (observer.node, subject.node), group, now, now)

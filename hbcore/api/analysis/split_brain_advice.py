@@ -36,7 +36,7 @@ class ClusterPartition(Struct, frozen=True):
 
 
 class RecoveryOption(Struct, frozen=True):
-    """One way in which an operator can respond to a contradiction.
+    """One way in which an operator can resolve a split brain or another disagreement between nodes.
 
     Attributes:
         title: What to do.
@@ -54,7 +54,7 @@ class RecoveryOption(Struct, frozen=True):
 
 
 def find_partitions(views: Sequence[NodeView], contradictions: Iterable[Contradiction]) -> list[ClusterPartition]:
-    """Group the nodes that have a view into partitions, the one with the majority first, then by size."""
+    """Split the nodes whose status is known into network partitions, the majority first and then the largest."""
     cut_pairs = {frozenset(item.nodes) for item in contradictions if item.confirmed and item.kind == "cut"}
     remaining = sorted(view.node for view in views)
     by_name = {view.node: view for view in views}
@@ -66,7 +66,7 @@ def find_partitions(views: Sequence[NodeView], contradictions: Iterable[Contradi
         ]:
             partition += reachable
             remaining = [node for node in remaining if node not in reachable]
-        quorums = [quorum for node in partition if (quorum := by_name[node].status.quorum).mode != "classic"]
+        quorums = [quorum for node in partition if (quorum := by_name[node].status.quorum).mode != "two-node"]
         votes = max((quorum.votes for quorum in quorums), default=0)
         partitions.append(
             ClusterPartition(
@@ -86,7 +86,8 @@ def build_split_brain_alarms(
 ) -> list[Alarm]:
     """Return an alarm for each distinct problem among the confirmed contradictions.
 
-    Their `since` is converted to the clock of the node `reference`, to match that node's own alarms.
+    A contradiction is a disagreement between two nodes' statuses. Each alarm's `since` is converted to the clock of the
+    node whose status is in `reference`, to match that node's own alarms.
     """
     confirmed = [contradiction for contradiction in contradictions if contradiction.confirmed]
     partitions = find_partitions(views, confirmed)
@@ -102,7 +103,7 @@ def build_split_brain_alarms(
         alarms[code, subject] = Alarm(
             code=code,
             text=format_message(code, **args),
-            about=subject,
+            subject=subject,
             severity="critical" if contradiction.kind in SPLIT_KINDS else "warning",
             since=min(since, existing.since) if existing is not None else since,
         )
@@ -114,19 +115,21 @@ def _describe_contradiction(
 ) -> tuple[str, str, dict[str, str]]:
     """Return the code, subject and message arguments of a contradiction's alarm."""
     first, second = contradiction.nodes
-    names = {"one": first, "other": second, "group": contradiction.group}
+    names = {"node": first, "other": second, "group": group_display_name(contradiction.group, views)}
     if contradiction.kind == "owners":
-        code = "split-owners-heavy" if _is_exclusive(contradiction.group, views) else "split-owners-light"
-        return code, contradiction.group, {**names, "group": group_display_name(contradiction.group, views)}
+        code = "split-brain-exclusive" if _is_exclusive(contradiction.group, views) else "split-brain-non-exclusive"
+        return code, contradiction.group, names
     if contradiction.kind == "cut" and len(partitions) > 1:
-        partition_list = format_message("split-and").join(", ".join(partition.nodes) for partition in partitions)
-        return "split-cut", " | ".join(partition.nodes[0] for partition in partitions), {"sides": partition_list}
-    code = {"cut": "split-apart", "deaf": "split-deaf", "places": "split-places"}[contradiction.kind]
+        partition_list = format_message("split-separator").join(", ".join(partition.nodes) for partition in partitions)
+        return "split-partition", " | ".join(partition.nodes[0] for partition in partitions), {"sides": partition_list}
+    code = {"cut": "split-partial-partition", "one-way": "split-one-way", "placement": "split-location-mismatch"}[
+        contradiction.kind
+    ]
     return code, contradiction.group or " - ".join(contradiction.nodes), names
 
 
 def collect_groups(views: Iterable[NodeView]) -> dict[str, GroupStatus]:
-    """Return the groups of all views by name. The last view that has a group provides its status."""
+    """Return every group in the nodes' statuses, by name. If several nodes report a group, the last one wins."""
     return {group.name: group for view in views for group in view.status.groups}
 
 
@@ -141,12 +144,12 @@ def _is_exclusive(name: str, views: Iterable[NodeView]) -> bool:
 
 
 def find_acknowledgment(alarm: Alarm, statuses: Iterable[ClusterStatus]) -> Acknowledgment | None:
-    """Return the latest acknowledgment of `alarm`, or None. Those of earlier occurrences do not count."""
+    """Return the latest acknowledgment of `alarm`, or None. One that predates the alarm does not count."""
     matches = [
         ack
         for status in statuses
         for ack in status.acknowledged
-        if (ack.code, ack.about) == (alarm.code, alarm.about)
+        if (ack.code, ack.subject) == (alarm.code, alarm.subject)
         and alarm.since - CLOCK_SKEW_S <= ack.at <= status.at + MAX_ACK_AHEAD_S
     ]
     return max(matches, key=lambda ack: ack.at, default=None)
@@ -154,23 +157,27 @@ def find_acknowledgment(alarm: Alarm, statuses: Iterable[ClusterStatus]) -> Ackn
 
 def format_acknowledgment(ack: Acknowledgment) -> str:
     reason = f": {ack.reason}" if ack.reason else ""
-    return format_message("alarm-seen-by", by=ack.by, at=format_time(ack.at), reason=reason)
+    return format_message("alarm-acknowledged-by", by=ack.by, at=format_time(ack.at), reason=reason)
 
 
 # -- Recovery ----------------------------------------------------------------------------------------------------------
 
 
 def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contradiction]) -> tuple[str, str]:
-    """Return the node that should keep running, and a message that explains the choice.
+    """Return the node that should keep running after a split brain, and a message that explains the choice.
 
-    The criteria are, in order: the majority or else the largest voting partition, a working connectivity check, the
-    earlier start of a group that runs twice, and the number of running groups.
+    The first of these rules that applies decides:
+
+    1. With majority voting, a node in the partition that has quorum, or else in the largest partition.
+    2. A node that passes its connectivity check, if another node fails it.
+    3. If a group runs on two nodes, the node that started it first.
+    4. The node that runs the most groups.
     """
     partitions = find_partitions(views, contradictions)
     if partitions and partitions[0].has_majority:
         return partitions[0].nodes[0], format_message("split-keep-majority", node=", ".join(partitions[0].nodes))
     if partitions and partitions[0].votes:
-        return partitions[0].nodes[0], format_message("split-keep-nobody")
+        return partitions[0].nodes[0], format_message("split-keep-no-quorum")
     nodes = {
         node
         for contradiction in contradictions
@@ -178,14 +185,14 @@ def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contr
         for node in contradiction.nodes
     }
     connectivity = {
-        view.node: node_status.control
+        view.node: node_status.connectivity
         for view in views
         for node_status in view.status.nodes
         if node_status.name == view.node
     }
     connected = sorted(node for node in nodes if connectivity.get(node) == "ok")
-    if connected and any(connectivity.get(node) == "no" for node in nodes):
-        return connected[0], format_message("split-keep-control", node=connected[0])
+    if connected and any(connectivity.get(node) == "failed" for node in nodes):
+        return connected[0], format_message("split-keep-ping", node=connected[0])
     dual_owned = [
         contradiction for contradiction in contradictions if contradiction.confirmed and contradiction.kind == "owners"
     ]
@@ -197,18 +204,20 @@ def recommend_survivor(views: Sequence[NodeView], contradictions: Sequence[Contr
         }
         first = min(active_since, key=lambda node: active_since[node])
         code = (
-            "split-keep-first"
+            "split-keep-oldest"
             if any(_is_exclusive(contradiction.group, views) for contradiction in dual_owned)
-            else "split-keep-light"
+            else "split-keep-non-exclusive"
         )
         return first, format_message(code, node=first, group=group_display_name(dual_owned[0].group, views))
     group_counts = {view.node: len(view.active_since) for view in views if view.node in nodes}
     busiest = max(group_counts, key=lambda node: (group_counts[node], node), default="")
-    return busiest, format_message("split-keep-runs" if group_counts.get(busiest) else "split-keep-none", node=busiest)
+    return busiest, format_message(
+        "split-keep-active" if group_counts.get(busiest) else "split-keep-none", node=busiest
+    )
 
 
 def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Contradiction]) -> list[RecoveryOption]:
-    """Return the options for the most serious confirmed contradiction, least invasive first."""
+    """Return the operator's ways to resolve the most serious confirmed conflict between nodes, least invasive first."""
     confirmed = [contradiction for contradiction in contradictions if contradiction.confirmed]
     if not confirmed:
         return []
@@ -229,13 +238,14 @@ def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Co
         }
     )
     names = {
-        "goes": victim,
-        "stays": survivor,
+        "victim": victim,
+        "survivor": survivor,
         "groups": ", ".join(dual_owned),
-        "ways": ", ".join(link.name for link in view.status.links if link.peer == victim and link.state != "up") or "-",
-        "keeps": _find_latest_owner(worst.group, [view for view in views if view.node in worst.nodes]),
+        "links": ", ".join(link.name for link in view.status.links if link.peer == victim and link.state != "up")
+        or "-",
+        "owner": _find_latest_owner(worst.group, [view for view in views if view.node in worst.nodes]),
     }
-    votes_suffix = "-votes" if survivor_partition.votes else ""  # with voting, a minority can start nothing
+    votes_suffix = "-quorum" if survivor_partition.votes else ""  # with voting, a minority can start nothing
 
     def make_option(title: str, consequence: str, command: str = "", action: Action | None = None) -> RecoveryOption:
         return RecoveryOption(
@@ -243,22 +253,25 @@ def list_recovery_options(views: Sequence[NodeView], contradictions: Sequence[Co
         )
 
     if votes_suffix and not survivor_partition.has_majority:
-        return [make_option("split-mend", "split-mend-starts"), make_option("split-wait", "split-wait-nobody")]
+        return [
+            make_option("split-repair", "split-repair-no-quorum"),
+            make_option("split-wait", "split-wait-no-quorum"),
+        ]
     idle = not any(view.active_since for view in views if view.node == victim)
-    has_fence_device = any(device.node == victim for device in view.status.power)
-    fence_code, confirm_flag = ("split-fence", "") if has_fence_device else ("split-off", " --confirm-off")
+    has_fence_device = any(device.node == victim for device in view.status.fence_devices)
+    fence_code, confirm_flag = ("split-fence", "") if has_fence_device else ("split-confirm-off", " --confirm-off")
     return [
-        make_option("split-mend", "split-mend-twice" if dual_owned else "split-mend-follows"),
+        make_option("split-repair", "split-repair-duplicate" if dual_owned else "split-repair-effect"),
         make_option(
-            "split-stop", "split-stop-idle" if idle else "split-stop-follows", f"ssh {victim} hbctl stop --force"
+            "split-stop", "split-stop-idle" if idle else "split-stop-effect", f"ssh {victim} hbctl stop --force"
         ),
         make_option(
             fence_code,
-            f"{fence_code}{votes_suffix or '-follows'}",
+            f"{fence_code}{votes_suffix or '-effect'}",
             f"ssh {survivor} hbctl fence {victim}{confirm_flag}",
             Action(verb="fence", node=victim, confirm_off=not has_fence_device),
         ),
-        make_option("split-wait", "split-wait-twice" if dual_owned else f"split-wait{votes_suffix or '-follows'}"),
+        make_option("split-wait", "split-wait-duplicate" if dual_owned else f"split-wait{votes_suffix or '-effect'}"),
     ]
 
 
@@ -278,17 +291,17 @@ def _find_latest_owner(name: str, views: Sequence[NodeView]) -> str:
 
 def _list_minor_options(contradiction: Contradiction, views: Sequence[NodeView]) -> Iterator[RecoveryOption]:
     first, second = contradiction.nodes
-    names = {"one": first, "other": second, "group": group_display_name(contradiction.group, views)}
-    if contradiction.kind == "deaf":
+    names = {"node": first, "other": second, "group": group_display_name(contradiction.group, views)}
+    if contradiction.kind == "one-way":
         yield RecoveryOption(
             format_message("split-firewall", **names),
-            format_message("split-firewall-follows", **names),
+            format_message("split-firewall-effect", **names),
             f"ssh {first} hbctl firewall",
         )
     else:
         yield RecoveryOption(
             format_message("split-restart", **names),
-            format_message("split-restart-follows", **names),
+            format_message("split-restart-effect", **names),
             f"ssh {first} hbctl restart",
         )
-    yield RecoveryOption(format_message("split-wait"), format_message("split-wait-small", **names))
+    yield RecoveryOption(format_message("split-wait"), format_message("split-wait-no-change", **names))

@@ -30,26 +30,26 @@ RTT_CHANGE_FACTOR = 4.0  # round-trip times that differ by less than this factor
 REPLACED_FIELDS = (
     "quorum",
     "protection",
-    "rules",
+    "location_overrides",
     "pings",
-    "standing",
+    "state_overrides",
     "alarms",
     "acknowledged",
-    "values",
-    "power",
+    "settings",
+    "fence_devices",
     "version",
 )
 
 
 def stabilize(current: ClusterStatus, previous: ClusterStatus | None) -> ClusterStatus:
-    """Return `current` without its noise, so that it can be compared with `previous`.
+    """Return the status `current` without its constantly changing values, for comparison with `previous`.
 
     Counters and ages are cleared. Timestamps and latencies that have hardly changed keep their previous values.
     """
     links = {_link_key(item): item for item in previous.links} if previous else {}
     groups = {item.name: item for item in previous.groups} if previous else {}
     pings = {item.name: item for item in previous.pings} if previous else {}
-    alarms = {(item.code, item.about): item.since for item in previous.alarms} if previous else {}
+    alarms = {(item.code, item.subject): item.since for item in previous.alarms} if previous else {}
     return replace(
         current,
         generation=0,
@@ -59,10 +59,10 @@ def stabilize(current: ClusterStatus, previous: ClusterStatus | None) -> Cluster
         groups=[_stabilize_group(item, groups.get(item.name)) for item in current.groups],
         pings=[_stabilize_ping(item, pings.get(item.name)) for item in current.pings],
         alarms=[
-            replace(item, since=_stabilize_time(item.since, alarms.get((item.code, item.about))))
+            replace(item, since=_stabilize_time(item.since, alarms.get((item.code, item.subject))))
             for item in current.alarms
         ],
-        power=[replace(item, asked=None) for item in current.power],
+        fence_devices=[replace(item, checked_at=None) for item in current.fence_devices],
     )
 
 
@@ -99,8 +99,8 @@ def replay_records(records: Sequence[HistoryRecord]) -> Iterator[tuple[HistoryRe
     """Yield each record with the status in effect after it, which is None before the first full status."""
     status: ClusterStatus | None = None
     for record in records:
-        if record.whole is not None:
-            status = record.whole
+        if record.snapshot is not None:
+            status = record.snapshot
         elif record.changes is not None and status is not None:
             status = apply_delta(status, record.changes, record.at)
         yield record, status

@@ -102,7 +102,7 @@ Notification = StatusUpdate | EventUpdate
 class ApiClient:
     """A connection to one node's API. Create it with `connect`.
 
-    Every call may raise `ControlError`, with the code "lost", "timeout", "bad-answer" or that of the node's refusal.
+    Every call may raise `ControlError`, with the code "lost", "timeout", "bad-response" or that of the node's refusal.
     `hbcore.api.schema` describes the parameters and results.
 
     Attributes:
@@ -143,14 +143,14 @@ class ApiClient:
 
     async def get_history(self, at: float, node: str = "") -> HistorySegment:
         """Return the history segment of `node` for the Unix time `at`; "" means the connected node."""
-        return await self._call("past", HistoryParams(at=at, node=node), HistorySegment, HISTORY_TIMEOUT_S)
+        return await self._call("history", HistoryParams(at=at, node=node), HistorySegment, HISTORY_TIMEOUT_S)
 
     async def get_raw_history(self, at: float) -> msgspec.Raw:
         """Return the connected node's history segment for the Unix time `at`, still encoded.
 
         This is for forwarding, because decoding can be slow. The final recipient must sanitize the result.
         """
-        return await self._call("past", HistoryParams(at=at), msgspec.Raw, HISTORY_TIMEOUT_S)
+        return await self._call("history", HistoryParams(at=at), msgspec.Raw, HISTORY_TIMEOUT_S)
 
     async def list_agents(self, kind: AgentClass | None = None, *, fencing: bool = False) -> list[str]:
         return await self._call("agents", AgentsParams(kind=kind, fencing=fencing), list[str], AGENT_TIMEOUT_S)
@@ -163,29 +163,31 @@ class ApiClient:
         return await self._call("plan", action, ActionPlan, PLAN_TIMEOUT_S)
 
     async def execute_action(self, action: Action) -> ActionResponse:
-        """Submit an action. Pass the response's `ticket` to `wait_settled` to await its outcome."""
+        """Submit an action. Pass the response's `command_id` to `wait_settled` to await its outcome."""
         return await self._call("act", action, ActionResponse, PLAN_TIMEOUT_S)
 
     async def wait_settled(self, command_id: int, timeout_s: float = 60.0) -> SettleResult:
-        """Wait up to `timeout_s` for the action whose ticket is `command_id` to finish."""
-        params = SettleParams(ticket=command_id, timeout_s=timeout_s)
-        return await self._call("settled", params, SettleResult, timeout_s + CALL_TIMEOUT_S)
+        """Wait up to `timeout_s` for an action to finish. `command_id` is the ID that `execute_action` returned."""
+        params = SettleParams(command_id=command_id, timeout_s=timeout_s)
+        return await self._call("wait", params, SettleResult, timeout_s + CALL_TIMEOUT_S)
 
     async def get_group_config(self, group: str) -> GroupConfigInfo:
         """Return a group's definition as it is written in the configuration."""
-        return await self._call("written", GroupConfigParams(group=group), GroupConfigInfo, CONFIG_TIMEOUT_S)
+        return await self._call("group-config", GroupConfigParams(group=group), GroupConfigInfo, CONFIG_TIMEOUT_S)
 
     async def get_inventory(self, *, local_only: bool = False) -> list[NodeInventory]:
         """Return the services and disks of each node; with `local_only`, only of the connected node."""
-        return await self._call("survey", InventoryParams(own=local_only), list[NodeInventory], CONFIG_TIMEOUT_S)
+        return await self._call(
+            "inventory", InventoryParams(local_only=local_only), list[NodeInventory], CONFIG_TIMEOUT_S
+        )
 
     async def draft_change(self, argv: Sequence[str]) -> DraftResult:
         """Preview a configuration change. `argv` is what follows `hbctl group`, or "lvs" and its arguments."""
-        return await self._call("draft", DraftParams(words=list(argv)), DraftResult, CONFIG_TIMEOUT_S)
+        return await self._call("draft", DraftParams(argv=list(argv)), DraftResult, CONFIG_TIMEOUT_S)
 
     async def apply_change(self, argv: Sequence[str], base: str, reason: str = "") -> ApplyResult:
         """Apply a previewed configuration change. `base` comes from its `DraftResult`."""
-        params = ApplyParams(words=list(argv), base=base, reason=reason)
+        params = ApplyParams(argv=list(argv), base=base, reason=reason)
         return await self._call("apply", params, ApplyResult, APPLY_TIMEOUT_S)
 
     async def list_config_versions(self) -> list[ConfigVersionInfo]:
@@ -199,18 +201,21 @@ class ApiClient:
     async def validate_config(self, files: FileContents, nodes: NodeChange | None = None) -> ValidateConfigResult:
         """Check proposed configuration files on the node, without installing them."""
         return await self._call(
-            "examine", ValidateConfigParams(files=dict(files), nodes=nodes), ValidateConfigResult, CONFIG_TIMEOUT_S
+            "validate-config",
+            ValidateConfigParams(files=dict(files), nodes=nodes),
+            ValidateConfigResult,
+            CONFIG_TIMEOUT_S,
         )
 
     async def install_config(self, version: ConfigVersionInfo, base: str) -> InstallConfigResult:
         """Install a configuration version on the node, if its current files have the digest `base`."""
         return await self._call(
-            "take", InstallConfigParams(version=version, onto=base), InstallConfigResult, CONFIG_TIMEOUT_S
+            "install-config", InstallConfigParams(version=version, base=base), InstallConfigResult, CONFIG_TIMEOUT_S
         )
 
     async def reload_config(self) -> None:
         """Make the daemon start reloading its configuration. The connection closes when it has done so."""
-        await self._call("load", EmptyPayload(), EmptyPayload)
+        await self._call("reload", EmptyPayload(), EmptyPayload)
 
     async def ping(self, timeout_s: float = 3.0) -> float:
         """Return the round-trip time of an empty request, in seconds."""
@@ -240,7 +245,7 @@ class ApiClient:
         """Close the connection immediately. Pending calls raise `ControlError` with the code "lost"."""
         if self._read_task is not None:
             self._read_task.cancel()
-        self._mark_disconnected(ControlError("lost", where=self.target_name))
+        self._mark_disconnected(ControlError("lost", target=self.target_name))
         self._transport.close()
 
     # -- Connection handling -------------------------------------------------------------------------------------------
@@ -253,16 +258,16 @@ class ApiClient:
                 hello = await self._read_hello(reader)
         except TimeoutError:
             raise self._transport.get_exit_error() or ControlError(
-                "no-answer", where=self.target_name, seconds=HELLO_TIMEOUT_S
+                "no-response", target=self.target_name, seconds=HELLO_TIMEOUT_S
             ) from None
         server_major, client_major = hello.api.partition(".")[0], API_VERSION.partition(".")[0]
         if server_major != client_major:
             raise ControlError(
                 "api-mismatch",
-                where=hello.node or self.target_name,
+                target=hello.node or self.target_name,
                 version=hello.version,
-                theirs=hello.api,
-                ours=API_VERSION,
+                remote_api=hello.api,
+                local_api=API_VERSION,
             )
         self._read_task = asyncio.create_task(self._read_loop(reader))
         self.hello = await self._call("hello", params, ServerHello)
@@ -275,7 +280,7 @@ class ApiClient:
                 line = b""
             if not line.endswith(b"\n"):
                 await asyncio.sleep(0)
-                raise self._transport.get_exit_error() or ControlError("no-daemon-there", where=self.target_name)
+                raise self._transport.get_exit_error() or ControlError("no-remote-daemon", target=self.target_name)
             if not line.lstrip().startswith(b"{"):
                 continue
             try:
@@ -287,26 +292,26 @@ class ApiClient:
                 raise ControlError.from_rpc(response.error)
             except MalformedMessageError:
                 break
-        raise ControlError("not-a-daemon", where=self.target_name)
+        raise ControlError("not-a-daemon", target=self.target_name)
 
     async def _read_loop(self, reader: asyncio.StreamReader) -> None:
         try:
             while (line := await reader.readline()).endswith(b"\n"):
                 self.last_received_at = time.monotonic()
                 self._dispatch(line)
-            disconnect_error = self._transport.get_exit_error() or ControlError("lost", where=self.target_name)
+            disconnect_error = self._transport.get_exit_error() or ControlError("lost", target=self.target_name)
         except ControlError as refusal:
             disconnect_error = refusal
         except MalformedMessageError as error:
-            disconnect_error = ControlError("bad-answer", where=self.target_name, error=error)
+            disconnect_error = ControlError("bad-response", target=self.target_name, error=error)
         except ValueError:
             disconnect_error = ControlError(
-                "bad-answer",
-                where=self.target_name,
+                "bad-response",
+                target=self.target_name,
                 error=f"> {reader._limit} bytes",  # type: ignore[attr-defined]
             )
         except OSError:
-            disconnect_error = ControlError("lost", where=self.target_name)
+            disconnect_error = ControlError("lost", target=self.target_name)
         self._mark_disconnected(disconnect_error)
 
     def _mark_disconnected(self, error: ControlError) -> None:
@@ -357,9 +362,9 @@ class ApiClient:
             async with asyncio.timeout(timeout_s):
                 return translate(decode_result(await future, result_type))
         except TimeoutError:
-            raise ControlError("timeout", where=self.target_name, method=method, seconds=f"{timeout_s:g}") from None
+            raise ControlError("timeout", target=self.target_name, method=method, seconds=f"{timeout_s:g}") from None
         except MalformedMessageError as error:
-            raise ControlError("bad-answer", where=self.target_name, error=error) from None
+            raise ControlError("bad-response", target=self.target_name, error=error) from None
         finally:
             del self._pending_calls[request_id]
             if future.done() and not future.cancelled():

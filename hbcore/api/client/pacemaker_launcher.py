@@ -37,7 +37,10 @@ def launch_pacemaker_backend(path: Path) -> socket.socket | None:
 
 
 def is_pacemaker_host() -> bool:
-    """True if Pacemaker is installed, and either is running or the host has a corosync.conf but no ha.cf."""
+    """True if Pacemaker rather than hbcored manages this host.
+
+    Pacemaker must be installed. In addition, it must be running, or the host must have a corosync.conf but no ha.cf.
+    """
     if shutil.which("crm_mon", path=f"{os.environ.get('PATH', '')}:/usr/sbin") is None:
         return False
     ha_cf = Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d"), "ha.cf")

@@ -1,9 +1,9 @@
-"""Fetch the status of the nodes that the user did not name, and compare the views of all nodes.
+"""Poll the status of every node, not only the one that the user connected to, in order to detect a split brain.
 
-Each such node is reached through the daemons' tunnel when the client runs on a cluster node, and otherwise by SSH to
-its name. These sessions are read-only, never prompt and never block a screen. An unreachable node has an error instead
-of a current view. `add_split_brain_alarms` makes one comparison, so that a single command shows the same alarms as the
-TUI.
+The other nodes are reached through the daemons' tunnel when the client runs on a cluster node, and otherwise by SSH to
+their names. These connections are read-only, never prompt the user and never block the TUI. If a node is unreachable,
+its `PeerPollState` records the error. `add_split_brain_alarms` runs the comparison once, so that hbctl shows the same
+alarms as the TUI.
 """
 
 from __future__ import annotations
@@ -97,7 +97,7 @@ class PeerStatusPoller:
         self._tasks: dict[str, asyncio.Task[None]] = {}
 
     def set_nodes(self, nodes: Iterable[str], target: str) -> None:
-        """Poll exactly these nodes. `target` is as in `resolve_node_target`."""
+        """Poll exactly these nodes from now on, reaching them by way of `target`, to which the user connected."""
         wanted = set(nodes)
         for node in self._tasks.keys() - wanted:
             self._tasks.pop(node).cancel()
@@ -140,7 +140,7 @@ class PeerStatusPoller:
             interval_s = POLL_INTERVAL_S * self._interval_factor
             status = await client.get_status()
             if node not in ("", status.node):  # on this host, the name resolves to a different node
-                raise ControlError("tui-another-node", where=peer.target_name, node=status.node)
+                raise ControlError("tui-another-node", target=peer.target_name, node=status.node)
             changed = peer.view is None or bool(peer.error)
             peer.view, peer.error = build_node_view(status, self._clock(), interval_s), ""
             self._on_status(status)
@@ -161,7 +161,7 @@ async def add_split_brain_alarms(client: ApiClient, status: ClusterStatus, targe
         target: The target of `client`.
         tool: The name of this program, for "hello".
     """
-    if client.hello.abilities is not None and client.hello.abilities.engine != "hbcore":
+    if client.hello.capabilities is not None and client.hello.capabilities.engine != "hbcore":
         return status
     poller, started_at = PeerStatusPoller(tool, time.monotonic, lambda: None), time.monotonic()
     poller.set_nodes(["", *(node.name for node in status.nodes if node.name != status.node)], target)

@@ -49,7 +49,7 @@ def open_control_socket(path: Path, params: HelloParams) -> tuple[socket.socket,
     except BaseException as error:
         sock.close()
         if isinstance(error, TimeoutError):
-            raise ControlError("no-answer", where=path, seconds=_HELLO_TIMEOUT_S) from None
+            raise ControlError("no-response", target=path, seconds=_HELLO_TIMEOUT_S) from None
         if isinstance(error, OSError):
             raise translate_connect_error(path, error) from None
         raise
@@ -82,4 +82,4 @@ def _decode_hello(line: bytes) -> ServerHello:
             raise ControlError.from_rpc(response.error)
         return decode(bytes(response.result), ServerHello)
     except MalformedMessageError:
-        raise ControlError("not-a-daemon", where="the socket") from None
+        raise ControlError("not-a-daemon", target="the socket") from None

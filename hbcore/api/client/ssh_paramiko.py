@@ -108,7 +108,7 @@ class ParamikoTransport:
         except Exception as error:  # any failure must reach open(), or it would wait forever
             self._close_clients()
             self._call_on_loop(
-                _resolve_future, opened, ControlError("ssh-failed", host=self._target, said=_describe_error(error))
+                _resolve_future, opened, ControlError("ssh-failed", host=self._target, output=_describe_error(error))
             )
             return
         threading.Thread(target=self._send_loop, args=(channel,), daemon=True).start()
@@ -167,9 +167,9 @@ class ParamikoTransport:
         `via` is an open channel to the target. If it is None, the target's own ssh_config settings determine the route.
         """
         if self._closed.is_set():
-            raise ControlError("lost", where=target)
+            raise ControlError("lost", target=target)
         if hops_left < 0:
-            raise ControlError("too-many-jumps", host=target, most=_MAX_HOPS)
+            raise ControlError("too-many-jumps", host=target, max=_MAX_HOPS)
         settings = load_ssh_settings(target)
         sock = via if via is not None else self._open_socket(settings, target, hops_left)
         client = paramiko.SSHClient()

@@ -111,14 +111,14 @@ def translate_ssh_exit(target_name: str, status: int | None, stderr: str) -> Con
         case None | 0:
             return None
         case 3:
-            return ControlError("no-daemon-there", where=target_name)
+            return ControlError("no-remote-daemon", target=target_name)
         case 4:
             return (
                 ControlError("not-permitted", last_line)
                 if last_line
-                else ControlError("not-permitted-there", where=target_name)
+                else ControlError("remote-not-permitted", target=target_name)
             )
         case 126 | 127:
-            return ControlError("no-hbctl-there", where=target_name, said=last_line)
+            return ControlError("no-remote-hbctl", target=target_name, output=last_line)
         case _:
-            return ControlError("bridge-failed", where=target_name, status=status, said=last_line or "-")
+            return ControlError("remote-stdio-failed", target=target_name, status=status, output=last_line or "-")

@@ -53,7 +53,7 @@ from hbcore.redact import redact_secrets
 
 
 class StatusCache:
-    """The latest status, shared by the requests that arrived before it was built."""
+    """A cache of the cluster status that lets requests which are already waiting share one freshly built status."""
 
     def __init__(self, build_status: Callable[[], ClusterStatus]) -> None:
         self._build_status = build_status
@@ -82,7 +82,7 @@ _PARSE_ERROR, _INVALID_REQUEST, _METHOD_NOT_FOUND, _INVALID_PARAMS, _INTERNAL_ER
 _REFUSED, _NOT_PERMITTED, _BUSY = -32000, -32001, -32002
 MAX_EVENTS = 1000
 # Methods that may wait. Each request runs in its own task.
-ASYNC_METHODS = ("plan", "act", "settled", "output", "directors", "past", "agents", "agent", *CONFIG_METHODS)
+ASYNC_METHODS = ("plan", "act", "wait", "output", "directors", "history", "agents", "agent", *CONFIG_METHODS)
 MAX_WAIT_S = 3600.0
 FLUSH_TIMEOUT_S = 2.0
 
@@ -237,11 +237,14 @@ class ClientConnection:
                 await self._flushed.wait()  # backpressure on a client that does not read its responses
         if line:
             self._send_response(
-                None, error=_RequestError(_PARSE_ERROR, "line-too-long", most=MAX_REQUEST_BYTES[self.role]).error
+                None, error=_RequestError(_PARSE_ERROR, "line-too-long", max=MAX_REQUEST_BYTES[self.role]).error
             )
 
     async def _read_line(self) -> bytes:
-        """Read the next line; b"" at end of file. A line that is too long for the role has no newline."""
+        """Read the next request line, or return b"" at end of file.
+
+        A line that exceeds the size limit for the client's role is returned without a trailing newline.
+        """
         line = b""
         while not line.endswith(b"\n"):
             try:
@@ -283,7 +286,7 @@ class ClientConnection:
                 raise _RequestError(_METHOD_NOT_FOUND, "no-such-method", method=sanitize_text(request.method, MAX_NAME))
             if not can_call(self.role, method):
                 raise _RequestError(
-                    _NOT_PERMITTED, "role-too-low", method=request.method, role=self.role, least=method.min_role
+                    _NOT_PERMITTED, "role-too-low", method=request.method, role=self.role, required_role=method.min_role
                 )
             self._dispatch(request, method)
         except _RequestError as request_error:
@@ -296,7 +299,7 @@ class ClientConnection:
             raise _RequestError(_INVALID_PARAMS, "bad-params", method=request.method, error=error) from None
         if request.method in ASYNC_METHODS:
             if len(self._in_flight) >= self.MAX_IN_FLIGHT:
-                raise _RequestError(_BUSY, "too-many-requests", most=self.MAX_IN_FLIGHT)
+                raise _RequestError(_BUSY, "too-many-requests", max=self.MAX_IN_FLIGHT)
             task = asyncio.create_task(self._run_async(request, params))
             self._in_flight[task] = request.method
             task.add_done_callback(self._in_flight.pop)
@@ -327,8 +330,12 @@ class ClientConnection:
                 return self._status_cache.get(self._last_request_at)
 
     async def _run_async(self, request: RpcRequest, params: ApiStruct) -> None:
-        """Run one of ASYNC_METHODS. A viewer first waits for a slot, except for "settled"."""
-        is_throttled = self.role == "viewer" and request.method != "settled"
+        """Handle a request for a slow method (ASYNC_METHODS) and send the response.
+
+        Clients with the viewer role may run only a few such requests at a time, and wait otherwise. Waiting for an
+        action to finish is exempt from that limit.
+        """
+        is_throttled = self.role == "viewer" and request.method != "wait"
         async with self._fair_queue.viewer_slots if is_throttled else contextlib.nullcontext():
             await self._call_and_respond(request, params)
 
@@ -359,7 +366,7 @@ class ClientConnection:
                 case _:
                     assert isinstance(params, SettleParams), "unhandled method in ASYNC_METHODS"
                     result = await self._backend.wait_settled(
-                        params.ticket, max(0.0, min(params.timeout_s, MAX_WAIT_S))
+                        params.command_id, max(0.0, min(params.timeout_s, MAX_WAIT_S))
                     )
         except ControlError as error:
             self._send_response(request.id, error=RpcError(code=_REFUSED, message=error.coded, data=error.code))
@@ -370,9 +377,12 @@ class ClientConnection:
                 self._send_response(request.id, result)
 
     async def _run_action(self, method: str, action: Action) -> ActionPlan | ActionResponse:
-        """Plan or execute an action. The client keeps its turn only until the backend first waits."""
+        """Preview an operator's action if `method` is "plan", and otherwise execute it.
+
+        Other clients are held back in the `FairQueue` only until the backend's first `await`.
+        """
         if action.verb in ADMIN_VERBS and self.role != "admin":
-            raise ControlError("role-too-low", method=action.verb, role=self.role, least="admin")
+            raise ControlError("role-too-low", method=action.verb, role=self.role, required_role="admin")
         backend = self._backend
         async with self._fair_queue:
             task: asyncio.Task[ActionPlan | ActionResponse] = asyncio.create_task(
@@ -397,7 +407,7 @@ class ClientConnection:
             role=self.role,
             node=self._node,
             cluster=self._cluster,
-            abilities=self._backend.capabilities,
+            capabilities=self._backend.capabilities,
         )
 
     def _sanitize_action(self, action: Action) -> Action:

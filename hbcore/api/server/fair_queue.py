@@ -14,7 +14,9 @@ MIN_PAUSE_S = 0.001  # epoll has millisecond resolution, so shorter pauses are a
 
 
 class FairQueue:
-    """An async context manager that grants one client a turn. The code inside it must not wait.
+    """An async context manager that serves API clients one at a time, so that they cannot starve the engine.
+
+    After each block, the queue pauses for as long as the block took. The code inside the block must not wait.
 
     Attributes:
         viewer_slots: Held during each slow request of a viewer, so that viewers cannot delay operators.

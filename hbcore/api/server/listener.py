@@ -1,7 +1,8 @@
 """The control socket: create it with the right permissions, accept connections, and remove it.
 
-A socket that a server still answers on is never replaced. The file is never accessible to more users than intended, not
-even between bind() and chmod(). Additional groups get access through a POSIX ACL (acl(5), linux/posix_acl_xattr.h).
+A socket on which a server is still listening is never replaced. The file is never accessible to more users than
+intended, not even between bind() and chmod(). Additional groups get access through a POSIX ACL (acl(5),
+linux/posix_acl_xattr.h).
 
 `accept` replaces asyncio's `sock_accept`, which drops a connection that arrives while the wait is being canceled.
 """
@@ -43,7 +44,7 @@ def check_socket_path(path: Path) -> None:
         ControlError: With the code "control-path-long".
     """
     if (length := len(os.fsencode(path))) > MAX_PATH_BYTES:
-        raise ControlError("control-path-long", path=path, length=length, most=MAX_PATH_BYTES)
+        raise ControlError("control-path-long", path=path, length=length, max=MAX_PATH_BYTES)
 
 
 def listen(path: Path, gids: Sequence[int]) -> socket.socket:

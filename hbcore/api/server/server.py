@@ -142,7 +142,10 @@ class ApiServer:
             client.send(line)
 
     async def _accept_loop(self, server_sock: socket.socket) -> None:
-        """Admit one client per turn of the fair queue. The others wait in the kernel's listen backlog."""
+        """Accept client connections until canceled.
+
+        Each admission waits in the `FairQueue` like a request. Meanwhile, further clients stay in the listen backlog.
+        """
         while True:
             try:
                 sock, _ = await accept(server_sock)
@@ -179,7 +182,7 @@ class ApiServer:
         if len(self._connections) >= MAX_CLIENTS - (0 if role == "admin" else RESERVED_ADMIN_SLOTS):
             evicted = self._choose_eviction(role)
             if evicted is None:
-                _reject_client(sock, -32003, "too-many-clients", most=MAX_CLIENTS)
+                _reject_client(sock, -32003, "too-many-clients", max=MAX_CLIENTS)
                 return None
             self._connections.remove(evicted)
             evicted.abort()
@@ -214,7 +217,7 @@ class ApiServer:
                 self._connections.remove(client)
             if client.too_slow:
                 self.dropped_clients += 1
-                _log.warning(format_message("control-dropped", pid=client.caller.pid, uid=client.caller.uid))
+                _log.warning(format_message("control-client-dropped", pid=client.caller.pid, uid=client.caller.uid))
 
 
 def _encode_notification(method: str, params: ClusterStatus | ClusterEvent) -> bytes:

@@ -85,7 +85,7 @@ def _query_daemon(query: ClStatusQuery) -> ClStatusResult:
 
 def handle_daemon_error(query: ClStatusQuery, error: ControlError) -> ClStatusResult:
     """Return the result for a query that failed because the daemon is unavailable or refused it."""
-    if error.code in ("no-answer", "timeout"):
+    if error.code in ("no-response", "timeout", "pcmk-tool-timeout"):
         return ClStatusResult(EXIT_TIMEOUT, stderr=error.text)
     if error.code not in (*NO_DAEMON_CODES, *REFUSED_CODES):
         return ClStatusResult(EXIT_UNKNOWN, stderr=error.text)
@@ -164,7 +164,7 @@ def _run_listhblinks(query: ClStatusQuery, status: ClusterStatus) -> ClStatusRes
         f"\t{link}" + (f"\t{_get_link_state(name, link, status)}" if query.verbose else "")
         for link in _list_links(name, status)
     ]
-    return ClStatusResult(EXIT_OK, (format_message("cl-listed", name=name), *lines) if query.human else tuple(lines))
+    return ClStatusResult(EXIT_OK, (format_message("cl-links", name=name), *lines) if query.human else tuple(lines))
 
 
 def _run_hblinkstatus(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResult:
@@ -196,7 +196,7 @@ def _run_rscstatus(query: ClStatusQuery, status: ClusterStatus) -> ClStatusResul
     note = ""
     if approximate:
         hosted = [group for group in status.groups if _runs_locally(group, status)]
-        note = format_message("cl-partly", held=len(hosted), all=len(status.groups))
+        note = format_message("cl-some-groups", held=len(hosted), all=len(status.groups))
     return ClStatusResult(EXIT_OK, (format_message("cl-is-holding", state=scope) if query.human else scope,), note)
 
 
@@ -215,7 +215,7 @@ def classify_held_resources(status: ClusterStatus) -> tuple[str, bool]:
     hosted = [group for group in status.groups if _runs_locally(group, status)]
     if not hosted:
         return "none", False
-    isolated = all(node.heard not in ("two-way", "one-way") for node in status.nodes if node.name != status.node)
+    isolated = all(node.contact not in ("two-way", "one-way") for node in status.nodes if node.name != status.node)
     if len(hosted) == len(status.groups) and (isolated or (local and foreign)):
         return "all", False
     has_local, has_foreign = any(g in hosted for g in local), any(g in hosted for g in foreign)
@@ -237,8 +237,8 @@ def _run_hbparameter(query: ClStatusQuery, status: ClusterStatus) -> ClStatusRes
 
 
 def _collect_parameters(status: ClusterStatus) -> dict[str, str]:
-    """Return the parameters by name, with times in ha.cf syntax: bare seconds, or the suffix "ms"."""
-    parameters = {value.option: value.value.removesuffix(" s").replace(" ms", "ms") for value in status.values}
+    """Return the values that `cl_status hbparameter` can print, by name. Times use ha.cf syntax: "2" or "500ms"."""
+    parameters = {value.option: value.value.removesuffix(" s").replace(" ms", "ms") for value in status.settings}
     return {**parameters, "cluster": status.cluster, "hbversion": status.version, "node": " ".join(_list_nodes(status))}
 
 
@@ -259,7 +259,7 @@ def _resolve_node(name: str, status: ClusterStatus) -> str:
         return name.lower()
     close_matches = difflib.get_close_matches(name[:64].lower(), names, 1, 0.0)
     raise BadParameterError(
-        format_message("cl-no-node", name=name[:64], near=close_matches[0] if close_matches else "-")
+        format_message("cl-no-node", name=name[:64], closest=close_matches[0] if close_matches else "-")
     )
 
 
@@ -268,14 +268,17 @@ def _get_node_type(name: str, status: ClusterStatus) -> str:
 
 
 def _get_node_state(name: str, status: ClusterStatus) -> str:
-    """Return a node's state in heartbeat's terms. A node that was never heard is `init` until initdead."""
+    """Return a node's state as heartbeat's cl_status names it: "active", "up", "init", "dead" or "ping".
+
+    "up" means still joining. A node that has not been heard since startup is "init" until initdead has passed.
+    """
     for ping in status.pings:
         if ping.name == name:
             return "ping" if ping.state == "up" else "dead"
     node = next(node for node in status.nodes if node.name == name)
-    if node.heard in ("lost", "left"):
+    if node.contact in ("lost", "left"):
         return "dead"
-    if node.heard == "never":
+    if node.contact == "never":
         return "init"
     return "up" if node.state == "joining" else "active"
 
@@ -304,7 +307,7 @@ def _runs_locally(group: GroupStatus, status: ClusterStatus) -> bool:
 def _build_result(
     query: ClStatusQuery, exit_code: int, value: str, message_code: str, /, **args: str
 ) -> ClStatusResult:
-    """Return a result with the bare `value`, or with the human-readable message if -m was given."""
+    """Return a query's result, whose output is `value`, or the message `message_code` if -m (human) was given."""
     return ClStatusResult(exit_code, (format_message(message_code, **args) if query.human else value,))
 
 
@@ -359,7 +362,7 @@ def _parse_args(argv: Sequence[str]) -> ClStatusQuery:
     name = ALIASES.get(args.command, args.command)
     if name not in COMMANDS:
         close_matches = difflib.get_close_matches(args.command, command_names, 1, 0.0)
-        parser.error(format_message("usage-nearest", given=args.command[:64], nearest=close_matches[0]))
+        parser.error(format_message("usage-nearest", value=args.command[:64], closest=close_matches[0]))
     positionals = tuple(args.words)
     parameter = ""
     if name == "hbparameter" and args.ping:
@@ -367,11 +370,13 @@ def _parse_args(argv: Sequence[str]) -> ClStatusQuery:
     elif name == "hbparameter" and positionals:
         raise BadParameterError(
             format_message(
-                "usage-nearest", given=f"hbparameter {positionals[0]}"[:64], nearest=f"hbparameter -p {positionals[0]}"
+                "usage-nearest", value=f"hbparameter {positionals[0]}"[:64], closest=f"hbparameter -p {positionals[0]}"
             )
         )
     if not COMMANDS[name].min_args <= len(positionals) <= COMMANDS[name].max_args:
-        parser.error(format_message("cl-words", command=name, least=COMMANDS[name].min_args, given=len(positionals)))
+        parser.error(
+            format_message("cl-argument-count", command=name, expected=COMMANDS[name].min_args, count=len(positionals))
+        )
     return ClStatusQuery(name, positionals, args.human, args.verbose, args.normal, args.ping, parameter)
 
 

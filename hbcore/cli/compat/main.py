@@ -34,7 +34,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     if name not in COMMANDS and args:
         name = args.pop(0)
     if name not in COMMANDS:
-        sys.stderr.write(format_message("old-which", names=", ".join(COMMANDS)) + "\n")
+        sys.stderr.write(format_message("compat-unknown-program", names=", ".join(COMMANDS)) + "\n")
         return EXIT_FAILURE
     if name not in UNTRANSLATED_COMMANDS:
         i18n.set_language(os.environ)
@@ -54,14 +54,18 @@ def _run_hb_takeover(argv: Sequence[str]) -> int:
 
 
 def _move_groups(tool: str, command: str, argv: Sequence[str], *, leave_standby: bool = False) -> int:
-    """Return 0 once the groups have moved, otherwise 1. Unlike heartbeat's commands, this waits for the result."""
+    """Run hb_standby or hb_takeover as `hbctl COMMAND`. Return 0 once the groups have moved, otherwise 1.
+
+    Unlike heartbeat's commands, this waits for the result. With `leave_standby`, this node is first taken out of
+    standby if necessary.
+    """
     usage = format_message(f"{command}-usage")
     if list(argv) in (["--help"], ["-h"]):
         sys.stdout.write(usage + "\n")
         return EXIT_OK
     if len(argv) > 1 or (argv and argv[0] not in SCOPES):
-        code = "old-many" if len(argv) > 1 else "old-scope"
-        sys.stderr.write(f"{tool}: {format_message(code, given=' '.join(argv)[:64])}\n{usage}\n")
+        code = "compat-too-many-arguments" if len(argv) > 1 else "compat-bad-scope"
+        sys.stderr.write(f"{tool}: {format_message(code, value=' '.join(argv)[:64])}\n{usage}\n")
         return EXIT_FAILURE
     from hbcore.cli import hbctl
 
@@ -106,7 +110,7 @@ def _run_send_arp(argv: Sequence[str]) -> int:
 
 def _exec_tui(argv: Sequence[str]) -> int:
     """Replace this process with the hbtui that is installed next to the Python interpreter."""
-    sys.stderr.write(format_message("old-window") + "\n")
+    sys.stderr.write(format_message("compat-hb-gui") + "\n")
     program = str(Path(sys.executable).with_name("hbtui"))
     os.execv(program, [program, *argv])
 

@@ -128,11 +128,11 @@ def _parse_args(argv: Sequence[str]) -> argparse.Namespace:
     args = parser.parse_args(list(argv))
     for value, minimum, maximum in ((args.interval, 0, MAX_INTERVAL_MS), (args.times, 1, MAX_REPEATS)):
         if not minimum <= value <= maximum:
-            raise SendArpError(format_message("send-arp-number", given=value, least=minimum, most=maximum))
+            raise SendArpError(format_message("send-arp-number", value=value, min=minimum, max=maximum))
     try:
         socket.inet_pton(socket.AF_INET, args.ip)
     except OSError:
-        raise SendArpError(format_message("send-arp-address", given=args.ip[:64])) from None
+        raise SendArpError(format_message("send-arp-address", value=args.ip[:64])) from None
     args.mac = _parse_mac(args.mac)
     return args
 
@@ -142,7 +142,7 @@ def _parse_mac(text: str) -> bytes:
     if text.lower() == "auto":
         return b""
     if not re.fullmatch(r"([0-9A-Fa-f]{2}:?){5}[0-9A-Fa-f]{2}", text):
-        raise SendArpError(format_message("send-arp-mac", given=text[:64]))
+        raise SendArpError(format_message("send-arp-mac", value=text[:64]))
     return bytes.fromhex(text.replace(":", ""))
 
 

@@ -75,7 +75,7 @@ def prepare_undo(config_dir: Path, versions: VersionStore) -> tuple[FileContents
     """Return the current file contents, and the contents that undo the last change made with hbctl.
 
     Raises:
-        ControlError: There is no such change, or the files have since been edited by hand.
+        ControlError: There is no such change, or the configuration has since been edited by hand.
     """
     newest = next(iter(versions.list_versions()), None)
     if newest is None or not newest.command:
@@ -94,7 +94,7 @@ def _prepare_rollback(versions: VersionStore, target: StoredVersion) -> tuple[Fi
 def _print_history(args: argparse.Namespace, history: list[StoredVersion], versions: VersionStore) -> None:
     if args.json:
         print_json(
-            [{"number": v.number, "at": v.at, "by": v.by, "what": v.command, "reason": v.reason} for v in history]
+            [{"number": v.number, "at": v.at, "by": v.by, "command": v.command, "reason": v.reason} for v in history]
         )
         return
     rows = [
@@ -102,14 +102,14 @@ def _print_history(args: argparse.Namespace, history: list[StoredVersion], versi
             str(version.number),
             format_datetime(version.at),
             version.by or "-",
-            version.command or format_message("version-found"),
+            version.command or format_message("version-external"),
             version.reason,
         )
         for version in history
     ]
     print_lines(render.format_table(rows, render.Colorizer(sys.stdout), ""))
     if not history or history[0].files != versions.read_files():
-        print_lines([format_message("version-by-hand" if history else "version-none", path=args.config)])
+        print_lines([format_message("version-edited-manually" if history else "version-none", path=args.config)])
 
 
 def _format_files(texts: dict[str, str]) -> list[str]:

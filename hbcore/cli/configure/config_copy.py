@@ -47,13 +47,13 @@ def copy_config(args: argparse.Namespace, config_dir: Path, names: Sequence[str]
     checked = run_preflight(config_dir, node if os.environ.get("HBCORE_NODE") else None)
     if has_errors(checked.problems) or checked.config is None:
         _print_lines(format_problems(checked.problems, f"{config_dir}/"))
-        return _report_error(format_message("propagate-wrong-here"))
+        return _report_error(format_message("propagate-local-invalid"))
     try:
         targets = [parse_host(name) for name in args.nodes or [n for n in checked.config.nodes if n != node]]
     except ControlError as error:
         return _report_error(error.text)
     if not targets:
-        return _report_error(format_message("propagate-nobody", node=node))
+        return _report_error(format_message("propagate-no-peers", node=node))
     paths = [config_dir / name for name in names]
     files = [
         OfferedFile(path.name, path.read_bytes()) for path in paths if path.name in REQUIRED_FILES or path.exists()
@@ -102,29 +102,29 @@ async def propagate(
     host_key_prompt = get_host_key_prompt()
     transport = create_ssh_transport(target, build_remote_command("receive"), host_key_prompt)
     try:
-        session = RemoteHbctl(transport, str(target), "propagate-unlike")
+        session = RemoteHbctl(transport, str(target), "propagate-invalid-reply")
         await session.open()
         comparison = await session.call(FileOffer(list(files)), OfferReply)
         if comparison.error:
             return InstallFilesReply(error=f"{target}: {sanitize_text(comparison.error, 500)}")
         changed = print_differences(str(target), files, comparison)
         if comparison.refused:
-            print(format_message("propagate-wrong", node=target))
-            _print_lines(sanitize_text(line, 500) for line in comparison.wrong)
-            return InstallFilesReply(error=format_message("propagate-kept", node=target))
+            print(format_message("propagate-rejected", node=target))
+            _print_lines(sanitize_text(line, 500) for line in comparison.problems)
+            return InstallFilesReply(error=format_message("propagate-not-replaced", node=target))
         if not changed:
             print(format_message("propagate-nothing", node=target))
             # Send the request anyway: the node also corrects the permissions of authkeys.
         elif not args.yes and host_key_prompt is None:
             return InstallFilesReply(error=format_message("propagate-no-terminal", node=target))
         elif not args.yes and not _confirm_replace(target, changed, comparison):
-            return InstallFilesReply(error=format_message("propagate-kept", node=target))
+            return InstallFilesReply(error=format_message("propagate-not-replaced", node=target))
         result = await session.call(InstallFilesRequest(True, start=start), InstallFilesReply)
         names, remote_dir = ", ".join(result.replaced), sanitize_text(comparison.dir, 300)
         if result.replaced:
             print(format_message("propagate-done", node=target, names=names, dir=remote_dir))
-        if result.kept:
-            print(format_message("propagate-copies", node=target, names=", ".join(result.kept)))
+        if result.backups:
+            print(format_message("propagate-backups", node=target, names=", ".join(result.backups)))
         return replace(result, error=f"{target}: {sanitize_text(result.error, 500)}" if result.error else "")
     finally:
         transport.close()
@@ -149,7 +149,7 @@ def print_differences(node: str, files: Sequence[OfferedFile], comparison: Offer
         elif file.name == AUTHKEYS_FILE:
             print(format_message("propagate-differs", node=node, name=file.name))
         else:
-            _print_lines(format_diff(remote_file.now or b"", file.data, f"{node}:{file.name}", file.name))
+            _print_lines(format_diff(remote_file.current or b"", file.data, f"{node}:{file.name}", file.name))
     return changed
 
 

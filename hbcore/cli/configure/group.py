@@ -71,7 +71,7 @@ def parse_command(argv: Sequence[str]) -> argparse.Namespace:
     """
     args = remote_argv.parse_args(["group", *argv])
     if args.act not in parser.GROUP_EDITS:
-        raise ControlError("draft-words", why=args.act)
+        raise ControlError("draft-invalid", reason=args.act)
     _reject_masked_secrets(argv)
     return args
 
@@ -102,7 +102,7 @@ def prepare_change(
     try:
         new = {"add": _add_group, "edit": _edit_group, "delete": _delete_group}[args.act](args, old, nodes, config_dir)
     except group_edit.UnsafeEditError:
-        raise ControlError("group-unsafe", act=args.act) from None
+        raise ControlError("group-unsafe", action=args.act) from None
     after = {**before, "haresources": new.haresources.encode("utf-8", "surrogateescape")}
     if servers := getattr(args, "servers", ""):
         after[LDIRECTORD_CF] = _add_virtual_service(args, before[LDIRECTORD_CF], re.split(r"[\s,]+", servers.strip()))
@@ -129,14 +129,14 @@ def _add_virtual_service(args: argparse.Namespace, before: bytes | None, servers
 
 
 def read_group_definition(config_dir: Path, versions: VersionStore, name: str) -> GroupConfigInfo:
-    """Return a group's definition from the files. Raise ControlError if `name` identifies no group."""
+    """Return a group's definition from the configuration. Raise ControlError if `name` identifies no group."""
     files = _decode_files(versions.read_files())
     index, group = _find_group(name, files)
     nodes = {line.node for line in haresources.parse(files.haresources)[0]}
     options = next((entry for entry in _parse_group_options(files) if entry.group == group.name), None)
     return msgspec.convert(
         {
-            "home": group.node,
+            "preferred_node": group.node,
             "resources": haresources_edit.list_words(files.haresources)[index][1:],
             "note": _replace_invalid_utf8(haresources_edit.get_comment(files.haresources, index, nodes)),
             "exclusive": options.exclusive if options else None,
@@ -159,7 +159,9 @@ def _require_valid_files(config_dir: Path, files: GroupFiles) -> None:
     for problem in problems:
         if problem.severity is Severity.ERROR:
             location = f"{config_dir / problem.location.file}:{problem.location.line}"
-            raise ControlError("group-wrong", where=location, what=format_message(problem.code, **dict(problem.args)))
+            raise ControlError(
+                "group-config-invalid", location=location, error=format_message(problem.code, **dict(problem.args))
+            )
 
 
 def _add_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], config_dir: Path) -> GroupFiles:
@@ -169,7 +171,7 @@ def _add_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], 
     elif nodes:
         preferred_node = min(nodes, key=lambda node: sum(group.node == node for group in groups))
     else:
-        raise ControlError("group-home", path=config_dir / "ha.cf")
+        raise ControlError("group-no-preferred-node", path=config_dir / "ha.cf")
     new = group_edit.add(old, [preferred_node, *map(_validate_spec, args.resources)], _collapse_whitespace(args.note))
     new = _apply_options(args, new, len(groups), range(len(args.resources)), config_dir)
     return group_edit.apply_default_failback(new, len(groups), args.exclusive)
@@ -180,7 +182,8 @@ def _edit_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str],
     specs = haresources_edit.list_words(old.haresources)[index][1:]
     dropped = [_find_resource_index(name, group, specs) for name in args.drop]
     if len(set(dropped)) == len(specs) and not args.add:
-        raise ControlError("group-last-resource", group=group.name)
+        titles = {entry.group: entry.title for entry in _parse_group_options(old)}
+        raise ControlError("group-last-resource", group=titles.get(group.name) or group.name)
     added = [
         (
             _find_insert_index(spec, group) if after is None else _find_resource_index(after, group, specs),
@@ -215,7 +218,7 @@ def _delete_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str
 def _validate_title(title: str | None) -> str | None:
     """Return `title`, or raise ControlError if it is not a valid display name for a group."""
     if title and hbcore_yaml.TITLE_PATTERN.fullmatch(title) is None:
-        raise ControlError("yaml-title", title=title)
+        raise ControlError("yaml-group-name", title=title)
     return title
 
 
@@ -237,7 +240,7 @@ def _apply_options(
     for text in args.policy:
         match = _POLICY_OPTION.fullmatch(text)
         if match is None:
-            raise ControlError("group-care", given=text)
+            raise ControlError("group-bad-policy", value=text)
         policies.setdefault(_find_resource_index(match[1], group, specs), {})[match[2]] = match[3]
     nonempty = {n: policy for n, policy in policies.items() if policy}
     return group_edit.edit(
@@ -298,7 +301,7 @@ def _find_resource_index(query: str, group: GroupLine, specs: Sequence[str]) -> 
 def _validate_spec(spec: str) -> str:
     """Return `spec`, or raise ControlError if haresources, which has no quoting, would misread it."""
     if haresources_edit.list_words(f"node {spec}\n") != [["node", spec]]:
-        raise ControlError("group-word", given=spec)
+        raise ControlError("group-bad-resource", value=spec)
     return spec
 
 

@@ -35,29 +35,29 @@ async def run_group_edit(
     """
     applied, settled = ApplyResult(), None
     async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
-        capabilities = client.hello.abilities
+        capabilities = client.hello.capabilities
         if capabilities is None or capabilities.engine != "pacemaker":
-            raise ControlError("only-here", command=f"group {args.act}")
+            raise ControlError("only-local", command=f"group {args.act}")
         preview = await client.draft_change(args.words)
-        has_errors = any(problem.severity == "error" for problems in preview.found.values() for problem in problems)
+        has_errors = any(problem.severity == "error" for problems in preview.findings.values() for problem in problems)
         if not args.json:
             print_lines(list(format_preview(preview)))
-        can_apply = preview.refused is None and not has_errors and bool(preview.files) and not args.dry_run
+        can_apply = preview.refusal is None and not has_errors and bool(preview.files) and not args.dry_run
         if can_apply and _confirm_change(args):
             applied = await client.apply_change(args.words, preview.base, args.reason)
-            if applied.ticket:
-                settled = await client.wait_settled(applied.ticket, SETTLE_TIMEOUT_S)
-    refusal = preview.refused or applied.refused
+            if applied.command_id:
+                settled = await client.wait_settled(applied.command_id, SETTLE_TIMEOUT_S)
+    refusal = preview.refusal or applied.refusal
     if args.json:
-        print_json({**msgspec.to_builtins(preview), "refused": refusal, "settled": settled})
+        print_json({**msgspec.to_builtins(preview), "refusal": refusal, "result": settled})
     elif refusal is not None:
         sys.stderr.write(format_message("show-refused", text=refusal.text) + "\n")
     elif has_errors:
-        sys.stderr.write(format_message("pcmk-wrong") + "\n")
+        sys.stderr.write(format_message("pcmk-config-invalid") + "\n")
     elif settled is not None:
         print_lines(format_settled(settled))
     elif preview.files and not args.dry_run:
-        sys.stderr.write(format_message("act-nothing-done") + "\n")
+        sys.stderr.write(format_message("action-no-changes") + "\n")
     return _get_exit_code(args, preview, settled, has_errors or refusal is not None)
 
 
@@ -66,17 +66,17 @@ def format_preview(preview: DraftResult) -> Iterator[str]:
     for name, diff in preview.files.items():
         yield from (name, *(f"  {line}" for line in diff))
     yield from render.format_effects(preview.effects, render.Colorizer(sys.stdout))
-    for problems in preview.found.values():
+    for problems in preview.findings.values():
         yield from (f"{problem.severity}: {problem.text}" for problem in problems)
     yield from (format_message("review-stops", group=name) for name in preview.stops)
-    if not preview.files and preview.refused is None:
+    if not preview.files and preview.refusal is None:
         yield format_message("show-nothing")
 
 
 def _confirm_change(args: argparse.Namespace) -> bool:
     if args.yes or args.json or not (sys.stdin.isatty() and sys.stderr.isatty()):
         return True
-    sys.stderr.write(format_message("act-ask", action=f"group {args.act}") + " ")
+    sys.stderr.write(format_message("action-confirm", action=f"group {args.act}") + " ")
     sys.stderr.flush()
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 

@@ -95,7 +95,7 @@ def run_init(args: argparse.Namespace) -> int:
             "peer": options.peers[0],
             "peers": list(options.peers),
             "witness": list(options.witnesses),
-            "devices": [device for device, _ in options.links],
+            "interfaces": [device for device, _ in options.links],
             "ping": options.ping,
             "address": options.address,
             "services": list(options.services),
@@ -150,18 +150,22 @@ def resolve_options(args: argparse.Namespace, proc: Path = procfs_net.PROC) -> I
     spec = "/".join(str(part) for part in (vip.ip, vip.prefix, vip.device, vip.broadcast) if part) if vip else None
     for service in args.service or ():
         if set(service) & set(" \t\r\n#\\"):
-            raise ControlError("init-option", option="--service", what=format_message("kind-bad", word=service))
+            raise ControlError(
+                "init-option", option="--service", error=format_message("script-name-bad", value=service)
+            )
     return InitOptions(node, peers, witnesses, links, ping, spec, tuple(args.service or ()))
 
 
 def _parse_option(option: str, text: str, parse: Callable[[str], str | ParseFailure]) -> str:
     if (artifact := paste_artifacts.find_artifact(text)) is not None:
-        message = format_message(artifact.code, column=artifact.column, write=artifact.corrected_line, **artifact.args)
-        raise ControlError("init-option", option=option, what=message)
+        message = format_message(
+            artifact.code, column=artifact.column, suggestion=artifact.corrected_line, **artifact.args
+        )
+        raise ControlError("init-option", option=option, error=message)
     value = parse(text)
     if isinstance(value, ParseFailure):
         raise ControlError(
-            "init-option", option=option, what=format_message(value.code, option=option, **dict(value.args))
+            "init-option", option=option, error=format_message(value.code, option=option, **dict(value.args))
         )
     return value
 
@@ -171,20 +175,25 @@ def _resolve_vip(spec: str, subnets: procfs_net.Subnets) -> Address:
     parsed = address.parse(spec)
     if isinstance(parsed, ParseFailure):
         raise ControlError(
-            "init-option", option="--address", what=format_message(parsed.code, option="--address", **dict(parsed.args))
+            "init-option",
+            option="--address",
+            error=format_message(parsed.code, option="--address", **dict(parsed.args)),
         )
     if parsed.prefix is not None and parsed.device is not None:
         return parsed
     for net, device in subnets:
         if ip_address(parsed.ip) in net:
             return Address(parsed.ip, parsed.prefix or net.prefixlen, parsed.device or device, parsed.broadcast)
-    raise ControlError("init-far", ip=parsed.ip)
+    raise ControlError("init-vip-not-on-subnet", ip=parsed.ip)
 
 
 def _select_links(
     args: argparse.Namespace, vip: Address | None, route: tuple[str, str] | None, proc: Path
 ) -> Iterator[tuple[str, tuple[str, ...]]]:
-    """Yield the entries of `InitOptions.links`: unicast for each --peer-address, otherwise multicast."""
+    """Yield each heartbeat link as (interface, addresses): unicast for each --peer-address, otherwise multicast.
+
+    The addresses are (local, peer) for unicast, and empty for multicast.
+    """
     devices = [d for d in procfs_net.list_interfaces(proc) if d != "lo"]
     for device in args.device or ():
         if device not in devices:
@@ -209,7 +218,7 @@ def _resolve_ucast_link(ip: str, vip: Address | None, proc: Path) -> tuple[str, 
         )
         if ip_address(ip) in net and local_ips:
             return device, (local_ips[0], ip)
-    raise ControlError("init-peer-far", ip=ip)
+    raise ControlError("init-peer-not-on-subnet", ip=ip)
 
 
 # -- File contents -----------------------------------------------------------------------------------------------------
@@ -228,9 +237,9 @@ def render_files(options: InitOptions, key: str) -> dict[str, str]:
         for line in ([f"ucast {device} {ip}" for ip in ips] or [" ".join(("mcast", device, *MCAST_EXAMPLE[1:]))])
     )
     ha_cf = [
-        *_format_comment("file-ha-head", nodes=", ".join(nodes), node=options.node), "",
+        *_format_comment("file-ha-header", nodes=", ".join(nodes), node=options.node), "",
         *_format_comment("file-ha-log"), "logfile /var/log/ha-log", "",
-        *_format_comment("file-ha-times", **timers), "",
+        *_format_comment("file-ha-timers", **timers), "",
         *_format_comment("file-ha-ucast" if options.links[0][1] else "file-ha-mcast"), *links, "",
         *_format_comment("file-ha-ping" if options.ping else "file-ha-no-ping"),
         *([f"ping {options.ping}"] if options.ping else []), "",
@@ -238,7 +247,7 @@ def render_files(options: InitOptions, key: str) -> dict[str, str]:
         *_format_comment("file-ha-node"), *(f"node {name}" for name in nodes),
     ]  # fmt: skip
     group = [options.node, *([options.address] if options.address else []), *options.services]
-    resources = [*_format_comment("file-res-head"), *_format_comment("file-res-script")]
+    resources = [*_format_comment("file-res-header"), *_format_comment("file-res-script")]
     if len(group) == 1:
         resources += [
             *_format_comment("file-res-none"),
@@ -297,7 +306,7 @@ def _write_and_validate(directory: Path, texts: dict[str, str], node: str) -> Se
                     path.rmdir()
     if not valid:
         first_error = next(p for p in problems if p.severity is Severity.ERROR)
-        raise ControlError("init-refused", what=format_message(first_error.code, **dict(first_error.args)))
+        raise ControlError("init-refused", error=format_message(first_error.code, **dict(first_error.args)))
     return problems
 
 

@@ -51,7 +51,7 @@ def run_key_renew(args: argparse.Namespace) -> int:
     local_node = get_local_node_name()
     loaded = load_config(config_dir, local_node)
     if loaded.config is None or loaded.keys is None:
-        raise ControlError("key-wrong-here", path=config_dir)
+        raise ControlError("key-config-invalid", path=config_dir)
     path = (config_dir / AUTHKEYS_FILE).resolve()
     text = path.read_text()
     nodes = sorted([local_node, *(args.nodes or [node for node in loaded.config.nodes if node != local_node])])
@@ -75,14 +75,18 @@ def run_key_renew(args: argparse.Namespace) -> int:
 
 def _replace_local_keys(path: Path, text: str, expected_digest: str, local_node: str) -> None:
     if compute_file_digest(path.read_bytes()) != expected_digest:
-        raise ControlError("key-kept", node=local_node, why=format_message("review-changed", name=AUTHKEYS_FILE))
+        raise ControlError(
+            "key-not-accepted", node=local_node, reason=format_message("review-changed", name=AUTHKEYS_FILE)
+        )
     atomic_file.write_bytes(path, text.encode(), 0o600)
     if reason := asyncio.run(reload_authkeys()):
-        raise ControlError("key-kept", node=local_node, why=reason)
+        raise ControlError("key-not-accepted", node=local_node, reason=reason)
 
 
 def build_rotation_steps(text: str, keys: Keyring, secret: str) -> list[str]:
-    """Return the text of authkeys after each of the three steps, with its comments preserved.
+    """Return the three successive texts of authkeys that rotate the key, with comments preserved.
+
+    The first adds the new key, the second signs with it, and the third removes the old keys.
 
     Args:
         text: The current text of authkeys.
@@ -94,7 +98,7 @@ def build_rotation_steps(text: str, keys: Keyring, secret: str) -> list[str]:
     """
     key_id = min(set(range(1, authkeys.MAX_KEY_ID + 1)) - {key.id for key in keys.keys}, default=0)
     if not key_id:
-        raise ControlError("key-no-number", most=authkeys.MAX_KEY_ID)
+        raise ControlError("key-limit-reached", max=authkeys.MAX_KEY_ID)
     with_new_key = f"{text.rstrip()}\n{key_id} sha256 {secret}\n"
     signing_with_new = re.sub(r"(?m)^([ \t]*auth[ \t]+)[0-9]+", rf"\g<1>{key_id}", with_new_key, count=1)
     old_ids = "|".join(str(key.id) for key in keys.keys)
@@ -118,20 +122,24 @@ async def _sync_remote_keys(node: str, text: str, expected_digest: str = "") -> 
 
     transport = create_ssh_transport(parse_host(node), build_remote_command("receive"), get_host_key_prompt())
     try:
-        session = RemoteHbctl(transport, node, "propagate-unlike")
+        session = RemoteHbctl(transport, node, "propagate-invalid-reply")
         await session.open()
         comparison = await session.call(FileOffer([OfferedFile(AUTHKEYS_FILE, text.encode())]), OfferReply)
         if comparison.error or comparison.refused:
             raise ControlError(
-                "key-kept", node=node, why=sanitize_text(comparison.error or _get_first_line(comparison.wrong), 500)
+                "key-not-accepted",
+                node=node,
+                reason=sanitize_text(comparison.error or _get_first_line(comparison.problems), 500),
             )
         if not expected_digest:
             return comparison.files[0].digest
         if comparison.files[0].digest != expected_digest:
-            raise ControlError("key-kept", node=node, why=format_message("review-changed", name=AUTHKEYS_FILE))
-        result = await session.call(InstallFilesRequest(True, reread=True), InstallFilesReply)
+            raise ControlError(
+                "key-not-accepted", node=node, reason=format_message("review-changed", name=AUTHKEYS_FILE)
+            )
+        result = await session.call(InstallFilesRequest(True, reload_keys=True), InstallFilesReply)
         if result.error:
-            raise ControlError("key-kept", node=node, why=sanitize_text(result.error, 500))
+            raise ControlError("key-not-accepted", node=node, reason=sanitize_text(result.error, 500))
         return expected_digest
     finally:
         transport.close()

@@ -41,7 +41,7 @@ def parse_command(argv: Sequence[str]) -> argparse.Namespace:
     """
     args = remote_argv.parse_args(argv)
     if args.command != "lvs" or args.act not in parser.LVS_EDITS:
-        raise ControlError("draft-words", why=" ".join(argv[:2]))
+        raise ControlError("draft-invalid", reason=" ".join(argv[:2]))
     return args
 
 

@@ -50,7 +50,7 @@ def run_node_edit(args: argparse.Namespace) -> int:
     versions.complete_pending()
     current = versions.read_files()
     if current["ha.cf"] is None:
-        raise ControlError("node-no-files", path=config_dir / "ha.cf")
+        raise ControlError("node-no-config", path=config_dir / "ha.cf")
     cluster = None if args.local else Rollout.from_config_dir(config_dir)
     if cluster is None and not args.local:
         raise ControlError("node-no-daemon")
@@ -71,11 +71,13 @@ def run_node_edit(args: argparse.Namespace) -> int:
     refused = any(draft.has_errors for draft in drafts)
     if not refused and not args.dry_run:
         if not confirm.confirm_write(args):
-            raise ControlError("act-nothing-done")
+            raise ControlError("action-no-changes")
         joined = _execute_steps(args, config_dir, versions, steps, edit)
     if args.json:
-        problems = {node: result.found for node, result in drafts[-1].validations.items()}
-        print_json({"files": drafts[-1].diff_files(), "found": problems, "nodes": _list_nodes(after), "heard": joined})
+        problems = {node: result.findings for node, result in drafts[-1].validations.items()}
+        print_json(
+            {"files": drafts[-1].diff_files(), "findings": problems, "nodes": _list_nodes(after), "joined": joined}
+        )
     elif refused:
         raise ControlError("review-refused")
     elif not args.dry_run:
@@ -84,9 +86,10 @@ def run_node_edit(args: argparse.Namespace) -> int:
 
 
 def _plan_revert(current: FileContents, cluster: Rollout | None) -> NodeEdit:
-    """Return the edit that reverts a node change that was written to the files but never loaded.
+    """Return the edit that makes the node list in ha.cf match the running cluster's again.
 
-    The edit is empty if the files match the running cluster, or if `cluster` is None.
+    The two differ if a node change was written but never loaded. The edit is empty if they match, or if `cluster` is
+    None.
     """
     if cluster is None:
         return NodeEdit()
@@ -96,7 +99,7 @@ def _plan_revert(current: FileContents, cluster: Rollout | None) -> NodeEdit:
         [n for n in cluster.nodes if n not in configured],
     )
     if len(added) > 1 or len(removed) > 1:
-        raise ControlError("node-other-list", nodes=", ".join(configured), running=", ".join(cluster.nodes))
+        raise ControlError("node-list-mismatch", nodes=", ".join(configured), running=", ".join(cluster.nodes))
     return NodeEdit("".join(removed), "".join(added))
 
 
@@ -105,19 +108,23 @@ def _list_nodes(texts: FileContents) -> list[str]:
 
 
 def _build_edit(args: argparse.Namespace, before: FileContents) -> NodeEdit:
-    """Return the edit that `args` request. Raise ControlError if it is incomplete or conflicts with the files."""
+    """Return the change of the node list that the command line requests.
+
+    Raises:
+        ControlError: The request is incomplete or conflicts with the current configuration, `before`.
+    """
     if args.act == "cancel":
         return NodeEdit()
     nodes = _list_nodes(before)
     add = _parse_node_name(args.new) if args.act != "remove" else ""
     drop = name_matching.resolve_name("node", args.node, nodes) if args.act != "add" else ""
     if add in nodes:
-        raise ControlError("node-there", node=add)
+        raise ControlError("node-already-member", node=add)
     preferring_groups = [
         group.name for group in haresources.parse(_decode_file(before, "haresources"))[0] if group.node == drop
     ]
     if preferring_groups and not add:
-        raise ControlError("node-drop-home", node=drop, group=preferring_groups[0])
+        raise ControlError("node-remove-preferred", node=drop, group=preferring_groups[0])
     ucast = tuple(" ".join(pair) for pair in getattr(args, "ucast", None) or ())
     targets = {link.target for link in ha_cf.parse(_decode_file(before, "ha.cf"))[0].links if link.is_unicast}
     if add and targets and not ucast:
@@ -155,11 +162,11 @@ def _apply_edit(before: FileContents, edit: NodeEdit, *, witness: bool) -> FileC
 def _plan_steps(
     before: FileContents, after: FileContents, edit: NodeEdit, revert: NodeEdit
 ) -> Iterator[tuple[FileContents, NodeEdit]]:
-    """Yield the file contents and the node edit of each step.
+    """Yield the steps of a node list change, each as (new configuration file contents, node list edit).
 
-    Two nodes use the two-node decision table, and three or more use majority voting. A change between these sizes has
-    an intermediate step, two nodes with majority voting, in which both must agree. This ensures that no node acts on
-    the decision table while another acts on a majority. `revert` is the result of `_plan_revert`.
+    A cluster of two runs in two-node mode, and a larger one uses majority voting. A change between these sizes has an
+    intermediate step: two nodes with majority voting, so that quorum needs both. This ensures that no node decides by
+    the two-node rules while another decides by majority. `revert` is the result of `_plan_revert`.
     """
     majority_before, majority_after = len(_list_nodes(before)) > 2, len(_list_nodes(after)) > 2
     if majority_after and not majority_before:
@@ -181,15 +188,15 @@ def _check_preconditions(cluster: Rollout, edit: NodeEdit) -> None:
     Under forced quorum, remaining nodes may be down if they have left cleanly, or are fenced or confirmed off.
     """
     if edit.remove == cluster.local_node:
-        raise ControlError("node-drop-me", node=edit.remove)
+        raise ControlError("node-remove-self", node=edit.remove)
     if edit.remove in cluster.peers:
-        raise ControlError("node-drop-runs", node=edit.remove)
+        raise ControlError("node-remove-running", node=edit.remove)
     if edit.remove and edit.remove not in cluster.confirmed_down:
-        raise ControlError("node-drop-unproved", node=edit.remove)
+        raise ControlError("node-remove-unfenced", node=edit.remove)
     down = [node for node in cluster.down_nodes if node != edit.remove]
     if cluster.quorum_forced:
         if unconfirmed := [node for node in down if node not in cluster.confirmed_down]:
-            raise ControlError("node-drop-unproved", node=unconfirmed[0])
+            raise ControlError("node-remove-unfenced", node=unconfirmed[0])
     elif down:
         raise ControlError("node-down", node=", ".join(down))
 
@@ -201,7 +208,7 @@ def _execute_steps(
     steps: list[tuple[FileContents, NodeEdit]],
     edit: NodeEdit,
 ) -> bool:
-    """Apply the steps in order, and return True if a new node was started and has joined."""
+    """Write and load each step of a node list change. Return True if a new node was started and has joined."""
     copy_to_new_node = bool(edit.add) and not args.local and not args.no_copy
     if copy_to_new_node:
         _copy_to_new_node(args, config_dir, steps[-1][0])
@@ -232,7 +239,7 @@ def _execute_steps(
             if index == 0 or not step_edit.add:
                 raise
             _roll_back(args, config_dir, versions, steps[0][0], edit)
-            raise ControlError("node-taken-back", why=error) from None
+            raise ControlError("node-change-rolled-back", reason=error) from None
     return (
         copy_to_new_node and _copy_to_new_node(args, config_dir, steps[-1][0], start=True) and _wait_for_join(edit.add)
     )
@@ -268,12 +275,12 @@ def _copy_to_new_node(args: argparse.Namespace, config_dir: Path, texts: FileCon
     with contextlib.redirect_stdout(sys.stderr if args.json else sys.stdout):
         result = asyncio.run(config_copy.propagate(target, files, args, start=start))
     if result.error:
-        raise ControlError("node-not-copied", node=target.host, why=result.error)
+        raise ControlError("node-not-copied", node=target.host, reason=result.error)
     return result.started
 
 
 def _wait_until_settled(cluster: Rollout, config_dir: Path) -> None:
-    """Wait until the remaining peers have reconnected, and then have used the list for one deadtime.
+    """After a change of the node list, wait until all running peers have reconnected, then for one more deadtime.
 
     Raises:
         ControlError: A peer did not reconnect within `SETTLE_TIMEOUT_S`.
@@ -281,7 +288,7 @@ def _wait_until_settled(cluster: Rollout, config_dir: Path) -> None:
     deadline = time.monotonic() + SETTLE_TIMEOUT_S
     while missing := set(cluster.peers) - _query_connected_nodes():
         if time.monotonic() > deadline:
-            raise ControlError("node-not-settled", nodes=", ".join(sorted(missing)))
+            raise ControlError("node-list-not-loaded", nodes=", ".join(sorted(missing)))
         time.sleep(POLL_INTERVAL_S)
     _sleep_deadtime(config_dir)
 
@@ -304,7 +311,7 @@ def _wait_for_join(node: str) -> bool:
 def _query_connected_nodes() -> set[str]:
     """Return the nodes with which this node exchanges heartbeats in both directions."""
     try:
-        return {node.name for node in local_daemon.get_status().nodes if node.heard == "two-way"}
+        return {node.name for node in local_daemon.get_status().nodes if node.contact == "two-way"}
     except ControlError:  # the daemon is reloading its configuration
         return set()
 
@@ -312,8 +319,8 @@ def _query_connected_nodes() -> set[str]:
 def _format_result(args: argparse.Namespace, nodes: list[str], edit: NodeEdit, *, joined: bool) -> Iterator[str]:
     yield format_message("node-listed", nodes=", ".join(nodes))
     if args.local:
-        yield format_message("node-only-here")
+        yield format_message("node-change-local-only")
     elif edit.add and not joined:
         yield format_message("node-start", node=edit.add)
     if edit.remove:
-        yield format_message("node-dropped", node=edit.remove)
+        yield format_message("node-removed-old-config", node=edit.remove)

@@ -52,7 +52,9 @@ def run_doctor(args: argparse.Namespace) -> int:
         except ControlError as error:
             reason = error.text.rstrip(".")
             findings.append(
-                DoctorFinding(str(target), Severity.WARNING, "dr-peer-unseen", "fix-peer-unseen", {"why": reason})
+                DoctorFinding(
+                    str(target), Severity.WARNING, "dr-unchecked-peer", "fix-unchecked-peer", {"reason": reason}
+                )
             )
     findings = rules.sort_findings([*rules.diagnose_node(local, peers[0] if peers else None), *findings])
     if args.json:
@@ -78,7 +80,7 @@ def serve_facts() -> int:
         if not (line := sys.stdin.buffer.readline(MAX_LINE_BYTES)):
             break
         try:
-            kind = decode(line, DoctorRequest).what
+            kind = decode(line, DoctorRequest).kind
         except MalformedMessageError:
             return 1
         reply = ClockReply(time.time_ns()) if kind == "clock" else collect.collect_facts(config_dir)
@@ -116,7 +118,7 @@ async def _fetch_facts(target: ConnectionTarget) -> tuple[NodeFacts, int, int]:
 
     transport = create_ssh_transport(target, build_remote_command("facts"), get_host_key_prompt())
     try:
-        session = RemoteHbctl(transport, str(target), "doctor-unlike")
+        session = RemoteHbctl(transport, str(target), "doctor-invalid-reply")
         await session.open()
         facts = await session.call(DoctorRequest("facts"), NodeFacts)
         sent_unix_ns, started_ns = time.time_ns(), time.monotonic_ns()
@@ -133,8 +135,8 @@ def _format_all_clear(local: NodeFacts, peers: list[NodeFacts]) -> list[str]:
     if peers:
         return [format_message("doctor-all-good", nodes=", ".join(facts.node for facts in (local, *peers)))]
     peer_names = ", ".join(name for name in local.nodes if name != local.node)
-    headline = format_message("doctor-good" if local.daemon else "doctor-good-off", node=local.node)
-    return [headline, *([format_message("doctor-alone", others=peer_names)] if peer_names else [])]
+    headline = format_message("doctor-good" if local.daemon_running else "doctor-good-no-daemon", node=local.node)
+    return [headline, *([format_message("doctor-peers-unchecked", others=peer_names)] if peer_names else [])]
 
 
 def _format_finding(finding: DoctorFinding) -> list[str]:
@@ -151,7 +153,7 @@ def _format_finding(finding: DoctorFinding) -> list[str]:
 
 
 def _format_text(finding: DoctorFinding) -> str:
-    args = {name: format_message(str(value)) if name == "word" else value for name, value in finding.args.items()}
+    args = {name: format_message(str(value)) if name == "direction" else value for name, value in finding.args.items()}
     return finding.text or format_message(finding.code, **args)
 
 

@@ -14,7 +14,7 @@ import signal
 import sys
 import time
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from concurrent.futures.process import BrokenProcessPool
 from pathlib import Path
@@ -118,7 +118,7 @@ def run_drill(args: argparse.Namespace) -> int:
     examples += totals.failed_runs[len(examples) : MAX_FAILURES_SHOWN]
     speed = _compute_speed(totals, elapsed_s)
     if args.json:
-        print_json({"asked": args.seeds, **_to_json(setup, totals, examples, speed)})
+        print_json({"requested_runs": args.seeds, **_to_json(setup, totals, examples, speed)})
     elif totals.runs:
         print_lines(list(_format_report(setup, totals, examples, speed)))
     return 1 if totals.failed_runs else exit_code
@@ -132,7 +132,7 @@ def _run_seeds(setup: DrillSetup, seeds: int) -> Iterator[TwoNodeRunResult | Maj
             for future in as_completed([pool.submit(_run_seed, seed, setup) for seed in range(seeds)]):
                 yield future.result()
         except BrokenProcessPool:
-            raise ControlError("drill-worker") from None
+            raise ControlError("drill-worker-killed") from None
         finally:  # abort the remaining runs; the pool then shuts down, and `with` waits for it
             for child in multiprocessing.active_children():
                 child.terminate()
@@ -151,9 +151,9 @@ def _run_seed(seed: int, setup: DrillSetup) -> TwoNodeRunResult | MajorityRunRes
 
 
 def _shrink_run(result: TwoNodeRunResult | MajorityRunResult) -> TwoNodeRunResult | MajorityRunResult:
-    """Return a run with as few faults as still violate an invariant, or `result` if none is shorter.
+    """Reduce a failed simulation run to the fewest faults that still make it violate an invariant.
 
-    Only two-node runs can be shrunk.
+    `result` is returned unchanged if it cannot be reduced, or if it is not a two-node run.
     """
     if isinstance(result, MajorityRunResult):
         return result
@@ -161,7 +161,7 @@ def _shrink_run(result: TwoNodeRunResult | MajorityRunResult) -> TwoNodeRunResul
     shrunk = shrink_plan(
         result.plan,
         on_progress=lambda tried: _print_status_line(
-            format_message("drill-shrinks", seed=seed, tried=tried, most=MAX_SHRINK_RUNS)
+            format_message("drill-minimizing", seed=seed, tried=tried, max=MAX_SHRINK_RUNS)
         ),
     )
     return result if shrunk == result.plan else run_plan(shrunk)
@@ -197,7 +197,7 @@ def _format_report(
 ) -> Iterator[str]:
     config = setup.config
     timing = config.timing
-    groups = ", ".join(f"{g.name} ({format_exclusivity(g.exclusive)})" for g in config.groups)
+    groups = ", ".join(f"{g.display_name} ({format_exclusivity(g.exclusive)})" for g in config.groups)
     yield format_message(
         "drill-cluster",
         cluster=config.cluster,
@@ -210,7 +210,7 @@ def _format_report(
         yield format_message(code, **dict(args))
     faults = {name.removeprefix("fault "): n for name, n in totals.counts.items() if name.startswith("fault ")}
     yield format_message(
-        "drill-tried",
+        "drill-summary",
         runs=totals.runs,
         simulated=_format_long_duration(totals.simulated_ns // SECOND),
         speed=f"{speed:.0f}",
@@ -220,35 +220,35 @@ def _format_report(
         yield f"  {n:6} x  {format_message(f'kind-{name}')}"
     yield ""
     if not totals.counts["takeovers"]:
-        yield format_message("drill-none-taken")
+        yield format_message("drill-inconclusive")
     if not totals.failed_runs:
-        yield format_message("drill-held", bound=_format_ms(totals.settle_limit_ns / MS))
+        yield format_message("drill-passed", bound=_format_ms(totals.settle_limit_ns / MS))
     else:
-        yield format_message("drill-broke", count=len(totals.failed_runs), runs=totals.runs)
+        yield format_message("drill-failed", count=len(totals.failed_runs), runs=totals.runs)
     yield from _format_recoveries(setup, totals)
     for gap, durations_ms in sorted(totals.overlaps_ms.items()):
         yield format_message(
-            "drill-hole",
-            hole=gap,
+            "drill-gap",
+            gap=gap,
             count=len(durations_ms),
             longest=_format_ms(max(durations_ms)),
             text=format_message(f"drill-{gap}"),
         )
     if not totals.overlaps_ms:
-        yield format_message("drill-no-holes")
+        yield format_message("drill-no-gaps")
     for result in examples:
-        yield from _format_failed_run(result)
+        yield from _format_failed_run(result, config.display_names)
 
 
 def _format_recoveries(setup: DrillSetup, totals: DrillTotals) -> Iterator[str]:
     for group in setup.config.groups:
         durations_ms = sorted(totals.outages_ms.get(group.name, ()))
         if not durations_ms:
-            yield format_message("drill-no-recovery", group=group.name)
+            yield format_message("drill-no-recovery", group=group.display_name)
             continue
         yield format_message(
             "drill-recovery",
-            group=group.name,
+            group=group.display_name,
             count=len(durations_ms),
             median=_format_ms(_percentile(durations_ms, 0.5)),
             p99=_format_ms(_percentile(durations_ms, 0.99)),
@@ -256,8 +256,8 @@ def _format_recoveries(setup: DrillSetup, totals: DrillTotals) -> Iterator[str]:
         )
         if totals.open_outages[group.name]:
             yield format_message(
-                "drill-open",
-                group=group.name,
+                "drill-unrecovered",
+                group=group.display_name,
                 count=totals.open_outages[group.name],
                 after=_format_ms(totals.heal_ns / MS),
             )
@@ -282,7 +282,7 @@ def _format_histogram(durations_ms: Sequence[float]) -> Iterator[str]:
         low = int(high) if high != math.inf else low
 
 
-def _format_failed_run(result: TwoNodeRunResult | MajorityRunResult) -> Iterator[str]:
+def _format_failed_run(result: TwoNodeRunResult | MajorityRunResult, display_names: Mapping[str, str]) -> Iterator[str]:
     """Yield a failed run's transcript up to its first violation: all faults, and the latest events."""
     yield ""
     yield format_message(
@@ -293,7 +293,7 @@ def _format_failed_run(result: TwoNodeRunResult | MajorityRunResult) -> Iterator
     ]
     recent = events[-MAX_TRANSCRIPT_LINES:]
     yield from drill_transcript.format_entries(
-        [event for event in events[:-MAX_TRANSCRIPT_LINES] if event.code.startswith("fault-")] + recent
+        [event for event in events[:-MAX_TRANSCRIPT_LINES] if event.code.startswith("fault-")] + recent, display_names
     )
 
 
@@ -315,7 +315,7 @@ def _to_json(
 ) -> dict[str, Any]:
     return {
         "cluster": setup.config.cluster,
-        "assumed": [{"code": code, "text": format_message(code, **dict(args))} for code, args in setup.assumptions],
+        "assumptions": [{"code": code, "text": format_message(code, **dict(args))} for code, args in setup.assumptions],
         "runs": totals.runs,
         "simulated_s": totals.simulated_ns // SECOND,
         "speed": round(speed),
@@ -331,8 +331,10 @@ def _to_json(
             }
             for name, ms in ((name, sorted(outages)) for name, outages in sorted(totals.outages_ms.items()))
         },
-        "holes": {gap: {"count": len(ms), "longest_ms": max(ms)} for gap, ms in sorted(totals.overlaps_ms.items())},
-        "broken": [
+        "protection_gaps": {
+            gap: {"count": len(ms), "longest_ms": max(ms)} for gap, ms in sorted(totals.overlaps_ms.items())
+        },
+        "violations": [
             {"seed": result.seed, "invariant": violation.invariant, "group": violation.group, "text": violation.text}
             for result in totals.failed_runs
             for violation in result.violations[:1]

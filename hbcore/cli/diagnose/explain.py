@@ -71,15 +71,21 @@ def _describe_cluster(view: ClusterDescription) -> list[MessageSpec]:
     messages: list[MessageSpec] = [
         ("explain-cluster", {"cluster": config.cluster, "nodes": ", ".join(config.nodes)}),
         (
-            "explain-beat",
+            "explain-timing",
             {"keepalive": format_time(view.lease.keepalive_ns), "links": links, "deadtime": view.deadtime},
         ),
         ("explain-ping", {"ping": view.ping_nodes}) if config.pings else ("explain-no-ping", {}),
-        ("explain-lease", {"lease": format_time(view.lease.lease_ns), "ticket": format_time(view.lease.token_ns)}),
+        (
+            "explain-lease",
+            {"lease": format_time(view.lease.lease_ns), "token_lifetime": format_time(view.lease.token_ns)},
+        ),
     ]
     if config.uses_majority:
         messages.append(
-            ("explain-votes", {"votes": len(config.nodes), "majority": view.majority, "spare": view.tolerated_failures})
+            (
+                "explain-votes",
+                {"votes": len(config.nodes), "majority": view.majority, "tolerated_failures": view.tolerated_failures},
+            )
         )
     if config.witnesses:
         messages.append(("explain-witness", {"names": ", ".join(config.witnesses)}))
@@ -89,19 +95,25 @@ def _describe_cluster(view: ClusterDescription) -> list[MessageSpec]:
 def _describe_link(view: ClusterDescription, link: LinkConfig) -> str:
     if not link.is_network:  # a serial link may have to send less often than the others
         interval_ns = send_interval_ns(frame_bytes(len(view.config.groups)), link.baud, view.lease.keepalive_ns)
-        return format_message("explain-line", device=link.device, baud=link.baud, pace=format_time(interval_ns))
+        return format_message(
+            "explain-link-serial", device=link.device, baud=link.baud, interval=format_time(interval_ns)
+        )
     if link.media is Media.BCAST:
-        return format_message("explain-link-all", device=link.device)
+        return format_message("explain-link-broadcast", device=link.device)
     return format_message("explain-link", device=link.device, target=link.target)
 
 
 def _describe_group(group: GroupDef) -> tuple[str, ...]:
-    reason = format_message(group.exclusive_reason, of=group.exclusive_source)
+    reason = format_message(group.exclusive_reason, source=group.exclusive_source)
     preferred, *fallbacks = group.prefer
     if len(fallbacks) > 1:
-        preferred = format_message("explain-else", home=preferred, others=", ".join(fallbacks))
+        preferred = format_message("explain-node-order", preferred_node=preferred, others=", ".join(fallbacks))
     headline = format_message(
-        "explain-group", group=group.name, home=preferred, exclusivity=format_exclusivity(group.exclusive), why=reason
+        "explain-group",
+        group=group.display_name,
+        preferred_node=preferred,
+        exclusivity=format_exclusivity(group.exclusive),
+        reason=reason,
     )
     return (
         headline,
@@ -112,7 +124,7 @@ def _describe_group(group: GroupDef) -> tuple[str, ...]:
 
 def _describe_policies(group: GroupDef) -> list[str]:
     return [
-        format_message("explain-care", resource=name, listed=settings)
+        format_message("explain-policy", resource=name, settings=settings)
         for name, settings in monitoring.list_custom_settings(group)
     ]
 
@@ -129,10 +141,10 @@ def _describe_resource(resource: Any) -> str:
 def _render_message(message: MessageSpec) -> str:
     code, args = message
     text = format_message(code, **args)
-    if not code.startswith("hole-"):
+    if not code.startswith("gap-"):
         return text
-    affected = format_message("explain-who", names=args["groups"]) if args["groups"] else ""
-    return format_message("explain-hole", hole=code.removeprefix("hole-"), whose=affected, text=text)
+    affected = format_message("explain-subject", names=args["groups"]) if args["groups"] else ""
+    return format_message("explain-gap", gap=code.removeprefix("gap-"), groups=affected, text=text)
 
 
 def _format_report(view: ClusterDescription, faults: list[FaultExplanation]) -> Iterator[str]:
@@ -157,16 +169,16 @@ def _to_json(view: ClusterDescription, faults: list[FaultExplanation]) -> dict[s
     return {
         "cluster": view.config.cluster,
         "nodes": list(view.config.nodes),
-        "said": [_message_to_json(message) for message in _describe_cluster(view)],
+        "summary": [_message_to_json(message) for message in _describe_cluster(view)],
         "groups": [
             {
                 "name": g.name,
-                "home": g.prefer[0],
+                "preferred_node": g.prefer[0],
                 "exclusive": g.exclusive,
                 "kind": view.classify_group(g),
-                "why": _describe_group(g)[0],
+                "description": _describe_group(g)[0],
                 "resources": [_describe_resource(r) for r in g.resources],
-                "care": _describe_policies(g),
+                "policies": _describe_policies(g),
             }
             for g in view.config.groups
         ],
@@ -174,9 +186,9 @@ def _to_json(view: ClusterDescription, faults: list[FaultExplanation]) -> dict[s
             {
                 "code": fault.code,
                 "text": format_message(fault.code),
-                "here": [_message_to_json(message) for message in fault.behavior],
+                "hbcore": [_message_to_json(message) for message in fault.behavior],
                 "heartbeat": [_message_to_json(message) for message in fault.hb_behavior],
-                "holes": [_message_to_json(message) for message in fault.gaps],
+                "protection_gaps": [_message_to_json(message) for message in fault.gaps],
             }
             for fault in faults
         ],

@@ -9,7 +9,7 @@ from __future__ import annotations
 import argparse
 import os
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from msgspec import Struct, field
@@ -30,6 +30,7 @@ from hbcore.history.recording_format import (
     read_recording,
 )
 from hbcore.messages import format_message
+from hbcore.messages.group_names import name_groups
 from hbcore.messages.time_format import format_datetime
 from hbcore.model.config import SECOND
 from hbcore.model.effects import Effect, FenceNode, LogEvent, RunOperation, Shutdown
@@ -51,13 +52,13 @@ class ReplayDifference(Struct, frozen=True):
 
     Attributes:
         at: The time of the step in Unix seconds.
-        then: Descriptions of the effects that only the recording has.
-        now: Descriptions of the effects that only the replay has.
+        recorded: Descriptions of the effects that only the recording has.
+        replayed: Descriptions of the effects that only the replay has.
     """
 
     at: float
-    then: list[str]
-    now: list[str]
+    recorded: list[str]
+    replayed: list[str]
 
 
 class ReplayResult(Struct):
@@ -70,8 +71,8 @@ class ReplayResult(Struct):
         steps: The number of steps replayed.
         decisions: The replayed decisions within the requested period.
         differing: The number of steps that differ from the recording.
-        first: The first such step, if any.
-        broke: The error that ended the replay early, or "".
+        first_difference: The first such step, if any.
+        error: The error that ended the replay early, or "".
     """
 
     path: str
@@ -80,12 +81,12 @@ class ReplayResult(Struct):
     steps: int = 0
     decisions: list[ReplayDecision] = field(default_factory=list)
     differing: int = 0
-    first: ReplayDifference | None = None
-    broke: str = ""
+    first_difference: ReplayDifference | None = None
+    error: str = ""
 
     @property
     def is_identical(self) -> bool:
-        return not self.differing and not self.broke
+        return not self.differing and not self.error
 
 
 def run_replay(args: argparse.Namespace) -> int:
@@ -98,7 +99,7 @@ def run_replay(args: argparse.Namespace) -> int:
         identical = identical and result.is_identical
         if args.json:
             print_json(
-                {"same": result.is_identical, **{name: getattr(result, name) for name in result.__struct_fields__}}
+                {"identical": result.is_identical, **{name: getattr(result, name) for name in result.__struct_fields__}}
             )
         else:
             print_lines([sanitize_text(line, MAX_TEXT_CHARS) for line in _format_result(result)])
@@ -137,14 +138,14 @@ def replay_recording(path: Path, since: float = 0.0) -> ReplayResult:
     try:
         header, steps = read_recording(path)
     except InvalidRecordingError as error:
-        raise ControlError("replay-no-recording", path=path, release=__version__, why=error) from None
+        raise ControlError("replay-no-recording", path=path, release=__version__, reason=error) from None
     result = ReplayResult(str(path), header.node, header.release)
     try:
         engine = Engine.resume(checkpoint.decode(bytes(header.checkpoint)))
         for step in steps:
             _replay_step(engine, header, step, result, since)
     except Exception as error:  # an untrusted recording can make any part of the engine fail
-        result.broke = f"{type(error).__name__}: {error}"[:MAX_TEXT_CHARS]
+        result.error = f"{type(error).__name__}: {error}"[:MAX_TEXT_CHARS]
     return result
 
 
@@ -161,8 +162,9 @@ def _replay_step(
         if not step.failure:
             raise
     result.steps += 1
+    node, names = header.node, engine.state.config.display_names
     if at >= since:
-        result.decisions += [ReplayDecision(at, code, text) for code, text in _iter_decisions(header.node, effects)]
+        result.decisions += [ReplayDecision(at, code, text) for code, text in _iter_decisions(node, names, effects)]
         if failure:
             result.decisions.append(
                 ReplayDecision(at, "replay-failure", format_message("replay-failure", error=failure))
@@ -170,22 +172,25 @@ def _replay_step(
     if list(effects) == list(step.effects) and failure == step.failure:
         return
     result.differing += 1
-    if result.first is None:
+    if result.first_difference is None:
         only_recorded, only_replayed = (
             [item for item in step.effects if item not in effects],
             [e for e in effects if e not in step.effects],
         )
         failures = [[format_message("replay-failure", error=item)] if item else [] for item in (step.failure, failure)]
-        node = header.node
-        result.first = ReplayDifference(
-            at, failures[0] + _format_effects(node, only_recorded), failures[1] + _format_effects(node, only_replayed)
+        result.first_difference = ReplayDifference(
+            at,
+            failures[0] + _format_effects(node, names, only_recorded),
+            failures[1] + _format_effects(node, names, only_replayed),
         )
 
 
 # -- Output ------------------------------------------------------------------------------------------------------------
 
 
-def _iter_decisions(node: str, effects: Sequence[Effect]) -> Iterator[tuple[str, str]]:
+def _iter_decisions(
+    node: str, display_names: Mapping[str, str], effects: Sequence[Effect]
+) -> Iterator[tuple[str, str]]:
     """Yield (code, text) for each log event, resource start or stop, fencing action and shutdown.
 
     Routine effects, such as reports, probes and state writes, are skipped. Log events come first because they explain
@@ -194,13 +199,18 @@ def _iter_decisions(node: str, effects: Sequence[Effect]) -> Iterator[tuple[str,
     for effect in sorted(effects, key=lambda item: not isinstance(item, LogEvent)):
         match effect:
             case LogEvent(code, args):
-                yield code, _format_event(node, code, dict(args))
+                yield code, _format_event(node, code, name_groups(args, display_names))
             case RunOperation(group=group, resource=resource, operation="start" | "stop" as operation):
-                yield f"replay-{operation}", format_message(f"replay-{operation}", group=group, resource=resource.name)
+                yield (
+                    f"replay-{operation}",
+                    format_message(
+                        f"replay-{operation}", group=display_names.get(group, group), resource=resource.name
+                    ),
+                )
             case FenceNode(name, status_only=False):
                 yield "replay-fence", format_message("replay-fence", node=name)
             case Shutdown():
-                yield "replay-gone", format_message("replay-gone")
+                yield "replay-shutdown", format_message("replay-shutdown")
             case _:
                 pass
 
@@ -211,28 +221,32 @@ def _format_event(node: str, code: str, args: dict[str, str]) -> str:
     return format_message(code, **{"node": node, **args})
 
 
-def _format_effects(node: str, effects: Sequence[Effect]) -> list[str]:
+def _format_effects(node: str, display_names: Mapping[str, str], effects: Sequence[Effect]) -> list[str]:
     """Return a message for each effect, or its repr if it has none."""
     return [
-        next((text for _, text in _iter_decisions(node, [effect])), repr(effect)[:MAX_TEXT_CHARS]) for effect in effects
+        next((text for _, text in _iter_decisions(node, display_names, [effect])), repr(effect)[:MAX_TEXT_CHARS])
+        for effect in effects
     ]
 
 
 def _format_result(result: ReplayResult) -> Iterator[str]:
     yield format_message("replay-file", path=result.path, node=result.node, release=result.release)
     if result.release != __version__:
-        yield format_message("replay-other-release", then=result.release, now=__version__)
+        yield format_message("replay-other-release", recorded_version=result.release, current_version=__version__)
     for decision in result.decisions:
         yield f"  {_format_time(decision.at)}  {decision.text}"
-    if result.first is not None:
+    if result.first_difference is not None:
         yield format_message(
-            "replay-differs", steps=result.steps, count=result.differing, at=_format_time(result.first.at)
+            "replay-differs", steps=result.steps, count=result.differing, at=_format_time(result.first_difference.at)
         )
-        for code, texts in (("replay-then", result.first.then), ("replay-now", result.first.now)):
+        for code, texts in (
+            ("replay-recorded", result.first_difference.recorded),
+            ("replay-replayed", result.first_difference.replayed),
+        ):
             for text in texts or [format_message("replay-nothing")]:
-                yield format_message(code, what=text)
-    if result.broke:
-        yield format_message("replay-broke", why=result.broke)
+                yield format_message(code, effect=text)
+    if result.error:
+        yield format_message("replay-aborted", reason=result.error)
     elif result.is_identical:
         code = "replay-same" if result.decisions else "replay-quiet"
         yield format_message(code, steps=result.steps, decisions=len(result.decisions))

@@ -32,7 +32,14 @@ from hbcore.redact import redact_secrets
 PAGE_WIDTH = 100
 MAX_FAULTS = 12
 MAX_EVENTS = 60  # in the text report; --json has no limit
-OMITTED_EVENT_CODES = ("alert-sent", "alert-end-sent", "clients-told", "heartbeat-late", "claiming", "said-again")
+OMITTED_EVENT_CODES = (
+    "alert-sent",
+    "alert-resolved-sent",
+    "connections-reset",
+    "heartbeat-late",
+    "claiming",
+    "message-repeated",
+)
 
 
 async def run_report(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
@@ -56,8 +63,8 @@ async def run_report(args: argparse.Namespace, target: ConnectionTarget, host_ke
             "since": since,
             "until": until,
             "faults": timeline.faults,
-            "ordered": timeline.planned_outages,
-            "twice": timeline.split_brain_events,
+            "planned_outages": timeline.planned_outages,
+            "split_brains": timeline.split_brain_events,
             "missing": history.errors,
             "events": events,
         }
@@ -99,9 +106,9 @@ def format_report(
     timeline: FaultTimeline, history: ClusterHistory, status: ClusterStatus, since: float, until: float
 ) -> Iterator[str]:
     """Yield the lines of the report, not yet redacted or wrapped. `since` and `until` are Unix seconds."""
-    labels = {group.name: group.display_name for group in status.groups}
+    labels = status.display_names
     yield format_message(
-        "report-head",
+        "report-title",
         cluster=status.cluster,
         since=format_datetime(since),
         until=format_datetime(until),
@@ -110,7 +117,7 @@ def format_report(
     yield ""
     yield _format_verdict(timeline, status)
     yield ""
-    code = {0: "report-none", 1: "report-one"}.get(len(timeline.faults), "report-many")
+    code = {0: "report-no-faults", 1: "report-timeline-one"}.get(len(timeline.faults), "report-timeline-many")
     yield format_message(code, count=len(timeline.faults))
     omitted = max(0, len(timeline.faults) - MAX_FAULTS)
     if omitted:
@@ -119,13 +126,13 @@ def format_report(
         yield ""
         yield f"{number}. {format_time(fault.since)}  {_format_fault_title(fault, labels)}"
         yield from (f"   {line}" for line in _format_fault_details(fault, status, labels, until))
-    yield from _format_section("report-lost", _format_impact(timeline, status, labels, until))
-    yield from _format_section("report-now", _format_current_state(status))
+    yield from _format_section("report-impact", _format_impact(timeline, status, labels, until))
+    yield from _format_section("report-current-state", _format_current_state(status))
     yield from _format_section(
-        "report-do", [f"{n}. {line}" for n, line in enumerate(_format_action_items(timeline, status, labels), 1)]
+        "report-actions", [f"{n}. {line}" for n, line in enumerate(_format_action_items(timeline, status, labels), 1)]
     )
     yield from _format_section(
-        "report-ordered", [_format_outage(outage, labels) for outage in timeline.planned_outages]
+        "report-planned", [_format_outage(outage, labels) for outage in timeline.planned_outages]
     )
     yield from _format_section("report-evidence", _format_evidence(history, since, until))
 
@@ -139,18 +146,18 @@ def _format_section(code: str, lines: Sequence[str]) -> Iterator[str]:
 
 def _format_verdict(timeline: FaultTimeline, status: ClusterStatus) -> str:
     """Return the headline that states whether the cluster needs attention now."""
-    not_running = [group for group in status.groups if group.wanted == "started" and group.state != "started"]
+    not_running = [group for group in status.groups if group.target_state == "started" and group.state != "started"]
     kinds = {"unknown": "unsure", "starting": "moving", "stopping": "moving"}
     for kind in ("down", "unsure", "moving"):
         if groups := [group.display_name for group in not_running if kinds.get(group.state, "down") == kind]:
             return format_message(f"report-verdict-{kind}", groups=", ".join(groups))
     if any(fault.until is None for fault in timeline.faults):
-        return format_message("report-verdict-open")
+        return format_message("report-verdict-unresolved")
     not_online = [node.name for node in status.nodes if node.state != "online"]
     return (
-        format_message("report-verdict-away", node=", ".join(not_online))
+        format_message("report-verdict-no-standby", node=", ".join(not_online))
         if not_online
-        else format_message("report-verdict-well")
+        else format_message("report-verdict-ok")
     )
 
 
@@ -158,36 +165,36 @@ def _format_current_state(status: ClusterStatus) -> list[str]:
     lines = []
     for group in status.groups:
         code = {
-            "started": "report-runs",
-            "starting": "report-starts",
-            "stopping": "report-stops",
-            "unknown": "report-unsure",
+            "started": "report-group-running",
+            "starting": "report-group-starting",
+            "stopping": "report-group-stopping",
+            "unknown": "report-group-unknown",
         }.get(group.state)
-        fallback_code = "report-stopped" if group.wanted == "stopped" else "report-down"
+        fallback_code = "report-stopped" if group.target_state == "stopped" else "report-down"
         name = f"{group.title} ({group.name})" if group.title else group.name
         lines.append(format_message(code or fallback_code, group=name, node=group.node or "-"))
     offline = [node.name for node in status.nodes if node.state == "offline"]
-    lines += [format_message("report-away", node=", ".join(offline))] if offline else []
+    lines += [format_message("report-offline", node=", ".join(offline))] if offline else []
     return lines
 
 
 def _format_action_items(timeline: FaultTimeline, status: ClusterStatus, labels: Mapping[str, str]) -> Iterator[str]:
     """Yield the recommended actions, the most urgent first."""
     for group in status.groups:
-        if group.state != "started" and group.wanted == "started":
-            code = "report-do-unsure" if group.state == "unknown" else "report-do-down"
-            reason = group.why[0].text if group.why else format_message("report-no-reason")
-            yield format_message(code, group=group.display_name, node=group.node or "-", why=reason)
+        if group.state != "started" and group.target_state == "started":
+            code = "report-action-unknown" if group.state == "unknown" else "report-action-down"
+            reason = group.reasons[0].text if group.reasons else format_message("report-no-reason")
+            yield format_message(code, group=group.display_name, node=group.node or "-", reason=reason)
     open_faults = [fault for fault in timeline.faults if fault.until is None]
     for kind in ("node", "service", "link", "alarm"):
         for fault in open_faults:
             if fault.kind == kind:
                 yield _format_advice(fault, labels)
     for node in status.nodes:
-        if node.heard == "left":
-            yield format_message("report-do-left", node=node.name)
+        if node.contact == "left":
+            yield format_message("report-action-left", node=node.name)
         elif node.state == "standby":
-            yield format_message("report-do-standby", node=node.name)
+            yield format_message("report-action-standby", node=node.name)
     for fault in timeline.faults:
         if fault.until is not None and fault.kind in ("node", "service"):
             yield _format_follow_up(fault, labels)
@@ -195,15 +202,15 @@ def _format_action_items(timeline: FaultTimeline, status: ClusterStatus, labels:
 
 def _format_advice(fault: TimelineFault, labels: Mapping[str, str]) -> str:
     if fault.kind == "alarm":
-        return _ensure_full_stop(fault.said[0])
-    code = f"report-do-{fault.kind}" + (f"-{fault.fate}" if fault.fate in ("cut", "stuck") else "")
-    return format_message(code, about=labels.get(fault.about, fault.about), node=fault.node)
+        return _ensure_full_stop(fault.reasons[0])
+    code = f"report-action-{fault.kind}" + (f"-{fault.detail}" if fault.detail in ("cut", "stuck") else "")
+    return format_message(code, subject=labels.get(fault.subject, fault.subject), node=fault.node)
 
 
 def _format_follow_up(fault: TimelineFault, labels: Mapping[str, str]) -> str:
-    code = f"report-why-{fault.fate if fault.kind == 'node' else fault.kind}"
+    code = f"report-investigate-{fault.detail if fault.kind == 'node' else fault.kind}"
     return format_message(
-        code, about=labels.get(fault.about, fault.about), node=fault.node, at=format_time(fault.since)
+        code, subject=labels.get(fault.subject, fault.subject), node=fault.node, at=format_time(fault.since)
     )
 
 
@@ -216,27 +223,27 @@ def _format_impact(
     for group in dict.fromkeys(item.group for item in outages):
         group_outages = [item for item in outages if item.group == group]
         seconds = sum((item.until or until) - item.since for item in group_outages)
-        code = "report-gone-still" if any(item.until is None for item in group_outages) else "report-gone"
+        code = "report-downtime-ongoing" if any(item.until is None for item in group_outages) else "report-downtime"
         lines.append(
             format_message(
-                code, group=labels.get(group, group), span=format_duration(seconds), count=len(group_outages)
+                code, group=labels.get(group, group), duration=format_duration(seconds), count=len(group_outages)
             )
         )
-    lines = lines or ([format_message("report-gone-none")] if timeline.faults else [])
+    lines = lines or ([format_message("report-no-downtime")] if timeline.faults else [])
     # every node reports it, so keep one per group
-    split_brains = {event.about: event for event in timeline.split_brain_events}
+    split_brains = {event.subject: event for event in timeline.split_brain_events}
     for group, event in split_brains.items():
         non_exclusive = any(item.name == group and not item.exclusive for item in status.groups)
-        code = "report-twice-light" if non_exclusive else "report-twice"
+        code = "report-split-brain-non-exclusive" if non_exclusive else "report-split-brain"
         lines.append(format_message(code, group=labels.get(group, group), at=format_time(event.at)))
-    return lines if split_brains or not timeline.faults else [*lines, format_message("report-never-twice")]
+    return lines if split_brains or not timeline.faults else [*lines, format_message("report-no-split-brain")]
 
 
 def _format_fault_title(fault: TimelineFault, labels: Mapping[str, str]) -> str:
     if fault.kind == "alarm":
-        return _ensure_full_stop(first_sentence(fault.said[0]))
-    code = f"report-{fault.kind}" + (f"-{fault.fate}" if fault.fate else "")
-    return format_message(code, about=labels.get(fault.about, fault.about), node=fault.node)
+        return _ensure_full_stop(first_sentence(fault.reasons[0]))
+    code = f"report-{fault.kind}" + (f"-{fault.detail}" if fault.detail else "")
+    return format_message(code, subject=labels.get(fault.subject, fault.subject), node=fault.node)
 
 
 def _format_fault_details(
@@ -244,22 +251,22 @@ def _format_fault_details(
 ) -> Iterator[str]:
     suffix = "-service" if fault.kind == "service" else ""
     if fault.until is None:
-        yield format_message(f"report-lasts{suffix}", span=format_duration(until - fault.since))
+        yield format_message(f"report-unresolved{suffix}", duration=format_duration(until - fault.since))
     elif fault.until - fault.since >= 1:
         yield format_message(
-            f"report-over{suffix}", at=format_time(fault.until), span=format_duration(fault.until - fault.since)
+            f"report-resolved{suffix}", at=format_time(fault.until), duration=format_duration(fault.until - fault.since)
         )
     if fault.kind != "alarm":
-        yield from (_ensure_full_stop(text) for text in fault.said)
-    outage_code = "report-noticed" if fault.kind == "service" else "report-outage"
+        yield from (_ensure_full_stop(text) for text in fault.reasons)
+    outage_code = "report-outage-detected" if fault.kind == "service" else "report-outage"
     yield from (_format_outage(item, labels, outage_code) for item in fault.outages)
     node_still_down = fault.kind == "node" and fault.until is None
     unknown_groups = [
         item.display_name
         for item in status.groups
-        if node_still_down and item.state == "unknown" and item.node == fault.about
+        if node_still_down and item.state == "unknown" and item.node == fault.subject
     ]
-    yield from (format_message("report-waits", group=group, node=fault.about) for group in unknown_groups)
+    yield from (format_message("report-failover-blocked", group=group, node=fault.subject) for group in unknown_groups)
     if not fault.outages and not unknown_groups:
         yield format_message("report-harmless")
 
@@ -267,12 +274,12 @@ def _format_fault_details(
 def _format_outage(outage: ServiceOutage, labels: Mapping[str, str], code: str = "report-outage") -> str:
     group = labels.get(outage.group, outage.group)
     if outage.until is None:
-        return format_message("report-outage-still", group=group, at=format_time(outage.since))
+        return format_message("report-outage-ongoing", group=group, at=format_time(outage.since))
     return format_message(
         code,
         group=group,
         at=format_time(outage.since),
-        span=format_duration(outage.until - outage.since),
+        duration=format_duration(outage.until - outage.since),
         node=outage.node,
     )
 
@@ -282,16 +289,18 @@ def _ensure_full_stop(text: str) -> str:
 
 
 def _format_evidence(history: ClusterHistory, since: float, until: float) -> list[str]:
-    lines = [format_message("report-missing", node=node, why=reason) for node, reason in history.errors.items()]
+    lines = [format_message("report-missing", node=node, reason=reason) for node, reason in history.errors.items()]
     for node, offset_s in history.clock_offsets_s.items():
         lines.append(
             format_message(
-                "report-ahead" if offset_s > 0 else "report-behind", node=node, span=format_duration(abs(offset_s))
+                "report-clock-ahead" if offset_s > 0 else "report-clock-behind",
+                node=node,
+                duration=format_duration(abs(offset_s)),
             )
         )
     events = [event for event in history.events if since <= event.at <= until and event.code not in OMITTED_EVENT_CODES]
     if len(events) > MAX_EVENTS:
-        lines.append(format_message("report-left-out", count=len(events) - MAX_EVENTS))
+        lines.append(format_message("report-events-omitted", count=len(events) - MAX_EVENTS))
     width = max((len(event.node) for event in events), default=0)
     return lines + [
         f"{format_time(event.at)}  {event.node:{width}}  {event.text}{render.format_actor(event.actor)}"

@@ -10,7 +10,7 @@ groups:
       - alert: HbtuiTwoOwners
         expr: |
           count by (cluster, group) (max by (cluster, group, node) (
-            hbcore_group_here == 1 unless on (instance) time() - hbcore_data_timestamp_seconds > 90
+            hbcore_group_active == 1 unless on (instance) time() - hbcore_data_timestamp_seconds > 90
           )) > 1
         for: 2m
         labels: {severity: critical}
@@ -20,7 +20,7 @@ groups:
 
       - alert: HbtuiGroupDown
         expr: |
-          max by (cluster, group) (hbcore_group_wanted) == 1
+          max by (cluster, group) (hbcore_group_enabled) == 1
             unless on (cluster, group) max by (cluster, group) (hbcore_group_state{state="started"}) == 1
         for: 1m
         labels: {severity: critical}
@@ -29,11 +29,11 @@ groups:
           description: "Run hbctl status for the cause, and hbctl output RESOURCE for the script output."
 
       - alert: HbtuiAlarm
-        expr: max by (cluster, code, about, severity) (hbcore_alarm)
+        expr: max by (cluster, code, subject, severity) (hbcore_alarm)
         for: 30s
         annotations:
           summary: >-
-            {{ with printf "hbcore_alarm{code=%q,about=%q}" $labels.code $labels.about | query
+            {{ with printf "hbcore_alarm{code=%q,subject=%q}" $labels.code $labels.subject | query
             }}{{ . | first | label "text" }}{{ end }}
           description: "Alarm in cluster {{ $labels.cluster }}. Run hbctl status for details."
 
@@ -69,7 +69,7 @@ groups:
           description: "It may have recovered. See hbctl output RESOURCE, and clear this alert with hbctl cleanup RESOURCE."
 
       - alert: HbtuiMovesOften
-        expr: sum by (cluster, group) (max by (cluster, group, node) (changes(hbcore_group_here[1h]))) >= 6
+        expr: sum by (cluster, group) (max by (cluster, group, node) (changes(hbcore_group_active[1h]))) >= 6
         labels: {severity: warning}
         annotations:
           summary: "Group {{ $labels.group }} moved at least three times within an hour"

@@ -137,32 +137,32 @@ zabbix_export:
             - uuid: 5feb7de832d9495bbc391b7cfb735e62
               name: 'hbtui: group {#GROUP} should run'
               type: DEPENDENT
-              key: 'hbtui.group.wanted["{#GROUP}"]'
+              key: 'hbtui.group.enabled["{#GROUP}"]'
               delay: '0'
               valuemap:
                 name: hbtui yes or no
               preprocessing:
                 - type: PROMETHEUS_PATTERN
-                  parameters: ['hbcore_group_wanted{group="{#GROUP}"}', value, '']
+                  parameters: ['hbcore_group_enabled{group="{#GROUP}"}', value, '']
                   error_handler: DISCARD_VALUE
               master_item:
                 key: 'vfs.file.contents["{$HBTUI.FILE}"]'
             - uuid: dd0a3ba8c97c4ae697bdf22513f52b8e
               name: 'hbtui: group {#GROUP} runs on this node'
               type: DEPENDENT
-              key: 'hbtui.group.here["{#GROUP}"]'
+              key: 'hbtui.group.active["{#GROUP}"]'
               delay: '0'
               valuemap:
                 name: hbtui yes or no
               preprocessing:
                 - type: PROMETHEUS_PATTERN
-                  parameters: ['hbcore_group_here{group="{#GROUP}"}', value, '']
+                  parameters: ['hbcore_group_active{group="{#GROUP}"}', value, '']
                   error_handler: DISCARD_VALUE
               master_item:
                 key: 'vfs.file.contents["{$HBTUI.FILE}"]'
           trigger_prototypes:
             - uuid: 5d7786df74a9496e8d8579bb49da1e68
-              expression: 'count(/hbtui by Zabbix agent/hbtui.group.state["{#GROUP}"],#3,"ne","started")=3 and last(/hbtui by Zabbix agent/hbtui.group.wanted["{#GROUP}"])=1'
+              expression: 'count(/hbtui by Zabbix agent/hbtui.group.state["{#GROUP}"],#3,"ne","started")=3 and last(/hbtui by Zabbix agent/hbtui.group.enabled["{#GROUP}"])=1'
               name: 'hbtui: group {#GROUP} is not running on any node'
               opdata: '{ITEM.LASTVALUE1}'
               priority: HIGH
@@ -174,7 +174,7 @@ zabbix_export:
               path: '$.labels.group'
           preprocessing:
             - type: PROMETHEUS_TO_JSON
-              parameters: [hbcore_group_wanted]
+              parameters: [hbcore_group_enabled]
         - uuid: 85068afcc80144ceb630cd249f381ada
           name: 'hbtui: links'
           type: DEPENDENT

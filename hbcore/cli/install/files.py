@@ -96,7 +96,7 @@ def install_or_remove(args: argparse.Namespace, entries: Sequence[InstallFile]) 
     if args.json:
         print_json({"removed" if args.remove else "installed": [str(path) for path in paths]})
     else:
-        code = "install-removed" if args.remove else "install-made"
+        code = "install-removed" if args.remove else "install-created"
         print_lines([format_message(code, path=path) for path in paths] or [format_message("install-nothing")])
     return 0
 
@@ -105,7 +105,7 @@ def _install(entries: Sequence[InstallFile], prefix: Path) -> list[Path]:
     for entry in entries:
         path = entry.resolve_path(prefix)
         if os.path.lexists(path) and not _is_managed(entry, prefix):
-            raise ControlError("install-not-ours", path=path)
+            raise ControlError("install-conflict", path=path)
     installed = []
     for entry in entries:
         path = entry.resolve_path(prefix)
@@ -122,7 +122,7 @@ def _install(entries: Sequence[InstallFile], prefix: Path) -> list[Path]:
 def _remove(entries: Sequence[InstallFile], prefix: Path) -> list[Path]:
     """Remove the entries that hbctl created, and return their paths.
 
-    Other files are skipped silently: a package may have installed its own since.
+    Other files at those paths are skipped silently, because a package may have installed them in the meantime.
     """
     removed = []
     for entry in reversed(entries):

@@ -39,22 +39,22 @@ def run_real_server(args: argparse.Namespace) -> int:
         plan = host_setup.plan_changes(old, new, host)
         warnings = list(_check_host(host, ip, first=not old.addresses))
     if not args.json:
-        no_change_code = "lvs-not-here" if args.undo else "lvs-here"
+        no_change_code = "lvs-not-set-up" if args.undo else "lvs-already-set-up"
         print_lines([*(_format_plan(plan) if plan else [format_message(no_change_code, ip=ip)]), *warnings])
     has_changes = bool(plan) and not args.dry_run
     if has_changes and os.geteuid() != 0:
         raise ControlError("not-permitted", format_message("lvs-root-only"))
-    confirmed = has_changes and confirm.prompt_yes_no(args, format_message("act-ask"))
+    confirmed = has_changes and confirm.prompt_yes_no(args, format_message("action-confirm"))
     if confirmed:
         error_text = host_setup.apply_plan(plan)
         if remaining := host_setup.plan_changes(old, new, asyncio.run(_read_interfaces())):
-            raise ControlError("lvs-unfinished", ip=ip, why=error_text or "; ".join(_format_plan(remaining)))
+            raise ControlError("lvs-unfinished", ip=ip, reason=error_text or "; ".join(_format_plan(remaining)))
     if args.json:
         print_json({**_plan_to_json(plan), "done": confirmed})
     elif confirmed:
         print_lines([format_message("lvs-undone" if args.undo else "lvs-done", ip=ip)])
     elif has_changes:
-        sys.stderr.write(format_message("act-nothing-done") + "\n")
+        sys.stderr.write(format_message("action-no-changes") + "\n")
     return 1 if has_changes and not confirmed else 0
 
 
@@ -67,7 +67,7 @@ def _check_host(host: InterfaceTable, ip: str, *, first: bool) -> Iterator[str]:
         device = host.get_device_name(existing.ifindex)
         if host_setup.is_base_address(host, existing):
             raise ControlError("lvs-own-address", ip=ip, device=device)
-        yield format_message("lvs-elsewhere", ip=ip, device=device, address=f"{ip}/{existing.prefix}")
+        yield format_message("lvs-vip-on-other-interface", ip=ip, device=device, address=f"{ip}/{existing.prefix}")
     if first and not Path(host_setup.SYSTEMD_RUNTIME_DIR).is_dir():
         yield format_message("lvs-no-systemd", path=host_setup.SCRIPT_PATH)
 
@@ -82,13 +82,13 @@ async def _read_interfaces() -> InterfaceTable:
 
 def _format_plan(plan: RealServerPlan) -> Iterator[str]:
     """Yield the changes to addresses, sysctls and files, in the order in which they are applied."""
-    yield from (format_message("lvs-off", address=host_setup.format_cidr(ip)) for ip in plan.remove_ips)
+    yield from (format_message("lvs-remove-address", address=host_setup.format_cidr(ip)) for ip in plan.remove_ips)
     yield from (format_message("lvs-set", key=key, value=value) for key, value in plan.restore_sysctls.items())
     for path, text in plan.files.items():
         yield format_message("lvs-write" if text else "lvs-delete", path=path)
         yield from (f"    {line}" for line in text.splitlines())
     yield from (format_message("lvs-set", key=key, value=value) for key, value in plan.set_sysctls.items())
-    yield from (format_message("lvs-on", address=host_setup.format_cidr(ip)) for ip in plan.add_ips)
+    yield from (format_message("lvs-add-address", address=host_setup.format_cidr(ip)) for ip in plan.add_ips)
 
 
 def _plan_to_json(plan: RealServerPlan) -> dict[str, object]:

@@ -64,7 +64,7 @@ def _format_next_steps(args: argparse.Namespace) -> list[str]:
     if args.pacemaker:
         return [format_message("service-pacemaker-next")]
     has_config = Path(get_default_config_dir(), "ha.cf").exists()
-    return [*([] if has_config else [format_message("service-files-first")]), format_message("service-next")]
+    return [*([] if has_config else [format_message("service-needs-config")]), format_message("service-next")]
 
 
 def _report_packaged(args: argparse.Namespace) -> int:

@@ -1,4 +1,4 @@
-"""`hbctl ack`: acknowledge alarms, so that no further notifications are sent for them."""
+"""`hbctl ack`: acknowledge alarms. This suppresses notifications about them, unless a service is down."""
 
 from __future__ import annotations
 
@@ -20,15 +20,16 @@ async def run_ack(args: argparse.Namespace, target: ConnectionTarget, host_key_p
     async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
         status = await add_split_brain_alarms(client, await client.get_status(), str(target), args.tool)
         unacknowledged = [alarm for alarm in status.all_alarms if find_acknowledgment(alarm, [status]) is None]
-        selected = [alarm for alarm in unacknowledged if args.about in ("", alarm.code, alarm.about)]
+        selected = [alarm for alarm in unacknowledged if args.about in ("", alarm.code, alarm.subject)]
         for alarm in selected:
             await client.execute_action(
-                Action(verb="acknowledge", alarm=f"{alarm.code} {alarm.about}", reason=args.reason, tool=args.tool)
+                Action(verb="acknowledge", alarm=f"{alarm.code} {alarm.subject}", reason=args.reason, tool=args.tool)
             )
     if args.json:
         print_json(selected)
     else:
         print_lines(
-            [format_message("alarm-seen", alarm=alarm.text) for alarm in selected] or [format_message("ack-none")]
+            [format_message("alarm-acknowledged", alarm=alarm.text) for alarm in selected]
+            or [format_message("ack-none")]
         )
     return 0

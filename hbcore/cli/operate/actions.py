@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import argparse
 import sys
+from collections.abc import Mapping
 
 import msgspec
 
@@ -62,7 +63,8 @@ def build_action(args: argparse.Namespace, status: ClusterStatus) -> Action:
 async def run_whatif(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
     """Print what would happen if the given nodes failed or became unreachable, and return the exit code."""
     async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
-        node_names = [item.name for item in (await client.get_status()).nodes]
+        status = await client.get_status()
+        node_names = [item.name for item in status.nodes]
         node, *more_nodes = dict.fromkeys(
             name_matching.resolve_name("node", item, node_names, allow_prefix=True) for item in args.nodes
         )
@@ -70,8 +72,8 @@ async def run_whatif(args: argparse.Namespace, target: ConnectionTarget, host_ke
     if args.json:
         print_json(plan)
     else:
-        print_lines(render.format_plan(plan, render.Colorizer(sys.stdout)))
-    return 0 if plan.refused is None else 1
+        print_lines(render.format_plan(plan, render.Colorizer(sys.stdout), status.display_names))
+    return 0 if plan.refusal is None else 1
 
 
 async def run_action(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
@@ -81,20 +83,21 @@ async def run_action(args: argparse.Namespace, target: ConnectionTarget, host_ke
         0 on success, or 1 if the action was declined, was refused, failed or did not finish in time.
     """
     async with connect(target, tool=args.tool, host_key_prompt=host_key_prompt) as client:
-        action = build_action(args, await client.get_status())
+        status = await client.get_status()
+        action, display_names = build_action(args, status), status.display_names
         if args.dry_run:
-            return print_dry_run(args, await client.plan_action(action))
+            return print_dry_run(args, await client.plan_action(action), display_names)
         if is_interactive(args):
             plan = await client.plan_action(action)
-            if plan.refused is None and plan.level >= 2:
-                if not confirm_plan(plan, action):
+            if plan.refusal is None and plan.level >= 2:
+                if not confirm_plan(plan, action, display_names):
                     return 1
                 action = msgspec.structs.replace(action, generation=plan.generation)
         elif action.verb == "force-quorum" and not args.yes:
             raise ControlError("force-unconfirmed")
         outcome = await client.execute_action(action)
         settled = await _wait_until_settled(args, client, outcome)
-    return _report_outcome(args, outcome, settled)
+    return _report_outcome(args, outcome, settled, display_names)
 
 
 async def _wait_until_settled(
@@ -102,7 +105,7 @@ async def _wait_until_settled(
 ) -> SettleResult | None:
     if not args.wait or not outcome.accepted:
         return None
-    return await client.wait_settled(outcome.ticket, args.timeout)
+    return await client.wait_settled(outcome.command_id, args.timeout)
 
 
 def is_interactive(args: argparse.Namespace) -> bool:
@@ -110,34 +113,39 @@ def is_interactive(args: argparse.Namespace) -> bool:
     return not args.yes and not args.json and sys.stdin.isatty() and sys.stderr.isatty()
 
 
-def confirm_plan(plan: ActionPlan, action: Action) -> bool:
+def confirm_plan(plan: ActionPlan, action: Action, display_names: Mapping[str, str]) -> bool:
     """Show the plan and return whether the user confirms it."""
-    print_lines(render.format_plan(plan, render.Colorizer(sys.stdout)))
+    print_lines(render.format_plan(plan, render.Colorizer(sys.stdout), display_names))
     if _prompt_confirmation(plan, action):
         return True
-    sys.stderr.write(format_message("act-nothing-done") + "\n")
+    sys.stderr.write(format_message("action-no-changes") + "\n")
     return False
 
 
-def print_dry_run(args: argparse.Namespace, plan: ActionPlan) -> int:
+def print_dry_run(args: argparse.Namespace, plan: ActionPlan, display_names: Mapping[str, str]) -> int:
     """Print the result of --dry-run and return its exit code."""
     if args.json:
         print_json(plan)
     else:
         print_lines(
             [
-                *render.format_plan(plan, render.Colorizer(sys.stdout)),
-                *([] if plan.refused else [format_message("act-dry")]),
+                *render.format_plan(plan, render.Colorizer(sys.stdout), display_names),
+                *([] if plan.refusal else [format_message("action-dry-run")]),
             ]
         )
-    return 0 if plan.refused is None else 1
+    return 0 if plan.refusal is None else 1
 
 
 def _prompt_confirmation(plan: ActionPlan, action: Action) -> bool:
-    """Prompt for yes or no at level 2, or for the group or node name at levels 3 and 4."""
+    """Ask the user to confirm an action, and return True if they do.
+
+    A plan of level 2 needs a "yes". For riskier plans, the user must type the name of the group or node.
+    """
     name = action.group or action.node or ""
     question = (
-        format_message("act-ask", action=plan.action) if plan.level == 2 else format_message("act-type-name", name=name)
+        format_message("action-confirm", action=plan.action)
+        if plan.level == 2
+        else format_message("action-type-name", name=name)
     )
     sys.stderr.write(question + " ")
     sys.stderr.flush()
@@ -145,18 +153,20 @@ def _prompt_confirmation(plan: ActionPlan, action: Action) -> bool:
     return answer.lower() in ("y", "yes") if plan.level == 2 else answer != "" and answer == name
 
 
-def _report_outcome(args: argparse.Namespace, outcome: ActionResponse, settled: SettleResult | None) -> int:
+def _report_outcome(
+    args: argparse.Namespace, outcome: ActionResponse, settled: SettleResult | None, display_names: Mapping[str, str]
+) -> int:
     ok = outcome.accepted and (settled is None or (settled.done and settled.ok))
     if args.json:
-        print_json({**msgspec.to_builtins(outcome), "settled": settled})
+        print_json({**msgspec.to_builtins(outcome), "result": settled})
         return 0 if ok else 1
     if not outcome.accepted:
-        refusal = outcome.plan.refused
+        refusal = outcome.plan.refusal
         sys.stderr.write(format_message("show-refused", text=refusal.text if refusal else "-") + "\n")
         return 1
-    lines = render.format_plan(outcome.plan, render.Colorizer(sys.stdout))
+    lines = render.format_plan(outcome.plan, render.Colorizer(sys.stdout), display_names)
     if settled is None:
-        lines.append(format_message("act-begun"))
+        lines.append(format_message("action-accepted"))
     else:
         lines += format_settled(settled)
     print_lines(lines)
@@ -165,8 +175,8 @@ def _report_outcome(args: argparse.Namespace, outcome: ActionResponse, settled: 
 
 def format_settled(settled: SettleResult) -> list[str]:
     """Format the result of an action and the time that it took."""
-    code = "act-settled" if settled.done and settled.ok else "act-failed" if settled.done else "act-waiting"
+    code = "action-done" if settled.done and settled.ok else "action-failed" if settled.done else "action-in-progress"
     return [
         format_message(code, time=render.format_ms(settled.elapsed_ms)),
-        *(f"  {message.text}" for message in settled.said),
+        *(f"  {message.text}" for message in settled.messages),
     ]

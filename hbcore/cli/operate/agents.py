@@ -41,7 +41,7 @@ async def run_output(args: argparse.Namespace, target: ConnectionTarget, host_ke
 
 def format_output(output: OperationOutput, node: str) -> Iterator[str]:
     """Yield a header for one operation, followed by the agent's output."""
-    code = "output-head" if output.exit is None else "output-head-exit"
+    code = "output-header" if output.exit_code is None else "output-header-exit"
     yield format_message(
         code,
         at=format_datetime(output.at),
@@ -49,10 +49,10 @@ def format_output(output: OperationOutput, node: str) -> Iterator[str]:
         resource=output.resource,
         node=node,
         outcome=_(output.outcome),
-        exit=output.exit,
-        took=render.format_ms(output.took_ms),
+        exit=output.exit_code,
+        duration=render.format_ms(output.duration_ms),
     )
-    yield from (f"  {line}" for line in output.lines or [output.said])
+    yield from (f"  {line}" for line in output.lines or [output.detail])
 
 
 async def run_agents(args: argparse.Namespace, target: ConnectionTarget, host_key_prompt: HostKeyPrompt | None) -> int:
@@ -70,7 +70,7 @@ async def run_agents(args: argparse.Namespace, target: ConnectionTarget, host_ke
             raise
     from hbcore.admin import offline_agents  # slow to import and rarely needed
 
-    sys.stderr.write(f"{args.tool}: {format_message('agents-here')}\n")
+    sys.stderr.write(f"{args.tool}: {format_message('agents-local')}\n")
     if args.act is None:
         return _print_agent_list(args, await offline_agents.list_agents(args.kind))
     return _print_agent(args, await offline_agents.describe_agent(args.agent))
@@ -94,10 +94,10 @@ def _print_agent(args: argparse.Namespace, agent: AgentDetails) -> int:
 def format_agent(agent: AgentDetails) -> Iterator[str]:
     """Yield an agent's path, description and parameters, the required ones first."""
     if agent.path:
-        yield format_message("agent-at", name=agent.name, kind=agent.kind or "-", path=agent.path)
-    if agent.short:
-        yield f"  {agent.short}"
-    yield from ["", *(f"  {line}".rstrip() for line in agent.about)] if agent.about else ()
+        yield format_message("agent-header", name=agent.name, kind=agent.kind or "-", path=agent.path)
+    if agent.summary:
+        yield f"  {agent.summary}"
+    yield from ["", *(f"  {line}".rstrip() for line in agent.description)] if agent.description else ()
     for required in (True, False):
         parameters = [p for p in agent.parameters if p.required is required]
         yield from ["", format_message("agent-required" if required else "agent-optional")] if parameters else ()
@@ -108,5 +108,5 @@ def format_agent(agent: AgentDetails) -> Iterator[str]:
 def _format_parameter(parameter: AgentParameter) -> Iterator[str]:
     code = "agent-parameter" if parameter.default is None else "agent-parameter-default"
     yield format_message(code, name=parameter.name, type=parameter.type, default=parameter.default)
-    if text := parameter.about or parameter.short:
+    if text := parameter.description or parameter.summary:
         yield f"      {text}"

@@ -35,14 +35,14 @@ class PerfDatum(Struct, frozen=True):
         value: The measured value.
         unit: The unit of measurement, or "" for a count.
         critical: The critical threshold, if any.
-        most: The maximum possible value, if any.
+        max: The maximum possible value, if any.
     """
 
     name: str
     value: float
     unit: Literal["", "s"] = ""
     critical: float | None = None
-    most: int | None = None
+    max: int | None = None
 
 
 class NagiosResult(Struct, frozen=True):
@@ -52,14 +52,14 @@ class NagiosResult(Struct, frozen=True):
         state: The plugin's exit code, which is also an index into `STATE_NAMES`.
         text: The one-line summary.
         problems: The text of each problem, the most severe first.
-        figures: The performance data.
+        perfdata: The performance data.
         manual_failover: The groups that would not fail over automatically.
     """
 
     state: int
     text: str
     problems: Sequence[str] = ()
-    figures: Sequence[PerfDatum] = ()
+    perfdata: Sequence[PerfDatum] = ()
     manual_failover: Sequence[str] = ()
 
 
@@ -96,8 +96,8 @@ def build_result(status: ClusterStatus, age_s: float | None) -> NagiosResult:
     started = sum(1 for group in status.groups if group.state == "started")
     perfdata = [
         *([PerfDatum("age", max(0.0, age_s), "s", critical=MAX_STATUS_AGE_S)] if age_s is not None else []),
-        PerfDatum("nodes_online", online, most=len(status.nodes)),
-        PerfDatum("groups_started", started, most=len(status.groups)),
+        PerfDatum("nodes_online", online, max=len(status.nodes)),
+        PerfDatum("groups_started", started, max=len(status.groups)),
         PerfDatum("alarms", len(status.all_alarms)),
     ]
     texts = [problem.text for problem in health.problems]
@@ -115,10 +115,10 @@ def build_result(status: ClusterStatus, age_s: float | None) -> NagiosResult:
 def format_plugin_output(result: NagiosResult) -> str:
     """Return the plugin's output line, with any "|" in the text replaced."""
     text = f"HBTUI {STATE_NAMES[result.state]} - {result.text}".replace("|", "/")
-    return f"{text} | {' '.join(map(_format_perfdata, result.figures))}" if result.figures else text
+    return f"{text} | {' '.join(map(_format_perfdata, result.perfdata))}" if result.perfdata else text
 
 
 def _format_perfdata(datum: PerfDatum) -> str:
     """Format a value as `label=value[UOM];[warn];[crit];[min];[max]`."""
-    critical, maximum = ("" if limit is None else f"{limit:g}" for limit in (datum.critical, datum.most))
+    critical, maximum = ("" if limit is None else f"{limit:g}" for limit in (datum.critical, datum.max))
     return f"{datum.name}={datum.value:.3f}".rstrip("0").rstrip(".") + f"{datum.unit};;{critical};0;{maximum}"

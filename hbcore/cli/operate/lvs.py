@@ -33,26 +33,26 @@ async def run_lvs_status(
 
 def format_director(director: LvsDirector, colorize: Colorizer, now: float) -> Iterator[str]:
     """Yield a director's state, problems, services and real servers. `now` is in Unix seconds."""
-    yield format_message("lvs-serves" if director.serving else "lvs-waits", node=director.node, file=director.file)
-    yield from (f"  {problem.text}" for problem in director.troubles)
+    yield format_message("lvs-active" if director.serving else "lvs-standby", node=director.node, file=director.file)
+    yield from (f"  {problem.text}" for problem in director.errors)
     for service in director.services:
         yield f"  {_format_service_title(service)}"
         yield from format_table([_build_server_row(server, now) for server in service.servers], colorize, "    ")
 
 
 def _format_service_title(service: LvsService) -> str:
-    return "  ".join(filter(None, (service.place, service.title, service.scheduler)))
+    return "  ".join(filter(None, (service.endpoint, service.title, service.scheduler)))
 
 
 def _build_server_row(server: LvsServer, now: float) -> Sequence[str]:
     since = format_message("lvs-since", age=format_duration(now - server.since)) if server.since else ""
     connections = "" if server.connections is None else format_message("lvs-connections", count=server.connections)
     return (
-        server.place,
+        server.endpoint,
         server.name,
         server.state,
         format_message("lvs-weight", weight=server.weight),
         connections,
         since,
-        server.said,
+        server.detail,
     )

@@ -65,7 +65,7 @@ async def collect_metrics(args: argparse.Namespace) -> list[Metric]:
 async def _fetch_metrics(client: ApiClient) -> list[Metric]:
     status = await client.get_status()
     directors: list[LvsDirector] = []
-    supported = client.hello.abilities is not None and "directors" in client.hello.abilities.answers
+    supported = client.hello.capabilities is not None and "directors" in client.hello.capabilities.queries
     if supported and any(
         resource.name.startswith(DIRECTOR_AGENTS) for group in status.groups for resource in group.resources
     ):
@@ -91,7 +91,7 @@ async def query_as_viewer(args: argparse.Namespace, request: Callable[[ApiClient
         ):
             return await request(client)
     except TimeoutError:
-        raise ControlError("no-answer", where=target, seconds=TIMEOUT_S) from None
+        raise ControlError("no-response", target=target, seconds=TIMEOUT_S) from None
 
 
 def write_textfile(path: Path, text: str) -> None:

@@ -1,8 +1,8 @@
 """`hbctl restart`: replace the running hbcored with one that uses the code and configuration on disk.
 
-This module requests the hot restart and waits for it. It also serves `systemctl restart`, which is a stop followed by a
-start: the unit's stop command requests a successor, and the start then finds it running
-(docs/decisions/0010-hot-restart.md).
+This module requests the hot restart, in which resources keep running, and waits for it. It also supports `systemctl
+restart`, which is a stop followed by a start: the unit's stop command requests the hot restart, and the start command
+then finds the new hbcored already running (docs/decisions/0010-hot-restart.md).
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from hbcore.messages import format_message
 
 RESTART_TIMEOUT_S = 120.0  # a resource start or stop in progress has to finish first
 SUCCESSOR_GRACE_S = 2.0  # give up once there has been no successor process for this long
-EVENT_PREFIX = "successor-"  # identifies the events that hbcored logs about a hot restart
+EVENT_PREFIX = "reload-"  # identifies the events that hbcored logs about a hot restart
 POLL_INTERVAL_S = 0.02
 UNIT_NAME = "hbcored.service"
 
@@ -42,16 +42,16 @@ def run_restart(args: argparse.Namespace) -> int:
     started = time.monotonic()
     requested_at = time.time()
     old_pid, new_pid = hot_restart(Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore")), by_systemd=args.by_systemd)
-    took_ms = round((time.monotonic() - started) * 1000)
+    duration_ms = round((time.monotonic() - started) * 1000)
     deferred = (
         []
         if args.by_systemd
-        else [event.text for event in _query_restart_events(requested_at) if event.code.endswith("-later")]
+        else [event.text for event in _query_restart_events(requested_at) if event.code.endswith("-deferred")]
     )
     if args.json:
-        print_json({"old": old_pid, "new": new_pid, "took_ms": took_ms, "later": deferred})
+        print_json({"old_pid": old_pid, "new_pid": new_pid, "duration_ms": duration_ms, "deferred": deferred})
     else:
-        print_lines([format_message("restart-done", old=old_pid, new=new_pid, took=took_ms), *deferred])
+        print_lines([format_message("restart-done", old=old_pid, new=new_pid, duration=duration_ms), *deferred])
     return 0
 
 
@@ -65,7 +65,7 @@ def _query_restart_events(since_s: float) -> list[ClusterEvent]:
 
 
 def hot_restart(runtime: Path, *, by_systemd: bool = False) -> tuple[int, int]:
-    """Signal hbcored to start a successor, and wait until that has taken over.
+    """Make hbcored replace itself with a new process without stopping resources, and wait for the handover.
 
     Args:
         runtime: The runtime directory, which contains the instance lock.
@@ -86,7 +86,7 @@ def hot_restart(runtime: Path, *, by_systemd: bool = False) -> tuple[int, int]:
     if not old_pid:
         raise ControlError("no-daemon", path=runtime / instance_lock.LOCK_FILE)
     if not (new_pid := _wait_for_successor(runtime, old_pid, deadline)):
-        raise ControlError("restart-refused", pid=old_pid, why=_explain_failure(requested_at))
+        raise ControlError("restart-refused", pid=old_pid, reason=_explain_failure(requested_at))
     if not by_systemd:  # systemd has its own readiness protocol
         _wait_for_daemon(runtime, deadline)
     return old_pid, new_pid
@@ -130,7 +130,7 @@ def _wait_for_successor(runtime: Path, old_pid: int, deadline: float) -> int:
 
 
 def _has_successor_child(pid: int) -> bool:
-    """True if the process has a child that is a new hbcored."""
+    """True if the hbcored with this PID has started the new hbcored that is to replace it in a hot restart."""
     for child in _read_proc_file(f"/proc/{pid}/task/{pid}/children").split():
         argv = _read_proc_file(f"/proc/{child}/cmdline").split("\0")
         if any("hbcored" in arg for arg in argv) and "hbcore.daemon" not in argv:

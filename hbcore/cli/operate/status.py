@@ -67,8 +67,8 @@ async def run_events(args: argparse.Namespace, target: ConnectionTarget, host_ke
     async with connect(target, tool="hbctl", host_key_prompt=host_key_prompt) as client:
         events = await client.get_events(since, args.limit)
         status = await client.get_status()
-        capabilities = client.hello.abilities
-        if since is not None and capabilities is not None and "past" in capabilities.answers:
+        capabilities = client.hello.capabilities
+        if since is not None and capabilities is not None and "history" in capabilities.queries:
             # The stored history also has the events from before the daemons last started.
             from hbcore.admin.report.collect import collect_history
 
@@ -86,7 +86,7 @@ async def run_events(args: argparse.Namespace, target: ConnectionTarget, host_ke
     for node in status.nodes:
         if node.unreachable is not None and node.state != "offline":
             sys.stderr.write(
-                f"{args.tool}: {format_message('events-lack', node=node.name, why=node.unreachable.text)}\n"
+                f"{args.tool}: {format_message('events-unavailable', node=node.name, reason=node.unreachable.text)}\n"
             )
     return 0
 
@@ -103,7 +103,7 @@ def parse_time_option(text: str, now: float) -> float:
     """
     timestamp = parse_timestamp(text, now)
     if timestamp is None:
-        raise ControlError("bad-time", given=text.strip()[:40])
+        raise ControlError("bad-time", value=text.strip()[:40])
     return timestamp
 
 
@@ -136,11 +136,11 @@ async def run_watch(args: argparse.Namespace, target: ConnectionTarget, host_key
             case StatusUpdate(current, _):
                 for kind, name, old, new in diff_statuses(previous, current) if previous is not None else ():
                     if args.json:
-                        print_json({"change": {"at": current.at, "what": kind, "name": name, "old": old, "new": new}})
+                        print_json({"change": {"at": current.at, "kind": kind, "name": name, "old": old, "new": new}})
                     else:
                         text = format_message(
                             "watch-change",
-                            what=render.translate_state(kind),
+                            kind=render.translate_state(kind),
                             name=name,
                             old=_format_state(old),
                             new=_format_state(new),
@@ -177,7 +177,7 @@ def _collect_states(status: ClusterStatus) -> dict[tuple[str, str], str]:
     for group in status.groups:
         states["group", group.name] = f"{group.state} {' '.join(group.nodes)}".strip()
         states |= {("resource", f"{group.name}/{r.name}"): f"{r.state} {r.node or ''}".strip() for r in group.resources}
-    return states | {("alarm", f"{a.code} {a.about}".strip()): a.text for a in status.all_alarms}
+    return states | {("alarm", f"{a.code} {a.subject}".strip()): a.text for a in status.all_alarms}
 
 
 def run_check(args: argparse.Namespace) -> int:
@@ -203,7 +203,7 @@ def run_check(args: argparse.Namespace) -> int:
     if not path.exists():
         raise ControlError("no-such-path", path=path)
     if path.is_file() and path.name not in CONFIG_FILES:
-        raise ControlError("not-a-part", path=path, names=", ".join(CONFIG_FILES))
+        raise ControlError("not-a-config-file", path=path, names=", ".join(CONFIG_FILES))
     config_dir = path.parent if path.is_file() else path
     in_use = config_dir.resolve() == Path(os.environ.get("HBCORE_CONFIG", "/etc/ha.d")).resolve()
     # another node's interfaces cannot be checked on this host

@@ -29,7 +29,7 @@ from hbcore.tunnel.protocol import node_socket_path
 EXIT_POLL_S = 0.05  # interval of checks for hbcored's exit
 PEER_POLL_S = 0.2  # interval of requests to another node
 PROGRESS_INTERVAL_S = 5.0  # interval of progress messages while resources are stopping
-CONNECT_TIMEOUT_S = 30.0  # the node channel comes up a few seconds after hbcored
+CONNECT_TIMEOUT_S = 30.0  # the tunnel comes up a few seconds after hbcored
 IDLE_TIMEOUT_S = 15.0  # stop waiting for the other nodes once no group has been starting or stopping for this long
 OUTAGE_TIMEOUT_S = 2.0  # replaces IDLE_TIMEOUT_S once a predicted outage has occurred
 SHUTDOWN = Action(verb="shutdown", tool="hbctl")
@@ -42,11 +42,12 @@ def run_stop(args: argparse.Namespace) -> int:
         1 if the user declines or, without --force, if a group is down or its takeover is unconfirmed; otherwise 0.
 
     Raises:
-        ControlError: With the code no-daemon, not-permitted, stop-refused or stop-late.
+        ControlError: With the code no-daemon, not-permitted, stop-refused or stop-timed-out.
     """
     runtime = Path(os.environ.get("HBCORE_RUNTIME", "/run/hbcore"))
     if args.dry_run:
-        return actions.print_dry_run(args, local_daemon.call(lambda client: client.plan_action(SHUTDOWN)))
+        preview = local_daemon.call(lambda client: client.plan_action(SHUTDOWN))
+        return actions.print_dry_run(args, preview, local_daemon.get_status().display_names)
     try:
         pid = instance_lock.find_holder(runtime)
     except PermissionError:
@@ -54,13 +55,14 @@ def run_stop(args: argparse.Namespace) -> int:
     if not pid:
         raise ControlError("no-daemon", path=runtime / instance_lock.LOCK_FILE)
     before, plan = _preview_stop(args)
+    display_names = before.display_names if before else {}
     if plan is not None and not args.force and actions.is_interactive(args):
-        if not actions.confirm_plan(plan, SHUTDOWN):
+        if not actions.confirm_plan(plan, SHUTDOWN, display_names):
             return 1
         before, plan = _preview_stop(args)  # the cluster may have changed while the prompt was open
     elif plan is not None and not args.json:
-        print_lines(render.format_plan(plan, render.Colorizer(sys.stdout)))
-    took_ms, after = asyncio.run(_stop_and_observe(runtime, before, safe=plan is not None, timeout_s=args.timeout))
+        print_lines(render.format_plan(plan, render.Colorizer(sys.stdout), display_names))
+    duration_ms, after = asyncio.run(_stop_and_observe(runtime, before, safe=plan is not None, timeout_s=args.timeout))
 
     groups_after = {group.name: group for group in after.groups} if after else {}
     groups = {group.name: groups_after.get(group.name) for group in before.groups} if before else {}
@@ -69,15 +71,15 @@ def run_stop(args: argparse.Namespace) -> int:
             name: {"state": group.state if group else "unknown", "node": group.node if group else None}
             for name, group in groups.items()
         }
-        print_json({"pid": pid, "took_ms": took_ms, "groups": states})
+        print_json({"pid": pid, "duration_ms": duration_ms, "groups": states})
     else:
         lines = [_describe_group(name, group) for name, group in groups.items()]
-        print_lines([format_message("stop-done", took=round(took_ms / 1000, 1)), *lines])
+        print_lines([format_message("stop-done", duration=round(duration_ms / 1000, 1)), *lines])
     return 0 if args.force or before is None or _groups_survived(before, groups_after) else 1
 
 
 def _groups_survived(before: ClusterStatus, after: dict[str, GroupStatus]) -> bool:
-    """True if this node's groups are confirmed to run elsewhere, and no other group was found to have gone down."""
+    """True if the groups that ran on the stopped node now run elsewhere, and no other running group went down."""
     for group in before.groups:
         current = after.get(group.name)
         if group.name not in _list_running_groups(before):
@@ -89,7 +91,9 @@ def _groups_survived(before: ClusterStatus, after: dict[str, GroupStatus]) -> bo
 
 
 def _preview_stop(args: argparse.Namespace) -> tuple[ClusterStatus | None, ActionPlan | None]:
-    """Return the status and the plan. The plan is None if --force overrides a refusal.
+    """Return the cluster status and the predicted effects of stopping hbcored on this node.
+
+    If --force overrides a refusal or an error, the prediction is None, and so is a status that could not be fetched.
 
     Raises:
         ControlError: Without --force, a group would go down or hbcored cannot predict the impact (stop-refused).
@@ -98,36 +102,42 @@ def _preview_stop(args: argparse.Namespace) -> tuple[ClusterStatus | None, Actio
     try:
         status = local_daemon.get_status()
         plan = local_daemon.call(lambda client: client.plan_action(SHUTDOWN))
-        if plan.refused is None:
+        if plan.refusal is None:
             return status, plan
-        reason = plan.refused.text
+        reason = plan.refusal.text
     except ControlError as error:
         reason = format_message("stop-no-preview", error=error)
     if not args.force:
         raise ControlError("stop-refused", text=reason)
-    print(format_message("stop-warns", text=reason), file=sys.stderr, flush=True)
+    print(format_message("stop-warning", text=reason), file=sys.stderr, flush=True)
     return status, None
 
 
 async def _stop_and_observe(
     runtime: Path, before: ClusterStatus | None, *, safe: bool, timeout_s: float
 ) -> tuple[int, ClusterStatus | None]:
-    """Stop hbcored. Return the milliseconds that took, and another node's status afterwards if one answers."""
+    """Stop hbcored, and watch from a peer where its groups go.
+
+    `before` is the status before the stop, and `safe` is True if no outage was predicted.
+
+    Returns:
+        The duration of the stop in milliseconds, and the peer's final status, or None if no peer answered.
+    """
     async with contextlib.AsyncExitStack() as stack:
-        # Connect first: the node channel accepts no new connections once hbcored has stopped.
+        # Connect first: the tunnel accepts no new connections once hbcored has stopped.
         peer = await _connect_peer(stack, runtime, before) if before else None
         started = time.monotonic()
         await _terminate(runtime, timeout_s)
-        took_ms = round((time.monotonic() - started) * 1000)
+        duration_ms = round((time.monotonic() - started) * 1000)
         if peer is not None and before is not None:
             with contextlib.suppress(ControlError):
-                return took_ms, await _wait_until_settled(peer, before, safe=safe, deadline=started + timeout_s)
-        return took_ms, None
+                return duration_ms, await _wait_until_settled(peer, before, safe=safe, deadline=started + timeout_s)
+        return duration_ms, None
 
 
 async def _connect_peer(stack: contextlib.AsyncExitStack, runtime: Path, status: ClusterStatus) -> ApiClient | None:
-    """Connect to any other live node through the node channel."""
-    nodes = [node.name for node in status.nodes if node.heard == "two-way" and node.unreachable is None]
+    """Connect to the API of any live peer through hbcored's tunnel, or return None if none answers in time."""
+    nodes = [node.name for node in status.nodes if node.contact == "two-way" and node.unreachable is None]
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
             while nodes:
@@ -155,10 +165,10 @@ async def _terminate(runtime: Path, timeout_s: float) -> None:
     while instance_lock.find_holder(runtime):
         now = time.monotonic()
         if now - started > timeout_s:
-            raise ControlError("stop-late", pid=pid, seconds=round(timeout_s))
+            raise ControlError("stop-timed-out", pid=pid, seconds=round(timeout_s))
         if now - reported > PROGRESS_INTERVAL_S:
             reported = now
-            print(format_message("stop-waits", seconds=round(now - started)), file=sys.stderr, flush=True)
+            print(format_message("stop-in-progress", seconds=round(now - started)), file=sys.stderr, flush=True)
         await asyncio.sleep(EXIT_POLL_S)
 
 
@@ -176,15 +186,16 @@ def _request_stop(runtime: Path) -> int:
 
 
 async def _wait_until_settled(peer: ApiClient, before: ClusterStatus, *, safe: bool, deadline: float) -> ClusterStatus:
-    """Poll `peer` until the groups have settled, and return its last status.
+    """Poll `peer` until the stopped node's groups run elsewhere, and return its last status.
 
-    `safe` is True if no outage was predicted. `deadline` is in monotonic seconds.
+    Polling also ends at `deadline`, in monotonic seconds, or when no group has been starting or stopping for a while.
+    `safe` is True if no outage was predicted.
     """
     last_active = time.monotonic()
     while True:
         status = await peer.get_status()
         now = time.monotonic()
-        noticed = all(node.heard != "two-way" for node in status.nodes if node.name == before.node)
+        noticed = all(node.contact != "two-way" for node in status.nodes if node.name == before.node)
         elsewhere = {group.name for group in status.groups if group.state == "started" and group.node != before.node}
         if any(group.state in ("starting", "stopping") for group in status.groups):
             last_active = now

@@ -42,9 +42,10 @@ def replace_word(text: str, group: int, word: int, new: str) -> str:
 
 
 def insert_word(text: str, group: int, after: int, new: str) -> str:
-    """Insert `new` after the word at index `after`.
+    """Return haresources with the resource `new` inserted into the group at index `group`.
 
-    It gets a continuation line of its own if the group has one resource per line, or if the line would become too long.
+    The resource follows the word at index `after`, where word 0 is the node name. It gets a continuation line of its
+    own if the group has one resource per line, or if the line would become too long.
     """
     lines, groups = _tokenize(text)
     words = groups[group]
@@ -67,7 +68,10 @@ def insert_word(text: str, group: int, after: int, new: str) -> str:
 
 
 def remove_word(text: str, group: int, word: int) -> str:
-    """Remove a word, and its line if no other word is on it. It must not be the node or the only resource."""
+    """Return haresources without one resource: the word at index `word` in the group at index `group`.
+
+    A line that becomes empty is removed too. The word must not be the node name (index 0) or the only resource.
+    """
     lines, groups = _tokenize(text)
     words = groups[group]
     removed = words[word]

@@ -67,11 +67,11 @@ def add_server(text: str, server: str, service: str = "", forward: str = "", wei
     services = _parse_services(text)
     matches = [item for item in services if service in ("", format_service(item))]
     if len(matches) != 1:
-        code = "lvs-which-service" if matches else "lvs-no-service"
+        code = "lvs-service-ambiguous" if matches else "lvs-no-service"
         raise LvsEditError(code, service=service, known=", ".join(map(format_service, services)))
     (virtual,), endpoint = matches, _parse_server(server)
     if any(_matches_server(item, virtual, endpoint) for item in virtual.real_servers):
-        raise LvsEditError("lvs-server-there", server=server, service=format_service(virtual))
+        raise LvsEditError("lvs-server-exists", server=server, service=format_service(virtual))
     lines = text.split("\n")
     last_line = max((item.line for item in virtual.real_servers), default=virtual.line)
     indent_match = re.match(r"\s*", lines[last_line - 1])
@@ -103,7 +103,7 @@ def add_service(text: str, ip: str, servers: Sequence[str]) -> str:
     ):
         return text  # left over from a deleted group
     if existing is not None:
-        raise LvsEditError("lvs-service-there", service=service)
+        raise LvsEditError("lvs-service-exists", service=service)
     section = f"virtual{'6' * (':' in ip)}={service}\n"
     for server in servers:
         section = add_server(section, server)
@@ -125,7 +125,7 @@ def _edit_server_lines(text: str, server: str, service: str, edit_line: Callable
     if range_line := next(
         (line for line in line_numbers if sum(real.line == line for _, real in candidates) > 1), None
     ):
-        raise LvsEditError("lvs-server-of-many", server=server, line=range_line)
+        raise LvsEditError("lvs-server-in-range", server=server, line=range_line)
     new_lines = [edit_line(line) if number in line_numbers else line for number, line in enumerate(text.split("\n"), 1)]
     return "\n".join(line for line in new_lines if line is not None)
 
@@ -134,7 +134,7 @@ def _parse_services(text: str) -> tuple[VirtualServiceConfig, ...]:
     """Return the file's services. Raise `LvsEditError` if it has errors, as an invalid line may name the server."""
     director, problems = parse(text)
     if error := next((problem for problem in problems if problem.severity == "error"), None):
-        raise LvsEditError("lvs-file-wrong", line=error.location.line)
+        raise LvsEditError("lvs-file-invalid", line=error.location.line)
     return director.services
 
 

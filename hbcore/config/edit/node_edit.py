@@ -60,7 +60,7 @@ def _remove_node_name(line: str, name: str) -> str | None:
 
 
 def edit_haresources(text: str, change: NodeEdit) -> str:
-    """If a node is replaced, make the new node the preferred node of its groups."""
+    """If a node is being replaced, make the new node the preferred node of the old node's groups."""
     if change.add and change.remove:
         for index, group in enumerate(haresources.parse(text)[0]):
             if group.node == change.remove:

@@ -88,12 +88,15 @@ def rename_key(text: str, path: KeyPath, new_key: str) -> str:
 
 
 def get_scalars(text: str, path: KeyPath) -> list[str]:
-    """Return the value of the entry at `path`, or its items if it is a list. A missing entry has none."""
+    """Return the scalar value at `path` as a one-item list, or its items if it is a list, or [] if it is missing."""
     return [node.value for node in _find_scalars(text, path)]
 
 
 def replace_scalars(text: str, path: KeyPath, replacements: Mapping[str, str]) -> str:
-    """Replace the value of the entry at `path`, or each item if it is a list, if it is a key of `replacements`."""
+    """Return the YAML text with the value or list items at `path` mapped through `replacements` (old to new).
+
+    Values that are not in `replacements` are kept.
+    """
     for node in reversed(_find_scalars(text, path)):
         if node.value in replacements:
             text = text[: node.start_mark.index] + _format_key(replacements[node.value]) + text[node.end_mark.index :]

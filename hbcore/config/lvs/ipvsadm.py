@@ -1,7 +1,7 @@
 """Parse the output of `ipvsadm-save`: one rule per virtual service and real server (ipvsadm(8), --restore).
 
-Real servers that are defined in this format have no health checks. An invalid line causes one useful problem instead of
-an exception.
+Real servers that are defined in this format have no health checks. An invalid line is reported once and never
+raises an exception.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ def parse(text: str, file: str = "ipvsadm") -> tuple[DirectorConfig, tuple[Probl
             if failure is not None:
                 report.error(line.number, failure.code, **dict(failure.args))
     if not services and not report.has_errors:
-        report.error(0, "ipvsadm-nothing")
+        report.error(0, "ipvsadm-empty")
     return DirectorConfig(tuple(services.values())), report.finish()
 
 
@@ -82,7 +82,7 @@ def _apply_rule(line: ConfigLine, services: dict[ServiceKey, VirtualServiceConfi
         services[key] = replace(virtual, real_servers=services[key].real_servers if key in services else ())
         return None
     if key not in services:
-        return make_failure("ipvsadm-no-service", word=options[next(item for item in PROTOCOLS if item in options)])
+        return make_failure("ipvsadm-no-service", value=options[next(item for item in PROTOCOLS if item in options)])
     real = _parse_server(line.number, options)
     if isinstance(real, ParseFailure):
         return real
@@ -107,9 +107,9 @@ def _parse_options(body: str) -> dict[str, str] | ParseFailure:
         elif option in FLAGS:
             options[option] = ""
         elif option not in VALUE_OPTIONS:
-            return make_failure("ipvsadm-option", word=word)
+            return make_failure("ipvsadm-option", value=word)
         elif not words:
-            return make_failure("ipvsadm-value", word=word)
+            return make_failure("ipvsadm-value", value=word)
         else:
             options[option] = words.pop(0)
     return (
@@ -124,7 +124,7 @@ def _parse_service_key(options: dict[str, str]) -> ServiceKey | ParseFailure:
     if protocol_option is None:
         return make_failure("ipvsadm-command")
     target = (
-        values.parse_int(options[protocol_option], 1, MAX_FWMARK)
+        values.parse_int(options[protocol_option], 1, MAX_FWMARK, "-f")
         if protocol_option == "-f"
         else parse_endpoint(options[protocol_option])
     )
@@ -133,14 +133,14 @@ def _parse_service_key(options: dict[str, str]) -> ServiceKey | ParseFailure:
 
 def _parse_service(line: int, key: ServiceKey, options: dict[str, str]) -> VirtualServiceConfig | ParseFailure:
     protocol, target = key
-    persistent = values.parse_int(options.get("-p", "0"), 0, 999_999_999)
+    persistent = values.parse_int(options.get("-p", "0"), 0, 999_999_999, "-p")
     if isinstance(persistent, ParseFailure):
         return persistent
     mask = parse_netmask(options["-M"]) if "-M" in options else 0
     if isinstance(mask, ParseFailure):
         return mask
     if isinstance(target, LvsEndpoint) and not target.port and not persistent:
-        return make_failure("lvs-no-port", word=target.host)
+        return make_failure("lvs-no-port", value=target.host)
     return VirtualServiceConfig(
         line,
         endpoint=target if isinstance(target, LvsEndpoint) else None,
@@ -160,7 +160,7 @@ def _parse_server(line: int, options: dict[str, str]) -> RealServerConfig | Pars
     if isinstance(endpoint, ParseFailure):
         return endpoint
     defaults = {"-w": "1", "-y": "0", "-x": "0"}
-    numbers = [values.parse_int(options.get(item, default), 0, 2**31 - 1) for item, default in defaults.items()]
+    numbers = [values.parse_int(options.get(item, default), 0, 2**31 - 1, item) for item, default in defaults.items()]
     failure = next((item for item in numbers if isinstance(item, ParseFailure)), None)
     if failure is not None:
         return failure

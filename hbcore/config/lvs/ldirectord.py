@@ -4,7 +4,7 @@ An option is either global or belongs to the preceding `virtual=` line. Its name
 decides only for options that are valid in both places. ldirectord itself is stricter: it requires an indent of four
 spaces, and ends a service at an empty line.
 
-An invalid line causes one useful problem instead of an exception. Host names are not resolved.
+An invalid line is reported once and never raises an exception. Host names are not resolved.
 """
 
 from __future__ import annotations
@@ -36,8 +36,8 @@ MAX_FWMARK = 2**32 - 1
 CHECK_TYPES = ("negotiate", "connect", "ping", "external", "external-perl", "on", "off")
 # Services that only an external command can check, with their message codes.
 UNSUPPORTED_SERVICES = {
-    "oracle": "lvs-strange-oracle",
-    "radius": "lvs-strange-radius",
+    "oracle": "lvs-unsupported-oracle",
+    "radius": "lvs-unsupported-radius",
 }
 REQUIRED_OPTIONS = {
     "dns": ("request",),
@@ -54,7 +54,7 @@ def _make_int_parser(low: int, high: int = 999_999_999) -> Callable[[str], objec
 
 
 def _make_choice_parser(*allowed: str) -> Callable[[str], object]:
-    return lambda word: word if word in allowed else make_failure("not-one-of", word=word, allowed=", ".join(allowed))
+    return lambda word: word if word in allowed else make_failure("not-one-of", value=word, allowed=", ".join(allowed))
 
 
 def _parse_text(word: str) -> str:
@@ -66,7 +66,7 @@ def _parse_host(word: str) -> str | ParseFailure:
         return values.parse_ipv4(word)
     if re.fullmatch(r"[A-Za-z0-9_]([A-Za-z0-9_.-]{0,252}[A-Za-z0-9_.])?", word):
         return word
-    return make_failure("lvs-host", word=word)
+    return make_failure("lvs-host", value=word)
 
 
 def parse_endpoint(word: str) -> LvsEndpoint | ParseFailure:
@@ -74,20 +74,20 @@ def parse_endpoint(word: str) -> LvsEndpoint | ParseFailure:
     if word.startswith("["):
         text, _, rest = word[1:].partition("]")
         host: str | ParseFailure = (
-            str(IPv6Address(text)) if values.is_ipv6(text) and "%" not in text else make_failure("ipv6-bad", word=text)
+            str(IPv6Address(text)) if values.is_ipv6(text) and "%" not in text else make_failure("ipv6-bad", value=text)
         )
         colon, port = rest[:1], rest[1:]
         if rest and colon != ":":
-            return make_failure("lvs-host", word=word)
+            return make_failure("lvs-host", value=word)
     elif word.count(":") > 1:
-        return make_failure("lvs-brackets", word=word)
+        return make_failure("lvs-brackets", value=word)
     else:
         name, colon, port = word.partition(":")
         host = _parse_host(name)
     if isinstance(host, ParseFailure) or not colon:
         return host if isinstance(host, ParseFailure) else LvsEndpoint(host)
     port_number = values.lookup_port(port) or (
-        values.parse_int(port, 0, 65535) if port[:1].isdigit() else make_failure("lvs-port", word=port)
+        values.parse_int(port, 0, 65535, "port") if port[:1].isdigit() else make_failure("lvs-port", value=port)
     )
     return port_number if isinstance(port_number, ParseFailure) else LvsEndpoint(host, port_number)
 
@@ -97,7 +97,7 @@ def _parse_checktype(word: str) -> object:
     if word.isdigit():
         return values.parse_int(word, 1, 1000)
     allowed = ", ".join((*CHECK_TYPES, "a number"))
-    return word if word in CHECK_TYPES else make_failure("not-one-of", word=word, allowed=allowed)
+    return word if word in CHECK_TYPES else make_failure("not-one-of", value=word, allowed=allowed)
 
 
 def _parse_pattern(word: str) -> str | ParseFailure:
@@ -105,18 +105,18 @@ def _parse_pattern(word: str) -> str | ParseFailure:
     try:
         regex.compile(word.encode("utf-8", "surrogateescape"))
     except (regex.error, OverflowError, RecursionError) as error:
-        return make_failure("lvs-pattern", word=word, why=str(error))
+        return make_failure("lvs-pattern", value=word, reason=str(error))
     return word
 
 
 def parse_netmask(word: str) -> int | ParseFailure:
     """Return the prefix length of a netmask, which is a dotted quad for IPv4 and a number for IPv6."""
     if word.isdigit():
-        return values.parse_int(word, 1, 128)
+        return values.parse_int(word, 1, 128, "netmask")
     try:
         return IPv4Network(f"0.0.0.0/{word}").prefixlen
     except ValueError:
-        return make_failure("lvs-netmask", word=word)
+        return make_failure("lvs-netmask", value=word)
 
 
 def _parse_command(word: str) -> str | ParseFailure:
@@ -166,23 +166,23 @@ FALLBACK_KEYS = ("fallback", "fallback6")
 VIRTUAL_KEYS = ("virtual", "virtual6")
 # Options that have no effect, with the message code that explains why.
 IGNORED = {
-    "fork": "lvs-idle-fork",
-    "supervised": "lvs-idle-supervised",
-    "load": "lvs-idle-load",
-    "logfile": "lvs-idle-logfile",
-    "execute": "lvs-idle-execute",
-    "autoreload": "lvs-idle-autoreload",
-    "callback": "lvs-idle-callback",
-    "readdquiescent": "lvs-idle-readd",
-    "cleanstop": "lvs-idle-cleanstop",
-    "secret": "lvs-idle-secret",
-    "monitorfile": "lvs-idle-monitorfile",
-    "emailalert": "lvs-idle-mail",
-    "emailalertfrom": "lvs-idle-mail",
-    "emailalertfreq": "lvs-idle-mail",
-    "emailalertstatus": "lvs-idle-mail",
-    "smtp": "lvs-idle-mail",
-    "comment": "lvs-idle-mail",
+    "fork": "lvs-ignored-fork",
+    "supervised": "lvs-ignored-supervised",
+    "load": "lvs-ignored-load",
+    "logfile": "lvs-ignored-logfile",
+    "execute": "lvs-ignored-execute",
+    "autoreload": "lvs-ignored-autoreload",
+    "callback": "lvs-ignored-callback",
+    "readdquiescent": "lvs-ignored-readd",
+    "cleanstop": "lvs-ignored-cleanstop",
+    "secret": "lvs-ignored-secret",
+    "monitorfile": "lvs-ignored-monitorfile",
+    "emailalert": "lvs-ignored-mail",
+    "emailalertfrom": "lvs-ignored-mail",
+    "emailalertfreq": "lvs-ignored-mail",
+    "emailalertstatus": "lvs-ignored-mail",
+    "smtp": "lvs-ignored-mail",
+    "comment": "lvs-ignored-mail",
 }
 SUGGESTIONS = {
     "timeout": "checktimeout",
@@ -234,7 +234,7 @@ class _LdirectordParser:
         if match is None or option not in KNOWN:
             suggestion = SUGGESTIONS.get(option) or find_closest(option, KNOWN) or ""
             self.report.error(
-                line.number, "lvs-unknown-near" if suggestion else "lvs-unknown", word=option, near=suggestion
+                line.number, "lvs-unknown-near" if suggestion else "lvs-unknown", value=option, closest=suggestion
             )
             if suggestion in VIRTUAL_KEYS:
                 self.begin_invalid_service(line)
@@ -263,10 +263,10 @@ class _LdirectordParser:
         inside = service is not None and _measure_indent(line) > service.indent
         if option in SERVICE_ONLY:
             if service is None:
-                self.report.error(line.number, "lvs-above", word=option)
+                self.report.error(line.number, "lvs-outside-service", value=option)
             return service
         if option in GLOBAL_OPTIONS and inside:
-            self.report.error(line.number, "lvs-inside", word=option)
+            self.report.error(line.number, "lvs-global-in-service", value=option)
             return None
         return service if inside else self.global_section
 
@@ -275,7 +275,7 @@ class _LdirectordParser:
         self.services.append(service)
         target = _parse_fwmark(value) if value.isdigit() else _apply_family(parse_endpoint(value), ipv6)
         if isinstance(target, LvsEndpoint) and not target.port and not value.endswith(":0"):
-            target = make_failure("lvs-no-port", word=value)
+            target = make_failure("lvs-no-port", value=value)
         service.invalid = isinstance(target, ParseFailure)
         if isinstance(target, ParseFailure):
             self._report_failure(line, "virtual", target)
@@ -307,19 +307,21 @@ class _LdirectordParser:
             return
         line_by_endpoint = {real.endpoint: real.line for real in section.real_servers}
         if duplicate := next((real.endpoint for real in servers if real.endpoint in line_by_endpoint), None):
-            self.report.warning(line.number, "lvs-real-twice", host=duplicate.host, other=line_by_endpoint[duplicate])
+            self.report.warning(
+                line.number, "lvs-real-duplicate", host=duplicate.host, other=line_by_endpoint[duplicate]
+            )
         section.real_servers += (real for real in servers if real.endpoint not in line_by_endpoint)
 
     def _report_failure(self, line: ConfigLine, option: str, failure: ParseFailure) -> None:
-        args = dict(failure.args)
-        if "at" in args:  # a stray character follows a valid number
-            number = args.pop("write")
+        code, args = failure.code, dict(failure.args)
+        if "at" in args and "option" not in args:  # a stray character follows a number that is the whole value
+            code, number = "number-trailing", args.pop("suggestion")
             args |= {"column": str(line.raw.find("=") + 2 + int(args.pop("at"))), "line": f"{option}={number}"}
-        self.report.error(line.number, failure.code, option=option, **args)
+        self.report.error(line.number, code, **{"option": option, **args})
 
     def finish(self) -> DirectorConfig:
         if not self.services and not self.report.has_errors:
-            self.report.error(0, "lvs-nothing")
+            self.report.error(0, "lvs-no-virtual")
         virtuals: dict[tuple[str, LvsEndpoint | None, int], VirtualServiceConfig] = {}
         for section in self.services:
             if section.invalid:
@@ -327,7 +329,7 @@ class _LdirectordParser:
             virtual = self._build_service(section)
             key = (virtual.protocol, virtual.endpoint, virtual.mark)
             if key in virtuals:
-                self.report.error(section.line, "lvs-virtual-twice", other=virtuals[key].line)
+                self.report.error(section.line, "lvs-virtual-duplicate", other=virtuals[key].line)
             else:
                 virtuals[key] = virtual
         options = {name: value for name, value in self.global_section.options.items() if name in GLOBAL_OPTIONS}
@@ -364,7 +366,7 @@ class _LdirectordParser:
             self.report.error(section.line, "lvs-all-ports")
         for real in section.real_servers:
             if port and real.forward is not ForwardingMethod.MASQ and real.endpoint.port not in (0, port):
-                self.report.warning(real.line, "lvs-other-port", port=real.endpoint.port, service=port)
+                self.report.warning(real.line, "lvs-port-mismatch", port=real.endpoint.port, service=port)
         if not section.real_servers:
             self.report.warning(section.line, "lvs-no-real")
         if options.get("checktype", "negotiate") == "negotiate":
@@ -379,7 +381,10 @@ class _LdirectordParser:
         )
 
     def _check_required_options(self, section: LdirectordSection, options: dict[str, Any]) -> None:
-        """Report what prevents a protocol-level check, since all of the service's servers would be marked down."""
+        """Report an error if a service's health check uses an unsupported protocol, or lacks its login or request.
+
+        Such a check would mark all of the service's real servers as down.
+        """
         service, line = options["service"], section.line_by_option.get("service", section.line)
         if service in UNSUPPORTED_SERVICES:
             self.report.error(line, UNSUPPORTED_SERVICES[service])
@@ -416,7 +421,7 @@ def _parse_fwmark(word: str) -> int | ParseFailure:
     return (
         int(word)
         if re.fullmatch(r"[0-9]{1,10}", word) and 0 < int(word) <= MAX_FWMARK
-        else make_failure("number-range", word=word, low=1, high=MAX_FWMARK)
+        else make_failure("number-range", value=word, low=1, high=MAX_FWMARK)
     )
 
 
@@ -441,24 +446,24 @@ def _parse_servers(
     if isinstance(endpoints, ParseFailure):
         return endpoints
     if not parts and not fallback:
-        return make_failure("lvs-forward-missing", write=f"{first} gate")
+        return make_failure("lvs-forward-missing", suggestion=f"{first} gate")
     options: dict[str, Any] = {}
     if parts:
         if parts[0] not in list(ForwardingMethod):
-            return make_failure("lvs-forward", word=parts[0], write=f"{first} gate")
+            return make_failure("lvs-forward", value=parts[0], suggestion=f"{first} gate")
         options["forward"] = ForwardingMethod(parts.pop(0))
     if parts and parts[0].isdigit():
-        options["weight"] = values.parse_int(parts.pop(0), 0, 65535)
+        options["weight"] = values.parse_int(parts.pop(0), 0, 65535, "weight")
     quoted = [part.strip('"') for part in parts if part.startswith('"')]
     if len(quoted) not in (0, 2):
-        return make_failure("lvs-pair", word=quoted[0])
+        return make_failure("lvs-request-without-response", value=quoted[0])
     if quoted:
         options |= {"request": quoted[0], "receive": _parse_pattern(quoted[1])}
     for part in (part for part in parts if not part.startswith('"')):
         name = {"l:": "lower", "u:": "upper"}.get(part[:2])
         if name is None:
-            return make_failure("lvs-rest", word=part)
-        options[name] = values.parse_int(part[2:], 1, 999_999_999)
+            return make_failure("lvs-extra-field", value=part)
+        options[name] = values.parse_int(part[2:], 1, 999_999_999, part[:2])
     failure = next((option for option in options.values() if isinstance(option, ParseFailure)), None)
     return failure or [
         RealServerConfig(replace(endpoint, ipv6=ipv6 and ":" not in endpoint.host), line, **options)
@@ -483,8 +488,8 @@ def _parse_range(word: str) -> list[LvsEndpoint] | ParseFailure:
         try:
             low, high = int(IPv4Address(first.host)), int(IPv4Address(last.host))
         except ValueError:
-            return make_failure("lvs-range", word=word)
+            return make_failure("lvs-range", value=word)
         hosts = (str(IPv4Address(ip)) for ip in range(low, high + 1))
     if not 0 <= high - low < MAX_RANGE_SERVERS:
-        return make_failure("lvs-range-size", word=word, limit=MAX_RANGE_SERVERS)
+        return make_failure("lvs-range-size", value=word, limit=MAX_RANGE_SERVERS)
     return [LvsEndpoint(host, last.port) for host in hosts]

@@ -42,7 +42,7 @@ def parse(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[AlertTa
         else:
             targets.append(AlertTarget(target, SourceLocation(report.file, get_line(node))))
     if len(targets) > MAX_TARGETS:
-        report.error(targets[MAX_TARGETS].location.line, "alerts-many", most=MAX_TARGETS)
+        report.error(targets[MAX_TARGETS].location.line, "too-many-alert-recipients", max=MAX_TARGETS)
     return tuple(targets[:MAX_TARGETS])
 
 

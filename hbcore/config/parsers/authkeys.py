@@ -1,8 +1,8 @@
 """Parse authkeys, which lists the keys that authenticate heartbeats and selects the signing key.
 
 The file has one `auth N` line, followed by `N METHOD [KEY]` lines. A `#` within a word does not start a comment.
-Problems never contain any part of a key: a word is quoted only if it cannot be one. `hbcore.config.load` checks the
-file's permissions.
+Messages never reveal any part of a key: they quote a word from the file only if it cannot be a key.
+`hbcore.config.load` checks the file's permissions.
 """
 
 from __future__ import annotations
@@ -37,21 +37,24 @@ class _AuthkeysParser:
         self.auth_line = 0
 
     def finish(self) -> Keyring | None:
-        """Return the keyring or None. A missing entry is reported only if no invalid line could be the cause."""
+        """Run the whole-file checks after the last line, and return the keyring, or None if there is any error.
+
+        A missing `auth` line or signing key is reported only if there is no other error, which could be its cause.
+        """
         if not self.report.has_errors:
             if self.signing_id is None:
                 first_id = min(self.keys, default=1)
                 self.report.error(0, "auth-missing", id=first_id)
             elif self.signing_id not in self.keys:
                 listed = ", ".join(str(i) for i in sorted(self.keys)) or "none"
-                self.report.error(self.auth_line, "auth-no-key", id=self.signing_id, listed=listed)
+                self.report.error(self.auth_line, "auth-no-key", id=self.signing_id, ids=listed)
         if self.report.has_errors or self.signing_id is None:
             return None
         for key in self.keys.values():
             if key.method is AuthMethod.CRC:
                 self.report.warning(self.line_by_key[key.id], "key-crc", id=key.id)
             elif key.bits < MIN_STRONG_KEY_BITS:
-                args = {"id": key.id, "method": key.method, "bits": key.bits, "strong": MIN_STRONG_KEY_BITS}
+                args = {"id": key.id, "method": key.method, "bits": key.bits, "min_bits": MIN_STRONG_KEY_BITS}
                 self.report.warning(self.line_by_key[key.id], "key-weak", **args)
         return Keyring(self.signing_id, tuple(self.keys[i] for i in sorted(self.keys)))
 
@@ -62,7 +65,7 @@ class _AuthkeysParser:
         elif re.fullmatch(r"[0-9]{1,9}", words[0]):
             self.parse_key(line.number, int(words[0]), words[1:])
         elif misspelled := re.fullmatch(r"(?i)auth[:=]?([0-9]{1,2})?", words[0]):
-            self.report.error(line.number, "auth-spelling", id=misspelled[1] or "1")
+            self.report.error(line.number, "auth-malformed", id=misspelled[1] or "1")
         elif find_closest(words[0], METHODS, 0.8):
             self.report.error(line.number, "key-no-id", method=find_closest(words[0], METHODS, 0.8))
         else:
@@ -76,20 +79,20 @@ class _AuthkeysParser:
             self.report.error(line, "auth-number", limit=MAX_KEY_ID)
             return
         if len(words) > 1 and not words[1].startswith("#"):
-            self.report.error(line, "auth-two-words")
+            self.report.error(line, "auth-extra-field")
             return
         if self.signing_id is not None:
-            self.report.error(line, "auth-twice", other=self.auth_line)
+            self.report.error(line, "auth-duplicate", other=self.auth_line)
             return
         self.signing_id, self.auth_line = int(words[0]), line
         if self.signing_id in self.keys:  # heartbeat cannot find a key that precedes `auth`
-            self.report.error(line, "auth-late", id=self.signing_id, key=self.line_by_key[self.signing_id])
+            self.report.error(line, "auth-after-key", id=self.signing_id, key=self.line_by_key[self.signing_id])
 
     def parse_key(self, line: int, key_id: int, words: list[str]) -> None:
         if key_id > MAX_KEY_ID:
             self.report.error(line, "key-id", limit=MAX_KEY_ID)
         elif key_id in self.keys:
-            self.report.error(line, "key-twice", id=key_id, other=self.line_by_key[key_id])
+            self.report.error(line, "key-duplicate", id=key_id, other=self.line_by_key[key_id])
         elif not words:
             self.report.error(line, "key-no-method", id=key_id)
         elif words[0] not in METHODS:
@@ -109,7 +112,7 @@ class _AuthkeysParser:
         elif words[0].startswith("#"):
             self.report.error(line, "key-comment", id=key_id, method=method)
         elif len(words) > 1 and not words[1].startswith("#"):  # heartbeat silently drops the extra words
-            self.report.error(line, "key-two-words", id=key_id)
+            self.report.error(line, "key-contains-space", id=key_id)
         elif words[0][0] in "\"'`" or words[0][-1] in "\"'`":
             self.report.error(line, "key-quotes", id=key_id)
         elif len(words[0]) > MAX_KEY_CHARS:
@@ -131,4 +134,4 @@ class _AuthkeysParser:
         if suggestion is None:
             self.report.error(line, "key-method", id=key_id, methods=", ".join(METHODS))
         else:
-            self.report.error(line, "key-method-near", id=key_id, near=suggestion, methods=", ".join(METHODS))
+            self.report.error(line, "key-method-near", id=key_id, closest=suggestion, methods=", ".join(METHODS))

@@ -1,7 +1,7 @@
 """Parse and validate the constraints between groups in hbcore.yaml: `together`, `apart` and `after`.
 
 The resulting constraints never contradict each other. An `apart` constraint is stored only on the group that comes
-later in haresources, so only that group moves away.
+later in haresources, so that group is the one that moves to keep the two apart.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ def _iter_group_names(kind: str, node: yaml.Node, report: ProblemReport) -> Iter
         if isinstance(item, yaml.ScalarNode) and item.value:
             yield LocatedWord(item.value, get_line(item))
         else:
-            report.error(get_line(node), "related-word", kind=kind)
+            report.error(get_line(node), "constraint-bad", kind=kind)
 
 
 def apply_constraints(
@@ -50,21 +50,21 @@ def apply_constraints(
             other = names.get(target.word)
             if other is None:
                 suggestion = find_closest(target.word, names, 0.0) or "-"
-                report.error(target.line, "related-group", kind=kind, word=target.word, near=suggestion)
+                report.error(target.line, "constraint-unknown-group", kind=kind, value=target.word, closest=suggestion)
             elif other == name:
-                report.error(target.line, "related-itself", kind=kind, group=name)
+                report.error(target.line, "constraint-self-reference", kind=kind, group=name)
             elif kind == "apart":
                 later, earlier = (name, other) if position[name] > position[other] else (other, name)
                 apart.append((target.line, later, earlier))
             elif name in _find_reachable(other, graph, ("together", "after")):
-                report.error(target.line, "related-circle", kind=kind, group=name, other=other)
+                report.error(target.line, "constraint-cycle", kind=kind, group=name, other=other)
             else:
                 graph[name][kind].append(other)
     for line, later, earlier in apart:
         if _find_reachable(later, graph, ("together",)).isdisjoint(_find_reachable(earlier, graph, ("together",))):
             graph[later]["apart"].append(earlier)
         else:
-            report.error(line, "related-both", group=later, other=earlier)
+            report.error(line, "constraint-conflict", group=later, other=earlier)
     return tuple(
         replace(group, **{kind: tuple(dict.fromkeys(others)) for kind, others in graph[group.name].items()})
         for group in groups

@@ -49,12 +49,12 @@ def parse(nodes: dict[str, yaml.Node], report: ProblemReport) -> tuple[FenceDevi
             ]
     _check_reservation_keys(devices, report)
     if len(devices) > MAX_DEVICES:
-        report.error(devices[MAX_DEVICES].location.line, "fencing-many", most=MAX_DEVICES)
+        report.error(devices[MAX_DEVICES].location.line, "too-many-fence-devices", max=MAX_DEVICES)
     return tuple(devices[:MAX_DEVICES])
 
 
 def _get_batch_members(entry: yaml.Node) -> list[yaml.Node]:
-    """Return the devices listed under `together`, or [] if the entry is a single device."""
+    """Return the fence devices in a `together` entry, which must all succeed, or [] for a single device."""
     for key, value in entry.value if isinstance(entry, yaml.MappingNode) else ():
         if key.value == TOGETHER and isinstance(value, yaml.SequenceNode):
             return list(value.value)
@@ -132,9 +132,11 @@ def _check_reservation_keys(devices: list[FenceDevice], report: ProblemReport) -
         if not device.is_storage_fence or not key:
             continue
         if device.node in node_by_key.values():
-            report.error(device.location.line, "fencing-locks-twice", node=device.node)
+            report.error(device.location.line, "fencing-storage-duplicate", node=device.node)
         elif key in node_by_key:
-            report.error(device.location.line, "fencing-key-twice", node=device.node, other=node_by_key[key], key=key)
+            report.error(
+                device.location.line, "fencing-key-duplicate", node=device.node, other=node_by_key[key], key=key
+            )
         node_by_key.setdefault(key, device.node)
 
 

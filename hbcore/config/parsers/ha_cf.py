@@ -2,7 +2,7 @@
 
 The syntax is heartbeat's: the file is read from top to bottom, `#` starts a comment anywhere, and values are separated
 by whitespace or commas. Input that heartbeat would misinterpret is reported with a suggested correction. An invalid
-line causes one useful problem, and the result contains only valid values.
+line is reported once, and the result contains only valid values.
 
 `hbcore.config.timing` checks the timers against each other, and `hbcore.config.cluster` checks ha.cf against the other
 files.
@@ -79,7 +79,7 @@ def parse(text: str, file: str = "ha.cf") -> tuple[HaCf, tuple[Problem, ...]]:
     parser = _HaCfParser(report)
     for line in iter_lines(text, report):
         if line.truncated_word:
-            report.warning(line.number, "comment-cuts", word=line.truncated_word)
+            report.warning(line.number, "comment-truncates-value", value=line.truncated_word)
         if line.body:
             parser.parse_line(line)
     parsed = parser.finish()
@@ -121,7 +121,7 @@ class _HaCfParser:
             if not self.nodes:
                 self.report.error(0, "no-node")
             if not self.link_parser.links:
-                self.report.error(0, "no-medium")
+                self.report.error(0, "no-link")
         self.link_parser.finish()
         scalars = self.scalars
         return HaCf(
@@ -145,7 +145,7 @@ class _HaCfParser:
         if assignment := re.match(r"([A-Za-z_]+)[ \t]*[=:][ \t]*(.*)", line.body):
             name, rest = assignment[1].lower(), assignment[2].strip()
             if name in ha_cf_directives.KNOWN - ha_cf_directives.REJECTED.keys():
-                self.report.error(line.number, "equals-sign", option=name, write=f"{name} {rest or 'VALUE'}")
+                self.report.error(line.number, "equals-sign", option=name, suggestion=f"{name} {rest or 'VALUE'}")
                 return
         if directive not in ha_cf_directives.KNOWN:
             self._report_unknown(line.number, directive)
@@ -161,7 +161,9 @@ class _HaCfParser:
                 line.number, "no-value", option=directive, example=EXAMPLES.get(directive, f"{directive} VALUE")
             )
         elif quoted := next((w for w in line.words if w[0] in "\"'`" or w[-1] in "\"'`"), None):
-            self.report.error(line.number, "quotes", word=quoted, write=quoted.strip("\"'`") or "an unquoted value")
+            self.report.error(
+                line.number, "quotes", value=quoted, suggestion=quoted.strip("\"'`") or "an unquoted value"
+            )
         elif directive in ha_cf_directives.IGNORED:
             self._report_ignored(line, directive, ha_cf_directives.IGNORED[directive])
         else:
@@ -174,10 +176,10 @@ class _HaCfParser:
         if len(parts) == 2 and parts[1] and values.is_time_unit(parts[1]):
             joined = values.parse_time_ns("".join(parts))
             corrected = "".join(parts) if not isinstance(joined, ParseFailure) else _get_correction(joined)
-            self.report.error(line, "time-split", option=option, word=" ".join(parts), write=corrected)
+            self.report.error(line, "time-unit-space", option=option, value=" ".join(parts), suggestion=corrected)
             return
         if len(parts) == 2 and "," in "".join(words) and all(p.isdigit() for p in parts):
-            self.report.error(line, "time-comma", option=option, word=",".join(parts), write=".".join(parts))
+            self.report.error(line, "time-comma", option=option, value=",".join(parts), suggestion=".".join(parts))
             return
         ns = self._parse_single_value(line, option, parts, values.parse_time_ns)
         if isinstance(ns, int) and self._record_occurrence(line, option):
@@ -209,27 +211,27 @@ class _HaCfParser:
             if name is None:
                 return
             if other := next((n for n in self.nodes if n.word == name), None):
-                self.report.error(line, "node-twice", node=name, other=other.line)
+                self.report.error(line, "node-duplicate", node=name, other=other.line)
                 return
             self.nodes.append(LocatedWord(str(name), line))
 
     def parse_autojoin(self, line: int, option: str, words: list[str]) -> None:
         choice = self._parse_single_value(line, option, split_values(words), lambda w: w.lower())
         if choice in ("other", "any"):
-            self.report.error(line, "refused-autojoin", word=choice)
+            self.report.error(line, "unsupported-autojoin", value=choice)
         elif choice is not None and choice != "none":
-            self.report.error(line, "not-one-of", option=option, word=choice, allowed="none")
+            self.report.error(line, "not-one-of", option=option, value=choice, allowed="none")
 
     def parse_crm(self, line: int, option: str, words: list[str]) -> None:
         choice = self._parse_single_value(line, option, split_values(words), lambda w: w.lower())
         if choice in values.TRUE_WORDS or choice in ha_cf_directives.CRM_MODES:
-            self.report.error(line, "refused-crm", option=option, word=choice)
+            self.report.error(line, "unsupported-crm", option=option, value=choice)
         elif choice is not None and choice not in values.FALSE_WORDS:
-            self.report.error(line, "not-one-of", option=option, word=choice, allowed="no")
+            self.report.error(line, "not-one-of", option=option, value=choice, allowed="no")
 
     def parse_respawn(self, line: int, option: str, words: list[str]) -> None:
         if len(words) < 2 or not words[1].startswith("/"):
-            self.report.error(line, "respawn-short")
+            self.report.error(line, "respawn-incomplete")
             return
         program = words[1].rpartition("/")[2]
         if program in ha_cf_directives.BUILT_IN_PROGRAMS:
@@ -237,9 +239,9 @@ class _HaCfParser:
         elif program == "dopd":
             self.report.warning(line, "respawn-dopd")
         elif program in ha_cf_directives.UNNEEDED_PROGRAMS:
-            self.report.note(line, "respawn-unneeded", program=program)
+            self.report.note(line, "respawn-obsolete", program=program)
         elif len(self.programs) >= MAX_RESPAWN_PROGRAMS:
-            self.report.error(line, "respawn-many", limit=MAX_RESPAWN_PROGRAMS)
+            self.report.error(line, "too-many-respawn", limit=MAX_RESPAWN_PROGRAMS)
         else:
             self.programs.append(Respawn(words[0], tuple(words[1:]), SourceLocation(self.report.file, line)))
 
@@ -252,11 +254,11 @@ class _HaCfParser:
             and values.parse_device(word) == word
             and re.fullmatch(r"(eth|en|wl|bond|br)[a-z]*[0-9].*", word)
         ):
-            self.report.error(line, "unknown-device-first", word=word)
+            self.report.error(line, "link-type-missing", value=word)
         elif suggestion is None:
-            self.report.error(line, "unknown-directive", word=word)
+            self.report.error(line, "unknown-directive", value=word)
         else:
-            self.report.error(line, "unknown-directive-near", word=word, near=suggestion)
+            self.report.error(line, "unknown-directive-near", value=word, closest=suggestion)
 
     def _report_ignored(self, line: ConfigLine, option: str, directive: ha_cf_directives.IgnoredDirective) -> None:
         parts = split_values(line.words[1:]) if directive.parser is not None else []
@@ -292,11 +294,12 @@ class _HaCfParser:
         """Return the parsed value, or report the failure and return None."""
         value = parser(word)
         if isinstance(value, ParseFailure):
-            args = dict(value.args)
-            if "at" in args:  # a stray character follows a valid value
+            code, args = value.code, dict(value.args)
+            if "at" in args:  # a stray character follows a valid number
+                code = "number-trailing"
                 column = self.current_line.column(word) + int(args.pop("at"))
-                args |= {"column": str(column), "line": self.current_line.body.replace(word, args.pop("write"), 1)}
-            self.report.error(line, value.code, option=option, **args)
+                args |= {"column": str(column), "line": self.current_line.body.replace(word, args.pop("suggestion"), 1)}
+            self.report.error(line, code, option=option, **args)
             return None
         return value
 
@@ -306,15 +309,15 @@ def _to_optional_str(value: object) -> str | None:
 
 
 def _get_correction(failure: ParseFailure) -> str:
-    return dict(failure.args).get("write", "SECONDS")
+    return dict(failure.args).get("suggestion", "SECONDS")
 
 
 def _parse_facility(word: str) -> str | ParseFailure:
     if word in ha_cf_directives.FACILITIES:
         return word
     suggestion = find_closest(word, ha_cf_directives.FACILITIES, 0.4) or "local0"
-    return values.make_failure("facility-bad", word=word, near=suggestion)
+    return values.make_failure("facility-bad", value=word, closest=suggestion)
 
 
 def _parse_cluster_name(word: str) -> str | ParseFailure:
-    return word if re.fullmatch(r"[A-Za-z0-9._-]{1,64}", word) else values.make_failure("cluster-bad", word=word)
+    return word if re.fullmatch(r"[A-Za-z0-9._-]{1,64}", word) else values.make_failure("cluster-bad", value=word)

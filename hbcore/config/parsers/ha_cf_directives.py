@@ -1,9 +1,11 @@
 """The directives of ha.cf, and how each is treated.
 
 `SUPPORTED` directives are parsed by `ha_cf`. `IGNORED` ones are accepted with a note that they have no effect.
-`REJECTED` ones would be dangerous to ignore and are errors. Together they cover heartbeat 3.0.6 and a few common
-misconceptions. The STONITH tables name a replacement for each device of the `stonith` and `stonith_host` directives
-(`stonith -L`).
+`REJECTED` ones would be dangerous to ignore and are errors. Together they cover heartbeat 3.0.6 and a few directives
+that users wrongly expect it to have.
+
+The STONITH tables name a replacement for each device type (`stonith -L`) of the `stonith` and `stonith_host`
+directives.
 """
 
 from __future__ import annotations
@@ -87,7 +89,7 @@ def _make_int_parser(low: int, high: int) -> Callable[[str], object]:
 
 def _make_choice_parser(*allowed: str) -> Callable[[str], object]:
     def parse(word: str) -> str | ParseFailure:
-        return word if word in allowed else values.make_failure("not-one-of", word=word, allowed=", ".join(allowed))
+        return word if word in allowed else values.make_failure("not-one-of", value=word, allowed=", ".join(allowed))
 
     return parse
 
@@ -96,46 +98,46 @@ _BOOL = values.parse_bool
 _POSITIVE_INT = _make_int_parser(1, 999_999_999)
 
 IGNORED: dict[str, IgnoredDirective] = {
-    "apiauth": IgnoredDirective("idle-apiauth", None),
-    "compression": IgnoredDirective("idle-compression", _make_choice_parser("zlib", "bz2")),
-    "compression_threshold": IgnoredDirective("idle-compression", _POSITIVE_INT),
-    "conn_logd_time": IgnoredDirective("idle-logd", values.parse_time_ns),
-    "coredumps": IgnoredDirective("idle-coredumps", _BOOL),
-    "coreroot": IgnoredDirective("idle-coredumps", values.parse_directory),
-    "crm_daemon_dir": IgnoredDirective("idle-crm", values.parse_directory),
-    "crmd_spawns_pengine": IgnoredDirective("idle-crm", _BOOL),
-    "debug": IgnoredDirective("idle-debug", _make_int_parser(0, 255)),
-    "enable_config_writes": IgnoredDirective("idle-crm", _BOOL),
-    "env": IgnoredDirective("idle-env", _parse_any, Severity.WARNING, multi_valued=True),
-    "hbgenmethod": IgnoredDirective("idle-generation", _make_choice_parser("file", "time")),
-    "hopfudge": IgnoredDirective("idle-hopfudge", _make_int_parser(0, 255)),
-    "log_badpack": IgnoredDirective("idle-badpack", _BOOL),
-    "max_rexmit_delay": IgnoredDirective("idle-rexmit", _POSITIVE_INT),
-    "memreserve": IgnoredDirective("idle-memreserve", _POSITIVE_INT),
-    "msgfmt": IgnoredDirective("idle-msgfmt", _make_choice_parser("classic", "netstring")),
-    "normalpoll": IgnoredDirective("idle-poll", _BOOL),
-    "realtime": IgnoredDirective("idle-realtime", _BOOL),
-    "record_config_changes": IgnoredDirective("idle-crm", _BOOL),
-    "record_pengine_inputs": IgnoredDirective("idle-crm", _BOOL),
-    "rtprio": IgnoredDirective("idle-realtime", _make_int_parser(1, 99)),
-    "syslogmsgfmt": IgnoredDirective("idle-syslogmsgfmt", _BOOL),
-    "traditional_compression": IgnoredDirective("idle-compression", _BOOL),
-    "use_apphbd": IgnoredDirective("idle-apphbd", _BOOL),
-    "use_logd": IgnoredDirective("idle-logd", _BOOL),
-    "uuidfrom": IgnoredDirective("idle-uuid", _make_choice_parser("file", "nodename")),
+    "apiauth": IgnoredDirective("ignored-apiauth", None),
+    "compression": IgnoredDirective("ignored-compression", _make_choice_parser("zlib", "bz2")),
+    "compression_threshold": IgnoredDirective("ignored-compression", _POSITIVE_INT),
+    "conn_logd_time": IgnoredDirective("ignored-logd", values.parse_time_ns),
+    "coredumps": IgnoredDirective("ignored-coredumps", _BOOL),
+    "coreroot": IgnoredDirective("ignored-coredumps", values.parse_directory),
+    "crm_daemon_dir": IgnoredDirective("ignored-crm", values.parse_directory),
+    "crmd_spawns_pengine": IgnoredDirective("ignored-crm", _BOOL),
+    "debug": IgnoredDirective("ignored-debug", _make_int_parser(0, 255)),
+    "enable_config_writes": IgnoredDirective("ignored-crm", _BOOL),
+    "env": IgnoredDirective("ignored-env", _parse_any, Severity.WARNING, multi_valued=True),
+    "hbgenmethod": IgnoredDirective("ignored-generation", _make_choice_parser("file", "time")),
+    "hopfudge": IgnoredDirective("ignored-hopfudge", _make_int_parser(0, 255)),
+    "log_badpack": IgnoredDirective("ignored-badpack", _BOOL),
+    "max_rexmit_delay": IgnoredDirective("ignored-rexmit", _POSITIVE_INT),
+    "memreserve": IgnoredDirective("ignored-memreserve", _POSITIVE_INT),
+    "msgfmt": IgnoredDirective("ignored-msgfmt", _make_choice_parser("classic", "netstring")),
+    "normalpoll": IgnoredDirective("ignored-poll", _BOOL),
+    "realtime": IgnoredDirective("ignored-realtime", _BOOL),
+    "record_config_changes": IgnoredDirective("ignored-crm", _BOOL),
+    "record_pengine_inputs": IgnoredDirective("ignored-crm", _BOOL),
+    "rtprio": IgnoredDirective("ignored-realtime", _make_int_parser(1, 99)),
+    "syslogmsgfmt": IgnoredDirective("ignored-syslogmsgfmt", _BOOL),
+    "traditional_compression": IgnoredDirective("ignored-compression", _BOOL),
+    "use_apphbd": IgnoredDirective("ignored-apphbd", _BOOL),
+    "use_logd": IgnoredDirective("ignored-logd", _BOOL),
+    "uuidfrom": IgnoredDirective("ignored-uuid", _make_choice_parser("file", "nodename")),
 }
 
 REJECTED: dict[str, str] = {
-    "hbaping": "refused-hbaping",
-    "rds": "refused-media",
-    "tipc": "refused-media",
-    "stonith": "refused-stonith",
-    "stonith_host": "refused-stonith",
-    "failfast": "refused-failfast",
-    "nice_failback": "refused-nice-failback",
-    "quorum_server": "refused-quorum-server",
-    "site": "refused-site",
-    "weight": "refused-site",
+    "hbaping": "unsupported-hbaping",
+    "rds": "unsupported-link-type",
+    "tipc": "unsupported-link-type",
+    "stonith": "unsupported-stonith",
+    "stonith_host": "unsupported-stonith",
+    "failfast": "unsupported-failfast",
+    "nice_failback": "unsupported-nice-failback",
+    "quorum_server": "unsupported-quorum-server",
+    "site": "unsupported-site",
+    "weight": "unsupported-site",
 }
 KNOWN = SUPPORTED | IGNORED.keys() | REJECTED.keys()
 # Terms from heartbeat or similar software that a spelling comparison would not match with their directive.
@@ -159,7 +161,9 @@ def suggest_stonith_replacement(words: Sequence[str]) -> tuple[str, dict[str, st
     device_words = words[2:3] if words[0] == "stonith_host" else words[1:2]
     device_type = device_words[0].rpartition("/")[2].lower() if device_words else ""
     if agent := STONITH_AGENTS.get(device_type):
-        return "refused-stonith-agent", {"type": device_type, "agent": agent}
+        return "unsupported-stonith-agent", {"type": device_type, "agent": agent}
     if device_type == STONITH_MANUAL:
-        return "refused-stonith-person", {"type": device_type}
-    return "refused-stonith-unsafe" if device_type in STONITH_UNSAFE else "refused-stonith", {"type": device_type}
+        return "unsupported-stonith-manual", {"type": device_type}
+    return "unsupported-stonith-unsafe" if device_type in STONITH_UNSAFE else "unsupported-stonith", {
+        "type": device_type
+    }

@@ -1,7 +1,7 @@
 """Parse the heartbeat links in ha.cf: multicast, unicast, broadcast and serial.
 
 `udpport` and `baud` apply to the links that follow them. Duplicate links are rejected. As in `ha_cf`, an invalid line
-causes one problem, and the result contains only valid links.
+is reported once, and the result contains only valid links.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ class LinkParser:
             if mismatched := [link for link in self.links if link.is_multicast and link.port != port]:
                 self._report.warning(line, "udpport-mcast", port=port, mcast=mismatched[0].port)
         if "baud" in self._settings and not self._find_affected_links("baud"):
-            self._report.note(self._settings["baud"][1], "idle-baud")
+            self._report.note(self._settings["baud"][1], "ignored-baud")
 
     # -- Directives ----------------------------------------------------------------------------------------------------
 
@@ -90,7 +90,7 @@ class LinkParser:
     def _parse_ucast(self, line: int, option: str, words: list[str]) -> None:
         if len(words) == 3 and words[2].isdigit():
             corrected = " ".join([option, *words[:2]])
-            self._report.error(line, "ucast-port", option=option, word=words[2], write=corrected)
+            self._report.error(line, "ucast-port", option=option, value=words[2], suggestion=corrected)
             return
         example = EXAMPLES[option].split()[1:]
         if not self._check_fields(line, option, words, ("interface", "peer address"), example):
@@ -103,10 +103,10 @@ class LinkParser:
 
     def _parse_bcast(self, line: int, option: str, words: list[str]) -> None:
         if option == "udp":
-            self._report.warning(line, "udp-old", write=" ".join(["bcast", *words]))
+            self._report.warning(line, "udp-deprecated", suggestion=" ".join(["bcast", *words]))
         for word in split_values(words):
             if not isinstance(values.parse_ipv4(word), ParseFailure):
-                self._report.error(line, "media-device", option=option, word=word, write="bcast eth0")
+                self._report.error(line, "link-interface-expected", option=option, value=word, suggestion="bcast eth0")
                 return
             if (device := self._parse_value(line, option, word, values.parse_device)) is None:
                 return
@@ -119,7 +119,10 @@ class LinkParser:
             self._add_link(line, Media.SERIAL, str(path), "", 0, baud=self._get_setting("baud", DEFAULT_BAUD))
 
     def _parse_setting(self, line: int, option: str, words: list[str]) -> None:
-        """Parse `udpport` or `baud`. Reject it if an earlier link has another value, which it would not change."""
+        """Parse a `udpport` or `baud` line, which applies only to the links that follow it.
+
+        It is an error if an earlier link already uses a different value.
+        """
         parts = split_values(words)
         if len(parts) > 1:
             self._report.error(line, "too-many-values", option=option, first=parts[0], second=parts[1])
@@ -130,7 +133,9 @@ class LinkParser:
         if conflicting := [link for link in self._find_affected_links(option) if value not in (link.port, link.baud)]:
             is_port, first = option == "udpport", conflicting[0]
             medium, other_line = first.media, first.location.line
-            self._report.error(line, "udpport-late" if is_port else "baud-late", medium=medium, other=other_line)
+            self._report.error(
+                line, "udpport-after-link" if is_port else "baud-after-link", medium=medium, other=other_line
+            )
             return
         if option in self._settings:
             self._report.warning(line, "repeated", option=option, other=self._settings[option][1])
@@ -152,10 +157,14 @@ class LinkParser:
         heartbeat separates these fields by whitespace only, not by commas.
         """
         if "," in "".join(words):
-            self._report.error(line, "media-comma", option=option, write=" ".join([option, *split_values(words)]))
+            self._report.error(line, "link-comma", option=option, suggestion=" ".join([option, *split_values(words)]))
         elif values.is_ipv6(words[0]) or not isinstance(values.parse_ipv4(words[0]), ParseFailure):
             self._report.error(
-                line, "media-device", option=option, word=words[0], write=" ".join([option, "eth0", *words])
+                line,
+                "link-interface-expected",
+                option=option,
+                value=words[0],
+                suggestion=" ".join([option, "eth0", *words]),
             )
         elif len(words) < len(names):
             first_missing = 1 if names[1] == "group" and len(words) > 1 and words[1].isdigit() else len(words)
@@ -168,9 +177,11 @@ class LinkParser:
                     *words[first_missing:],
                 ]
             )
-            self._report.error(line, "media-short", option=option, missing=", ".join(missing), write=corrected)
+            self._report.error(
+                line, "link-field-missing", option=option, missing=", ".join(missing), suggestion=corrected
+            )
         elif len(words) > len(names):
-            self._report.error(line, "media-long", option=option, word=words[len(names)], names=", ".join(names))
+            self._report.error(line, "link-extra-field", option=option, value=words[len(names)], names=", ".join(names))
         else:
             return True
         return False
@@ -190,10 +201,10 @@ class LinkParser:
         if duplicate := next(
             (link for link in self.links if (link.media, link.device, link.target, link.port) == key), None
         ):
-            self._report.error(line, "medium-twice", other=duplicate.location.line)
+            self._report.error(line, "link-duplicate", other=duplicate.location.line)
             return
         if len(self.links) >= MAX_LINKS:
-            self._report.error(line, "medium-many", limit=MAX_LINKS)
+            self._report.error(line, "too-many-links", limit=MAX_LINKS)
             return
         names = {link.name for link in self.links}
         stem = device.rpartition("/")[2]
@@ -216,41 +227,41 @@ def _parse_port(word: str) -> int | ParseFailure:
 def _parse_baud(word: str) -> int | ParseFailure:
     if (rate := values.parse_int(word, 0, max(BAUD_RATES))) in BAUD_RATES:
         return rate
-    return values.make_failure("not-one-of", word=word, allowed=", ".join(map(str, BAUD_RATES)))
+    return values.make_failure("not-one-of", value=word, allowed=", ".join(map(str, BAUD_RATES)))
 
 
 def _parse_peer_ipv4(word: str) -> str | ParseFailure:
     address = values.parse_host_ipv4(word)
     if isinstance(address, ParseFailure) and address.code == "ipv4-bad":
-        return values.make_failure("ucast-name", word=word)
+        return values.make_failure("ucast-hostname", value=word)
     if isinstance(address, ParseFailure) and address.code == "ipv4-multicast":
-        return values.make_failure("ucast-multicast", word=word)
-    if isinstance(address, ParseFailure) and address.code == "ipv6-not-yet":
-        return values.make_failure("ucast-six", word=word)
+        return values.make_failure("ucast-multicast", value=word)
+    if isinstance(address, ParseFailure) and address.code == "ipv6-unsupported":
+        return values.make_failure("ucast-ipv6-address", value=word)
     return address
 
 
 def _parse_peer_ipv6(word: str, device: str) -> str | ParseFailure:
-    """Parse a peer's IPv6 address and remove its zone, which must equal `device` if present."""
+    """Parse a peer's IPv6 address and remove its `%zone` suffix, which must equal `device` if present."""
     bare, percent, scope = word.partition("%")
     if percent and scope != device:
-        return values.make_failure("ucast6-scope", word=word, write=f"{bare}%{device}", device=device)
+        return values.make_failure("ucast6-scope", value=word, suggestion=f"{bare}%{device}", device=device)
     address = values.parse_host_ipv6(bare)
     if isinstance(address, ParseFailure) and not isinstance(values.parse_ipv4(bare), ParseFailure):
-        return values.make_failure("ucast6-four", word=word)
+        return values.make_failure("ucast6-ipv4-address", value=word)
     if isinstance(address, ParseFailure) and address.code == "ipv4-multicast":
-        return values.make_failure("ucast6-multicast", word=word)
+        return values.make_failure("ucast6-multicast", value=word)
     if isinstance(address, ParseFailure) and address.code == "ipv6-bad" and ":" not in bare:
-        return values.make_failure("ucast-name", word=word)
+        return values.make_failure("ucast-hostname", value=word)
     return address
 
 
 def _parse_mcast_ipv4(word: str) -> str | ParseFailure:
     address = values.parse_ipv4(word)
     if isinstance(address, ParseFailure):
-        return values.make_failure("mcast-six", word=word) if address.code == "ipv6-not-yet" else address
+        return values.make_failure("mcast-ipv6-group", value=word) if address.code == "ipv6-unsupported" else address
     if not 224 <= int(address.partition(".")[0]) <= 239:
-        return values.make_failure("mcast-group", word=word)
+        return values.make_failure("mcast-group", value=word)
     return address
 
 
@@ -263,12 +274,12 @@ def _parse_mcast_ipv6(word: str) -> str | ParseFailure:
     try:
         group = IPv6Address(word)
     except ValueError:
-        return values.make_failure("mcast6-group", word=word)
+        return values.make_failure("mcast6-group", value=word)
     flags, scope = group.packed[1] >> 4, group.packed[1] & 15
     if group.packed[0] != 0xFF or flags > 1 or not any(group.packed[2:]):
-        return values.make_failure("mcast6-group", word=word)
+        return values.make_failure("mcast6-group", value=word)
     if scope not in MCAST6_SCOPES:
         return values.make_failure(
-            "mcast6-scope", word=word, write=IPv6Address(b"\xff" + bytes([5]) + group.packed[2:])
+            "mcast6-scope", value=word, suggestion=IPv6Address(b"\xff" + bytes([5]) + group.packed[2:])
         )
     return str(group)

@@ -61,16 +61,16 @@ class PingParser:
         name, *hosts = split_values(words)
         if not hosts or not isinstance(_parse_ip_target(name), ParseFailure):
             corrected = EXAMPLES[option] if not hosts else " ".join([option, "routers", name, *hosts])
-            self._report.error(line, "ping-group-short", word=name, write=corrected)
+            self._report.error(line, "ping-group-incomplete", value=name, suggestion=corrected)
             return
         if re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]*", name) is None or len(name) > MAX_GROUP_NAME_CHARS:
-            self._report.error(line, "ping-group-name", word=name, limit=MAX_GROUP_NAME_CHARS)
+            self._report.error(line, "ping-group-name", value=name, limit=MAX_GROUP_NAME_CHARS)
             return
         if name.lower() in [n.word for n in self._nodes]:
-            self._report.error(line, "ping-is-node", word=name)
+            self._report.error(line, "ping-is-node", value=name)
             return
         if other := next((p for p in self.pings if p.word == name), None):
-            self._report.error(line, "ping-group-twice", word=name, other=other.line)
+            self._report.error(line, "ping-group-duplicate", value=name, other=other.line)
             return
         members = [self._parse_target(line, option, host, _parse_ip_target) for host in hosts]
         if None in members or not self._reserve_targets(line, len(members)):
@@ -82,7 +82,7 @@ class PingParser:
         self, line: int, option: str, word: str, parser: Callable[[str], str | ParseFailure]
     ) -> str | None:
         if word.lower() in [n.word for n in self._nodes]:
-            self._report.error(line, "ping-is-node", word=word)
+            self._report.error(line, "ping-is-node", value=word)
             return None
         address = self._parse_value(line, option, word, parser)
         return None if address is None else str(address)
@@ -90,39 +90,39 @@ class PingParser:
     def _warn_if_duplicate(self, line: int, address: str) -> bool:
         other = next((p for p in self.pings if p.word == address), None)
         if other is not None:
-            self._report.warning(line, "ping-twice", word=address, other=other.line)
+            self._report.warning(line, "ping-duplicate", value=address, other=other.line)
         return other is not None
 
     def _reserve_targets(self, line: int, count: int) -> bool:
         self._target_count += count
         if self._target_count > MAX_PING_TARGETS:
-            self._report.error(line, "ping-many", limit=MAX_PING_TARGETS)
+            self._report.error(line, "too-many-ping-nodes", limit=MAX_PING_TARGETS)
         return self._target_count <= MAX_PING_TARGETS
 
 
 def _parse_ipv4_target(word: str) -> str | ParseFailure:
     address = values.parse_host_ipv4(word)
     if isinstance(address, ParseFailure) and address.code == "ipv4-bad":
-        return values.make_failure("ping-name", word=word)
-    if isinstance(address, ParseFailure) and address.code == "ipv6-not-yet":
-        return values.make_failure("ping-six", word=word)
+        return values.make_failure("ping-hostname", value=word)
+    if isinstance(address, ParseFailure) and address.code == "ipv6-unsupported":
+        return values.make_failure("ping-ipv6-address", value=word)
     return address
 
 
 def _parse_ipv6_target(word: str) -> str | ParseFailure:
-    """Parse an IPv6 ping target. A link-local address needs a `%device` zone, which is kept; others allow none."""
+    """Parse an IPv6 ping target. A `%device` zone is required and kept for a link-local address, otherwise rejected."""
     bare, percent, scope = word.partition("%")
     address = values.parse_host_ipv6(bare)
     if isinstance(address, ParseFailure):
         if not isinstance(values.parse_ipv4(bare), ParseFailure):
-            return values.make_failure("ping6-four", word=word)
-        return values.make_failure("ping-name", word=word) if ":" not in bare else address
+            return values.make_failure("ping6-ipv4-address", value=word)
+        return values.make_failure("ping-hostname", value=word) if ":" not in bare else address
     if not address.startswith("fe80:"):
-        return values.make_failure("ping6-scope", word=word, write=address) if percent else address
+        return values.make_failure("ping6-scope", value=word, suggestion=address) if percent else address
     device = (
         values.parse_device(scope)
         if percent
-        else values.make_failure("ping6-no-scope", word=word, write=f"{address}%eth0")
+        else values.make_failure("ping6-no-scope", value=word, suggestion=f"{address}%eth0")
     )
     return device if isinstance(device, ParseFailure) else f"{address}%{device}"
 

@@ -4,7 +4,7 @@ A trailing `\` continues a line. A resource is a bare address or `type::arg::arg
 argument, although heartbeat would split it at a `::` in the address.
 
 This module also derives the names of groups and resources. Group names are unique, and so are resource names within a
-group. An invalid group causes one useful problem and is omitted. `hbcore.config.cluster` checks that the nodes exist
+group. An invalid group is reported once and omitted. `hbcore.config.cluster` checks that the nodes exist
 and that groups do not conflict.
 """
 
@@ -80,11 +80,11 @@ def parse(text: str, file: str = "haresources") -> tuple[tuple[GroupLine, ...], 
             continue
         key = words[1]
         if key.text in line_by_key:
-            report.error(key.line, "group-twice", key=key.text, other=line_by_key[key.text])
+            report.error(key.line, "group-duplicate", key=key.text, other=line_by_key[key.text])
         elif len(groups) >= MAX_GROUPS:
-            report.error(group.line, "group-many", limit=MAX_GROUPS)
+            report.error(group.line, "too-many-groups", limit=MAX_GROUPS)
         elif sum(len(other.resources) for other in groups) + len(group.resources) > MAX_RESOURCES:
-            report.error(group.line, "resource-many", limit=MAX_RESOURCES)
+            report.error(group.line, "too-many-resources", limit=MAX_RESOURCES)
         else:
             line_by_key[key.text] = key.line
             groups.append(group)
@@ -101,7 +101,7 @@ def _join_lines(text: str, report: ProblemReport) -> Iterator[tuple[list[Resourc
     pending_line = 0  # the line whose trailing backslash awaits a continuation
     for line in iter_lines(text, report):
         if line.truncated_word:
-            report.error(line.number, "comment-cuts", word=line.truncated_word)
+            report.error(line.number, "comment-truncates-value", value=line.truncated_word)
         if line.invalid or line.truncated_word:
             invalid = True
             pending_line = line.number if line.raw.rstrip(BLANKS).endswith("\\") else 0
@@ -111,7 +111,7 @@ def _join_lines(text: str, report: ProblemReport) -> Iterator[tuple[list[Resourc
                 invalid = True
                 continue
             if not invalid:
-                report.error(pending_line, "continuation-open")
+                report.error(pending_line, "continuation-unterminated")
             invalid, pending_line = True, 0
         elif line.body:
             if not words and not pending_line:
@@ -121,7 +121,7 @@ def _join_lines(text: str, report: ProblemReport) -> Iterator[tuple[list[Resourc
                 report.error(line.number, code)
                 invalid = True
             elif pending_line and no_trailing_blank and line.raw[0] not in BLANKS:  # ambiguous: one word or two
-                report.error(pending_line, "continuation-glued")
+                report.error(pending_line, "continuation-no-space")
                 invalid = True
             elif pending_line and line.comment is not None:
                 report.warning(line.number, "continuation-comment")
@@ -133,11 +133,14 @@ def _join_lines(text: str, report: ProblemReport) -> Iterator[tuple[list[Resourc
                 yield words, indented
             words, invalid = [], False
     if pending_line and not invalid:
-        report.error(pending_line, "continuation-open")
+        report.error(pending_line, "continuation-unterminated")
 
 
 def _strip_continuation(line: ConfigLine) -> tuple[str, bool, str]:
-    """Return the body without its trailing backslash, whether the line is continued, and an error code or ""."""
+    """Remove a line's trailing backslash, and return (remaining text, whether the line continues, error code).
+
+    The error code is "" unless a comment or whitespace follows the backslash.
+    """
     if not line.body.endswith("\\"):
         return line.body, False, ""
     body = line.body[:-1]
@@ -159,7 +162,10 @@ def _parse_group(words: list[ResourceToken], continued_line: int, report: Proble
     first = words[0]
     if _looks_like_resource(first.text):
         report.error(
-            first.line, "group-continued" if continued_line else "group-no-node", word=first.text, above=continued_line
+            first.line,
+            "group-missing-backslash" if continued_line else "group-no-node",
+            value=first.text,
+            previous_line=continued_line,
         )
         return None
     node = values.parse_node_name(first.text)
@@ -171,7 +177,7 @@ def _parse_group(words: list[ResourceToken], continued_line: int, report: Proble
             first.line,
             "group-empty-continued" if continued_line else "group-empty",
             node=first.text,
-            above=continued_line,
+            previous_line=continued_line,
         )
         return None
     resources: dict[Resource, None] = {}
@@ -181,7 +187,7 @@ def _parse_group(words: list[ResourceToken], continued_line: int, report: Proble
             report.error(word.line, resource.code, option="resource", **dict(resource.args))
             return None
         if resource in resources:
-            report.error(word.line, "resource-twice", word=word.text)
+            report.error(word.line, "resource-duplicate", value=word.text)
             return None
         resources[resource] = None
     return GroupLine(
@@ -195,7 +201,7 @@ def _parse_group(words: list[ResourceToken], continued_line: int, report: Proble
 
 def _parse_resource(word: str) -> Resource | ParseFailure:
     if word[0] in "\"'`" or word[-1] in "\"'`":
-        return make_failure("quotes", word=word, write=word.strip("\"'`") or "an unquoted value")
+        return make_failure("quotes", value=word, suggestion=word.strip("\"'`") or "an unquoted value")
     kind, *args = word.split("::")
     built_in = next((k for k in ADDRESS_KINDS if k.lower() == kind.partition(":")[0].lower()), None)
     if built_in is not None:
@@ -212,7 +218,11 @@ def _parse_resource(word: str) -> Resource | ParseFailure:
     if address.looks_like_ipv4(word):
         return _parse_address("IPaddr", (), word)
     if len(kind) > MAX_NAME or _SCRIPT_NAME.fullmatch(kind) is None:
-        return make_failure("kind-path", word=kind) if "/" in kind else make_failure("kind-bad", word=kind)
+        return (
+            make_failure("script-name-is-path", value=kind)
+            if "/" in kind
+            else make_failure("script-name-bad", value=kind)
+        )
     if len(word) > MAX_RESOURCE_CHARS:
         return make_failure("resource-long", limit=MAX_RESOURCE_CHARS)
     return Resource(kind, "script", kind, tuple(args))
@@ -224,18 +234,18 @@ def _parse_built_in(kind: str, word: str) -> Resource | ParseFailure:
     spec = rest.removeprefix(":")
     if not spec:
         example = "2001:db8::5/64" if kind == "IPv6addr" else "192.168.1.100/24"
-        return make_failure("ip-no-args", kind=kind, write=f"{kind}::{example}")
+        return make_failure("ip-no-args", kind=kind, suggestion=f"{kind}::{example}")
     if spec[0] == ":":
-        return make_failure("args-empty", word=word)
+        return make_failure("args-empty", value=word)
     if written_kind != kind or spec == rest:
-        return make_failure("kind-spelling", word=word, write=f"{kind}::{spec}")
+        return make_failure("agent-misspelled", value=word, suggestion=f"{kind}::{spec}")
     ipv6 = address.is_ipv6(spec)
     if (kind == "IPaddr" and ipv6) or (kind == "IPv6addr" and address.looks_like_ipv4(spec)):
-        return make_failure("ip-family", word=word, write=f"IPv6addr::{spec}" if ipv6 else f"IPaddr2::{spec}")
+        return make_failure("ip-family", value=word, suggestion=f"IPv6addr::{spec}" if ipv6 else f"IPaddr2::{spec}")
     head, slash, tail = spec.partition("/") if ipv6 else ("", "", spec)
     if "::" in tail:
         return make_failure(
-            "ip-colons", word=word, write=f"{kind}::{head}{slash}{'/'.join(filter(None, tail.split('::')))}"
+            "ip-colons", value=word, suggestion=f"{kind}::{head}{slash}{'/'.join(filter(None, tail.split('::')))}"
         )
     return _parse_address(kind, (spec,), spec)
 
@@ -244,37 +254,37 @@ def _parse_class_resource(agent_class: str, word: str, kind: str, args: list[str
     """Parse `ocf:PROVIDER:TYPE::NAME=VALUE`, `systemd:UNIT` or `lsb:SCRIPT::ARG`."""
     name = kind.partition(":")[2]
     if agent_class == "OCF" and len(args) == 2 and not name:
-        return make_failure("ocf-wrapper", word=word, agent=args[0], instance=args[1])
+        return make_failure("ocf-wrapper", value=word, agent=args[0], instance=args[1])
     if agent_class not in AGENT_CLASSES or not name:  # SYSTEMD:apache2, systemd::apache2
         return make_failure(
-            "class-spelling", word=word, write=":".join((agent_class.lower(), *filter(None, (name, *args))))
+            "class-syntax", value=word, suggestion=":".join((agent_class.lower(), *filter(None, (name, *args))))
         )
     if len(word) > MAX_RESOURCE_CHARS:
         return make_failure("resource-long", limit=MAX_RESOURCE_CHARS)
     if agent_class == "systemd":
-        return make_failure("unit-args", word=word, write=f"systemd:{name}") if args else _parse_unit(name)
+        return make_failure("unit-args", value=word, suggestion=f"systemd:{name}") if args else _parse_unit(name)
     if agent_class == "lsb":
         return (
             Resource(name, "lsb", name, tuple(args))
             if _SCRIPT_NAME.fullmatch(name)
-            else make_failure("kind-bad", word=name)
+            else make_failure("script-name-bad", value=name)
         )
     agent_type = name.partition(":")[2]
     if _OCF_AGENT.fullmatch(name) is None:
         return make_failure(
-            "ocf-bad", word=word, write=f"ocf:heartbeat:{name.strip(':').rpartition(':')[2] or 'Filesystem'}"
+            "ocf-bad", value=word, suggestion=f"ocf:heartbeat:{name.strip(':').rpartition(':')[2] or 'Filesystem'}"
         )
     if agent_type in OCF_ADDRESS_AGENTS:
-        return make_failure("ocf-address", word=word)
+        return make_failure("ocf-address", value=word)
     if bad_param := next((a for a in args if _OCF_PARAM.fullmatch(a) is None), None):
-        return make_failure("ocf-param", word=bad_param)
+        return make_failure("ocf-param", value=bad_param)
     return Resource(agent_type, "ocf", name, tuple(args))
 
 
 def _parse_unit(name: str) -> Resource | ParseFailure:
     unit = name if name.endswith(UNIT_SUFFIXES) else f"{name}.service"
     if _UNIT_NAME.fullmatch(unit) is None:
-        return make_failure("unit-bad", word=name)
+        return make_failure("unit-bad", value=name)
     return Resource(unit.removesuffix(".service"), "systemd", unit)
 
 
@@ -283,21 +293,24 @@ def _find_syntax_error(word: str, kind: str, args: list[str]) -> ParseFailure | 
     if word == "\\":
         return make_failure("lone-backslash")
     if ":::" in word or "" in args or not kind:
-        return make_failure("args-empty", word=word)
+        return make_failure("args-empty", value=word)
     agent_class = kind.partition(":")[0].lower()
     if agent_class in UNSUPPORTED_CLASSES and (args or ":" in kind):
         name = kind.partition(":")[2] or (args[0] if args else "")
         return make_failure(
-            "class-foreign", word=word, cls=agent_class, write=name if agent_class == "heartbeat" else f"systemd:{name}"
+            "class-unsupported",
+            value=word,
+            cls=agent_class,
+            suggestion=name if agent_class == "heartbeat" else f"systemd:{name}",
         )
     if address.looks_like_ipv4(kind) and args:
-        return make_failure("ip-colons", word=word, write="/".join([kind, *args]))
+        return make_failure("ip-colons", value=word, suggestion="/".join([kind, *args]))
     if ":" in kind and kind[0].isdigit() and not address.looks_like_ipv4(kind):
-        return make_failure("ipv6-bad", word=word)
+        return make_failure("ipv6-bad", value=word)
     if ":" in kind and not address.looks_like_ipv4(kind):
-        return make_failure("single-colon", word=word, write=_double_colons(word))
+        return make_failure("single-colon", value=word, suggestion=_double_colons(word))
     if "," in kind:
-        return make_failure("resource-comma", word=word, write=kind.replace(",", " "))
+        return make_failure("resource-comma", value=word, suggestion=kind.replace(",", " "))
     return None
 
 
@@ -379,7 +392,7 @@ def _disambiguate_names(candidates: list[tuple[str, Resource]]) -> list[str]:
 
 
 def _truncate_name(name: str) -> str:
-    """Shorten a name that exceeds the limit for heartbeats to a prefix and a digest."""
+    """Shorten a name that is too long for a heartbeat packet (MAX_NAME bytes) to a prefix plus a hash."""
     if len(name.encode()) <= MAX_NAME:
         return name
     return name.encode()[: MAX_NAME - 9].decode("utf-8", "ignore") + "~" + hashlib.sha256(name.encode()).hexdigest()[:8]

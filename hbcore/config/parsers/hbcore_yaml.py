@@ -3,7 +3,7 @@
     schema: 1
     profile: fast                          # standard, fast, vm or wan; or set individual timers:
     timing: {keepalive: 200ms, deadtime: 2, grace: 5, stop_allowance: 10}
-    guard: auto                            # or required, off
+    guard: auto                            # or required, off; blocks addresses whose lease has expired
     witness: [node3]                       # nodes that vote but never run a group
     quorum: majority                       # vote even with two nodes, so both must agree; or auto
     fencing: {node1: {agent: fence_ipmilan, ip: 10.0.0.11}}   # see fence_devices.py
@@ -82,7 +82,7 @@ TITLE_PATTERN = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,31}")
 
 
 class PolicyEntry(Struct, frozen=True):
-    """The policy of a named resource, with defaults for omitted options."""
+    """The monitoring, timeout and failure settings of one resource in hbcore.yaml, with defaults filled in."""
 
     resource: str
     line: int
@@ -259,13 +259,16 @@ def _parse_title(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[
     if node is None:
         return "", 0
     if not isinstance(node, yaml.ScalarNode) or TITLE_PATTERN.fullmatch(node.value) is None:
-        report.error(get_line(node), "yaml-title", title=node.value if isinstance(node, yaml.ScalarNode) else "-")
+        report.error(get_line(node), "yaml-group-name", title=node.value if isinstance(node, yaml.ScalarNode) else "-")
         return "", 0
     return node.value, get_line(node)
 
 
 def _parse_takeover(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[int, int]:
-    """Return the value for `GroupDef.takeover_delay_ns` and its line, or (0, 0) if it is omitted or invalid."""
+    """Parse a group's `takeover` setting, and return the takeover delay in nanoseconds and its line number.
+
+    The delay is MANUAL_TAKEOVER for `manual`, and 0 for no delay. An omitted or invalid setting gives (0, 0).
+    """
     node = entries.get("takeover")
     keyword, _, delay = node.value.partition(" ") if isinstance(node, yaml.ScalarNode) else ("", "", "")
     if node is None or keyword != "after":
@@ -285,7 +288,7 @@ def _parse_node_list(entries: dict[str, yaml.Node], key: str, report: ProblemRep
         return ()
     if not isinstance(node, yaml.SequenceNode):
         words = node.value.replace(",", " ").split() if isinstance(node, yaml.ScalarNode) else ["NODE"]
-        report.error(get_line(node), "yaml-names", key=key, write=f"{key}: [{', '.join(words)}]")
+        report.error(get_line(node), "yaml-not-node-list", key=key, suggestion=f"{key}: [{', '.join(words)}]")
         return ()
     names: dict[str, LocatedWord] = {}
     for item in node.value:
@@ -293,7 +296,7 @@ def _parse_node_list(entries: dict[str, yaml.Node], key: str, report: ProblemRep
         if isinstance(name, ParseFailure):
             report.error(get_line(item), name.code, option=key, **dict(name.args))
         elif name in names:
-            report.error(get_line(item), "yaml-key-twice", key=name, what=key)
+            report.error(get_line(item), "yaml-key-duplicate", key=name, section=key)
         else:
             names[name] = LocatedWord(name, get_line(item))
     return tuple(names.values())
@@ -310,7 +313,7 @@ def _parse_policy(resource: str, node: yaml.Node, report: ProblemReport) -> Reso
     times = {option: node for option, node in entries.items() if option in POLICY_TIME_KEYS}
     for option, (ns, line) in _parse_times(times, report).items():
         if option == "monitor" and ns < MIN_MONITOR_INTERVAL_NS:
-            report.error(line, "care-monitor-often", resource=resource)
+            report.error(line, "policy-monitor-interval", resource=resource)
         else:
             overrides[f"{option}_ns"] = ns
     if restarts := entries.get("restarts"):

@@ -76,16 +76,16 @@ def _parse_prefix(ip: str, rest: list[str]) -> int | ParseFailure:
     mask = rest[0]
     if re.fullmatch(r"[0-9]{1,3}", mask):
         number = values.parse_int(mask, 1, 32)
-        return make_failure("ip-prefix", word=mask) if isinstance(number, ParseFailure) else number
+        return make_failure("ip-prefix", value=mask) if isinstance(number, ParseFailure) else number
     if not isinstance(values.parse_ipv4(mask), ParseFailure):
         try:
             length = ipaddress.IPv4Network(f"0.0.0.0/{mask}").prefixlen
         except ValueError:
-            return make_failure("ip-prefix", word=mask)
-        return make_failure("ip-dotted-mask", word=mask, write="/".join([ip, str(length), *rest[1:]]))
+            return make_failure("ip-prefix", value=mask)
+        return make_failure("ip-dotted-mask", value=mask, suggestion="/".join([ip, str(length), *rest[1:]]))
     if not isinstance(values.parse_device(mask), ParseFailure):
-        return make_failure("ip-no-mask", word=mask, write="/".join([ip, "24", *rest]))
-    return make_failure("ip-prefix", word=mask)
+        return make_failure("ip-no-mask", value=mask, suggestion="/".join([ip, "24", *rest]))
+    return make_failure("ip-prefix", value=mask)
 
 
 def parse_ipv6(spec: str) -> Address | ParseFailure:
@@ -98,11 +98,11 @@ def parse_ipv6(spec: str) -> Address | ParseFailure:
     if "" in rest:
         return make_failure("ipv6-empty-field", spec=spec)
     if len(rest) > 2:
-        return make_failure("ipv6-fields", spec=spec, write="/".join([ip, *rest[:2]]))
+        return make_failure("ipv6-fields", spec=spec, suggestion="/".join([ip, *rest[:2]]))
     if rest and not re.fullmatch(r"[0-9]{1,3}", rest[0]):
         is_device = not isinstance(values.parse_device(rest[0]), ParseFailure)
         return (
-            make_failure("ip-no-mask", word=rest[0], write=f"{ip}/64/{rest[0]}")
+            make_failure("ip-no-mask", value=rest[0], suggestion=f"{ip}/64/{rest[0]}")
             if is_device
             else _make_prefix_failure(rest[0])
         )
@@ -113,7 +113,7 @@ def parse_ipv6(spec: str) -> Address | ParseFailure:
     if isinstance(device, ParseFailure):
         return device
     if ipaddress.IPv6Address(ip).is_link_local and device is None:
-        return make_failure("ipv6-link-local", word=spec, write=f"{ip}/{prefix or 64}/eth0")
+        return make_failure("ipv6-link-local", value=spec, suggestion=f"{ip}/{prefix or 64}/eth0")
     if prefix is not None and prefix < 127:
         net = ipaddress.IPv6Network((ip, prefix), strict=False)
         if str(net.network_address) == ip:  # the Subnet-Router anycast address (RFC 4291)
@@ -122,7 +122,7 @@ def parse_ipv6(spec: str) -> Address | ParseFailure:
 
 
 def _make_prefix_failure(word: str) -> ParseFailure:
-    return make_failure("ipv6-prefix", word=word)
+    return make_failure("ipv6-prefix", value=word)
 
 
 def _validate_in_subnet(address: Address) -> Address | ParseFailure:
@@ -135,5 +135,5 @@ def _validate_in_subnet(address: Address) -> Address | ParseFailure:
     if ip == net.network_address:
         return make_failure("ip-is-network", ip=ip, net=net)
     if address.broadcast is not None and address.broadcast != str(net.broadcast_address):
-        return make_failure("ip-broadcast-other", word=address.broadcast, net=net, write=net.broadcast_address)
+        return make_failure("ip-broadcast-mismatch", value=address.broadcast, net=net, suggestion=net.broadcast_address)
     return address

@@ -1,8 +1,8 @@
 """Split a configuration file into lines and words, and collect its problems.
 
 This module handles comments, whitespace, and the limits on line length and problem count for all line-based formats. No
-input makes it raise. An invalid line, including one with a paste artifact, is reported once, and its body is withheld
-from the parser.
+input makes it raise. An invalid line, including one with a paste artifact, is reported once, and the parser receives
+it with an empty body.
 """
 
 from __future__ import annotations
@@ -172,13 +172,13 @@ def _report_artifact(
 ) -> None:
     is_comment = artifact.code in ("escaped-comment", "comment-mark")
     if secret and not is_comment:
-        report.error(line_number, "odd-character-secret", column=artifact.column)
+        report.error(line_number, "non-ascii-in-secret", column=artifact.column)
         return
     corrected = "# ..." if secret else artifact.corrected_line
     report.error(
         line_number,
         artifact.code,
         column=artifact.column,
-        write=f"`{corrected}`" if corrected else "an empty line",
+        suggestion=f"`{corrected}`" if corrected else "an empty line",
         **artifact.args,
     )

@@ -36,7 +36,7 @@ DOUBLE_QUOTES = "“”„‟«»″"  # corrected to ASCII quotes in formats th
 
 
 class PasteArtifact(Struct, frozen=True):
-    """The first artifact in a line.
+    """The first piece of copy-and-paste damage in a line, such as a typographic quote or a no-break space.
 
     Attributes:
         code: The message code that describes the artifact.
@@ -52,7 +52,7 @@ class PasteArtifact(Struct, frozen=True):
 
 
 def find_artifact(raw: str, *, inline_comments: bool = True, quoted: bool = False) -> PasteArtifact | None:
-    """Return the first artifact before the line's comment, or None.
+    """Return the first piece of copy-and-paste damage in a line, ignoring its comment, or None if there is none.
 
     Args:
         raw: The line, without its line ending.
@@ -65,12 +65,12 @@ def find_artifact(raw: str, *, inline_comments: bool = True, quoted: bool = Fals
     for _ in range(_MAX_PASSES):
         line, artifact = _fix_line(line, inline_comments, quoted)
         first = first or artifact
-        if artifact is None or artifact[0] == "not-utf8-here":
+        if artifact is None or artifact[0] == "not-utf8-column":
             break
     if first is None:
         return None
     code, column, args = first
-    return PasteArtifact(code, column, args, "" if code == "not-utf8-here" else _truncate_comment(line).strip(BLANKS))
+    return PasteArtifact(code, column, args, "" if code == "not-utf8-column" else _truncate_comment(line).strip(BLANKS))
 
 
 def is_invalid_utf8(char: str) -> bool:
@@ -79,7 +79,11 @@ def is_invalid_utf8(char: str) -> bool:
 
 
 def _fix_line(raw: str, inline_comments: bool, quoted: bool) -> tuple[str, tuple[str, int, dict[str, str]] | None]:
-    """Run one correction pass. Return the new line, and the first artifact as (code, column, args) or None."""
+    """Replace the copy-and-paste damage in a line, such as typographic quotes, in a single pass.
+
+    Returns:
+        The corrected line, and the first damage found as (message code, column, message arguments) or None.
+    """
     first: tuple[str, int, dict[str, str]] | None = None
     pieces: list[str] = []
     index = 0
@@ -117,9 +121,9 @@ def _match_artifact(
     """Return the artifact that starts at `index` as (code, length, replacement, args), or None."""
     char = raw[index]
     if is_invalid_utf8(char):
-        return "not-utf8-here", 1, "", {}
+        return "not-utf8-column", 1, "", {}
     if not inline_comments and seen_word:  # this may be a key, which can contain any printable character
-        return None if " " <= char <= "~" or char in BLANKS else ("odd-character", 1, "", {})
+        return None if " " <= char <= "~" or char in BLANKS else ("non-ascii-character", 1, "", {})
     if raw.startswith("\\#", index):
         return "escaped-comment", 2, "#", {}
     starts_word = not seen_word or raw[index - 1] in BLANKS
@@ -153,10 +157,10 @@ def _match_special_character(raw: str, index: int) -> tuple[str, int, str, dict[
     category = unicodedata.category(char)
     args = {"name": unicodedata.name(char, "control character").lower(), "number": f"U+{ord(char):04X}"}
     if category in ("Zs", "Zl", "Zp"):
-        return "odd-blank", 1, " ", args
+        return "non-ascii-space", 1, " ", args
     normalized = unicodedata.normalize("NFKC", char.translate(ASCII_EQUIVALENTS))
     if normalized != char and normalized.isascii() and (normalized.isprintable() or not normalized):
-        return "odd-character", 1, normalized, {**args, "char": char}
+        return "non-ascii-character", 1, normalized, {**args, "char": char}
     if category in ("Cc", "Cf", "Cn", "Co"):
         return "invisible-character", 1, "", args
     latin = char.translate(HOMOGLYPHS)

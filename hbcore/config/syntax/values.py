@@ -46,7 +46,7 @@ _PORT_ALIASES = {"domain": 53, "www": 80, "pop3": 110, "imap2": 143, "pop3s": 99
 class ParseFailure(Struct, frozen=True):
     """The reason why a value is invalid, as a message code with its arguments.
 
-    By convention, the argument `write` holds a suggested correction.
+    By convention, the argument `suggestion` holds a suggested correction.
     """
 
     code: str
@@ -80,23 +80,23 @@ def parse_time_ns(word: str) -> int | ParseFailure:
     """
     match = _TIME.fullmatch(word.lower())
     if match is None:
-        return make_failure("time-bad", word=word)
+        return make_failure("time-bad", value=word)
     number, unit = match.groups()
     integer, _, fraction = number.partition(".")
     if unit in _CRM_UNITS_S:
         seconds = int(integer or "0") * _CRM_UNITS_S[unit]
         if seconds * SECOND > MAX_TIME_NS:  # the suggested correction would be rejected too
-            return make_failure("time-too-long", word=word)
+            return make_failure("time-too-long", value=word)
         if fraction:
             return make_failure(
-                "time-unit", word=word, write=f"{int(float(number) * _CRM_UNITS_S[unit] * 1000)}ms", unit=unit
+                "time-unit", value=word, suggestion=f"{int(float(number) * _CRM_UNITS_S[unit] * 1000)}ms", unit=unit
             )
-        return make_failure("time-unit-whole", word=word, write=seconds, ms=f"{seconds * 1000}ms", unit=unit)
+        return make_failure("time-unit-integer", value=word, suggestion=seconds, ms=f"{seconds * 1000}ms", unit=unit)
     if unit not in _UNITS_US:
-        return make_failure("time-unit-unknown", word=word, unit=unit, number=number)
+        return make_failure("time-unit-unknown", value=word, unit=unit, number=number)
     ns = int(integer or "0") * _UNITS_US[unit] * 1000 + int((fraction + "000000000")[:9]) * _UNITS_US[unit] // 1_000_000
     if ns > MAX_TIME_NS:
-        return make_failure("time-too-long", word=word)
+        return make_failure("time-too-long", value=word)
     return ns
 
 
@@ -106,7 +106,7 @@ def parse_long_time_ns(word: str) -> int | ParseFailure:
     if match is None or match.group(2) not in _CRM_UNITS_S:
         return parse_time_ns(word)
     ns = round(float(match.group(1)) * _CRM_UNITS_S[match.group(2)]) * SECOND
-    return ns if ns <= MAX_TIME_NS else make_failure("time-too-long", word=word)
+    return ns if ns <= MAX_TIME_NS else make_failure("time-too-long", value=word)
 
 
 def is_time_unit(word: str) -> bool:
@@ -119,18 +119,29 @@ def parse_bool(word: str) -> bool | ParseFailure:
         return True
     if word.lower() in FALSE_WORDS:
         return False
-    return make_failure("switch-bad", word=word)
+    return make_failure("boolean-bad", value=word)
 
 
-def parse_int(word: str, low: int, high: int) -> int | ParseFailure:
-    """Parse a decimal integer between `low` and `high`, inclusive."""
+def parse_int(word: str, low: int, high: int, option: str = "") -> int | ParseFailure:
+    """Parse a decimal integer between `low` and `high`, inclusive.
+
+    If other characters follow a valid number, the failure also has the first of them (`char`), its offset (`at`) and
+    the number (`suggestion`), so that a caller that knows the column can report "number-trailing" instead.
+
+    Args:
+        word: The text to parse.
+        low: The minimum.
+        high: The maximum.
+        option: What the message calls the number. If it is empty, the caller must supply this argument.
+    """
+    details: dict[str, object] = {"option": option} if option else {}
     if re.fullmatch(r"[0-9]{1,9}", word) is None:
         digits = re.match(r"[0-9]{1,9}", word)
         if digits is not None and low <= int(digits.group()) <= high:
-            return make_failure("number-trailing", char=word[digits.end()], at=digits.end(), write=int(digits.group()))
-        return make_failure("number-bad", word=word, low=low, high=high)
+            details |= {"char": word[digits.end()], "at": digits.end(), "suggestion": int(digits.group())}
+        return make_failure("number-bad", value=word, low=low, high=high, **details)
     if not low <= int(word) <= high:
-        return make_failure("number-range", word=word, low=low, high=high)
+        return make_failure("number-range", value=word, low=low, high=high, **details)
     return int(word)
 
 
@@ -139,15 +150,17 @@ def parse_ipv4(word: str) -> str | ParseFailure:
     parts = word.split(".")
     if len(parts) != 4 or not all(re.fullmatch(r"[0-9]{1,9}", p) for p in parts):
         if is_ipv6(word):
-            return make_failure("ipv6-not-yet", word=word)
+            return make_failure("ipv6-unsupported", value=word)
         if re.fullmatch(r"[0-9.]+", word):
-            return make_failure("ipv4-parts", word=word, count=len([p for p in parts if p]))
-        return make_failure("ipv4-bad", word=word)
+            return make_failure("ipv4-parts", value=word, count=len([p for p in parts if p]))
+        return make_failure("ipv4-bad", value=word)
     for part in parts:
         if int(part) > 255:
-            return make_failure("ipv4-octet", word=word, part=part)
+            return make_failure("ipv4-octet", value=word, part=part)
         if len(part) > 1 and part.startswith("0"):
-            return make_failure("ipv4-zero", word=word, part=part, write=".".join(str(int(p)) for p in parts))
+            return make_failure(
+                "ipv4-leading-zero", value=word, part=part, suggestion=".".join(str(int(p)) for p in parts)
+            )
     return word
 
 
@@ -166,33 +179,33 @@ def parse_host_ipv4(word: str) -> str | ParseFailure:
         return parsed
     address = ipaddress.IPv4Address(parsed)
     if address.is_multicast:
-        return make_failure("ipv4-multicast", word=word)
+        return make_failure("ipv4-multicast", value=word)
     if address.is_loopback or int(address) >> 24 in (0, 255) or address.is_reserved:
-        return make_failure("ipv4-nobody", word=word)
+        return make_failure("address-not-host", value=word)
     return parsed
 
 
 def parse_host_ipv6(word: str) -> str | ParseFailure:
     """Parse an IPv6 host address, and return its canonical form (RFC 5952)."""
     if word[:1] == "[" or word[-1:] == "]":
-        return make_failure("ipv6-brackets", word=word, write=word.strip("[]") or "an address without brackets")
+        return make_failure("ipv6-brackets", value=word, suggestion=word.strip("[]") or "an address without brackets")
     text, percent, zone = word.partition("%")
     try:
         address = ipaddress.IPv6Address(text)
     except ValueError:
         if text.count("::") > 1 or ":::" in text:
-            return make_failure("ipv6-gaps", word=word)
-        return make_failure("ipv6-bad", word=word)
+            return make_failure("ipv6-double-colon", value=word)
+        return make_failure("ipv6-bad", value=word)
     if percent:
-        return make_failure("ipv6-zone", word=word, write=f"{address}/64/{zone or 'eth0'}")
+        return make_failure("ipv6-zone", value=word, suggestion=f"{address}/64/{zone or 'eth0'}")
     if address.is_multicast:
-        return make_failure("ipv4-multicast", word=word)
+        return make_failure("ipv4-multicast", value=word)
     if address.is_unspecified or address.is_loopback:
-        return make_failure("ipv4-nobody", word=word)
+        return make_failure("address-not-host", value=word)
     if address.ipv4_mapped is not None:
-        return make_failure("ipv6-mapped", word=word, write=address.ipv4_mapped)
+        return make_failure("ipv6-mapped", value=word, suggestion=address.ipv4_mapped)
     if address.is_reserved:  # unassigned ranges, including the deprecated ::1.2.3.4 form
-        return make_failure("ipv6-reserved", word=word)
+        return make_failure("ipv6-reserved", value=word)
     return str(address)
 
 
@@ -200,11 +213,11 @@ def parse_device(word: str) -> str | ParseFailure:
     """Parse a network interface name. heartbeat's alias form eth0:0 is rejected, because it is only a label."""
     base, colon, _ = word.partition(":")
     if colon and _DEVICE_NAME.fullmatch(base):
-        return make_failure("device-alias", word=word, device=base)
+        return make_failure("device-alias", value=word, device=base)
     if "@" in word and _DEVICE_NAME.fullmatch(word.partition("@")[0]):
-        return make_failure("device-at", word=word, device=word.partition("@")[0])
+        return make_failure("device-at-suffix", value=word, device=word.partition("@")[0])
     if len(word) > MAX_DEVICE_CHARS or _DEVICE_NAME.fullmatch(word) is None:
-        return make_failure("device-bad", word=word, limit=MAX_DEVICE_CHARS)
+        return make_failure("device-bad", value=word, limit=MAX_DEVICE_CHARS)
     return word
 
 
@@ -212,22 +225,22 @@ def parse_node_name(word: str) -> str | ParseFailure:
     """Parse a node name as printed by `uname -n`, and convert it to lowercase as heartbeat does."""
     name = word.lower()
     if re.fullmatch(r"[0-9]+(\.[0-9]+){3}", name):
-        return make_failure("node-is-address", word=word)
+        return make_failure("node-is-address", value=word)
     if len(name) > MAX_NAME or _NODE_NAME.fullmatch(name) is None:
-        return make_failure("node-bad", word=word, limit=MAX_NAME)
+        return make_failure("node-bad", value=word, limit=MAX_NAME)
     return name
 
 
 def parse_path(word: str) -> str | ParseFailure:
     """Parse an absolute file path."""
     if not word.startswith("/") or word.endswith("/") or len(word) > 1024:
-        return make_failure("path-bad", word=word)
+        return make_failure("path-bad", value=word)
     return word
 
 
 def parse_directory(word: str) -> str | ParseFailure:
     """Parse an absolute directory path, and remove trailing slashes."""
-    return parse_path(word.rstrip("/")) if word.strip("/") else make_failure("path-bad", word=word)
+    return parse_path(word.rstrip("/")) if word.strip("/") else make_failure("path-bad", value=word)
 
 
 def lookup_port(name: str) -> int | None:

@@ -32,7 +32,7 @@ def compose_yaml(text: str, report: ProblemReport) -> yaml.Node | None:
             corrected = f"`{content.translate(dict.fromkeys(map(ord, YAML_ONLY_LINE_BREAKS)))}`"
             code_point = f"U+{ord(content[column - 1]):04X}"
             report.error(
-                number, "invisible-character", name="line break", number=code_point, column=column, write=corrected
+                number, "invisible-character", name="line break", number=code_point, column=column, suggestion=corrected
             )
             return None
     try:
@@ -40,21 +40,21 @@ def compose_yaml(text: str, report: ProblemReport) -> yaml.Node | None:
         for event in yaml.parse(text, Loader=yaml.SafeLoader):
             depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
             if isinstance(event, yaml.AliasEvent) or depth > MAX_DEPTH:
-                report.error(_get_mark_line(event.start_mark), "yaml-too-clever")
+                report.error(_get_mark_line(event.start_mark), "yaml-unsupported-syntax")
                 return None
         return yaml.compose(text, Loader=yaml.SafeLoader)
     except yaml.MarkedYAMLError as error:
         report.error(
             _get_mark_line(error.problem_mark or error.context_mark),
             "yaml-syntax",
-            why=error.problem or error.context or "syntax error",
+            reason=error.problem or error.context or "syntax error",
         )
     except yaml.reader.ReaderError as error:
         report.error(
             text.count("\n", 0, error.position) + 1, "yaml-character", number=f"U+{_to_code_point(error.character):04X}"
         )
     except (yaml.YAMLError, RecursionError, ValueError) as error:
-        report.error(0, "yaml-syntax", why=type(error).__name__)
+        report.error(0, "yaml-syntax", reason=type(error).__name__)
     return None
 
 
@@ -84,7 +84,7 @@ def parse_choice(
     synonym = BOOLEAN_SUGGESTIONS.get(word.lower())
     suggestion = synonym if synonym in names else (word and find_closest(word, names, 0.0)) or names[0]
     report.error(
-        get_line(node), "yaml-choice", key=key, word=word or "empty", near=suggestion, allowed=", ".join(names)
+        get_line(node), "yaml-choice", key=key, value=word or "empty", closest=suggestion, allowed=", ".join(names)
     )
     return None, 0
 
@@ -106,21 +106,21 @@ def parse_mapping(
         reserved_keys: Keys that are reserved for a later version.
     """
     if not isinstance(node, yaml.MappingNode):
-        report.error(get_line(node), "yaml-not-mapping", what=context)
+        report.error(get_line(node), "yaml-not-mapping", section=context)
         return {}
     entries: dict[str, yaml.Node] = {}
     for key_node, value in node.value:
         key = key_node.value if isinstance(key_node, yaml.ScalarNode) else None
         line = get_line(key_node)
         if not isinstance(key, str):
-            report.error(line, "yaml-key-not-word", what=context)
+            report.error(line, "yaml-key-not-string", section=context)
         elif key in entries:
-            report.error(line, "yaml-key-twice", key=key, what=context)
+            report.error(line, "yaml-key-duplicate", key=key, section=context)
         elif known_keys is not None and key in reserved_keys:
-            report.error(line, "yaml-key-later", key=key, what=context)
+            report.error(line, "yaml-key-unsupported", key=key, section=context)
         elif known_keys is not None and key not in known_keys:
             suggestion = find_closest(key, (*known_keys, *reserved_keys), 0.0) or known_keys[0]
-            report.error(line, "yaml-key-unknown", key=key, what=context, near=suggestion)
+            report.error(line, "yaml-key-unknown", key=key, section=context, closest=suggestion)
         else:
             entries[key] = value
     return entries

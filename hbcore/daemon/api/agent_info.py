@@ -15,8 +15,8 @@ def to_api_agent(name: str, entry: AgentCatalogEntry) -> schema.AgentDetails:
             required=p.required,
             type=p.content_type,
             default=p.default,
-            short=p.summary,
-            about=p.description,
+            summary=p.summary,
+            description=p.description,
         )
         for p in entry.metadata.parameters
     ]
@@ -24,8 +24,8 @@ def to_api_agent(name: str, entry: AgentCatalogEntry) -> schema.AgentDetails:
         name=name,
         kind=entry.agent_class,
         path=entry.path,
-        short=entry.metadata.summary,
-        about=list(entry.metadata.description_lines),
+        summary=entry.metadata.summary,
+        description=list(entry.metadata.description_lines),
         parameters=parameters,
         problem=make_message(entry.code, **entry.args) if entry.code else None,
     )

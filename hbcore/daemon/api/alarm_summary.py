@@ -1,7 +1,7 @@
 """Summarize this node's alarms for its heartbeats, and turn a peer's summary back into alarms.
 
-A summary has one bit for each kind of alarm (`AlarmFlag`). It travels in heartbeats because they are the only channel
-that is known to work whenever the peer counts as online. The details stay on the node that raised the alarm.
+A summary has one bit for each kind of alarm (`AlarmFlag`). It is sent in heartbeats because they are the only channel
+that is known to work whenever the peer is considered online. The details stay on the node that raised the alarm.
 """
 
 from __future__ import annotations
@@ -14,23 +14,23 @@ from hbcore.messages.coded_text import coded
 from hbcore.model.heartbeat import AlarmFlag
 
 _FLAG_BY_CODE = {
-    "alarm-lost": AlarmFlag.CONTACT,
-    "alarm-lost-of-many": AlarmFlag.CONTACT,
-    "alarm-not-met": AlarmFlag.CONTACT,
-    "alarm-unheard": AlarmFlag.CONTACT,
+    "alarm-lost-node": AlarmFlag.CONTACT,
+    "alarm-lost-node-quorum": AlarmFlag.CONTACT,
+    "alarm-node-not-seen": AlarmFlag.CONTACT,
+    "alarm-no-heartbeat": AlarmFlag.CONTACT,
     "alarm-one-way": AlarmFlag.CONTACT,
     "alarm-link": AlarmFlag.CONTACT,
     "alarm-no-majority": AlarmFlag.CONTACT,
-    "alarm-control": AlarmFlag.PING,
-    "alarm-control-restless": AlarmFlag.PING,
-    "alarm-power": AlarmFlag.FENCE_DEVICE,
+    "alarm-ping-unreachable": AlarmFlag.PING,
+    "alarm-ping-flapping": AlarmFlag.PING,
+    "alarm-fence-device": AlarmFlag.FENCE_DEVICE,
     "alarm-real-server": AlarmFlag.LOAD_BALANCER,
     "alarm-director": AlarmFlag.LOAD_BALANCER,
     "alarm-no-real-server-standby": AlarmFlag.LOAD_BALANCER,
     "alarm-no-real-server": AlarmFlag.NO_REAL_SERVER,
 }
 # Peers raise these alarms themselves from the rest of the heartbeat. The disk has its own flags, which give the cause.
-_NOT_SUMMARIZED = ("alarm-config", "alarm-both", "alarm-disk")
+_NOT_SUMMARIZED = ("alarm-config", "alarm-membership-change", "alarm-disk")
 _DISK_CAUSES = {
     AlarmFlag.DISK_FULL: "disk-is-full",
     AlarmFlag.DISK_READ_ONLY: "disk-is-read-only",
@@ -56,13 +56,17 @@ _CLUSTER_WIDE = (
 
 
 def summarize(alarms: Iterable[Alarm], groups: Container[str]) -> AlarmFlag:
-    """Return the flags for a node's own alarms, except those of its state disk. `groups` has the group names."""
+    """Condense this node's alarms to the flags that its heartbeats carry, one for each kind of alarm.
+
+    An alarm is about a group if its subject is one of the names in `groups`. Alarms about the state disk have their own
+    flags and are omitted, as are those that peers detect themselves.
+    """
     flags = AlarmFlag(0)
     for alarm in alarms:
         critical = classify_alarm(alarm) == "critical"
         if alarm.code in _FLAG_BY_CODE:
             flags |= _FLAG_BY_CODE[alarm.code]
-        elif alarm.about in groups:
+        elif alarm.subject in groups:
             flags |= AlarmFlag.GROUP_CRITICAL if critical else AlarmFlag.GROUP_WARNING
         elif alarm.code not in _NOT_SUMMARIZED:
             flags |= AlarmFlag.HOST_CRITICAL if critical else AlarmFlag.HOST_WARNING
@@ -70,13 +74,16 @@ def summarize(alarms: Iterable[Alarm], groups: Container[str]) -> AlarmFlag:
 
 
 def expand(node: str, flags: AlarmFlag, local_flags: AlarmFlag, since: float) -> Iterator[Alarm]:
-    """Yield an alarm for each of a peer's flags, except where a local alarm is likely to describe the same fault."""
+    """Turn the alarm flags from the heartbeats of peer `node` back into alarms, dated `since`.
+
+    A flag that one fault usually raises on every node is skipped if it is also in this node's `local_flags`.
+    """
     for flag in flags & ~(local_flags & _CLUSTER_WIDE):
         if flag in _DISK_CAUSES:
             text = coded("alarm-disk", node=node, error=coded(_DISK_CAUSES[flag]))
-            yield Alarm(code="alarm-disk", text=text, since=since, about=node, severity="critical")
+            yield Alarm(code="alarm-disk", text=text, since=since, subject=node, severity="critical")
         elif code := _PEER_CODES.get(flag):
-            text = coded("peer-alarm", node=node, what=coded(code))
+            text = coded("peer-alarm", node=node, alarm=coded(code))
             yield Alarm(
-                code=code, text=text, since=since, about=node, severity="critical" if flag & _CRITICAL else "warning"
+                code=code, text=text, since=since, subject=node, severity="critical" if flag & _CRITICAL else "warning"
             )

@@ -1,15 +1,17 @@
 """The API backend of the daemon: answer client queries and pass commands to the engine.
 
-An API `Action` becomes an engine `Command`, and the engine's plan becomes an `ActionPlan`. The plan that is shown is
-the plan that runs: an action that was planned for an older generation of the engine's state is refused.
+An API `Action` becomes an engine `Command`, and the engine's plan becomes an `ActionPlan`. If the engine's state (its
+generation) has changed since a client previewed an action, the action is refused, so that what runs is always what the
+user saw.
 """
 
 from __future__ import annotations
 
 import asyncio
+import re
 import shlex
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 import msgspec
@@ -31,6 +33,7 @@ from hbcore.engine.operator import planner
 from hbcore.history.store import HistoryStore
 from hbcore.host import clock
 from hbcore.messages.coded_text import coded, split_first_sentence
+from hbcore.messages.group_names import name_groups
 from hbcore.model import events
 from hbcore.model.commands import PREVIEW_ONLY, Command, CommandPlan, CommandVerb
 from hbcore.model.effects import LogEvent
@@ -45,7 +48,7 @@ ABILITIES = schema.BackendCapabilities(
     engine="hbcore",
     verbs=[*(verb.value for verb in planner.PLANNERS), ACKNOWLEDGE],
     edits=["add", "edit", "delete"],
-    answers=["output", "directors", "past"],
+    queries=["output", "directors", "history"],
 )
 
 
@@ -103,10 +106,10 @@ class DaemonBackend:
                 "resource": output.resource,
                 "operation": output.operation,
                 "outcome": output.outcome.value,
-                "exit": output.exit_code,
-                "said": output.detail,
+                "exit_code": output.exit_code,
+                "detail": output.detail,
                 "at": output.finished_s,
-                "took_ms": output.duration_ns / 1e6,
+                "duration_ms": output.duration_ns / 1e6,
                 "lines": list(_split_lines(output.text)),
                 "node": self._engine.state.node_name,
             }
@@ -151,8 +154,10 @@ class DaemonBackend:
         This method must not await, so that the state cannot change between planning and submission.
         """
         if action.verb == ACKNOWLEDGE and action.alarm:
-            alarm_texts = {f"{alarm.code} {alarm.about}": alarm.coded for alarm in self._build_status().all_alarms}
-            text = alarm_texts.get(action.alarm) or coded("alarm-of-all", about=action.alarm.partition(" ")[2])
+            alarm_texts = {f"{alarm.code} {alarm.subject}": alarm.coded for alarm in self._build_status().all_alarms}
+            text = alarm_texts.get(action.alarm) or coded(
+                "alarm-conflicting-states", subject=action.alarm.partition(" ")[2]
+            )
             args = (("alarm", split_first_sentence(text)[0]),)
             self._event_log.write(
                 LogEvent(ALARM_ACK_CODE, args, about=action.alarm, actor=_to_engine_actor(action, actor))
@@ -160,17 +165,17 @@ class DaemonBackend:
             return ActionResponse(accepted=True, plan=self._make_empty_plan(action))
         plan, api_plan = self._make_plan(action)
         if plan is None:
-            refusal = api_plan.refused or make_message("only-planned")
-            return ActionResponse(accepted=False, plan=msgspec.structs.replace(api_plan, refused=refusal))
+            refusal = api_plan.refusal or make_message("preview-only")
+            return ActionResponse(accepted=False, plan=msgspec.structs.replace(api_plan, refusal=refusal))
         if action.generation is not None and action.generation != self._engine.generation:
-            stale = msgspec.structs.replace(api_plan, refused=make_message("state-changed"))
+            stale = msgspec.structs.replace(api_plan, refusal=make_message("state-changed"))
             return ActionResponse(accepted=False, plan=stale)
         self._last_ticket += 1
         self._step(events.CommandReceived(self._last_ticket, plan, _to_engine_actor(action, actor)))
-        return ActionResponse(accepted=True, plan=api_plan, ticket=self._last_ticket)
+        return ActionResponse(accepted=True, plan=api_plan, command_id=self._last_ticket)
 
     async def wait_settled(self, command_id: int, timeout_s: float) -> SettleResult:
-        """Wait until the command's postcondition is met or has failed, at most `timeout_s`."""
+        """Wait until a submitted command has taken effect or has failed, for at most `timeout_s`."""
         self._waiters += 1
         try:
             return await self._wait_until_settled(command_id, time.monotonic() + timeout_s)
@@ -181,13 +186,15 @@ class DaemonBackend:
         while True:
             command = self._engine.pending_commands.get(ticket)
             if command is None:
-                return SettleResult(done=True, ok=False, said=[make_message("no-such-ticket", ticket=str(ticket))])
+                return SettleResult(
+                    done=True, ok=False, messages=[make_message("no-such-command-id", command_id=str(ticket))]
+                )
             remaining_s = deadline - time.monotonic()
             if command.finished_ns or remaining_s <= 0:
                 return SettleResult(
                     done=bool(command.finished_ns),
                     ok=bool(command.done_ns),
-                    said=[make_message(unmet.code, **dict(unmet.args)) for unmet in command.unmet],
+                    messages=[self._make_message(unmet.code, unmet.args) for unmet in command.unmet],
                     elapsed_ms=((command.finished_ns or clock.now_ns()) - command.started_ns) / 1e6,
                 )
             await asyncio.sleep(min(remaining_s, POLL_INTERVAL_S * max(1.0, self._waiters / FULL_RATE_WAITERS)))
@@ -212,6 +219,9 @@ class DaemonBackend:
         )
         if command.verb is CommandVerb.INHERIT:
             return replace(command, other=action.resource or "")
+        if command.group not in self._engine.state.groups:  # undo commands use the display name
+            ids = {group.display_name: group.name for group in config.groups}
+            command = replace(command, group=ids.get(command.group, command.group))
         for node in (action.node, *action.also):
             if node and node not in config.nodes:
                 return make_message("no-such-node", node=node, known=", ".join(config.nodes))
@@ -219,34 +229,40 @@ class DaemonBackend:
             known = [entry.resource.name for entry in group.lifecycle.resources]
             if action.resource not in known:
                 return make_message(
-                    "no-such-resource", group=group.name, resource=action.resource, known=", ".join(known)
+                    "no-such-resource",
+                    group=group.definition.display_name,
+                    resource=action.resource,
+                    known=", ".join(known),
                 )
         return command
 
     def _make_refused_plan(self, action: Action, reason: Message) -> schema.ActionPlan:
         return schema.ActionPlan(
             action=action.verb,
-            command=_format_command(action),
+            command=_format_command(action, self._engine.state.config.display_names),
             generation=self._engine.generation,
             effects=[],
             warnings=[],
-            refused=reason,
+            refusal=reason,
             level=0,
         )
 
     def _make_empty_plan(self, action: Action) -> schema.ActionPlan:
         return schema.ActionPlan(
             action=action.verb,
-            command=_format_command(action),
+            command=_format_command(action, self._engine.state.config.display_names),
             generation=self._engine.generation,
             effects=[],
             warnings=[],
-            refused=None,
+            refusal=None,
             level=1,
         )
 
+    def _make_message(self, code: str, args: Iterable[tuple[str, str]]) -> Message:
+        return make_message(code, **name_groups(args, self._engine.state.config.display_names))
+
     def _message_args(self, name: str, peer: str) -> dict[str, str]:
-        """Return the arguments of the message about a plan's step for the named group and its target `peer`."""
+        """Return the message arguments for a plan step that concerns the group `name` and the target node `peer`."""
         state = self._engine.state
         group = state.groups.get(name)
         if group is None:
@@ -254,16 +270,17 @@ class DaemonBackend:
         return group_message_args(state, group, {}, clock.now_ns(), peer)
 
     def _to_api_plan(self, action: Action, plan: CommandPlan) -> schema.ActionPlan:
+        names = self._engine.state.config.display_names
         if plan.refused:
-            args = dict(plan.refused_args)
-            if "why" in args:
+            args = name_groups(plan.refused_args, names)
+            if "reason" in args:
                 peer = args.get("other", args.get("node", ""))
-                why_args = self._message_args(args.get("group", ""), peer) | args | {"node": peer}
-                args["why"] = coded(f"why-{args['why']}", **why_args)  # the reason is about the target node
+                why_args = self._message_args(dict(plan.refused_args).get("group", ""), peer) | args | {"node": peer}
+                args["reason"] = coded(f"why-{args['reason']}", **why_args)  # the reason is about the target node
             return self._make_refused_plan(action, make_message(plan.refused, **args))
         effects = []
         for step in plan.steps:
-            args = dict(step.args)
+            args = name_groups(step.args, names)
             message = None
             if step.code:
                 message_code = f"why-{step.code}" if step.kind == "blocked" else step.code
@@ -274,18 +291,18 @@ class DaemonBackend:
                 "node": step.node or None,
                 "to": step.to or None,
                 "outage_ms": step.outage_ns / 1e6 if step.outage_ns >= 0 else None,
-                "said": message,
+                "message": message,
             }
             effects.append(msgspec.convert(fields, schema.PlannedEffect))
         return schema.ActionPlan(
             action=action.verb,
-            command=_format_command(action),
+            command=_format_command(action, self._engine.state.config.display_names),
             generation=self._engine.generation,
             effects=effects,
-            warnings=[make_message(code, **dict(args)) for code, args in plan.warnings],
-            refused=None,
+            warnings=[self._make_message(code, args) for code, args in plan.warnings],
+            refusal=None,
             level=plan.level,
-            undo=plan.undo,
+            undo=_name_groups_in_commands(plan.undo, names),
         )
 
 
@@ -300,7 +317,12 @@ def _to_engine_actor(action: Action, actor: ActorInfo) -> events.Actor:
     )
 
 
-def _format_command(action: Action) -> str:
+def _name_groups_in_commands(commands: str, display_names: Mapping[str, str]) -> str:
+    """Replace the group ID in each `hbctl group VERB ID` command with the group's display name."""
+    return re.sub(r"(hbctl group \S+ )(\S+)", lambda match: match[1] + display_names.get(match[2], match[2]), commands)
+
+
+def _format_command(action: Action, display_names: Mapping[str, str]) -> str:
     """Return the hbctl command line that is equivalent to the action."""
     if action.verb == ACKNOWLEDGE:
         code, _, about = (action.alarm or "").partition(" ")
@@ -314,7 +336,7 @@ def _format_command(action: Action) -> str:
     argv = ["hbctl", *action.verb.split("-", 1)]
     if action.verb == "cleanup":
         argv += [action.resource or "-", "--group"]
-    argv += [arg for arg in (action.group, action.node) if arg]
+    argv += [arg for arg in (display_names.get(action.group or "", action.group), action.node) if arg]
     if action.scope != "all":
         argv.append(action.scope)
     if action.confirm_off:

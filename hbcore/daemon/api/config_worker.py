@@ -22,11 +22,11 @@ from hbcore.host.process.run import call_helper
 from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.messages.coded_text import MessageRef, with_ref
 
-CONFIG_WRITTEN_CODE = "files-written"  # the event that is logged when hbctl has changed the configuration
+CONFIG_WRITTEN_CODE = "config-written"  # the event that is logged when hbctl has changed the configuration
 MAX_WORKERS = 4  # concurrent helper processes
 POLL_INTERVAL_S = 5.0
 ROLLOUT_GRACE_S = 15.0  # how long hbctl may take to distribute a change to all nodes and load it
-WRITE_METHODS = ("apply", "take", "catch-up")
+WRITE_METHODS = ("apply", "install-config", "catch-up")
 STOPS_GROUPS = ("apply", "catch-up")  # these may wait for a slow stop
 APPLY_TIMEOUT_S = 350.0  # below hbcore.api.client.connection.APPLY_TIMEOUT_S
 TIMEOUT_S = 25.0  # below hbcore.api.client.connection.CONFIG_TIMEOUT_S
@@ -36,18 +36,18 @@ class CatchUpResult(msgspec.Struct, frozen=True):
     """The result of catching up with a peer's configuration.
 
     Attributes:
-        taken: The peer's configuration was copied to this node.
+        copied: The peer's configuration was copied to this node.
         code: The code of a message to log, or "" if there was nothing to do.
         args: The arguments of that message.
-        definition: The digest, in hexadecimal, of a version that both nodes have on disk; otherwise "".
-        said_ref: The message reference for the argument "said".
+        config_digest: The digest, in hexadecimal, of a version that both nodes have on disk; otherwise "".
+        error_ref: The message reference for the argument "error".
     """
 
-    taken: bool = False
+    copied: bool = False
     code: str = ""
     args: dict[str, str] = {}
-    definition: str = ""
-    said_ref: MessageRef | None = None
+    config_digest: str = ""
+    error_ref: MessageRef | None = None
 
 
 class ConfigWorkerClient:
@@ -75,26 +75,26 @@ class ConfigWorkerClient:
     async def call(self, method: str, params: ApiStruct) -> msgspec.Raw | EmptyPayload:
         """Execute one of `hbcore.api.methods.CONFIG_METHODS` and return its result.
 
-        "load" only requests a hot restart and needs no helper.
+        "reload" only requests a hot restart and needs no helper.
 
         Raises:
             ControlError: The helper returned an error or timed out.
             OSError: The helper could not start, or exited without a reply.
         """
-        if method == "load":
+        if method == "reload":
             instance_lock.signal_holder(self._runtime, signal.SIGUSR2)
             return EmptyPayload()
         async with self._slots:
             try:
                 reply = await self._run_worker(method, msgspec.json.encode(params))
             except TimeoutError:
-                raise ControlError("files-late", seconds=f"{_get_timeout_s(method):g}") from None
+                raise ControlError("config-request-timeout", seconds=f"{_get_timeout_s(method):g}") from None
         return check_helper_reply(reply)
 
     async def watch(self, log: LogCallback) -> None:
-        """Log an event whenever hbctl changes the configuration, even if it dies midway. Runs until canceled.
+        """Log an event whenever hbctl changes the configuration, even if hbctl dies midway. Runs until canceled.
 
-        The event prompts the peers to catch up.
+        The event prompts the peers to check that they have the new configuration too.
         """
         last_mtime_ns = await asyncio.to_thread(self._read_mtime_ns)
         while True:
@@ -123,14 +123,14 @@ class ConfigWorkerClient:
         except (OSError, TimeoutError, msgspec.MsgspecError):
             return  # the configuration is unchanged, and the status reports the mismatch
         if result.code:
-            ref_args = {"said": with_ref(result.args["said"], result.said_ref)} if result.said_ref else {}
-            log(result.code, result.args | ref_args, "info" if result.taken else "warning")
-        if result.definition not in ("", self._active_digest):
+            ref_args = {"error": with_ref(result.args["error"], result.error_ref)} if result.error_ref else {}
+            log(result.code, result.args | ref_args, "info" if result.copied else "warning")
+        if result.config_digest not in ("", self._active_digest):
             await asyncio.sleep(ROLLOUT_GRACE_S)  # if hbctl loads it meanwhile, this daemon exits here
-            log("files-unloaded", {}, "info")
-            await self.call("load", EmptyPayload())
-        elif result.taken:
-            await self.call("load", EmptyPayload())
+            log("config-load-resumed", {}, "info")
+            await self.call("reload", EmptyPayload())
+        elif result.copied:
+            await self.call("reload", EmptyPayload())
 
     async def _run_worker(self, method: str, request: bytes) -> bytes:
         """Run a helper process and return its reply.

@@ -132,14 +132,16 @@ class PeerClients:
         """
         session = self._sessions.get(params.node)
         if session is None or session.client is None:
-            raise ControlError("past-unheard", node=params.node)
+            raise ControlError("history-node-unreachable", node=params.node)
         try:
             async with asyncio.timeout(QUERY_TIMEOUT_S):
                 return await session.client.get_raw_history(params.at)
         except TimeoutError:
-            raise ControlError("past-unheard", node=params.node) from None
+            raise ControlError("history-node-unreachable", node=params.node) from None
         except ControlError as error:
-            raise ControlError("past-unheard", node=params.node) if error.code == "lost" else error from None
+            raise (
+                ControlError("history-node-unreachable", node=params.node) if error.code == "lost" else error
+            ) from None
 
     async def fetch_directors(self) -> list[LvsDirector]:
         """Return the load balancer statuses of all peers that respond."""
@@ -173,7 +175,10 @@ class PeerClients:
                 self._stop_tunnel()
 
     async def _supervise_tunnel(self) -> None:
-        """Keep the tunnel running while the signing key has a secret. A recurring exit reason is logged once."""
+        """Keep the tunnel process running, unless the signing key has no secret (the crc method).
+
+        If the process exits repeatedly for the same reason, that is logged only once.
+        """
         last_reason = ""
         while True:
             keys = self._keys
@@ -187,9 +192,11 @@ class PeerClients:
                     last_reason = ""
                 if self._keys == keys and reason != last_reason:
                     last_reason = reason
-                    self._log("channel-ended", {"reason": reason}, "error")
+                    self._log("tunnel-process-exited", {"reason": reason}, "error")
             else:
-                self._disconnected = {node: (float("-inf"), make_message("channel-crc")) for node in self._peers}
+                self._disconnected = {
+                    node: (float("-inf"), make_message("tunnel-insecure-key")) for node in self._peers
+                }
             await asyncio.sleep(RESTART_DELAY_S)
 
     async def _run_tunnel(self) -> int:
@@ -263,9 +270,9 @@ class PeerClients:
                     self._disconnected.pop(node, None)
                     self._on_connected(node)
                 case Disconnected(code, text) if self._keys.signing_key.secret:
-                    is_tunnel_error = code.startswith("channel-")
+                    is_tunnel_error = code.startswith("tunnel-")
                     reason = (
-                        Message(code=code, text=text) if is_tunnel_error else make_message("channel-lost", node=node)
+                        Message(code=code, text=text) if is_tunnel_error else make_message("tunnel-lost", node=node)
                     )
                     since, _ = self._disconnected.get(node, (time.monotonic(), reason))
                     self._disconnected[node] = since, reason

@@ -48,16 +48,16 @@ from hbcore.model.heartbeat import AlarmFlag, Connectivity, GroupRunState, NodeM
 CONNECTIVITY_LABELS = {
     Connectivity.NONE: "none",
     Connectivity.OK: "ok",
-    Connectivity.FAILED: "no",
+    Connectivity.FAILED: "failed",
     Connectivity.SUSPENDED: "suspended",
 }
-PROTECTION_LEVELS = ("none", "classic", "address", "full")
+PROTECTION_LEVELS = ("none", "two-node", "address", "full")
 
 
 class StatusInputs(Struct):
-    """The facts in the status that come from pulse and the daemon's components rather than from the engine.
+    """The data for the cluster status that comes from pulse and the daemon's components, not from the engine.
 
-    It also remembers when alarms and remote group states began, which `build_status` updates.
+    It also stores the start times of alarms and of the group states on other nodes, which `build_status` updates.
     """
 
     key_bits: int = 0
@@ -97,7 +97,7 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.Cl
     state = engine.state
     protections = {g.name: _build_protection(state, g, inputs, now_ns) for g in state.groups.values()}
     worst = min((protection.level for protection in protections.values()), key=PROTECTION_LEVELS.index, default="none")
-    gaps = {gap.code: gap for protection in protections.values() for gap in protection.holes}
+    gaps = {gap.code: gap for protection in protections.values() for gap in protection.gaps}
     votes = quorum.count_voters(state, now_ns)
     alarms = _collect_alarms(state, inputs, now_ns)
     peer_alarms = _expand_peer_alarms(state, alarms, inputs, now_ns)
@@ -113,9 +113,9 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.Cl
             "forced": state.quorum_forced,
             "votes": votes,
             "expected": len(state.config.nodes),
-            "mode": "majority" if state.uses_majority else "classic",
+            "mode": "majority" if state.uses_majority else "two-node",
         },
-        "protection": {"level": worst, "holes": list(gaps.values())},
+        "protection": {"level": worst, "gaps": list(gaps.values())},
         "nodes": [
             {**_build_node(state, name, inputs, now_ns), "alarms": peer_alarms.get(name, [])}
             for name in state.config.nodes
@@ -127,15 +127,15 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.Cl
             if name not in unrelated[peer.name]
         ],
         "groups": [_build_group(state, g, protections[g.name], inputs, now_ns) for g in state.groups.values()],
-        "rules": [r for g in state.groups.values() if (r := _build_pin(state, g, now_ns))],
-        "standing": [*_build_overrides(state)],
+        "location_overrides": [r for g in state.groups.values() if (r := _build_pin(state, g, now_ns))],
+        "state_overrides": [*_build_overrides(state)],
         "at": time.time(),
         "version": __version__,
         "pings": [_build_ping(state, name, now_ns) for name in _ping_targets(state)],
         "alarms": alarms,
         "acknowledged": [_build_ack(event) for event in inputs.acks.values()],
-        "values": _build_settings(state),
-        "power": _build_fence_devices(inputs),
+        "settings": _build_settings(state),
+        "fence_devices": _build_fence_devices(inputs),
         "counters": dict(inputs.counters),
         "pending": sum(1 for t in engine.pending_commands.values() if not t.finished_ns),
     }
@@ -143,7 +143,7 @@ def build_status(engine: Engine, inputs: StatusInputs, now_ns: int) -> schema.Cl
 
 
 def compute_alarm_flags(state: EngineState, inputs: StatusInputs, now_ns: int) -> AlarmFlag:
-    """Return the summary of this node's alarms and unverified checks for its heartbeats."""
+    """Return the heartbeat flags that summarize this node's alarms and whether any health check is still pending."""
     flags = alarm_summary.summarize(_collect_alarms(state, inputs, now_ns), state.groups) | inputs.disk_flag
     return flags | AlarmFlag.UNVERIFIED if any(_unverified_checks(state, inputs)) else flags
 
@@ -193,19 +193,19 @@ def _build_node(state: EngineState, name: str, inputs: StatusInputs, now_ns: int
         "name": name,
         "state": node_state,
         "unverified": unverified,
-        "heard": "self" if peer is None else contact.value,
+        "contact": "self" if peer is None else contact.value,
         "incarnation": inputs.incarnation if peer is None else peer.incarnation,
         "version": __version__ if peer is None else peer.report.release,
-        "why": reasons,
+        "reasons": reasons,
         "failures": failures,
-        "control": CONNECTIVITY_LABELS[worst],
+        "connectivity": CONNECTIVITY_LABELS[worst],
         "unreachable": inputs.unreachable.get(name),
-        "definition": f"{state.config.digest() if peer is None else peer.report.config_digest:08x}",
+        "config_digest": f"{state.config.digest() if peer is None else peer.report.config_digest:08x}",
     }
 
 
 def _unverified_checks(state: EngineState, inputs: StatusInputs) -> Iterator[Message]:
-    """Yield this node's periodic checks that have no current result."""
+    """Yield a message for each local check that has no result yet: state disk, fence devices and load balancers."""
     if not inputs.disk_probed:
         yield make_message("unverified-disk", node=state.node_name)
     if not inputs.fencing_probed:
@@ -218,7 +218,7 @@ def _unverified_checks(state: EngineState, inputs: StatusInputs) -> Iterator[Mes
 
 
 def _peer_flags(peer: PeerView, now_ns: int) -> AlarmFlag:
-    """Return a peer's alarm flags. Those of a peer that is not heard are out of date."""
+    """Return the alarm flags from a peer's heartbeats, or no flags if its heartbeats no longer arrive."""
     return AlarmFlag(peer.report.alarm_flags if peer.state(now_ns) in REACHABLE_STATES else 0)
 
 
@@ -249,7 +249,10 @@ def _ping_targets(state: EngineState) -> Iterable[str]:
 
 
 def _is_ping_up(state: EngineState, name: str, now_ns: int) -> bool:
-    """True if the target replied within deadping. For decisions, a reply is only valid for one lease period."""
+    """True if the ping target replied within the `deadping` time.
+
+    This is only for the status. Failover decisions accept a reply for only one lease period.
+    """
     check = state.connectivity[name]
     return check.last_success_ns > 0 and now_ns - check.last_success_ns < state.config.timing.deadping_ns
 
@@ -270,9 +273,9 @@ def _build_ping(state: EngineState, name: str, now_ns: int) -> dict[str, object]
 
 def _build_protection(state: EngineState, group: Group, inputs: StatusInputs, now_ns: int) -> Protection:
     gaps = find_protection_gaps(state, group, inputs.key_bits, now_ns)
-    messages = [Message(code=code, text=coded(f"hole-{code}", **dict(args))) for code, args in gaps]
+    messages = [Message(code=code, text=coded(f"gap-{code}", **dict(args))) for code, args in gaps]
     return msgspec.convert(
-        {"level": protection_level(gaps, group, uses_majority=state.uses_majority), "holes": messages}, Protection
+        {"level": protection_level(gaps, group, uses_majority=state.uses_majority), "gaps": messages}, Protection
     )
 
 
@@ -292,13 +295,13 @@ def _build_group(
         "node": (holder or None) if run_state != "stopped" else None,
         "prefer": list(definition.prefer),
         "protection": protection,
-        "why": _explain_group(state, group, holder, inputs, now_ns),
+        "reasons": _explain_group(state, group, holder, inputs, now_ns),
         "resources": [_build_resource(state, group, m, holder, since, now_ns) for m in group.lifecycle.resources],
         "exclusive": definition.exclusive,
-        "exclusive_reason": make_message(definition.exclusive_reason, of=definition.exclusive_source),
+        "exclusive_reason": make_message(definition.exclusive_reason, source=definition.exclusive_source),
         "epoch": group.ownership.epoch,
         "since": since,
-        "wanted": "started" if state.is_enabled(group.name) else "stopped",
+        "target_state": "started" if state.is_enabled(group.name) else "stopped",
         "failback": "auto" if state.config.has_auto_failback(definition) and not group.failback.manual else "manual",
         "takeover": "manual" if _needs_operator(state, group, holder) else "auto",
         "failover_blocker": _find_failover_blocker(state, group, holder, now_ns) if run_state == "started" else None,
@@ -306,7 +309,7 @@ def _build_group(
 
 
 def _find_possible_holder(state: EngineState, group: Group, now_ns: int) -> str:
-    """Return a lost server that may run an exclusive group although it has not reported that; "" if there is none."""
+    """Return a lost node that may be running the exclusive group, or "" if there is none. Majority mode only."""
     holders = state.silent_holders(group, now_ns) if state.uses_majority else []
     names = [peer.name for peer in holders if not state.is_down(peer, group, now_ns)]
     return next((node for node in (group.election.vote, *state.rank_nodes(group)) if node in names), "")
@@ -326,7 +329,7 @@ def _find_failover_blocker(state: EngineState, group: Group, owner: str, now_ns:
 
     Constraints are ignored, because the related groups would move too. State disks and fence devices raise alarms.
     """
-    name = group.definition.title or group.name
+    name = group.definition.display_name
     standbys = [node for node in group.definition.prefer if node != owner]
     if all(state.find_blocker(node, group, now_ns, CONSTRAINT_BLOCKERS) for node in standbys):
         return make_message("failover-no-standby", group=name, nodes=abbreviate_names(standbys) or "-")
@@ -342,9 +345,9 @@ def _find_failover_blocker(state: EngineState, group: Group, owner: str, now_ns:
 def _track_remote_since(
     inputs: StatusInputs, name: str, state: str, holder: str, local_since: float | None
 ) -> float | None:
-    """Return the Unix time since which the group has had this state on the peer `holder`.
+    """Return the Unix time at which the group entered this state on the peer `holder`.
 
-    Changes are timed when they are observed. The first state that this daemon sees is dated `local_since`.
+    That is when this daemon observed the change. For the first state that it sees, `local_since` is used instead.
     """
     entry = inputs.remote_groups.get(name)
     if entry is None or entry[:2] != (state, holder):
@@ -370,7 +373,7 @@ def _group_run_state(state: EngineState, group: Group, holder: str, now_ns: int)
 def _build_resource(
     state: EngineState, group: Group, member: ResourceState, holder: str, since: float | None, now_ns: int
 ) -> dict[str, object]:
-    """Return the status of a resource. A resource on another node takes its group's state and `since`."""
+    """Return the status of a resource. For one on another node, its group's state and `since` are reported."""
     is_local = holder == state.node_name or member.state not in (ResourcePhase.STOPPED,)
     resource_state, node = member.state.value, state.node_name
     if not is_local:
@@ -385,7 +388,7 @@ def _build_resource(
         "failcount": member.failures,
         "detail": member.detail if is_local else "",
         "since": _to_unix_time(member.since_ns, now_ns) if is_local else since,
-        "why": [],
+        "reasons": [],
     }
 
 
@@ -403,27 +406,32 @@ def group_message_args(
     holder = locate_group(state, group, now_ns)
     peer = peer or next((node for node in (holder, *state.rank_nodes(group)) if node in state.peers), state.node_name)
     local_failure, peer_failure = (
-        failures.get((node, group.name), coded("failed-somehow", node=node)) for node in (state.node_name, peer)
+        failures.get((node, group.name), coded("failed-unknown-cause", node=node)) for node in (state.node_name, peer)
     )
     return {
-        "at": holder or "-",
+        "current_node": holder or "-",
         "failed_here": local_failure,
         "failed_there": peer_failure,
-        "group": group.name,
+        "group": group.definition.display_name,
         "peer": peer,
         "node": state.node_name,
-        "vote": group.election.vote or group.election.unlisted_node,
+        "previous_owner": group.election.vote or group.election.unlisted_node,
         "active": abbreviate_names([node for node in state.active_nodes(group, now_ns) if node != group.election.vote])
         or "-",
         "unprobed": abbreviate_names(state.unprobed_nodes(group, now_ns)) or "-",
-        "home": state.preferred_node(group),
-        **{kind: abbreviate_names(getattr(group.definition, kind)) or "-" for kind in RELATIONS},
-        "later": format_time(delayed_takeover.reservation_end_s(state, group)),
-        "control": group.environment.ping_target or "-",
+        "preferred_node": state.preferred_node(group),
+        **{kind: _format_groups(state, getattr(group.definition, kind)) for kind in RELATIONS},
+        "failover_time": format_time(delayed_takeover.reservation_end_s(state, group)),
+        "ping_target": group.environment.ping_target or "-",
         "ip": abbreviate_names(group.address_probe.ips) or "-",
         "mac": _format_macs(group.address_probe.foreign_macs) or "-",
         "holder": _format_macs(group.address_probe.peer_macs) or "-",
     }
+
+
+def _format_groups(state: EngineState, ids: Iterable[str]) -> str:
+    names = [state.groups[name].definition.display_name if name in state.groups else name for name in ids]
+    return abbreviate_names(names) or "-"
 
 
 def _explain_group(state: EngineState, group: Group, location: str, inputs: StatusInputs, now_ns: int) -> list[Message]:
@@ -437,13 +445,13 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
         )
         return [
             *stop_errors,
-            make_message("stopping-because", why=coded(f"why-{group.lifecycle.stop_reason[0]}", **args), **args),
+            make_message("stopping-because", reason=coded(f"why-{group.lifecycle.stop_reason[0]}", **args), **args),
         ]
     if group.phase is GroupPhase.PROBING and (holder := state.find_resource_holder(group)):
-        return [make_message("why-resource-held", holder=holder.name, node=state.node_name)]
+        return [make_message("why-resource-held", holder=holder.definition.display_name, node=state.node_name)]
     configured = next((g for g in state.config.groups if g.name == group.name), group.definition)
     deferred = (
-        [make_message("why-later", group=group.name)] if configured.resources != group.definition.resources else []
+        [make_message("why-change-deferred", **args)] if configured.resources != group.definition.resources else []
     )
     if group.is_owner:
         code = choose_placement(state, group, now_ns).code
@@ -454,7 +462,7 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
             code = controller.find_exclusion_blocker(state, group, now_ns) or code
         reasons = [*deferred, *([make_message(f"why-{code}", **args)] if code else [])]
         if group.decision == "O7":
-            reasons.append(make_message("why-alone-no-control", **args))
+            reasons.append(make_message("why-alone-no-ping-target", **args))
         return reasons
     code = _explain_not_running(state, group, now_ns)
     if not code and location in state.peers:
@@ -468,7 +476,7 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
 def _explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
     code = controller.select_policy(state).explain_not_running(state, group, now_ns)
     if group.takeover_delayed and code in (Blocker.TAKEOVER_DELAYED, Blocker.WITNESS):
-        return "takeover-later" if delayed_takeover.reservation_end_s(state, group) else Blocker.TAKEOVER_DELAYED
+        return "takeover-scheduled" if delayed_takeover.reservation_end_s(state, group) else Blocker.TAKEOVER_DELAYED
     return code
 
 
@@ -521,12 +529,12 @@ def _format_iso_time(unix_s: int) -> str:
 # -- Alarms ------------------------------------------------------------------------------------------------------------
 
 # These only state that a link is silent, not why.
-INCONCLUSIVE_CAUSES = ("link-none-comes", "link-none-comes-unfiltered", "link-line-silent")
+INCONCLUSIVE_CAUSES = ("link-nothing-received", "link-nothing-received-unfiltered", "link-serial-no-data")
 SEVERITY_BY_BLOCKER = {
     "vip-answers": "critical",
-    "machine-answers": "critical",
+    "host-answers": "critical",
     "vip-foreign": "critical",
-    "control-lost": "critical",
+    "ping-target-lost": "critical",
     "start-failed-here": "critical",
     "config-differs": "warning",
     "script-missing-here": "warning",
@@ -536,29 +544,29 @@ SEVERITY_BY_BLOCKER = {
     "address-no-prefix": "warning",
     "address-device-down": "warning",
     "address-on-port": "critical",
-    "takeover-waits": "critical",
+    "takeover-delayed": "critical",
     "unlisted": "critical",
     "unprobed": "warning",
     "unfenced": "critical",
     "still-answers": "critical",
-    "takeover-later": "critical",
+    "takeover-scheduled": "critical",
 }
 
 
 def find_duplicate_names(state: EngineState, inputs: StatusInputs) -> Iterator[tuple[str, str, str]]:
     """Yield (alarm code, node name, MAC addresses) for each other live host that uses a node's name.
 
-    Heartbeats that list only the peer's own MAC addresses are ignored: they come from an earlier incarnation of the
+    Heartbeats that list only the peer's own MAC addresses are ignored: they come from an earlier run of hbcored on the
     peer, or are replayed.
     """
     if inputs.duplicate_macs:
         yield (
-            "alarm-refused" if state.membership.refused else "alarm-namesake",
+            "alarm-join-refused" if state.membership.refused else "alarm-duplicate-node-name",
             state.node_name,
             _format_macs(inputs.duplicate_macs),
         )
     if state.peer_macs and not set(inputs.peer_duplicate_macs) <= set(state.peer_macs):
-        yield "alarm-beside", ", ".join(state.peers), _format_macs(inputs.peer_duplicate_macs)
+        yield "alarm-duplicate-node-ignored", ", ".join(state.peers), _format_macs(inputs.peer_duplicate_macs)
 
 
 def _format_macs(macs: Iterable[bytes]) -> str:
@@ -589,7 +597,7 @@ def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> li
     def alarm(code: str, about: str, severity: str, since_ns: int = 0, **args: str) -> None:
         since = _to_unix_time(since_ns, now_ns) or inputs.alarm_since.get((code, about), time.time())
         level: Literal["warning", "critical"] = "critical" if severity == "critical" else "warning"
-        alarms.append(Alarm(code=code, text=coded(code, **args), since=since, about=about, severity=level))
+        alarms.append(Alarm(code=code, text=coded(code, **args), since=since, subject=about, severity=level))
 
     for peer in state.peers.values():
         _add_peer_alarms(state, peer, inputs, now_ns, alarm)
@@ -602,7 +610,7 @@ def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> li
         others = ", ".join(
             name for name, peer in state.peers.items() if peer.report.config_digest != state.config_sync.digest
         )
-        alarm("alarm-config", others, "warning", node=others, where=_locate_config_mismatch(state))
+        alarm("alarm-config", others, "warning", node=others, differences=_locate_config_mismatch(state))
     for code, node, macs in find_duplicate_names(state, inputs):
         alarm(code, node, "critical", node=node, macs=macs)
     if state.config.watchdog and not state.pulse.watchdog_usable:
@@ -615,19 +623,21 @@ def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> li
             error=state.pulse.watchdog_error,
         )
     if state.config.majority and len(state.config.nodes) == 2:
-        alarm("alarm-both", state.node_name, "warning", nodes=" and ".join(state.config.nodes))
+        alarm("alarm-membership-change", state.node_name, "warning", nodes=" and ".join(state.config.nodes))
     if inputs.disk_error:
         alarm("alarm-disk", state.node_name, "critical", node=state.node_name, error=inputs.disk_error)
     if inputs.install_error:
-        alarm("alarm-last-life", state.node_name, "critical", node=state.node_name, why=inputs.install_error)
+        alarm(
+            "alarm-restart-would-fail", state.node_name, "critical", node=state.node_name, reason=inputs.install_error
+        )
     if inputs.new_hostname:
-        alarm("alarm-renamed", state.node_name, "warning", node=state.node_name, now=inputs.new_hostname)
+        alarm("alarm-hostname-changed", state.node_name, "warning", node=state.node_name, hostname=inputs.new_hostname)
     if inputs.scsi_key_error:
         alarm("alarm-disk-lock", state.node_name, "critical", node=state.node_name, error=inputs.scsi_key_error)
     for device, result in inputs.fence_results.items():
         if result.error:
             alarm(
-                "alarm-power",
+                "alarm-fence-device",
                 f"{device.agent} {device.node}",
                 "warning",
                 node=device.node,
@@ -639,38 +649,52 @@ def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> li
             "alarm-share",
             mount.group.name,
             "critical",
-            group=mount.group.name,
+            group=mount.group.display_name,
             share=mount.device,
-            folder=mount.directory,
+            directory=mount.directory,
             node=state.node_name,
         )
     for name, uses in inputs.missing_devices.items():
-        alarm("alarm-device", name, "warning", node=state.node_name, device=name, uses=abbreviate_names(uses))
+        alarm(
+            "alarm-interface-missing", name, "warning", node=state.node_name, device=name, uses=abbreviate_names(uses)
+        )
     for damaged in inputs.damaged_files:
         alarm(damaged.code, Path(damaged.path).name, "warning", 0, **dict(damaged.args))
     for name in _ping_targets(state):
         check = state.connectivity[name]
         if check.is_flapping(now_ns):
-            alarm("alarm-control-restless", name, "warning", node=state.node_name, control=name)
+            alarm("alarm-ping-flapping", name, "warning", node=state.node_name, ping_target=name)
         elif not _is_ping_up(state, name, now_ns):
-            alarm("alarm-control", name, "warning", check.last_success_ns, node=state.node_name, control=name)
+            alarm(
+                "alarm-ping-unreachable", name, "warning", check.last_success_ns, node=state.node_name, ping_target=name
+            )
     for group in state.groups.values():
         _add_group_alarms(state, group, inputs, now_ns, alarm)
     for director in inputs.directors.values():
         if director is not None and not state.is_witness:
             _add_director_alarms(state.node_name, director, alarm)
-    inputs.alarm_since = {(a.code, a.about): a.since for a in alarms}
+    inputs.alarm_since = {(a.code, a.subject): a.since for a in alarms}
     return sorted(
         alarms,
-        key=lambda a: (a.severity != "critical", a.code != "alarm-unheard", -inputs.alarm_since[a.code, a.about]),
+        key=lambda a: (
+            a.severity != "critical",
+            a.code != "alarm-no-heartbeat",
+            -inputs.alarm_since[a.code, a.subject],
+        ),
     )
 
 
 def _build_ack(event: ClusterEvent) -> dict[str, object]:
-    code, _, about = event.about.partition(" ")
+    code, _, about = event.subject.partition(" ")
     actor = event.actor
     by = (actor.name or str(actor.uid)) if actor is not None else "-"
-    return {"code": code, "about": about, "by": by, "at": event.at, "reason": actor.reason if actor is not None else ""}
+    return {
+        "code": code,
+        "subject": about,
+        "by": by,
+        "at": event.at,
+        "reason": actor.reason if actor is not None else "",
+    }
 
 
 def _add_peer_alarms(
@@ -687,15 +711,21 @@ def _add_peer_alarms(
     severity = "critical" if causes.keys() >= peer.links.keys() - unrelated else "warning"
     for name, (code, args) in causes.items() if contact is PeerState.LOST else ():
         since, reason = peer.links[name].heard_ns, coded(code, **args)
-        alarm("alarm-unheard", name, severity, since, node=peer.name, link=name, reason=reason)
+        alarm("alarm-no-heartbeat", name, severity, since, node=peer.name, link=name, reason=reason)
     if peer.fence_attempt.error and contact is PeerState.LOST and not (peer.fenced or state.is_confirmed_off(peer)):
-        code = "alarm-fence-on" if peer.fence_attempt.status_only else "alarm-fence-failed"
+        code = "alarm-not-confirmed-off" if peer.fence_attempt.status_only else "alarm-fence-failed"
         alarm(code, peer.name, "critical", node=peer.name, error=peer.fence_attempt.error)
     if contact is PeerState.LOST and state.uses_majority and peer.heard_ns:
         counts = {"votes": str(quorum.count_voters(state, now_ns)), "needed": str(state.majority)}
-        alarm("alarm-lost-of-many", peer.name, "critical", peer.heard_ns, node=peer.name, **counts)
+        alarm("alarm-lost-node-quorum", peer.name, "critical", peer.heard_ns, node=peer.name, **counts)
     elif contact is PeerState.LOST and not state.membership.refused:
-        alarm("alarm-lost" if peer.heard_ns else "alarm-not-met", peer.name, "critical", peer.heard_ns, node=peer.name)
+        alarm(
+            "alarm-lost-node" if peer.heard_ns else "alarm-node-not-seen",
+            peer.name,
+            "critical",
+            peer.heard_ns,
+            node=peer.name,
+        )
     elif contact is PeerState.ONE_WAY and peer.does_not_hear_us(now_ns):
         alarm("alarm-one-way", peer.name, "warning", peer.two_way_ns, node=peer.name)
     elif peer.report.mode is NodeMode.UNMANAGED:
@@ -708,7 +738,7 @@ def _add_peer_alarms(
 def _add_group_alarms(
     state: EngineState, group: Group, inputs: StatusInputs, now_ns: int, alarm: Callable[..., None]
 ) -> None:
-    name = group.name
+    name, display_name = group.name, group.definition.display_name
     code = "" if group.is_owner else _explain_not_running(state, group, now_ns)
     # This applies even while a peer runs the group, because this node could not take it over.
     if group.environment.problem in SEVERITY_BY_BLOCKER:
@@ -730,13 +760,17 @@ def _add_group_alarms(
             and peer.state(now_ns) is PeerState.TWO_WAY
             and peer.report.mode is not NodeMode.JOINING
         ):
-            alarm("alarm-unprobed", name, "warning", group=name, node=node)
+            alarm("alarm-group-state-unknown", name, "warning", group=display_name, node=node)
             break
     standbys = [state.peers[node] for node in group.definition.prefer if node in state.peers]
     all_failed = bool(standbys) and all(_refuses_start(peer, group) for peer in standbys)
     if all_failed and group.lifecycle.run_state is GroupRunState.STARTED:
         alarm(
-            "alarm-no-spare", name, "warning", group.lifecycle.since_ns, **_message_args(state, group, inputs, now_ns)
+            "alarm-no-failover-target",
+            name,
+            "warning",
+            group.lifecycle.since_ns,
+            **_message_args(state, group, inputs, now_ns),
         )
     elif all_failed and not group.holds_lease and all(_is_down(peer, group) for peer in standbys):
         alarm(
@@ -751,29 +785,45 @@ def _add_group_alarms(
             "why-stop-fails", name, "warning", group.lifecycle.since_ns, **_message_args(state, group, inputs, now_ns)
         )
     if group.phase is GroupPhase.BLOCKED:
-        alarm("group-blocked", name, "critical", group.lifecycle.since_ns, group=name, node=state.node_name)
+        alarm("group-blocked", name, "critical", group.lifecycle.since_ns, group=display_name, node=state.node_name)
     if devices := ", ".join(group.environment.no_carrier):
-        alarm("alarm-carrier", name, "warning", group.carrier_lost_ns, group=name, node=state.node_name, device=devices)
+        alarm(
+            "alarm-carrier",
+            name,
+            "warning",
+            group.carrier_lost_ns,
+            group=display_name,
+            node=state.node_name,
+            device=devices,
+        )
     if group.slow_stop_ns:
         alarm(
-            "stop-slow", name, "warning", group=name, node=state.node_name, seconds=f"{group.slow_stop_ns / SECOND:.0f}"
+            "stop-slow",
+            name,
+            "warning",
+            group=display_name,
+            node=state.node_name,
+            seconds=f"{group.slow_stop_ns / SECOND:.0f}",
         )
     if group.ownership.contested:
-        alarm("both-hold", name, "critical", 0, group=name, peer=", ".join(state.peers))
+        alarm("both-hold", name, "critical", 0, group=display_name, peer=", ".join(state.peers))
     elif len(nodes := _running_nodes(state, group, now_ns)) > 1:
-        alarm("alarm-duplicate", name, "critical", group=name, nodes=", ".join(nodes))
+        alarm("alarm-duplicate", name, "critical", group=display_name, nodes=", ".join(nodes))
     if group.failback.manual:
-        alarm("why-failback-damped", name, "warning", 0, group=name, home=state.preferred_node(group))
+        alarm("why-failback-damped", name, "warning", 0, group=display_name, preferred_node=state.preferred_node(group))
     live = (state.node_name, *state.live_peers(now_ns))
     if failed := [node for node in group.definition.prefer if node in live and state.has_failed_earlier(node, group)]:
-        alarm("alarm-failed-earlier", name, "warning", group=name, nodes=abbreviate_names(failed))
+        alarm("alarm-failed-earlier", name, "warning", group=display_name, nodes=abbreviate_names(failed))
     if group.conflict.at_ns and now_ns - group.conflict.at_ns < CONFLICT_EXPIRY_NS:
         code, args = group.conflict_message
-        alarm(code, name, "critical", group.conflict.at_ns, group=name, mac=group.conflict.mac, **args)
+        alarm(code, name, "critical", group.conflict.at_ns, group=display_name, mac=group.conflict.mac, **args)
 
 
 def _running_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
-    """Return the nodes that currently report the group as running. An exclusive group counts until it has stopped."""
+    """Return the nodes that currently report the group as running.
+
+    An exclusive group also counts while it is starting, stopping or blocked.
+    """
     running = ACTIVE_STATES if group.exclusive else (GroupRunState.STARTED,)
     states = {node: r.state for node, r in state.peer_reports(group).items() if not state.peers[node].is_late(now_ns)}
     states[state.node_name] = group.lifecycle.run_state
@@ -782,22 +832,25 @@ def _running_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
 
 def _add_director_alarms(node: str, director: LvsDirector, alarm: Callable[..., None]) -> None:
     """Raise the alarms of one load balancer. A standby checks the real servers too, but serves no clients."""
-    if director.troubles:
-        reason = join_reasons(error.coded for error in director.troubles)
-        alarm("alarm-director", director.file, "warning", node=node, file=director.file, why=reason)
+    if director.errors:
+        reason = join_reasons(error.coded for error in director.errors)
+        alarm("alarm-director", director.file, "warning", node=node, file=director.file, reason=reason)
     for service in director.services:
-        args = {"node": node, "service": service.title or service.name or service.place}
+        args = {"node": node, "service": service.title or service.name or service.endpoint}
         if any(server.state in ("up", "unknown") for server in service.servers):
-            if down := [server.place for server in service.servers if server.state == "down"]:
-                alarm("alarm-real-server", service.place, "warning", servers=abbreviate_names(down), **args)
+            if down := [server.endpoint for server in service.servers if server.state == "down"]:
+                alarm("alarm-real-server", service.endpoint, "warning", servers=abbreviate_names(down), **args)
         elif director.serving:
-            alarm("alarm-no-real-server", service.place, "critical", **args)
+            alarm("alarm-no-real-server", service.endpoint, "critical", **args)
         else:
-            alarm("alarm-no-real-server-standby", service.place, "warning", **args)
+            alarm("alarm-no-real-server-standby", service.endpoint, "warning", **args)
 
 
 def _locate_config_mismatch(state: EngineState) -> str:
-    """Return the FILE:LINE of each group that a peer defines differently, or else the file that must differ."""
+    """Return where the configuration differs from a peer's, for use in a message.
+
+    That is the FILE:LINE of each group that a peer defines differently, or else "haresources" or "ha.cf".
+    """
     lines = [
         f"{g.definition.location.file}:{g.definition.location.line}"
         for g in state.groups.values()
@@ -814,7 +867,7 @@ def _format_duration(value_ns: int) -> str:
 
 def _build_fence_devices(inputs: StatusInputs) -> list[dict[str, object]]:
     return [
-        {"node": device.node, "agent": device.agent, "asked": result.at or None, "error": result.error}
+        {"node": device.node, "agent": device.agent, "checked_at": result.at or None, "error": result.error}
         for device, result in inputs.fence_results.items()
     ]
 
@@ -833,6 +886,6 @@ def _build_settings(state: EngineState) -> list[dict[str, object]]:
     settings: list[dict[str, object]] = []
     for option, value in effective.items():
         default = defaults.get(option)
-        from_profile = {"heartbeats": default.heartbeat_default, "profile": default.profile} if default else {}
-        settings.append({"option": option, "value": value, "source": "ours" if default else "file", **from_profile})
+        from_profile = {"heartbeat_default": default.heartbeat_default, "profile": default.profile} if default else {}
+        settings.append({"option": option, "value": value, "source": "default" if default else "file", **from_profile})
     return settings

@@ -3,8 +3,8 @@
 The node that holds an address sends the list of its TCP connections to the peer. After a takeover, the new owner sends
 each listed client a tickle ACK. The client's reply provokes a reset, so it reconnects without waiting for a timeout.
 
-Tickles are sent only from an address that is present on this host and whose gate is open. A failure here is harmless,
-except that a client waits longer.
+Tickles are sent only from an address that is present on this host and not blocked by the nftables guard. A failure here
+is harmless, except that a client waits longer.
 """
 
 from __future__ import annotations
@@ -45,9 +45,10 @@ def find_started_ips(state: EngineState) -> set[str]:
 
 
 class ConnectionResetter:
-    """The reporter of local client connections and the sender of tickles for the peer's.
+    """A driver that makes clients reconnect promptly after a takeover, by sending them TCP tickle ACKs.
 
-    It is one of `VipManager.announcers`, and so is notified when addresses are added and removed.
+    It reports this node's client connections to the peer, and tickles those that the peer reported once their address
+    moves here. As one of `VipManager.announcers`, it is notified when addresses are added and removed.
     """
 
     def __init__(
@@ -67,7 +68,7 @@ class ConnectionResetter:
             send: Sends a connection list to the peer, through pulse.
             log: Writes to the event log.
             find_present: Takes interface names by address, and returns the addresses that are present on this host.
-            is_silenced: Returns whether an address's gate is closed.
+            is_silenced: Returns whether the nftables guard blocks an address because it has no valid lease.
         """
         self._vips = frozenset(vips)
         self._started_ips, self._send, self._log, self._find_present, self._is_silenced = (
@@ -124,7 +125,7 @@ class ConnectionResetter:
                 return MIN_POLL_INTERVAL_S
             if not self._unsupported:
                 self._unsupported = True
-                self._log("clients-unseen", {"error": errno.errorcode[error.errno or 0]}, "warning")
+                self._log("connection-list-failed", {"error": errno.errorcode[error.errno or 0]}, "warning")
             return UNSUPPORTED_RETRY_S
         now = clock.now_ns()
         if self._tracker.update(flows, now):
@@ -147,7 +148,7 @@ class ConnectionResetter:
     # -- Resetting the peer's connections ------------------------------------------------------------------------------
 
     def on_peer_flows(self, flows: FlowsByAddress) -> None:
-        """Store the peer's connections, and reset those of addresses that were just added here.
+        """Store the peer's list of client connections, and reset those to addresses that have just moved here.
 
         Addresses that the list omits keep their previous entries: the peer may have just released them, or have died.
         """
@@ -157,7 +158,7 @@ class ConnectionResetter:
             self._start_reset(ip)
 
     def announce(self, device: str, ips: Iterable[str], verified_until_ns: int = 0) -> None:
-        """Start to reset the peer's connections to addresses that are being announced from this host."""
+        """Start resetting the stale client connections of addresses that have just moved here from the peer."""
         for ip in ips:
             self._cancel_reset(ip)
             self._local_ips.add(ip)
@@ -165,9 +166,9 @@ class ConnectionResetter:
             self._start_reset(ip)
 
     def stop_announcing(self, ips: Iterable[str]) -> None:
-        """Cancel the resets for addresses that are being removed, and schedule a last poll of them.
+        """Cancel the resets for addresses that are being removed, and list their connections one last time.
 
-        Connections outlive their address in the kernel, so that poll gives the peer even the newest ones.
+        The kernel keeps connections after their address is removed, so the peer learns of even the newest ones.
         """
         for ip in ips:
             self._cancel_reset(ip)
@@ -207,11 +208,11 @@ class ConnectionResetter:
                 await asyncio.sleep(BATCH_GAP_S)
             if sent and not logged:
                 logged = True
-                self._log("clients-told", {"ip": ip, "count": str(sent)}, "info")
+                self._log("connections-reset", {"ip": ip, "count": str(sent)}, "info")
         self._peer_flows.pop(ip, None)
 
     async def _wait_for_gate(self, device: str, ip: str) -> bool:
-        """Wait until the address's gate is open. Return False on timeout, or if the address is gone."""
+        """Wait until the nftables guard stops blocking the address. Return False on timeout or if it was removed."""
         started = _now_s()
         while self._is_silenced(ip):
             waited = _now_s() - started

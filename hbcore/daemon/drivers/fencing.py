@@ -76,7 +76,7 @@ class Fencer:
 
     @property
     def verified(self) -> bool:
-        """True if `results` has a current result for every device."""
+        """True if every fence device has been checked recently, whether or not the check succeeded."""
         return not self.results or time.monotonic() < self._verified_until
 
     def fence(self, request: FenceNode) -> None:
@@ -85,7 +85,7 @@ class Fencer:
         self._spawn(self._confirm_off(request) if request.status_only else self._fence(request, canceled))
 
     def cancel(self, node: str) -> None:
-        """Send no further "off" for the node. An agent that is already running is left to finish."""
+        """Stop trying to power off the node. A fence agent that is already running is allowed to finish."""
         self._cancellations[node].set()
 
     async def watch(self) -> None:
@@ -104,7 +104,10 @@ class Fencer:
             )
 
     async def _fence(self, request: FenceNode, canceled: asyncio.Event) -> None:
-        """Try the node's devices in order until one fences it. In a batch, every device must succeed."""
+        """Try the node's fence devices in order until one succeeds, and report the outcome to the engine.
+
+        Devices that form a batch, such as redundant power supplies, count as one and must all succeed.
+        """
         errors = []
         for devices in batch_devices([d for d in self.results if d.node == request.node]):
             if request.keep_off and any(device.is_storage_fence or device.is_reset_only for device in devices):
@@ -113,7 +116,7 @@ class Fencer:
             fenced = []
             for device in devices:
                 if error := await self._power_off(device, canceled):
-                    errors.append(coded("problem-at", place=device.agent, text=error))
+                    errors.append(coded("problem-at", location=device.agent, text=error))
                     break
                 fenced.append(device)
             if fenced == devices:
@@ -129,7 +132,7 @@ class Fencer:
         self._step(FenceFinished(request.node, request.incarnation, join_reasons(errors) or "no fence device"))
 
     async def _confirm_off(self, request: FenceNode) -> None:
-        """Query the devices without switching anything, and report success if the node is already off."""
+        """Query the node's power state without changing it, and report success if the node is already off."""
         errors = []
         for devices in batch_devices([d for d in self.results if d.node == request.node]):
             off_errors = [await verify_off(device) for device in devices]
@@ -137,7 +140,7 @@ class Fencer:
                 self._step(FenceFinished(request.node, request.incarnation))
                 return
             errors += [
-                coded("problem-at", place=device.agent, text=error)
+                coded("problem-at", location=device.agent, text=error)
                 for device, error in zip(devices, off_errors, strict=True)
                 if error
             ]
@@ -224,7 +227,7 @@ async def run_fence_agent(device: FenceDevice, action: str) -> tuple[int, str]:
         return 1, f"{path}: {error.strerror}"
     code, text = result.returncode, result.stderr.decode("utf-8", "replace")
     if code is None:
-        return 1, coded("alert-silent", seconds=f"{device.timeout_ns / SECOND:g}")
+        return 1, coded("alert-timeout", seconds=f"{device.timeout_ns / SECOND:g}")
     for _, value in secrets:
         text = text.replace(value, "***") if value else text
     return code, redact_secrets(" ".join(text.split())[-MAX_ERROR_CHARS:]) or f"exit code {code}"

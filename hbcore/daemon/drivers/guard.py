@@ -1,8 +1,8 @@
-"""The daemon's side of the guard: install a closed gate before adding an address, and remove it afterward.
+"""Install the nftables gate of a virtual IP before the address is added, and remove it after the address is deleted.
 
-A gate is removed only after its address. The daemon never opens a gate; only pulse does. Pulse is notified before a
-gate is removed, so that it does not mistake that for outside interference, and after a gate is reinstalled, so that it
-reopens it.
+An address's gate is the nftables entry that blocks it unless its lease is valid. The daemon installs gates closed
+(blocking); only pulse opens them. Pulse is notified before a gate is removed, so that it does not mistake the removal
+for outside interference, and after a gate is reinstalled, so that it opens the gate again.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from hbcore.model.timing import address_lifetime_s, compute_lease_timing
 
 
 class GateManager:
-    """The gates of this node's virtual IP addresses."""
+    """The installer of gates: the nftables entries that block a virtual IP address unless its lease is valid."""
 
     def __init__(
         self,
@@ -24,7 +24,7 @@ class GateManager:
         on_remove: Callable[[tuple[str, ...]], None],
         on_restore: Callable[[tuple[str, ...]], None] = lambda ips: None,
     ) -> None:
-        """Open the guard. No gates are installed until `on_guard_status` reports that it works.
+        """Connect to nftables. No address is blocked until `on_guard_status` reports that pulse can unblock it.
 
         Args:
             timing: The cluster's timing, which determines the lifetime of addresses.
@@ -41,7 +41,7 @@ class GateManager:
         self._lifetime_s = address_lifetime_s(compute_lease_timing(timing))
 
     def get_gate(self, ip: str) -> Gate | None:
-        """Return the gate that the address needs, or None if it needs none."""
+        """Return the nftables entry that should block the address without a lease, or None if it is not guarded."""
         return next(self._find_gates((ip,)), None)
 
     def _find_gates(self, ips: Collection[str]) -> Iterator[Gate]:
@@ -59,14 +59,17 @@ class GateManager:
         return self._lifetime_s if expires else None
 
     def on_guard_status(self, error: str) -> None:
-        """Enable gates once pulse, which has to open them, reports a working guard (an empty `error`).
+        """Start guarding addresses once pulse reports that it can use the nftables guard (an empty `error`).
 
-        Later errors do not disable them: a guard that has worked must be repaired, not bypassed.
+        Until then no address is blocked, because pulse could not unblock it. Later errors do not turn guarding off: a
+        guard that has worked must be repaired, not bypassed.
         """
         self._usable = self._usable or not error
 
     def install_gates(self, ips: Sequence[str]) -> str:
-        """Install the gates for addresses that are about to be added. Gates that are open stay open.
+        """Block the guarded addresses among `ips`, which are about to be added, until pulse gives them a lease.
+
+        An address that already has a valid lease stays unblocked.
 
         Returns:
             "" on success. Otherwise the name of an errno, and the addresses must not be added.
@@ -83,17 +86,20 @@ class GateManager:
         return error
 
     def list_gated_addresses(self) -> set[str]:
-        """Return the addresses that have a gate in the kernel, including gates restored from a saved ruleset."""
+        """Return the addresses that nftables currently guards, including those restored from a saved ruleset."""
         return self._guard.list_gated_addresses()
 
     def is_silenced(self, ip: str) -> bool:
-        """True if the address's gate is closed. Callers must then send nothing for it that bypasses the gate."""
+        """True if the nftables guard blocks the address because it has no valid lease.
+
+        Callers must then not send packets for it in ways that bypass nftables, such as through a packet socket.
+        """
         return self._usable and self._guard.read_remaining_ns(ip) is None and self.get_gate(ip) is not None
 
     def remove_gates(self, ips: Sequence[str]) -> None:
-        """Remove the gates of addresses that have been removed from the host.
+        """Delete the guard's nftables entries for addresses that have been removed from the host.
 
-        Call this for ungated addresses too, because an earlier definition may have gated them.
+        Call this for unguarded addresses too, because they may have been guarded under an earlier configuration.
         """
         self._on_remove(tuple(ips))
         self._removed.update(ips)

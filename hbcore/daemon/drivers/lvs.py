@@ -59,10 +59,10 @@ class DirectorSupervisor:
                 self._sockets.setdefault(agent.path, socket_dir / f"{name}.sock")
         device = next((link.device for link in config.links if link.is_network), "")
         # IPVS connection sync uses one multicast group for all clusters on a network, and separates them by sync ID.
-        sync_args = ("--copy", device, str(config.cluster_id[0] % 255 + 1)) if device else ()
+        sync_args = ("--sync", device, str(config.cluster_id[0] % 255 + 1)) if device else ()
         user = pwd.getpwuid(os.geteuid()).pw_name
         programs = [
-            Respawn(user, tuple(python_argv("hbcore.lvs", str(file), "--door", str(path), *sync_args)))
+            Respawn(user, tuple(python_argv("hbcore.lvs", str(file), "--socket", str(path), *sync_args)))
             for file, path in self._sockets.items()
         ]
         self._respawner = RespawnSupervisor(programs, socket_dir / "processes", environment, log, retry_forever=True)
@@ -85,7 +85,7 @@ class DirectorSupervisor:
         return {str(file): current.get(file) for file in self._sockets}
 
     async def _monitor(self, index: int, file: Path) -> None:
-        """Poll a director's status. Replace a hung process, so that it is working when a failover needs it."""
+        """Poll a load balancer's status. Kill the process if it hangs, so that it is restarted before a failover."""
         while True:
             await asyncio.sleep(POLL_INTERVAL_S if file in self._polled else FIRST_POLL_INTERVAL_S)
             try:
@@ -116,7 +116,7 @@ class DirectorSupervisor:
             return await control_socket.request(self._sockets[file], "status", STATUS_TIMEOUT_S)
         except TimeoutError:
             return LvsDirector(
-                file=str(file), troubles=[make_message("director-silent", path=file, seconds=f"{STATUS_TIMEOUT_S:g}")]
+                file=str(file), errors=[make_message("director-timeout", path=file, seconds=f"{STATUS_TIMEOUT_S:g}")]
             )
 
     async def run_operation(self, file: Path, operation: str, timeout_s: float) -> OperationResult:
@@ -132,24 +132,24 @@ class DirectorSupervisor:
         """
         if file == NO_DIRECTOR_FILE:
             observed = OperationOutcome.RUNNING if _has_ipvs_services() else OperationOutcome.STOPPED
-            return observed if operation == "status" else OperationOutcome.OK, "director-copies", {}
+            return observed if operation == "status" else OperationOutcome.OK, "director-sync-built-in", {}
         # An empty IPVS table means stopped, so there is no need to wait for a process that may still be starting.
         if operation != "start" and not _has_ipvs_services():
             return (
                 OperationOutcome.STOPPED if operation == "status" else OperationOutcome.OK,
-                "director-rests",
+                "director-standby",
                 {"path": str(file)},
             )
         try:
             status = await control_socket.request(self._sockets[file], operation, timeout_s)
         except (TimeoutError, KeyError):
             outcome = OperationOutcome.FAILED if operation == "start" else OperationOutcome.UNKNOWN
-            return outcome, "director-silent", {"path": str(file), "seconds": f"{timeout_s:g}"}
+            return outcome, "director-timeout", {"path": str(file), "seconds": f"{timeout_s:g}"}
         self._polled[file] = time.monotonic(), status
         if operation == "start" and not status.serving:
-            reason = join_reasons(error.coded for error in status.troubles)
-            return OperationOutcome.FAILED, "director-troubled", {"path": str(file), "why": reason}
-        code = "director-serves" if status.serving else "director-rests"
+            reason = join_reasons(error.coded for error in status.errors)
+            return OperationOutcome.FAILED, "director-cannot-start", {"path": str(file), "reason": reason}
+        code = "director-active" if status.serving else "director-standby"
         states = [server.state for service in status.services for server in service.servers]
         args = {"path": str(file), "servers": str(len(states)), "healthy": str(states.count("up"))}
         if operation == "status":

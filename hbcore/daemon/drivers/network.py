@@ -20,7 +20,7 @@ class NetworkDriver:
     """The components that manage virtual IP addresses on this host.
 
     Attributes:
-        gates: Installs and removes gates.
+        gates: Installs and removes the nftables entries that block an address unless its lease is valid.
         addresses: Adds and removes addresses.
         arp: Sends and monitors ARP and NDP traffic.
         resetter: Resets stale client connections after a takeover.
@@ -64,7 +64,7 @@ class NetworkDriver:
         self.addresses.announcers = (self.arp, self.resetter)
 
     async def remove_stale_gates(self) -> None:
-        """Remove gates left by a daemon that died. Call this before the engine can start anything."""
+        """Remove obsolete nftables guard entries left by a previous daemon. Call this before starting any resource."""
         await self.addresses.remove_stale_gates(self._vips)
 
     def close(self) -> None:

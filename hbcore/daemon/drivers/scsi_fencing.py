@@ -38,7 +38,7 @@ class ScsiKeyMonitor:
         on_change: Callable[[], None],
         on_fenced: Callable[[str], None],
     ) -> None:
-        """Load the disk generations that a previous daemon recorded.
+        """Load each disk's generation (its counter of SCSI key changes) as recorded by a previous daemon.
 
         Args:
             devices: The fence devices of all nodes.
@@ -50,7 +50,7 @@ class ScsiKeyMonitor:
         self._device = next((d for d in devices if d.node == node and d.is_storage_fence), None)
         options = dict(self._device.options) if self._device is not None else {}
         self._key, self._disks = int(options.get("key", "0"), 16), options.get("devices", "").split(",")
-        self.error = "" if self._device is None else coded("disk-key-not-yet")
+        self.error = "" if self._device is None else coded("disk-key-unregistered")
         self._state_file, self._on_change, self._on_fenced = state_file, on_change, on_fenced
         self._first_poll: asyncio.Task[None] | None = None
         self._generations: dict[str, int] = {}  # by disk: its generation when the key was last seen there
@@ -77,7 +77,10 @@ class ScsiKeyMonitor:
             await asyncio.sleep(KEY_POLL_INTERVAL_S)
 
     def clear_state(self) -> None:
-        """Allow the next daemon to register the key again. Call this only after all groups have stopped."""
+        """Delete the state file, so that the next daemon may register the key again.
+
+        Call this only after all groups have stopped.
+        """
         self._state_file.unlink(missing_ok=True)
 
     async def _poll(self) -> None:
@@ -94,7 +97,7 @@ class ScsiKeyMonitor:
                 code, output = await run_fence_agent(self._device, "on")
                 registrations = await self._read_registrations()
                 missing = any(self._key not in registered.keys for registered in registrations.values())
-                error = (output if code else coded("disk-key-not-yet")) if missing else ""
+                error = (output if code else coded("disk-key-unregistered")) if missing else ""
             self._save_generations({disk: r.generation for disk, r in registrations.items() if self._key in r.keys})
             self.error = error
         except OSError as error:
@@ -105,16 +108,20 @@ class ScsiKeyMonitor:
         return {disk: await asyncio.to_thread(scsi_reservations.read_keys, disk) for disk in self._disks}
 
     def _save_generations(self, generations: dict[str, int]) -> None:
-        """Record the generations, which must happen before anything is mounted. Raises OSError on failure."""
+        """Store each disk's generation (its counter of key changes), so a later daemon can detect a removed key.
+
+        This must happen before anything is mounted. Raises OSError on failure.
+        """
         if generations != self._generations:
             atomic_file.write_bytes(self._state_file, json.dumps({f"{self._key:x}": generations}).encode())
             self._generations = generations
 
 
 def was_preempted(last_generation: int | None, current: RegisteredKeys, key: int) -> bool:
-    """True if another node has removed the key from a disk.
+    """True if another node has removed this node's SCSI reservation key from a disk.
 
-    A disk that lost all keys in a power failure restarts its generation at 0, which does not count as a removal.
+    A disk's generation counts its key changes. It restarts at 0 when the disk loses all keys in a power failure, which
+    does not count as a removal.
 
     Args:
         last_generation: The disk's generation when the key was last seen, or None if it was not seen since boot.

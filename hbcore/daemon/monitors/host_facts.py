@@ -149,9 +149,10 @@ def _select_ping_target(
 ) -> str:
     """Return the ping node or gateway that tests the connectivity of the VIP's interface, or "" (safety.md 1).
 
-    A ping node counts if it is in any subnet of that interface, of either address family: its reply proves the same
-    interface, cable and switch, whatever the VIP's own prefix is. The interface's default gateway always counts, even
-    outside those subnets (an `onlink` route). A ping group counts only if all members do, since any one answers for it.
+    A ping node qualifies if it is in any subnet of that interface, of either address family: its reply proves that the
+    same interface, cable and switch work, regardless of the VIP's own prefix. The interface's default gateway always
+    qualifies, even outside those subnets (an `onlink` route). A ping group qualifies only if all its members do,
+    because a reply from any member counts for the whole group.
     """
     subnets = [parse_network(resolved.ip, resolved.prefix), *(a.network for a in host_addresses)]
     router = gateway(resolved.device)

@@ -75,7 +75,10 @@ class InterfaceMonitor:
         self._refresh_due = asyncio.Event()
 
     def take_outdated(self) -> bool:
-        """Return True, once, if the group definitions in use have changed since the last refresh."""
+        """Return True if a refresh is needed because the group definitions in use have changed since the last one.
+
+        Further calls return False until that refresh has run.
+        """
         if not self._polled_definitions or self._polled_definitions == self._engine.definitions:
             return False
         self._polled_definitions = ()
@@ -116,16 +119,16 @@ class InterfaceMonitor:
         previous, self.missing_devices = self.missing_devices, missing
         for device in sorted(set(missing) - set(previous)):
             args = (("device", device), ("uses", abbreviate_names(missing[device])))
-            self._log(LogEvent("device-awaited", args, "warning", "link", device))
+            self._log(LogEvent("interface-missing", args, "warning", "link", device))
         for device in sorted(set(previous) - set(missing)):
             args = (("device", device), ("uses", abbreviate_names(previous[device])))
-            self._log(LogEvent("device-came", args, "info", "link", device))
+            self._log(LogEvent("interface-available", args, "info", "link", device))
 
     def _update_arp_errors(self, errors: dict[str, str]) -> None:
-        """Log once for each interface on which ARP cannot be monitored, so that address conflicts go undetected."""
+        """Log one warning for each interface on which ARP monitoring fails. Address conflicts go undetected there."""
         for device in sorted(set(errors) - set(self._arp_errors)):
             args = (("device", device), ("error", errors[device]))
-            self._log(LogEvent("arp-deaf", args, "warning", "link", device))
+            self._log(LogEvent("arp-monitor-failed", args, "warning", "link", device))
         self._arp_errors = errors
 
     async def watch(self) -> None:
@@ -175,7 +178,7 @@ class InterfaceMonitor:
             await self.refresh()
 
     async def _report_removed(self, ips: Mapping[str, str]) -> None:
-        """Report to the engine which addresses are gone. `ips` maps each to its interface, or to "" for any."""
+        """Tell the engine which of `ips` are no longer on this host. `ips` maps each to its interface, or to ""."""
         if ips:
             present = await self._addresses.filter_present(ips)
             now_ns = clock.now_ns()

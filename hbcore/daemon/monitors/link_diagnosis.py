@@ -29,7 +29,7 @@ LinkCause = tuple[str, Mapping[str, str]]  # message code and its arguments
 
 
 class LinkDiagnoser(Struct):
-    """The diagnosis of silent links. Its only state is a cache of firewall inspections."""
+    """A helper that finds out why heartbeat links are not working. Its only state is a cache of firewall checks."""
 
     links: tuple[LinkConfig, ...]
     addresses: VipManager
@@ -37,9 +37,10 @@ class LinkDiagnoser(Struct):
     _cached_ns: int = 0
 
     async def diagnose(self, state: EngineState, inputs: StatusInputs) -> dict[str, LinkCause]:
-        """Return a cause, by link name, for each link that is not up to any peer, if one can be found.
+        """Return the likely cause, by link name, for each heartbeat link that works with none of the peers.
 
-        `inputs` provides the link errors and rejected traffic that pulse has reported.
+        A link is omitted if no cause is found. `inputs` provides the link errors and rejected traffic that pulse
+        reported.
         """
         now, timing = clock.now_ns(), state.config.timing
         peer_states = [
@@ -63,7 +64,7 @@ class LinkDiagnoser(Struct):
             cause = _find_local_cause(link, interfaces.get(link.device), names, error)
             if cause is None and states[link.name] == "down":
                 cause = inputs.rejected.get(link.name) or await self._diagnose_silence(link)
-                if error[0] and not cause[0].startswith("link-rule"):
+                if error[0] and not cause[0].startswith("link-firewall"):
                     cause = error
             if cause is not None:
                 causes[link.name] = cause
@@ -71,18 +72,21 @@ class LinkDiagnoser(Struct):
 
     async def _diagnose_silence(self, link: LinkConfig) -> LinkCause:
         if not link.is_network:
-            return "link-line-silent", {"device": link.device, "baud": str(link.baud)}
+            return "link-serial-no-data", {"device": link.device, "baud": str(link.baud)}
         if link.is_unicast and not ip_address(link.target).is_link_local:
             subnets = [
                 address.network for address in (await self.addresses.read_interfaces()).get_base_addresses(link.device)
             ]
             if not any(ip_address(link.target) in subnet for subnet in subnets):
                 listed = ", ".join(dict.fromkeys(map(str, subnets))) or "-"
-                return "link-not-on-device", {"target": link.target, "device": link.device, "subnets": listed}
+                return "link-wrong-subnet", {"target": link.target, "device": link.device, "subnets": listed}
         return await self._check_firewall(link)
 
     async def _check_firewall(self, link: LinkConfig) -> LinkCause:
-        """Return whether and where the local firewall drops the link's packets, as a cause. Results are cached."""
+        """Return a message code and arguments that tell whether the local firewall drops the link's packets.
+
+        They name the chain that does so, if any. Results are cached.
+        """
         now = clock.now_ns()
         if now - self._cached_ns >= FIREWALL_CACHE_NS:
             self._firewall_cache.clear()
@@ -105,20 +109,23 @@ def _find_local_cause(
     """
     if link.is_network and interface is not None:
         if not interface.up:
-            return "link-device-off", {"device": link.device}
+            return "link-interface-down", {"device": link.device}
         if not interface.carrier:
             return "link-no-carrier", {"device": link.device}
         if interface.master_index:
-            return "link-on-port", {"device": link.device, "whole": names.get(interface.master_index, "its bridge")}
+            return "link-on-member-interface", {
+                "device": link.device,
+                "master": names.get(interface.master_index, "its bridge"),
+            }
     return error if error[0] not in ("", "link-send-failed") else None
 
 
 def _find_firewall_cause(inbound: SimulatedPacket, rules: list[dict[str, object]] | None) -> LinkCause:
     args = {"device": inbound.device, "port": str(inbound.port)}
     if rules is None:
-        return "link-none-comes", args
+        return "link-nothing-received", args
     outbound = replace(inbound, direction="out", source="", destination=inbound.source or inbound.destination)
-    for packet, code in ((inbound, "link-rule-in"), (outbound, "link-rule-out")):
+    for packet, code in ((inbound, "link-firewall-in"), (outbound, "link-firewall-out")):
         if verdict := inspect_nftables.find_dropping_chain(rules, packet):
-            return code if verdict.certain else f"{code}-perhaps", {**args, "chain": verdict.chain}
-    return "link-none-comes-unfiltered", args
+            return code if verdict.certain else f"{code}-possible", {**args, "chain": verdict.chain}
+    return "link-nothing-received-unfiltered", args

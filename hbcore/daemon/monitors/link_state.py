@@ -1,4 +1,4 @@
-"""Detect late heartbeats, and links that are silent while the peer is heard on other links.
+"""Detect late heartbeats, and links that are silent while the peer's heartbeats still arrive on other links.
 
 The results are only logged and shown; no cluster decision depends on them. `link_diagnosis` finds out why a link is
 silent.
@@ -21,8 +21,9 @@ LINK_GRACE_NS = 5 * SECOND  # after first contact, the links may come up one at 
 def find_unrelated_links(state: EngineState, peer: PeerView, own_links: Collection[str]) -> set[str]:
     """Return the links that do not lead to `peer`: unicast links to this node (`own_links`) and to other peers.
 
-    ha.cf does not specify to which node a unicast address belongs, so that is learned from the heartbeats that arrive.
-    A link on which no node has been heard may lead to any peer that has not been heard by unicast on that interface.
+    ha.cf does not specify which node a unicast address belongs to, so that is learned from the heartbeats that arrive.
+    A link that has never received one is assumed to lead to `peer`, unless another unicast link on the same interface
+    does.
     """
     unicast = [link for link in state.config.links if link.is_unicast and link.name not in own_links]
     if len(state.peers) == 1 or not unicast:
@@ -37,7 +38,7 @@ def find_unrelated_links(state: EngineState, peer: PeerView, own_links: Collecti
 
 
 def find_silent_links(peer: PeerView, unrelated: Collection[str], now_ns: int) -> list[str]:
-    """Return the links on which the peer is silent while it is heard on other links.
+    """Return the links that receive no heartbeats from the peer, provided that another link still does.
 
     The `unrelated` links do not lead to the peer, and are ignored (see `find_unrelated_links`).
     """
@@ -50,12 +51,12 @@ def find_silent_links(peer: PeerView, unrelated: Collection[str], now_ns: int) -
 
 
 def format_remaining_links(peer: PeerView, unrelated: Collection[str], silent: Collection[str]) -> str:
-    """Return the links on which the peer is still heard, as a comma-separated list for messages."""
+    """Return the links that still receive the peer's heartbeats, as a comma-separated list for messages."""
     return ", ".join(name for name in peer.links if name not in unrelated and name not in silent)
 
 
 class PeerLinkMonitor:
-    """The last logged state of the links to one peer."""
+    """A monitor that reports when a link to one peer is lost or restored, or the peer's heartbeats are late."""
 
     def __init__(self, peer: PeerView) -> None:
         self._peer = peer
@@ -73,7 +74,7 @@ class PeerLinkMonitor:
                 yield LogEvent("link-lost", args, "warning", "link", name)
         for name in self._silent:
             if name not in silent and in_contact:
-                yield LogEvent("link-back", (("node", peer.name), ("link", name)), "info", "link", name)
+                yield LogEvent("link-restored", (("node", peer.name), ("link", name)), "info", "link", name)
         self._silent = silent
         late = in_contact and peer.silent_ns(now_ns) >= peer.timing.warntime_ns
         if late and not self._late:

@@ -62,7 +62,10 @@ class NetworkMountMonitor:
         return [mount for mount in iter_mounts(groups) if mount.is_network_share]
 
     async def _probe(self, mount: Mount) -> bool:
-        """Return True if the share responds, even with an error. The previous probe must have exited first."""
+        """Return True if the share responds, even with an error.
+
+        If the previous probe of the share still hangs, return False without starting another.
+        """
         previous = self._probes.get(mount)
         if previous is not None and not await _wait_or_kill(previous):
             return False

@@ -165,11 +165,11 @@ class AddressProbe(Struct):
         self.next_round_ns = ended_ns + ROUND_NS
 
     def schedule_now(self) -> None:
-        """Make a new round due at once, so that a start after a release (row S2) is probed in parallel."""
+        """Make the next probe round due at once, e.g. to run in parallel with a start after the peer's release."""
         self.next_round_ns = self.round_start_ns = 0
 
     def throttle_if_vetoed(self) -> None:
-        """Probe only once a second while the lost peer keeps answering."""
+        """Slow down to one round a second while a lost peer blocks the takeover by still answering for an address."""
         if self.vetoed and not self.silent_since_ns:
             self.next_round_ns = max(self.next_round_ns, self.round_start_ns + VETO_INTERVAL_NS)
 
@@ -180,7 +180,10 @@ class AddressProbe(Struct):
         self.peer_host_answered = None
 
     def clear_veto(self) -> None:
-        """Drop the veto and the last results, e.g. because the peer's heartbeats have resumed or it was fenced."""
+        """Lift the takeover veto that a lost peer caused by answering for an address, and discard the last results.
+
+        This applies, for example, when the peer's heartbeats have resumed or it was fenced.
+        """
         self.vetoed, self.peer_silent_since_ns = False, 0
         self.discard_results()
 
@@ -200,9 +203,10 @@ class AddressProbe(Struct):
         return self.round_end_ns > 0 and now_ns - self.round_end_ns <= FRESH_ROUNDS * ROUND_NS
 
     def address_status(self, now_ns: int) -> VipStatus:
-        """Return which kind of host uses the group's addresses, as input for the two-node decision table.
+        """Return whether the group's addresses are free, or in use by the peer or by a host outside the cluster.
 
-        A confirmed conflict with a foreign host yields FREE: the takeover then proceeds with an alarm (row S9).
+        This is an input of the two-node decision table. A confirmed conflict with an outside host yields FREE: the
+        takeover then proceeds with an alarm (row S9).
         """
         if not self.ips:
             return VipStatus.NONE
@@ -217,7 +221,10 @@ class AddressProbe(Struct):
         return VipStatus.FREE
 
     def is_conflict_confirmed(self, now_ns: int) -> bool:
-        """True once a foreign host has answered for at least three rounds and three seconds (row S9)."""
+        """True once a host outside the cluster has answered for an address for three rounds and three seconds.
+
+        The takeover then continues with an alarm (safety.md 4, row S9).
+        """
         return self.foreign_rounds >= CONFLICT_ROUNDS and now_ns - self.foreign_since_ns >= CONFLICT_NS
 
 

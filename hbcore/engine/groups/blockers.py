@@ -13,15 +13,15 @@ class Blocker(StrEnum):
     """A reason why a group cannot run on a node. Each value has a message `why-VALUE` in `hbcore.messages`."""
 
     WITNESS = "witness-here"  # this node only votes
-    DUPLICATE_NAME = "namesake"  # another host uses this node's name
+    DUPLICATE_NAME = "duplicate-name"  # another host uses this node's name
     LEAVING = "leaving"  # hbcored is shutting down
     STOPPED = "stopped-by-operator"
     STANDBY_HERE = "standby-here"
     FAILED_HERE = "start-failed-here"
-    CUT_OFF = "cut-off-here"  # this node cannot reach the group's network, but another eligible node can
+    CUT_OFF = "isolated-here"  # this node cannot reach the group's network, but another eligible node can
     NO_CARRIER = "no-carrier"  # one of the group's interfaces has no carrier here, and another node is eligible
     # The owner is lost, but the takeover is not allowed yet (hbcore.engine.policy.delayed_takeover).
-    TAKEOVER_DELAYED = "takeover-waits"
+    TAKEOVER_DELAYED = "takeover-delayed"
     AFTER = "waits-for-group"  # AFTER, TOGETHER and APART are constraints (hbcore.engine.policy.constraints)
     TOGETHER = "follows-group"
     APART = "keeps-apart"

@@ -22,7 +22,11 @@ class FailbackLimiter(Struct):
     unplanned: bool = False  # the group runs here because of a fault on its preferred node
 
     def record_start(self, now_s: int, *, unplanned: bool) -> None:
-        """Record that the group starts on this node, and disable automatic failback if the limit is reached."""
+        """Record that the group is starting on this node.
+
+        `unplanned` is True if the cause is a fault on its preferred node. Such a start disables automatic failback if
+        there have been MAX_FAILBACKS recent moves.
+        """
         self.unplanned = unplanned
         self.manual = self.manual or (unplanned and self.count_recent(now_s) >= MAX_FAILBACKS)
 
@@ -36,7 +40,7 @@ class FailbackLimiter(Struct):
             self.history_s = (*self.history_s, now_s)[-HISTORY_LENGTH:]
 
     def record_release(self) -> None:
-        """Reset the flags after this node has released the group. The history is kept."""
+        """Clear `unplanned` and `manual` after this node has released the group. The history of moves is kept."""
         self.unplanned = self.manual = False
 
     def count_recent(self, now_s: int) -> int:

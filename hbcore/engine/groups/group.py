@@ -86,7 +86,7 @@ class Group:
         """Make `definition` the active one. Resources with unchanged names keep their state.
 
         The host environment was inspected for the previous definition, so starts are blocked until it is inspected
-        again. This ensures that the addresses known to pulse and to the guard always match what is running.
+        again. This ensures that the addresses known to pulse and to the nftables guard always match what is running.
         """
         self.definition = definition
         self.lifecycle.use_resources(definition.resources)
@@ -101,7 +101,10 @@ class Group:
         )
 
     def is_located(self, definition: GroupDef) -> bool:
-        """True if `located_resources` covers all resources of `definition`."""
+        """True if, for every resource of `definition`, it is known on which nodes it may be running.
+
+        Only majority mode tracks this, in `located_resources`.
+        """
         return all(resource.name in self.located_resources for resource in definition.resources)
 
     # -- Properties ----------------------------------------------------------------------------------------------------
@@ -112,7 +115,7 @@ class Group:
 
     @property
     def is_current(self) -> bool:
-        """True if the group uses the configured definition."""
+        """True if the definition in use is the one in this node's configuration, so that no edit is pending."""
         return self.definition is self.configured or self.definition == self.configured
 
     @property
@@ -137,20 +140,24 @@ class Group:
     def gated(self) -> bool:
         """True if the kernel guard blocks the group's addresses when the lease expires.
 
-        Exclusive groups are not gated: they keep running unmanaged instead (safety.md 6).
+        The guard is a set of nftables rules. It never applies to exclusive groups, which keep running if hbcored fails
+        (safety.md 6).
         """
         return self.definition.is_gated
 
     @property
     def holds_lease(self) -> bool:
-        """True if the group needs a lease: it is owned and not idle, or it was found running (even while claimed)."""
+        """True if pulse must keep a lease for the group, because its resources may be running on this node.
+
+        That is the case if the group is owned here and not idle, or if it was found running and has no owner here yet.
+        """
         if self.is_owner:
             return self.phase is not GroupPhase.IDLE
         return self.phase is GroupPhase.FOUND or (self.phase is GroupPhase.CLAIMING and bool(self.lifecycle.running))
 
     @property
     def ownership_state(self) -> OwnershipState:
-        """The ownership advertised in heartbeats. A release is advertised only once it has been unblocked."""
+        """The ownership advertised in heartbeats. A released group shows as held while its state write is pending."""
         if self.is_owner or self.ownership.release_after_seq or self.phase is GroupPhase.FOUND:
             return OwnershipState.HOLDS
         if self.phase is GroupPhase.CLAIMING:
@@ -201,7 +208,10 @@ class Group:
             self.located_resources = tuple(name for name in stored.located_resources if name in names)
 
     def _without_removed_names(self, stored: GroupDef) -> GroupDef:
-        """Adapt a stored definition to the current servers, and drop constraints that have been removed since."""
+        """Return a stored definition without the nodes and constraints that the configuration no longer has.
+
+        If the set of nodes has changed, the configured preference order replaces the stored one.
+        """
         configured = self.configured
         prefer = stored.prefer if set(stored.prefer) == set(configured.prefer) else configured.prefer
         constraints = {
@@ -239,7 +249,7 @@ class Group:
     def conflict_message(self) -> tuple[str, dict[str, str]]:
         """The message code and arguments that describe an address conflict.
 
-        A director has its own message: its real servers also carry the addresses, so the likely cause is a
+        An LVS director has its own message: its real servers also carry the addresses, so the likely cause is a
         misconfigured real server, which affects all of the addresses.
         """
         ips = self.address_probe.ips

@@ -62,8 +62,8 @@ class GroupPhase(StrEnum):
     CLAIMING = "claiming"  # trying to acquire ownership
     STARTING = "starting"
     RUNNING = "running"
-    RECOVERING = "mending"  # restarting a failed resource and all resources after it
-    SUSPENDED = "shut"  # the lease expired: addresses are removed until ownership is confirmed or deadtime ends
+    RECOVERING = "recovering"  # restarting a failed resource and all resources after it
+    SUSPENDED = "suspended"  # the lease expired: addresses are removed until ownership is confirmed or deadtime ends
     STOPPING = "stopping"
     BLOCKED = "blocked"  # a resource could not be stopped
 
@@ -78,7 +78,7 @@ class AfterStop(StrEnum):
     KEEP = "keep"  # keep it, e.g. because the operator stopped the group
     RELEASE = "release"  # release it to another node
     YIELD = "yield"  # nothing to release, e.g. because the peer already holds the group
-    SUSPEND = "stay-shut"  # the lease expired: remove only the addresses for now
+    SUSPEND = "suspend"  # the lease expired: remove only the addresses for now
 
 
 RUN_STATE_BY_PHASE = {
@@ -129,7 +129,7 @@ class GroupLifecycle:
             self.resources.append(entry)
 
     def resume(self, *, failed: bool) -> None:
-        """Record that this daemon takes over the running resources and the failure flag of the previous one."""
+        """Record that any running resources were started by the previous daemon, and restore its `failed` flag."""
         self.resumed, self.failed = True, failed
 
     def skip_probe(self) -> None:
@@ -195,7 +195,7 @@ class GroupLifecycle:
         for entry in self.resources:
             if entry.presumed_running and entry.state is ResourcePhase.STARTED:
                 entry.set_state(ResourcePhase.STOPPED, now_ns)
-                self.log.add("status-unproved", "warning", resource=entry.resource.name)
+                self.log.add("status-unconfirmed", "warning", resource=entry.resource.name)
             entry.presumed_running = False
         self.opened_ns, self.expired_ns, self.removing_addresses = now_ns, 0, False
         self.has_started, self.failed_since_ns = False, 0
@@ -226,7 +226,7 @@ class GroupLifecycle:
         self.enter_phase(GroupPhase.SUSPENDED if after_stop is AfterStop.SUSPEND else GroupPhase.STOPPING, now_ns)
 
     def set_lease_expiry(self, at_ns: int) -> None:
-        """Record when the lease expired. Pass 0 if it turns out to be valid after all."""
+        """Record when the lease expired. Pass 0 to clear a recorded expiry."""
         self.expired_ns = at_ns
 
     def remove_addresses_now(self, loss: OwnershipLoss) -> None:
@@ -234,10 +234,11 @@ class GroupLifecycle:
         self.removing_addresses, self.stop_reason = True, (loss, ())
 
     def expire_failure(self, now_ns: int) -> None:
-        """Let a start or monitor failure expire in two stages, each twice as long for every further failure.
+        """Expire a start or monitor failure once enough time has passed.
 
-        After FAILURE_BACKOFF_NS the node may run the group again if it is needed. After the failure timeout,
-        the group may also fail back to it. A failed stop never expires, because the group does not become idle.
+        After FAILURE_BACKOFF_NS, this node may run the group again if necessary. After the failure timeout, the group
+        may also fail back to it. Both periods double with each consecutive failure. A failed stop never expires,
+        because the group does not become idle.
         """
         if not (self.phase is GroupPhase.IDLE and (self.failed or self.failed_earlier)):
             if (
@@ -345,10 +346,12 @@ class GroupLifecycle:
         return self._run(entry, "start", _timeout_ns(entry, entry.resource.policy.start_ns), op, not_after_ns)
 
     def _next_recovery_stop(self, now_ns: int, next_op: int) -> list[RunOperation]:
-        """Stop the next resource, going backwards to the first failed one. Enter STARTING when that is done.
+        """Return the next stop operation of a recovery, or enter STARTING if none remains.
 
-        Addresses stay up: removing them would not help any client, and reopening their gate would require ownership to
-        be confirmed again.
+        A recovery stops the services in reverse order, down to and including the first one that failed.
+
+        Addresses stay up: removing them would not help any client, and ownership would have to be confirmed again
+        before they could carry traffic.
         """
         services = [entry for entry in self.resources if entry.resource.agent != "address"]
         first_failed = next(
@@ -366,7 +369,10 @@ class GroupLifecycle:
         return [] if self.busy or now_ns < entry.retry_ns else [self._stop(entry, now_ns, next_op)]
 
     def _next_address_removals(self, now_ns: int, next_op: int) -> list[RunOperation]:
-        """Remove all addresses in parallel if required, even while a slow script runs or the group is blocked."""
+        """Return the stop operations for all of the group's addresses, if they must be removed urgently.
+
+        They run in parallel, even while a slow script runs or the group is blocked.
+        """
         if not self.removing_addresses:
             return []
         due = [
@@ -456,7 +462,7 @@ class GroupLifecycle:
             # A device disappeared after the host was inspected, so the inspection must be repeated.
             entry.set_state(ResourcePhase.STOPPED, now_ns)
             if self.phase is GroupPhase.STARTING:
-                self.begin_stop(now_ns, AfterStop.RELEASE, "start-unready", resource=entry.resource.name)
+                self.begin_stop(now_ns, AfterStop.RELEASE, "start-not-ready", resource=entry.resource.name)
             return
         entry.failures += 1
         if entry.resource.is_notifier:
@@ -492,9 +498,12 @@ class GroupLifecycle:
         entry.stop_failures = 0
 
     def _skip_failed_notification(self, now_ns: int, entry: ResourceState, state: ResourcePhase, detail: str) -> None:
-        """Log a notifier's failure and treat it as a success: an undelivered message must not affect the service."""
+        """Log the failure of a notification agent, such as MailTo, and carry on as if it had succeeded.
+
+        An undelivered message must not affect the service.
+        """
         entry.set_state(state, now_ns)
-        self.log.add("notice-failed", "warning", "failure", resource=entry.resource.name, detail=detail)
+        self.log.add("notification-failed", "warning", "failure", resource=entry.resource.name, detail=detail)
 
     def _retry_stop(self, now_ns: int, entry: ResourceState) -> None:
         """Schedule another stop attempt, and block the group once STOP_RETRIES is exceeded."""

@@ -18,7 +18,10 @@ MAX_BACKOFF_DEADTIMES, BACKOFF_LIMIT_FLOOR_NS = 4, 2 * SECOND
 
 
 class Ownership(Struct):
-    """Whether this node owns a group, and with which epoch. Timestamps are 0 when not set."""
+    """This node's ownership of a group.
+
+    The epoch is a counter that increases when ownership changes hands. Timestamps are 0 when not set.
+    """
 
     epoch: int = 0
     assigned: bool = False  # the group belongs to this node, possibly only according to the stored state
@@ -60,14 +63,15 @@ class Ownership(Struct):
         self.confirmed = False
 
     def lose(self, epoch: int) -> None:
-        """Give up ownership and adopt `epoch`, normally that of the new owner."""
+        """Give up ownership and set the local epoch (ownership counter) to `epoch`, normally the new owner's."""
         self.assigned = self.confirmed = False
         self.epoch = epoch
 
     def release(self, known_epoch: int, persist_seq: int, now_ns: int) -> None:
         """Release ownership with an epoch above both this node's and `known_epoch`, the peer's.
 
-        The release is not advertised until `unblock_release` finds state write `persist_seq` on disk or timed out.
+        The release is not advertised until `unblock_release` finds that state write `persist_seq` has completed or
+        timed out.
         """
         self.epoch_before_release = self.epoch
         self.lose(max(self.epoch, known_epoch) + 1)
@@ -78,7 +82,7 @@ class Ownership(Struct):
         self.released, self.hold_off_until_ns = True, until_ns
 
     def record_release_taken(self) -> None:
-        """Record that the peer has taken the group that this node released, which ends the hold-off."""
+        """Record that the peer has taken the group that this node released, which ends its reservation."""
         self.released, self.hold_off_until_ns = False, 0
 
     def record_pass_on(self, now_ns: int) -> None:
@@ -110,14 +114,15 @@ class TakeoverClaim(Struct):
     contended_since_ns: int = 0  # start of the current series of back-offs
 
     def begin(self, now_ns: int) -> None:
-        """Start or restart the probing period."""
+        """Start or restart the period in which this node announces its takeover and probes the group's addresses."""
         self.started_ns = now_ns
 
     def back_off(self, until_ns: int, now_ns: int, deadtime_ns: int) -> bool:
-        """Defer until `until_ns` to another host that wants the address. Return False if the limit is exceeded.
+        """Postpone the takeover until `until_ns` because another host seems to be claiming the address.
 
-        A real peer takes the address within the limit. A host that does not, or that is not a cluster node, is then
-        ignored for the same length of time, so that it cannot block the takeover forever.
+        Returns False, without postponing, once that has lasted for several deadtimes: a real peer would have taken the
+        address by then. The host is then ignored for the same length of time, so that it cannot block the takeover
+        forever.
         """
         limit_ns = max(MAX_BACKOFF_DEADTIMES * deadtime_ns, BACKOFF_LIMIT_FLOOR_NS)
         if now_ns - self.backoff_until_ns >= limit_ns:

@@ -77,9 +77,9 @@ class ResourceState(Struct):
     def record_monitor_result(self, now_ns: int, event: OperationFinished) -> str:
         """Evaluate a monitor result for a resource that should be running.
 
-        Returns the code of the event to log, or "" if there is nothing to log. "monitor-blind" means that the result
-        was ignored because the script has never reported "running". "status-unknown" means that the check hung or was
-        killed, and is repeated once before it counts. RESOURCE_FAILED means that a failure was recorded.
+        Returns the code of the event to log, or "" if there is nothing to log. "monitor-unsupported" means that the
+        result was ignored because the script has never reported "running". "status-unknown" means that the check hung
+        or was killed, and is repeated once before it counts. RESOURCE_FAILED means that a failure was recorded.
         """
         if event.outcome in (OperationOutcome.RUNNING, OperationOutcome.RUNNING_UNVERIFIED):
             self.status_trusted, self.failed_checks = True, 0
@@ -90,7 +90,7 @@ class ResourceState(Struct):
             return ""
         self.failed_checks += 1
         if not self.status_trusted and not event.reliable:
-            return "monitor-blind" if self.failed_checks == 1 else ""
+            return "monitor-unsupported" if self.failed_checks == 1 else ""
         if event.outcome is OperationOutcome.UNKNOWN and self.failed_checks == 1:
             self.next_monitor_ns = min(self.next_monitor_ns, now_ns + STATUS_RETRY_NS)
             return "status-unknown"

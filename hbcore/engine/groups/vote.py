@@ -1,7 +1,8 @@
-"""This node's vote for one group, in clusters where a majority decides ownership.
+"""This node's vote on the owner of one group, in clusters where a majority decides ownership.
 
 The vote acts as a lock that is granted to one node at a time, possibly this one. It must not go to another node while
-the current holder can still count it. `hbcore.engine.policy.majority` decides when it is cast and withdrawn.
+the node that has it may still be counting it toward a majority. `hbcore.engine.policy.majority` decides when it is cast
+and withdrawn.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ class ElectionState(Struct):
         self.elected_ns = self.unclaimed_since_ns = 0
 
     def withdraw_if_unlisted(self, nodes: Container[str]) -> None:
-        """Withdraw a restored vote for a node that is not in `nodes`, and remember that node.
+        """Withdraw the stored vote if it is for a node that is no longer in `nodes`, and remember that node's name.
 
         `hbctl node` requires proof that a node runs nothing before removing it, but the configuration can also be
         edited by hand.
@@ -45,7 +46,7 @@ class ElectionState(Struct):
             self.withdraw()
 
     def forget_majority_before(self, at_ns: int) -> None:
-        """Discard an election result that predates `at_ns`, when the lease based on it expired."""
+        """Discard an election that this node won before `at_ns`, the time at which its lease expired."""
         if self.elected_ns < at_ns:
             self.elected_ns = 0
 

@@ -6,9 +6,9 @@
   node's own network works.
 - `quorum` counts votes, and `grace` measures how long a peer has been unreachable.
 
-The views and checks are updated from the events that pulse sends and are read by `hbcore.engine.policy`, which
-makes the decisions. In steady state pulse does not forward every heartbeat and ping reply; the `assume_*` methods then
-advance the timestamps.
+The views and checks are updated from the events that pulse sends and are read by `hbcore.engine.policy`, which makes
+the decisions. While nothing changes ("steady state"), pulse does not forward routine heartbeats and ping replies; the
+`assume_*` methods then advance the timestamps.
 
 Timestamps ending in `_ns` are nanoseconds on the engine's clock, and 0 means "never" or "not set". References to
 safety.md mean docs/internals/safety.md.

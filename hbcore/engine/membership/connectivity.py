@@ -47,7 +47,10 @@ class ConnectivityCheck(Struct):
             self.both_failing_since_ns = 0
 
     def assume_reply(self, at_ns: int) -> None:
-        """Assume that the target still answers at `at_ns`. In steady state, pulse reports only when it stops."""
+        """Assume that the target was still answering at `at_ns`.
+
+        This is used while nothing changes ("steady state"), when pulse does not forward routine ping replies.
+        """
         self.last_success_ns = max(self.last_success_ns, at_ns - self.lease.keepalive_ns)
 
     @property
@@ -60,7 +63,7 @@ class ConnectivityCheck(Struct):
         return not self.last_success_ns and now_ns - self.started_ns <= self.lease.lease_ns
 
     def reset_steady_period(self, now_ns: int) -> None:
-        """Restart the period that `is_steady` requires, after a local stall or a carrier change."""
+        """Require another deadtime of replies before the check counts as stable, after a stall or carrier change."""
         self.steady_since_ns = now_ns
 
     def overdue_at_ns(self, *, peer_heard: bool) -> int:
@@ -87,7 +90,7 @@ class ConnectivityCheck(Struct):
     def is_flapping(self, now_ns: int) -> bool:
         """True if the target answers only intermittently, as routers that rate-limit ICMP do.
 
-        Such a check may never be steady when a takeover needs it.
+        Such a check may never stay OK for a full deadtime, which a takeover requires.
         """
         return self.flap_count >= FLAP_THRESHOLD and now_ns - self.steady_since_ns <= FLAP_INTERVAL_NS
 
@@ -102,11 +105,11 @@ class ConnectivityCheck(Struct):
         return now_ns - self.peer_only_since_ns >= required_ns
 
     def compare_with_peer(self, now_ns: int, peer: Connectivity) -> None:
-        """Suspend or resume the check based on the peer's result. Call this only while the peer is heard two-way.
+        """Suspend the check if its target answers neither node, or resume it. `peer` is the peer's result.
 
-        If neither node reaches the target for a deadtime, the check is suspended (safety.md 4). If the target then
-        answers only the peer, this node's network is at fault after all and the suspension ends. That takes at least
-        ARP_GRACE_NS, because until then this node's reply may just be delayed.
+        Call this only while both nodes hear each other. If neither reaches the target for a deadtime, the check is
+        suspended (safety.md 4). If the target then answers only the peer, this node's network is at fault after all and
+        the suspension ends. That takes at least ARP_GRACE_NS, because until then this node's reply may just be delayed.
         """
         if self.is_ok(now_ns) or peer is not Connectivity.OK:
             self.peer_only_since_ns = 0

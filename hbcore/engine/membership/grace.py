@@ -57,7 +57,10 @@ def has_expired(state: EngineState, peer: PeerView, group: Group, now_ns: int) -
 
 
 def _is_connected(state: EngineState, check: ConnectivityCheck, now_ns: int, *, has_contact: bool) -> bool:
-    """True if the ping target answers or, while it answers no node, a peer or a neighbor does."""
+    """True if this node's network works, as shown by a recent reply from the ping target.
+
+    While the target answers no node, contact with a peer (`has_contact`) or a neighbor's probe reply counts instead.
+    """
     limit_ns = state.lease.lease_ns + PING_LOSS_TOLERANCE_NS
     answers_ns = [check.last_success_ns]
     if check.suspended:
@@ -69,7 +72,10 @@ def _is_connected(state: EngineState, check: ConnectivityCheck, now_ns: int, *, 
 
 
 def _majority_lacks_contact(state: EngineState, peer: PeerView, in_contact: list[PeerView], now_ns: int) -> bool:
-    """True if enough other nodes to form a majority with this one do not hear the peer, or are not heard by it."""
+    """True if a majority of the nodes, counting this one, lacks two-way contact with the peer.
+
+    Always True in two-node mode.
+    """
     if not state.uses_majority:
         return True
     deadtime_ns, index = state.lease.deadtime_ns, state.encode_vote(peer.name) - 1

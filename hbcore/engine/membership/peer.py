@@ -1,7 +1,7 @@
 """This node's view of a peer: when and on which links it was heard, and what it reports about each group.
 
-A peer is two-way, one-way, lost, left or never seen. It is declared lost only after a full deadtime of silence during
-which this node was running, and never before initdead has passed since boot. Local stalls only extend the wait.
+`PeerState` lists the possible states of contact with a peer. It is declared lost only after a full deadtime of silence
+during which this node was running, and never before initdead has passed since boot. Local stalls only extend the wait.
 """
 
 from __future__ import annotations
@@ -150,11 +150,11 @@ class PeerView(Struct):
         self.heard_ns, self.left, self.left_ns = silent_since_ns, left, silent_since_ns if left else 0
 
     def restore_addresses(self, macs: tuple[bytes, ...], base_ips: tuple[str, ...]) -> None:
-        """Restore the peer's MAC and base addresses that an earlier daemon learned."""
+        """Restore the peer's MAC addresses and non-virtual IP addresses, as an earlier daemon learned them."""
         self.macs, self.base_ips = macs, base_ips
 
     def record_heartbeat(self, event: HeartbeatReceived) -> bool:
-        """Record a received heartbeat. Return True if it shows that the peer has restarted (a new incarnation)."""
+        """Record a received heartbeat. Return True if it shows that hbcored on the peer has restarted."""
         header = event.heartbeat.header
         peer_link = self.links.get(event.link)
         two_way = event.echo_sent_ns > 0 and event.at_ns - event.echo_sent_ns <= self.lease.lease_ns
@@ -191,7 +191,10 @@ class PeerView(Struct):
         return restarted
 
     def assume_heartbeat(self, link: str, at_ns: int) -> None:
-        """Assume that `link` is still two-way at `at_ns`. In steady state, pulse reports only when that changes."""
+        """Assume that a heartbeat from the peer arrived on `link` at `at_ns`.
+
+        This is used while nothing changes ("steady state"), when pulse does not forward routine heartbeats.
+        """
         self.heard_ns = self.two_way_ns = max(self.heard_ns, at_ns)
         self.report_as_of_ns = max(self.report_as_of_ns, at_ns - self.timing.keepalive_ns)
         self._lost_at_ns = 0
@@ -199,7 +202,7 @@ class PeerView(Struct):
             peer_link.heard_ns = peer_link.two_way_ns = max(peer_link.heard_ns, at_ns)
 
     def correct_last_heard(self, at_ns: int, echo_ns: int) -> None:
-        """Replace the estimates of `assume_heartbeat` with the actual times, which are no later.
+        """Replace the times that `assume_heartbeat` estimated with the actual ones, which may be earlier.
 
         Args:
             at_ns: When the peer's latest heartbeat arrived.
@@ -234,15 +237,18 @@ class PeerView(Struct):
         return now_ns - (self.heard_ns or self.pulse_started_ns)
 
     def echo_age_ns(self, node: int) -> int:
-        """Return how long before its latest heartbeat the peer last heard node number `node`.
+        """Return how long the peer had not heard node number `node` when it sent its latest heartbeat.
 
-        The result is INFINITE_AGE_NS if that heartbeat has no echo for the node.
+        The result is INFINITE_AGE_NS if that heartbeat does not acknowledge any heartbeat from that node.
         """
         echo = self.last_header.find_echo(node) if self.last_header is not None else None
         return INFINITE_AGE_NS if echo is None else echo.age_us * 1000
 
     def is_late(self, now_ns: int) -> bool:
-        """True after two heartbeat intervals of silence. Such a peer is becoming lost, rather than one-way."""
+        """True if the peer has been silent for at least two heartbeat intervals.
+
+        This distinguishes a peer that is about to be lost from one that is heard but does not hear this node.
+        """
         return self.silent_ns(now_ns) >= 2 * self.timing.keepalive_ns
 
     def does_not_hear_us(self, now_ns: int) -> bool:
@@ -274,7 +280,10 @@ class PeerView(Struct):
         return max(self.lease.grace_ns, min(self.report.grace_ms, MAX_DEADTIME_MS) * MS)
 
     def is_in_contact(self, now_ns: int) -> bool:
-        """True if a two-way heartbeat arrived within the deadtime. Unlike TWO_WAY, this tolerates some packet loss."""
+        """True if, within the deadtime, a heartbeat from the peer showed that it also hears this node.
+
+        This tolerates more packet loss than `PeerState.TWO_WAY`, which requires such a heartbeat within the lease time.
+        """
         return not self.left and self.two_way_ns > 0 and now_ns - self.two_way_ns < self.timing.deadtime_ns
 
     def state(self, now_ns: int) -> PeerState:
@@ -289,25 +298,25 @@ class PeerView(Struct):
         return PeerState.ONE_WAY
 
     def is_departure_stale(self, now_ns: int) -> bool:
-        """True if the peer left at least a deadtime ago, so it may have returned without being heard."""
+        """True if the peer shut down cleanly at least a deadtime ago, so it may have restarted unnoticed."""
         return self.left and now_ns - self.left_ns >= max(self.timing.deadtime_ns, self.deadtime_ns)
 
     def not_two_way_ns(self, now_ns: int) -> int:
-        """Return the time since the last two-way heartbeat, or since this view was created."""
+        """Return the time since the peer last showed that it hears this node, or else since this view was created."""
         return now_ns - (self.two_way_ns or self.created_ns)
 
     def two_way_for_ns(self, now_ns: int) -> int:
-        """Return how long the peer has been two-way without interruption; 0 if it is not two-way now."""
+        """Return how long this node and the peer have heard each other without interruption; 0 if they do not now."""
         return now_ns - self.two_way_since_ns if self.state(now_ns) is PeerState.TWO_WAY else 0
 
     def confirm_off(self, at_ns: int, *, by_device: bool) -> None:
-        """Record that the peer's current incarnation is powered off. Its next heartbeat revokes this."""
+        """Record that the peer is confirmed to be powered off. Any later heartbeat from it revokes the confirmation."""
         self.fenced_by_device = by_device or (self.fenced and self.fenced_by_device)
         self.fenced_incarnation, self.fenced_ns = self.incarnation, at_ns
 
     @property
     def fenced(self) -> bool:
-        """True if the operator or a fence device confirmed that the peer's current incarnation is powered off."""
+        """True if the operator or a fence device confirmed that the peer is off, and it has not been heard since."""
         return self.fenced_incarnation == self.incarnation
 
     def group_history(self, wire_id: int) -> PeerGroupHistory:

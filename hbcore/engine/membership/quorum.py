@@ -28,17 +28,20 @@ def two_way_peers(state: EngineState, now_ns: int) -> list[PeerView]:
 
 
 def contact_peers(state: EngineState, now_ns: int) -> list[PeerView]:
-    """Return the peers from which a two-way heartbeat arrived within the deadtime."""
+    """Return the peers whose heartbeats showed, within the deadtime, that they hear this node."""
     return [peer for peer in state.peers.values() if peer.is_in_contact(now_ns)]
 
 
 def is_quorate(state: EngineState, peers: Collection[object]) -> bool:
-    """True if this node and `peers` have real or forced quorum, or the cluster does not vote."""
+    """True if this node and `peers` together have quorum, real or forced. Always True in two-node mode."""
     return not state.uses_majority or 1 + len(peers) >= state.majority
 
 
 def can_accept_commands(state: EngineState, now_ns: int) -> bool:
-    """True if this node is quorate, counting peers that are one-way only because a daemon has just restarted."""
+    """True if this node has the quorum that operator commands require.
+
+    A peer that is heard counts unless it has failed to hear this node for longer than a restart would explain.
+    """
     live_peers = (state.peers[name] for name in state.live_peers(now_ns))
     return is_quorate(state, [peer for peer in live_peers if not peer.does_not_hear_us(now_ns)])
 
@@ -59,12 +62,12 @@ def count_voters(state: EngineState, now_ns: int) -> int:
 
 
 def count_electors(state: EngineState, group: Group, nodes: Iterable[str]) -> int:
-    """Return how many of `nodes` could vote on the group now. A node votes only after a conclusive probe."""
+    """Return how many of `nodes` could vote on the group now. A node votes only once it knows its local state."""
     run_states = {node: report.state for node, report in state.peer_reports(group).items()}
     run_states[state.node_name] = group.lifecycle.run_state
     return sum(run_states.get(node, GroupRunState.UNKNOWN) is not GroupRunState.UNKNOWN for node in nodes)
 
 
 def can_elect(state: EngineState, group: Group, nodes: Iterable[str]) -> bool:
-    """True if `nodes` alone could choose an owner for the group, or the cluster does not vote."""
+    """True if `nodes` have enough votes to elect an owner for the group. Always True in two-node mode."""
     return not state.uses_majority or count_electors(state, group, nodes) >= state.majority

@@ -110,7 +110,10 @@ def apply_clear_overrides(state: EngineState, now_ns: int) -> None:
 
 
 def _clear_failures(group: Group, now_ns: int) -> None:
-    """Reset failures, failback damping, a blocked stop and any wait for a removed node; then probe the group again."""
+    """Reset the group's failures and failback limit, and stop waiting for a node that was removed from the cluster.
+
+    A group that is blocked by a failed stop is probed again.
+    """
     if group.phase is GroupPhase.BLOCKED:
         group.ownership.revoke_confirmation()
     group.failback.reset()
@@ -204,7 +207,7 @@ def _build_failback_step(state: EngineState, group: Group, now_ns: int, ignore: 
     step = _build_move_step(state, group, location, preferred_node, now_ns, ignore)
     if step.code == MOVE_MAY_FAIL:
         return replace(
-            step, kind="blocked", outage_ns=-1, code=FAILBACK_FAILED_EARLIER, args=(("home", preferred_node),)
+            step, kind="blocked", outage_ns=-1, code=FAILBACK_FAILED_EARLIER, args=(("preferred_node", preferred_node),)
         )
     return replace(step, code="by-failback") if step.kind == "move" else step
 
@@ -230,13 +233,13 @@ def _add_constraint_moves(state: EngineState, plan: CommandPlan, now_ns: int) ->
     for name, target in predicted.items():
         if name not in moves and target not in ("", locations[name]):
             step = _build_move_step(state, state.groups[name], locations[name], target, now_ns, CONSTRAINT_BLOCKERS)
-            steps.append(replace(step, code="with-others") if step.kind == "move" else step)
+            steps.append(replace(step, code="plan-moves-with-other-group") if step.kind == "move" else step)
             expected += [(name, target)] if step.kind == "move" else []
     return replace(plan, steps=tuple(steps), expected=tuple(expected))
 
 
 def _exclude_followers(groups: list[Group]) -> list[Group]:
-    """Omit the groups that follow another of the given groups through a `together` constraint."""
+    """Return `groups` without those that a `together` constraint ties to another group in the list."""
     names = {group.name for group in groups}
     return [group for group in groups if names.isdisjoint(group.definition.together)]
 
@@ -274,7 +277,7 @@ def _build_evacuation_steps(state: EngineState, groups: list[Group], node: str, 
     ]
     for step in steps:
         if step.kind == "blocked":
-            raise CommandRefusedError("no-other-node", node=node, other=step.to, group=step.subject, why=step.code)
+            raise CommandRefusedError("no-other-node", node=node, other=step.to, group=step.subject, reason=step.code)
     return steps
 
 
@@ -290,7 +293,7 @@ def _plan_shutdown(state: EngineState, command: Command, now_ns: int) -> Command
     lost_groups = ", ".join(
         step.subject for step in forecast.steps if step.kind == "stop" and step.subject in active_groups
     )
-    if lost_groups and "majority-gone" in dict(forecast.warnings):
+    if lost_groups and "quorum-lost" in dict(forecast.warnings):
         raise CommandRefusedError("shutdown-loses-quorum", node=node, groups=lost_groups)
     local_groups = _exclude_followers(
         [group for group in active_groups.values() if locate_group(state, group, now_ns) == node]
@@ -303,7 +306,10 @@ def _plan_shutdown(state: EngineState, command: Command, now_ns: int) -> Command
 
 
 def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
-    """Plan putting a node in standby. With a scope other than "all", only pin those groups to other nodes."""
+    """Plan putting a node in standby.
+
+    With a scope other than "all", the node stays online, and the groups in that scope are pinned to other nodes.
+    """
     node = command.node or state.node_name
     other_nodes = [other for other in state.config.resource_nodes if other != node]
     online_nodes = [other for other in other_nodes if not state.is_standby(other)]
@@ -318,7 +324,7 @@ def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandP
     steps = _build_evacuation_steps(state, groups_to_move, node, now_ns)
     targets = {step.subject: step.to for step in steps}
     if node != state.node_name and state.peers[node].state(now_ns) is not PeerState.TWO_WAY:
-        raise CommandRefusedError("not-two-way", node=node)
+        raise CommandRefusedError("no-two-way-heartbeat", node=node)
     if not all_groups and not groups_to_move:
         raise CommandRefusedError("nothing-to-move", node=node, scope=command.scope)
     if all_groups:
@@ -377,7 +383,7 @@ def _plan_takeover(state: EngineState, command: Command, now_ns: int) -> Command
         [group for group in groups_in_scope if locate_group(state, group, now_ns) != node]
     )
     if not groups_to_move:
-        raise CommandRefusedError("all-here-already", node=node, scope=command.scope)
+        raise CommandRefusedError("nothing-to-take-over", node=node, scope=command.scope)
     return _plan_pinned_moves(state, command, groups_to_move, node, now_ns)
 
 
@@ -393,9 +399,11 @@ def _plan_pinned_moves(
             overrides.append(("pin", group.name, target, state.unix_s(now_ns) + PIN_DURATION_S))
             expected.append((group.name, target))
     if not overrides:
-        raise CommandRefusedError("cannot-move", group=steps[0].subject, node=target, why=steps[0].code)
+        raise CommandRefusedError("cannot-move", group=steps[0].subject, node=target, reason=steps[0].code)
     steps += [
-        PlanStep("rule", name, target, "", -1, "pin-for", (("hours", str(PIN_DURATION_S // 3600)), ("node", target)))
+        PlanStep(
+            "override", name, target, "", -1, "plan-pinned", (("hours", str(PIN_DURATION_S // 3600)), ("node", target))
+        )
         for name, _ in expected
     ]
     undo = _build_undo_command(state, {step.subject: step.node for step in steps if step.kind == "move"})
@@ -427,7 +435,7 @@ def _plan_group_move(state: EngineState, command: Command, now_ns: int) -> Comma
     location = locate_group(state, group, now_ns)
     target = command.node or _choose_target(state, group, location or state.preferred_node(group), now_ns)
     if location == target:
-        raise CommandRefusedError("already-there", group=group.name, node=target)
+        raise CommandRefusedError("already-on-node", group=group.name, node=target)
     return _plan_pinned_moves(state, command, [group], target, now_ns)
 
 
@@ -446,7 +454,7 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
         expected, report = (), state.peer.group_report(group.wire_id)
         if not location or report is None or report.state in (GroupRunState.STOPPED, GroupRunState.FAILED):
             step = PlanStep(
-                "start", group.name, state.node_name, code="start-if-free", args=(("other", state.peer.name),)
+                "start", group.name, state.node_name, code="plan-start-if-vip-free", args=(("other", state.peer.name),)
             )
     return CommandPlan(
         command,
@@ -463,12 +471,12 @@ def _choose_start_node(state: EngineState, group: Group, now_ns: int) -> str:
     if not state.quorum_forced:
         return state.preferred_node(group)
     if group.exclusive and state.unfenced_nodes(now_ns):
-        raise CommandRefusedError("cannot-move", group=group.name, node=state.node_name, why=Blocker.UNFENCED)
+        raise CommandRefusedError("cannot-move", group=group.name, node=state.node_name, reason=Blocker.UNFENCED)
     return state.node_name
 
 
 def _plan_manual_takeover(state: EngineState, command: Command, group: Group, now_ns: int) -> CommandPlan:
-    """Plan ending the wait of a delayed or manual takeover, even if an operator has stopped the group."""
+    """Plan performing a delayed or manual takeover now, even if an operator has stopped the group."""
     blockers = {
         node: state.find_blocker(node, group, now_ns, MANUAL_TAKEOVER_IGNORED_BLOCKERS)
         for node in state.rank_nodes(group)
@@ -476,7 +484,7 @@ def _plan_manual_takeover(state: EngineState, command: Command, group: Group, no
     eligible_nodes = [node for node, code in blockers.items() if not code]
     if not eligible_nodes:
         node = state.node_name if state.node_name in blockers else next(iter(blockers))
-        raise CommandRefusedError("cannot-move", group=group.name, node=node, why=blockers[node])
+        raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=blockers[node])
     step = PlanStep("start", group.name, eligible_nodes[0])
     overrides = (("run", group.name, "", 0), ("reserved", group.name, eligible_nodes[0], 0))
     return CommandPlan(command, (step,), overrides=overrides, expected=((group.name, eligible_nodes[0]),))
@@ -494,7 +502,7 @@ def _plan_start_retry(state: EngineState, command: Command, group: Group, locati
         report.state is GroupRunState.BLOCKED for report in reports.values()
     )
     if location and is_started_on(state, group, location, now_ns):
-        raise CommandRefusedError("runs-already", group=group.name, node=location)
+        raise CommandRefusedError("already-running", group=group.name, node=location)
     if not blocked and not _has_failed_locally(group) and not any(report.failed for report in reports.values()):
         raise CommandRefusedError("not-stopped", group=group.name)
     cleanup_plan = _plan_clear(state, replace(command, verb=CommandVerb.CLEANUP), now_ns)
@@ -515,10 +523,10 @@ def _plan_group_stop(state: EngineState, command: Command, now_ns: int) -> Comma
     unreachable = [name for name, peer in state.peers.items() if peer.state(now_ns) is not PeerState.TWO_WAY]
     if unreachable:
         if location in unreachable:
-            steps = [PlanStep("rule", group.name, location, "", -1, "stop-when-heard", (("node", location),))]
+            steps = [PlanStep("override", group.name, location, "", -1, "plan-stop-deferred", (("node", location),))]
             expected = ()
         elif not group.exclusive and not state.uses_majority:
-            warnings.append(("may-start-there", (("other", state.peer.name), ("group", group.name))))
+            warnings.append(("peer-may-take-over", (("other", state.peer.name), ("group", group.name))))
     return CommandPlan(
         command,
         tuple(steps),
@@ -537,19 +545,27 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
     pinned_node = state.pinned_node(group.name)
     keep_pin = command.verb is CommandVerb.CLEANUP
     if pinned_node and not keep_pin:
-        steps.append(PlanStep("rule", group.name, pinned_node, "", -1, "pin-goes", (("node", pinned_node),)))
+        steps.append(
+            PlanStep("override", group.name, pinned_node, "", -1, "plan-pin-removed", (("node", pinned_node),))
+        )
     reports = state.peer_reports(group)
     if _has_failed_locally(group) or any(entry.failures for entry in group.lifecycle.resources):
-        steps.append(PlanStep("rule", group.name, state.node_name, "", -1, "failures-go"))
+        steps.append(PlanStep("override", group.name, state.node_name, "", -1, "plan-failures-cleared"))
     for node, report in reports.items():
         if report.failed or report.state is GroupRunState.BLOCKED:
-            steps.append(PlanStep("rule", group.name, node, "", -1, "failures-go"))
+            steps.append(PlanStep("override", group.name, node, "", -1, "plan-failures-cleared"))
     if group.failback.manual:
-        steps.append(PlanStep("rule", group.name, state.node_name, "", -1, "failback-again"))
+        steps.append(PlanStep("override", group.name, state.node_name, "", -1, "plan-failback-resumed"))
     if group.election.unlisted_node:
         steps.append(
             PlanStep(
-                "rule", group.name, state.node_name, "", -1, "unlisted-goes", (("node", group.election.unlisted_node),)
+                "override",
+                group.name,
+                state.node_name,
+                "",
+                -1,
+                "plan-confirm-removed-node",
+                (("node", group.election.unlisted_node),),
             )
         )
     preferred_node = state.preferred_node(group)
@@ -560,7 +576,9 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
     )
     location = locate_group(state, group, now_ns)
     if keep_pin and not steps and location in state.peers:  # heartbeats omit the peer's failure counts
-        steps.append(PlanStep("rule", group.name, location, "", -1, "failures-there-go", (("node", location),)))
+        steps.append(
+            PlanStep("override", group.name, location, "", -1, "plan-node-failures-cleared", (("node", location),))
+        )
     if failback_step is not None and (steps or failback_step.kind == "move"):
         steps.append(failback_step)
     expect_failback = failback_step is not None and failback_step.kind == "move"
@@ -578,23 +596,23 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
 
 def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan fencing a node with its device, or accepting the operator's confirmation that it is off."""
+    if command.node == state.node_name:
+        raise CommandRefusedError("fence-self", node=command.node)
     if command.node not in state.peers:
-        raise CommandRefusedError(
-            "fence-self" if command.node == state.node_name else "no-such-node", node=command.node
-        )
+        raise CommandRefusedError("no-such-node", node=command.node, known=", ".join(state.config.nodes))
     if command.device:
         return _plan_power_off(state, command, now_ns)
     peer_state = state.peers[command.node].state(now_ns)
     # Forced quorum needs a confirmation for a node that has left, too: hbcored may have been started there again.
     if peer_state is not PeerState.LOST and not (peer_state is PeerState.LEFT and state.uses_majority):
-        raise CommandRefusedError("fence-heard", node=command.node, heard=peer_state.value)
+        raise CommandRefusedError("fence-node-alive", node=command.node, contact=peer_state.value)
     for group in state.groups.values():
         if state.uses_majority and state.peers[command.node] not in state.silent_holders(group, now_ns):
             continue
         # Two nodes store each other's MAC address, and cannot attribute a reply only if they have never met.
         if (state.uses_majority or state.peer_macs) and group.address_probe.address_status(now_ns) is VipStatus.PEER:
             raise CommandRefusedError(
-                "fence-answers", node=command.node, group=group.name, ip=abbreviate_names(group.address_probe.ips)
+                "fence-vip-responds", node=command.node, group=group.name, ip=abbreviate_names(group.address_probe.ips)
             )
         # Two nodes accept the confirmation, and take over only once the machine is silent. A majority would not wait.
         if (
@@ -603,11 +621,11 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
             and not state.is_confirmed_off(state.peers[command.node])
         ):
             base_ips = abbreviate_names(group.address_probe.peer_base_ips)
-            raise CommandRefusedError("fence-answers", node=command.node, group=group.name, ip=base_ips)
+            raise CommandRefusedError("fence-vip-responds", node=command.node, group=group.name, ip=base_ips)
         if state.uses_majority and _is_first_probe_pending(state, group, command.node, now_ns):
             raise CommandRefusedError("fence-probing", node=command.node)
     steps = [PlanStep("mode", command.node, command.node, "", -1, "declared-off", (("node", command.node),))]
-    warnings: list[tuple[str, MessageArgs]] = [("fence-word", (("node", command.node),))]
+    warnings: list[tuple[str, MessageArgs]] = [("confirm-off-warning", (("node", command.node),))]
     if state.uses_majority:  # the vote decides where the groups start
         incarnation = str(state.current_incarnation(state.peers[command.node], now_ns))
         return CommandPlan(
@@ -626,7 +644,7 @@ def _plan_fence(state: EngineState, command: Command, now_ns: int) -> CommandPla
         for group in state.groups.values()
         if group.address_probe.peer_host_answered and (group.exclusive or not group.definition.addresses)
     ]
-    warnings += [("fence-machine", (("node", command.node), ("group", group.name))) for group in waiting_groups]
+    warnings += [("fence-host-responds", (("node", command.node), ("group", group.name))) for group in waiting_groups]
     return CommandPlan(command, tuple(steps), tuple(warnings), level=4, expected=tuple(expected))
 
 
@@ -645,8 +663,8 @@ def _plan_power_off(state: EngineState, command: Command, now_ns: int) -> Comman
     if command.node not in state.config.fenceable_nodes:
         raise CommandRefusedError("fence-no-device", node=command.node)
     if state.peers[command.node].fence_attempt.started_ns:
-        raise CommandRefusedError("fence-begun", node=command.node)
-    power_off_step = PlanStep("mode", command.node, command.node, "", -1, "switched-off", (("node", command.node),))
+        raise CommandRefusedError("fence-in-progress", node=command.node)
+    power_off_step = PlanStep("mode", command.node, command.node, "", -1, "plan-power-off", (("node", command.node),))
     forecast = _plan_node_loss(state, command, now_ns)
     expected = tuple((step.subject, step.to) for step in forecast.steps if step.kind == "move")
     return replace(forecast, steps=(power_off_step, *forecast.steps), level=4, expected=expected)
@@ -702,11 +720,11 @@ def _plan_group_inherit(state: EngineState, command: Command, now_ns: int) -> Co
     `command.other`, it inherits the stop and pin of its old name.
     """
     if command.group in state.groups:
-        raise CommandRefusedError("group-is-there", group=command.group)
+        raise CommandRefusedError("group-still-exists", group=command.group)
     if not is_valid_name(command.group):
         raise CommandRefusedError("bad-group-name", group=command.group[:MAX_NAME])
     if len(state.overrides.all()) >= MAX_STORED_OVERRIDES:
-        raise CommandRefusedError("too-many-rules", most=str(MAX_STORED_OVERRIDES))
+        raise CommandRefusedError("too-many-overrides", max=str(MAX_STORED_OVERRIDES))
     overrides = []
     for kind in ("run", "pin"):
         inherited = state.overrides.get(kind, command.other) if command.other else None

@@ -85,7 +85,7 @@ def _unmet(code: str, *, final: bool = False, **args: str) -> Unmet:
 
 
 def _check_saved(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
-    """Check that the command is on this node's disk."""
+    """Check that the state changes made by the command have been written to this node's disk."""
     if state.durable_seq < pending.persist_seq:
         failed = state.failed_seq >= pending.persist_seq
         yield _unmet("command-save-failed" if failed else "command-not-saved", final=failed, node=state.node_name)
@@ -127,13 +127,13 @@ def _check_planned_locations(state: EngineState, pending: PendingCommand, now_ns
             states = _current_states(state, group, now_ns)
             yield from _find_failed_stops(state, group, states)
             if states.get(node) is GroupRunState.FAILED:
-                yield _unmet("failed-there", final=True, group=name, node=node)
+                yield _unmet("start-failed-on-node", final=True, group=name, node=node)
             else:
-                yield _unmet("not-there-yet", group=name, node=node, state=group.lifecycle.run_state.name.lower())
+                yield _unmet("not-started-on-node", group=name, node=node, state=group.lifecycle.run_state.name.lower())
 
 
 def _check_group_runs(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
-    """Check that the group has started. Any node will do, because the operator has not named one."""
+    """Check that the group has started on any node, since the command does not name one."""
     group = state.groups[pending.plan.command.group]
     if any(is_started_on(state, group, node, now_ns) for node in group.definition.prefer):
         return
@@ -145,7 +145,7 @@ def _check_group_runs(state: EngineState, pending: PendingCommand, now_ns: int) 
         if (node == state.node_name or node in state.live_peers(now_ns)) and not state.is_standby(node)
     ]
     if candidates and all(states.get(node) is GroupRunState.FAILED for node in candidates):
-        yield from (_unmet("failed-there", final=True, group=group.name, node=node) for node in candidates)
+        yield from (_unmet("start-failed-on-node", final=True, group=group.name, node=node) for node in candidates)
     else:
         yield _unmet("not-started-yet", group=group.name)
 
@@ -163,7 +163,10 @@ def _check_group_stopped(state: EngineState, pending: PendingCommand, now_ns: in
 
 
 def _check_group_recovered(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
-    """Check that the probe and the stop that follow the clearing of a failed stop have ended without a new failure."""
+    """Check that a group whose failed stop was cleared has reached a stable state on every live node.
+
+    Clearing triggers a new probe and possibly another stop. Both must have ended without a new failure.
+    """
     group = state.groups[pending.plan.command.group]
     states = _current_states(state, group, now_ns)
     yield from _find_failed_stops(state, group, states)
@@ -174,7 +177,10 @@ def _check_group_recovered(state: EngineState, pending: PendingCommand, now_ns: 
 
 
 def is_started_on(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
-    """True if the group is fully started on `node`, and is not active here otherwise. A stale report does not count."""
+    """True if the group is fully started on `node`.
+
+    If `node` is a peer, it must be reachable, and the group must be idle on this node.
+    """
     if node == state.node_name:
         return group.phase is GroupPhase.RUNNING
     return group.phase is GroupPhase.IDLE and state.running_node(group.name, now_ns) == node
@@ -194,7 +200,7 @@ def _may_run_on_absent_node(state: EngineState, group: Group, peer: PeerView, no
 def _current_states(state: EngineState, group: Group, now_ns: int) -> dict[str, GroupRunState]:
     """Return the group's state on this node and on each live peer.
 
-    A report that may predate the command counts as unknown, so that a failure from before is not attributed to it.
+    A report that may predate the command counts as unknown, so that an earlier failure is not blamed on the command.
     """
     live_peers = state.live_peers(now_ns)
     return {state.node_name: group.lifecycle.run_state} | {
@@ -209,7 +215,7 @@ def _find_failed_stops(state: EngineState, group: Group, states: dict[str, Group
     for node, run_state in states.items():
         if run_state is GroupRunState.BLOCKED:
             may_be_fenced = node in state.config.fenceable_nodes and group.exclusive and state.is_enabled(group.name)
-            yield _unmet("stop-failed-there", final=not may_be_fenced, group=group.name, node=node)
+            yield _unmet("stop-failed-on-node", final=not may_be_fenced, group=group.name, node=node)
 
 
 # -- Checks of nodes ---------------------------------------------------------------------------------------------------

@@ -73,8 +73,8 @@ def _build_redundancy_warning(state: EngineState, survivors: list[str], can_deci
             ("votes", str(len(state.config.nodes))),
             ("majority", str(state.majority)),
         )
-        return "majority-left" if can_decide else "majority-gone", args
-    return ("no-backup-left", (("node", survivors[0]),)) if survivors else ("nobody-left", ())
+        return "quorum-kept" if can_decide else "quorum-lost", args
+    return ("no-backup-left", (("node", survivors[0]),)) if survivors else ("no-nodes-remaining", ())
 
 
 def _forecast_group(
@@ -86,7 +86,7 @@ def _forecast_group(
     can choose an owner for it.
     """
     if source in survivors and can_decide and target != source:
-        yield PlanStep("move", group.name, source, target, code="with-others")
+        yield PlanStep("move", group.name, source, target, code="plan-moves-with-other-group")
     # Without quorum, an exclusive group keeps running on a survivor unless a watchdog is armed there.
     if not source or (
         source in survivors and (can_decide or (group.exclusive and not _is_watchdog_armed(state, source, group)))
@@ -96,17 +96,21 @@ def _forecast_group(
         yield PlanStep("stop", group.name, source, code="" if not can_decide else "no-node-left")
         return
     if group.definition.takeover_delay_ns:
-        code = Blocker.TAKEOVER_DELAYED if group.definition.takeover_delay_ns == MANUAL_TAKEOVER else "takeover-in-time"
+        code = (
+            Blocker.TAKEOVER_DELAYED
+            if group.definition.takeover_delay_ns == MANUAL_TAKEOVER
+            else "takeover-after-delay"
+        )
         yield PlanStep("blocked", group.name, source, target, code=code, args=(("node", target),))
         return
     deadtime_ns, grace_ns = state.lease.deadtime_ns, state.lease.grace_ns
     if not group.exclusive:
         yield PlanStep("move", group.name, source, target, deadtime_ns)
     elif source in state.config.fenceable_nodes:
-        yield PlanStep("move", group.name, source, target, code="after-device", args=(("node", source),))
+        yield PlanStep("move", group.name, source, target, code="after-fencing", args=(("node", source),))
     elif not state.uses_majority:
         wait_ns = unfenced_takeover_ns(state.lease, grace_ns, state.config.timing.stop_allowance_ns)
-        yield PlanStep("move", group.name, source, target, wait_ns, "after-silence", (("node", source),))
+        yield PlanStep("move", group.name, source, target, wait_ns, "after-probe", (("node", source),))
     elif _is_watchdog_armed(state, source, group):
         yield PlanStep(
             "move",
@@ -118,7 +122,9 @@ def _forecast_group(
             (("node", source),),
         )
     else:
-        yield PlanStep("blocked", group.name, source, target, code="waits-for-proof", args=(("vote", source),))
+        yield PlanStep(
+            "blocked", group.name, source, target, code="waits-for-fencing", args=(("previous_owner", source),)
+        )
 
 
 def _is_watchdog_armed(state: EngineState, node: str, group: Group) -> bool:

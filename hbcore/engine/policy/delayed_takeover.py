@@ -19,9 +19,9 @@ RESERVE_AFTER_DEADTIMES = 2
 
 
 def update_reservation(state: EngineState, group: Group, now_ns: int) -> None:
-    """Update `group.takeover_delayed`, and create or clear the reservation.
+    """Hold back a delayed or manual takeover by reserving the group for its lost owner.
 
-    The next owner clears the reservation for the whole cluster.
+    This also updates `group.takeover_delayed`. The next owner clears the reservation for the whole cluster.
     """
     reserved_for = state.overrides.value(RESERVED_OVERRIDE, group.name)
     if group.is_owner or not group.definition.takeover_delay_ns:
@@ -36,11 +36,11 @@ def update_reservation(state: EngineState, group: Group, now_ns: int) -> None:
     )
     if lost_owner and not reserved_for and _is_loss_confirmed(state, group, lost_owner, now_ns):
         state.overrides.put(RESERVED_OVERRIDE, group.name, lost_owner, now_s=state.unix_s(now_ns), by=state.node_name)
-        group.log.add("takeover-waits", "error", "failure", peer=lost_owner)
+        group.log.add("takeover-delayed", "error", "failure", peer=lost_owner)
 
 
 def is_reservation_unknown(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if the daemon started too recently to know whether the group is reserved.
+    """True if the daemon started too recently to know whether the group is reserved for a lost owner.
 
     A new daemon does not know the previous owner. A peer that does know needs time to create the reservation.
     """
@@ -51,7 +51,10 @@ def is_reservation_unknown(state: EngineState, group: Group, now_ns: int) -> boo
 
 
 def reservation_end_s(state: EngineState, group: Group) -> int:
-    """Return the Unix time at which the reservation ends; 0 if there is none or the takeover is manual."""
+    """Return the Unix time until which the group is reserved for its lost owner.
+
+    The result is 0 if there is no reservation, or if the takeover is manual and the reservation has no end.
+    """
     reservation, delay_ns = state.overrides.get(RESERVED_OVERRIDE, group.name), group.definition.takeover_delay_ns
     return (
         reservation.at_s + delay_ns // SECOND

@@ -2,8 +2,8 @@
 
 Unless an operator requests it, a node is fenced only if it keeps an exclusive group from running, and only by a node
 that can run that group. There are two causes: the node has been unreachable for the grace period, or it has failed to
-stop the group. An attempt is canceled when its cause ends. The proof applies to the incarnation that was known when
-fencing was requested.
+stop the group. An attempt is canceled when its cause ends. A successful fence applies only to the incarnation (run of
+hbcored) that was known when fencing was requested.
 
 In two-node mode, a peer that has not been heard since this node started is only queried for its power status. Otherwise
 two nodes that boot with a broken heartbeat cable would fence each other forever. A majority does fence such a node.
@@ -37,7 +37,7 @@ class FenceCause(StrEnum):
     """Why a node is fenced. Each value is the code of the log event."""
 
     SILENT = "fencing"
-    DEAF = "fencing-deaf"  # it is heard, but receives nothing
+    DEAF = "fencing-one-way"  # it is heard, but receives nothing
     STOP_FAILED = "fencing-stop-failed"
 
 
@@ -65,7 +65,10 @@ def request_due_fences(state: EngineState, now_ns: int) -> Iterator[FenceNode | 
 
 
 def _is_attempt_over(state: EngineState, target: str, now_ns: int) -> bool:
-    """True if the fencer that the override names has its result, or can no longer send a command."""
+    """True if the node that announced that it is fencing `target` has finished, or can no longer act.
+
+    That node is named in the FENCING_OVERRIDE of `target`.
+    """
     fencer_name = state.overrides.value(FENCING_OVERRIDE, target)
     if fencer_name != state.node_name or target not in state.peers:
         fencer = state.peers.get(fencer_name)
@@ -84,7 +87,11 @@ def _is_silent_and_off(state: EngineState, peer: PeerView, now_ns: int) -> bool:
 
 
 def _begin_attempt(state: EngineState, peer: PeerView, cause: FenceCause | None, now_ns: int) -> FenceNode:
-    """Mark an attempt as started and announce it to the peers. `cause` is None if an operator requested it."""
+    """Return the request to fence the peer, and record and announce the attempt.
+
+    `cause` is None if an operator requested it. In two-node mode, an automatic attempt on a peer that was never heard
+    only queries its power state.
+    """
     attempt = peer.fence_attempt
     status_only = cause is not None and not peer.heard_ns and not state.uses_majority
     attempt.requested, attempt.started_ns, attempt.due_since_ns, attempt.status_only = False, now_ns, 0, status_only
@@ -108,7 +115,7 @@ def on_fence_result(state: EngineState, event: FenceFinished, now_ns: int) -> No
     attempt = peer.fence_attempt
     attempt.started_ns, attempt.error = 0, "" if attempt.cancelled else event.error
     if event.error and attempt.cancelled:
-        state.log.append(LogEvent("fence-cancelled", (("node", event.node),), "info", "fence", event.node))
+        state.log.append(LogEvent("fence-canceled", (("node", event.node),), "info", "fence", event.node))
     elif event.error:
         attempt.retry_ns = now_ns + FENCE_RETRY_NS
         args = (("node", event.node), ("error", event.error))
@@ -121,10 +128,9 @@ def on_fence_result(state: EngineState, event: FenceFinished, now_ns: int) -> No
 
 
 def _revoke_confirmations(state: EngineState, now_ns: int) -> None:
-    """Clear the "off" override of each node that is heard again, so that its next loss needs a new proof.
+    """Revoke the confirmation that a node is off once it is heard again, so that it must be fenced again if lost.
 
-    If the incarnation that was confirmed off is the one being heard, the confirmation was wrong, and an error is
-    logged.
+    If hbcored has not restarted on that node since, the confirmation was wrong, and an error is logged.
     """
     for peer in state.peers.values() if state.uses_majority else ():
         override = state.overrides.get("off", peer.name)
@@ -132,13 +138,16 @@ def _revoke_confirmations(state: EngineState, now_ns: int) -> None:
             continue
         if state.is_confirmed_off(peer):
             state.log.append(
-                LogEvent("not-off", (("node", peer.name), ("by", override.by)), "error", "fence", peer.name)
+                LogEvent("confirm-off-revoked", (("node", peer.name), ("by", override.by)), "error", "fence", peer.name)
             )
         state.overrides.put("off", peer.name, "", now_s=state.unix_s(now_ns), by=state.node_name)
 
 
 def _confirm_fenced(state: EngineState, peer: PeerView, now_ns: int) -> None:
-    """Accept the device's confirmation once the peer is lost. Discard it if the peer is heard afterwards."""
+    """Record the peer as off once its fence device has reported success and its heartbeats have timed out.
+
+    The device's report is discarded if the peer is heard after it.
+    """
     attempt = peer.fence_attempt
     if not attempt.confirmed_off_ns:
         return
@@ -223,7 +232,7 @@ def _is_expendable(state: EngineState, peer: PeerView, now_ns: int) -> bool:
 
 
 def _may_be_running_on(state: EngineState, peer: PeerView, group: Group, now_ns: int) -> bool:
-    """True if fencing the unreachable peer is what this node needs to take the group over."""
+    """True if the group may be running on the unreachable peer, and fencing it would let this node take over."""
     contact = peer.state(now_ns)
     if group.is_owner or contact is PeerState.NEVER_SEEN or peer.fenced or state.is_confirmed_off(peer):
         return False
@@ -264,11 +273,11 @@ def _turn_delay_ns(state: EngineState, peer: PeerView, groups: list[Group], now_
 
 
 def _race_delay_ns(state: EngineState, peer: PeerView) -> int:
-    """Return the delay that keeps two nodes from fencing each other.
+    """Return how long this node waits before fencing the peer, so that two nodes do not fence each other.
 
-    The node that ran fewer exclusive groups waits, or on a tie the one whose name sorts last. If only one node ran any,
-    that node waits, so that an ordinary failover is not delayed. Both use the counts from their last contact, on which
-    they agree even if they have stopped their groups since.
+    If both ran exclusive groups or neither did, the node that ran fewer waits, or on a tie the one whose name sorts
+    last. If only one node ran any, that node waits, so that an ordinary failover is not delayed. Both nodes use the
+    counts from their last contact, so they agree even if they have stopped groups since.
     """
     local_count = peer.fence_attempt.owned_at_contact
     peer_count = sum(

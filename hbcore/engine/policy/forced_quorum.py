@@ -1,8 +1,8 @@
 """Forced quorum: let the last survivor run groups on its own vote (docs/decisions/0031-forced-quorum.md).
 
-`hbctl cluster force-quorum` sets an override that names this node's incarnation, so it survives a reload but not a
-reboot. While it applies, `EngineState.majority` is 1 and leases need no votes. It never replaces fencing: see
-`EngineState.unfenced_nodes`.
+`hbctl cluster force-quorum` sets an override that names this node's incarnation (the current run of hbcored), so it
+survives a reload but not a reboot. While it applies, `EngineState.majority` is 1 and leases need no votes. It never
+replaces fencing: see `EngineState.unfenced_nodes`.
 """
 
 from __future__ import annotations
@@ -34,10 +34,10 @@ def find_refusal(state: EngineState, now_ns: int) -> tuple[str, dict[str, str]] 
     if state.is_witness:
         return "force-witness", {"node": state.node_name}
     if state.config_sync.has_node_list_mismatch(now_ns):
-        return "force-other-list", {}
+        return "force-node-list-differs", {}
     for name, peer in state.peers.items():
         if peer.state(now_ns) is PeerState.ONE_WAY:
-            return "force-node-heard", {"node": name}
+            return "force-node-running", {"node": name}
         if peer.state(now_ns) is PeerState.NEVER_SEEN:
             return "force-initdead", {"node": name}
     for group in state.groups.values():
@@ -52,14 +52,20 @@ def find_refusal(state: EngineState, now_ns: int) -> tuple[str, dict[str, str]] 
 
 
 def nodes_to_probe(state: EngineState, group: Group, now_ns: int) -> list[PeerView]:
-    """Return the lost nodes to probe on a group's network, so that `find_refusal` knows if one answers."""
+    """Return the lost nodes to probe on a group's network; none if this node has quorum or has voted on the group.
+
+    `find_refusal` uses the results: quorum cannot be forced while one of those nodes still answers.
+    """
     if group.election.vote or quorum.can_accept_commands(state, now_ns):
         return []
     return [peer for peer in state.peers.values() if peer.state(now_ns) is PeerState.LOST]
 
 
 def find_stale_confirmations(state: EngineState, now_ns: int) -> list[str]:
-    """Return the nodes that were confirmed off too early to count: they may have rejoined the others unnoticed."""
+    """Return the nodes that were confirmed off too long ago for that to be trusted when forcing quorum.
+
+    Such a node may have rebooted and rejoined the other nodes unnoticed.
+    """
     oldest_s = max(state.unix_s(state.membership.quorum_seen_ns), state.unix_s(now_ns) - CONFIRMATION_MAX_AGE_S)
     return [
         name
@@ -78,7 +84,7 @@ def _is_unserved(state: EngineState, group: Group, now_ns: int) -> bool:
 def elect_self(state: EngineState, group: Group, now_ns: int) -> None:
     """Count this node's own vote as a majority, if quorum is forced.
 
-    Once a real majority is in reach, only groups that this node already owns are confirmed in this way.
+    Once a real majority is reachable, this applies only to groups that this node already owns.
     """
     election = group.election
     if not state.quorum_forced or election.vote != state.node_name or election.after_seq > state.durable_seq:
@@ -110,9 +116,10 @@ def update(state: EngineState, now_ns: int) -> None:
 
 
 def _is_superseded(state: EngineState, peers: list[PeerView], now_ns: int) -> bool:
-    """True if a real majority includes this node, or a peer that sorts first has forced quorum as well.
+    """True if forced quorum must end on this node, because a real majority includes it again.
 
-    A node that has just booted does not vote at once. Forced quorum lasts until it does, or the leases would expire.
+    It also ends if quorum is forced on a peer whose name sorts first. A peer that has just booted does not vote at
+    once, and is not counted until it has had the chance; otherwise this node's leases would expire.
     """
     if any(peer.name < state.node_name and state.is_forced_peer(peer) for peer in peers):
         return True
@@ -120,7 +127,10 @@ def _is_superseded(state: EngineState, peers: list[PeerView], now_ns: int) -> bo
 
 
 def _has_decided(state: EngineState, peer: PeerView, now_ns: int) -> bool:
-    """True if the peer votes for this node on all of this node's groups, holds one of them, or has had time to vote."""
+    """True if the peer has had the chance to vote on the groups that this node owns under forced quorum.
+
+    That is the case if it votes for this node on all of them, holds one of them itself, or has had enough time to vote.
+    """
     if peer.two_way_for_ns(now_ns) >= state.lease.deadtime_ns + VOTE_WAIT_NS:
         return True
     reports = [peer.group_report(group.wire_id) for group in state.groups.values() if group.is_owner]

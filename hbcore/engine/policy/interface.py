@@ -70,7 +70,7 @@ class OwnershipPolicy(Protocol):
         """Apply the peers' latest reports to the group's ownership, vote and timers."""
 
     def decide(self, state: EngineState, group: Group, now_ns: int) -> Verdict:
-        """Advance this node's claim if it may acquire the group, and return what it may do with the group now."""
+        """Continue acquiring the group if that is allowed, and return the verdict on what to do with it now."""
 
     def on_found_running(self, state: EngineState, group: Group, now_ns: int) -> None:
         """Confirm the ownership of resources that the initial probe found running, if that needs no new evidence."""
@@ -82,7 +82,10 @@ class OwnershipPolicy(Protocol):
         """Give up the ownership of a group that has stopped completely."""
 
     def forfeit(self, state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
-        """Record that pulse gave the group up with `epoch` while the daemon was unresponsive."""
+        """Give up ownership of a group that the pulse process released while the daemon was unresponsive.
+
+        `epoch` is the value of the ownership counter with which pulse announced the release.
+        """
 
     def explain_not_running(self, state: EngineState, group: Group, now_ns: int) -> str:
         """Return the message code of the reason why this non-owner does not run the group, or "" if none applies."""

@@ -63,11 +63,12 @@ def decide(state: EngineState, group: Group, now_ns: int) -> Verdict:
 
 
 def on_found_running(state: EngineState, group: Group, now_ns: int) -> None:
-    """Let a restarted daemon keep a group for which it votes itself, without a new election.
+    """Confirm ownership of a group found running, without a new election, if this node still votes for itself.
 
-    The vote for a non-exclusive group comes from the running pulse, which enforces its lease. The vote for an exclusive
-    group may come from the disk and predate a fencing. It counts only if this node owned the group under the previous
-    daemon of the same hbcored (the engine drops older ownership at startup), and every resource is still running.
+    This lets a restarted daemon keep its groups. The vote for a non-exclusive group is restored from the running pulse
+    process, which enforces the lease. The vote for an exclusive group may come from the disk and predate a fencing. It
+    counts only if this node owned the group under the previous daemon of the same hbcored (the engine drops older
+    ownership at startup), and every resource is still running.
     """
     was_owner = not group.exclusive or (group.ownership.assigned and group.lifecycle.fully_running)
     if group.election.vote == state.node_name and was_owner:
@@ -97,11 +98,11 @@ def forfeit(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
 
 
 def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> None:
-    """Track whether every server has been accounted for since the exclusive group got its resources.
+    """Track whether this node knows on which nodes an exclusive group's resources may be running.
 
-    Until then, a server that is silent and has not reported on the group may be running those resources, possibly as
-    part of a group that has since been renamed, split or deleted. A peer that has accounted for it can confirm that.
-    Except on the owner, the knowledge ends with the loss of quorum: the others may then elect an owner unnoticed.
+    The result goes into `group.located_resources`. Every non-witness node must be accounted for, by this node or by a
+    live peer: a silent one may be running those resources, possibly in a group that has since been renamed, split or
+    deleted. A non-owner forgets the result when it loses quorum, because the others may then elect an owner unnoticed.
     """
     if not group.exclusive:
         return
@@ -121,7 +122,10 @@ def _update_located_resources(state: EngineState, group: Group, now_ns: int) -> 
 
 
 def _is_accounted_for(state: EngineState, group: Group, peer: PeerView, now_ns: int) -> bool:
-    """True if the server has left, is down, or is live and has probed the group as this node has configured it."""
+    """True if the peer cannot be running the group's resources without this node knowing.
+
+    That is the case if it has left, is down, or is live and has probed the same definition of the group.
+    """
     if peer.state(now_ns) in REACHABLE_STATES:
         report = _probed_report(peer, group)
         return report is not None and report.digest == group.digest
@@ -129,7 +133,7 @@ def _is_accounted_for(state: EngineState, group: Group, peer: PeerView, now_ns: 
 
 
 def _track_candidate(peer: PeerView, group: Group) -> None:
-    """Record the incarnation and epoch of the node that has this node's vote."""
+    """Record which run of hbcored (incarnation) on the peer has this node's vote, and its ownership epoch."""
     group.election.incarnation = max(group.election.incarnation, peer.incarnation)
     report = peer.group_report(group.wire_id)
     if report is not None and group.exclusive and not group.is_owner:
@@ -138,7 +142,7 @@ def _track_candidate(peer: PeerView, group: Group) -> None:
 
 
 def _find_stronger_holder(state: EngineState, group: Group, now_ns: int) -> str:
-    """Return the node that should keep an exclusive group that is active both there and here; "" if there is none.
+    """Return a peer that also runs this exclusive group and has a better claim than this node; "" if none does.
 
     A majority decides. Without one, the higher epoch wins, and then the higher-ranked node.
     """
@@ -155,7 +159,10 @@ def _find_stronger_holder(state: EngineState, group: Group, now_ns: int) -> str:
 
 
 def _compare_connectivity(state: EngineState, group: Group, now_ns: int) -> None:
-    """Compare this node's connectivity check for the group with the best result among the two-way peers."""
+    """Suspend or resume the group's connectivity check, depending on whether any peer reaches the ping target.
+
+    Only peers in two-way contact count, and the best of their results is used.
+    """
     check = state.connectivity.get(group.environment.ping_target)
     if check is None:
         return
@@ -192,7 +199,11 @@ def _live_active_nodes(state: EngineState, group: Group, now_ns: int) -> list[st
 
 
 def _is_candidate(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
-    """True if the node is live (rule 4) and is still probing, votes for itself, or runs an exclusive group."""
+    """True if the peer `node` is, or may be, a candidate in the election of the group's owner.
+
+    It must be live (rule 4), and must still be probing the group, be voting for itself, or, if the group is exclusive,
+    be running it.
+    """
     peer = state.peers[node]
     if peer.state(now_ns) not in REACHABLE_STATES:
         return False
@@ -205,8 +216,8 @@ def _can_withdraw_vote(state: EngineState, group: Group, now_ns: int) -> bool:
 
     That is always safe if the peer has given up the group itself or is confirmed off. If the peer is merely silent, a
     vote for an exclusive group stays until the peer's watchdog must have reset it (rules 11 and 12), or until an owner
-    with a higher epoch is heard. A vote for a non-exclusive group stays only until any address that the kernel guard
-    does not protect has expired.
+    with a higher epoch is heard. A vote for a non-exclusive group can be withdrawn at once if the peer's nftables guard
+    blocks its addresses, and otherwise once their lifetime (`valid_lft`) has expired.
     """
     peer = state.peers[group.election.vote]
     silent = peer.state(now_ns) in (PeerState.LOST, PeerState.NEVER_SEEN)
@@ -224,7 +235,8 @@ def _can_withdraw_vote(state: EngineState, group: Group, now_ns: int) -> bool:
 def _is_vote_superseded(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a live peer runs the group in a later epoch than the one in which this node cast its vote.
 
-    This node then missed an election. Its own epoch is that of its vote (`_track_candidate`).
+    This node then missed an election. The epoch is a counter that increases with each new owner; `_track_candidate`
+    keeps the local one equal to that of the node voted for.
     """
     return any(
         report.ownership is OwnershipState.HOLDS
@@ -248,7 +260,9 @@ def _peer_candidates(state: EngineState, group: Group, now_ns: int) -> list[str]
 
 
 def _count_fresh_votes(state: EngineState, group: Group, node: str, now_ns: int) -> int:
-    """Count the nodes that vote for `node`, or for nobody, on the assumption that this node does.
+    """Count the peers that currently vote for `node`, plus one for this node's own vote.
+
+    If `node` is NOBODY, count the nodes that have not voted.
 
     A peer counts only if its heartbeat echoes one that this node sent within the last lease time (rule 6).
     """
@@ -306,10 +320,10 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
 
 
 def _claim_delay_ns(state: EngineState, group: Group, now_ns: int) -> int:
-    """Return the head start that this node gives to eligible nodes that rank higher.
+    """Return how long this node waits before it votes for itself, so that a more preferred node can claim first.
 
-    The claim of an exclusive group appears only once it is on disk. A node that would only pass the group on waits for
-    that, or it would win every election against a target with a slower disk.
+    A claim of an exclusive group is announced only once it is on disk. A node that would only hand the group over waits
+    long enough for that write, or it would win every election against a preferred node with a slower disk.
     """
     if all(state.find_blocker(node, group, now_ns) for node in state.nodes_ahead(group, now_ns)):
         return 0
@@ -380,7 +394,7 @@ def _is_ownership_verified(state: EngineState, group: Group, now_ns: int) -> boo
     """True if a majority has voted for this node within the last lease time, or if no such evidence is needed.
 
     Votes for an exclusive group do not expire. Its owner may therefore restart a failed resource without quorum, and
-    keep running a group that a restarted daemon has found complete.
+    keep a group that a restarted daemon has found fully running.
     """
     lifecycle, lease_ns = group.lifecycle, state.lease.lease_ns
     elected_ns = group.election.elected_ns
@@ -408,13 +422,13 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
             return ""
         if peer.unreachable_since_ns and vote in state.config.fenceable_nodes and not peer.fence_attempt.error:
             return "fencing" if grace.has_expired(state, peer, group, now_ns) else "grace-period"
-        return "waits-for-proof"
+        return "waits-for-fencing"
     if group.election.unlisted_node:
         return Blocker.UNLISTED
     if quorum.count_voters(state, now_ns) < state.majority:
         return "no-majority"
     if now_ns < state.membership.abstain_until_ns:
-        return "votes-soon"
+        return "vote-pending"
     if group.exclusive and state.active_nodes(group, now_ns):
         return Blocker.ACTIVE_ELSEWHERE
     return state.find_local_blocker(group, now_ns)

@@ -55,10 +55,11 @@ def apply_peer_report(state: EngineState, group: Group, inputs: DecisionInputs, 
 
 
 def _confirm_ownership(state: EngineState, group: Group, peer_report: GroupReport) -> None:
-    """Confirm or drop unconfirmed ownership while the peer is two-way and neither holds nor claims the group.
+    """Confirm or drop ownership that this node only presumes, from its stored state or from running resources.
 
-    Resources that were found running are confirmed, and so is stored ownership unless the peer knows a higher epoch.
-    With equal epochs, the less preferred node waits three heartbeats so that the preferred node can confirm first.
+    Call this while both nodes hear each other and the peer neither holds nor claims the group. Ownership is confirmed
+    if resources were found running. Stored ownership is confirmed unless the peer knows a higher epoch. With equal
+    epochs, the less preferred node waits three heartbeats so that the preferred node can confirm first.
     """
     ownership = group.ownership
     if group.phase is GroupPhase.FOUND:
@@ -109,7 +110,7 @@ def take_ownership(state: EngineState, group: Group, epoch: int, now_ns: int, ac
 
 
 def release_ownership(state: EngineState, group: Group, now_ns: int) -> None:
-    """Release a stopped group with a higher epoch than either node has seen.
+    """Release a stopped group to the peer, raising its epoch (ownership counter) above that of both nodes.
 
     Heartbeats announce the release once it is on disk (safety.md 8).
     """
@@ -118,7 +119,7 @@ def release_ownership(state: EngineState, group: Group, now_ns: int) -> None:
 
 
 def begin_hold_off(state: EngineState, group: Group, now_ns: int) -> None:
-    """Suppress claims and address probes for as long as the peer may still act on a release.
+    """Keep this node from reclaiming or probing a group that it has released, while the peer may still take it.
 
     A peer that has declared this node lost may not hear of the release. It notices instead that the address has stopped
     answering, which it checks once a second (row S6). The hold-off is then extended so that the peer's claim comes

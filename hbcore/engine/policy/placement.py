@@ -14,7 +14,7 @@ from hbcore.engine.membership import quorum
 from hbcore.engine.state import EngineState
 
 # The group has a failure on the target that has not expired. A retry there would interrupt a working service.
-FAILBACK_FAILED_EARLIER = "failback-doubted"
+FAILBACK_FAILED_EARLIER = "failback-failed-earlier"
 # Reasons for moves that are neither requested nor urgent. These moves are rate-limited.
 AUTOMATIC_MOVES = ("failback", Blocker.APART)
 
@@ -79,7 +79,7 @@ def _find_move_delay(state: EngineState, group: Group, node: str, now_ns: int) -
         return "failback-damped"
     if state.has_failed_earlier(node, group):
         return FAILBACK_FAILED_EARLIER
-    peer, stable_ns = state.peers[node], 2 * state.lease.deadtime_ns
+    peer, stable_ns = state.peers[node], state.lease.failback_delay_ns
     if group.failback.unplanned:
         stable_ns = max(stable_ns, state.lease.grace_ns if group.exclusive else 0)
         stable_ns <<= group.failback.count_recent(state.unix_s(now_ns))

@@ -33,7 +33,7 @@ def find_protection_gaps(state: EngineState, group: Group, key_bits: int, now_ns
     has_address = bool(group.definition.addresses)
     if exclusive or not has_address:
         gaps.append(("H1", ()))
-    gaps.append(("H2", (("control", group.environment.ping_target),)) if has_ping_target else ("H3", ()))
+    gaps.append(("H2", (("ping_target", group.environment.ping_target),)) if has_ping_target else ("H3", ()))
     if exclusive:
         gaps.append(("H4", ()))
     gaps.append(("H5", ()))
@@ -41,7 +41,7 @@ def find_protection_gaps(state: EngineState, group: Group, key_bits: int, now_ns
     if is_probe_blind(group):
         gaps.append(("blind", (("peer", state.peer.name),)))
     if state.group_connectivity(group, now_ns) is Connectivity.SUSPENDED:
-        gaps.append(("suspended", (("control", group.environment.ping_target),)))
+        gaps.append(("suspended", (("ping_target", group.environment.ping_target),)))
     return gaps
 
 
@@ -58,7 +58,7 @@ def _majority_gaps(state: EngineState, group: Group, key_bits: int) -> Iterator[
 
 
 def _guard_gaps(state: EngineState, group: Group) -> Iterator[ProtectionGap]:
-    """Yield H6 if the kernel guard could protect the group's addresses but is disabled or has failed."""
+    """Yield gap H6 (a hung owner keeps its addresses) if the nftables guard is needed but is disabled or broken."""
     if group.definition.can_be_gated and (error := state.pulse.guard_error if group.gated else "guard: off"):
         yield "H6", (("error", error), ("seconds", str(address_lifetime_s(state.lease))))
 
@@ -70,7 +70,10 @@ def _key_gaps(key_bits: int) -> Iterator[ProtectionGap]:
 
 
 def is_probe_blind(group: Group) -> bool:
-    """True if the peer has never answered an address probe, although it ran the group and was heard (safety.md 5)."""
+    """True if address probes apparently cannot detect the peer (safety.md 5).
+
+    That is the case if the peer has never answered one, even while it was running the group and sending heartbeats.
+    """
     probe = group.address_probe
     return bool(probe.ips) and not group.is_owner and probe.expected_rounds > 1 and not probe.peer_ever_answered
 
@@ -81,7 +84,7 @@ def protection_level(gaps: list[ProtectionGap], group: Group, *, uses_majority: 
     Returns:
         "full": The group is exclusive, and a lost owner is known to be off before a takeover.
         "address": A majority decides, and the kernel guard silences a node that has lost it.
-        "classic": Two-node mode presumes that a lost peer is dead, unless a ping target or address probe vetoes it.
+        "two-node": Two-node mode presumes that a lost peer is dead, unless a ping target or address probe vetoes it.
         "none": Two-node mode with neither veto, or majority mode without the guard.
     """
     codes = {code for code, _ in gaps}
@@ -90,4 +93,4 @@ def protection_level(gaps: list[ProtectionGap], group: Group, *, uses_majority: 
     if uses_majority:
         return "none" if "H6" in codes else "address"
     probe_can_veto = bool(group.definition.addresses) and "blind" not in codes
-    return "classic" if probe_can_veto or "H3" not in codes else "none"
+    return "two-node" if probe_can_veto or "H3" not in codes else "none"

@@ -19,7 +19,7 @@ from hbcore.model.heartbeat import GroupRunState
 
 
 def find_lost_exclusion(state: EngineState, definitions: Iterable[GroupDef], digest: int, now_ns: int) -> str:
-    """Return an exclusive group that may be running a resource which `definitions` put into a non-exclusive group.
+    """Find an exclusive group with a possibly running resource that `definitions` move to a non-exclusive group.
 
     A non-exclusive group does not wait until its resources have stopped elsewhere, so it would start a second instance.
     Peers that already report `digest`, the digest of the new configuration, have made this check for themselves.
@@ -90,10 +90,10 @@ def _identify(resource: Resource) -> tuple[str, ...]:
 def check_membership_change(state: EngineState, new: Voters, digest: int, now_ns: int) -> tuple[str, str]:
     """Check whether this node may switch to a new node list.
 
-    If a peer already reports the new digest, it has checked the state of the cluster, and this node follows. Otherwise
-    every remaining peer must have been in the current list for one deadtime. The peer need not be heard right now: it
-    may have switched already, and it never returns to an older list. Under forced quorum, a remaining peer may instead
-    be confirmed off.
+    If a peer already reports the new digest, it has checked the state of the cluster, and this node may switch too.
+    Otherwise every remaining peer must have been in the current list for one deadtime. The peer need not be heard right
+    now: it may have switched already, and it never returns to an older list. Under forced quorum, a remaining peer may
+    instead be confirmed off.
 
     Args:
         state: The engine state, with the current list.
@@ -109,26 +109,26 @@ def check_membership_change(state: EngineState, new: Voters, digest: int, now_ns
     if new == old:
         return "", ""
     if state.node_name in removed:
-        return "successor-without", state.node_name
+        return "reload-local-node-removed", state.node_name
     if len(removed) > 1 or len(added) > 1:
-        return "successor-many", ", ".join(sorted(removed | added))
+        return "reload-multiple-node-changes", ", ".join(sorted(removed | added))
     if (removed or added) and old.uses_majority is not new.uses_majority:
-        return "successor-step", ", ".join(sorted(removed | added))
+        return "reload-needs-two-steps", ", ".join(sorted(removed | added))
     if any(peer.report.config_digest == digest for peer in state.peers.values()):
         return "", ""
     for name in sorted(removed):
         if not _is_safely_removable(state, state.peers[name], now_ns):
-            return "successor-not-off", name
+            return "reload-node-not-stopped", name
     forced = bool(state.find_forced_node(now_ns))
     for name, peer in state.peers.items():
         if name in removed or (forced and _is_safely_removable(state, peer, now_ns)):
             continue
         if not peer.two_way_since_ns or now_ns - peer.two_way_since_ns < state.lease.deadtime_ns:
-            return "successor-unheard", name
+            return "reload-node-unreachable", name
         if peer.report.config_digest != state.config_sync.digest:
-            return "successor-differs", name
+            return "reload-config-mismatch", name
         if state.uses_majority and (group := _find_vote_disagreement(state, peer)):
-            return "successor-votes", group
+            return "reload-owner-disputed", group
     return "", ""
 
 

@@ -68,9 +68,9 @@ def forfeit(state: EngineState, group: Group, epoch: int, now_ns: int) -> None:
 
 
 def is_address_used_by_peer(state: EngineState, group: Group, now_ns: int) -> bool:
-    """True if the peer answered the owner's latest address probe although it denies holding the group.
+    """True if the peer answered the owner's latest address probe although it reports not holding the group.
 
-    The denial counts only if it predates the probe and the peer has not been lost since.
+    That report counts only if it predates the probe and the peer has not been lost since.
     """
     probe = group.address_probe
     if probe.round_start_ns < group.ownership.persist_requested_ns:
@@ -83,10 +83,10 @@ def is_address_used_by_peer(state: EngineState, group: Group, now_ns: int) -> bo
 
 
 def _update_peer_timers(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> None:
-    """Update the time-dependent state behind the table's inputs.
+    """Update the timers from which the inputs of the two-node decision table are derived.
 
-    This tracks whether the loss of the peer has settled, how long the peer has been eligible to run the group, and how
-    the connectivity of the two nodes compares.
+    They track whether the peer has been lost for too long to be taking over, how long it has been eligible to run the
+    group, and how the connectivity of the two nodes compares.
     """
     silent_ns = now_ns - state.peer.lost_at_ns() + state.lease.deadtime_ns
     if inputs.peer is not PeerState.LOST:
@@ -140,7 +140,7 @@ def _decide_as_owner(
 
 
 def _is_deaf(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
-    """True if this node receives ARP but no IP traffic, and the peer is waiting to take a non-exclusive group.
+    """True if this node receives ARP but no IP traffic, and the peer is waiting to take over a non-exclusive group.
 
     ARP replies renew the lease, so a firewall that drops all input would otherwise keep the group here. The peer probes
     at the full rate only while it hears this node, has connectivity and can run the group.
@@ -175,7 +175,10 @@ def _is_ownership_verified(state: EngineState, group: Group, inputs: DecisionInp
 
 
 def _is_only_peer_connected(state: EngineState, group: Group, inputs: DecisionInputs) -> bool:
-    """True if the group is idle, and a one-way peer has the connectivity that this node lacks to start it (row O6)."""
+    """True if this node cannot start the stopped group for lack of connectivity, but the peer could.
+
+    This applies only to a peer that is heard, but has not heard this node for a deadtime (safety.md 4, row O6).
+    """
     report = state.peer.group_report(group.wire_id)
     return (
         report is not None
@@ -189,7 +192,11 @@ def _is_only_peer_connected(state: EngineState, group: Group, inputs: DecisionIn
 
 
 def _is_isolation_final(state: EngineState, group: Group, now_ns: int) -> bool:
-    """Track how long no neighbor has answered (row O7), and return True once the group must stop."""
+    """True if an owner that reaches no other host must now stop the group (safety.md 4, row O7).
+
+    A non-exclusive group stops at once, and an exclusive one after the grace period, which the first call starts.
+    Nothing stops while the first ping reply is still awaited.
+    """
     check = state.connectivity.get(group.environment.ping_target)
     if check is not None and check.is_awaiting_first_reply(now_ns):
         return False
@@ -203,19 +210,22 @@ def _is_isolation_final(state: EngineState, group: Group, now_ns: int) -> bool:
 def _decide_as_non_owner(
     state: EngineState, group: Group, inputs: DecisionInputs, row: DecisionRow, now_ns: int
 ) -> Verdict:
-    """Advance the claim if the row allows one and nothing blocks it; otherwise drop any claim in progress."""
+    """Return the verdict for a group that this node does not own, given the decision table's matching `row`.
+
+    A takeover claim is advanced if the row allows one and nothing blocks it; otherwise any claim is withdrawn.
+    """
     if group.phase is GroupPhase.FOUND and inputs.peer_heard and inputs.peer_holds and not group.ownership.assigned:
         return Yield(state.peer.name)
     if row.action is TableAction.CLAIM and not find_claim_blocker(state, group, inputs, now_ns):
         _advance_claim(state, group, inputs, now_ns)
     elif group.phase is GroupPhase.CLAIMING:
         withdraw_claim(state, group, now_ns)
-        group.log.add("claim-dropped", "warning", row=row.name)
+        group.log.add("takeover-canceled", "warning", row=row.name)
     return Wait()
 
 
 def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> str:
-    """Return the code of the reason why this node cannot make a claim that the table allows, or "" if it can."""
+    """Return the message code of what prevents a takeover that the decision table allows, or "" if nothing does."""
     if group.phase not in UNSTARTED_PHASES:
         return "stopping"
     code = state.find_local_blocker(group, now_ns)
@@ -224,7 +234,7 @@ def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs,
     if _may_still_be_stopping(state, group, inputs, now_ns):
         return "waits-for-stop"
     if now_ns < group.claim.backoff_until_ns:
-        return "rival-claim"
+        return "peer-claim"
     report = state.peer.group_report(group.wire_id)
     peer_held_last = report is not None and report.ownership is OwnershipState.HOLDS
     defers_to_peer = not state.is_preferred(group) and not peer_held_last and not inputs.fenced
@@ -234,7 +244,7 @@ def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs,
 
 
 def _may_still_be_stopping(state: EngineState, group: Group, inputs: DecisionInputs, now_ns: int) -> bool:
-    """True until a silent, unfenced peer has had the time to notice its isolation and stop an exclusive group."""
+    """True until a silent, unfenced peer has had enough time to notice its isolation and stop an exclusive group."""
     peer = state.peer
     if (
         not group.exclusive
@@ -249,10 +259,12 @@ def _may_still_be_stopping(state: EngineState, group: Group, inputs: DecisionInp
 
 
 def _claimable_for_ns(state: EngineState, inputs: DecisionInputs, now_ns: int) -> int:
-    """Return how long the preferred node has been able to claim the group.
+    """Return how long a takeover from the peer has been possible.
 
-    This counts from the loss of the peer or, for a one-way peer (row S3), from one deadtime after two-way contact
-    ended.
+    The less preferred node uses this to wait an extra deadtime.
+
+    This counts from the loss of the peer or, if the peer is heard but does not hear this node (row S3), from one
+    deadtime after two-way contact ended.
     """
     if inputs.peer is PeerState.ONE_WAY:
         return state.peer.not_two_way_ns(now_ns) - state.lease.deadtime_ns
@@ -313,11 +325,11 @@ def explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
         case TableAction.VETO:
             return "vip-answers"
         case TableAction.WITHHOLD:
-            return "control-lost" if inputs.connectivity is Connectivity.FAILED else "control-unsteady"
+            return "ping-target-lost" if inputs.connectivity is Connectivity.FAILED else "ping-target-unstable"
         case TableAction.FENCE:
             return "fencing" if grace.has_expired(state, state.peer, group, now_ns) else "grace-period"
         case TableAction.BLOCK:
-            return "machine-answers"
+            return "host-answers"
         case TableAction.CONFLICT:
             return "vip-foreign"
         case TableAction.WAIT:

@@ -39,11 +39,11 @@ class TableAction(StrEnum):
     """The action that a row prescribes. The actions up to ISOLATED apply to the owner, the rest to a non-owner."""
 
     KEEP = "keep"
-    KEEP_WITH_ALARM = "keep-alarmed"
+    KEEP_WITH_ALARM = "keep-with-alarm"
     YIELD = "yield"  # remove the addresses and stop: the peer holds the group and outranks this node
     RELEASE = "release"  # remove the addresses, stop and release
     HAND_OVER = "hand-over"  # stop in the normal order, then release to the peer
-    AWAIT_LEASE_EXPIRY = "await-lapse"  # nothing renews the lease; pulse reports when it expires
+    AWAIT_LEASE_EXPIRY = "await-lease-expiry"  # nothing renews the lease; pulse reports when it expires
     ISOLATED = "isolated"  # stop a non-exclusive group at once, an exclusive one after the grace period
     START = "start"  # needs no handler: ownership_transfer.apply_peer_report acquires ownership
     CLAIM = "claim"  # take over
@@ -81,7 +81,7 @@ class DecisionInputs(Struct, frozen=True):
         peer_loss_settled: The peer is lost, and has been silent for a deadtime plus the claim time plus two heartbeat
             intervals, at which point this node had connectivity.
         one_way_for_deadtime: There has been no two-way contact for one deadtime.
-        fenced: The peer is lost, and a fencing device or the operator has confirmed that this incarnation is off.
+        fenced: The peer is lost, and a fencing device or the operator has confirmed that it is off.
         needs_fencing: The group is exclusive, and the peer is lost and can be fenced. It is then never presumed dead.
         peer_mac_known: A MAC address of the peer is known, so a probe reply can be attributed to it.
         in_hold_off: This node has released the group, and the peer may still take it
@@ -202,19 +202,27 @@ NON_OWNER_ROWS: tuple[DecisionRow, ...] = (
 
 
 def is_alone(inputs: DecisionInputs) -> bool:
-    """True if the peer cannot be taking over: its loss has settled, or it has left (row O7)."""
+    """True if the peer cannot be taking over, because it has left or has been lost for too long (row O7)."""
     return inputs.peer_loss_settled or inputs.peer is PeerState.LEFT
 
 
 def has_stable_connectivity(inputs: DecisionInputs) -> bool:
-    """True if connectivity has been OK for a deadtime, or is suspended while a neighbor answers (rows S4, S5)."""
+    """True if this node's network is reliable enough for a takeover (rows S4 and S5).
+
+    The connectivity check must have succeeded for a deadtime. If it is suspended because its target answers neither
+    node, a reply from any neighbor counts instead.
+    """
     return (inputs.connectivity is Connectivity.SUSPENDED and inputs.neighbour_reachable) or (
         inputs.connectivity_ok and inputs.connectivity_stable
     )
 
 
 def can_claim(inputs: DecisionInputs) -> bool:
-    """True if the conditions for a takeover in row S5 hold. Row S3 applies them to a one-way peer."""
+    """True if the network is stable and probes show that the group is not running on the peer (rows S5 and S3).
+
+    No host may answer for the group's addresses. For a group that is exclusive or has no address, the peer's host must
+    be silent too.
+    """
     return (
         has_stable_connectivity(inputs)
         and inputs.peer_host_alive is not None
@@ -224,5 +232,5 @@ def can_claim(inputs: DecisionInputs) -> bool:
 
 
 def select_row(is_owner: bool, inputs: DecisionInputs) -> DecisionRow:
-    """Return the first matching row. The last row of each half of the table always matches."""
+    """Return the first matching row of the decision table for an owner or a non-owner. One always matches."""
     return next(row for row in (OWNER_ROWS if is_owner else NON_OWNER_ROWS) if row.condition(inputs))

@@ -12,10 +12,10 @@ Modules:
     peer_session: Replay protection and restart detection for one peer.
     duplicate_name: Detection of another machine that uses this node's name.
     daemon_liveness: Whether the daemon counts as alive, and when to restart it.
-    leases: Lease expiry and the renewal of the kernel guard's gates.
+    leases: Lease expiry, and the renewal of leases in the kernel's nftables guard.
     elections: Vote counting in majority mode.
     ping_schedule: When each ping target is due, and its latest reply.
-    steady_state: Withholding routine events from the daemon.
+    steady_state: Filtering out routine events, so that they do not wake the daemon.
     stall_detector: Detection of late wake-ups of pulse itself.
     renumbering: Conversion of the saved state when the node list changes.
     flow_reassembly: Reassembly of a peer's TCP connection list.

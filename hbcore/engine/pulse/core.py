@@ -1,7 +1,8 @@
 """The pulse state machine: schedule heartbeats and pings, renew leases, and forward events to the daemon.
 
 Sending heartbeats and renewing leases go together: pulse does both while the daemon is presumed alive, and stops both
-when it is not (docs/internals/safety.md, section 7). Only the final heartbeats that announce this are sent afterwards.
+when it is not (docs/internals/safety.md, section 7). After that, it sends only a few final heartbeats to notify the
+peers.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ LARGE_CLUSTER_PEERS = 8  # with this many peers or more, routine heartbeats reac
 
 
 class PulseState(Struct, frozen=True):
-    """The state that a `PulseCore` passes to its successor in a hot restart. Peers keep seeing the same incarnation.
+    """The state that a `PulseCore` passes to its successor in a hot restart, so that peers see no restart.
 
     Most fields are copies of the attributes of the same name in `PulseCore` and its components.
     """
@@ -66,8 +67,8 @@ class PulseCore:
     Args:
         node_index: This node's index in the sorted node list.
         cluster: The cluster identifier for the heartbeat header.
-        incarnation: The incarnation number for the heartbeat header.
-        generation: The generation number for the heartbeat header.
+        incarnation: The number that identifies this run of hbcored in heartbeats.
+        generation: The number of times that pulse has restarted within this run.
         nonce: A nonzero random number. A peer's heartbeat is accepted only if it echoes this number.
         timing: The cluster's timing parameters.
         ping_targets: The configured ping targets. Each is pinged once per heartbeat interval.
@@ -77,7 +78,7 @@ class PulseCore:
         guard_error: Why the kernel guard is unavailable, or "" if it is installed.
         node_count: The number of nodes in the cluster, including this one.
         force_majority: Decide ownership by vote even with two nodes.
-        filter_steady_state: Do not forward routine heartbeats and ping replies to the daemon in steady state.
+        filter_steady_state: Do not forward routine heartbeats and ping replies to the daemon while nothing changes.
     """
 
     def __init__(
@@ -195,7 +196,7 @@ class PulseCore:
 
         Returns:
             The classification, and the event for the daemon. There is no event if the heartbeat is rejected, or if it
-            is routine and arrives in steady state.
+            is routine and pulse is filtering out such heartbeats (see `steady_state`).
         """
         header = heartbeat.header
         if header.node == self._last_header.node:
@@ -222,7 +223,7 @@ class PulseCore:
         return kind, ForwardEvent(event, routine and len(self.peers) >= LARGE_CLUSTER_PEERS, steady_state_end)
 
     def _receive_own_name(self, at_ns: int, heartbeat: Heartbeat) -> tuple[HeartbeatClass, ForwardEvent | None]:
-        """Handle a heartbeat in this node's name: a looped-back copy, a replay, or one from a duplicate."""
+        """Handle a heartbeat with this node's name: a looped-back copy, a replay, or one from another machine."""
         if self._is_own_heartbeat(heartbeat):
             return HeartbeatClass.OWN, None
         if not self.duplicate_detector.check_sender_live(heartbeat, at_ns):
@@ -231,10 +232,10 @@ class PulseCore:
         return HeartbeatClass.DUPLICATE_NAME, None if event is None else ForwardEvent(event)
 
     def _is_own_heartbeat(self, heartbeat: Heartbeat) -> bool:
-        """True if this machine sent the heartbeat, in this incarnation or an earlier one.
+        """True if this machine sent the heartbeat, during this run of hbcored or an earlier one.
 
-        A replay from an earlier incarnation lists only local MAC addresses. While those are unknown, every heartbeat in
-        this node's name counts as its own.
+        A heartbeat from an earlier run is recognized by listing only local MAC addresses. Until those are known, every
+        heartbeat with this node's name counts as its own.
         """
         if heartbeat.header.nonce == self.nonce:
             return True
@@ -252,7 +253,11 @@ class PulseCore:
         return self._last_header.incarnation_key
 
     def classify_flow_page(self, page: FlowPage) -> HeartbeatClass:
-        """Classify a page by its sender. Only a page from a peer's current incarnation is a FLOW_PAGE."""
+        """Classify one datagram of a list of client TCP connections by its sender.
+
+        The result is FLOW_PAGE (accepted) only if it comes from the hbcored instance that is currently running on a
+        peer.
+        """
         if page.node == self._last_header.node:
             return HeartbeatClass.OWN
         peer = self.peers.get(page.node)
@@ -274,7 +279,10 @@ class PulseCore:
 
     @property
     def peer_silence(self) -> dict[int, tuple[int, bool]]:
-        """Each peer's start of silence (see `silent_since_ns`) and whether it left, by node index, for a new daemon."""
+        """Map each peer's node index to (silent since, has left), for a newly started daemon.
+
+        The time is computed as for `silent_since_ns`, and is 0 for a peer that was never heard.
+        """
         return {
             node: (
                 max(peer.last_heard_ns, self._stall_detector.stall_ended_ns) if peer.last_heard_ns else 0,
@@ -291,14 +299,15 @@ class PulseCore:
 
     @property
     def in_steady_state(self) -> bool:
-        """True while routine heartbeats and ping replies are withheld from the daemon."""
+        """True while nothing changes, so that routine heartbeats and ping replies are not forwarded to the daemon."""
         return self._steady_state.announced is not None
 
     def can_defer_ping_replies(self, now_ns: int) -> bool:
         """True if ping replies can stay unread until the next heartbeat arrives.
 
-        This holds in steady state if nothing is overdue and, should the heartbeat be lost, pulse still wakes up before
-        the expiry of any lease that a reply could extend. It uses the deadline from the last call of `next_deadline()`.
+        This saves a wake-up while the cluster is stable (see `steady_state`). Nothing may be overdue, and even if that
+        heartbeat is lost, pulse must wake up before the expiry of any lease that a reply could extend. It uses the
+        deadline from the last call of `next_deadline()`.
         """
         overdue_ns = self._steady_state.deadline_ns
         return now_ns < overdue_ns and overdue_ns + self._timing.keepalive_ns // 4 < self.leases.ping_reply_deadline_ns
@@ -306,7 +315,7 @@ class PulseCore:
     # -- Input from the daemon, the kernel and ping targets ------------------------------------------------------------
 
     def on_daemon_changed(self, now_ns: int) -> None:
-        """Record that the daemon exited or that a new one started. This restarts its grace period."""
+        """Record that the daemon exited or a new one started, and presume it alive for another DAEMON_GRACE_NS."""
         self._elections.reset_reported()
         self._steady_state.end_steady_state(now_ns, self.peers, self.pings)
         self.daemon.last_alive_ns = now_ns
@@ -314,7 +323,7 @@ class PulseCore:
     def handle_daemon_message(
         self, now_ns: int, message: PublishReport | SetLeases | ReportEvidence
     ) -> list[PulseEffect]:
-        """Apply a report, lease list or piece of evidence from the daemon. An urgent report is sent at once."""
+        """Apply a node report, lease list or probe result from the daemon. An urgent report is sent at once."""
         self.daemon.last_alive_ns = now_ns
         match message:
             case PublishReport(report, urgent, ping_targets):
@@ -340,7 +349,7 @@ class PulseCore:
         return self.leases.on_renewal_results(now_ns, results)
 
     def on_ping_reply(self, event: PingReplied) -> ForwardEvent | None:
-        """Record a ping reply and return the event for the daemon, or None in steady state."""
+        """Record a ping reply and return the event for the daemon, or None while routine replies are filtered out."""
         self._last_received_ns = event.at_ns
         self.pings.record_reply(event.ping, event.sent_ns)
         return ForwardEvent(event) if self._steady_state.announced is None else None
@@ -413,7 +422,10 @@ class PulseCore:
         return (peer_owns_group, self._last_header.node) > (bool(self.leases.by_group), peer_index)
 
     def _send_ahead_ns(self, now_ns: int) -> int:
-        """Return how early a heartbeat may be sent: half an interval if a follower has just heard its peer, else 0."""
+        """Return how long before its due time the next heartbeat may be sent.
+
+        That is half an interval if this node times its heartbeats by the peer's and has just received one; otherwise 0.
+        """
         keepalive_ns = self._timing.keepalive_ns
         return (
             keepalive_ns // 2 if now_ns - self.last_heard_ns < keepalive_ns // 50 and self._follows_peer_schedule else 0
@@ -444,8 +456,8 @@ class PulseCore:
     def can_feed_watchdog(self, now_ns: int) -> bool:
         """True if every exclusive group that may be running here has a valid lease.
 
-        The result is False until a daemon has reported which groups those are. A new lease counts only once evidence
-        has confirmed it, so restarting hbcored cannot postpone the reset that the other nodes rely on.
+        The result is False until a daemon has reported which groups those are. A new lease counts only once it has been
+        renewed, so restarting hbcored cannot postpone the reset that the other nodes rely on.
         """
         leases, at_risk = self.leases.by_group, self.daemon.at_risk
         return at_risk is not None and all(
@@ -510,7 +522,7 @@ class PulseCore:
         ]
 
     def _start_listen_period(self, now_ns: int, report: NodeReport) -> None:
-        """Start listening for a duplicate name on the daemon's first report.
+        """On the daemon's first report, start listening for another machine that uses this node's name.
 
         The period restarts if the reported interfaces change before it ends, as they do once the daemon has found them.
         """
@@ -521,9 +533,9 @@ class PulseCore:
             self._next_heartbeat_ns = self.duplicate_detector.start_listen_period(now_ns)
 
     def _send_heartbeat(self, now_ns: int) -> list[PulseEffect]:
-        """Build the next heartbeat, unless the listen period is still running.
+        """Return the effect that sends the next heartbeat, or [] during the startup check for a duplicate node name.
 
-        A node that has refused to join sends no echoes, so no peer accepts its heartbeats.
+        A node that has refused to join because of a duplicate sends no echoes, so no peer accepts its heartbeats.
         """
         report = self.daemon.report
         assert report is not None
@@ -552,7 +564,7 @@ class PulseCore:
         return [SendHeartbeat(heartbeat)]
 
     def send_goodbye(self, now_ns: int) -> list[PulseEffect]:
-        """Send the current report once more. The caller repeats this a few times before a clean exit."""
+        """Return the effect that sends one more heartbeat. The caller repeats this a few times before a clean exit."""
         return self._send_heartbeat(now_ns) if self.daemon.report is not None else []
 
     def next_deadline(self, now_ns: int) -> int:

@@ -19,7 +19,7 @@ RESTART_DELAYS_NS = (0, 0, 200 * MS, 500 * MS, SECOND, 2 * SECOND, 4 * SECOND)
 
 
 class DaemonLiveness(Struct):
-    """The daemon's latest report, and the time of its latest sign of life.
+    """The daemon's latest report, and when it was last known to be alive.
 
     Attributes:
         report: The report that heartbeats carry, or None before the first one.

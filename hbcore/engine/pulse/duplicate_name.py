@@ -2,7 +2,7 @@
 
 After a boot, a node listens for its own name before it sends heartbeats. If two machines share a name, the newcomer
 refuses to join the cluster until hbcored is restarted. A replayed heartbeat alone never makes an established member
-refuse. See docs/decisions/0014-duplicate-node-names.md.
+leave the cluster. See docs/decisions/0014-duplicate-node-names.md.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class DuplicateNameDetector(Struct):
         refused: True if another machine had the name first. Never reset.
         last_duplicate: When a duplicate was last heard, and its MAC addresses.
         last_reported_ns: When a duplicate was last reported to the daemon.
-        highest_seqs: The highest sequence number seen from each incarnation of a duplicate.
+        highest_seqs: The highest sequence number seen from each other hbcored instance with this name.
     """
 
     timing: Timing
@@ -39,19 +39,20 @@ class DuplicateNameDetector(Struct):
     highest_seqs: OrderedDict[IncarnationKey, int] = field(default_factory=OrderedDict)
 
     def can_send(self, now_ns: int) -> bool:
-        """True once the listen period is over."""
+        """True once this node has listened long enough for another machine with its name, and may send heartbeats."""
         return 0 < self.send_from_ns <= now_ns
 
     def start_listen_period(self, now_ns: int) -> int:
-        """Start or restart the listen period, and return when the first heartbeat is due."""
+        """Start or restart listening for another machine with this name. Return when the first heartbeat is due."""
         self.send_from_ns = now_ns + LISTEN_INTERVALS * self.timing.keepalive_ns
         return self.send_from_ns
 
     def check_sender_live(self, heartbeat: Heartbeat, at_ns: int) -> bool:
-        """Record a duplicate's sequence number and return True if the sender counts as a running machine.
+        """Return True if a heartbeat with this node's name comes from another running machine and is not a replay.
 
-        The sequence number must advance, which a finite recording cannot keep up. Until the listen period is over, a
-        single heartbeat is enough.
+        The sender counts as running if its sequence number is higher than the highest one recorded for it so far.
+        Replayed packets can pass this test only once each. Before this node has sent its first heartbeat, any such
+        heartbeat counts.
         """
         key, seq = heartbeat.header.incarnation_key, heartbeat.header.seq
         previous_seq = self.highest_seqs.get(key, 0)
@@ -61,12 +62,12 @@ class DuplicateNameDetector(Struct):
         return seq > previous_seq > 0 or not self.can_send(at_ns)
 
     def on_duplicate(self, at_ns: int, heartbeat: Heartbeat, *, has_leases: bool) -> DuplicateNodeName | None:
-        """Decide whether this machine is the newcomer, and return the event for the daemon, if any.
+        """Handle a heartbeat from another machine with this node's name. Return the event for the daemon, if any.
 
-        It is the newcomer, and refuses to join, if it is still listening, or if it has no leases and peers have heard
-        it for less than one deadtime. The second case covers a clone whose network came up late. An established member
-        keeps running, but the daemon starts nothing new while the duplicate is active. A duplicate that has itself
-        refused is only recorded.
+        The newcomer refuses to join. This machine is the newcomer if it has not begun to send, or if it has no leases
+        and peers have heard it for less than one deadtime. The second case covers a clone whose network came up late.
+        An established member keeps running, but the daemon starts nothing new while the duplicate is active. If the
+        other machine has already refused to join, it is only recorded.
         """
         self.last_duplicate = at_ns, heartbeat.report.macs
         if heartbeat.report.mode is NodeMode.REFUSED:

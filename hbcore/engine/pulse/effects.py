@@ -42,7 +42,7 @@ class ForwardEvent(Struct, frozen=True):
     Attributes:
         event: The event to send.
         deferrable: The event is routine and may wait until this node's next heartbeat.
-        preceded_by: If set, this event ends the steady state and must be sent first.
+        preceded_by: If set, a notice that routine events are no longer filtered out. It must be sent before `event`.
     """
 
     event: (
@@ -63,7 +63,9 @@ class ForwardEvent(Struct, frozen=True):
 
 
 class LeaseRenewal(Struct, frozen=True):
-    """A request to keep a group's gate in the kernel open until its lease ends.
+    """A request to let a group's addresses carry traffic until its lease ends.
+
+    The group's gate is the nftables entry that lets this traffic pass. It is closed once that entry has expired.
 
     Attributes:
         group: The group name.
@@ -84,17 +86,20 @@ class RenewLeases(Struct, frozen=True):
 
 
 class RebuildGuard(Struct, frozen=True):
-    """Reinstall the missing guard with all gates closed, and pass the outcome to `LeaseTable.on_guard_rebuilt()`."""
+    """Reinstall the guard's missing nftables rules, with every guarded address blocked.
+
+    The outcome must be passed to `LeaseTable.on_guard_rebuilt()`.
+    """
 
 
 class CloseGates(Struct, frozen=True):
-    """Close the gates of groups that this node no longer owns."""
+    """Block, in nftables, the addresses of groups that this node no longer owns."""
 
     groups: tuple[str, ...]
 
 
 class RemoveAddresses(Struct, frozen=True):
-    """Close the gates and remove the addresses of non-exclusive groups that are unmanaged or whose lease expired."""
+    """Block and then remove the addresses of non-exclusive groups that are unmanaged or whose lease expired."""
 
     groups: tuple[str, ...]
 
@@ -102,7 +107,7 @@ class RemoveAddresses(Struct, frozen=True):
 class RefreshAddresses(Struct, frozen=True):
     """Extend the address lifetime (valid_lft) of groups with a valid lease.
 
-    The limited lifetime is a slower second line of defense behind the guard.
+    The limited lifetime is a slower fallback for the nftables guard, which blocks an address when its lease expires.
     """
 
     groups: tuple[str, ...]

@@ -23,7 +23,7 @@ class ElectionClaim(Struct):
 
 
 class Elections:
-    """This node's claims and the majorities for them. `node_count` is the number of voters, including this node."""
+    """The elections in which this node is a candidate. `node_count` is the number of voters, including this node."""
 
     def __init__(self, node_index: int, node_count: int) -> None:
         self.claims: dict[int, ElectionClaim] = {}  # by group wire ID
@@ -31,7 +31,7 @@ class Elections:
         self._peer_votes_needed = node_count // 2  # in addition to this node's own vote
 
     def update_claims(self, report: NodeReport, last_sent_ns: int) -> None:
-        """Take the claims from the report that heartbeats carry from now on.
+        """Update the set of groups for which this node votes for itself, from its new node report.
 
         Existing claims keep their start time. New ones start just after `last_sent_ns`, when the previous heartbeat was
         sent.
@@ -40,12 +40,15 @@ class Elections:
         self.claims = {group: self.claims.get(group) or ElectionClaim(last_sent_ns + 1) for group in claimed_groups}
 
     def reset_reported(self) -> None:
-        """Report all majorities again, because a new daemon does not know about them."""
+        """Mark all won elections as unreported, so that a new daemon is notified of them."""
         for claim in self.claims.values():
             claim.reported_ns = 0
 
     def on_lease_expired(self, group: int, at_ns: int) -> None:
-        """Report the group's majority again once it is confirmed after `at_ns`, so that the owner can resume."""
+        """Mark the group's won election as unreported if it was reported before the lease expired at `at_ns`.
+
+        The daemon is then notified when a majority is confirmed again, and can resume the group.
+        """
         claim = self.claims.get(group)
         if claim is not None and claim.reported_ns < at_ns:
             claim.reported_ns = 0
@@ -63,7 +66,10 @@ class Elections:
         return valid_times[self._peer_votes_needed - 1] if len(valid_times) >= self._peer_votes_needed else 0
 
     def take_new_wins(self, now_ns: int, lease_ns: int, peers: Collection[PeerSession]) -> list[int]:
-        """Return the groups with an unreported majority less than `lease_ns` old, and mark them as reported."""
+        """Return the wire IDs of the groups whose election this node has newly won, and mark them as reported.
+
+        A majority counts only if it was confirmed less than `lease_ns` ago.
+        """
         won_groups = []
         for group, claim in self.claims.items():
             if claim.reported_ns:

@@ -13,7 +13,7 @@ class FlowReassembler(Struct):
     """Collect the pages of one peer's latest connection list.
 
     A list is delivered complete, at most once, and never after a newer one. Pages are checked only by their numbers, so
-    the caller must check that they come from the peer's current incarnation.
+    the caller must check that they come from the hbcored instance that is currently running on the peer.
     """
 
     _incarnation_key: IncarnationKey = (0, 0, 0)

@@ -1,4 +1,7 @@
-"""Track the lease of each owned group and keep the kernel guard's gates in step (docs/internals/safety.md, section 6).
+"""Track the lease of each owned group, and mirror it in the kernel (docs/internals/safety.md, section 6).
+
+The guard is a set of nftables rules that block a group's addresses unless its gate is open. A gate is an nftables set
+element that times out with the lease, so the addresses are blocked even if hbcored hangs.
 
 Invariants:
     - A gate stays open for at most one renewal token lifetime after its lease ends.
@@ -36,21 +39,25 @@ class RenewalResult(StrEnum):
     """The kernel's response to a `RenewalToken` or `GateUpdate` step."""
 
     DONE = "done"
-    EXPIRED = "lapsed"  # the token or the gate's set element had expired: pulse was too late
-    GUARD_MISSING = "lost"  # the guard was removed from the ruleset
+    EXPIRED = "expired"  # the token or the gate's set element had expired: pulse was too late
+    GUARD_MISSING = "guard-missing"  # the guard was removed from the ruleset
     FAILED = "failed"  # any other errno
 
 
 class RenewalToken(Struct, frozen=True):
-    """First step of a renewal: add a token to the kernel that expires after `timeout_ns`."""
+    """First step of a lease renewal: add a token, an nftables set element that expires after `timeout_ns`.
+
+    The second step, `GateUpdate`, fails without the token, so a process that stalls in between cannot renew late.
+    """
 
     timeout_ns: int
 
 
 class GateUpdate(Struct, frozen=True):
-    """Second step of a renewal: in one transaction, delete the token and keep the gate open for `remaining_ns`.
+    """Second step of a lease renewal: let the group's addresses pass traffic for another `remaining_ns`.
 
-    The transaction fails if the token has expired or, unless `open_gate` is set, if the gate is closed.
+    One transaction deletes the `RenewalToken` and extends the gate, the nftables entry that lets that traffic pass. It
+    fails if the token has expired or, unless `open_gate` is set, if the gate is closed.
     """
 
     remaining_ns: int
@@ -64,7 +71,7 @@ RenewalResults = dict[LeaseRenewal, RenewalResult]
 def run_renewal(
     renewal: LeaseRenewal, token_lifetime_ns: int
 ) -> Generator[RenewalToken | GateUpdate, tuple[RenewalResult, int], RenewalResult]:
-    """Yield the steps of one renewal and return its result.
+    """Yield the kernel operations that renew one lease, a `RenewalToken` and a `GateUpdate`, and return the result.
 
     After each step, the caller sends back the kernel's result and a clock reading taken after the step.
 
@@ -72,9 +79,10 @@ def run_renewal(
     therefore closes at most `token_lifetime_ns` after the lease ends, however long this process is paused between the
     steps.
 
-    A rejected update is retried once: if only the token expired, the gate is still open and a short pause does no harm.
-    A renewal with `open_gate` is not retried, because it would reopen a gate that the daemon may have closed in the
-    meantime.
+    The gate is the nftables entry that lets the group's traffic pass, and the token is a short-lived entry that limits
+    how late it can be extended. A rejected update is retried once: if only the token expired, the gate is still open
+    and a short pause does no harm. A renewal with `open_gate` is not retried, because it would reopen a gate that the
+    daemon may have closed in the meantime.
     """
     for _ in range(1 if renewal.open_gate else 2):
         result, now_ns = yield RenewalToken(token_lifetime_ns)
@@ -115,8 +123,10 @@ class Lease(Struct):
     Attributes:
         spec: The daemon's description of the lease.
         until_ns: When the lease ends unless it is renewed.
-        verified_until_ns: When it would end by evidence alone. Earlier than `until_ns` only for a new lease.
-        gate_until_ns: The expiry time last set on the gate, or 0 if the gate is not known to be open.
+        verified_until_ns: When it would end if only actual renewals counted. Earlier than `until_ns` only for a new
+            lease.
+        gate_until_ns: When the gate (the nftables entry that lets the group's traffic pass) times out, or 0 if it is
+            not known to exist.
         needs_reopen: The gate was recreated in the closed state while the lease was valid.
         expired_ns: When the lease expired, or 0 if it has not.
         refreshed_ns: When the lifetime of the group's addresses was last extended.
@@ -140,8 +150,8 @@ class LeaseTable:
 
     Args:
         timing: The lease timing parameters.
-        grace_ns: How long a group that was found running is valid without evidence. Applies to the first call of
-            `set_leases()`; later calls allow a full lease.
+        grace_ns: How long the lease of a group that was found running lasts before its first renewal. Applies to the
+            first call of `set_leases()`; later calls allow a full lease.
         guard_error: Why the kernel guard is unavailable, or "" if it is installed. Without the guard, only pulse itself
             enforces the end of a lease.
     """
@@ -159,10 +169,11 @@ class LeaseTable:
     def set_leases(
         self, now_ns: int, specs: tuple[HeldLease, ...], undetermined: tuple[str, ...] = ()
     ) -> list[PulseEffect]:
-        """Replace the leases with `specs`, and close the gates of the groups that were dropped.
+        """Replace the leases with `specs`, and return the effects that silence the addresses of dropped groups.
 
-        Existing leases of the `undetermined` groups are kept. An expired lease stays expired unless its spec has a
-        newer grant, and is reported again because the daemon may have missed the first event.
+        The `undetermined` groups, whose state the daemon does not know yet, keep their existing leases. An expired
+        lease stays expired unless its spec has a newer `opened_ns`, and is reported again because the daemon may have
+        missed the first event.
         """
         self._unchanged_until_ns = 0
         previous, self.by_group = self.by_group, {}
@@ -218,7 +229,7 @@ class LeaseTable:
         peer_left: bool,
         majority_ns: Mapping[int, int] | None = None,
     ) -> list[PulseEffect]:
-        """Extend each lease as far as the evidence allows, and expire those that have run out.
+        """Extend each lease based on the latest replies or votes, and expire those that have run out.
 
         Args:
             now_ns: The current time.
@@ -280,7 +291,10 @@ class LeaseTable:
         )
 
     def _renew_gates(self, now_ns: int) -> list[PulseEffect]:
-        """Renew the gates whose leases grew by at least half a heartbeat interval. Smaller steps only waste CPU."""
+        """Return the effect that extends, in the kernel, each lease that has grown by half a heartbeat interval.
+
+        Smaller extensions would only waste CPU time.
+        """
         min_extension_ns = self._timing.keepalive_ns // 2
         due = (
             LeaseRenewal(
@@ -341,12 +355,15 @@ class LeaseTable:
         )
 
     def on_guard_lost(self, now_ns: int) -> list[PulseEffect]:
-        """Schedule a rebuild of the removed guard. Until it is back, the kernel does not block any address."""
+        """Schedule reinstalling the guard's nftables rules after their removal. Until then, no address is blocked."""
         self._next_rebuild_ns = max(now_ns, self._last_rebuild_ns + MIN_REBUILD_INTERVAL_NS)
         return self.rebuild_guard_if_due(now_ns)
 
     def rebuild_guard_if_due(self, now_ns: int) -> list[PulseEffect]:
-        """Request a pending rebuild once it is due. This must be polled, because the loss is reported only once."""
+        """Return the effect that reinstalls the guard's nftables rules, if a scheduled attempt is due.
+
+        This must be polled, because the loss of the rules is reported only once.
+        """
         if not self._next_rebuild_ns or now_ns < self._next_rebuild_ns:
             return []
         self._next_rebuild_ns, self._last_rebuild_ns = 0, now_ns
@@ -355,8 +372,9 @@ class LeaseTable:
     def on_guard_rebuilt(self, now_ns: int, error: str) -> list[PulseEffect]:
         """Process the outcome of `RebuildGuard`; `error` is "" on success.
 
-        The new guard starts with all gates closed, so those with a valid lease are reopened. A failed rebuild is
-        retried, but may use at most a tenth of the time: each transaction that the kernel rejects takes 16 ms or more.
+        The reinstalled nftables rules block every guarded address, so those with a valid lease are unblocked again. A
+        failed rebuild is retried, but may use at most a tenth of the time: each transaction that the kernel rejects
+        takes 16 ms or more.
         """
         self._unchanged_until_ns = 0
         effects: list[PulseEffect] = [] if self.guard_error else [ForwardEvent(GuardStatus("lost"))]
@@ -369,7 +387,10 @@ class LeaseTable:
         return effects + self._renew_gates(now_ns)
 
     def mark_for_reopen(self, groups: Iterable[str]) -> None:
-        """Record that these groups' gates were recreated closed. The next renewal opens them if the lease is valid."""
+        """Record that these groups' addresses are blocked because their nftables entries (gates) were recreated.
+
+        The next renewal unblocks them if the lease is still valid.
+        """
         self._unchanged_until_ns = 0
         for lease in (self.by_group[name] for name in groups if name in self.by_group):
             lease.needs_reopen = lease.needs_reopen or lease.gate_until_ns > 0
@@ -391,9 +412,9 @@ class LeaseTable:
         return min((lease.until_ns for lease in active), default=NEVER)
 
     def non_exclusive_groups(self) -> dict[int, str]:
-        """Map wire ID to name for the non-exclusive groups in the table."""
+        """Map wire ID to name for the leased groups that are non-exclusive and have addresses."""
         return {lease.spec.wire_id: lease.spec.group for lease in self.by_group.values() if lease.spec.removable}
 
     def drop_all(self) -> None:
-        """Forget all leases. Their gates expire by themselves."""
+        """Forget all leases. The kernel blocks their addresses by itself once the last renewal times out."""
         self.by_group = {}

@@ -1,9 +1,11 @@
 """Order one peer's heartbeats, reject replays and detect restarts (docs/internals/safety.md, section 3).
 
-A heartbeat that does not echo this node's nonce, or that was seen before, is never a sign of life. At most it affects
-which nonce this node echoes, or is recorded as coming from a duplicate. A replaced incarnation or an old sequence
-number is accepted only if its echo proves that it is not a recording, as after a virtual machine was restored with its
-memory.
+A heartbeat that does not echo this node's nonce, or that was seen before, never counts as proof that the peer is alive.
+At most it affects which nonce this node echoes, or is recorded as coming from a second machine with the peer's name.
+
+An incarnation is one run of the peer's pulse process. A heartbeat from an earlier incarnation, or with an old sequence
+number, is accepted only if its echo proves that it is not a replay. That happens when a virtual machine is restored
+from a memory snapshot.
 """
 
 from __future__ import annotations
@@ -30,14 +32,14 @@ class HeartbeatClass(StrEnum):
     ACCEPTED = "accepted"
     REPEAT = "repeat"  # already received on another link
     OWN = "own"  # this node's own, such as a looped-back multicast
-    DUPLICATE_NAME = "namesake"  # from another machine with this node's name
+    DUPLICATE_NAME = "duplicate-name"  # from another machine with this node's name
     REPLAYED = "replayed"
     UNPROVEN = "unproven"  # does not echo this node's nonce
-    FLOW_PAGE = "listed"  # not a heartbeat, but a page of the peer's connection list (hbcore/model/tcp_flows.py)
+    FLOW_PAGE = "flow-page"  # not a heartbeat, but a page of the peer's connection list (hbcore/model/tcp_flows.py)
 
 
 class PeerIncarnation(Struct):
-    """One incarnation of a peer's pulse process, with its highest sequence number overall and per link."""
+    """One run (incarnation) of a peer's pulse process, with its highest sequence number overall and per link."""
 
     nonce: int
     seq: int = 0
@@ -63,7 +65,7 @@ class PeerSession(Struct):
 
     Attributes:
         timing: The cluster's timing parameters.
-        incarnations: The incarnations accepted so far, oldest first.
+        incarnations: The runs of the peer's pulse process that were accepted so far, oldest first.
         current: The key of the current incarnation, or None if the peer was never heard.
         candidates: New incarnations that can be accepted once they echo this node's nonce.
         last_heard_ns: The arrival time of the latest accepted heartbeat.
@@ -74,7 +76,8 @@ class PeerSession(Struct):
         votes: The votes in that report, by group wire ID.
         votes_echo_ns: The send time of the local heartbeat that the latest accepted one echoes. The votes are at least
             that recent.
-        min_echo_ns: After the peer was rolled back, heartbeats with an older echo belong to the history that it lost.
+        min_echo_ns: Set when the peer is restored from a snapshot. Heartbeats with an older echo predate the restore
+            and are rejected.
     """
 
     timing: Timing
@@ -151,10 +154,11 @@ class PeerSession(Struct):
         self.votes, self.votes_echo_ns, self.min_echo_ns = saved.votes, saved.votes_echo_ns, saved.min_echo_ns
 
     def receive_unproven(self, heartbeat: Heartbeat, at_ns: int) -> None:
-        """Process a heartbeat that does not echo this node's nonce.
+        """Process a heartbeat that could be a replay, because it does not echo this node's random nonce.
 
-        A new incarnation becomes a candidate, whose nonce is echoed so that it can complete the handshake. If the
-        current incarnation is still alive, the sender is recorded as a duplicate instead.
+        If it comes from a new incarnation (run of hbcored), that becomes a candidate, whose nonce is echoed so that it
+        can complete the handshake. If the current incarnation is still alive, the sender is recorded as a duplicate
+        instead.
         """
         header = heartbeat.header
         if header.incarnation_key in self.incarnations:
@@ -165,16 +169,21 @@ class PeerSession(Struct):
             self.last_duplicate = at_ns, heartbeat.report.macs
 
     def classify_flow_page(self, key: IncarnationKey) -> HeartbeatClass:
-        """Classify a page by its incarnation. Only the current one, proven by its heartbeats, yields FLOW_PAGE."""
+        """Classify one datagram of a list of client TCP connections by its sender.
+
+        `key` identifies the run of the peer's pulse process that sent it. The result is FLOW_PAGE (accepted) for the
+        current run, REPLAYED for an earlier one, and otherwise UNPROVEN.
+        """
         if key == self.current:
             return HeartbeatClass.FLOW_PAGE
         return HeartbeatClass.REPLAYED if key in self.incarnations else HeartbeatClass.UNPROVEN
 
     def build_echo(self, node: int, now_ns: int, seq: int) -> Echo | None:
-        """Return the echo for this peer in the local heartbeat numbered `seq`, or None if it was never heard.
+        """Return the acknowledgment of this peer for the outgoing heartbeat `seq`, or None if it was never heard.
 
-        If there is a current incarnation, candidates get only every other echo. That way, not even a host that has the
-        key can disrupt two nodes that hear each other.
+        New instances of the peer (incarnations) that have not completed the handshake are acknowledged in turn. If one
+        instance is already accepted, the new ones get only every other heartbeat, so that not even a host with the key
+        can disrupt two nodes that hear each other.
         """
         incarnation = self.incarnations[self.current] if self.current else None
         if self.candidates and (incarnation is None or seq % 2):
@@ -193,7 +202,7 @@ class PeerSession(Struct):
         return now_ns - self.last_heard_ns < 3 * self.timing.keepalive_ns // 2
 
     def active_links(self, max_lag: int) -> list[str]:
-        """Return the links on which the current incarnation is at most `max_lag` heartbeats behind."""
+        """Return the links that are at most `max_lag` heartbeats behind the latest one received from the peer."""
         incarnation = self.incarnations[self.current] if self.current else None
         return (
             [link for link, seq in incarnation.seq_by_link.items() if incarnation.seq - seq <= max_lag]
@@ -214,10 +223,10 @@ class PeerSession(Struct):
             self.candidates.popitem(last=False)
 
     def _proves_rollback(self, header: HeartbeatHeader, echo_ns: int) -> bool:
-        """True if the heartbeat looks like a replay, but was sent after the peer had been silent for a deadtime.
+        """True if a heartbeat that looks like a replay is genuine, because the peer was restored from a snapshot.
 
-        No recording can echo a heartbeat that this node sent so late. The deadtime keeps a clone from displacing a
-        machine that is still running.
+        It must echo a heartbeat that this node sent after the peer had been silent for a deadtime, which a replayed
+        packet cannot do. The deadtime keeps a clone from displacing a machine that is still running.
         """
         if echo_ns < self.last_heard_ns + self.timing.deadtime_ns:
             return False
@@ -225,14 +234,14 @@ class PeerSession(Struct):
         return known is not None and (header.incarnation_key != self.current or header.seq <= known.seq)
 
     def _replay_window(self) -> int:
-        """Return by how many heartbeats a slow link may lag: as many as are sent in two deadtimes."""
+        """Return how many heartbeats a slow link may lag behind: the number sent in two deadtimes."""
         return 2 * self.timing.deadtime_ns // self.timing.keepalive_ns
 
     def _can_accept_incarnation(self, key: IncarnationKey, at_ns: int) -> bool:
-        """True if the current incarnation has been silent long enough to be replaced by `key`.
+        """True if the peer's current instance (incarnation) has been silent long enough for `key` to replace it.
 
-        A newer incarnation needs silence for the listen period after a boot, so that a clone of a running machine is
-        not accepted. An older one, as from a reinstalled node, needs a full deadtime.
+        If `key` is newer, the silence must last LISTEN_INTERVALS heartbeat intervals, so that a clone of a running
+        machine is not accepted. If it is older, as after a node was reinstalled, the silence must last a full deadtime.
         """
         if self.current is None:
             return True

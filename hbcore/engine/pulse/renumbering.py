@@ -1,8 +1,8 @@
 """Convert the saved pulse state when the node list changes (docs/decisions/0022-membership-changes.md).
 
 Heartbeats and votes identify nodes by their index in the sorted node list, so a hot restart with a different list must
-renumber them. A switch between two-node mode and majority mode is converted here as well. The conversion creates no
-evidence: no lease is extended, and no peer vote counts that this node did not receive.
+renumber them. A switch between two-node mode and majority mode is converted here as well. The conversion never extends
+a lease, and never adds a peer's vote that this node did not receive.
 """
 
 from __future__ import annotations
@@ -69,7 +69,10 @@ def _replace_votes(report: NodeReport, votes: Mapping[int, int]) -> NodeReport:
 
 
 def _convert_lease(lease: Lease, old_voters: Voters, new_voters: Voters) -> Lease:
-    """Restrict a lease to evidence that is valid in both modes, until the next daemon sends its own lease list."""
+    """Adapt a lease to a new node list, so that it is renewed only by evidence that is valid before and after.
+
+    The result applies until the next daemon sends its own list of leases.
+    """
     spec: HeldLease = lease.spec
     if old_voters.uses_majority and spec.alone:  # quorum is forced, so there is no peer to supply evidence
         return lease

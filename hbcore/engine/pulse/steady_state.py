@@ -1,4 +1,4 @@
-"""Withhold routine heartbeats and ping replies from the daemon while nothing changes.
+"""Stop forwarding routine heartbeats and ping replies to the daemon while nothing changes (the "steady state").
 
 On an idle node, waking the daemon for every heartbeat costs more CPU time than everything else. Instead, pulse sends
 `SteadyStateBegan`, which promises that the listed peers and ping targets are being heard on time. As soon as one is
@@ -22,10 +22,10 @@ MAX_LINK_LAG = 2  # heartbeats by which a link may trail the fastest one and sti
 
 
 class SteadyStateFilter:
-    """Decide when the steady state begins and ends.
+    """Decide when the cluster is stable enough (in "steady state") to stop forwarding routine traffic to the daemon.
 
     Attributes:
-        announced: The latest announcement, or None outside the steady state.
+        announced: The latest `SteadyStateBegan` sent to the daemon, or None outside the steady state.
         deadline_ns: The latest result of `update_deadline()`, or 0 if that was outside the steady state.
     """
 
@@ -39,20 +39,21 @@ class SteadyStateFilter:
         self._peer_missing = False  # the announcement does not cover every peer
 
     def withholds(self, seq: int) -> bool:
-        """True if a routine heartbeat with this sequence number need not reach the daemon.
+        """True if a routine heartbeat with this sequence number need not be forwarded to the daemon.
 
-        While a peer is missing, the daemon gets a sample, because the echoes show who else has lost that peer.
+        While a peer is missing, one in SAMPLE_INTERVAL is still forwarded, because its echoes show whether its sender
+        has lost that peer too.
         """
         return self.announced is not None and not (self._peer_missing and seq % SAMPLE_INTERVAL == 0)
 
     def end_steady_state(
         self, now_ns: int, peers: Mapping[int, PeerSession], pings: PingSchedule
     ) -> SteadyStateEnded | None:
-        """Record a change, which ends the steady state and restarts the settling time.
+        """Resume forwarding routine traffic to the daemon after a change, and restart the wait for stability.
 
         Returns:
-            The withheld timestamps, which the daemon must get before the change itself, or None if nothing was
-            withheld.
+            An event with the latest timestamps that were not forwarded, which the daemon must receive before the change
+            itself. None if nothing was being filtered out.
         """
         self._last_change_ns, self._next_check_ns = now_ns, 0
         announced, self.announced = self.announced, None
@@ -67,7 +68,7 @@ class SteadyStateFilter:
     def check_steady_state(
         self, now_ns: int, peers: Mapping[int, PeerSession], pings: PingSchedule
     ) -> SteadyStateBegan | SteadyStateEnded | None:
-        """Begin, confirm or end the steady state, and return the event for the daemon, if any."""
+        """Start, continue or stop filtering out routine traffic. Return the event that notifies the daemon, if any."""
         if not self._enabled or (now_ns < self._next_check_ns and now_ns < self.update_deadline(peers, pings)):
             return None
         self._next_check_ns = now_ns + self._keepalive_ns
@@ -90,7 +91,10 @@ class SteadyStateFilter:
     def _build_announcement(
         self, now_ns: int, peers: Mapping[int, PeerSession], pings: PingSchedule
     ) -> SteadyStateBegan | None:
-        """Return the announcement, or None if no peer is heard, anything is overdue, or a peer was lost recently."""
+        """Return the event that tells the daemon that the cluster is stable, or None if it is not.
+
+        It is not stable if no peer is heard, a heartbeat or ping reply is overdue, or a peer was lost recently.
+        """
         links = []
         for node, peer in peers.items():
             if peer.is_on_time(now_ns) and now_ns - peer.echo_ns < 3 * self._keepalive_ns:
@@ -109,7 +113,10 @@ class SteadyStateFilter:
         return last_answered_ns + 5 * self._keepalive_ns // 2
 
     def update_deadline(self, peers: Mapping[int, PeerSession], pings: PingSchedule) -> int:
-        """Store and return the time when the first announced peer or ping target becomes overdue, or NEVER."""
+        """Store and return the time at which the next heartbeat or ping reply becomes overdue.
+
+        Routine traffic must be forwarded to the daemon again from then on. The result is NEVER if it already is.
+        """
         if self.announced is None:
             self.deadline_ns = 0
             return NEVER

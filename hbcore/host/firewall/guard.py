@@ -1,8 +1,10 @@
-"""Install, renew and close the gates that silence virtual IPs when their leases expire.
+"""Install, renew and close gates: the nftables entries that block a virtual IP when its lease expires.
 
-A new gate is closed. It opens only in a transaction that consumes an unexpired token, and only for a limited time. Once
-it has closed, a renewal cannot reopen it; that takes an update with `open_gate`. In this module, a lease is simply the
-tuple of addresses that are opened together.
+An open gate lets the address's traffic through, and a closed gate drops it. A new gate is closed, and an open one
+closes by itself unless it is renewed. Opening or renewing takes two steps: the first adds a token, a short-lived set
+element, and the second fails if that token has expired. A process that stalls in between therefore cannot renew late. A
+renewal cannot reopen a gate that has closed; that requires an update with `open_gate`. In this module, a lease is
+simply the tuple of addresses that are opened together.
 
 The state lives in the kernel's tables (see `guard_ruleset`), so any number of processes in a network namespace may each
 have a `Guard`. Other tables are never touched. Pulse imports this module, so it must not fork, and must keep its
@@ -63,14 +65,17 @@ Transaction = tuple[list[NftMessage], int]  # the messages, and the ruleset gene
 
 
 class Gate(Struct, frozen=True):
-    """The gate of one address. With `neighbor_only`, it blocks only ARP and NDP and lets other packets pass (LVS)."""
+    """The nftables entry that blocks one address unless its lease is valid.
+
+    With `neighbor_only`, it blocks only ARP and NDP and lets other packets pass, as a load balancer (LVS) requires.
+    """
 
     ip: str
     neighbor_only: bool = False
 
 
 class Guard:
-    """A handle to the guard's tables in the kernel.
+    """A handle to the guard: the nftables tables that block virtual IPs without a valid lease.
 
     Calls block only while another process is committing a ruleset; docs/decisions/0004 describes how long that can
     take. Addresses are passed as strings, and an invalid one raises OSError.
@@ -87,7 +92,7 @@ class Guard:
         self.ruleset_unchanged = False
         self._generation = 0
         self._gates: dict[bytes, Gate] = {}
-        self._shared: Elements | None = None  # cached contents of the `kept` sets; None if unknown
+        self._shared: Elements | None = None  # cached contents of the `shared` sets; None if unknown
         self._shared_generation = 0  # the ruleset generation for which the cache is valid
         self._socket: NftSocket | None = None
         try:
@@ -110,10 +115,10 @@ class Guard:
     # -- gates ---------------------------------------------------------------------------------------------------------
 
     def install_gates(self, gates: Iterable[Gate]) -> str:
-        """Add gates, and create or repair the tables, in one transaction.
+        """Put addresses under the guard, and create or repair its tables, in one transaction.
 
-        The gates are closed unless their addresses are already open. If incompatible objects use the guard's names, the
-        tables are deleted and rebuilt, which closes all gates.
+        The addresses are then blocked, except those that already have a valid lease in the kernel. If incompatible
+        objects use the guard's names, the tables are deleted and rebuilt, which blocks all guarded addresses.
 
         Returns:
             The name of the errno, or "" on success.
@@ -140,7 +145,7 @@ class Guard:
         return self._set_error(code)
 
     def remove_gates(self, ips: Iterable[str]) -> str:
-        """Remove the gates of these addresses, and delete the tables if no process has a gate left.
+        """Stop guarding these addresses, and delete the guard's tables if no guarded address remains.
 
         Returns:
             The name of the errno, or "" on success.
@@ -162,7 +167,7 @@ class Guard:
         return self._set_error(code)
 
     def list_gated_addresses(self) -> set[str]:
-        """Return every address that has a gate in the kernel, installed by any process, skipping unreadable sets."""
+        """Return all guarded addresses, blocked or not, whichever process added them. Unreadable sets are skipped."""
         keys: set[bytes] = set()
         for nft_set in guard_ruleset.GATE_SETS:
             with contextlib.suppress(OSError):
@@ -175,7 +180,7 @@ class Guard:
             self._gates.pop(ip_to_key(ip), None)
 
     def verify(self) -> bool:
-        """True if the tables, sets, chains, rules and the gates installed through this object are intact."""
+        """True if the guard's nftables ruleset, including the gates installed through this object, is intact."""
         try:
             return not self._gates or self._is_intact()
         except OSError as error:
@@ -185,10 +190,11 @@ class Guard:
     # -- renewals ------------------------------------------------------------------------------------------------------
 
     def begin_renewal(self, leases: Collection[LeasedAddresses], timeout_ns: int) -> RenewalResult:
-        """Add a token for each lease, as the first step of renewing or opening it.
+        """Begin starting or renewing leases by adding a token, a short-lived set element, for each of them.
 
-        The tokens expire after `timeout_ns`, and `commit_renewal` fails without them. The first attempt is conditional
-        on the ruleset generation, which sets `ruleset_unchanged` without a separate query.
+        The tokens expire after `timeout_ns`, and `commit_renewal` fails without them, so a stalled process cannot renew
+        late. The first attempt is conditional on the ruleset generation, which sets `ruleset_unchanged` without a
+        separate query.
         """
         self.ruleset_unchanged = False
         ms = timeout_ms(timeout_ns)
@@ -209,12 +215,14 @@ class Guard:
         return result
 
     def commit_renewal(self, leases: Mapping[LeasedAddresses, GateUpdate]) -> dict[LeasedAddresses, RenewalResult]:
-        """Consume the tokens and keep each lease open for its `remaining_ns`, all in one transaction.
+        """Finish `begin_renewal`: let the traffic of each lease's addresses pass for the next `remaining_ns`.
+
+        The same transaction deletes the tokens, the short-lived set elements that `begin_renewal` added.
 
         Returns:
             The result for each lease. It is EXPIRED if the token is gone, if less than 1 ms remains (a timeout of 0
-            would be infinite), or if one of its addresses is closed and `open_gate` is not set. Such a lease is left
-            unchanged and does not affect the others.
+            would be infinite), or if one of its addresses is already blocked and `open_gate` is not set. Such a lease
+            is left unchanged and does not affect the others.
         """
         change, may_share = GuardUpdate(), False
 
@@ -237,7 +245,7 @@ class Guard:
         return {lease: RenewalResult.EXPIRED if lease in change.expired else result for lease in leases}
 
     def _read_open_elements(self, leases: Mapping[LeasedAddresses, GateUpdate], is_retry: bool) -> Elements:
-        """Read the elements that keep these leases open, and their tokens. Raise OSError on failure.
+        """Read the set elements that represent these leases and their renewal tokens. Raise OSError on failure.
 
         The first attempt assumes that the ARP sets match their inet counterparts, since they are changed together. If
         they do not, the kernel rejects the transaction, and the retry reads both.
@@ -253,7 +261,10 @@ class Guard:
         return elements
 
     def _read_shared_elements(self) -> Elements:
-        """Return the contents of the `kept` sets, reading them again only after an untracked commit."""
+        """Return the addresses that share one lease timeout: the contents of the `shared` sets.
+
+        The result is cached until the ruleset changes in a way that this object has not tracked.
+        """
         generation = self._read_generation()
         if self._shared is None or generation != self._shared_generation:
             self._shared = {nft_set: self._read_static_keys(nft_set) for nft_set in SHARED_BY_OPEN.values()}
@@ -261,7 +272,10 @@ class Guard:
         return self._shared
 
     def _alive_outlasts_token(self, lease: LeasedAddresses) -> bool:
-        """True if the `alive` elements, which keep the shared addresses open, expire after this lease's token."""
+        """True if the shared lease timeout (the `alive` sets) expires later than this lease's renewal token.
+
+        The token is the short-lived set element that `begin_renewal` added.
+        """
         token_query = next(
             nft_set.get_element(key)
             for nft_set, keys in get_lease_elements(lease).items()
@@ -275,9 +289,9 @@ class Guard:
         return False
 
     def close_gates(self, leases: Iterable[LeasedAddresses]) -> RenewalResult:
-        """Close the gates of these leases, and delete their tokens so that a renewal or opening in progress fails.
+        """Block the addresses of these leases now, and make any renewal of them that is in progress fail.
 
-        The result is DONE even if they were already closed.
+        The result is DONE even if they were already blocked.
         """
         lease_keys = collect_elements(leases, guard_ruleset.ALL_SETS)
         lease_keys |= {
@@ -299,11 +313,11 @@ class Guard:
         )
 
     def read_remaining_ns(self, ip: str) -> int | None:
-        """Return how long the address's gate will stay open, or None if it is closed or cannot be read."""
+        """Return the time until the kernel blocks the address, or None if it has no valid lease or the query fails."""
         key = ip_to_key(ip)
         open_queries = [nft_set.get_element(key) for nft_set in get_version_sets(key).open_sets]
         shared_queries = [SHARED_BY_OPEN[nft_set].get_element(key) for nft_set in get_version_sets(key).open_sets]
-        # Check `open` a second time, because the address may have moved back from `kept` between the queries.
+        # Check `open` a second time, because the address may have moved back from `shared` between the queries.
         for required, timed in (((), open_queries), (shared_queries, _ALIVE_QUERIES), ((), open_queries)):
             with contextlib.suppress(OSError):
                 for query in required:
@@ -312,7 +326,7 @@ class Guard:
         return None
 
     def poll_changes(self) -> bool:
-        """True if another process may have committed any ruleset since the last call. If so, call `verify`.
+        """True if another process may have changed any nftables rules since the last call. If so, call `verify`.
 
         A poll takes about 12 us, so it can be frequent. Subscribing to notifications instead would make the kernel
         build an 8 KiB message for every element that any process loads, before it commits (docs/decisions/0004).
@@ -387,7 +401,7 @@ class Guard:
         return {key for body in self._query(nft_set.get_elements()) for key in _parse_keys_cached(body)}
 
     def _plan_repair(self) -> list[NftMessage]:
-        """Return the messages that repair the tables and gates without closing any, or [] if they are intact.
+        """Return the messages that repair the guard's ruleset without ending any lease, or [] if it is intact.
 
         Intact chains and rules are left alone. A commit that touches them takes 15 ms instead of 0.2 ms for elements
         only, and it delays the renewals of all other addresses.
@@ -395,7 +409,7 @@ class Guard:
         return ([] if self._has_structure() else guard_ruleset.build_ruleset()) + self._plan_gate_fixes()
 
     def _plan_rebuild(self) -> list[NftMessage]:
-        """Return the messages that delete and recreate the tables, for when foreign objects use the guard's names."""
+        """Return the messages that delete and recreate the tables, in case incompatible objects use their names."""
         deletions = [nftables.delete_table(family, TABLE) for family in guard_ruleset.FAMILIES]
         gates = [
             message for nft_set, keys in self._compute_gate_keys().items() for message in nft_set.add_elements(keys)
@@ -411,7 +425,10 @@ class Guard:
         return wanted
 
     def _plan_gate_fixes(self) -> list[NftMessage]:
-        """Return the messages that put this object's addresses into exactly the right gate sets, or [] if they are."""
+        """Return the messages that correct the sets of guarded addresses, or [] if they are already correct.
+
+        Only the addresses whose gates were installed through this object are considered.
+        """
         messages: list[NftMessage] = []
         for nft_set, wanted in self._compute_gate_keys().items():
             present = set[bytes]()
@@ -423,7 +440,11 @@ class Guard:
         return messages
 
     def _plan_removal(self, keys: set[bytes]) -> tuple[list[NftMessage], int]:
-        """Return the messages that remove these gates and the generation they require. Raise OSError on failure."""
+        """Return the messages that remove the gates of the packed addresses `keys`, and the ruleset generation.
+
+        The messages are valid only at that generation. If no other gate remains, they delete the guard's tables. Raises
+        OSError on failure.
+        """
         generation = self._read_generation()
         removals: dict[NftSet, set[bytes]] = {}
         in_use = False
@@ -444,13 +465,13 @@ class Guard:
         return tables, generation
 
     def _is_intact(self) -> bool:
-        """True if the structure and the gates are as installed. Raise OSError if they cannot be read."""
+        """True if the guard's ruleset and its list of guarded addresses are unmodified. Raise OSError if unreadable."""
         with suppress_enoent():
             return self._verify_structure() and not self._plan_gate_fixes()
         return False
 
     def _has_structure(self) -> bool:
-        """True if the tables, sets, chains and rules can be read and are as installed."""
+        """True if the guard's tables, sets, chains and rules are readable and unmodified. Set elements are ignored."""
         with contextlib.suppress(OSError):
             return self._verify_structure()
         return False

@@ -1,15 +1,20 @@
-"""Define the guard's nftables tables, sets, chains and rules. There is no I/O here.
+"""Define the nftables tables, sets, chains and rules that block a virtual IP without a valid lease (the guard).
 
-Packets of an address that is gated and not open are dropped. An address is open if it has an unexpired element in
-`open`, or if it is in `kept` and the element in `alive`, which all addresses in `kept` share, has not expired. Each
-rule tests "gated" and then "not open", so a gate is closed by default. No rule accepts a packet on behalf of other
-tables, and addresses without a gate are unaffected. docs/decisions/0004-kernel-guard.md explains the choice of
-hooks.
+An address is "gated" if the guard applies to it, and "open" while its lease is valid. Packets of an address that is
+gated and not open are dropped. The kernel tracks a lease as the timeout of a set element, in one of two ways:
 
-Administrators save and load these tables with their own (`nft list ruleset`, `nft -f`), so nft must be able to parse
-what it lists. Before 1.0.9 it has no name for the target address of Neighbor Discovery and lists it as a raw payload,
-which can only be looked up in a set of integers. The sets that hold such targets are therefore `raw`, and every lookup
-in them is in a rule without a protocol match, where no version of nft lists the payload as a typed IPv6 address.
+- The address has its own element in the `open` set.
+- The address is listed in the `shared` set, and the `alive` set holds one timeout for all addresses listed there.
+
+Each rule tests "gated" and then "not open", so a gated address is blocked by default. The rules only drop packets and
+never override other tables. Addresses without a gate are unaffected. docs/decisions/0004-kernel-guard.md explains the
+choice of hooks. There is no I/O here.
+
+Administrators save and load these tables along with their own (`nft list ruleset`, `nft -f`), so nft must be able to
+parse what it lists. Before 1.0.9 it has no name for the target address of Neighbor Discovery and lists it as a raw
+payload, which can only be looked up in a set of integers. The sets that hold such targets are therefore `raw`, and
+every lookup in them is in a rule without a protocol match, where no version of nft lists the payload as a typed IPv6
+address.
 """
 
 from __future__ import annotations
@@ -33,7 +38,7 @@ from hbcore.host.netlink.nftables import (
 )
 
 TABLE = "hbcore_guard"
-DRY_RUN_TABLE = "hbcore_rehearsal"  # only validated, never committed
+DRY_RUN_TABLE = "hbcore_dry_run"  # only validated, never committed
 
 PRIORITY_FIRST = -300  # before connection tracking (-200), DNAT (-100), IPVS (input, forward); NF_IP_PRI_RAW
 # After SNAT, reverse DNAT (100) and all other rewriting. Only conntrack's confirmation runs later.
@@ -80,14 +85,15 @@ class NftSet(Struct, frozen=True):
 
 
 class IpVersionSets(Struct, frozen=True):
-    """The guard's sets for one IP version.
+    """The nftables sets that block and unblock the virtual IPs of one IP version.
 
     Attributes:
-        neighbor_gates: The addresses whose ARP or NDP packets are gated.
-        traffic_gates: The addresses whose other packets are gated.
-        open_sets: An address is open if it is in all of these, or if it is in their counterparts in SHARED_BY_OPEN
-            while all ALIVE_KEYS exist.
-        tokens: The tokens of renewals in progress.
+        neighbor_gates: The addresses whose ARP or NDP packets are dropped unless their lease is valid.
+        traffic_gates: The addresses whose other packets are dropped unless their lease is valid.
+        open_sets: The addresses that have a valid lease with its own timeout. An address must be in all of these sets.
+            Addresses that share one timeout are in the corresponding sets of SHARED_BY_OPEN instead, and their leases
+            are valid until the ALIVE_KEYS elements expire.
+        tokens: Short-lived elements that mark the renewals in progress. A renewal fails if its token has expired.
     """
 
     neighbor_gates: NftSet
@@ -99,20 +105,20 @@ class IpVersionSets(Struct, frozen=True):
 _ARP_GATED = NftSet(ARP, "gated", 4)
 ARP_OPEN = NftSet(ARP, "open", 4, _OPEN_TIMEOUT_MS)
 _GATED4, _GATED6 = NftSet(INET, "gated4", 4), NftSet(INET, "gated6", 16)
-_NDP_GATED = NftSet(INET, "near6", 16, raw=True)
+_NDP_GATED = NftSet(INET, "gated_nd6", 16, raw=True)
 OPEN4, _OPEN6 = NftSet(INET, "open4", 4, _OPEN_TIMEOUT_MS), NftSet(INET, "open6", 16, _OPEN_TIMEOUT_MS, raw=True)
 SHARED_BY_OPEN = {
-    ARP_OPEN: NftSet(ARP, "kept", 4),
-    OPEN4: NftSet(INET, "kept4", 4),
-    _OPEN6: NftSet(INET, "kept6", 16, raw=True),
+    ARP_OPEN: NftSet(ARP, "shared", 4),
+    OPEN4: NftSet(INET, "shared4", 4),
+    _OPEN6: NftSet(INET, "shared6", 16, raw=True),
 }
 
 # A lookup key must come from the packet, so `alive` has an element for each value of a field that every packet has.
 ARP_ALIVE, INET_ALIVE = NftSet(ARP, "alive", 2, _OPEN_TIMEOUT_MS), NftSet(INET, "alive", 1, _OPEN_TIMEOUT_MS)
 ALIVE_KEYS = {ARP_ALIVE: frozenset([_ARP_FOR_IPV4]), INET_ALIVE: frozenset([IPV4, IPV6])}
 
-IPV4_SETS = IpVersionSets(_ARP_GATED, _GATED4, (ARP_OPEN, OPEN4), NftSet(INET, "ticket4", 4, _TOKEN_TIMEOUT_MS))
-IPV6_SETS = IpVersionSets(_NDP_GATED, _GATED6, (_OPEN6,), NftSet(INET, "ticket6", 16, _TOKEN_TIMEOUT_MS))
+IPV4_SETS = IpVersionSets(_ARP_GATED, _GATED4, (ARP_OPEN, OPEN4), NftSet(INET, "token4", 4, _TOKEN_TIMEOUT_MS))
+IPV6_SETS = IpVersionSets(_NDP_GATED, _GATED6, (_OPEN6,), NftSet(INET, "token6", 16, _TOKEN_TIMEOUT_MS))
 GATE_SETS = (_ARP_GATED, _GATED4, _NDP_GATED, _GATED6)
 TOKEN_SETS = (IPV4_SETS.tokens, IPV6_SETS.tokens)
 ALL_SETS = (*GATE_SETS, *SHARED_BY_OPEN, *SHARED_BY_OPEN.values(), *ALIVE_KEYS, *TOKEN_SETS)
@@ -150,10 +156,11 @@ _SADDR6, _DADDR6 = nftables.load_payload(NETWORK, 8, 16), nftables.load_payload(
 
 
 def _build_shared_chain(name: str, open_set: NftSet, *load_address: bytes) -> NftChain:
-    """Build a chain that drops a packet if its address is not in `kept`, or if `alive` has expired.
+    """Build a chain that drops a packet unless its address is covered by the shared lease timeout.
 
-    The `load_address` expressions load the address into the register. A separate chain spares the packets of all other
-    addresses these lookups.
+    It is covered if it is in the `shared` set and the element in the `alive` set has not expired. The `load_address`
+    expressions load the address into the register. A separate chain spares the packets of all other addresses these
+    lookups.
     """
     drop_expired = (
         nftables.load_meta(nftables.NFPROTO),
@@ -171,10 +178,11 @@ def _build_shared_chain(name: str, open_set: NftSet, *load_address: bytes) -> Nf
 
 
 def _jump_if_closed(gate_set: NftSet, open_set: NftSet, shared_chain: str) -> NftRule:
-    """Return the end of a rule that jumps to `shared_chain` if the loaded address is gated and not in `open`.
+    """Return the end of a rule that jumps to `shared_chain` if a guarded address has no lease timeout of its own.
 
-    `open` is checked before `kept`, so that a packet finds the address in one of them while a transaction moves it from
-    `open` to `kept`.
+    Such an address is in `gate_set` but not in `open_set`. The chain drops the packet unless the shared timeout covers
+    the address. `open_set` is checked first, so that no packet is dropped while a transaction moves the address from
+    `open_set` to the `shared` set.
     """
     return nftables.lookup(gate_set.name), nftables.lookup(open_set.name, inverted=True), nftables.jump(shared_chain)
 

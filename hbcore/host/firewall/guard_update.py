@@ -1,11 +1,11 @@
-"""Plan the changes that a lease renewal makes to the guard's sets. There is no I/O here.
+"""Plan the changes that a lease renewal makes to the guard's nftables sets. There is no I/O here.
 
-An address is kept open either by its own element in `open`, which expires with its lease, or by being in `kept`, where
-it shares the `alive` elements with other addresses (see `guard_ruleset`). This module decides which leases share. It
-maintains three invariants:
+The kernel lets an address's traffic through while its lease is valid. The lease's timeout is either on the address's
+own element in the `open` set or, for all addresses in the `shared` set, on the elements of the `alive` sets (see
+`guard_ruleset`). This module decides which leases share a timeout. It maintains three invariants:
 
-- A closed address is opened only by an update with `open_gate`.
-- `alive` gets a new timeout only if every address that is then in `kept` is entitled to that timeout.
+- A blocked address is unblocked only by an update with `open_gate`.
+- `alive` gets a new timeout only if every address that is then in `shared` is entitled to that timeout.
 - A lease that has depended on `alive` is renewed only with proof that `alive` has not expired.
 """
 
@@ -40,7 +40,7 @@ Elements = Mapping[NftSet, AbstractSet[bytes]]
 
 
 class GuardUpdate(Struct, frozen=True, dict=True):
-    """The set changes of one transaction.
+    """The changes that one transaction makes to the guard's nftables sets.
 
     Attributes:
         expired: The leases that cannot be renewed and are left unchanged.
@@ -61,7 +61,7 @@ class GuardUpdate(Struct, frozen=True, dict=True):
         return build_deletions(self.deletions) + additions + build_timed_additions(self.timed_additions)
 
     def apply_to_shared(self, before: Elements) -> dict[NftSet, AbstractSet[bytes]]:
-        """Return the contents of the `kept` sets after this update."""
+        """Return the addresses that share one lease timeout (the `shared` sets) after this update."""
         return {
             nft_set: before[nft_set] - self.deletions.get(nft_set, set()) | self.additions.get(nft_set, set())
             for nft_set in SHARED_BY_OPEN.values()
@@ -69,7 +69,7 @@ class GuardUpdate(Struct, frozen=True, dict=True):
 
     @functools.cached_property
     def uses_shared(self) -> bool:
-        """True if the update depends on the contents of the `kept` sets or changes them."""
+        """True if the update depends on, or changes, which addresses share one lease timeout (the `shared` sets)."""
         touched = [
             nft_set
             for elements in (self.deletions, self.additions, self.timed_additions)
@@ -80,11 +80,12 @@ class GuardUpdate(Struct, frozen=True, dict=True):
 
 
 def plan_fast_renewal(leases: Mapping[LeasedAddresses, GateUpdate], shared: Elements) -> GuardUpdate | None:
-    """Plan one of the two common renewals without reading the sets, or return None if neither applies.
+    """Plan a routine lease renewal without reading the kernel's sets, or return None if they must be read.
 
-    If the leases cover exactly the addresses in `kept`, only `alive` is renewed. A single lease that is not in `kept`,
-    and is too small to share, renews its own elements. `shared` must be the current contents of the `kept` sets; if any
-    other assumption is wrong, the kernel rejects the transaction.
+    Two cases qualify. If the leases cover exactly the addresses that share one timeout (the `shared` sets), only that
+    timeout (`alive`) is renewed. A single lease that is not in `shared`, and has too few addresses to share, renews its
+    own elements. `shared` must be the current contents of the `shared` sets; if any other assumption is wrong, the
+    kernel rejects the transaction.
     """
     timeouts = {timeout_ms(update.remaining_ns) for update in leases.values()}
     ms = min(timeouts, default=0)
@@ -131,13 +132,14 @@ def plan_renewal(
     *,
     may_share: bool,
 ) -> GuardUpdate:
-    """Plan a renewal from the current contents of the sets.
+    """Plan the changes to the guard's nftables sets that renew these leases, given the sets' current contents.
 
     Args:
         leases: The requested update for each lease.
-        present: The elements of the `open`, `kept`, `alive` and token sets.
-        outlasts_token: Returns whether `alive` expires after the given lease's token.
-        may_share: Whether `present` is guaranteed to be correct for `kept` when the transaction commits.
+        present: The current elements of the `open`, `shared`, `alive` and token sets (see `guard_ruleset`).
+        outlasts_token: Returns whether the shared timeout (`alive`) expires later than the given lease's renewal token.
+        may_share: Leases may share one timeout. The caller must then ensure that the `shared` sets still match
+            `present` when the transaction commits.
     """
     alive = all(keys <= present[nft_set] for nft_set, keys in ALIVE_KEYS.items())
     usable = {
@@ -159,9 +161,10 @@ def plan_renewal(
         if not all(elements[nft_set] <= present[nft_set] for nft_set in needed):
             dependent_lease = lease
 
-    # Addresses in `kept` that are not being renewed stay open until `alive` expires, so `alive` is left unchanged. A
-    # lease that leaves `kept` must then prove that `alive` has not expired, by consuming a token that expires earlier.
-    # Without such a token, `alive` is deleted, and the remaining addresses close up to one token lifetime early.
+    # Addresses in `shared` that are not being renewed stay open until `alive` expires, so `alive` is left unchanged. A
+    # lease that leaves `shared` must then prove that `alive` has not expired, by consuming a token that expires
+    # earlier. Without such a token, `alive` is deleted, and the remaining addresses close up to one token lifetime
+    # early.
     others_share = alive and any(
         present[shared_set] - renewed[nft_set] for nft_set, shared_set in SHARED_BY_OPEN.items()
     )
@@ -193,7 +196,9 @@ def plan_renewal(
 def _select_sharing_leases(
     leases: Mapping[LeasedAddresses, GateUpdate], timeouts: Mapping[LeasedAddresses, int]
 ) -> tuple[set[LeasedAddresses], int]:
-    """Select the renewals that give the most addresses the same timeout, within MAX_SPREAD_MS.
+    """Choose the leases that will share one timeout in the kernel, so that renewing them takes a single update.
+
+    They are those within MAX_SPREAD_MS of the timeout that the most addresses have.
 
     Returns:
         The leases and their shortest timeout in milliseconds, or (set(), 0) if sharing is not worthwhile.
@@ -216,7 +221,11 @@ def _is_worth_sharing(leases: Iterable[LeasedAddresses]) -> bool:
 
 @functools.lru_cache(maxsize=8)
 def plan_tokens(leases: tuple[LeasedAddresses, ...], ms: int) -> tuple[dict[NftSet, set[bytes]], list[NftMessage]]:
-    """Return the token keys of these leases by set, and the messages that add them with a timeout of `ms`."""
+    """Plan the first step of a renewal: adding a token, a set element that expires after `ms`, for each lease.
+
+    Returns:
+        The tokens' keys by set, and the messages that add them.
+    """
     token_keys = collect_elements(leases, TOKEN_SETS)
     return token_keys, build_timed_additions({nft_set: [(keys, ms)] for nft_set, keys in token_keys.items()})
 
@@ -226,7 +235,10 @@ def plan_tokens(leases: tuple[LeasedAddresses, ...], ms: int) -> tuple[dict[NftS
 
 @functools.lru_cache(maxsize=256)  # called for the same leases many times per second
 def get_lease_elements(lease: LeasedAddresses) -> dict[NftSet, frozenset[bytes]]:
-    """Return a lease's keys by set: every address in its `open` sets, and the first address as the token."""
+    """Return the keys that represent a lease's addresses in the guard's nftables sets, by set.
+
+    Every address appears in its `open` sets. The first one also serves as the key of the renewal token.
+    """
     keys = list(map(ip_to_key, lease))
     elements: dict[NftSet, set[bytes]] = defaultdict(set)
     for key in keys:
@@ -245,7 +257,7 @@ def _get_renewal_elements(leases: tuple[LeasedAddresses, ...]) -> dict[NftSet, f
 
 
 def collect_elements(leases: Iterable[LeasedAddresses], sets: Iterable[NftSet]) -> dict[NftSet, set[bytes]]:
-    """Return the combined keys of several leases, restricted to `sets`."""
+    """Return the union of `get_lease_elements` for several leases, restricted to the nftables sets in `sets`."""
     elements: dict[NftSet, set[bytes]] = defaultdict(set)
     for lease_elements in map(get_lease_elements, leases):
         for nft_set in lease_elements.keys() & sets:

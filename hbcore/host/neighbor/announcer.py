@@ -56,13 +56,14 @@ class FrameRateLimiter:
 
 
 class AnnouncementSchedule(Struct):
-    """The announcement schedule of one address.
+    """The schedule of one address's gratuitous ARP or NDP announcements.
 
     Attributes:
         started_ns: When the announcements began.
         due_ns: When the next one is due.
         verified_until_ns: Until this time, the address is assumed to be on this host.
-        gate_opening: The address was just added and its gate is about to open, so the guard is not consulted.
+        gate_opening: The address was just added and the nftables guard is about to unblock it, so it is announced even
+            if it is still blocked.
     """
 
     started_ns: int
@@ -88,7 +89,7 @@ class InterfaceAnnouncer:
         device: The interface's name.
         send: Sends the announcement for an address. Returns False if the rate limit was reached.
         filter_present: Takes a mapping from addresses to interfaces, and returns the addresses that this host has.
-        is_silenced: Returns whether an address's gate is closed.
+        is_silenced: Returns whether the nftables guard blocks an address because it has no valid lease.
     """
 
     def __init__(

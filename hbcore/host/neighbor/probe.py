@@ -60,7 +60,10 @@ class ProbeSources(Struct, frozen=True):
 
     @property
     def is_ambiguous(self) -> bool:
-        """True if the replies to both requests look the same, so that confirmation must wait for the rounds to end."""
+        """True if a reply to the unicast confirmation cannot be told from a reply to the initial request.
+
+        The confirmation must then wait until the initial rounds have ended.
+        """
         return self.initial_ip == self.confirm_ip
 
     @property

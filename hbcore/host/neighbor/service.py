@@ -41,7 +41,7 @@ class NeighborService:
             of MAC, address and kind is reported at most once per RATE_WINDOW_NS.
         mark: Six bytes that identify the probes of this cluster's nodes.
         local_macs: The MAC addresses of this host. The caller keeps the attribute of the same name up to date.
-        is_silenced: Returns whether an address's gate is closed.
+        is_silenced: Returns whether the nftables guard blocks an address because it has no valid lease.
     """
 
     def __init__(
@@ -86,9 +86,10 @@ class NeighborService:
         return errors
 
     def announce(self, device: str, ips: Sequence[str], verified_until_ns: int = 0) -> None:
-        """Announce addresses on an interface repeatedly, until `stop_announcing` is called.
+        """Send gratuitous ARP or NDP for addresses on an interface repeatedly, until `stop_announcing` is called.
 
-        Until `verified_until_ns`, the first announcement is sent without checking the address or its gate.
+        Until `verified_until_ns`, the first announcement is sent without checking that the address is on this host and
+        not blocked by the nftables guard.
         """
         for announcer in self._announcers.values():  # the addresses may have moved from another interface
             announcer.remove(ips)

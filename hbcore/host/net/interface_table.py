@@ -72,7 +72,7 @@ class InterfaceTable:
         return self.by_index[ifindex].name if ifindex in self.by_index else ""
 
     def get_base_placement(self, device: str) -> VipPlacement | None:
-        """Return an interface's first base address as a placement.
+        """Describe an interface's first base address (one that is not a virtual IP) as a `VipPlacement`.
 
         Returns None if the interface is missing, has no base address, or is a port of a bridge, bond or team.
         """
@@ -84,7 +84,7 @@ class InterfaceTable:
         return VipPlacement(first.ifindex, device, first.ip, first.prefix, broadcast, "", first.ip)
 
     def get_base_addresses(self, device: str) -> list[HostAddress]:
-        """Return an interface's base addresses, IPv4 first and link-local last.
+        """Return an interface's base addresses (those that are not virtual IPs), IPv4 first and link-local last.
 
         Probes use the first address of the target's family as their source.
         """

@@ -85,7 +85,7 @@ class RealServerSetup(Struct, frozen=True):
 
 
 class RealServerPlan(Struct, frozen=True):
-    """The steps that remain to reach a setup, in the order of the fields.
+    """The changes that bring this host to a `RealServerSetup`, applied in the order of the fields.
 
     The sysctls are those of net.ipv4.conf.all. `files` maps each path to its content or link target; "" deletes it.
     """
@@ -105,7 +105,7 @@ def format_cidr(ip: str) -> str:
 
 
 def load_setup() -> RealServerSetup:
-    """Parse the boot script. If it does not exist, the setup is empty."""
+    """Return this real server's current setup, parsed from the script at SCRIPT_PATH; empty if there is no script."""
     text = _read_file_or_link(Path(SCRIPT_PATH))
     return RealServerSetup(
         {ip: bool(preexisting) for ip, preexisting in _ADDRESS_LINE.findall(text)},
@@ -119,9 +119,10 @@ def find_non_loopback(table: InterfaceTable, ip: str) -> HostAddress | None:
 
 
 def is_base_address(table: InterfaceTable, address: HostAddress) -> bool:
-    """True if the address appears to be the host's own: it has no alias and is the interface's only one in its subnet.
+    """True if the address appears to be the host's own rather than a virtual IP.
 
-    Always false for IPv6, which has no aliases, so that a virtual IP looks the same.
+    It must have no alias label and be the interface's only address in its subnet. The result is always False for IPv6,
+    which has no aliases to tell the two apart.
     """
     only_in_subnet = not any(
         a.ip != address.ip and (a.ifindex, a.network) == (address.ifindex, address.network) for a in table.addresses

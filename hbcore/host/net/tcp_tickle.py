@@ -1,11 +1,11 @@
-"""List the clients' TCP connections, and send tickle ACKs that get dead connections reset.
+"""List the clients' TCP connections, and send tickle ACKs that cause dead connections to be reset.
 
 Connections are listed through sock_diag(7) (linux/inet_diag.h). A client responds to an out-of-window ACK with an ACK
 of its own (RFC 9293 3.10.7.4). A host that does not know the connection then sends a reset with exactly the sequence
 number that the client expects, so that number need not be known here.
 
-Packets are sent only to unicast addresses, and only from an address that this host has, because the kernel binds to no
-other.
+Packets are sent only to unicast addresses, and only from an address that this host has, because the kernel refuses to
+bind to any other.
 """
 
 from __future__ import annotations

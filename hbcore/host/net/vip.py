@@ -42,14 +42,18 @@ class VipAnnouncer(Protocol):
     def announce(self, device: str, ips: Sequence[str], verified_until_ns: int = 0) -> None:
         """Start announcing addresses that were just added.
 
-        Until `verified_until_ns`, the guard need not be consulted; the gates open a moment after the addition.
+        Until `verified_until_ns`, there is no need to check whether the nftables guard blocks them, because it unblocks
+        them a moment after they are added.
         """
 
     def stop_announcing(self, ips: Sequence[str]) -> None: ...
 
 
 class GateProvider(Protocol):
-    """The guard, which keeps addresses silent until their gates open (`hbcore.daemon.drivers.guard`)."""
+    """The manager of gates, the nftables entries that block an address unless its lease is valid.
+
+    Implemented in `hbcore.daemon.drivers.guard`.
+    """
 
     def get_gate(self, ip: str) -> object | None: ...
 
@@ -97,11 +101,11 @@ class PendingVip(Struct, frozen=True):
 class VipManager:
     """The daemon's single manager of virtual IPs.
 
-    No other task of this process changes addresses between the snapshot on which a change is based and the change
-    itself.
+    Each change is based on a snapshot of the host, and no other task of this process modifies addresses between the
+    snapshot and the change.
 
     Attributes:
-        vips: All virtual IPs in the configuration. They are never used as base addresses.
+        vips: All virtual IPs in the configuration. They are never treated as the host's own (base) addresses.
     """
 
     def __init__(
@@ -120,7 +124,10 @@ class VipManager:
         self.vips = frozenset(vips)
 
     async def read_interfaces(self) -> InterfaceTable:
-        """Return a snapshot of the host that was started after this call. Concurrent callers share one dump."""
+        """Return a snapshot of the host's interfaces and addresses, never older than this call.
+
+        Concurrent callers share one netlink dump.
+        """
         if self._pending_read is None:
             self._pending_read = asyncio.ensure_future(self._dump_interfaces())
             # At shutdown, all callers may be cancelled before the dump fails.
@@ -151,7 +158,7 @@ class VipManager:
         return table
 
     async def add(self, requests: Sequence[VipRequest]) -> list[VipResult]:
-        """Install the gates of addresses, add the addresses and start announcing them.
+        """Put addresses under the nftables guard where required, add them and start announcing them.
 
         Args:
             requests: For each address, a tuple of the address, the deadline for adding it in nanoseconds (0 for none),
@@ -183,8 +190,8 @@ class VipManager:
             return {
                 n: (
                     OperationOutcome.FAILED,
-                    "address-ungated",
-                    {"ip": vip.placement.ip, "device": vip.placement.device, "why": error},
+                    "address-guard-failed",
+                    {"ip": vip.placement.ip, "device": vip.placement.device, "reason": error},
                 )
                 for n, vip in pending.items()
             }
@@ -200,7 +207,9 @@ class VipManager:
         for batch in (indexes[start : start + _BATCH_SIZE] for start in range(0, len(indexes), _BATCH_SIZE)):
             now_ns = clock.now_ns()
             late = [n for n in batch if pending[n].deadline_ns < now_ns]
-            results |= {n: (OperationOutcome.LATE, "address-late", {"ip": pending[n].placement.ip}) for n in late}
+            results |= {
+                n: (OperationOutcome.LATE, "address-start-expired", {"ip": pending[n].placement.ip}) for n in late
+            }
             codes = self._apply_changes(table, {n: pending[n].changes for n in batch if n not in results})
             results |= {n: _build_add_result(pending[n], code) for n, code in codes.items()}
         absent = [
@@ -225,7 +234,7 @@ class VipManager:
                 announcer.announce(device, [vip.placement.ip for vip in batch], verified_until_ns)
 
     async def remove(self, addresses: Sequence[Address]) -> list[VipResult]:
-        """Stop announcing addresses, delete them from the interfaces that have them and remove their gates.
+        """Stop announcing addresses, delete them from their interfaces and remove them from the nftables guard.
 
         Returns:
             A result for each address: OK, even if it was already absent, or the failure.
@@ -249,11 +258,11 @@ class VipManager:
         ]
 
     async def remove_stale_gates(self, addresses: Sequence[Address]) -> None:
-        """Remove the gates left by a daemon that crashed during a change or used another configuration.
+        """Remove obsolete gates, the nftables entries that block an address unless its lease is valid.
 
-        An address that is present and needs a gate keeps it, even during duplicate address detection. An address that a
-        daemon added (it has a lifetime) but no group uses is deleted first; without its gate, it would respond
-        alongside the other node.
+        They are left by a daemon that crashed during a change or used another configuration. An address that is present
+        and needs a gate keeps it, even during duplicate address detection. An address that a daemon added (it has a
+        lifetime) but no group uses is deleted first; without its gate, both nodes would respond for it.
 
         Gates of addresses that are not configured at all, as restored from an old saved ruleset, are removed too,
         unless the address is on this host with a lifetime: a daemon may have added it.
@@ -300,7 +309,11 @@ class VipManager:
     def _apply_changes(
         self, table: InterfaceTable, requests: Mapping[int, Sequence[AddAddressRequest | HostAddress]]
     ) -> dict[int, int]:
-        """Apply all changes in one batch. Return an errno for each key, or 0 if the desired state was reached."""
+        """Add and delete addresses in one batch. `requests` has a sequence of changes under each caller-chosen key.
+
+        Returns:
+            An errno for each key, or 0 if its changes reached the desired state.
+        """
         flattened = [(n, change) for n, changes in requests.items() for change in changes]
         codes = dict.fromkeys(requests, 0)
         if not flattened:
@@ -387,9 +400,9 @@ def _build_restore_request(address: HostAddress, device: str) -> AddAddressReque
 
 
 def _matches_placement(address: HostAddress, placement: VipPlacement, lifetime_s: int | None) -> bool:
-    """True if an existing entry can be kept for the placement.
+    """True if an address that the host already has matches the wanted placement, and need not be replaced.
 
-    A permanent IPv6 address cannot be kept if a lifetime is required: when it is given one, the kernel (6.18) expires
+    A permanent IPv6 address must be replaced if a lifetime is required: when it is given one, the kernel (6.18) expires
     its route immediately.
     """
     lifetime_ok = address.expires or lifetime_s is None or not vip_placement.is_ipv6(address.ip)
@@ -405,7 +418,7 @@ def _build_error_result(code: int, ip: str, device: str) -> VipResult:
 
 
 def _build_error_args(code: int, ip: str, device: str) -> dict[str, str]:
-    return {"ip": ip, "device": device, "why": errno.errorcode.get(code, str(code))}
+    return {"ip": ip, "device": device, "reason": errno.errorcode.get(code, str(code))}
 
 
 def find_default_gateway(device: str) -> str:

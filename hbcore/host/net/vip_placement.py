@@ -1,7 +1,7 @@
 """Choose the interface, prefix length and label of a virtual IP. There is no I/O here.
 
-Whatever `haresources` leaves unspecified is derived from the host's base addresses, which never include a virtual IP.
-The same input always gives the same placement.
+Whatever `haresources` leaves unspecified is derived from the host's base addresses: those that are not virtual IPs. The
+same input always gives the same placement.
 """
 
 from __future__ import annotations
@@ -115,7 +115,7 @@ def parse_network(ip: str, prefix: int) -> IPv4Network | IPv6Network:
 
 
 class LabelAllocator:
-    """An allocator of unique `eth0:N` labels on one interface, as users of ifconfig expect them."""
+    """An allocator of unique `eth0:N` labels on one interface, which ifconfig needs to show an address."""
 
     def __init__(self, device: str) -> None:
         self._device = device
@@ -202,7 +202,7 @@ def resolve(
         return PlacementFailure("address-device-down", (("ip", address.ip), ("device", interface.name)))
     if interface.master_index:
         master = by_index[interface.master_index].name if interface.master_index in by_index else "its bridge"
-        return PlacementFailure("address-on-port", (("ip", address.ip), ("device", interface.name), ("whole", master)))
+        return PlacementFailure("address-on-port", (("ip", address.ip), ("device", interface.name), ("master", master)))
     first = base or min(addresses, key=lambda a: (not is_link_local(a.ip), a.secondary), default=None)
     return VipPlacement(
         ifindex=interface.index,
@@ -262,7 +262,7 @@ def _build_no_device_failure(device: str, interfaces: Iterable[HostInterface]) -
     suggestion = suggest_device(device, names)
     return PlacementFailure(
         "address-no-device-near" if suggestion else "address-no-device",
-        (("device", device), ("near", suggestion), ("have", format_names(names))),
+        (("device", device), ("closest", suggestion), ("available", format_names(names))),
     )
 
 

@@ -87,7 +87,7 @@ def signal_holder(directory: Path, signum: signal.Signals) -> int:
 
 
 def update_pid(directory: Path) -> None:
-    """Record this process as pulse after it has inherited the lock. Errors such as a full disk are ignored."""
+    """Write this process's PID to the lock file after it has replaced pulse. Errors such as a full disk are ignored."""
     with contextlib.suppress(OSError):
         fd = os.open(directory / LOCK_FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
         _write_pid(fd)

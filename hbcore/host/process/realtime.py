@@ -35,7 +35,11 @@ def minimize_latency() -> str:
 
 
 def enable_scheduling(priority: int = PRIORITY) -> str:
-    """Switch the calling thread to SCHED_RR, which children do not inherit. Return "realtime-refused" or ""."""
+    """Switch the calling thread to SCHED_RR, which children do not inherit.
+
+    Returns:
+        "" on success, otherwise the message code "realtime-refused".
+    """
     try:
         os.sched_setscheduler(0, os.SCHED_RR | os.SCHED_RESET_ON_FORK, os.sched_param(priority))
     except OSError:
@@ -97,7 +101,7 @@ def lock_memory() -> str:
 
 
 def set_oom_score_adj(score: int = OOM_SCORE_ADJ) -> str:
-    """Set this process's oom_score_adj. Return "oom-refused" or "".
+    """Set this process's oom_score_adj. Return "" on success, otherwise the message code "oom-refused".
 
     Children inherit the value; see `restore_defaults`.
     """

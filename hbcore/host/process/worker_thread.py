@@ -1,4 +1,4 @@
-"""Run kernel calls that may block outside pulse's loop.
+"""Run potentially blocking kernel calls in a thread, so that they cannot stall pulse's loop.
 
 Address and interface operations take one kernel lock that all network namespaces share. An unprivileged user can hold
 it for seconds by deleting a few hundred interfaces in a private namespace. Pulse imports this module, so keep its

@@ -89,7 +89,7 @@ class QuarantinedFile(Struct, frozen=True):
 
     @property
     def args(self) -> tuple[tuple[str, str], ...]:
-        return ("path", self.path), ("kept", self.moved_to), ("trouble", self.reason)
+        return ("path", self.path), ("backup_path", self.moved_to), ("reason", self.reason)
 
 
 def write(path: Path, format: int, payload: object, *, reserve: bool = False) -> None:
@@ -128,18 +128,18 @@ def read(path: Path, format: int, type: type[T]) -> T | None:
     try:
         envelope = msgspec.json.decode(data, type=FileEnvelope)
     except DECODE_ERRORS as error:
-        raise DamagedFileError(path, why=_format_error(error)) from None
+        raise DamagedFileError(path, reason=_format_error(error)) from None
     if envelope.format > format:  # checked first: a newer format may use another kind of checksum
         raise NewerFormatError(path, found=str(envelope.format), known=str(format))
     if envelope.format < format:
-        raise DamagedFileError(path, why=f"unknown format {envelope.format}")
+        raise DamagedFileError(path, reason=f"unknown format {envelope.format}")
     raw = bytes(envelope.payload)
     if envelope.checksum != _compute_checksum(raw):
-        raise DamagedFileError(path, why="checksum")
+        raise DamagedFileError(path, reason="checksum")
     try:
         return msgspec.json.decode(raw, type=type)
     except DECODE_ERRORS as error:
-        raise DamagedFileError(path, why=_format_error(error)) from None
+        raise DamagedFileError(path, reason=_format_error(error)) from None
 
 
 def read_or_quarantine(path: Path, format: int, type: type[T], unix_s: int) -> tuple[T | None, QuarantinedFile | None]:
@@ -164,7 +164,7 @@ def read_or_quarantine(path: Path, format: int, type: type[T], unix_s: int) -> t
             if error.errno not in UNWRITABLE_ERRNOS:
                 raise
             moved_to = path
-        return None, QuarantinedFile(str(path), str(moved_to), damage.details["why"])
+        return None, QuarantinedFile(str(path), str(moved_to), damage.details["reason"])
 
 
 def _quarantine(path: Path, unix_s: int) -> Path:
@@ -197,9 +197,9 @@ def _read_bytes(path: Path) -> bytes | None:
     except FileNotFoundError:
         return None
     except OSError as error:
-        raise UnreadableFileError(path, why=os.strerror(error.errno or 0)) from None
+        raise UnreadableFileError(path, reason=os.strerror(error.errno or 0)) from None
     if len(data) > MAX_BYTES:
-        raise DamagedFileError(path, why=f"more than {MAX_BYTES} bytes")
+        raise DamagedFileError(path, reason=f"more than {MAX_BYTES} bytes")
     return data
 
 
@@ -299,7 +299,10 @@ def _overwrite(path: Path, data: bytes, padded_size: int, *, sync: bool = True) 
 
 @contextlib.contextmanager
 def _lock_directory(directory: Path) -> Iterator[int]:
-    """Open and lock a directory, so that a late write of a previous daemon cannot hit a spare that has become live."""
+    """Lock a directory against other writers, and yield its descriptor.
+
+    Otherwise, a previous daemon's delayed write to a spare file could land after that file has become the current one.
+    """
     dir_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         with contextlib.suppress(OSError):  # NFS cannot lock a directory
@@ -310,7 +313,7 @@ def _lock_directory(directory: Path) -> Iterator[int]:
 
 
 def _get_spare_path(path: Path) -> Path:
-    """Return where new content is written first. The name is fixed, so the next write reuses what a crash leaves."""
+    """Return the temporary file for new content. Its name is fixed, so crashes do not accumulate leftover files."""
     return path.with_name(f".{path.name}.new")
 
 

@@ -65,9 +65,10 @@ class StoredVersion(msgspec.Struct, frozen=True, kw_only=True, rename={"command"
 
 
 class VersionRef(msgspec.Struct, frozen=True):
-    """A version's ID and the digest of its shared files, for comparing the histories of two nodes.
+    """A configuration version's ID and digest, for comparing the histories of two nodes.
 
-    An empty `id` marks files that have not been recorded as a version, as after a manual edit.
+    The digest covers the configuration files that must be equal on all nodes. An empty `id` marks a configuration that
+    has not been recorded as a version, as after a manual edit.
     """
 
     id: str
@@ -80,7 +81,7 @@ class VersionRelation(StrEnum):
     SAME = "same"
     BEHIND = "behind"
     AHEAD = "ahead"
-    DIVERGED = "apart"  # both changed, or one was edited by hand: the operator must choose
+    DIVERGED = "diverged"  # both changed, or one was edited by hand: the operator must choose
 
 
 def generate_version_id() -> str:
@@ -133,7 +134,7 @@ class VersionStore:
         self._versions_dir = config_dir / _VERSIONS_DIR
 
     def read_files(self) -> dict[str, bytes | None]:
-        """Return the current contents of the versioned files, with None for a missing file.
+        """Return the contents of the configuration files by name, with None for a missing file.
 
         Raises:
             OSError: A file cannot be read or exceeds its size limit.
@@ -227,7 +228,7 @@ class VersionStore:
             )
 
     def _record_current(self, at: float) -> StoredVersion:
-        """Return the version that matches the current files, recording a new one if they were edited by hand."""
+        """Return the version that matches the configuration on disk, recording a new one after a manual edit."""
         self._apply_pending()
         files = self.read_files()
         newest = next(iter(self.list_versions()), None)
@@ -254,7 +255,10 @@ class VersionStore:
         return version
 
     def _roll_back(self, previous: StoredVersion) -> None:
-        """Restore the previous files. If this fails too, the change stays pending and is completed later."""
+        """Restore the configuration of `previous` after a failed write.
+
+        If that fails too, the interrupted change stays pending and is completed later.
+        """
         files = self.read_files()
         for name, data in previous.files.items():
             if files[name] != data:

@@ -1,4 +1,4 @@
-"""Find full file systems, the most common reason why a service that ran for years fails to start.
+"""Find full file systems, a common reason why a service suddenly fails to start.
 
 The file systems are queried through df(1), so that one that hangs cannot block this process. Read-only file systems are
 never reported as full.

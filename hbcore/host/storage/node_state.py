@@ -1,8 +1,9 @@
 """Store the state that a node keeps across restarts.
 
-STATE/state.json belongs to the engine, and STATE/incarnation.json to pulse. A node that has lost them starts with an
-empty state, so it claims no group on the basis of stored ownership. A damaged file is reported to the caller, and
-through the environment to every daemon of the same incarnation.
+STATE/state.json holds the engine's state. STATE/incarnation.json holds pulse's incarnation, a number that increases
+with each start of hbcored. A node that has lost these files starts with an empty state, so it claims no group on the
+basis of stored ownership. A damaged file is reported to the caller, and through the environment to every daemon that
+this hbcored starts.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ def probe_write(directory: Path) -> None:
 
 
 def advance_incarnation(directory: Path, unix_s: int) -> tuple[int, QuarantinedFile | None]:
-    """Choose and store the next incarnation number, max(stored + 1, `unix_s`).
+    """Choose and store the incarnation, the number that identifies this run of hbcored: max(stored + 1, `unix_s`).
 
     The number should be on disk before the first heartbeat (safety.md 3). If the disk fails or stalls, startup
     continues; the daemon reports the problem and calls `save_incarnation` as soon as it can.
@@ -79,7 +80,7 @@ def advance_incarnation(directory: Path, unix_s: int) -> tuple[int, QuarantinedF
 
 
 def save_incarnation(directory: Path, incarnation: int) -> None:
-    """Write the incarnation unless it is already stored, blocking until it is on disk.
+    """Write the number of this hbcored run unless it is already stored, blocking until it is on disk.
 
     Raises:
         OSError: The write failed.
@@ -93,7 +94,7 @@ def save_incarnation(directory: Path, incarnation: int) -> None:
 
 
 def export_quarantined(files: list[QuarantinedFile], env: MutableMapping[str, str] = os.environ) -> None:
-    """Record the quarantined files in the environment, for the daemons of this incarnation."""
+    """Record the damaged files that were moved aside in the environment, so that the daemon can report them."""
     env[QUARANTINED_ENV] = msgspec.json.encode(files).decode()
 
 

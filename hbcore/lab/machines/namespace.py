@@ -119,9 +119,9 @@ def run_command(argv: Sequence[str], input_text: str = "", preexec: Callable[[],
     except FileNotFoundError as error:
         raise LabError("lab-no-program", program=argv[0]) from error
     except subprocess.TimeoutExpired as error:
-        raise LabError("lab-command-failed", command=" ".join(argv), said="timed out after 20 s") from error
+        raise LabError("lab-command-failed", command=" ".join(argv), output="timed out after 20 s") from error
     if result.returncode != 0:
-        raise LabError("lab-command-failed", command=" ".join(argv), said=result.stdout.strip()[:500])
+        raise LabError("lab-command-failed", command=" ".join(argv), output=result.stdout.strip()[:500])
     return result.stdout
 
 
@@ -214,5 +214,5 @@ def _spawn_detached(description: str, preexec: Callable[[], None], body: Callabl
     if error_text:
         for fd in descriptors:
             os.close(fd)
-        raise LabError("lab-command-failed", command=description, said=error_text)
+        raise LabError("lab-command-failed", command=description, output=error_text)
     return DetachedProcess(descriptors[0])

@@ -31,7 +31,7 @@ CMDLINE_MARKER = b"hbcore"  # part of the command line of every hbcore process (
 PROCESS_MATCHERS: Mapping[str, Callable[[bytes], bool]] = {
     "daemon": lambda cmdline: b"hbcore.daemon" in cmdline,
     "pulse": lambda cmdline: b"hbcored" in cmdline and b"hbcore.daemon" not in cmdline,
-    "ours": lambda cmdline: CMDLINE_MARKER in cmdline,
+    "hbcore": lambda cmdline: CMDLINE_MARKER in cmdline,
     "web": lambda cmdline: cmdline.partition(b"\0")[0].endswith((b"lighttpd", b"apache2")),
     "all": lambda cmdline: True,
 }
@@ -151,7 +151,11 @@ class LabNode:
         }
 
     def power_off(self) -> PowerOffTiming:
-        """Cut the link and the disks, then kill all processes, so that none can reply or write while exiting."""
+        """Simulate a power loss, and return when each of its steps was complete.
+
+        The network link and the disks are cut before the processes are killed, so that none can reply or write while
+        exiting.
+        """
         container = self.container
         at = time.monotonic()
         elapsed_ms = []

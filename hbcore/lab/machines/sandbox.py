@@ -68,7 +68,7 @@ def enter_sandbox() -> LabSandbox:
             Path("/proc/self/uid_map").write_text(f"0 {uid} 1")
             Path("/proc/self/gid_map").write_text(f"0 {gid} 1")
     except OSError as error:
-        raise LabError("lab-no-namespaces", why=error) from error
+        raise LabError("lab-no-namespaces", reason=error) from error
     init_pid = _start_init()
     syscalls.mount("", "/", flags=syscalls.MS_REC | syscalls.MS_PRIVATE)
     syscalls.mount("lab", str(SANDBOX_DIR), "tmpfs", data=f"mode=755,size={TMPFS_SIZE}")
@@ -78,8 +78,9 @@ def enter_sandbox() -> LabSandbox:
 def _start_init() -> int:
     """Fork the init process of the PID namespace and return its PID.
 
-    When init exits, the kernel kills all other processes in the namespace. It exits when this process does, on the end
-    of a pipe or on the parent-death signal, whichever comes first. It ignores SIGCHLD, so that orphans are reaped.
+    When init exits, the kernel kills all other processes in the namespace. Init exits when this process does, which it
+    detects by EOF on a pipe or by the parent-death signal, whichever comes first. It ignores SIGCHLD, so that orphans
+    are reaped.
     """
     read_fd, write_fd = os.pipe()
     pid = os.fork()

@@ -15,9 +15,9 @@ BRIDGE = "switch"
 
 
 class SwitchCut(Struct, frozen=True):
-    """A rule that drops heartbeats ("beats") or all frames ("traffic") from port `source` to port `target`."""
+    """A rule that drops heartbeats ("heartbeats") or all frames ("traffic") from port `source` to port `target`."""
 
-    kind: Literal["beats", "traffic"]
+    kind: Literal["heartbeats", "traffic"]
     source: str
     target: str
 
@@ -37,7 +37,7 @@ def build_ruleset(cuts: Iterable[SwitchCut], heartbeat_port: int, impairment: Ne
     if impairment.pings_per_s:
         rules.append(f"icmp type echo-request limit rate over {impairment.pings_per_s}/second drop")
     for cut in sorted(cuts, key=lambda c: (c.source, c.target, c.kind)):
-        match = f"udp dport {heartbeat_port} " if cut.kind == "beats" else ""
+        match = f"udp dport {heartbeat_port} " if cut.kind == "heartbeats" else ""
         rules.append(f'iifname "{cut.source}" oifname "{cut.target}" {match}drop')
     chain = "\n".join(["chain forward {", "type filter hook forward priority 0;", *rules, "}"])
     return f"table bridge lab\ndelete table bridge lab\ntable bridge lab {{\n{chain}\n}}\n"
@@ -79,7 +79,7 @@ class LabSwitch:
                 raise
 
     def disable_port(self, port: str) -> None:
-        """Stop all frames through a port. This takes only microseconds, so it precedes `unplug`."""
+        """Block all frames on a port. This takes only microseconds, so call it before the slower `unplug`."""
         self._links.set_link(port, up=False)
 
     def set_down_ports(self, ports: Iterable[str]) -> None:
@@ -90,7 +90,7 @@ class LabSwitch:
         self.down_ports = down_ports
 
     def set_cuts(self, cuts: Iterable[SwitchCut], impairment: NetworkImpairment) -> None:
-        """Replace all cuts and the impairment in one step."""
+        """Atomically replace the switch's fault rules: drops between ports, and network-wide loss and limits."""
         new_cuts = frozenset(cuts)
         if (new_cuts, impairment) != (self.cuts, self.impairment):
             run_command(["nft", "-f", "-"], build_ruleset(new_cuts, self._heartbeat_port, impairment))

@@ -38,7 +38,7 @@ class OwnerSighting(Struct, frozen=True):
 
 
 class OwnerPeriod(Struct, frozen=True):
-    """A run of `count` consecutive sightings of the same owner."""
+    """A period in which one machine held the service address, seen in `count` consecutive frames."""
 
     mac: str
     start: float
@@ -66,9 +66,10 @@ class OwnerConflict(Struct, frozen=True):
 
 
 def find_conflicts(sightings: Sequence[OwnerSighting]) -> list[OwnerConflict]:
-    """Return a conflict for each request that two machines answered, up to `MAX_REPORTED`.
+    """Return a conflict for each ARP or NDP request that two machines answered, up to `MAX_REPORTED`.
 
-    A quick change of owner and back does not count, because a start may fail immediately.
+    An address that moves to another machine and quickly back is not a conflict: that happens when the group fails to
+    start there.
     """
     first_responders: dict[int, str] = {}
     conflicts = []
@@ -115,7 +116,7 @@ def summarize_owners(sightings: Sequence[OwnerSighting], resolve_name: Callable[
 
 
 def read_sightings(path: Path, address: str, offset_s: float) -> list[OwnerSighting]:
-    """Return a sighting for each frame in a capture that was sent from `address`, including ARP and NDP.
+    """Return the time and sender MAC of each frame in a capture that was sent from `address`, including ARP and NDP.
 
     A reply gets the number of the latest request from its recipient. A truncated last packet is ignored.
 

@@ -3,8 +3,8 @@
 Run as `python -m hbcore.lab.probes.arp ADDRESS`. Every 100 ms it prints a JSON line {"t", "sightings": [[t, mac,
 probe_seq]]}, in which `probe_seq` is 0 for a frame that is not a reply to this probe.
 
-It runs on the observer, not on the client: the replies would refresh the client's neighbor cache and hide a missing
-announcement.
+It runs on a separate machine, the observer. On the client, the replies would refresh the neighbor cache and hide a
+missing gratuitous ARP.
 """
 
 from __future__ import annotations

@@ -30,7 +30,7 @@ class PacketCapture:
         deadline = time.monotonic() + START_TIMEOUT_S
         while "ready" not in self._read_log():
             if self._process.wait_exit(0.01) or time.monotonic() > deadline:
-                raise LabError("lab-command-failed", command="capture", said=self._read_log())
+                raise LabError("lab-command-failed", command="capture", output=self._read_log())
 
     def _read_log(self) -> str:
         return self._log_file.read_text().strip() if self._log_file.exists() else ""

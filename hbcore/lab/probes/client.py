@@ -35,14 +35,14 @@ class ServiceSnapshot(Struct, frozen=True):
     Attributes:
         node: The node that answered the most echo requests, or None if there was no reply.
         page: The node that served the most pages, or None if there was no reply.
-        answers_per_s: The rate of echo replies.
+        replies_per_s: The rate of echo replies.
         pages_per_s: The rate of successful page fetches.
         owners: The machines that own the address according to ARP or NDP.
     """
 
     node: str | None
     page: str | None
-    answers_per_s: float
+    replies_per_s: float
     pages_per_s: float
     owners: tuple[str, ...]
 
@@ -159,7 +159,7 @@ class LabClient:
             pass
 
     async def wait_served(self, node: str | None, timeout_s: float, steady_s: float = 0.5, page: bool = True) -> bool:
-        """Wait until one node has served the address without a gap of `MAX_STEADY_GAP_S`.
+        """Wait until a single node has answered on the service address for `steady_s` without a long gap.
 
         Args:
             node: The short name of the expected node, or None for any single node.
@@ -187,10 +187,10 @@ class LabClient:
             "echo": gap_to_json(self.echo.find_longest_gap(since, until)),
             "page": gap_to_json(self.page.find_longest_gap(since, until)),
             "sent": echo.sent,
-            "answered": echo.answered,
+            "replies": echo.replies,
             "lost": echo.lost,
             "fetches": page.sent,
-            "pages": page.answered,
+            "pages": page.replies,
             "pages_lost": page.lost,
             **summarize_owners(sightings, self.resolve_name),
         }
@@ -211,9 +211,10 @@ def gap_to_json(gap: ReplyGap | None) -> dict[str, object] | None:
 
 
 def is_steady(history: ProbeHistory, expected_node: str | None, seconds: float) -> bool:
-    """True if a single node replied throughout the last `seconds` without a long gap.
+    """True if one node alone answered a probe throughout the last `seconds`, without a long gap.
 
-    One slice may be missing, to tolerate a busy CPU.
+    That node must be `expected_node`, unless that is None. One of the probe's reporting intervals may be without
+    replies, to tolerate a busy CPU.
     """
     now = history.reported_until
     slices = history.get_slices(now - seconds, now)

@@ -47,7 +47,7 @@ class ProbeCounter(Struct):
     """The request, reply and gap statistics of a probe process."""
 
     sent: int = 0
-    answered: int = 0
+    replies: int = 0
     last_reply_at: float | None = None
     last_node: str = ""
     _last_request_at: float | None = None
@@ -67,7 +67,7 @@ class ProbeCounter(Struct):
         return self.sent
 
     def record_reply(self, now: float, node: str, seq: int) -> None:
-        self.answered += 1
+        self.replies += 1
         self._pending.pop(seq, None)
         self._nodes[node] = self._nodes.get(node, 0) + 1
         if self.last_reply_at is not None:
@@ -79,14 +79,17 @@ class ProbeCounter(Struct):
         self.last_reply_at, self.last_node, self._stall_s = now, node, 0.0
 
     def take_slice(self, now: float) -> dict[str, Any]:
-        """Return the message for `ProbeHistory.add` and begin a new slice. The totals are not reset."""
+        """End the current reporting interval (slice), and return its statistics as a message for `ProbeHistory.add`.
+
+        The gaps and the replies per node start over for the next interval; the totals keep counting.
+        """
         self._pending = {seq: t for seq, t in self._pending.items() if now - t < LOSS_TIMEOUT_S}
         gaps = self._gaps + ([self._longest] if self._longest else [])
         message = {
             "t": now,
             "sent": self.sent,
-            "answered": self.answered,
-            "lost": self.sent - self.answered - len(self._pending),
+            "replies": self.replies,
+            "lost": self.sent - self.replies - len(self._pending),
             "nodes": self._nodes,
             "last": self.last_reply_at,
             "gaps": [(g.start, g.end, g.before, g.after, g.stall_s) for g in sorted(gaps, key=lambda g: g.start)],
@@ -96,14 +99,14 @@ class ProbeCounter(Struct):
 
 
 class ProbeSlice(Struct, frozen=True):
-    """A probe's counters at time `t`.
+    """A probe's statistics for one reporting interval, which ended at time `t`.
 
-    `sent`, `answered` and `lost` are totals since the probe started. `nodes` counts this slice's replies by node.
+    `sent`, `replies` and `lost` are totals since the probe started. `nodes` counts this interval's replies by node.
     """
 
     t: float
     sent: int
-    answered: int
+    replies: int
     lost: int
     nodes: Mapping[str, int]
 
@@ -112,18 +115,18 @@ class ProbeCounts(Struct, frozen=True):
     """The numbers of requests sent, answered and lost in an interval of `seconds`."""
 
     sent: int
-    answered: int
+    replies: int
     lost: int
     seconds: float
 
     @property
     def rate(self) -> float:
         """Replies per second."""
-        return round(self.answered / self.seconds, 1) if self.seconds else 0.0
+        return round(self.replies / self.seconds, 1) if self.seconds else 0.0
 
 
 class ProbeHistory(Struct):
-    """The slices and gaps that one probe has reported, in chronological order."""
+    """The periodic statistics (slices) and the gaps between replies that one probe has reported, oldest first."""
 
     slices: list[ProbeSlice] = field(default_factory=list)
     gaps: list[ReplyGap] = field(default_factory=list)
@@ -131,7 +134,7 @@ class ProbeHistory(Struct):
 
     def add(self, message: Mapping[str, Any]) -> None:
         self.slices.append(
-            ProbeSlice(message["t"], message["sent"], message["answered"], message["lost"], message["nodes"])
+            ProbeSlice(message["t"], message["sent"], message["replies"], message["lost"], message["nodes"])
         )
         self.gaps.extend(ReplyGap(*g) for g in message["gaps"])
         if message["last"] is not None:
@@ -141,11 +144,11 @@ class ProbeHistory(Struct):
 
     @property
     def reported_until(self) -> float:
-        """The time of the latest slice, or 0 if there is none."""
+        """The time up to which the probe has reported its results, or 0 if it has reported none."""
         return self.slices[-1].t if self.slices else 0.0
 
     def find_longest_gap(self, since: float, until: float) -> ReplyGap | None:
-        """Return the longest gap that overlaps the interval, including one that is still open.
+        """Return the longest gap between replies that overlaps the interval, including one that has not ended yet.
 
         Returns None if there is no such gap, or if the probe has never received a reply.
         """
@@ -161,11 +164,11 @@ class ProbeHistory(Struct):
         return max(gaps, key=lambda g: g.seconds, default=None)
 
     def get_slices(self, since: float, until: float) -> list[ProbeSlice]:
-        """Return the slices reported after `since`, up to and including `until`."""
+        """Return the probe's periodic statistics that were reported after `since`, up to and including `until`."""
         return self.slices[self._find_index(since) : self._find_index(until)]
 
     def count_replies_by_node(self, since: float, until: float) -> dict[str, int]:
-        """Return the number of replies from each node in the slices of an interval."""
+        """Return the number of replies from each node that the probe reported between `since` and `until`."""
         totals: dict[str, int] = {}
         for item in self.get_slices(since, until):
             for node, count in item.nodes.items():
@@ -173,13 +176,16 @@ class ProbeHistory(Struct):
         return totals
 
     def count_probes(self, since: float, until: float) -> ProbeCounts:
-        """Return the counts between the last slice up to `since` and the last slice up to `until`."""
+        """Return how many requests were sent, answered and lost between `since` and `until`.
+
+        Each time is rounded down to the probe's latest report.
+        """
         first, last = (
             self.slices[i - 1] if i else ProbeSlice(since, 0, 0, 0, {})
             for i in (self._find_index(since), self._find_index(until))
         )
         return ProbeCounts(
-            last.sent - first.sent, last.answered - first.answered, last.lost - first.lost, last.t - first.t
+            last.sent - first.sent, last.replies - first.replies, last.lost - first.lost, last.t - first.t
         )
 
     def _find_index(self, t: float) -> int:
@@ -187,6 +193,6 @@ class ProbeHistory(Struct):
 
 
 def trim_oldest(items: list[Any], keep: int = RETAINED_ITEMS) -> None:
-    """Delete the oldest `keep` items once the list has more than twice that many, which amortizes the cost."""
+    """Bound a growing list: once it has more than 2 * `keep` items, delete the oldest `keep` in one batch."""
     if len(items) > 2 * keep:
         del items[:keep]

@@ -32,10 +32,10 @@ from hbcore.model.keys import AuthKey, AuthMethod, Keyring
 class RejectReason(StrEnum):
     """Why a datagram or serial frame was rejected. Pulse keeps a counter for each reason."""
 
-    LEGACY_HEARTBEAT = "old-heartbeat"  # heartbeat 2 or 3 uses this port; not a forgery
+    LEGACY_HEARTBEAT = "legacy-heartbeat"  # heartbeat 2 or 3 uses this port; not a forgery
     TRUNCATED = "truncated"  # shorter than the length in its header
     OVERSIZED = "oversized"  # longer than the length in its header, or than any heartbeat
-    BAD_MAGIC = "not-ours"
+    BAD_MAGIC = "bad-magic"
     VERSION = "version"  # unsupported wire version
     UNKNOWN_KEY = "unknown-key"
     BAD_SIGNATURE = "bad-signature"

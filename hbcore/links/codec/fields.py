@@ -131,15 +131,15 @@ def pack_group_bits(report: GroupReport) -> int:
 
 
 def pack_epoch(report: GroupReport) -> int:
-    """Return a 48-bit number: the `located` flag, followed by the epoch."""
+    """Pack a group's ownership epoch into the low 47 bits of a number, and its `located` flag into the next bit."""
     return _LOCATED * report.located | clamp(report.epoch, _LOCATED - 1)
 
 
 def iter_override_subsets(overrides: tuple[Override, ...], seq: int) -> Iterator[tuple[WireOverride, ...]]:
-    """Yield ever smaller subsets of the overrides, down to none. The caller sends the first that fits.
+    """Yield progressively smaller subsets of the overrides (standby, pins and so on), ending with an empty one.
 
-    The order rotates with `seq`, so that every override is sent eventually even if they never fit together. The last
-    non-empty subset is a single override without its reason.
+    The caller sends the first that fits into a heartbeat. The order rotates with `seq`, so that every override is sent
+    eventually even if they never fit together. The last non-empty subset is a single override without its reason.
     """
     if not overrides:
         yield ()

@@ -1,4 +1,4 @@
-"""The payload of a UDP heartbeat, wire version 2: one echo per peer, and the node report.
+"""The payload of a UDP heartbeat, wire version 2: the sender's state report and one echo (acknowledgment) per peer.
 
 The payload is one msgpack array (`_HeartbeatPayload`). Fields that are short or change with every heartbeat come first.
 The report is nested as bytes, which change only when the sender's state does. Decoded reports are cached, so equal
@@ -91,7 +91,10 @@ _unpack_report = msgspec.msgpack.Decoder(_ReportPayload).decode
 
 
 def encode_candidates(heartbeat: Heartbeat) -> Iterator[bytes]:
-    """Yield alternative payloads for a heartbeat, from the one with all overrides to the one with none."""
+    """Yield progressively smaller payloads for a heartbeat, each with fewer overrides (standby, pins and so on).
+
+    The caller sends the first that fits into a datagram.
+    """
     header, ages = heartbeat.header, heartbeat.ping_ages_ms
     assert len(ages) == len(heartbeat.report.groups) <= MAX_GROUPS and 0 < header.nonce <= U64, (
         "heartbeat field out of range"

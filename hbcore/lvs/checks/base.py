@@ -1,4 +1,4 @@
-"""The request and the result of a real server health check, and helpers that the checks share."""
+"""The parameters and the result of a real server health check, and helpers that the checks share."""
 
 from __future__ import annotations
 
@@ -79,12 +79,12 @@ def make_result(ok: bool, code: str, /, **args: object) -> CheckResult:
 
 def evaluate_body(check: HealthCheck, body: bytes) -> CheckResult:
     """Return a result that is successful if `body` matches `check.receive`."""
-    return make_result(True, "server-well") if matches_expected(check, body) else mismatch_result(check)
+    return make_result(True, "server-healthy") if matches_expected(check, body) else mismatch_result(check)
 
 
 def mismatch_result(check: HealthCheck) -> CheckResult:
     """Return the failure for a response that does not match `check.receive`."""
-    return make_result(False, "server-other-text", pattern=check.receive)
+    return make_result(False, "server-mismatch", pattern=check.receive)
 
 
 def matches_expected(check: HealthCheck, text: bytes) -> bool:
@@ -97,7 +97,7 @@ def matches_expected(check: HealthCheck, text: bytes) -> bool:
     try:
         return not check.receive or regex.search(os.fsencode(check.receive), text, timeout=REGEX_TIMEOUT_S) is not None
     except TimeoutError:
-        raise CheckFailedError("server-hard-text", pattern=check.receive) from None
+        raise CheckFailedError("server-match-timeout", pattern=check.receive) from None
 
 
 def sanitize_reply(text: bytes | str) -> str:

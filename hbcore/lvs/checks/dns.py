@@ -44,13 +44,13 @@ async def check_dns(check: HealthCheck) -> CheckResult:
             rdtype = dns.rdatatype.from_text(record_type)
             records += [str(record) for rrset in reply.answer if rrset.rdtype == rdtype for record in rrset]
             if any(matches_expected(check, text.encode()) for text in records):
-                return make_result(True, "server-well")
+                return make_result(True, "server-healthy")
     except dns.exception.DNSException as error:
-        raise CheckFailedError("server-foreign", kind="dns", why=type(error).__name__) from None
+        raise CheckFailedError("server-invalid-response", kind="dns", reason=type(error).__name__) from None
     if records:
         return mismatch_result(check)
     return (
-        make_result(False, "server-said", said=dns.rcode.to_text(rcode))
+        make_result(False, "server-response", response=dns.rcode.to_text(rcode))
         if rcode
         else make_result(False, "server-empty")
     )

@@ -26,7 +26,7 @@ async def check_ftp(check: HealthCheck) -> CheckResult:
         await run_dialog(check, FTP, reader, writer)
         if not check.request:
             writer.write(b"QUIT\r\n")
-            return make_result(True, "server-well")
+            return make_result(True, "server-healthy")
         # The address in the PASV reply is ignored: behind NAT, it is not the real server's.
         writer.write(b"EPSV\r\n" if ":" in check.ip else b"PASV\r\n")
         reply = await expect_line(reader, "22[79] ", FTP.continuation)

@@ -47,9 +47,9 @@ class HttpChecker:
             try:
                 response, body = await self._fetch(check, url)
             except aiohttp.ClientConnectorError as error:
-                return make_result(False, "server-refused", why=describe_os_error(error.os_error))
+                return make_result(False, "server-unreachable", reason=describe_os_error(error.os_error))
             except aiohttp.ClientError as error:
-                return make_result(False, "server-broke-off", why=type(error).__name__)
+                return make_result(False, "server-invalid-http", reason=type(error).__name__)
             redirected = 300 <= response.status < 400
             if not (redirected and check.receive and "Location" in response.headers):
                 break
@@ -58,7 +58,7 @@ class HttpChecker:
             return make_result(
                 False, "server-status", status=response.status, reason=sanitize_reply(response.reason or "")
             )
-        return evaluate_body(check, body) if check.method == "GET" else make_result(True, "server-well")
+        return evaluate_body(check, body) if check.method == "GET" else make_result(True, "server-healthy")
 
     async def _fetch(self, check: HealthCheck, url: URL) -> tuple[aiohttp.ClientResponse, bytes]:
         """Send one request, and return the closed response and its body.

@@ -74,7 +74,7 @@ async def check_line_protocol(check: HealthCheck) -> CheckResult:
     async with open_stream(check, tls=check.kind in TLS_PROTOCOLS) as (reader, writer):
         await run_dialog(check, LINE_PROTOCOLS[check.kind], reader, writer)
         writer.write(LINE_PROTOCOLS[check.kind].goodbye.encode() + b"\r\n")  # the reply is irrelevant
-    return make_result(True, "server-well")
+    return make_result(True, "server-healthy")
 
 
 async def run_dialog(
@@ -98,7 +98,7 @@ async def run_dialog(
         try:
             await expect_line(reader, expected, protocol.continuation)
         except CheckFailedError as failure:
-            if failure.result.code == "server-said":
+            if failure.result.code == "server-response":
                 raise CheckFailedError("server-login") from None
             raise
     for line, expected in protocol.commands:
@@ -118,7 +118,7 @@ async def expect_line(reader: asyncio.StreamReader, expected: str, continuation:
         if re.match(expected, text, re.IGNORECASE):
             return text
         if not re.match(continuation, text, re.IGNORECASE):
-            raise CheckFailedError("server-said", said=sanitize_reply(text))
+            raise CheckFailedError("server-response", response=sanitize_reply(text))
     raise EOFError
 
 
@@ -133,7 +133,7 @@ async def check_simpletcp(check: HealthCheck) -> CheckResult:
         while chunk := await reader.read(MAX_LINE_BYTES):
             lines = (partial + chunk).splitlines(keepends=True)
             if any(matches_expected(check, line) for line in lines):
-                return make_result(True, "server-well")
+                return make_result(True, "server-healthy")
             partial = b"" if lines[-1].endswith(b"\n") else lines[-1][-MAX_LINE_BYTES:]
     if not check.receive:
         raise EOFError

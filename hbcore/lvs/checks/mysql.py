@@ -20,7 +20,7 @@ async def check_mysql(check: HealthCheck) -> CheckResult:
         nonlocal remaining
         remaining -= count
         if remaining < 0:
-            raise CheckFailedError("server-endless")
+            raise CheckFailedError("server-response-too-long")
         return bytes(await read(count))
 
     connection._read_bytes = read_bounded
@@ -32,7 +32,7 @@ async def check_mysql(check: HealthCheck) -> CheckResult:
     except aiomysql.MySQLError as error:
         if isinstance(error.__cause__, OSError | EOFError):
             raise error.__cause__ from None
-        raise CheckFailedError("server-said", said=sanitize_reply(str(error.args[-1]))) from None
+        raise CheckFailedError("server-response", response=sanitize_reply(str(error.args[-1]))) from None
     finally:
         connection.close()
-    return make_result(row is not None, "server-well" if row else "server-empty")
+    return make_result(row is not None, "server-healthy" if row else "server-empty")

@@ -1,8 +1,8 @@
 """PostgreSQL health check: the server is healthy if the configured query returns a row.
 
 asyncpg authenticates and runs the query. It trusts the server, so it buffers a message of any size and computes as
-many SCRAM iterations as requested, on the event loop where no timeout can interrupt it. It therefore does not get its
-own socket, but receives the messages of a size-limited connection through `GuardedLoop`.
+many SCRAM iterations as requested, on the event loop where no timeout can interrupt it. This module therefore opens the
+connection itself, and `GuardedLoop` passes each message to asyncpg only after checking it against limits.
 """
 
 from __future__ import annotations
@@ -43,11 +43,13 @@ async def check_pgsql(check: HealthCheck) -> CheckResult:
             reported = error.__cause__ if isinstance(error, asyncpg.ConnectionDoesNotExistError) else error
             if isinstance(reported, asyncpg.PostgresError):
                 text = str(reported.args[0])
-                raise CheckFailedError("server-said", said=sanitize_reply(_without_password(text, check))) from None
+                raise CheckFailedError(
+                    "server-response", response=sanitize_reply(_without_password(text, check))
+                ) from None
             raise loop.error or error from None
         finally:
             loop.disconnect()
-    return make_result(has_row, "server-well" if has_row else "server-empty")
+    return make_result(has_row, "server-healthy" if has_row else "server-empty")
 
 
 async def _query_has_row(check: HealthCheck, loop: GuardedLoop) -> bool:
@@ -86,7 +88,9 @@ def _without_password(text: str, check: HealthCheck) -> str:
 
 
 class GuardedLoop:
-    """The running event loop, except that `create_connection` attaches to an open connection and limits its input.
+    """An event loop proxy that makes the PostgreSQL client library use an open connection, with limits on its input.
+
+    Everything except `create_connection` is delegated to the running event loop.
 
     Attributes:
         error: Why the connection ended: `CheckFailedError` or `ValueError` for a violated limit, otherwise `EOFError`
@@ -105,7 +109,10 @@ class GuardedLoop:
     async def create_connection(
         self, protocol_factory: Callable[[], asyncio.Protocol], *_address: object
     ) -> tuple[asyncio.WriteTransport, asyncio.Protocol]:
-        """Attach a new protocol to the connection. A second call, as for a cancel request, raises ConnectionError."""
+        """Attach the client library's protocol to the already open connection, instead of opening a new one.
+
+        A second call, which the library makes to cancel a query, raises ConnectionError.
+        """
         if self._forwarder is not None:
             raise ConnectionError("the connection is already in use")
         protocol = protocol_factory()
@@ -126,7 +133,7 @@ class GuardedLoop:
                 header = await self._reader.readexactly(MESSAGE_HEADER.size)
                 kind, length = MESSAGE_HEADER.unpack(header)
                 if length > MAX_STREAM_BYTES:
-                    raise CheckFailedError("server-endless")
+                    raise CheckFailedError("server-response-too-long")
                 body = await self._reader.readexactly(length - 4)  # ValueError if negative
                 if kind == b"R" and body.startswith(SASL_CONTINUE):
                     # RFC 5802, section 5: there is one challenge, and `i` is its iteration count.

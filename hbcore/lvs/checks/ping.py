@@ -12,7 +12,7 @@ from hbcore.lvs.checks.base import CheckFailedError, CheckResult, HealthCheck, m
 
 
 class PingChecker:
-    """The ICMP sockets for all ping checks, one per address family. They are opened on demand and need `close`."""
+    """The ICMP sockets for all ping checks, one per address family, opened on demand. Call `close` when done."""
 
     def __init__(self) -> None:
         self._pingers = {ipv6: Pinger(clock, ipv6=ipv6) for ipv6 in (False, True)}

@@ -28,7 +28,7 @@ LOCAL_ERRNOS = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.E
 
 
 class CheckNotRunError(Exception):
-    """A check could not run because this host lacks a resource. The server's health is unknown."""
+    """A check could not run because this host is out of sockets or memory. The server's health is unknown."""
 
 
 class CheckRunner:
@@ -84,14 +84,14 @@ class CheckRunner:
         except CheckFailedError as failure:
             return failure.result
         except TimeoutError:
-            return make_result(False, "server-silent", seconds=check.timeout)
+            return make_result(False, "server-timeout", seconds=check.timeout)
         except (EOFError, ConnectionResetError, BrokenPipeError):
-            return make_result(False, "server-hung-up")
+            return make_result(False, "server-closed")
         except OSError as error:
             if error.errno in LOCAL_ERRNOS:
                 raise CheckNotRunError(describe_os_error(error)) from None
-            return make_result(False, "server-refused", why=describe_os_error(error))
+            return make_result(False, "server-unreachable", reason=describe_os_error(error))
         except MemoryError:  # any check can hit the process's limit, so this server may be healthy
             raise CheckNotRunError(os.strerror(errno.ENOMEM)) from None
         except Exception as error:  # probably another protocol; propagating this would freeze the server's state
-            return make_result(False, "server-foreign", kind=kind, why=type(error).__name__)
+            return make_result(False, "server-invalid-response", kind=kind, reason=type(error).__name__)

@@ -19,12 +19,12 @@ async def check_sip(check: HealthCheck) -> CheckResult:
         request = _build_options(check, "UDP", _find_source_ip(check))
         reply = await query_udp(check, request, lambda reply: not reply.startswith(STATUS_PROVISIONAL.encode()))
         if not reply.startswith(STATUS_OK.encode()):
-            raise CheckFailedError("server-said", said=sanitize_reply(reply.partition(b"\n")[0]))
-        return make_result(True, "server-well")
+            raise CheckFailedError("server-response", response=sanitize_reply(reply.partition(b"\n")[0]))
+        return make_result(True, "server-healthy")
     async with open_stream(check) as (reader, writer):
         writer.write(_build_options(check, "TCP", writer.get_extra_info("sockname")[0]))
         await expect_line(reader, STATUS_OK, rf"{STATUS_PROVISIONAL}|(?!SIP/)")
-    return make_result(True, "server-well")
+    return make_result(True, "server-healthy")
 
 
 def _find_source_ip(check: HealthCheck) -> str:

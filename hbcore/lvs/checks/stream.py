@@ -27,7 +27,7 @@ class BoundedReader(asyncio.StreamReader):
     def feed_data(self, data: Any) -> None:
         self._remaining -= len(data)
         if self._remaining < 0:
-            self.set_exception(CheckFailedError("server-endless"))
+            self.set_exception(CheckFailedError("server-response-too-long"))
         else:
             super().feed_data(data)
 
@@ -36,7 +36,7 @@ class BoundedReader(asyncio.StreamReader):
 def unverified_tls_context() -> ssl.SSLContext:
     """Return a TLS client context that does not verify certificates.
 
-    A real server's certificate names the virtual service, if anything, so it cannot identify the server.
+    A real server's certificate is usually issued for the virtual service's name, so it cannot identify that server.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
@@ -44,11 +44,11 @@ def unverified_tls_context() -> ssl.SSLContext:
     return context
 
 
-class _Readable(Protocol):
+class _BodyReader(Protocol):
     async def read(self, n: int, /) -> bytes: ...
 
 
-async def read_body(reader: _Readable) -> bytes:
+async def read_body(reader: _BodyReader) -> bytes:
     """Read until EOF, but at most MAX_BODY_BYTES."""
     body = b""
     while len(body) < MAX_BODY_BYTES and (chunk := await reader.read(MAX_BODY_BYTES - len(body))):

@@ -5,23 +5,23 @@ MESSAGES: dict[str, str] = {
     "reason-separator": "; ",
     "full-stop": "{text}.",
     "hint-and-output": "{hint} | {output}",
-    "problem-at": "{place}: {text}",
+    "problem-at": "{location}: {text}",
     # The control socket
-    "control-path-long": "The socket path {path} is {length} bytes long; the kernel's limit is {most}. Choose a "
+    "control-path-long": "The socket path {path} is {length} bytes long; the kernel's limit is {max}. Choose a "
     "shorter runtime directory (--runtime).",
     "control-path-taken": "{path} exists and is not a socket. Move or delete it.",
     "control-busy": "Another hbcored is already listening on {path}.",
     "control-no-socket": "Cannot create the control socket {path}: {error}.",
-    "control-dropped": "A control client (pid {pid}, uid {uid}) stopped reading and was disconnected.",
+    "control-client-dropped": "A control client (pid {pid}, uid {uid}) stopped reading and was disconnected.",
     "control-internal": "Internal error while handling {method}. See the daemon's log.",
-    "files-late": "The configuration request timed out after {seconds} s. Check `hbctl config history` before you try "
-    "again.",
+    "config-request-timeout": "The configuration request timed out after {seconds} s. Check `hbctl config history` "
+    "before you try again.",
     # Requests that the server refuses
     "not-permitted": "Permission denied. Use sudo, or join the group {group}.",
-    "role-too-low": "{method} requires the role {least}; your role is {role}.",
-    "too-many-clients": "The daemon has reached its limit of {most} clients. Close one and try again.",
-    "too-many-requests": "The limit of {most} concurrent requests is reached. Wait for one to finish.",
-    "line-too-long": "A message exceeded {most} bytes.",
+    "role-too-low": "{method} requires the role {required_role}; your role is {role}.",
+    "too-many-clients": "The daemon has reached its limit of {max} clients. Close one and try again.",
+    "too-many-requests": "The limit of {max} concurrent requests is reached. Wait for one to finish.",
+    "line-too-long": "A message exceeded {max} bytes.",
     "bad-request": "Invalid request: {error}.",
     "no-such-method": "Unknown method {method}.",
     "bad-params": "Invalid parameters for {method}: {error}.",
@@ -31,27 +31,29 @@ MESSAGES: dict[str, str] = {
     "fails, run `hbctl check`.",
     "socket-not-permitted": "Permission denied for {path}. Use sudo, or join the group haclient (read-only: haviewer).",
     "socket-error": "Cannot connect to {path}: {error}.",
-    "no-answer": "{where} accepted the connection but did not respond within {seconds:g} s. hbcored may be suspended "
-    "or hung.",
-    "no-daemon-there": "hbcored is not running on {where}. Run `systemctl start hbcored` there.",
-    "not-a-daemon": "The response from {where} does not come from hbcored.",
-    "api-mismatch": "{where} runs hbcore {version} with control API {theirs}, but this program requires API {ours}. "
-    "Use the same major version on both.",
-    "lost": "The connection to {where} was lost.",
-    "timeout": "{where} did not respond to {method} within {seconds} s.",
-    "bad-answer": "{where} sent an invalid message: {error}.",
+    "no-response": "{target} accepted the connection but did not respond within {seconds:g} s. hbcored may be "
+    "suspended or hung.",
+    "no-remote-daemon": "hbcored is not running on {target}. Run `systemctl start hbcored` there.",
+    "not-a-daemon": "The response from {target} does not come from hbcored.",
+    "api-mismatch": "{target} runs hbcore {version} with control API {remote_api}, but this program requires API "
+    "{local_api}. Use the same major version on both.",
+    "lost": "The connection to {target} was lost.",
+    "timeout": "{target} did not respond to {method} within {seconds} s.",
+    "bad-response": "{target} sent an invalid message: {error}.",
     # The tunnel between daemons
-    "channel-crc": "The tunnel between the nodes is disabled, because authkeys has only crc, which provides no "
-    "security. Add a sha256 key.",
-    "channel-unheard": "hbcored on {node} is unreachable: no heartbeats arrive from it over the network.",
-    "channel-unreachable": "hbcored on {node} is unreachable ({why}). Run `hbctl firewall` to see the required rules.",
-    "channel-lost": "The tunnel to {node} is down.",
-    "channel-no-port": "The tunnel cannot listen on TCP port {port} on {device} ({error}), so other nodes cannot use "
-    "it to fetch events.",
-    "channel-ended": "The tunnel process exited ({reason}); restarting it every few seconds.",
+    "tunnel-insecure-key": "The management tunnel between the nodes is disabled, because authkeys has only crc, which "
+    "provides no security. Add a sha256 key.",
+    "tunnel-no-heartbeat": "hbcored on {node} is unreachable: no heartbeats arrive from it over the network.",
+    "tunnel-unreachable": (
+        "hbcored on {node} is unreachable ({reason}). Run `hbctl firewall` to see the required rules."
+    ),
+    "tunnel-lost": "The management tunnel to {node} is down.",
+    "tunnel-listen-failed": "The management tunnel cannot listen on TCP port {port} on {device} ({error}), so other "
+    "nodes cannot fetch this node's events.",
+    "tunnel-process-exited": "The management tunnel process exited ({reason}); restarting it every few seconds.",
     # SSH
     "no-ssh": "Cannot connect to {host}: neither paramiko nor ssh is installed.",
-    "ssh-failed": "SSH to {host} failed: {said}.",
+    "ssh-failed": "SSH to {host} failed: {output}.",
     "unknown-host": "Cannot resolve the host name {host}.",
     "unreachable": "Cannot connect to {host} port {port}: {error}.",
     "ssh-auth": "SSH authentication failed for {user}@{host} (keys tried: {tried}). Load the right key with ssh-add.",
@@ -61,10 +63,10 @@ MESSAGES: dict[str, str] = {
     "host-key-changed": "The host key of {name} has CHANGED to {fingerprint}: someone may be intercepting the "
     "connection. If the node was reinstalled, run: ssh-keygen -R '{name}'",
     "host-key-not-saved": "Cannot save the host key to {path}: {error}.",
-    "too-many-jumps": "The route to {host} has more than {most} jump hosts.",
-    "no-hbctl-there": "Cannot run hbctl on {where} ({said}). Install it, or set HBCORE_REMOTE to its path.",
-    "not-permitted-there": "Permission denied on {where}. Log in as root or as a member of haclient.",
-    "bridge-failed": "hbctl stdio on {where} exited with code {status}: {said}.",
+    "too-many-jumps": "The route to {host} has more than {max} jump hosts.",
+    "no-remote-hbctl": "Cannot run hbctl on {target} ({output}). Install it, or set HBCORE_REMOTE to its path.",
+    "remote-not-permitted": "Permission denied on {target}. Log in as root or as a member of haclient.",
+    "remote-stdio-failed": "hbctl stdio on {target} exited with code {status}: {output}.",
 }
 
 # States and similar API values that tables display. Like every label, each has the code "=" followed by its text.

@@ -1,7 +1,7 @@
 """Messages of the heartbeat compatibility commands: cl_status, hb_standby, hb_takeover, send_arp and ha_propagate."""
 
 MESSAGES: dict[str, str] = {
-    "old-which": "this program must be invoked under one of these names: {names}",
+    "compat-unknown-program": "this program must be invoked under one of these names: {names}",
     # hb_standby, hb_takeover
     "standby-usage": "usage: hb_standby [all|local|foreign|failback]\nMove groups to the other node: all (default), "
     "local (those that prefer this node), foreign or failback (those that\nprefer the other node). Equivalent to "
@@ -11,9 +11,9 @@ MESSAGES: dict[str, str] = {
     "local or failback (those that prefer this node), foreign (those that prefer\nthe other node). Equivalent to "
     "`hbctl takeover`, preceded by `hbctl online` if this node is in standby. Exits with 0\nonce the groups run on "
     "this node; otherwise prints the reason and exits with 1.",
-    "old-window": "hb_gui has been replaced by hbtui, which runs in the terminal and needs no password or port",
-    "old-scope": "{given} is not one of all, local, foreign, failback",
-    "old-many": "too many arguments: {given}",
+    "compat-hb-gui": "hb_gui has been replaced by hbtui, which runs in the terminal and needs no password or port",
+    "compat-bad-scope": "{value} is not one of all, local, foreign, failback",
+    "compat-too-many-arguments": "too many arguments: {value}",
     # send_arp
     "send-arp-usage": "usage: send_arp [-i repeatinterval-ms] [-r repeatcount] [-p pidfile]\n                device "
     "src_ip_addr src_hw_addr broadcast_ip_addr netmask\nAnnounce an IPv4 address with gratuitous ARP: send a request "
@@ -21,9 +21,9 @@ MESSAGES: dict[str, str] = {
     "hex digits, with or without colons, or auto for the\ninterface's address. broadcast_ip_addr and netmask are "
     "ignored. pidfile (an absolute path) holds the PID until exit;\nanother send_arp recorded in it is terminated. "
     "hbcored announces its own virtual IPs automatically.",
-    "send-arp-address": "{given} is not an IPv4 address",
-    "send-arp-mac": "{given} is not a MAC address: use 12 hex digits, or auto",
-    "send-arp-number": "{given} is not between {least} and {most}",
+    "send-arp-address": "{value} is not an IPv4 address",
+    "send-arp-mac": "{value} is not a MAC address: use 12 hex digits, or auto",
+    "send-arp-number": "{value} is not between {min} and {max}",
     "send-arp-device": "cannot send on {device}: {error}",
     "send-arp-pidfile": "cannot use {path} as the pidfile: {error}",
     # ha_propagate and `hbctl receive`
@@ -37,25 +37,25 @@ MESSAGES: dict[str, str] = {
     "propagate-yes": "do not ask for confirmation",
     "propagate-config": "local configuration directory (default: HBCORE_CONFIG or /etc/ha.d); each target uses its own",
     "propagate-nodes": "target nodes, as [USER@]HOST (default: the other nodes in ha.cf)",
-    "propagate-wrong-here": "nothing was copied: the local configuration has errors (see above)",
-    "propagate-nobody": "ha.cf lists no nodes other than {node}",
+    "propagate-local-invalid": "nothing was copied: the local configuration has errors (see above)",
+    "propagate-no-peers": "ha.cf lists no nodes other than {node}",
     "propagate-same": "{node}: {name} is up to date",
     "propagate-absent": "{node}: {name} does not exist yet",
     "propagate-differs": "{node}: {name} differs (keys are not shown)",
     "propagate-nothing": "{node}: nothing to do",
-    "propagate-wrong": "{node}: files rejected, because the resulting configuration would be invalid:",
+    "propagate-rejected": "{node}: files rejected, because the resulting configuration would be invalid:",
     "propagate-ask": "{node}: replace {names} in {dir}? [y/N]",
     "propagate-no-terminal": "{node}: nothing was replaced: confirmation requires a terminal or --yes",
-    "propagate-kept": "{node}: nothing was replaced",
+    "propagate-not-replaced": "{node}: nothing was replaced",
     "propagate-done": "{node}: copied {names} to {dir}",
-    "propagate-copies": "{node}: previous version saved as {names}",
+    "propagate-backups": "{node}: previous version saved as {names}",
     "propagate-keys-next": "next: run `systemctl reload hbcored` (or send SIGHUP) on each node to load the new "
     "authkeys",
     "propagate-files-next": "next: run `hbctl restart` on each node to load the new configuration without interruption",
-    "propagate-unlike": "{where}: invalid response from hbctl; it may be an older version",
-    "receive-wrong": "invalid ha_propagate request: {error}",
+    "propagate-invalid-reply": "{target}: invalid response from hbctl; it may be an older version",
+    "receive-invalid": "invalid ha_propagate request: {error}",
     "receive-name": "{name} is not a configuration file that can be copied",
-    "receive-large": "{name} is larger than {most} bytes",
+    "receive-large": "{name} is larger than {max} bytes",
     "receive-changed": "{name} was changed in the meantime; review the differences again",
     "receive-failed": "{path}: {error}",
     # cl_status. The lines that scripts parse must match heartbeat's output; the others may be reworded.
@@ -73,18 +73,18 @@ MESSAGES: dict[str, str] = {
     "cl-help-n": "list only normal nodes",
     "cl-help-p": "list only ping nodes; with hbparameter, precedes the parameter's NAME",
     "cl-help-v": "verbose output",
-    "cl-words": "wrong number of parameters for {command}: expected {least}, got {given}",
+    "cl-argument-count": "wrong number of parameters for {command}: expected {expected}, got {count}",
     "cl-running": "Heartbeat is running on this machine.",
     "cl-stopped": "Heartbeat is stopped on this machine.",
     "cl-refuses": "Heartbeat is apparently running on this machine, but refuses my connection.",
-    "cl-no-node": "unknown node {name}; closest match: {near}",
+    "cl-no-node": "unknown node {name}; closest match: {closest}",
     "cl-no-link": "there is no link {link} to {name}; available: {known}",
     "cl-own-link": "{name} is this node, which has no link to itself; query {other} instead",
     "cl-one-way": "link {link} is one-way: heartbeats arrive from {name}, but {name} receives none",
     "cl-no-clients": "hbcored has no heartbeat API clients such as {client}; ipfail and pingd are built in",
     "cl-no-parameter": "unknown parameter {name}; available: {known}",
     "cl-no-name": "hbparameter requires -p NAME; available: {known}",
-    "cl-partly": "this node runs {held} of {all} groups; see `hbctl status`",
+    "cl-some-groups": "this node runs {held} of {all} groups; see `hbctl status`",
     "cl-version": "version:\t{version}",
     "cl-managed": "managed by:\tharesources",
     "cl-is-node": "{name} is a {kind} node; its status is {state}.",
@@ -95,6 +95,6 @@ MESSAGES: dict[str, str] = {
     "cl-is-client": "{client} on {name} is {state}.",
     "cl-is-holding": "This node holds: {state}.",
     "cl-is-parameter": "{name} is {value}.",
-    "cl-listed": "Links to {name}:",
+    "cl-links": "Links to {name}:",
     "cl-nodes": "Cluster nodes:",
 }

@@ -6,65 +6,68 @@ MESSAGES: dict[str, str] = {
     "help-facts": "print facts about this host as JSON (used by doctor --peer)",
     "doctor-good": "{node}: no problems found in the configuration, host name, interfaces, services, ports or "
     "firewall; hbcored reports no alarms.",
-    "doctor-good-off": "{node}: no problems found in the configuration, host name, interfaces, services, ports or "
-    "firewall.",
-    "doctor-alone": "{others}: not checked. Run `hbctl doctor --peer` to compare the nodes over SSH.",
+    "doctor-good-no-daemon": "{node}: no problems found in the configuration, host name, interfaces, services, ports "
+    "or firewall.",
+    "doctor-peers-unchecked": "{others}: not checked. Run `hbctl doctor --peer` to compare the nodes over SSH.",
     "doctor-all-good": "{nodes}: no problems found in the configuration, keys, host names, clocks, users, interfaces, "
     "services, ports or firewalls; hbcored reports no alarms.",
     "doctor-line": "{node}: {severity}: {text}",
     "doctor-fix": "  fix: {text}",
-    "doctor-unlike": "{where}: invalid reply from the remote hbctl; it may be an older version.",
+    "doctor-invalid-reply": "{target}: invalid reply from the remote hbctl; it may be an older version.",
     "doctor-no-peer": "No peer found in ha.cf; specify one: hbctl doctor --peer [USER@]HOST.",
     # Problems
-    "dr-name": "HBCORE_NODE sets the node name to {node}, but `uname -n` prints {uname}",
+    "dr-node-name-override": "HBCORE_NODE sets the node name to {node}, but `uname -n` prints {uname}",
     "dr-loopback": "{node} resolves to {ip}, so services that bind to this name are unreachable from other hosts",
     "dr-unresolved": "the host name {node} does not resolve",
-    "dr-enabled": "{unit} (group {group}) is enabled at boot, so it would start even when the group runs on another "
-    "node",
-    "dr-enabled-runs": "{unit} (group {group}) is enabled at boot and is running outside cluster control",
-    "dr-runs": "{unit} is running, but its group {group} is not active on this node",
-    "dr-runs-before": "{unit} (group {group}) is running, but was not started by hbcored",
-    "dr-manager-runs": "another cluster manager, {name}, is running and would compete for the same virtual IPs",
+    "dr-service-enabled": "{unit} (group {group}) is enabled at boot, so it would start even when the group runs on "
+    "another node",
+    "dr-service-enabled-running": "{unit} (group {group}) is enabled at boot and is running outside cluster control",
+    "dr-service-running": "{unit} is running, but its group {group} is not active on this node",
+    "dr-service-running-no-daemon": "{unit} (group {group}) is running, but was not started by hbcored",
+    "dr-manager-running": "another cluster manager, {name}, is running and would compete for the same virtual IPs",
     "dr-manager-enabled": "another cluster manager, {name}, is stopped but enabled at boot",
-    "dr-port-taken": "heartbeat UDP port {port} is in use by {program}",
-    "dr-audited": "auditd logs every renewal of hbcored's nftables rules. This floods the audit log, so records older "
-    "than a few hours are lost",
-    "dr-channel-shut": "the firewall blocks TCP port {port} on {device} (chain {chain}), so peers cannot fetch this "
-    "node's events or script output",
-    "dr-port-shut": "the firewall blocks heartbeats to port {port} on {device} (chain {chain})",
-    "dr-folder": "mount point {path} (group {group}) does not exist",
-    "dr-peer-is-self": "the peer's address points to {node} itself: the MAC addresses are identical",
-    "dr-namesake": "duplicate node name {node}, used by the hosts with MAC addresses {here} and {there}",
-    "dr-off": "hbcored is not running, so this node cannot monitor or take over services",
-    "dr-not-at-boot": "hbcored is not enabled at boot, so this node will not rejoin after a reboot",
-    "dr-down": "group {group} is not running on any node: {why}",
-    "dr-files": "{name} differs from the copy on {node}: after a failover, a service may use different settings or "
-    "fail to start",
-    "dr-keys": "authkeys differs from the copy on {node}: nodes with different keys reject each other's heartbeats",
-    "dr-owner": "files in {path} (group {group}) are owned by unknown uid {uid}",
-    "dr-unseen-daemon": "cannot query hbcored",
-    "dr-stranger": "the host is named {node}, but ha.cf lists {nodes}",
+    "dr-port-in-use": "heartbeat UDP port {port} is in use by {program}",
+    "dr-audit-flood": "auditd logs every renewal of hbcored's nftables rules. This floods the audit log, so records "
+    "older than a few hours are lost",
+    "dr-tunnel-port-blocked": "the firewall blocks TCP port {port} on {device} (chain {chain}), so peers cannot fetch "
+    "this node's events or script output",
+    "dr-port-blocked": "the firewall blocks heartbeats to port {port} on {device} (chain {chain})",
+    "dr-mount-point-missing": "mount point {path} (group {group}) does not exist",
+    "dr-peer-is-self": "the peer's address leads back to {node} itself: both ends report the same MAC addresses",
+    "dr-duplicate-node-name": "duplicate node name {node}, used by the hosts with MAC addresses {local_macs} and "
+    "{peer_macs}",
+    "dr-daemon-stopped": "hbcored is not running, so this node cannot monitor or take over services",
+    "dr-daemon-not-enabled": "hbcored is not enabled at boot, so this node will not rejoin after a reboot",
+    "dr-group-down": "group {group} is not running on any node: {reason}",
+    "dr-config-differs": "{name} differs from the copy on {node}: after a failover, a service may use different "
+    "settings or fail to start",
+    "dr-keys-differ": "authkeys differs from the copy on {node}: nodes with different keys reject each other's "
+    "heartbeats",
+    "dr-unknown-owner": "files in {path} (group {group}) are owned by unknown uid {uid}",
+    "dr-unchecked-daemon": "cannot query hbcored",
+    "dr-unlisted-host": "host name {node} is not among the nodes in ha.cf ({nodes})",
     "dr-ahead": "ahead of",
     "dr-behind": "behind",
-    "dr-clock": "the clock on {node} is {seconds} s {word} {other}, so their log timestamps are not comparable",
-    "dr-user": "{user} has uid {uid} and gid {gid} on {node}, but uid {other_uid} and gid {other_gid} on {other}: "
-    "files on a shared disk would have the wrong owner after a failover",
+    "dr-clock-skew": "the clock on {node} is {seconds} s {direction} {other}, so their log timestamps are not "
+    "comparable",
+    "dr-uid-mismatch": "{user} has uid {uid} and gid {gid} on {node}, but uid {other_uid} and gid {other_gid} on "
+    "{other}: files on a shared disk would have the wrong owner after a failover",
     "dr-ping-member": "ping node {ping} is an address of {node}: it must be a host outside the cluster",
-    "dr-link": "hbcored is running on both nodes, but heartbeats from {other} do not arrive on {link} ({state})",
-    "dr-peer-unseen": "cannot check the peer ({why}), so its host name, clock, users, services, scripts and ports "
-    "were not compared",
-    "dr-unseen-firewall": "cannot read the firewall rules to check whether they allow heartbeats",
+    "dr-link-down": "hbcored is running on both nodes, but heartbeats from {other} do not arrive on {link} ({state})",
+    "dr-unchecked-peer": "cannot check the peer ({reason}), so its host name, clock, users, services, scripts and "
+    "ports were not compared",
+    "dr-unchecked-firewall": "cannot read the firewall rules to check whether they allow heartbeats",
     # Fixes
-    "fix-place": "edit {place}, then: hbctl check {config}",
-    "fix-device": "none needed if the interface comes up later (`ip link` lists interfaces); otherwise edit {place}",
+    "fix-edit": "edit {location}, then: hbctl check {config}",
+    "fix-device": "none needed if the interface comes up later (`ip link` lists interfaces); otherwise edit {location}",
     "fix-init": "copy it from another node, or create a new configuration: hbctl init {config} --peer NAME",
     "fix-root": "run again as root",
-    "fix-as-there": "{other} has it: install the same package, or copy {kind} from that node",
+    "fix-install-like-peer": "{other} has it installed: install the same package, or copy {kind} from that node",
     "fix-name": "hostnamectl set-hostname NAME, using a name from the `node` lines in ha.cf; or add this host's name "
     "to them",
     "fix-uname": "hostnamectl set-hostname {node}; or unset HBCORE_NODE",
     "fix-key": "hbctl key renew",
-    "fix-mode": "chmod 600 {place}",
+    "fix-mode": "chmod 600 {location}",
     "fix-guard": "modprobe nf_tables; or set `guard: auto` in hbcore.yaml",
     "fix-realtime": "run hbcored as root: hbctl install-service",
     "fix-hosts": "add to /etc/hosts: {address} {node}",
@@ -75,29 +78,30 @@ MESSAGES: dict[str, str] = {
     "fix-kill": "stop {unit} manually",
     "fix-manager": "systemctl disable --now {name}",
     "fix-manager-enabled": "if you do not use it: systemctl disable {name}",
-    "fix-port-taken": "stop {program}, or change udpport in ha.cf on both nodes",
-    "fix-audited": "echo '-a never,exclude -F msgtype=NETFILTER_CFG' >/etc/audit/rules.d/hb.rules; augenrules --load",
-    "fix-last-life": "reinstall hbtui with this host's current Python, then: hbctl restart",
-    "fix-port-shut": "add the rules printed by: hbctl firewall",
-    "fix-off": "systemctl enable --now hbcored (if not yet installed: hbctl install-service)",
-    "fix-not-at-boot": "systemctl enable hbcored (if not yet installed: hbctl install-service)",
-    "fix-down": "check the group with `hbctl status`, and its script output with `hbctl output RESOURCE`",
-    "fix-files": "on the node with the correct configuration: hbctl config copy; then on both: hbctl restart",
+    "fix-port-in-use": "stop {program}, or change udpport in ha.cf on both nodes",
+    "fix-audit-flood": "echo '-a never,exclude -F msgtype=NETFILTER_CFG' >/etc/audit/rules.d/hb.rules; augenrules "
+    "--load",
+    "fix-reinstall": "reinstall hbtui with this host's current Python, then: hbctl restart",
+    "fix-port-blocked": "add the rules printed by: hbctl firewall",
+    "fix-daemon-stopped": "systemctl enable --now hbcored (if not yet installed: hbctl install-service)",
+    "fix-daemon-not-enabled": "systemctl enable hbcored (if not yet installed: hbctl install-service)",
+    "fix-group-down": "check the group with `hbctl status`, and its script output with `hbctl output RESOURCE`",
+    "fix-config-differs": "on the node with the correct configuration: hbctl config copy; then on both: hbctl restart",
     "fix-keys": "on the node with the correct key: hbctl config copy; then on the other: systemctl reload hbcored",
     "fix-owner": "give the service user the same uid on both nodes, then: chown -R USER {path}",
-    "fix-unseen-daemon": "run as root or as a member of the haclient group",
-    "fix-folder": "mkdir -p {path}",
-    "fix-folder-as-there": "mkdir -p {path} (it exists on {other})",
+    "fix-unchecked-daemon": "run as root or as a member of the haclient group",
+    "fix-mount-point": "mkdir -p {path}",
+    "fix-mount-point-like-peer": "mkdir -p {path} (it exists on {other})",
     "fix-peer-is-self": "give each node name its own address in /etc/hosts or DNS",
-    "fix-namesake": "hostnamectl set-hostname NAME on one of them, then restart hbcored on both",
-    "fix-stranger": "rename the host with hostnamectl set-hostname, or add {node} to ha.cf on both nodes",
+    "fix-duplicate-node-name": "hostnamectl set-hostname NAME on one of them, then restart hbcored on both",
+    "fix-unlisted-host": "rename the host with hostnamectl set-hostname, or add {node} to ha.cf on both nodes",
     "fix-clock": "on both nodes: systemctl enable --now chronyd (or systemd-timesyncd)",
     "fix-user": "on {other}: stop the services of {user}, run `groupmod -g {gid} GROUP` and `usermod -u {uid} "
     "{user}`, then chown its files",
     "fix-ping-member": "set `ping` in ha.cf to the router's address",
     "fix-link": "run `hbctl firewall` on both nodes to list the required rules; then check the cable and the switch",
-    "fix-peer-unseen": "connect once with ssh, then run hbctl doctor --peer [USER@]HOST; or run hbctl doctor on that "
-    "node",
-    "fix-unseen-firewall": "run `nft list ruleset` as root to see the error. If the kernel lacks nf_tables, no "
+    "fix-unchecked-peer": "make sure that you can log in with ssh, then run hbctl doctor --peer [USER@]HOST; or run "
+    "hbctl doctor on that node",
+    "fix-unchecked-firewall": "run `nft list ruleset` as root to see the error. If the kernel lacks nf_tables, no "
     "nftables rules apply",
 }

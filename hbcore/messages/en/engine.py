@@ -1,6 +1,6 @@
 """Messages of the engine, the daemon and pulse: events, reasons, protection gaps, alarms and plans.
 
-Codes that start with "why-" explain a group's placement or why it is not running; "hole-" codes are protection gaps.
+Codes that start with "why-" explain a group's placement or why it is not running; "gap-" codes are protection gaps.
 """
 
 from hbcore.messages.plural import Plural
@@ -11,76 +11,78 @@ MESSAGES: dict[str, str] = {
     "peer-one-way": "{node} sends heartbeats but does not receive them: check the network and its firewall (`hbctl "
     "firewall` prints the required rules)",
     "peer-lost": "{node} is unreachable (no heartbeat within deadtime)",
-    "peer-not-met-of-many": "{node} has not been seen since startup",
-    "peer-not-met": "{node} has not been seen since startup, so its groups will be taken over",
+    "peer-not-seen-quorum": "{node} has not been seen since startup",
+    "peer-not-seen": "{node} has not been seen since startup, so its groups will be taken over",
     "peer-left-cleanly": "hbcored was stopped on {node}, so its groups can be taken over",
-    "peer-never": "no heartbeat from {node} since startup",
+    "peer-no-heartbeat": "no heartbeat from {node} since startup",
     "peer-restarted": "{node} restarted",
     "stalled": "hbcored stalled for {ms} ms (host paused or overloaded) and could not receive heartbeats. The stall "
     "does not count toward deadtime. If it happens often, set `profile: vm` in hbcore.yaml",
-    "device-awaited": "interface {device} does not exist; waiting for it ({uses})",
-    "device-came": "interface {device} is now available ({uses})",
+    "interface-missing": "interface {device} does not exist; waiting for it ({uses})",
+    "interface-available": "interface {device} is now available ({uses})",
     "carrier-up": "{device}: link is up",
     "mac-changed": "{device}: MAC address changed; announcing its virtual IPs again",
     "carrier-down": "{device}: link is down",
-    "link-lost": "heartbeat link {link} to {node} is down; still up: {left}",
-    "link-back": "heartbeat link {link} to {node} is up again",
+    "link-lost": "heartbeat link {link} to {node} is down; remaining links: {left}",
+    "link-restored": "heartbeat link {link} to {node} is up again",
     "heartbeat-late": "no heartbeat from {node} for {seconds} s (deadtime is {deadtime} s)",
     "node-stopped": "hbcored was stopped on {node}: start it with `systemctl start hbcored`",
     "link-node-stopped": "hbcored was stopped on the peer",
     "link-is-late": "no heartbeat within warntime",
     "link-is-one-way": "heartbeats arrive from the peer but do not reach it",
     "link-is-down": "no heartbeat within deadtime",
-    "arp-deaf": "{device}: cannot monitor ARP and NDP ({error}), so IP address conflicts will not be detected",
-    "clients-told": Plural(
+    "arp-monitor-failed": "{device}: cannot monitor ARP and NDP ({error}), so IP address conflicts will not be "
+    "detected",
+    "connections-reset": Plural(
         "{ip}: reset {count} connection to the previous node so that the client reconnects",
         "{ip}: reset {count} connections to the previous node so that the clients reconnect",
     ),
-    "clients-unseen": "cannot list TCP connections ({error}; requires inet_diag and tcp_diag). After a failover, "
-    "clients waiting for a reply will hang until they time out",
-    "config-differs-now": "configuration of {node} differs. This is normal for a few seconds during a reload. If it "
+    "connection-list-failed": "cannot list TCP connections ({error}; requires inet_diag and tcp_diag). After a "
+    "failover, clients waiting for a reply will hang until they time out",
+    "config-mismatch": "configuration of {node} differs. This is normal for a few seconds during a reload. If it "
     "persists, see `hbctl status`",
-    "config-agrees": "configuration of {node} is in sync again",
-    "rules-changed": "received an operator command from {node}",
+    "config-in-sync": "configuration of {node} is in sync again",
+    "rules-changed": "overrides updated by {node} (such as standby, or a pinned or stopped group)",
     # -- Groups --------------------------------------------------------------------------------------------------------
     "group-started": "{group} started",
     "group-stopped": "{group} stopped ({why})",
     "group-found": "{group}: already running on {node}: {resources}",
     "claiming": "{group}: {node} is preparing to take over",
-    "claim-dropped": "{group}: takeover canceled before any resource was started",
+    "takeover-canceled": "{group}: takeover canceled before any resource was started",
     "taken-over": "{group}: failing over to {node} because {peer} is unreachable",
     "moving": "{group}: moving to {to} ({why})",
-    "right-passed": "{group}: handed over to {to} ({why})",
+    "handed-over": "{group}: handed over to {to} ({why})",
     "yielded": "{group}: was running on both nodes. Stopping it on {node}; {peer} keeps it",
-    "both-hold": "{group}: also running on {peer}, which must stop it",
-    "contest-over": "{group}: now running only on {node}; announcing its virtual IPs again",
+    "both-hold": "{group}: split brain: also running on {peer}, which must stop it",
+    "contest-over": "{group}: split brain resolved; now running only on {node}, which announces its virtual IPs again",
     "lapsed": "{group}: lease expired on {node} (network down or too slow); removing its virtual IPs. If this recurs, "
     "set `profile: vm` in hbcore.yaml for longer timeouts",
-    "lapsed-late": "{group}: lease expired on {node} because the heartbeat process stalled. The kernel blocked the "
-    "virtual IPs; removing them",
-    "found-shut": "{group}: running on {node}, but its virtual IPs are blocked until the peer joins or is declared "
-    "unreachable",
-    "guard-lost": "the nftables rules that guard the virtual IPs were removed (for example by `nft flush ruleset`). "
-    "Reinstalling them",
-    "guard-restored": "the kernel guard for the virtual IPs is active again",
-    "guard-none": "the kernel cannot block the virtual IPs if hbcored hangs ({error}), so failover would take longer "
-    "(H6). hbcored continues without the guard; to enable it, try `modprobe nf_tables`",
-    "lapse-reopened": "{group}: virtual IPs restored on {node}, because no other node has taken over",
+    "lease-expired-stall": "{group}: lease expired on {node} because the heartbeat process stalled. The kernel "
+    "blocked the virtual IPs; removing them",
+    "found-shut": "{group}: found running on {node} at startup; its virtual IPs stay blocked until the peer joins or "
+    "is declared unreachable",
+    "guard-lost": "the nftables rules that block the virtual IPs if hbcored hangs (kernel guard) were removed, for "
+    "example by `nft flush ruleset`. Reinstalling them",
+    "guard-restored": "the nftables rules that guard the virtual IPs (kernel guard) are active again",
+    "guard-unavailable": "the kernel cannot block the virtual IPs if hbcored hangs ({error}), so failover would take "
+    "longer (protection gap H6). hbcored continues without this guard; to enable it, try `modprobe nf_tables`",
+    "lease-reacquired": "{group}: virtual IPs restored on {node}, because no other node has taken over",
     "isolated": "{group}: stopping on {node}, which cannot reach any host on the group's network",
-    "one-way-claim": "{group}: stopping on {node}, because the peer receives no heartbeats and is taking over",
+    "one-way-claim": "{group}: stopping on {node}, because its heartbeats do not reach the peer, which is taking over",
     "abandoned": "{group}: stopping on {node}, where hbcored was hung or down for so long that the peer may take over",
     "start-failed": "{group}: {resource} failed to start on {node}: {detail}",
-    "notice-failed": "{group}: {resource} could not send its notification. The service is not affected: {detail}",
+    "notification-failed": "{group}: {resource} could not send its notification. The service is not affected: {detail}",
     "resource-failed": "{group}: {resource} failed on {node} (failure {count}): {detail}",
-    "monitor-blind": "{group}: {resource} cannot be monitored, because its script does not report it as running after "
-    "a start. Fix the script's `status` action. Output: {detail}",
-    "status-unproved": "{group}: state of {resource} is uncertain, because its `status` action succeeds without "
+    "monitor-unsupported": "{group}: {resource} cannot be monitored, because its script does not report it as running "
+    "after a start. Fix the script's `status` action. Output: {detail}",
+    "status-unconfirmed": "{group}: state of {resource} is uncertain, because its `status` action succeeds without "
     "output. Starting it again, which is harmless if it is running",
     "stop-failed": "{group}: {resource} failed to stop on {node}: {detail}",
     "stop-blocked": "{group}: blocked on all nodes because {resource} failed to stop. Stop {resource} manually on "
     "{node}, then run `hbctl group clear {group}`",
-    "stop-slow": "{group} took {seconds} s to stop on {node}, longer than the stop allowance. After a loss of contact "
-    "it could run on both nodes. Configure fencing, or raise `stop_allowance` under `timing` in hbcore.yaml",
+    "stop-slow": "{group} took {seconds} s to stop on {node}, longer than the peer waits before taking over (stop "
+    "allowance). In a network partition it could run on both nodes. Configure fencing, or raise `stop_allowance` "
+    "under `timing` in hbcore.yaml",
     "failure-expired": "{group}: the failure on {node} has expired, so failback is allowed again",
     "pin-removed": "{group}: no longer pinned to {node}, because it failed there",
     "status-unknown": "{group}: state of {resource} is unknown: {detail}",
@@ -89,23 +91,24 @@ MESSAGES: dict[str, str] = {
     "wrong host. Change its address or, if it is a router, disable proxy ARP",
     "vip-conflict-director": "{group}: another host (MAC {mac}) also answers for {ip}, so clients may bypass the load "
     "balancer. If it is a real server, run `hbctl lvs real-server {address}` on it. Otherwise change its address",
-    "peer-answers": "{group}: stopping on {node}, because {peer} released the group but still answers for {ip}",
-    "persist-again": "state is being saved to disk again",
+    "peer-answers": "{group}: stopping on {node} to avoid an IP address conflict: {peer} released the group but still "
+    "answers for {ip}",
+    "persist-restored": "state is being saved to disk again",
     "persist-failed": "{node} cannot save its state to disk ({error}). Services keep running, but recent commands may "
     "be lost on restart: check the file system of /var/lib/hbcore",
     "leaving": "hbcored is shutting down on {node}: its groups stop, and move to another node where possible",
     "group-blocked": "blocked on all nodes because a resource failed to stop on {node}. Stop the resource manually, "
     "then run `hbctl group clear {group}`",
-    "stopping-because": "stopping: {why}",
+    "stopping-because": "stopping: {reason}",
     # -- Operator commands ---------------------------------------------------------------------------------------------
     "asked-standby": "standby requested for {about} ({scope})",
     "asked-online": "{about} set online",
     "asked-takeover": "takeover requested for {about} ({scope})",
-    "takeover-waits": "{peer} is unreachable; failover of {group} is deferred (`takeover` in hbcore.yaml)",
+    "takeover-delayed": "{peer} is unreachable; failover of {group} is deferred (`takeover` in hbcore.yaml)",
     "asked-group-start": "start requested for {about}",
     "asked-group-stop": "stop requested for {about}",
     "asked-group-move": "move requested for {about}",
-    "asked-group-clear": "clear requested for {about}",
+    "asked-group-clear": "clearing of overrides and failures requested for {about}",
     "asked-group-inherit": "{about}: overrides transferred to the group's new name",
     "asked-cleanup": "failures of {about} cleared",
     "asked-fence": "{about} confirmed off by operator",
@@ -113,11 +116,11 @@ MESSAGES: dict[str, str] = {
     # -- Causes, shown in parentheses in an event ----------------------------------------------------------------------
     "cause-stopped-by-operator": "by operator",
     "cause-pinned": "moved by operator",
-    "cause-namesake": "duplicate node name",
+    "cause-duplicate-name": "duplicate node name",
     "cause-standby-here": "standby",
     "cause-start-failed": "start failed",
     "cause-start-failed-here": "resource failure",
-    "cause-start-unready": "interface missing",
+    "cause-start-not-ready": "interface missing",
     "cause-script-missing-here": "script missing",
     "cause-unlisted": "may still be running on a removed node",
     "cause-unprobed": "state unknown on another node",
@@ -128,7 +131,7 @@ MESSAGES: dict[str, str] = {
     "cause-waits-for-group": "waiting for another group",
     "cause-follows-group": "colocated with another group",
     "cause-keeps-apart": "kept apart from another group",
-    "cause-cut-off-here": "ping node unreachable",
+    "cause-isolated-here": "ping node unreachable",
     "cause-host-unseen": "interfaces and scripts not checked yet",
     "cause-address-no-subnet": "no interface in the virtual IP's subnet",
     "cause-address-no-device": "interface missing",
@@ -137,7 +140,7 @@ MESSAGES: dict[str, str] = {
     "cause-address-device-down": "interface down",
     "cause-address-on-port": "interface is a bridge or bond member",
     "cause-config-differs": "configuration differs between nodes",
-    "cause-takeover-waits": "failover deferred",
+    "cause-takeover-delayed": "failover deferred",
     "cause-leaving": "hbcored shutting down",
     "cause-failback": "failback",
     "cause-isolated-handover": "ping node unreachable",
@@ -151,25 +154,25 @@ MESSAGES: dict[str, str] = {
     "cause-peer-answers": "the peer still answers for the virtual IP",
     # -- Reasons for a group's placement -------------------------------------------------------------------------------
     "why-stopped-by-operator": "stopped by operator; start it with `hbctl group start {group}`",
-    "why-pinned": "moved to {at} by operator; `hbctl group clear {group}` allows failback",
+    "why-pinned": "moved to {current_node} by operator; `hbctl group clear {group}` allows failback",
     "why-stop-fails": "{failed_here}. Retrying; no other node can start the group until it stops",
-    "why-namesake": "another host also uses the name {node}, so nothing starts on that node",
+    "why-duplicate-name": "another host also uses the name {node}, so nothing starts on that node",
     "why-standby-here": "{node} is in standby",
     "why-standby": "{node} is in standby",
     "why-start-failed-here": "{failed_here}. The node is retried after a delay. To retry now: `hbctl group clear "
     "{group}`",
     "why-start-failed-peer": "{failed_there}. The node is retried after a delay. To retry now: `hbctl group clear "
     "{group}`",
-    "failed-somehow": "failed on {node}: run `hbctl events` there for the cause",
+    "failed-unknown-cause": "failed on {node}: run `hbctl events` there for the cause",
     "why-start-failed": "failed to start on {node}",
-    "why-start-unready": "the interface for its virtual IP does not exist",
+    "why-start-not-ready": "the interface for its virtual IP does not exist",
     "why-leaving": "hbcored is shutting down",
     "why-config-differs": "its configuration differs between the nodes: copy the correct one, then run `hbctl "
     "restart` on both",
     "why-script-missing-here": "a required script is missing on {node}: see `hbctl check`",
     "why-disk-locked": "{node} has no write access to the shared disk yet: see the alarm in `hbctl status`",
-    "why-unlisted": "may still be running on {vote}, which was removed from the cluster. Verify that it is not, then "
-    "run `hbctl group clear {group}` on {node}",
+    "why-unlisted": "may still be running on {previous_owner}, which was removed from the cluster. Verify that it is "
+    "not, then run `hbctl group clear {group}` on {node}",
     "why-unprobed": "its state on {unprobed} is unknown, so it is not started elsewhere. Run `hbctl status` there, or "
     "`hbctl fence NODE` if that node is down",
     "why-resource-held": "one of its resources still runs on {node} as part of {holder}. Stop that group to apply the "
@@ -178,7 +181,7 @@ MESSAGES: dict[str, str] = {
     "that node is down",
     "why-waits-for-group": "waiting for {after} to start",
     "why-follows-group": "colocated with {together}",
-    "why-keeps-apart": "kept apart from {apart}, and another node can run it",
+    "why-keeps-apart": "must not share a node with {apart} (anti-colocation), and another node can run it",
     "why-host-unseen": "{node} has not checked its interfaces and scripts yet",
     "why-address-no-subnet": "{node} has no interface in the virtual IP's subnet yet",
     "why-address-no-device": "the interface for its virtual IP is missing on {node}",
@@ -188,48 +191,52 @@ MESSAGES: dict[str, str] = {
     "why-address-device-down": "the interface for its virtual IP is down on {node}",
     "why-address-on-port": "its interface on {node} is a bridge or bond member and receives no traffic: `hbctl check` "
     "shows which interface to use",
-    "why-takeover-waits": "its node is unreachable and failover is manual: run `hbctl group start {group}`",
-    "why-takeover-later": "its node is unreachable. It fails over at {later}, or now with `hbctl group start {group}`",
-    "why-takeover-in-time": "fails over after the `takeover` delay in hbcore.yaml, or now with `hbctl group start "
+    "why-takeover-delayed": "the node that ran it is unreachable, and failover is set to manual: run `hbctl group "
+    "start {group}`",
+    "why-takeover-scheduled": (
+        "the node that ran it is unreachable. It fails over at {failover_time}, or now with `hbctl group start {group}`"
+    ),
+    "why-takeover-after-delay": "fails over after the `takeover` delay in hbcore.yaml, or now with `hbctl group start "
     "{group}`",
-    "why-definition-changed": "it was only partly running, and restarts with its new configuration",
+    "why-definition-changed": "restarting with its new configuration, because only some of its resources were running",
     "why-resource-moved": "its configuration has changed, and one of its resources may run in another group on {peer}. "
     "Load the same configuration on all nodes, then stop and start the group",
-    "why-later": "its resources were reconfigured; the change takes effect at the next start or move",
+    "why-change-deferred": "its resources were reconfigured; the change takes effect at the next start or move",
     "why-peer-not-two-way": "no two-way heartbeat with {peer}",
     "why-peer-lost": "{peer} is unreachable",
     "why-peer-left": "{peer} has left the cluster",
     "why-peer-standby": "{peer} is in standby",
     "why-target-standby": "{node} is in standby; run `hbctl online {node}` first",
     "why-peer-not-ready": "{peer} is not ready to run it yet",
-    "why-peer-isolated": "{peer} cannot reach {control}",
-    "why-failback": "preferred node {home} is back",
+    "why-peer-isolated": "{peer} cannot reach ping target {ping_target}",
+    "why-failback": "preferred node {preferred_node} is back",
     "why-failback-off": "failback is manual (auto_failback in ha.cf, or failback in hbcore.yaml)",
-    "why-failback-waits": "fails back once {home} has been stable long enough",
-    "why-failback-damped": "automatic failback is suspended, because the group left {home} again after three "
-    "failbacks in ten minutes. When {home} is stable, run `hbctl group clear {group}`",
-    "why-failback-doubted": "fails back once the recent failure on {home} has expired. To fail back now: `hbctl group "
-    "clear {group}`",
-    "why-isolated-handover": "{control} is reachable from {peer} but not from the active node",
+    "why-failback-waits": "fails back once {preferred_node} has been stable for at least two deadtimes",
+    "why-failback-damped": "automatic failback is suspended because the group is flapping: it left {preferred_node} "
+    "again after three failbacks in ten minutes. When {preferred_node} is stable, run `hbctl group clear {group}`",
+    "why-failback-failed-earlier": "fails back once the recent failure on {preferred_node} has expired. To fail back "
+    "now: `hbctl group clear {group}`",
+    "why-isolated-handover": "ping target {ping_target} is reachable from {peer} but not from the active node",
     "why-one-way-claim": "the peer is taking over",
     "why-yielded": "running on {peer}",
     "why-lapsed": "lease expired (network down or too slow)",
     "why-isolated": "no host on its network is reachable",
     "why-peer-answers": "{peer} still answers for its virtual IP",
     "why-abandoned": "hbcored was unresponsive for too long, so the group was released",
-    "why-alone-no-control": "still running: {peer} and {control} are unreachable, but other hosts on the network "
-    "respond",
+    "why-alone-no-ping-target": "kept running: {peer} and ping target {ping_target} are unreachable, but other hosts "
+    "on the network respond",
     "why-stopping": "still stopping on {node}",
-    "why-rival-claim": "{peer} is taking over",
-    "why-less-preferred-waits": "waiting one more deadtime, because the preferred node is {home}",
+    "why-peer-claim": "{peer} is taking over",
+    "why-less-preferred-waits": "takeover is delayed by one more deadtime to give priority to the preferred node "
+    "{preferred_node}",
     "why-claiming-now": "{node} is taking over",
     "why-vip-answers": "no failover: {peer} sends no heartbeats, but MAC {holder} still answers for {ip}. Check the "
     "network between the nodes",
     "why-no-majority": "cannot run on {node}: no quorum",
-    "why-votes-soon": "cannot run on {node} yet: hbcored has just started and will vote shortly",
-    "why-waits-for-proof": "{vote} is unreachable and may still be running it. Verify that it is off, then run `hbctl "
-    "fence {vote} --confirm-off`",
-    "why-cut-off-here": "{node} cannot reach the group's ping node or gateway, but another node can",
+    "why-vote-pending": "cannot run on {node} yet: hbcored has just started and must wait briefly before it can vote",
+    "why-waits-for-fencing": "{previous_owner} is unreachable and may still be running it. Verify that it is off, then "
+    "run `hbctl fence {previous_owner} --confirm-off`",
+    "why-isolated-here": "{node} cannot reach the group's ping node or gateway, but another node can",
     "why-no-carrier": "one of its interfaces has no carrier on {node}",
     "cause-no-carrier": "interface lost carrier",
     "alarm-carrier": "{device} has no carrier on {node}, so {group} runs there only if no other node can run it. "
@@ -237,17 +244,17 @@ MESSAGES: dict[str, str] = {
     "why-witness-here": "{node} is a witness: it votes but runs no groups",
     "why-no-quorum": "quorum lost",
     "cause-no-quorum": "quorum lost",
-    "alarm-lost-of-many": "{node} is unreachable (no heartbeat). Check its power and network. Votes: {votes}, needed: "
-    "{needed}",
+    "alarm-lost-node-quorum": "{node} is unreachable (no heartbeat). Check its power and network. Votes: {votes}, "
+    "needed: {needed}",
     "alarm-no-majority": "{node} has no quorum ({votes} of {expected} votes). No group can start on it, but an active "
     "exclusive group may keep running. If the other nodes are down and cannot be restored, run `hbctl cluster "
-    "force-quorum` on a surviving server",
+    "force-quorum` on a surviving node (not a witness)",
     # -- Forced quorum -------------------------------------------------------------------------------------------------
-    "alarm-forced-quorum": "quorum is forced on {node}, so there is no failover and no protection against split brain. "
-    "Restore the absent nodes, or replace them with `hbctl node replace`",
+    "alarm-forced-quorum": "quorum is forced on {node}, so there is no failover and no protection against split "
+    "brain. Restore the offline nodes, or replace them with `hbctl node replace`",
     "asked-force-quorum": "quorum is forced on {about}",
     "forced-quorum-ended": "forced quorum has ended",
-    "mode-forced": "{node} runs groups on its own vote until it reboots or a majority of the nodes is back",
+    "mode-forced": "{node} runs groups without quorum until it reboots or a majority of the nodes is back",
     "force-risk": "if {nodes} are in fact running, they may serve the same addresses and accept other configuration "
     "changes",
     "force-needs-fencing": "exclusive groups wait until {nodes} are off. Fence devices are used automatically; "
@@ -256,150 +263,153 @@ MESSAGES: dict[str, str] = {
     "`hbctl fence NODE --confirm-off`",
     "force-already": "quorum is already forced on {node}",
     "force-has-quorum": "this node already has quorum",
-    "force-witness": "{node} is a witness and cannot run groups. Force quorum on a server",
+    "force-witness": "{node} is a witness and cannot run groups. Force quorum on a node that can",
     "force-other-node": "quorum can be forced only locally. Run the command on {node}",
-    "force-other-list": "a node with a different node list is sending heartbeats, so the cluster may be running "
-    "without this node",
-    "force-node-heard": "{node} is running: it sends heartbeats but does not receive them. Repair the network",
-    "force-initdead": "{node} may still be booting. Try again once initdead has passed",
-    "force-node-answers": "an absent node still answers on the network of {group}. Repair the heartbeat links, or "
-    "power that node off",
-    "force-watchdog": "{group} is still active here, and the other nodes rely on the watchdog to end it. Try again "
-    "once it has stopped",
+    "force-node-list-differs": "a node configured with a different list of cluster nodes is sending heartbeats, so "
+    "the cluster may be running without this node",
+    "force-node-running": "{node} is running: it sends heartbeats but does not receive them. Repair the network",
+    "force-initdead": "{node} may still be booting. Try again after the startup timeout (initdead)",
+    "force-node-answers": "a node that appears offline still responds on the network of {group}. Repair the heartbeat "
+    "links, or power that node off",
+    "force-watchdog": "{group} is still active on this node, and the other nodes may be waiting for the watchdog to "
+    "reset it. Try again once the group has stopped",
     "command-no-quorum": "{node} has no quorum, so no group can start or move. Restore the other nodes. If they are "
     "down for good, run `hbctl cluster force-quorum`",
-    "why-unfenced": "quorum is forced, so it starts only after every absent node is fenced or confirmed off: "
-    "`hbctl fence NODE --confirm-off`",
+    "why-unfenced": "quorum is forced, so it starts only after every offline node is fenced or confirmed off: `hbctl "
+    "fence NODE --confirm-off`",
     "why-peer-no-quorum": "{peer} has no quorum: forced quorum applies only to this node",
-    "why-control-lost": "no failover: {node} cannot reach {control}, so it may itself be isolated",
-    "why-control-unsteady": "no failover yet: {control} must respond continuously for one deadtime",
-    "why-machine-answers": "no failover: {peer} sends no heartbeats, but the host still responds; power it off, then "
+    "why-ping-target-lost": "no failover: {node} cannot reach ping target {ping_target}, so it may itself be isolated",
+    "why-ping-target-unstable": "no failover yet: ping target {ping_target} must first respond for one full deadtime",
+    "why-host-answers": "no failover: {peer} sends no heartbeats, but the host still responds; power it off, then "
     "run `hbctl fence {peer} --confirm-off`",
     "why-vip-foreign": "no failover yet: an unknown host (MAC {mac}) answers for {ip}",
-    "why-initdead": "waiting for {peer} until initdead expires",
+    "why-initdead": "waiting for {peer} to join, until the startup timeout (initdead) expires",
     "why-one-way": "no failover: {peer} sends heartbeats but does not receive them",
     "why-probing": "checking whether its virtual IP is in use",
     # -- Protection levels and gaps ------------------------------------------------------------------------------------
     "level-full": "an exclusive group fails over only after its node is confirmed off",
     "level-address": "an unreachable node cannot keep a virtual IP",
-    "level-classic": "before a failover, the network is probed to see if the peer still responds",
+    "level-two-node": "before a failover, the network is probed to see if the peer still responds",
     "level-none": "nothing prevents two nodes from running a group at the same time",
-    "hole-H1": "no fence device is configured (`fencing` in hbcore.yaml), so the group could run on both nodes if the "
+    "gap-H1": "no fence device is configured (`fencing` in hbcore.yaml), so the group could run on both nodes if the "
     "active node is paused, or is isolated and does not stop it in time",
-    "hole-H2": "if all direct paths between the nodes fail while both still reach {control}, both nodes would run the "
-    "group",
-    "hole-H3": "the group's network has no ping node or gateway, so an isolated node would take over: add `ping "
+    "gap-H2": "if all direct paths between the nodes fail while both still reach ping target {ping_target}, both "
+    "nodes would run the group",
+    "gap-H3": "the group's network has no ping node or gateway, so an isolated node would take over: add `ping "
     "ADDRESS` with the router's address to ha.cf",
-    "hole-H4": "if the active node hangs and its network also fails, the peer takes over while the hung node may "
+    "gap-H4": "if the active node hangs and its network also fails, the peer takes over while the hung node may "
     "still write to the disk, which can corrupt data",
-    "hole-H5": "a paused virtual machine briefly keeps running the group when it resumes, even after a failover",
-    "hole-H6": "the kernel cannot block the virtual IP if hbcored hangs ({error}), so it may stay active on the "
+    "gap-H5": "a paused virtual machine briefly keeps running the group when it resumes, even after a failover",
+    "gap-H6": "the kernel cannot block the virtual IP if hbcored hangs ({error}), so it may stay active on the "
     "failed node for up to {seconds} s. Failover is delayed by that time",
-    "hole-H7": "the weakest key in authkeys has only {bits} bits, so heartbeats could be forged: replace it with "
+    "gap-H7": "the weakest key in authkeys has only {bits} bits, so heartbeats could be forged: replace it with "
     "`hbctl key renew`",
-    "hole-blind": "{peer} does not answer ARP or NDP probes for the virtual IP while it runs the group. A failover "
+    "gap-blind": "{peer} does not answer ARP or NDP probes for the virtual IP while it runs the group. A failover "
     "therefore cannot verify that the group has stopped: check arp_ignore and the firewall on {peer}",
-    "hole-suspended": "neither node can reach {control}, so in a network partition they cannot tell which one is "
-    "isolated: check {control}",
+    "gap-suspended": "neither node can reach ping target {ping_target}, so in a network partition they cannot tell "
+    "which one is isolated: check {ping_target}",
     # -- Alarms --------------------------------------------------------------------------------------------------------
-    "alarm-lost": "{node} is unreachable (no heartbeat). No failover is possible until it is back. Check its power "
-    "and network, and run `systemctl status hbcored` on {node}",
-    "alarm-not-met": "{node} has not been seen since startup. No failover is possible until it joins. Run `systemctl "
-    "start hbcored` on it; if hbcored is already running, check the network between the nodes",
+    "alarm-lost-node": "{node} is unreachable (no heartbeat). No failover is possible until it is back. Check its "
+    "power and network, and run `systemctl status hbcored` on {node}",
+    "alarm-node-not-seen": "{node} has not been seen since startup. No failover is possible until it joins. Run "
+    "`systemctl start hbcored` on it; if hbcored is already running, check the network between the nodes",
     "alarm-one-way": "{node} sends heartbeats but does not receive them: check the network and its firewall (`hbctl "
     "firewall` prints the required rules)",
-    "alarm-unheard": "no heartbeat from {node} on {link}: {reason}",
+    "alarm-no-heartbeat": "no heartbeat from {node} on {link}: {reason}",
     "alarm-link": "heartbeat link {link} to {node} is down, leaving only {left}. If that fails too, neither node can "
     "tell whether the other is down: check the cable, switch and firewall of {link}",
-    "alarm-unprobed": "{node} has not established whether {group} runs there, which can block a failover. Run "
-    "`hbctl status` on {node}",
-    "alarm-no-spare": "{peer} cannot take over {group}: {failed_there}. Fix the cause, then run `hbctl group clear "
-    "{group}`",
+    "alarm-group-state-unknown": "the state of {group} on {node} is unknown, which can block a failover. Run `hbctl "
+    "status` on {node}",
+    "alarm-no-failover-target": "{peer} cannot take over {group}: {failed_there}. Fix the cause, then run `hbctl "
+    "group clear {group}`",
     "alarm-failed-earlier": "{group} failed on {nodes} recently, so a failover there may not succeed. `hbctl events` "
     "shows the cause. Fix it, then run `hbctl group clear {group}`",
     "alarm-unmanaged": "hbcored on {node} died. Its services are still running but are unmanaged: start hbcored there",
-    "alarm-config": "configuration of {node} differs ({where}). Until it matches, failover uses each group's last "
-    "common settings, and new groups do not start. If a node has not reloaded yet, run `hbctl restart` on it. "
+    "alarm-config": "configuration of {node} differs ({differences}). Until it matches, failover uses each group's "
+    "last common settings, and new groups do not start. If a node has not reloaded yet, run `hbctl restart` on it. "
     "Otherwise run `hbctl config copy` on the node with the correct configuration, then `hbctl restart` on both",
-    "alarm-namesake": "duplicate node name: another host (MAC {macs}) is also called {node}; rename one of them",
-    "alarm-beside": "two hosts use the node name {node}. The second one (MAC {macs}) is ignored: rename it",
-    "alarm-refused": "{node} cannot join the cluster, because another host (MAC {macs}) already uses its name: rename "
-    "one of them, then restart hbcored",
-    "alarm-device": "interface {device} does not exist on {node}; waiting for it ({uses})",
-    "alarm-renamed": "the hostname is now {now}, but ha.cf has {node}. hbcored keeps running but would fail to "
-    "restart: run `hostnamectl set-hostname {node}`",
+    "alarm-duplicate-node-name": "duplicate node name: another host (MAC {macs}) is also called {node}; rename one of "
+    "them",
+    "alarm-duplicate-node-ignored": "two hosts use the node name {node}. The second one (MAC {macs}) is ignored: "
+    "rename it",
+    "alarm-join-refused": "{node} cannot join the cluster, because another host (MAC {macs}) already uses its name: "
+    "rename one of them, then restart hbcored",
+    "alarm-interface-missing": "interface {device} does not exist on {node}; waiting for it ({uses})",
+    "alarm-hostname-changed": "the hostname is now {hostname}, but ha.cf has {node}. hbcored keeps running but would "
+    "fail to restart: run `hostnamectl set-hostname {node}`",
     "alarm-disk": "{node} cannot write its state to disk ({error}). Running services continue, but with three or more "
     "nodes it cannot vote for or take over an exclusive group. Check the file system of /var/lib/hbcore on {node}",
-    "alarm-last-life": "hbcored on {node} is running but would fail to restart ({why}): reinstall hbtui there, then "
-    "run `hbctl restart`",
-    "alarm-share": "{group}: {share} is not responding, so access to {folder} on {node} hangs: check the file server "
-    "and the network",
-    "alarm-control": "ping node {control} is unreachable from {node}. That node may be unable to take over groups: "
-    "check {control} and the network",
-    "alarm-control-restless": "ping node {control} responds only intermittently, so {node} may be unable to take over "
-    "groups. If it rate-limits ICMP, exempt the nodes, or set `profile: vm` in hbcore.yaml to ping less often",
+    "alarm-restart-would-fail": "hbcored on {node} is running but would fail to restart ({reason}): reinstall hbtui "
+    "there, then run `hbctl restart`",
+    "alarm-share": "{group}: {share} is not responding, so access to {directory} on {node} hangs: check the file "
+    "server and the network",
+    "alarm-ping-unreachable": "ping node {ping_target} is unreachable from {node}. That node may be unable to take "
+    "over groups: check {ping_target} and the network",
+    "alarm-ping-flapping": "ping node {ping_target} responds only intermittently, so {node} may be unable to take "
+    "over groups. If it rate-limits ICMP, exempt the nodes, or set `profile: vm` in hbcore.yaml to ping less often",
     # -- Plans ---------------------------------------------------------------------------------------------------------
     "mode-standby": "{node} accepts no groups until `hbctl online {node}`",
     "mode-online": "{node} can run groups again",
-    "pin-for": "pinned to {node} until `hbctl group clear {group}`, for up to {hours} h",
-    "stop-when-heard": "{node} is unreachable. The group stops there once contact is restored, and does not start "
+    "plan-pinned": "pinned to {node} until `hbctl group clear {group}`, for up to {hours} h",
+    "plan-stop-deferred": "{node} is unreachable. The group stops there once contact is restored, and does not start "
     "elsewhere before that",
-    "pin-goes": "no longer pinned to {node}",
-    "failures-go": "failures are cleared",
-    "failures-there-go": "failures on {node} are cleared",
-    "failback-again": "failback is automatic again",
-    "start-if-free": "only if {other} does not answer for the virtual IP",
-    "unlisted-goes": "you confirm that {node} no longer runs it",
-    "with-others": "because another group moves",
+    "plan-pin-removed": "no longer pinned to {node}",
+    "plan-failures-cleared": "failures are cleared",
+    "plan-node-failures-cleared": "failures on {node} are cleared",
+    "plan-failback-resumed": "failback is automatic again",
+    "plan-start-if-vip-free": "only if {other} no longer holds the virtual IP",
+    "plan-confirm-removed-node": "you confirm that the removed node {node} no longer runs the group",
+    "plan-moves-with-other-group": "because another group moves",
     "by-failback": "fails back once its preferred node has been stable for two deadtimes",
     "move-may-fail": "it failed on {node} recently, and may fail there again",
     "declared-off": "{node} is considered powered off",
     "no-backup-left": "no redundancy: only {node} can run groups after this",
     "service-down": "{group} is down until it is started again",
-    "may-start-there": "{other} cannot be notified: if it is running, it will take over {group}",
-    "fence-word": "if {node} is in fact running, its groups will run on two nodes and corrupt data on shared disks",
+    "peer-may-take-over": "the command cannot reach {other}: if that node is running, it will take over {group}",
+    "confirm-off-warning": "if {node} is in fact running, its groups will run on two nodes and corrupt data on shared "
+    "disks",
     "already-standby": "{node} is already in standby",
     "other-standby": "{other} is already in standby, so no node would be left to run groups",
     "not-standby": "{node} is not in standby",
-    "not-two-way": "cannot send the command to {node}: no two-way heartbeat",
-    "no-other-node": "cannot move {group} to {other}: {why}. To stop it: `hbctl group stop {group}`",
+    "no-two-way-heartbeat": "cannot send the command to {node}: no two-way heartbeat",
+    "no-other-node": "cannot move {group} to {other}: {reason}. To stop it: `hbctl group stop {group}`",
     "nothing-to-move": "{node} has no groups to hand over (scope: {scope})",
-    "all-here-already": "nothing to take over: the groups are already on {node}",
-    "cannot-move": "cannot move {group} to {node}: {why}",
+    "nothing-to-take-over": "nothing to take over: the groups are already on {node}",
+    "cannot-move": "cannot move {group} to {node}: {reason}",
     "no-such-group": "unknown group {group}; available: {known}",
     "no-such-node": "unknown node {node}; available: {known}",
-    "already-there": "{group} is already on {node}",
+    "already-on-node": "{group} is already on {node}",
     "not-stopped": "{group} was not stopped by an operator: `hbctl status` shows why it is not running",
-    "runs-already": "{group} is already running on {node}",
-    "group-is-there": "group {group} still exists",
+    "already-running": "{group} is already running on {node}",
+    "group-still-exists": "group {group} still exists",
     "nothing-to-inherit": "{group} has no overrides",
     "already-stopped": "{group} is already stopped",
     "nothing-to-clean": "{group} has no known failures to clear",
     "no-such-resource": "{group} has no resource {resource}; available: {known}",
     "nothing-to-clear": "{group} has no override, failure or suspended failback to clear",
     "fence-self": "{node} is the local node and cannot fence itself",
-    "fence-heard": "{node} is not off: it is sending heartbeats ({heard})",
+    "fence-node-alive": "{node} is not off: it is sending heartbeats ({contact})",
     "fence-probing": "{node} has just become unreachable and is still being probed. Try again in a second",
-    "fence-answers": "{node} is not off: it still answers for {ip}",
-    "fence-machine": "{node} responded a moment ago and may still be running {group}: failover waits until it stops "
-    "responding",
+    "fence-vip-responds": "{node} is not off: it still responds on virtual IP {ip}",
+    "fence-host-responds": "{node} responded a moment ago and may still be running {group}: failover waits until it "
+    "stops responding",
     "bad-group-name": "invalid group name: {group}",
-    "too-many-rules": "the cluster has reached its limit of {most} overrides",
+    "too-many-overrides": "the cluster has reached its limit of {max} overrides",
     "fence-no-device": "{node} has no fence device (`fencing` in hbcore.yaml). If you have verified that it is off, "
     "add --confirm-off",
-    "only-planned": "this action is a preview and cannot be executed",
-    "fence-begun": "{node} is already being fenced",
-    "switched-off": "{node} is powered off immediately; unsaved data is lost",
-    "after-device": "once the fence device confirms that {node} is off",
+    "preview-only": "this action can only be previewed, not executed",
+    "fence-in-progress": "{node} is already being fenced",
+    "plan-power-off": "{node} is powered off immediately; unsaved data is lost",
+    "after-fencing": "once the fence device confirms that {node} is off",
     "after-watchdog": "after the watchdog has reset {node}",
-    "after-silence": "if neither the virtual IP nor {node} still responds",
+    "after-probe": "if {node} and the virtual IP no longer respond to probes",
     "no-node-left": "no other node can run it",
-    "majority-left": Plural(
+    "quorum-kept": Plural(
         "quorum is kept: {left} of {votes} votes remains, {majority} needed",
         "quorum is kept: {left} of {votes} votes remain, {majority} needed",
         by="left",
     ),
-    "majority-gone": Plural(
+    "quorum-lost": Plural(
         "quorum is lost: {left} of {votes} votes remains, {majority} needed; no group starts, and only exclusive "
         "groups may keep running",
         "quorum is lost: {left} of {votes} votes remain, {majority} needed; no group starts, and only exclusive "
@@ -409,15 +419,15 @@ MESSAGES: dict[str, str] = {
     "mode-shutdown": "hbcored stops on {node}",
     "shutdown-loses-quorum": "without {node} the cluster has no quorum, and these groups would stop: {groups}",
     "shutdown-stops-groups": "without {node} no node can run these groups: {groups}",
-    "nobody-left": "no node is left",
+    "no-nodes-remaining": "no node is left",
     "state-changed": "the cluster state has changed since this plan was made: review the new plan",
     "unknown-verb": "unsupported command {verb}; available: {known}",
-    "no-such-ticket": "command {ticket} is unknown or has expired",
-    "not-there-yet": "{group} has not started on {node} yet (local state: {state})",
-    "failed-there": "{group} failed to start on {node}: see `hbctl status`",
+    "no-such-command-id": "command {command_id} is unknown or has expired",
+    "not-started-on-node": "{group} has not started on {node} yet (local state: {state})",
+    "start-failed-on-node": "{group} failed to start on {node}: see `hbctl status`",
     "not-stopped-yet": "{group} has not stopped yet",
     "not-started-yet": "{group} has not started on any reachable node yet",
-    "stop-failed-there": "{group} failed to stop on {node}: see `hbctl status`",
+    "stop-failed-on-node": "{group} failed to stop on {node}: see `hbctl status`",
     "stop-unconfirmed": "{node} has not received the command and may run {group}. If {node} is powered off: "
     "`hbctl fence {node} --confirm-off`",
     "group-in-transition": "{group} is still in state {state} on {node}",
@@ -427,7 +437,7 @@ MESSAGES: dict[str, str] = {
     "may revert it: check the file system of /var/lib/hbcore",
     "command-not-received": "{node} has not confirmed the command yet",
     "command-no-majority": "{node} has no quorum, so the command has not reached a majority of the nodes",
-    "command-superseded": "a later command or a failover has replaced the setting for {subject}",
+    "command-superseded": "the command for {subject} was superseded by a later command or a failover",
     "fence-pending": "{node} is not confirmed off yet",
     "fence-device-failed": "{node} could not be fenced: {error}",
     "fence-disproved": "{node} is not off: its heartbeats were received after the confirmation",
@@ -435,88 +445,92 @@ MESSAGES: dict[str, str] = {
     "standby-because": "put in standby by {by}: {reason}",
     # -- The daemon and pulse ------------------------------------------------------------------------------------------
     "fencing": "fencing {node}: it is unreachable and may still be running an exclusive group",
-    "fence-cancelled": "fencing of {node} was canceled because the node has recovered",
+    "fence-canceled": "fencing of {node} was canceled because the node has recovered",
     "fencing-stop-failed": "fencing {node}: it failed to stop an exclusive group",
-    "fencing-deaf": "fencing {node}: it runs an exclusive group but receives no traffic",
+    "fencing-one-way": "fencing {node}: it runs an exclusive group but has stopped receiving network traffic",
     "fenced": "{node} was fenced, as confirmed by its fence device. Its groups can now fail over",
-    "not-off": "{node} is sending heartbeats although {by} confirmed it off; the confirmation is revoked",
+    "confirm-off-revoked": "{node} is sending heartbeats although {by} confirmed it off; the confirmation is revoked",
     "fence-failed": "fencing {node} failed: {error}. Retrying in a minute. If you have verified that it is off: "
     "`hbctl fence {node} --confirm-off`",
-    "alarm-fence-on": "{node} has not been seen since startup and its fence device does not report it off ({error}), "
-    "so groups that it may be running cannot start. Start hbcored there, or run `hbctl fence {node}`",
+    "alarm-not-confirmed-off": "{node} has not been seen since startup and its fence device does not report it off "
+    "({error}), so groups that it may be running cannot start. Start hbcored there, or run `hbctl fence {node}`",
     "alarm-fence-failed": "fencing {node} failed, so its groups are not started elsewhere: {error}. It is retried "
     "every minute; to retry now: `hbctl fence {node}`. If you have verified that it is off: `hbctl fence {node} "
     "--confirm-off`",
-    "watchdog-none": "the watchdog is not active ({error}), so the host will not be reset if hbcored hangs",
-    "watchdog-runs": "the watchdog is active",
-    "alarm-both": "{nodes} can run groups only while both are up, because a membership change is in progress. If it "
-    "was interrupted, repeat the command or run `hbctl node cancel`",
+    "watchdog-inactive": "the watchdog is not active ({error}), so the host will not be reset if hbcored hangs",
+    "watchdog-active": "the watchdog is active",
+    "alarm-membership-change": "a membership change is in progress, so {nodes} must both be up to run groups. If it "
+    "was interrupted, repeat the `hbctl node` command or run `hbctl node cancel`",
     "alarm-watchdog": "watchdog {device} on {node} is not active ({error}), so if that node hangs, failover of "
     "exclusive groups will need manual confirmation",
     "alarm-disk-lock": "{node} has no write access to the shared disk, so it cannot start exclusive groups: {error}. "
     "Retrying continuously",
-    "locked-out": "{node} was fenced from {disk} by a node that lost contact with it. Rebooting now",
-    "disk-key-not-yet": "its key is not registered yet",
-    "alarm-power": "{node} cannot be fenced: {agent} is not responding: {error}. Failover of its exclusive groups "
-    "will need manual confirmation",
+    "disk-fenced": "another node lost contact with {node} and revoked its access to {disk} (storage fencing). "
+    "Rebooting now",
+    "disk-key-unregistered": "its SCSI reservation key is not registered yet",
+    "alarm-fence-device": "{node} cannot be fenced: {agent} is not responding: {error}. Failover of its exclusive "
+    "groups will need manual confirmation",
     "why-fencing": "its previous node is being fenced",
-    "why-still-answers": "its previous node was confirmed off, but MAC {holder} still answers for {ip}",
+    "why-still-answers": "not started: its previous node was confirmed off, but MAC {holder} still answers for {ip}",
     "why-being-fenced": "the node is being fenced, so nothing starts on it until the result is known",
     "why-waits-for-stop": "{peer} is unreachable and has no fence device. The takeover waits until {peer} has had "
     "time to stop the group. If it is off: `hbctl fence {peer} --confirm-off`",
     "why-grace-period": "{peer} is unreachable, and is fenced unless it returns within the grace period",
     "daemon-started": "hbcored {version} started",
-    "daemon-resumed": "hbcored reloaded; resources unaffected",
-    "scripts-ended": Plural(
+    "daemon-reloaded": "hbcored reloaded; resources unaffected",
+    "orphaned-scripts-killed": Plural(
         "killed {count} script left running by the previous hbcored; probing its resource again",
         "killed {count} scripts left running by the previous hbcored; probing their resources again",
     ),
-    "successor-failed": "the new hbcored failed to start, so the old one keeps running: see `hbctl check` and the log",
-    "successor-failed-managed": "the new hbcored failed to start, so systemd is stopping the old one and its "
+    "reload-failed": "the new hbcored failed to start, so the old one keeps running: see `hbctl check` and the log",
+    "reload-failed-systemd": "the new hbcored failed to start, so systemd is stopping the old one and its "
     "services. `hbctl check` shows the error. Next time use `hbctl restart`, which keeps the old hbcored running if "
     "the new one fails",
-    "successor-dropped": "reload canceled: an hbcored process died, possibly for lack of memory. The old hbcored "
+    "reload-process-died": "reload canceled: an hbcored process died, possibly for lack of memory. The old hbcored "
     "keeps running, and services are not affected. Make sure that 70 MB are free (`free -m`), then run `hbctl restart`",
-    "successor-version": "reload refused: the new hbcored is incompatible with the running version. Run `hbctl stop`, "
-    "then start hbcored",
-    "successor-cluster": "reload refused: the cluster or node name has changed. Run `hbctl stop`, then start hbcored",
-    "successor-without": "reload refused: {name} is not in the new configuration. To stop hbcored on it, run `hbctl "
-    "stop`",
-    "successor-many": "reload refused: the new configuration changes more than one node ({name}). Change one node at "
-    "a time with `hbctl node`",
-    "successor-step": "reload refused: changing between two and three nodes ({name}) takes two steps. Use `hbctl node`",
-    "successor-not-off": "reload refused: the new configuration removes {name}, which may still be running. Run "
+    "reload-incompatible-version": "reload refused: the new hbcored is incompatible with the running version. Run "
+    "`hbctl stop`, then start hbcored",
+    "reload-name-changed": "reload refused: the cluster or node name has changed. Run `hbctl stop`, then start hbcored",
+    "reload-local-node-removed": "reload refused: the local node {name} is not in the new configuration. To take it "
+    "out of the cluster, run `hbctl stop`",
+    "reload-multiple-node-changes": "reload refused: the new configuration changes more than one node ({name}). "
+    "Change one node at a time with `hbctl node`",
+    "reload-needs-two-steps": "reload refused: going from two nodes to three or back ({name}) changes the quorum mode "
+    "and takes two steps. Use `hbctl node`",
+    "reload-node-not-stopped": "reload refused: the new configuration removes {name}, which may still be running. Run "
     "`hbctl stop` there or, if it is off, `hbctl fence {name} --confirm-off`; then run `hbctl restart`",
-    "successor-unheard": "reload refused: the node list cannot change while {name} is unreachable",
-    "successor-differs": "reload refused: the node list cannot change while {name} has a different configuration",
-    "successor-votes": "reload refused: the node list cannot change while the nodes disagree on the owner of {name}. "
-    "Try again in a few seconds",
-    "successor-late": "reload canceled: {name} did not load the new configuration within 60 s. See `hbctl events`",
-    "successor-exclusive": "reload refused: the new configuration moves a resource from the running exclusive group "
-    "{name} to a non-exclusive group, which would start it twice. Run `hbctl group stop {name}`, then `hbctl restart`",
-    "successor-later": "the change to {group} takes effect at its next start or move",
-    "successor-orphans": "reload refused: the new configuration removes {resources} from {group}, which is still "
-    "running. Undo the removal or run `hbctl group stop {group}`; then run `hbctl restart`",
+    "reload-node-unreachable": "reload refused: the node list cannot change while {name} is unreachable",
+    "reload-config-mismatch": "reload refused: the node list cannot change while {name} has a different configuration",
+    "reload-owner-disputed": "reload refused: the node list cannot change while the nodes disagree on the owner of "
+    "{name}. Try again in a few seconds",
+    "reload-timeout": "reload canceled: {name} did not load the new configuration within 60 s. See `hbctl events`",
+    "reload-exclusive-resource-moved": "reload refused: the new configuration moves a resource from the running "
+    "exclusive group {name} to a non-exclusive group, which would start it twice. Run `hbctl group stop {name}`, then "
+    "`hbctl restart`",
+    "reload-deferred": "the change to {group} takes effect at its next start or move",
+    "reload-orphaned-resources": "reload refused: the new configuration removes {resources} from {group}, which is "
+    "still running. Undo the removal or run `hbctl group stop {group}`; then run `hbctl restart`",
     "pulse-died": "the heartbeat process of hbcored died; restarting it",
-    "pulse-abandons": "hbcored: removing the virtual IPs of {groups}: the network is unreachable or hbcored is hung",
-    "said-again": Plural(
+    "pulse-removes-vips": "hbcored: removing the virtual IPs of {groups}: the network is unreachable or hbcored is "
+    "hung",
+    "message-repeated": Plural(
         "message repeated {count} time in {seconds} s: {last}",
         "message repeated {count} times in {seconds} s, most recently: {last}",
     ),
-    "lines-lost": Plural(
+    "log-lines-dropped": Plural(
         "{count} log line dropped: it could not be written in time",
         "{count} log lines dropped: they could not be written in time",
     ),
-    "keys-taken": "authkeys reloaded; signing with key {id} ({method})",
-    "keys-kept": "authkeys is invalid; keeping the current keys: {problem}",
-    "files-changed": "ha.cf, haresources or hbcore.yaml has changed. Run `hbctl restart` to reload",
-    "hbcored-refuses": "hbcored did not start: {path} has the errors above. To list them again, run `hbctl check "
-    "{path}`",
+    "authkeys-reloaded": "authkeys reloaded; signing with key {id} ({method})",
+    "authkeys-invalid": "authkeys is invalid; keeping the current keys: {problem}",
+    "config-files-changed": "ha.cf, haresources or hbcore.yaml has changed. Run `hbctl restart` to reload",
+    "hbcored-config-invalid": "hbcored did not start: {path} has the errors above. To list them again, run `hbctl "
+    "check {path}`",
     "hbcored-about": "High-availability daemon: heartbeats, failover and virtual IPs. Runs in the foreground.",
     "hbcored-config": "directory with ha.cf, authkeys and haresources",
     "hbcored-state": "directory for persistent state",
     "hbcored-runtime": "directory for the control socket",
     "hbcored-node": "name of this node (default: uname -n)",
     "hbcored-os-error": "hbcored: {path}: {error}",
-    "socket-path-long": "hbcored: {path}/hbcore.sock is longer than {most} bytes: choose a shorter --runtime",
+    "socket-path-long": "hbcored: {path}/hbcore.sock is longer than {max} bytes: choose a shorter --runtime",
 }

@@ -4,54 +4,55 @@ from hbcore.messages.plural import Plural
 
 MESSAGES: dict[str, str] = {
     # Connecting to Pacemaker
-    "pcmk-stopped": "Pacemaker is not running on this node ({said}). Start it: systemctl start pacemaker, or pcs "
+    "pcmk-stopped": "Pacemaker is not running on this node ({output}). Start it: systemctl start pacemaker, or pcs "
     "cluster start.",
     "pcmk-not-permitted": "Permission denied. Access to Pacemaker requires root or membership in the group haclient.",
     "pcmk-unreadable": "Pacemaker's tools returned invalid XML. Check the output of: crm_mon -1 --output-as=xml",
+    "pcmk-tool-timeout": "{tool} did not finish within {seconds} s.",
     # Why a resource is not running
     "pcmk-why-no-dc": "The cluster has no designated controller (DC) because it is still starting or has lost quorum, "
     "so no actions are scheduled.",
     "pcmk-why-no-quorum": "This partition has no quorum, so it runs no resources.",
     "pcmk-why-no-device": "Pacemaker starts no resources because fencing is enabled and no fence device is "
-    "configured. Configure one. Only for tests without shared data: crm_attribute --name stonith-enabled --update "
-    "false",
+    "configured. Configure one, or disable fencing (only for tests without shared data): crm_attribute --name "
+    "stonith-enabled --update false",
     "pcmk-why-stop-all": "All resources are stopped by the cluster option stop-all-resources.",
     "pcmk-why-maintenance": "The cluster is in maintenance mode and does not start, stop or recover resources.",
     "pcmk-why-stopped": "{name} was stopped by an operator. Start it: hbctl group start {name}",
-    "pcmk-why-stopped-member": "{name} was stopped individually. Start it: crm_resource --resource {name} --meta "
-    "--delete-parameter target-role",
+    "pcmk-why-stopped-member": "Group member {name} has target-role=Stopped. Start it: crm_resource --resource {name} "
+    "--meta --delete-parameter target-role",
     "pcmk-why-unmanaged": "{name} is unmanaged (is-managed=false), so the cluster does not start it.",
     "pcmk-why-ticket": "Requires a ticket that is not granted to this cluster: {tickets}.",
     "pcmk-why-after": "Starts after {other}, which is not running.",
     "pcmk-why-needs": "Depends on {other}, which is not running.",
     "pcmk-why-nowhere": "No node can run it: {reasons}.",
     "pcmk-why-nowhere-failed": "No node can run it: {reasons}. Fix the cause, then retry: hbctl cleanup {name}",
-    "pcmk-why-wrong": "No node can start it because its parameters are invalid: {why}. Correct them: hbctl group "
+    "pcmk-why-invalid": "No node can start it because its parameters are invalid: {reason}. Correct them: hbctl group "
     "edit. Then: hbctl cleanup {name}",
-    "pcmk-why-failed": "Failed on {node}: {why}. No other cause is known. To retry: hbctl cleanup {name}",
+    "pcmk-why-failed": "Failed on {node}: {reason}. Nothing else is known to block it. To retry: hbctl cleanup {name}",
     "pcmk-why-unclean": "May still be running on {node}, which is unreachable. It starts elsewhere only after {node} "
     "is fenced.",
-    "pcmk-why-unknown": "No known cause; it should start within seconds. If not, check the scheduler's scores: "
-    "crm_simulate --live-check --show-scores",
-    "pcmk-why-twice": "Active on several nodes at once: {nodes}. Check its data first.",
+    "pcmk-why-unknown": "Nothing is known to block it, so it should start within seconds. If not, check the "
+    "scheduler's scores: crm_simulate --live-check --show-scores",
+    "pcmk-why-multiple-active": "Active on several nodes at once: {nodes}. Check its data for corruption first.",
     "pcmk-why-orphan": "{name} was removed from the configuration but is still running.",
-    "pcmk-why-blocked": "Blocked until an operator intervenes: {why}. Fix the cause, then run: hbctl cleanup {name}",
-    "pcmk-op-failed": "The last {task} on {node} failed: {why}",
-    "pcmk-failed-before": "Running. An earlier {task} failed on {node}: {why}",
-    "pcmk-failed-somehow": "reason unknown",
+    "pcmk-why-blocked": "Blocked until an operator intervenes: {reason}. Fix the cause, then run: hbctl cleanup {name}",
+    "pcmk-op-failed": "The last {task} on {node} failed: {reason}",
+    "pcmk-failed-before": "Running. An earlier {task} failed on {node}: {reason}",
+    "pcmk-failed-unknown": "reason unknown",
     "pcmk-group-unmanaged": "Unmanaged: the cluster monitors it but does not start or stop it.",
     # Why a node cannot run a resource
-    "pcmk-not-unclean": "{node} is unreachable and may still be running resources",
-    "pcmk-not-offline": "{node} is offline",
-    "pcmk-not-joined": "{node} is still joining",
-    "pcmk-not-leaving": "{node} is shutting down",
-    "pcmk-not-maintained": "{node} is in maintenance mode",
-    "pcmk-not-standby": "{node} is in standby",
-    "pcmk-not-healthy": "{node} has health status red",
-    "pcmk-not-failed": "it failed on {node}: {why}",
-    "pcmk-not-banned": "{id} bans it from {node}",
-    "pcmk-not-banned-until": "{id} bans it from {node} until {until}",
-    "pcmk-not-allowed": "no location constraint allows it on {node}",
+    "pcmk-ineligible-unclean": "{node} is unreachable and may still be running resources",
+    "pcmk-ineligible-offline": "{node} is offline",
+    "pcmk-ineligible-joining": "{node} is still joining",
+    "pcmk-ineligible-shutdown": "{node} is shutting down",
+    "pcmk-ineligible-maintenance": "{node} is in maintenance mode",
+    "pcmk-ineligible-standby": "{node} is in standby",
+    "pcmk-ineligible-unhealthy": "{node} has health status red",
+    "pcmk-ineligible-failed": "it failed on {node}: {reason}",
+    "pcmk-ineligible-banned": "{id} bans it from {node}",
+    "pcmk-ineligible-banned-until": "{id} bans it from {node} until {until}",
+    "pcmk-ineligible-no-location": "no location constraint allows it on {node}",
     # Nodes and links
     "pcmk-node-fencing": "Being fenced.",
     "pcmk-node-unclean": "Unreachable, and may still be running resources. They start elsewhere only after it is "
@@ -69,83 +70,86 @@ MESSAGES: dict[str, str] = {
     "stonith_admin --history {node}. If you are sure that it is powered off: hbctl fence {node} --confirm-off",
     "pcmk-alarm-fencing": "{node} is being fenced, after which its resources start elsewhere. If fencing does not "
     "complete and you are sure that it is powered off: hbctl fence {node} --confirm-off",
-    "pcmk-alarm-failed": "{resource}: {task} failed on {nodes}: {why}. Fix the cause, then run: hbctl cleanup "
+    "pcmk-alarm-failed": "{resource}: {task} failed on {nodes}: {reason}. Fix the cause, then run: hbctl cleanup "
     "{resource}",
     # Protection gaps
-    "pcmk-hole-off": "Fencing is disabled (stonith-enabled=false): after a network partition, both sides may run the "
-    "same resource.",
-    "pcmk-hole-none": "No fence device is configured: an unreachable node cannot be fenced.",
-    "pcmk-hole-node": "No fence device covers {nodes}. Failover from there will need manual confirmation.",
-    "pcmk-hole-stopped": "No fence device is running: an unreachable node cannot be fenced.",
+    "pcmk-gap-disabled": "Fencing is disabled (stonith-enabled=false): after a network partition, both sides may run "
+    "the same resource.",
+    "pcmk-gap-no-device": "No fence device is configured: an unreachable node cannot be fenced.",
+    "pcmk-gap-node": "No fence device covers {nodes}. Failover from a node that cannot be fenced needs manual "
+    "confirmation.",
+    "pcmk-gap-stopped": "No fence device is running: an unreachable node cannot be fenced.",
     # Events
     "pcmk-done": "{resource}: {task} on {node}",
-    "pcmk-failed": "{resource}: {task} on {node} failed: {why}",
+    "pcmk-failed": "{resource}: {task} on {node} failed: {reason}",
     "pcmk-fenced": "{node}: {action} requested by {by}: {state}",
     "pcmk-changed": "The configuration was changed with {tool} on {node}",
     # Operator commands
-    "pcmk-no-order": "This command is not yet supported with Pacemaker. Use crm_resource, pcs or crm.",
+    "pcmk-unsupported-command": "This command is not yet supported with Pacemaker. Use crm_resource, pcs or crm.",
     "pcmk-no-undo": "Undo is not supported with Pacemaker, which keeps previous configurations in "
     "/var/lib/pacemaker/cib. Revert a group change with `hbctl group edit`.",
-    "pcmk-majority": Plural(
+    "pcmk-quorum-kept": Plural(
         "Quorum is kept: {left} vote, {needed} needed.",
         "Quorum is kept: {left} votes, {needed} needed.",
         by="left",
     ),
-    "pcmk-no-majority": Plural(
+    "pcmk-quorum-lost": Plural(
         "Quorum is lost: {left} vote, {needed} needed. All resources would stop.",
         "Quorum is lost: {left} votes, {needed} needed. All resources would stop.",
         by="left",
     ),
     "pcmk-no-group": "{group} does not exist in the cluster.",
-    "pcmk-no-room": "Cannot write a temporary copy of the configuration: {path}: {error}",
-    "pcmk-not-there": "Unknown or offline node: {node}.",
-    "pcmk-not-waited-for": "The cluster is not waiting for {node} to be fenced.",
+    "pcmk-temp-file-failed": "Cannot write a temporary copy of the configuration: {path}: {error}",
+    "pcmk-node-unavailable": "Unknown or offline node: {node}.",
+    "pcmk-fence-not-pending": "The cluster is not waiting for {node} to be fenced.",
     "pcmk-no-device": "No fence device can fence {node}. Configure one, for example with hbctl group add "
     "stonith:AGENT. If you have verified that {node} is powered off: hbctl fence {node} --confirm-off",
-    "pcmk-switched-off": "{node} will be powered off immediately, without a clean shutdown. Fence device: {devices}",
+    "pcmk-power-off-warning": "{node} will be powered off immediately, without a clean shutdown. Fence device: "
+    "{devices}",
     "pcmk-not-fenced": "{node} was not fenced. Details: stonith_admin --history {node}. If you have verified that it "
     "is powered off: hbctl fence {node} --confirm-off",
-    "pcmk-ended": "{command} exited with code {exit}.",
+    "pcmk-command-failed": "{command} exited with code {exit}.",
     "pcmk-needs-node": "Specify the node: {command} NODE",
-    "pcmk-refused": "Pacemaker rejected the request: {why}",
-    "pcmk-runs": "{command}",
-    "pcmk-because": "{reasons}",
-    "pcmk-only-watched": "{group} is unmanaged, so the cluster does not start or stop it. First run: hbctl group "
+    "pcmk-refused": "Pacemaker rejected the request: {reason}",
+    "pcmk-command": "{command}",
+    "pcmk-reasons": "{reasons}",
+    "pcmk-refused-unmanaged": "{group} is unmanaged, so the cluster does not start or stop it. First run: hbctl group "
     "manage {group}, or hbctl maintenance off",
-    "pcmk-there-already": "{group} is already running on {node}.",
-    "pcmk-settled-on": "{group} is running on {nodes}.",
+    "pcmk-already-running": "{group} is already running on {node}.",
+    "pcmk-result-running": "{group} is running on {nodes}.",
     "pcmk-parameter": "{name} is not a Pacemaker fence device parameter.",
-    "pcmk-settled": "{group}: {state}. {why}",
+    "pcmk-result": "{group}: {state}. {reason}",
     # Editing groups
-    "pcmk-word": "`{word}` is not a valid resource. Use an IP address, a service or CLASS:NAME, where CLASS is one "
-    "of: {known}.",
-    "pcmk-word-arguments": "`{word}`: only OCF agents take parameters. Use ocf:PROVIDER:NAME::PARAMETER=VALUE.",
-    "pcmk-word-named": "`{word}`: {given} needs a parameter name, such as ip={given}.",
+    "pcmk-bad-resource": "`{value}` is not a valid resource. Use an IP address, a service or CLASS:NAME, where CLASS "
+    "is one of: {known}.",
+    "pcmk-parameters-ocf-only": "`{value}`: only OCF agents take parameters. Use ocf:PROVIDER:NAME::PARAMETER=VALUE.",
+    "pcmk-parameter-unnamed": "`{value}`: {argument} needs a parameter name, such as ip={argument}.",
     "pcmk-name": "{name} is not a valid group name: use a letter followed by letters, digits, dots or dashes.",
     "pcmk-name-used": "The name {name} is already used in the configuration. Choose another.",
-    "pcmk-one-only": "{group} is a single resource, not a group. Create a group for the new resource: hbctl group add",
-    "pcmk-one-name": "{group} is a single resource and cannot be renamed.",
+    "pcmk-primitive-add": "{group} is a single resource, not a group. Create a group for the new resource: hbctl "
+    "group add",
+    "pcmk-primitive-rename": "{group} is a single resource and cannot be renamed.",
     "pcmk-option": "{option} is not supported with Pacemaker.",
-    "pcmk-forbidden": "Rejected by Pacemaker's schema: {why}",
-    "pcmk-wrong": "Nothing was changed: Pacemaker cannot run this configuration.",
+    "pcmk-schema-violation": "Rejected by Pacemaker's schema: {reason}",
+    "pcmk-config-invalid": "Nothing was changed: Pacemaker cannot run this configuration.",
     "pcmk-address-used": "{ip} is already used by {group}.",
     "pcmk-no-script": "Script {kind} not found in /etc/init.d.",
-    "pcmk-no-script-near": "Script {kind} not found in /etc/init.d. Did you mean {near}?",
+    "pcmk-no-script-near": "Script {kind} not found in /etc/init.d. Did you mean {closest}?",
     "pcmk-no-fence-agent": "{name} returned no metadata. The common agents are in Debian's fence-agents package. To "
     "list them: hbctl agents --class stonith",
     "pcmk-host_list": "Space-separated list of the nodes that it can fence. By default, the device is queried.",
     "pcmk-host_map": "Maps node names to the device's port names: node1:plug1;node2:plug2",
     "pcmk-not-stopped": "Nothing was changed. Resources must stop before they are removed, and these did not: "
-    "{names}. {why}",
-    "pcmk-interrupted": "it starts after a removed resource",
-    "pcmk-times": "timeouts: {times}",
-    "pcmk-rule-starts-after": "{group} starts after {other}.",
-    "pcmk-rule-runs-with": "{group} runs on the same node as {other}.",
-    "pcmk-rule-never-with": "{group} never runs on the same node as {other}.",
-    "pcmk-rule-other": "Constraint {id} applies to {names}.",
-    "pcmk-rule-level": "Fencing level {id} uses {device}.",
+    "{names}. {reason}",
+    "pcmk-interrupted": "it is ordered after a resource that is being removed",
+    "pcmk-timeouts": "timeouts: {times}",
+    "pcmk-constraint-starts-after": "{group} starts after {other}.",
+    "pcmk-constraint-runs-with": "{group} runs on the same node as {other}.",
+    "pcmk-constraint-never-with": "{group} never runs on the same node as {other}.",
+    "pcmk-constraint-other": "Constraint {id} applies to {names}.",
+    "pcmk-fencing-level": "Fencing level {id} uses {device}.",
     "pcmk-template": "{name} inherits its agent or parameters from elsewhere in the configuration. Edit it with "
     "Pacemaker's own tools.",
-    "pcmk-rule-home": "{group} prefers {other}.",
+    "pcmk-constraint-prefers": "{group} prefers {other}.",
     "pcmk-busy": "Pacemaker still has pending actions.",
 }

@@ -4,10 +4,10 @@ MESSAGES: dict[str, str] = {
     "help-install-compat": "install heartbeat's commands (hb_standby, cl_status, ...) for existing scripts",
     "help-prefix": "install under this directory instead of / (for packaging)",
     "help-remove": "remove the installed files",
-    "install-made": "{path}",
+    "install-created": "{path}",
     "install-removed": "removed {path}",
     "install-nothing": "nothing to do",
-    "install-not-ours": "Nothing was installed: {path} exists and does not belong to hbtui. If it comes from Debian's "
+    "install-conflict": "Nothing was installed: {path} exists and does not belong to hbtui. If it comes from Debian's "
     "heartbeat package, remove that package first.",
     "install-failed": "Cannot write {path}: {error}",
     "help-install-service": "install hbcored as a systemd service, with manual pages, log rotation and shell "
@@ -17,33 +17,33 @@ MESSAGES: dict[str, str] = {
     "access",
     "help-print": "print the unit and the logrotate file without installing them",
     "help-firewall": "print the firewall rules that this configuration requires",
-    "hbcored-runs": "hbcored is already running (PID {pid}, {path})",
+    "hbcored-already-running": "hbcored is already running (PID {pid}, {path})",
     "help-restart": "reload the configuration and the program (hot restart), without interrupting heartbeats, virtual "
     "IPs or services",
     "help-by-systemd": "act only if systemd is restarting the unit",
     "help-stop": "move this node's groups to other nodes and stop hbcored; refused if a group would go down",
     "help-stop-force": "stop without confirmation, even if groups go down",
     "help-stop-timeout": "how long to wait for hbcored to exit (default 300)",
-    "stop-waits": "hbctl: hbcored is still stopping its resources ({seconds} s elapsed)",
-    "stop-late": "hbcored (PID {pid}) is still stopping its resources after {seconds} s. Run `hbctl status` to see "
-    "which one it is waiting for.",
-    "stop-warns": "warning: {text}",
+    "stop-in-progress": "hbctl: hbcored is still stopping its resources ({seconds} s elapsed)",
+    "stop-timed-out": "hbcored (PID {pid}) is still stopping its resources after {seconds} s. Run `hbctl status` to "
+    "see which one it is waiting for.",
+    "stop-warning": "warning: {text}",
     "stop-refused": "refused: {text}\nUse `hbctl stop --force` to stop hbcored anyway.",
     "stop-no-preview": "cannot determine the impact of stopping hbcored: {error}",
-    "stop-done": "hbcored stopped on this node after {took} s. Start it again with `systemctl start hbcored`.",
+    "stop-done": "hbcored stopped on this node after {duration} s. Start it again with `systemctl start hbcored`.",
     "stop-group-running": "  {group}: running on {node}",
     "stop-group-not-running": "  {group}: NOT RUNNING ({state})",
     "stop-group-unknown": "  {group}: UNKNOWN; run `hbctl status` on another node",
     "root-only": "Only root can stop or restart hbcored.",
-    "restart-done": "hbcored reloaded without interruption in {took} ms (PID {old} -> {new})",
-    "restart-refused": "hbcored was not reloaded; PID {pid} is still running:\n{why}",
+    "restart-done": "hbcored reloaded without interruption in {duration} ms (PID {old} -> {new})",
+    "restart-refused": "hbcored was not reloaded; PID {pid} is still running:\n{reason}",
     "restart-log": "the new hbcored exited immediately; see `journalctl -u hbcored`",
-    "service-files-first": "first: create a configuration with `hbctl init --peer NAME`",
+    "service-needs-config": "first: create a configuration with `hbctl init --peer NAME`",
     "service-pacemaker-next": "next: systemctl daemon-reload && systemctl enable --now hbtui-pacemaker. To give a "
     "user read-only access: groupadd --system haviewer; usermod -aG haviewer USER",
     "service-next": "next: systemctl daemon-reload && systemctl enable --now hbcored",
-    "firewall-wrong": "{where}: {what} (fix this, then run `hbctl firewall` again; `hbctl check {path}` lists all "
-    "problems)",
+    "firewall-config-error": "{location}: {error} (fix this, then run `hbctl firewall` again; `hbctl check {path}` "
+    "lists all problems)",
     "firewall-nftables": "nftables, with the table and chain of Debian's /etc/nftables.conf; add the rules there to "
     "make them persistent",
     "firewall-iptables": "iptables; make the rules persistent with netfilter-persistent save (Debian's "

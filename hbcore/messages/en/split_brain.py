@@ -2,82 +2,88 @@
 
 MESSAGES: dict[str, str] = {
     # Acknowledged alarms
-    "alarm-seen": "alarm acknowledged: {alarm}",
-    "alarm-of-all": "the nodes report conflicting states ({about})",
-    "alarm-seen-by": "acknowledged by {by} at {at}{reason}",
+    "alarm-acknowledged": "alarm acknowledged: {alarm}",
+    "alarm-conflicting-states": "the nodes report conflicting states ({subject})",
+    "alarm-acknowledged-by": "acknowledged by {by} at {at}{reason}",
     "ack-none": "No unacknowledged alarms.",
     "help-ack": "acknowledge alarms: no further alerts are sent for them unless a service stops",
     "help-ack-about": "only alarms for this node, link or group, as named in `hbctl status`",
     # Alarms
-    "split-owners-heavy": "SPLIT-BRAIN: {group} runs on {one} AND {other}. Both are writing; data is at risk",
-    "split-owners-light": "SPLIT-BRAIN: {group} runs on {one} AND {other}. Clients may reach either node",
-    "split-cut": "PARTITION: {sides} are up but cannot communicate",
-    "split-and": " | ",
-    "split-apart": "{one} and {other} cannot reach each other, although other nodes reach both",
-    "split-deaf": "{one} receives no heartbeats from {other}. The opposite direction works",
-    "split-places": "{one} and {other} disagree on whether {group} is on {other}. Heartbeats between them work",
+    "split-brain-exclusive": "SPLIT-BRAIN: {group} runs on {node} AND {other}. Both are writing; data is at risk",
+    "split-brain-non-exclusive": "SPLIT-BRAIN: {group} runs on {node} AND {other}. Clients may reach either node",
+    "split-partition": "PARTITION: {sides} are up but cannot communicate",
+    "split-separator": " | ",
+    "split-partial-partition": "{node} and {other} cannot reach each other, although other nodes reach both",
+    "split-one-way": "{node} receives no heartbeats from {other}. The opposite direction works",
+    "split-location-mismatch": "{node} and {other} disagree on whether {group} is running on {other}. Heartbeats "
+    "between them work",
     # The TUI's alarm screen
     "tui-alarms": "Alarms",
     "tui-alarms-of": "Alarms on {node}",
-    "tui-belief-says": "{node} sees",
-    "tui-belief-head": "side   age    groups",
-    "tui-belief-none": "no data: {why}",
-    "tui-belief-ask": "Cannot determine whether {node} is up. Check its console, or connect over another network: "
+    "tui-node-view-title": "{node} sees",
+    "tui-node-view-header": "side   age    groups",
+    "tui-node-view-no-data": "no data: {reason}",
+    "tui-node-view-hint": "Cannot determine whether {node} is up. Check its console, or connect over another network: "
     "`hbtui root@{node}`.",
-    "tui-choices": "Recovery options",
-    "tui-seen-reason": "comment (optional); Enter acknowledges the alarms",
+    "tui-recovery-options": "Recovery options",
+    "tui-ack-comment": "comment (optional); Enter acknowledges the alarms",
     "tui-key-choose": "select option",
-    "tui-key-seen": "acknowledge",
+    "tui-key-acknowledge": "acknowledge",
     "tui-key-back": "back",
-    "tui-another-node": "{where} is a different node ({node})",
-    "tui-still-speaks": "{node} is not off: it has just reported its status to this TUI. Power it off first.",
-    "tui-band-key": "! options",
-    "tui-band-over": "Resolved: {group} ran on {nodes} for {span}  ! details",
-    "tui-both": " and ",
-    "tui-ran-twice": "{group} ran on {nodes} at the same time, from {since} to {until}. The conflict is resolved.",
-    "tui-past-data": "Data written in that time by the node that stopped exists only on its own disk. Compare the "
-    "data before you delete anything.",
-    "tui-band-runs": "{nodes}{votes} runs {groups}",
-    "tui-band-votes": " ({votes} of {expected} votes)",
-    "tui-band-nothing": "nothing",
-    "tui-band-seen": "acknowledged by {by}",
+    "tui-another-node": "{target} connects to the wrong node ({node})",
+    "tui-node-still-up": "{node} is not off: it has just reported its status to this TUI. Power it off first.",
+    "tui-banner-key": "! options",
+    "tui-banner-resolved": "Resolved: {group} ran on {nodes} for {duration}  ! details",
+    "tui-and": " and ",
+    "tui-split-brain-resolved": "{group} ran on {nodes} at the same time, from {since} to {until}. The conflict is "
+    "resolved.",
+    "tui-split-brain-data": "Data written during that time by the node that gave up the group exists only on that "
+    "node's disk. Compare the data before you delete anything.",
+    "tui-banner-runs": "{nodes}{votes} runs {groups}",
+    "tui-banner-votes": " ({votes} of {expected} votes)",
+    "tui-banner-nothing": "nothing",
+    "tui-banner-acknowledged": "acknowledged by {by}",
     # Which side should keep running
     "split-keep-majority": "Keep {node} running: that side has quorum.",
-    "split-keep-nobody": "No partition has quorum, so nothing can start. Exclusive groups may still be running. "
+    "split-keep-no-quorum": "No partition has quorum, so nothing can start. Exclusive groups may still be running. "
     "Repair the network.",
-    "split-keep-control": "Keep {node} running: it reaches its ping node or gateway, and its peer does not.",
-    "split-keep-first": "Compare the data before you choose. {node} has been running {group} longer.",
-    "split-keep-light": "No data is at risk: {group} is non-exclusive. Repair the network.",
-    "split-keep-runs": "No group runs on both sides. Keep {node} running: it has the services.",
-    "split-keep-none": "No group runs on both sides, and neither side is preferable.",
+    "split-keep-ping": "Keep {node} running: it reaches its ping node or gateway, and its peer does not.",
+    "split-keep-oldest": "Compare the data before you choose. {node} has been running {group} longer.",
+    "split-keep-non-exclusive": "No data is at risk: {group} is non-exclusive. Repair the network.",
+    "split-keep-active": "No group runs on both sides. Keep {node} running: it runs the most groups.",
+    "split-keep-none": "No group runs on both sides, so you can keep either side running.",
     # Recovery options and their consequences
-    "split-mend": "Repair the network between {stays} and {goes}: {ways}",
-    "split-mend-twice": "Once they reconnect, {keeps} keeps {groups} because it took over last, and the other node "
-    "stops automatically. Data written by that node stays on its disk and is not merged.",
-    "split-mend-follows": "The nodes resynchronize within a second. No service is interrupted.",
-    "split-mend-starts": "Services start automatically once quorum is restored.",
-    "split-stop": "Stop the cluster on {goes}",
-    "split-stop-follows": "{goes} stops its services cleanly and keeps its data. {stays} keeps running. Groups that "
-    "ran only on {goes} are down until {stays} takes over.",
-    "split-stop-idle": "{goes} runs no groups, and {stays} keeps running. No service is interrupted.",
-    "split-fence": "Fence {goes}",
-    "split-fence-follows": "{goes} is powered off immediately; unsaved data is lost. {stays} then runs all groups.",
-    "split-fence-votes": "{goes} is powered off immediately. Exclusive groups waiting for it start on the other side.",
-    "split-off": "Power off {goes} manually, then confirm",
-    "split-off-follows": "{goes} has no fence device. Confirm only after verifying that it is off: {stays} then takes "
-    "over all groups, and both nodes would write if {goes} were still running.",
-    "split-off-votes": "Exclusive groups waiting for {goes} then start on the other side. Confirm only after "
-    "verifying that it is off.",
+    "split-repair": "Repair the network between {survivor} and {victim} (failed links: {links})",
+    "split-repair-duplicate": "Once they reconnect, {owner} keeps {groups} because it took over last, and the other "
+    "node stops its copy automatically. Data written by that node stays on its disk and is not merged.",
+    "split-repair-effect": "The nodes resynchronize within a second. No service is interrupted.",
+    "split-repair-no-quorum": "Services start automatically once quorum is restored.",
+    "split-stop": "Stop the cluster on {victim}",
+    "split-stop-effect": "{victim} stops its services cleanly and keeps its data. {survivor} keeps running. Groups "
+    "that ran only on {victim} are down until {survivor} takes over.",
+    "split-stop-idle": "{victim} runs no groups, and {survivor} keeps running. No service is interrupted.",
+    "split-fence": "Fence {victim}",
+    "split-fence-effect": (
+        "{victim} is powered off immediately; unsaved data is lost. {survivor} then runs all groups."
+    ),
+    "split-fence-quorum": (
+        "{victim} is powered off immediately. Exclusive groups waiting for it start on the other side."
+    ),
+    "split-confirm-off": "Power off {victim} manually, then confirm",
+    "split-confirm-off-effect": "{victim} has no fence device. Confirm only after verifying that it is off: "
+    "{survivor} then takes over all groups, and both nodes would write if {victim} were still running.",
+    "split-confirm-off-quorum": "Exclusive groups waiting for {victim} then start on the other side. Confirm only "
+    "after verifying that it is off.",
     "split-wait": "Do nothing for now",
-    "split-wait-twice": "Both nodes keep running {groups}. The longer this lasts, the harder the data is to merge.",
-    "split-wait-follows": "All services stay where they are. If a node fails now, failover may not happen.",
-    "split-wait-votes": "{goes} starts nothing until it rejoins. Exclusive groups may still be running there.",
-    "split-wait-nobody": "Nothing starts until quorum is restored. Exclusive groups may still be running.",
-    "split-wait-small": "All services stay where they are.",
-    "split-firewall": "Allow heartbeats through the firewall on {one}",
-    "split-firewall-follows": "Prints the firewall rules that {one} needs, without changing anything. If they are "
+    "split-wait-duplicate": "Both nodes keep running {groups}. The longer this lasts, the harder the data is to merge.",
+    "split-wait-effect": "All services stay where they are. If a node fails now, failover may not happen.",
+    "split-wait-quorum": "{victim} starts nothing until it rejoins. Exclusive groups may still be running there.",
+    "split-wait-no-quorum": "Nothing starts until quorum is restored. Exclusive groups may still be running.",
+    "split-wait-no-change": "All services stay where they are.",
+    "split-firewall": "Allow heartbeats through the firewall on {node}",
+    "split-firewall-effect": "Prints the firewall rules that {node} needs, without changing anything. If they are "
     "already in place, check the cable and the switch.",
-    "split-restart": "Restart hbcored on {one}",
-    "split-restart-follows": "hbcored probes its resources again and resynchronizes with {other}. No service is "
+    "split-restart": "Restart hbcored on {node}",
+    "split-restart-effect": "hbcored probes its resources again and resynchronizes with {other}. No service is "
     "stopped.",
 }

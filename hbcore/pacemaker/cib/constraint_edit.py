@@ -57,7 +57,10 @@ RELATION_FORMS = {  # keyed by the option of `hbctl group`
 
 
 def read_relations(cib: Element, group: str) -> dict[str, list[str]]:
-    """Return the group's related groups by relation, and its preferred node under `PREFERRED_NODE`."""
+    """Return a group's simple constraints, as a mapping from kind (such as "starts-after") to the other groups.
+
+    The key `PREFERRED_NODE` holds a list with the group's most preferred node, or [] if it has none.
+    """
     relations: dict[str, list[str]] = {relation: [] for relation in (*RELATION_FORMS, PREFERRED_NODE)}
     for constraint in cib.iterfind(f"{CONSTRAINTS_PATH}/*"):
         relation = _classify_constraint(constraint)
@@ -68,7 +71,7 @@ def read_relations(cib: Element, group: str) -> dict[str, list[str]]:
 
 
 def write_relations(cib: Element, group: str, relation: str, others: Sequence[str]) -> None:
-    """Replace the group's constraints of one relation. Constraints that are still wanted are left untouched.
+    """Replace a group's constraints of one kind, such as "starts-after". Those still wanted are kept unchanged.
 
     Args:
         cib: The tree to modify.
@@ -96,9 +99,10 @@ def write_relations(cib: Element, group: str, relation: str, others: Sequence[st
 
 
 def describe_constraints(cib: Element) -> dict[str, list[str]]:
-    """Return a sentence for each constraint, under the first resource or group that it names.
+    """Return a sentence that describes each constraint, keyed by the resource or group that it constrains.
 
-    Fencing levels are listed under each of their devices.
+    A complex constraint is listed under the first resource that it names, and a fencing level under each of its
+    devices.
     """
     descriptions: dict[str, list[str]] = {}
     for constraint in cib.iterfind(f"{CONSTRAINTS_PATH}/*"):
@@ -108,17 +112,21 @@ def describe_constraints(cib: Element) -> dict[str, list[str]]:
                 constraint.get(RELATION_FORMS[relation].subject_attr, ""),
                 constraint.get(RELATION_FORMS[relation].other_attr, ""),
             )
-            descriptions.setdefault(group, []).append(format_message(f"pcmk-rule-{relation}", group=group, other=other))
+            descriptions.setdefault(group, []).append(
+                format_message(f"pcmk-constraint-{relation}", group=group, other=other)
+            )
         elif _is_node_preference(constraint):
-            text = format_message("pcmk-rule-home", group=constraint.get("rsc"), other=constraint.get("node"))
+            text = format_message("pcmk-constraint-prefers", group=constraint.get("rsc"), other=constraint.get("node"))
             descriptions.setdefault(constraint.get("rsc", ""), []).append(text)
         elif resources := list(_list_references(constraint)):
-            text = format_message("pcmk-rule-other", id=constraint.get("id"), names=", ".join(dict.fromkeys(resources)))
+            text = format_message(
+                "pcmk-constraint-other", id=constraint.get("id"), names=", ".join(dict.fromkeys(resources))
+            )
             descriptions.setdefault(resources[0], []).append(text)
     for level in cib.iterfind("configuration/fencing-topology/fencing-level"):
         for device in level.get("devices", "").split(","):
             descriptions.setdefault(device, []).append(
-                format_message("pcmk-rule-level", id=level.get("id"), device=device)
+                format_message("pcmk-fencing-level", id=level.get("id"), device=device)
             )
     return descriptions
 

@@ -122,14 +122,14 @@ def edit(
     if group is not None:
         _edit_members(cib, group, members, edits, get_timeouts)
     elif edits.dropped or edits.added:
-        raise ControlError("pcmk-one-only", group=name)
+        raise ControlError("pcmk-primitive-add", group=name)
     else:
         for member, spec_text in edits.changed.items():
             if not _update_parameters(members[member], primitives.parse(spec_text)):
-                raise ControlError("pcmk-one-only", group=name)
+                raise ControlError("pcmk-primitive-add", group=name)
     if settings.name and settings.name != name:
         if item.tag == "primitive":
-            raise ControlError("pcmk-one-name", group=name)
+            raise ControlError("pcmk-primitive-rename", group=name)
         new_name = _validate_new_id(cib, settings.name)
         item.set("id", new_name)
         constraint_edit.rename_references(cib, name, new_name)
@@ -163,7 +163,7 @@ def hold_stopped(cib: Element, name: str, until: str) -> None:
 
 
 def release_holds(cib: Element, names: Iterable[str]) -> None:
-    """Undo `hold_stopped` for these groups or resources."""
+    """Remove the temporary stop that `hold_stopped` has placed on these groups or resources."""
     ids = [f"{name}{HOLD_ID_SUFFIX}" for name in names]
     for item in list(cib.iter()):
         for meta in item.findall("meta_attributes"):
@@ -204,7 +204,7 @@ def _describe_group(item: Element, constraints: Mapping[str, Sequence[str]]) -> 
         ]
         timeouts = [f"{op.get('name')} {op.get('timeout')}" for op in operations]
         if timeouts:
-            yield "    " + format_message("pcmk-times", times=", ".join(timeouts))
+            yield "    " + format_message("pcmk-timeouts", times=", ".join(timeouts))
     for element in item.iter():
         if element.tag in RESOURCE_TAGS:
             yield from constraints.get(element.get("id", ""), ())
@@ -213,9 +213,9 @@ def _describe_group(item: Element, constraints: Mapping[str, Sequence[str]]) -> 
 def _edit_members(
     cib: Element, group: Element, members: Mapping[str, Element], edits: CibMemberEdits, get_timeouts: TimeoutLookup
 ) -> None:
-    """Apply the edits to the members of a `group` element, then put them in order.
+    """Change, add and remove the primitives of a `group` element as `edits` specifies, and put them in start order.
 
-    `slots` has one key per position, so a replaced resource keeps its position.
+    A replaced resource keeps its position. One that is removed and added again unchanged is moved, and keeps its ID.
     """
     name, slots, by_slot = group.get("id", ""), list(members), dict(members)
     dropped = {member: primitives.from_element(members[member]) for member in edits.dropped}

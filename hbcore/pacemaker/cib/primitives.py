@@ -70,12 +70,12 @@ def parse(text: str) -> PrimitiveSpec:
     if not colon:
         wrapper = ocf.resolve_wrapper(agent, args)
         if wrapper is None and args:
-            raise ControlError("pcmk-word-arguments", word=text)
+            raise ControlError("pcmk-parameters-ocf-only", value=text)
         if wrapper is None:
             return PrimitiveSpec(("lsb", "", agent))
         return PrimitiveSpec(("ocf", ocf.DEFAULT_PROVIDER, agent), dict(_split_assignments(wrapper[1])))
     if cls not in RESOURCE_CLASSES or not kind:
-        raise ControlError("pcmk-word", word=text, known=", ".join(RESOURCE_CLASSES))
+        raise ControlError("pcmk-bad-resource", value=text, known=", ".join(RESOURCE_CLASSES))
     assignments: list[str] = []
     for arg in args:
         if _NAMED_PARAM_PATTERN.match(arg):
@@ -83,7 +83,7 @@ def parse(text: str) -> PrimitiveSpec:
         elif assignments:  # the previous value contains "::"
             assignments[-1] += f"::{arg}"
         else:
-            raise ControlError("pcmk-word-named", word=text, given=arg)
+            raise ControlError("pcmk-parameter-unnamed", value=text, argument=arg)
     provider = kind.rpartition(":")[0] or ocf.DEFAULT_PROVIDER if cls == "ocf" else ""
     return PrimitiveSpec(
         (cls, provider, kind.rpartition(":")[2] if cls == "ocf" else kind), dict(_split_assignments(assignments))
@@ -180,7 +180,7 @@ def _list_attribute_sets(primitive: Element) -> list[Element]:
 
 
 def _index_nvpairs(primitive: Element) -> dict[str, Element]:
-    """Return the primitive's non-empty `nvpair` elements by name. If several sets have a name, the first one wins."""
+    """Return the primitive's non-empty `nvpair` elements by name. If a name is in several sets, the first wins."""
     nvpairs: dict[str, Element] = {}
     for attribute_set in _list_attribute_sets(primitive):
         for pair in attribute_set.iterfind("nvpair"):

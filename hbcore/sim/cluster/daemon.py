@@ -221,7 +221,7 @@ class SimDaemon:
                 machine.schedule_in_kernel(POWER_OFF_DELAY_NS, power_off)
 
         def power_off() -> None:
-            machine.world.checker.count("switched off")
+            machine.world.checker.count("powered off by fencing")
             if target.powered:
                 target.power_off()
                 machine.world.schedule(
@@ -398,7 +398,7 @@ class SimDaemon:
 
 
 def _find_crash_index(crash_point: CrashPoint | None, effects: Sequence[Effect]) -> int:
-    """Return how many effects to execute before the crash point, or `len(effects)` if it is not reached.
+    """Return how many effects to execute before the simulated crash, or `len(effects)` if it is not reached.
 
     Matching effects count down the crash point's `skip_count`.
     """

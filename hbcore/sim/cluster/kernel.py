@@ -1,7 +1,8 @@
 """The state of one machine's kernel: addresses, the guard's gates and tokens, running services and the disk.
 
-The invariants are checked against this state. Gates expire by the machine's clock, whether or not hbcored is running. A
-write that has not reached the disk is lost when the power fails.
+The invariants are checked against this state. The guard is the set of nftables rules that block a group's addresses
+unless its gate, a timed entry, is open. Gates expire by the machine's clock, whether or not hbcored is running. A write
+that has not reached the disk is lost when the power fails.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ class SimKernel(Struct):
     Attributes:
         supports_guard: The kernel supports the guard's nftables rules.
         guard_installed: The rules are currently loaded.
-        gates: By group, when its gate closes.
+        gates: By group, when its lease runs out in the kernel and its addresses are blocked.
         tokens: By group, when its renewal token expires.
         services: The running resources other than addresses.
         stored: The state on disk.
@@ -45,7 +46,10 @@ class SimKernel(Struct):
     # -- The guard -----------------------------------------------------------------------------------------------------
 
     def install_guard(self, groups: list[str]) -> str:
-        """Install gates for the groups, closed unless they are already open. Return an errno name, or "" on success."""
+        """Install the nftables rules that block these groups' addresses unless they have a valid lease.
+
+        Existing leases are kept. Return an errno name, or "" on success.
+        """
         if not self.supports_guard:
             return "EOPNOTSUPP"
         self.guard_installed = True
@@ -53,7 +57,7 @@ class SimKernel(Struct):
         return ""
 
     def flush_ruleset(self) -> None:
-        """Remove the guard, as `nft flush ruleset` does."""
+        """Remove all nftables rules and leases, as `nft flush ruleset` does. No address is blocked afterward."""
         self.guard_installed = False
         for collection in (self.gated_groups, self.gates, self.tokens):
             collection.clear()
@@ -84,5 +88,5 @@ class SimKernel(Struct):
         return self.gates.get(group, 0) > now_ns
 
     def is_answering(self, group: str, ip: str, now_ns: int) -> bool:
-        """True if the address is configured on this machine and not silenced by a closed gate."""
+        """True if the address is configured on this machine and is not blocked for lack of a valid lease."""
         return ip in self.addresses and (group not in self.gated_groups or self.is_gate_open(group, now_ns))

@@ -57,7 +57,7 @@ class SimMachine:
         daemon_hung: Only the daemon is stopped.
         pulse_suspended: Only pulse is stopped.
         restart_pending: Pulse has ended and is about to be replaced.
-        crash_point: A crash that is waiting for its effect.
+        crash_point: A crash to inject when the daemon is about to execute a matching effect.
         thawed_ns: When hbcored last resumed from a freeze of at least one deadtime, in world time.
     """
 
@@ -143,7 +143,7 @@ class SimMachine:
         self.world.checker.on_power_off(self)
 
     def start_hbcored(self, *, resumed: bool = False) -> None:
-        """Start hbcored, at boot or by hand. With `resumed`, it replaces a pulse that died, in the same incarnation."""
+        """Start hbcored, at boot or by hand. With `resumed`, this is the automatic restart after pulse has died."""
         self._hbcored_id += 1
         self._nonce_count += 1
         self.frozen = self.restart_pending = self.leaving = False
@@ -180,7 +180,7 @@ class SimMachine:
         if any(group.lifecycle.busy for group in engine.state.groups.values()):
             return "busy"
         if find_lost_exclusion(engine.state, config.groups, config.digest(), self.now):
-            return "successor-exclusive"
+            return "reload-exclusive-resource-moved"
         if code := check_membership_change(engine.state, config.voters, config.digest(), self.now)[0]:
             return code
         self._keep_running_definitions(engine, config)
@@ -202,7 +202,10 @@ class SimMachine:
         return ""
 
     def _keep_running_definitions(self, engine: Engine, config: ClusterConfig) -> None:
-        """Store the definition of each group that loses an active resource, as the daemon does before a reload."""
+        """Store the current definition of each group from which `config` removes a running resource.
+
+        The real daemon does the same before a reload, so that the resource stays managed.
+        """
         groups_by_name = engine.state.groups
         edited = {
             name: groups_by_name[name].definition
@@ -227,7 +230,7 @@ class SimMachine:
             self.schedule_in_process(SECOND, self.start_hbcored)  # without a daemon, the init system restarts hbcored
 
     def kill_daemon(self) -> None:
-        """Kill the daemon. Pulse keeps reporting it as alive and starts a new one."""
+        """Kill the daemon process. Pulse keeps sending heartbeats and starts a new daemon."""
         if self.daemon is None and not self._daemon_starting:
             return
         self.drop_daemon()
@@ -239,9 +242,9 @@ class SimMachine:
 
     @property
     def daemon_grace_expired(self) -> bool:
-        """True if the daemon has been dead for longer than pulse reports it as alive (safety.md 7).
+        """True if the daemon has been dead for longer than DAEMON_GRACE_NS, so pulse no longer reports it as alive.
 
-        Pulse has then announced this and is silent by design.
+        By then, pulse has given up the node's groups and deliberately stopped sending heartbeats (safety.md 7).
         """
         return self.daemon is None and self._daemon_died_ns > 0 and self.now - self._daemon_died_ns > DAEMON_GRACE_NS
 

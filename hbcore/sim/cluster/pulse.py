@@ -49,9 +49,10 @@ RenewalGenerator = Generator[RenewalSteps, tuple[RenewalResults, int], RenewalRe
 
 
 class InterruptedRenewal(Struct):
-    """Lease renewals that were suspended before their second step, and the effects that were to follow them.
+    """Lease renewals that a simulated freeze interrupted halfway, and the effects that were to follow them.
 
-    The first step adds the tokens. The second one normally updates the gates.
+    A renewal takes two kernel transactions, of which the first is done. `steps` holds the next one, which normally
+    extends the leases.
     """
 
     renewals: RenewalGenerator
@@ -64,7 +65,7 @@ class SimPulse:
 
     Attributes:
         due_ns: When its timer fires, in world time.
-        daemon_seen_ns: When the daemon last showed a sign of life, in machine time.
+        daemon_seen_ns: When the daemon was last known to be alive, in machine time.
     """
 
     def __init__(self, machine: SimMachine, *, nonce: int, generation: int) -> None:
@@ -205,7 +206,11 @@ class SimPulse:
                             machine.remove_address(ip)
 
     def _renew_leases(self, renewals: tuple[LeaseRenewal, ...], remaining_effects: list[PulseEffect]) -> bool:
-        """Renew the leases. Return False if the process was frozen in the middle, as `renewal_pause_ns` requests."""
+        """Renew the leases in the simulated kernel, and return True if that has finished.
+
+        If `renewal_pause_ns` is set, freeze hbcored halfway for that long and return False. `remaining_effects` are
+        then executed when pulse resumes.
+        """
         machine = self.machine
         if opening := [renewal.group for renewal in renewals if renewal.open_gate]:
             machine.kernel.install_guard(opening)

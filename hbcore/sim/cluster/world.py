@@ -211,8 +211,8 @@ class SimWorld:
 
     def crash(self, machine: SimMachine, action: str) -> None:
         """Execute the action of a `CrashPoint` that the machine's daemon has reached."""
-        self.checker.count("crashes at edges")
-        self.log_event("", f"sim-edge-{action}", "warning", ("node", machine.name))
+        self.checker.count("crashes at critical points")
+        self.log_event("", f"sim-crash-{action}", "warning", ("node", machine.name))
         {
             "power": machine.power_off,
             "daemon": machine.kill_daemon,

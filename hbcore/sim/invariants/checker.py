@@ -117,12 +117,12 @@ class InvariantChecker:
     def _record_violation(self, invariant: str, group: str, text: str) -> None:
         if len(self.violations) < 100:
             self.violations.append(Violation(self.world.now, invariant, group, text))
-        self.world.log_event("", "sim-broken", "error", ("invariant", invariant), ("group", group), ("text", text))
+        self.world.log_event("", "sim-violation", "error", ("invariant", invariant), ("group", group), ("text", text))
 
     # -- S1: single owner ----------------------------------------------------------------------------------------------
 
     def check_single_owner(self, machine: SimMachine, group: str) -> None:
-        """Check S1 after a resource of the group may have become active on the machine."""
+        """Check that the group is not active on both nodes (S1), after one of its resources may have started."""
         world = self.world
         peer = world.machines[1 - machine.index]
         if not world.is_active(machine, group) or not world.is_active(peer, group):
@@ -132,19 +132,22 @@ class InvariantChecker:
             return
         gap = self._find_protection_gap(group)
         self.overlaps.append(OwnerOverlap(group, world.now, gap))
-        world.log_event("", "sim-two-owners", "error", ("group", group), ("hole", gap or "-"))
-        self.count(f"hole {gap}" if gap else "two owners")
+        world.log_event("", "sim-split-brain", "error", ("group", group), ("gap", gap or "-"))
+        self.count(f"gap {gap}" if gap else "two owners")
         if not gap:
             self._record_violation("S1", group, f"{group} is active on both nodes")
 
     def on_gate_updated(self, machine: SimMachine, renewal: LeaseRenewal) -> None:
-        """Check a gate that the kernel has just opened or extended."""
+        """Check a lease renewal in the kernel: it must not create a second owner (S1) or outlast the lease (G)."""
         if renewal.open_gate:
             self.check_single_owner(machine, renewal.group)
         self.ordering.on_gate_updated(machine, renewal)
 
     def observe(self) -> None:
-        """Record which protection gaps apply and which overlaps have ended. Call it when a fault begins or ends."""
+        """Record which known protection gaps apply now, and which periods with two owners have ended.
+
+        Call this when a fault begins or ends.
+        """
         world = self.world
         self._end_overlaps()
         network, now = world.network, world.now
@@ -223,9 +226,9 @@ class InvariantChecker:
             self._record_violation("S7", "", f"{len(effects)} effects in one step")
 
     def _check_acquisition(self, machine: SimMachine, engine: Engine, group: Group) -> None:
-        """Check S2 for new ownership: a rule granted it, not too early, and any release was genuine."""
+        """Check new ownership (S2): a rule granted it, not too early, and any release by the peer was genuine."""
         acquired_by = group.ownership.acquired_by
-        self.counts[f"right by {acquired_by}"] += 1
+        self.counts[f"ownership by {acquired_by}"] += 1
         world = self.world
         peer = world.machines[1 - machine.index]
         if not acquired_by:
@@ -326,7 +329,7 @@ class InvariantChecker:
     def check_liveness(self) -> None:
         """Check L1: a healthy node takes over in time when its peer cannot serve a group. Call it periodically.
 
-        Also check that overlaps end, and that running groups respond.
+        Also check that periods with two owners end, and that running groups respond.
         """
         world = self.world
         self._end_overlaps()
@@ -442,26 +445,28 @@ def _stops_in_time(machine: SimMachine, group: GroupDef) -> bool:
 
 COUNTER_BY_LOG_CODE = {
     "taken-over": "takeovers",
-    "claiming": "intents",
-    "claim-dropped": "claims dropped",
-    "lapsed": "lapses",
-    "lapsed-late": "lapses by the kernel",
-    "lapse-reopened": "reopened",
+    "claiming": "claims announced",
+    "takeover-canceled": "claims withdrawn",
+    "lapsed": "lease expiries",
+    "lease-expired-stall": "lease expiries enforced by the kernel",
+    "lease-reacquired": "gates reopened after an expiry",
     "moving": "handovers",
-    "yielded": "yields",
-    "both-hold": "heals of two owners",
-    "contest-over": "heals",
-    "peer-lost": "losses",
+    "yielded": "groups yielded to the peer",
+    "both-hold": "split brains resolved",
+    "contest-over": "ownership conflicts resolved",
+    "peer-lost": "peer losses",
     "peer-two-way": "rejoins",
-    "guard-lost": "guards lost",
-    "abandoned": "abandoned",
-    "group-found": "adopted",
+    "guard-lost": "guard removals",
+    "abandoned": "groups abandoned after a daemon failure",
+    "group-found": "groups found running",
     "stalled": "stalls",
     "start-failed": "starts failed",
     "resource-failed": "services failed",
     "stop-failed": "stops failed",
     "stop-blocked": "stops blocked",
     "isolated": "isolations",
-    "right-passed": "rights passed",
+    "handed-over": "ownership passed on",
 }
-MOVE_LOG_CODES = frozenset({"moving", "claiming", "taken-over", "lapsed", "lapsed-late", "yielded", "peer-lost"})
+MOVE_LOG_CODES = frozenset(
+    {"moving", "claiming", "taken-over", "lapsed", "lease-expired-stall", "yielded", "peer-lost"}
+)

@@ -1,7 +1,7 @@
 """Decide which node should be serving a group, for checking invariant L1 during a run.
 
-The decision rests on the ground truth. Engines are consulted only for what cannot be observed from outside, such as
-operator commands and script results.
+The decision is based on the actual state of the simulated machines and network. Engines are consulted only for what
+cannot be observed from outside, such as operator commands and script results.
 """
 
 from __future__ import annotations

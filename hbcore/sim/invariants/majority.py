@@ -35,7 +35,7 @@ class MajorityChecker(InvariantChecker):
         self._last_owner: dict[str, int] = {}  # by group, the index of its latest owner
 
     def check_single_owner(self, machine: SimMachine, group: str) -> None:
-        """Check S1, ignoring machines that were paused recently.
+        """Check that the group is active on at most one machine (S1), ignoring those that were paused recently.
 
         A pause stops the kernel's clock, so the lease runs for its remaining time after the machine resumes (protection
         gap H5).

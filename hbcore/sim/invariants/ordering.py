@@ -1,8 +1,8 @@
 """Check the order and timing of actions in a two-node cluster.
 
-Ownership must reach the disk before a start or an announced release, a gate must not outlive its lease, and a node must
-listen for a full deadtime before it declares its peer lost. These checks are part of the invariants S1, S2, S6, L1, L3
-and G, which `checker` lists; G covers the guard (safety.md 6).
+Ownership must reach the disk before a start or an announced release, the kernel must block an address once its lease
+has ended, and a node must listen for a full deadtime before it declares its peer lost. These checks are part of the
+invariants S1, S2, S6, L1, L3 and G, which `checker` lists; G covers the guard (safety.md 6).
 """
 
 from __future__ import annotations
@@ -110,7 +110,7 @@ class OrderingChecker:
             )
 
     def check_overlap_ends(self, world: SimWorld, overlap: OwnerOverlap, limit_ns: int) -> None:
-        """Check S1: an excused overlap ends within `limit_ns` once both nodes are healthy and hear each other."""
+        """Check that a tolerated split brain ends within `limit_ns` once both nodes are healthy and in contact (S1)."""
         healthy = all(
             machine.awake and machine.engine is not None and not machine.daemon_hung and not machine.pulse_suspended
             for machine in world.machines
@@ -133,7 +133,7 @@ class OrderingChecker:
     # -- The guard -----------------------------------------------------------------------------------------------------
 
     def on_gate_updated(self, machine: SimMachine, renewal: LeaseRenewal) -> None:
-        """Check G: the updated gate closes at most one token lifetime after its lease ends."""
+        """Check that the kernel blocks the group's addresses at most `token_ns` after the renewed lease ends (G)."""
         excess_ns = machine.kernel.gates[renewal.group] - renewal.until_ns
         if excess_ns > machine.lease.token_ns:
             self._record_violation(
@@ -141,7 +141,7 @@ class OrderingChecker:
             )
 
     def on_guard_flushed(self, machine: SimMachine) -> None:
-        """Schedule a check of G: pulse rebuilds a flushed guard within `GUARD_REBUILD_LIMIT_NS`."""
+        """Schedule a check that pulse reinstalls the flushed nftables guard within `GUARD_REBUILD_LIMIT_NS` (G)."""
         world, pulse = machine.world, machine.pulse
         has_gated_lease = pulse is not None and any(lease.spec.gated for lease in pulse.core.leases.by_group.values())
         if not has_gated_lease or not machine.awake or not machine.kernel.supports_guard:

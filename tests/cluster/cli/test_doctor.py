@@ -60,7 +60,7 @@ def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield cluster
 
 
-DUPLICATE_NAME_ALARMS = {"alarm-namesake", "alarm-refused"}
+DUPLICATE_NAME_ALARMS = {"alarm-duplicate-node-name", "alarm-join-refused"}
 INJECT_FAULTS = """
 cd /etc
 sed 's/^\\(www-data:[^:]*\\):[0-9]*/\\1:4242/' passwd >passwd.new && mv passwd.new passwd
@@ -126,10 +126,10 @@ def test_local_faults_are_reported_with_fixes(broken: Cluster) -> None:
     assert code == 1
     fixes = {
         "loopback": host,
-        "enabled": "update-rc.d httpd disable",
-        "runs": "stop apache2",
-        "manager-runs": "systemctl disable --now keepalived",
-        "port-shut": "hbctl firewall",
+        "service-enabled": "update-rc.d httpd disable",
+        "service-running": "stop apache2",
+        "manager-running": "systemctl disable --now keepalived",
+        "port-blocked": "hbctl firewall",
     }
     reported = {key for key in findings if key[1].startswith(("alarm-", "why-"))}
     assert reported, "hbcored's own alarms must be included"
@@ -138,7 +138,7 @@ def test_local_faults_are_reported_with_fixes(broken: Cluster) -> None:
     for name, fix in fixes.items():
         assert fix in findings[host, name]["fix"], findings
     assert len(findings) == len(fixes) + 1, "expected one more finding, for the missing script"
-    assert "inet wall input" in findings[host, "port-shut"]["text"]
+    assert "inet wall input" in findings[host, "port-blocked"]["text"]
 
 
 @pytest.mark.needs("nft", "sshd", "ssh", "ssh-keygen")
@@ -152,23 +152,26 @@ def test_peer_option_reports_remote_faults_over_ssh(broken: Cluster, tmp_path: P
     assert code == 1
     assert {name for node, name in findings if node == remote} >= {
         "loopback",
-        "enabled",
-        "runs",
-        "manager-runs",
-        "port-shut",
-        "user",
-        "link",
+        "service-enabled",
+        "service-running",
+        "manager-running",
+        "port-blocked",
+        "uid-mismatch",
+        "link-down",
     }
-    assert {name for node, name in findings if node == local} <= {"link", "alarm-one-way"}
+    assert {name for node, name in findings if node == local} <= {"link-down", "alarm-one-way"}
     (script,) = [finding for (node, name), finding in findings.items() if name.startswith("script-missing")]
     assert script["node"] == remote and f"{local} has it" in script["fix"]
-    assert "4242" in findings[remote, "user"]["text"] and "usermod -u 33 www-data" in findings[remote, "user"]["fix"]
+    assert (
+        "4242" in findings[remote, "uid-mismatch"]["text"]
+        and "usermod -u 33 www-data" in findings[remote, "uid-mismatch"]["fix"]
+    )
 
 
 def test_unreachable_peer_is_reported(c: Cluster) -> None:
     code, findings = doctor(c, "node1", "--peer", "root@192.168.100.99")
     assert code == 1
-    (unreachable,) = [finding for (_, name), finding in findings.items() if name == "peer-unseen"]
+    (unreachable,) = [finding for (_, name), finding in findings.items() if name == "unchecked-peer"]
     assert "192.168.100.99" in unreachable["text"] and "ssh" in unreachable["fix"]
 
 
@@ -182,7 +185,7 @@ def test_duplicate_node_name_is_reported_on_both_hosts_with_the_other_mac(c: Clu
     c.run("node2", "nft", "delete", "table", "inet", "wall")
     shutil.copy(TEMPLATE_DIR / "resource.d/httpd", c.directory("node2", "config") / "resource.d")
     c.kill("node2", "pulse", "TERM")
-    until(lambda: not c.pids("node2", "ours"))
+    until(lambda: not c.pids("node2", "hbcore"))
     name = HOST["node1"]
     start = f"setsid {shlex.join(HBCORED)} --node {name} </dev/null >>/var/log/hbcored.err 2>&1 &"
     assert c.run("node2", "sh", "-c", start).code == 0

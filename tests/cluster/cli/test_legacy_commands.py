@@ -55,7 +55,7 @@ def test_cl_status_follows_hb_standby_hb_takeover_and_peer_loss() -> None:
         assert run_legacy(c, "node1", "hb_takeover").code == 1  # node1 already runs every group
 
         c.kill("node2", "pulse", "TERM")
-        until(lambda: not c.pids("node2", "ours"))
+        until(lambda: not c.pids("node2", "hbcore"))
         assert cl_status(c, "node2", "hbstatus") == (1, "Heartbeat is stopped on this machine.\n")
         assert run_legacy(c, "node2", "hb_takeover").code == 1
         powered_off_at = c.power_off("node2")["at"]

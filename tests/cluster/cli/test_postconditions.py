@@ -65,7 +65,7 @@ def test_move_succeeds_only_if_the_group_starts_on_the_target(c: Cluster) -> Non
     c.run("node1", "touch", "/run/broken")
     moved = c.hbctl("node2", "group", "move", GROUP, "node1", "--json")
     assert moved.code == 1
-    assert "failed-there" in [message["code"] for message in json.loads(moved.out)["settled"]["said"]]
+    assert "start-failed-on-node" in [message["code"] for message in json.loads(moved.out)["result"]["messages"]]
 
 
 def test_group_add_fails_if_the_group_does_not_start(c: Cluster) -> None:
@@ -79,7 +79,7 @@ def test_confirmation_that_the_peer_is_off_survives_a_hot_restart(c: Cluster) ->
     until(lambda: c.hbctl("node2", "fence", "node1", "--confirm-off").code == 0)
     assert runs_database(c, "node2")
     assert c.hbctl("node2", "restart").code == 0
-    until(lambda: "declared-off" in [reason["code"] for reason in c.status("node2")["nodes"][0]["why"]], 15)
+    until(lambda: "declared-off" in [reason["code"] for reason in c.status("node2")["nodes"][0]["reasons"]], 15)
     assert c.hbctl("node2", "group", "add", "192.168.100.101").code == 0
     assert c.run("node2", "ip", "-o", "addr", "show", "to", "192.168.100.101").out
 

@@ -28,4 +28,4 @@ def test_replay_explains_and_reproduces_a_takeover(cluster: Cluster) -> None:
 def test_recorded_incident_replays_identically(name: str, tmp_path: Path) -> None:
     record_incident(name, tmp_path / name)
     for path, result in replay_recordings(tmp_path / name).items():
-        assert result.is_identical, f"{path}: {result.first or result.broke}"
+        assert result.is_identical, f"{path}: {result.first_difference or result.error}"

@@ -102,25 +102,25 @@ def test_report_lists_three_faults_in_order_with_cause_impact_and_action(pair: C
         "database (192.168.100.101) is running on node2",
         "RECOMMENDED ACTIONS 1. Check the power and network of node1",
         "Fix the failure of database on node1",
-        f"switch for {VETH}",
+        f"switch for heartbeat link {VETH}",
         "EVENTS FROM ALL NODES",
         "The history of node1 is missing",
     )
     assert "wordofsecrecy" not in page
 
     pair.power_on("node1")  # its history can now be queried
-    until(lambda: pair.status("node2")["nodes"][0]["heard"] == "two-way", 30)
+    until(lambda: pair.status("node2")["nodes"][0]["contact"] == "two-way", 30)
     until(lambda: " is missing: " not in pair.hbctl("node2", "report").out, 30)
     page = " ".join(pair.hbctl("node2", "report").out.split())
     assert_in_order(page, "3 faults", f"node1 reports: {VETH} is down", "node1 went down and later rebooted")
     text = pair.hbctl("node1", "report", "--json").out
     assert "wordofsecrecy" not in text
     report = json.loads(text)
-    assert [(entry["kind"], entry["fate"]) for entry in report["faults"]] == [
+    assert [(entry["kind"], entry["detail"]) for entry in report["faults"]] == [
         ("link", ""),
         ("service", "unstartable"),
         ("node", "booted"),
     ]
     event_log = pair.hbctl("node1", "events", "--since", "10m").out
     assert "Disk is full" in event_log, "events from before the reboot must be read from disk"
-    assert not report["missing"] and not report["twice"]
+    assert not report["missing"] and not report["split_brains"]

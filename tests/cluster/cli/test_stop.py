@@ -53,7 +53,7 @@ def stop(c: Cluster, node: str, *options: str, code: int = 0) -> Any:
     """Stop hbcored and return what the command reports about the group."""
     result = c.hbctl(node, "stop", "--json", *options)
     assert result.code == code, result
-    until(lambda: not c.pids(node, "ours"))
+    until(lambda: not c.pids(node, "hbcore"))
     return json.loads(result.out)["groups"][VIP]
 
 
@@ -61,7 +61,7 @@ def assert_refused(c: Cluster, node: str, reason: str) -> None:
     result = c.hbctl(node, "stop", "--json")
     assert result.code == 1 and json.loads(result.out)["error"]["code"] == "stop-refused", result
     preview = c.hbctl(node, "stop", "--dry-run", "--json")
-    assert preview.code == 1 and json.loads(preview.out)["refused"]["code"] == reason, preview
+    assert preview.code == 1 and json.loads(preview.out)["refusal"]["code"] == reason, preview
     assert owner(c, node) is not None
 
 

@@ -37,7 +37,7 @@ def _read_haresources(c: Cluster) -> list[str]:
 def _is_converged(c: Cluster) -> bool:
     """True if both nodes have the same haresources and have loaded the same configuration."""
     node1_view, node2_view = (c.status(node)["nodes"] for node in HOST)
-    digests = {node["definition"] for node in [*node1_view, *node2_view]}
+    digests = {node["config_digest"] for node in [*node1_view, *node2_view]}
     return len(set(_read_haresources(c))) == 1 and len(digests) == 1 and digests != {""}
 
 
@@ -59,7 +59,7 @@ def test_interrupted_change_is_applied_on_both_nodes_or_neither(tmp_path: Path, 
             if power:
                 c.power_off(victim)
             else:
-                c.kill(victim, "ours")
+                c.kill(victim, "hbcore")
             result = future.result()
             if power:
                 c.power_on(victim)
@@ -72,7 +72,7 @@ def test_interrupted_change_is_applied_on_both_nodes_or_neither(tmp_path: Path, 
             if after is not before:
                 applied += 1
                 newest = c.call_api("node2", "versions", 20)[0]  # type: ignore[index]
-                assert GROUP in newest["what"] and newest["by"] == "root", newest
+                assert GROUP in newest["command"] and newest["by"] == "root", newest
             fault = f"{victim} {'off' if power else 'killed'} after {wait_s:.1f} s"
             print(f"{number}: {fault}, exit {result.code}, in the files: {after}")
     assert 0 < applied < rounds, "expected both early and late interruptions"

@@ -55,6 +55,6 @@ def test_key_renew_replaces_weak_key_on_both_nodes_without_peer_loss() -> None:
         (text,) = texts
         assert text.startswith("auth 1\n1 sha256 ") and len(text.split()[-1]) == 64 and len(text.splitlines()) == 2
         for node in HOST:
-            assert event_codes(c, node).count("keys-taken") == 3
+            assert event_codes(c, node).count("authkeys-reloaded") == 3
             assert_no_event(c, node, {"peer-lost"})
             assert text.split()[-1] not in read_ha_log(c, node) + result.out + result.err

@@ -34,7 +34,7 @@ def assert_refused(c: Cluster, code: str, *args: str) -> None:
     before = haresources.read_text()
     result = c.hbctl("node1", "group", *args, "--json")
     assert (result.code, json.loads(result.out).get("error", {}).get("code")) == (1, code), result
-    assert c.call_api("node1", "draft", 20, words=list(args))["refused"]["code"] == code
+    assert c.call_api("node1", "draft", 20, argv=list(args))["refusal"]["code"] == code
     assert haresources.read_text() == before
 
 

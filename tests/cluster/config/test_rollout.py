@@ -79,7 +79,7 @@ def test_stopped_group_stays_stopped_when_renamed(c: Cluster) -> None:
     result = c.hbctl("node1", "group", "edit", "mail", "--set", SECOND, THIRD)
     assert result.code == 0, result
     (group,) = (g for g in c.status("node1")["groups"] if g["name"] == THIRD)
-    assert (group["wanted"], group["node"], group["title"]) == ("stopped", None, "mail")
+    assert (group["target_state"], group["node"], group["title"]) == ("stopped", None, "mail")
     assert c.hbctl("node1", "group", "start", "mail", "--wait").code == 0
     result = c.hbctl("node1", "group", "edit", "mail", "--set", THIRD, SECOND)
     assert result.code == 0, result
@@ -119,10 +119,10 @@ def test_node_that_was_down_receives_the_change_when_it_rejoins(c: Cluster) -> N
 @pytest.mark.slow
 def test_change_committed_on_only_one_node_propagates_to_the_other(c: Cluster) -> None:
     (text,) = _haresources(c)
-    base = c.call_api("node1", "draft", 20, words=["add", SECOND])["base"]
+    base = c.call_api("node1", "draft", 20, argv=["add", SECOND])["base"]
     files = {"haresources": b64encode(f"{text}{HOST['node1']} {SECOND}\n".encode()).decode()}
-    version = {"id": "made by a test", "digest": "", "what": "hbctl", "by": "root", "files": files}
-    assert c.call_api("node1", "take", 20, version=version, onto=base)["refused"] is None
+    version = {"id": "made by a test", "digest": "", "command": "hbctl", "by": "root", "files": files}
+    assert c.call_api("node1", "install-config", 20, version=version, base=base)["refusal"] is None
     until(lambda: len(_haresources(c)) == 1 and (_haresources(c) != {text}), 40)
     _delete_group(c, SECOND)
 
@@ -145,19 +145,19 @@ def test_one_of_two_concurrent_changes_is_rejected_naming_the_other_author(c: Cl
 @pytest.mark.system
 def test_api_applies_the_reviewed_change_and_rejects_a_stale_base(c: Cluster) -> None:
     args = ["add", SECOND, "--prefer", HOST["node2"]]
-    drafted = c.call_api("node1", "draft", 20, words=args)
+    drafted = c.call_api("node1", "draft", 20, argv=args)
     assert drafted["files"]["haresources"][-1] == f"+{HOST['node2']} {SECOND}"
-    assert set(drafted["found"]) == set(HOST.values())
-    applied = c.call_api("node1", "apply", 60, words=args, base=drafted["base"], reason="ticket 7")
-    assert applied["refused"] is None and applied["version"] > 1
-    until(lambda: {n["definition"] for n in c.status("node1")["nodes"]} == {applied["definition"]}, 20)
+    assert set(drafted["findings"]) == set(HOST.values())
+    applied = c.call_api("node1", "apply", 60, argv=args, base=drafted["base"], reason="ticket 7")
+    assert applied["refusal"] is None and applied["version"] > 1
+    until(lambda: {n["config_digest"] for n in c.status("node1")["nodes"]} == {applied["config_digest"]}, 20)
     until(lambda: _owner(c, "node1", SECOND) == HOST["node2"])
-    assert c.call_api("node2", "written", 20, group=SECOND)["resources"] == [SECOND]
+    assert c.call_api("node2", "group-config", 20, group=SECOND)["resources"] == [SECOND]
     versions: Any = c.call_api("node2", "versions", 20)
     assert versions[0]["reason"] == "ticket 7"
-    stale = c.call_api("node1", "apply", 60, words=["delete", SECOND], base=drafted["base"])
-    assert stale["refused"]["code"] == "review-changed", "the draft is based on an older configuration"
-    assert c.call_api("node1", "draft", 20, words=["add", "--nonsense"])["refused"]["code"] == "draft-words"
+    stale = c.call_api("node1", "apply", 60, argv=["delete", SECOND], base=drafted["base"])
+    assert stale["refusal"]["code"] == "review-changed", "the draft is based on an older configuration"
+    assert c.call_api("node1", "draft", 20, argv=["add", "--nonsense"])["refusal"]["code"] == "draft-invalid"
 
 
 @pytest.mark.slow

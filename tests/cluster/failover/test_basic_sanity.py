@@ -55,7 +55,7 @@ FILES = {
     "authkeys": "auth 1\n1 sha1 6b1f0c9a7e2d4f58b3a1c0d9e8f70615\n2 md5 6b1f0c9a7e2d4f58b3a1c0d9e8f70616\n3 crc\n",
     "haresources": f"{DUMMY} IPaddr::{IP}/30\n",
 }
-STALL_CODES = ("stalled", "peer-never", "peer-not-met", "peer-lost")
+STALL_CODES = ("stalled", "peer-no-heartbeat", "peer-not-seen", "peer-lost")
 REJECTED_LINES = [["ha.cf", "6"], ["ha.cf", "7"], ["ha.cf", "9"], ["haresources", "1"]]
 NOBODY = ("setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups")
 PYTHON = "/usr/bin/python3"  # the unprivileged user may have no access to the interpreter that runs the tests
@@ -246,7 +246,7 @@ def test_single_node_with_absent_peer_starts_reloads_and_stops_cleanly(lab: Lab)
         (c.ready["nodes"]["node1"]["mac"], 0)
     }
     for line in (
-        f": error: peer-not-met: {DUMMY} has not been seen",
+        f": error: peer-not-seen: {DUMMY} has not been seen",
         f"taken-over: {IP}: failing over to {LOCAL_NODE} because {DUMMY}",
     ):
         until(lambda: line in read_ha_log(c, "node1"))  # noqa: B023  # the log is written asynchronously
@@ -256,20 +256,20 @@ def test_single_node_with_absent_peer_starts_reloads_and_stops_cleanly(lab: Lab)
     first = hbcored_pids(c)
     lab.write("/etc/ha.d/ha.cf", lab.files["ha.cf"].replace("keepalive 10ms", "keepalive 20ms"))
     c.kill("node1", "pulse", "HUP")
-    until(lambda: lab.events()[-2:] == ["keys-taken", "files-changed"])
+    until(lambda: lab.events()[-2:] == ["authkeys-reloaded", "config-files-changed"])
     assert hbcored_pids(c) == first and cl_status("hbparameter", "-p", "keepalive") == (0, "10ms")
     with assert_address_kept(c):
         assert lab.hbctl("restart").code == 0
-        until(lambda: "daemon-resumed" in lab.events())
+        until(lambda: "daemon-reloaded" in lab.events())
     until(lambda: [len(pids) for pids in hbcored_pids(c)] == [1, 1])  # the old pulse exits last
     second = hbcored_pids(c)
     assert not set(second[0] + second[1]) & set(first[0] + first[1])
     until(lambda: cl_status("hbparameter", "-p", "keepalive") == (0, "20ms"))
     # The new daemon reports the group as held as soon as it finds the address, but claims it only after initdead.
     # Wait for that claim, or its events would appear during the key change below.
-    until(lambda: "group-started" in dropwhile(lambda code: code != "daemon-resumed", lab.events()), 90)
+    until(lambda: "group-started" in dropwhile(lambda code: code != "daemon-reloaded", lab.events()), 90)
     until(lambda: cl_status("rscstatus") == (0, "all"))
-    assert read_ha_log(c, "node1").count(": daemon-resumed: ") == 1
+    assert read_ha_log(c, "node1").count(": daemon-reloaded: ") == 1
 
     # Switch from key 1 to key 2 and reload. The keys are read once, nothing restarts, no heartbeat is skipped, and the
     # new key signs all later heartbeats.
@@ -279,17 +279,17 @@ def test_single_node_with_absent_peer_starts_reloads_and_stops_cleanly(lab: Lab)
         until(lambda: c.run("client", "test", "-e", "/run/heard").code == 0)
         lab.write("/etc/ha.d/authkeys", FILES["authkeys"].replace("auth 1", "auth 2"))
         c.kill("node1", "pulse", "HUP")
-        until(lambda: lab.events() == [*before, "keys-taken"])
+        until(lambda: lab.events() == [*before, "authkeys-reloaded"])
         assert c.run("client", "touch", "/run/over").code == 0
         datagrams = listener.result()
-    assert lab.events() == [*before, "keys-taken"] and hbcored_pids(c) == second
+    assert lab.events() == [*before, "authkeys-reloaded"] and hbcored_pids(c) == second
     numbers, keys = zip(*signers(datagrams, lab.loaded), strict=True)
     assert numbers == tuple(range(numbers[0], numbers[0] + len(numbers))) and len(numbers) > 50
     assert sorted(set(keys)) == [1, 2] and list(keys) == sorted(keys)
 
     # Stop.
     c.kill("node1", "pulse", "TERM")
-    until(lambda: not c.pids("node1", "ours"))
+    until(lambda: not c.pids("node1", "hbcore"))
     # skip the two processes that the hot restart replaced
     exits = until(lambda: (log / "ended").read_text().splitlines()[2:])
     assert all(line.split()[1] == "0" for line in exits), exits
@@ -300,5 +300,5 @@ def test_single_node_with_absent_peer_starts_reloads_and_stops_cleanly(lab: Lab)
     # There must be no core file, and no error in the log except about the absent peer.
     assert c.run("node1", "find", *FIND_CORE_FILES).out == ""
     errors = [line for line in read_ha_log(c, "node1").splitlines() if ": error: " in line]
-    assert errors and all(": peer-not-met: " in line for line in errors), errors
+    assert errors and all(": peer-not-seen: " in line for line in errors), errors
     assert "Traceback" not in (log / "hbcored.err").read_text()

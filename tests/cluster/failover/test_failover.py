@@ -50,7 +50,7 @@ def test_owner_power_loss_causes_failover_and_failback(cluster: Cluster) -> None
 def test_peer_power_loss_does_not_affect_the_service(cluster: Cluster) -> None:
     with assert_no_split_brain(cluster):
         powered_off_at = cluster.power_off("node2")["at"]
-        until(lambda: "alarm-lost" in alarms(cluster, "node1"))
+        until(lambda: "alarm-lost-node" in alarms(cluster, "node1"))
         cluster.power_on("node2")
         reset_cluster(cluster)
     assert_nothing_lost(cluster.report(powered_off_at))
@@ -63,7 +63,7 @@ def test_key_rotation_under_traffic_loses_no_heartbeat(cluster: Cluster) -> None
         with assert_no_heartbeat_lost(cluster):
             rotate_keys(cluster)
             time.sleep(1)
-        reloads = [e["text"] for e in events(cluster, "node1") if e["code"] == "keys-taken"]
+        reloads = [e["text"] for e in events(cluster, "node1") if e["code"] == "authkeys-reloaded"]
         assert len(reloads) == 3 and "sha1" in reloads[0] and "sha256" in reloads[1]
 
         for node in HOST:  # line 2 is invalid, so the whole file must be ignored
@@ -71,7 +71,7 @@ def test_key_rotation_under_traffic_loses_no_heartbeat(cluster: Cluster) -> None
             write_file(cluster.directory(node, "config") / "authkeys", f"auth 4\n4 sha512 {NEW_KEY}\n")
             with assert_no_heartbeat_lost(cluster):
                 cluster.kill(node, "pulse", "HUP")
-                event = wait_event(cluster, node, "keys-kept", after)
+                event = wait_event(cluster, node, "authkeys-invalid", after)
             assert "authkeys:2" in event["text"] and event["severity"] == "error"
             assert NEW_KEY not in event["text"]
             write_file(cluster.directory(node, "config") / "authkeys", ROTATION_STEPS[-1])

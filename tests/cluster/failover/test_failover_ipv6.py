@@ -66,7 +66,7 @@ def test_status_shows_normalized_ipv6_address(c: Cluster) -> None:
     assert (address["name"], address["agent"], address["detail"]) == (VIP, "address", f"{VIP}/64 eth0")
     output = c.hbctl("node1", "status").out
     assert VIP in output and web["name"] in output
-    assert {gap["code"] for gap in group["protection"]["holes"]}.isdisjoint({"H3", "blind"})
+    assert {gap["code"] for gap in group["protection"]["gaps"]}.isdisjoint({"H3", "blind"})
     (ping,) = c.status("node1")["pings"]
     assert (ping["name"], ping["state"]) == ("192.168.100.254", "up"), (
         "the IPv4 ping node on the same link must be used"

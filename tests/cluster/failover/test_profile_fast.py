@@ -29,10 +29,10 @@ def test_fast_profile_fails_over_or_reports_missing_realtime_scheduling(tmp_path
         if c.run("node1", sys.executable, "-c", TRY_REALTIME).code != 0:
             log = c.directory("node1", "log") / "hbcored.err"
             until(lambda: "profile fast requires real-time scheduling" in log.read_text())
-            assert until(lambda: not c.pids("node1", "ours")) and "hbcored did not start" in log.read_text()
+            assert until(lambda: not c.pids("node1", "hbcore")) and "hbcored did not start" in log.read_text()
             return
         c.wait_served(by="node1", timeout=40)
-        values = {value["option"]: value for value in c.status("node1")["values"]}
+        values = {value["option"]: value for value in c.status("node1")["settings"]}
         assert (values["deadtime"]["value"], values["deadtime"]["profile"]) == ("100 ms", "fast")
         until(lambda: c.status("node1")["nodes"][1]["state"] == "online")
         powered_off_at = c.power_off("node1")["at"]

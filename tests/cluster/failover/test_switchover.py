@@ -57,12 +57,12 @@ def test_ten_switchovers_by_each_command_stay_within_the_outage_limit(c: Cluster
     with assert_no_split_brain(c):
         moves = [switch_over(c, *command) for command in itertools.islice(switchover_commands(), TURNS)]
     print(*moves, sep="\n")
-    assert all(move.outage <= OUTAGE_MS for move in moves), moves
+    assert all(move.outage_ms <= OUTAGE_MS for move in moves), moves
     assert not [code for node in HOST for code in event_codes(c, node) if code in ("yielded", "both-hold", "lapsed")]
 
 
 def overrides(c: Cluster, node: str) -> list[dict[str, Any]]:
-    return list(c.status(node)["rules"])
+    return list(c.status(node)["location_overrides"])
 
 
 def states(c: Cluster, node: str) -> dict[str, str]:
@@ -97,10 +97,10 @@ def test_stopped_group_runs_nowhere_until_started(c: Cluster) -> None:
     after = last_event_id(c, "node1")
     result = c.hbctl("node2", "group", "stop", GROUP, "--wait", "--reason", "backup")
     assert result.code == 0, result
-    assert group_status(c, "node1")["state"] == "stopped" and group_status(c, "node1")["wanted"] == "stopped"
+    assert group_status(c, "node1")["state"] == "stopped" and group_status(c, "node1")["target_state"] == "stopped"
     c.report(time.monotonic())  # wait until the client has reported all earlier replies
     report = c.watch(2)
-    assert report["answered"] == 0 and report["owners"] == [], "no node may start a stopped group"
+    assert report["replies"] == 0 and report["owners"] == [], "no node may start a stopped group"
     assert "why-stopped-by-operator" in placement_reasons(c, "node1")
     assert c.hbctl("node2", "group", "start", GROUP, "--wait").code == 0
     c.wait_served(by="node1")

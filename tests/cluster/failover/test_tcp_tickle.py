@@ -105,7 +105,7 @@ def test_idle_clients_are_reset_after_a_planned_move(c: Cluster) -> None:
 
 def tickle_times(c: Cluster, after: int) -> list[float]:
     """Return the times at which node2 logged tickle ACKs, or [] until it has done so for both addresses."""
-    times = [event["at"] for event in events(c, "node2", after) if event["code"] == "clients-told"]
+    times = [event["at"] for event in events(c, "node2", after) if event["code"] == "connections-reset"]
     return times if len(times) >= 2 else []
 
 
@@ -132,7 +132,7 @@ def wait_for_connection_list(c: Cluster) -> None:
     """Wait until node2 has a list of connections that node1 read after this call. A busy node reads it less often."""
 
     def received() -> int:
-        return int(c.status("node2")["counters"].get("listed", 0))
+        return int(c.status("node2")["counters"].get("flow-page", 0))
 
     # The counter may lag by one list, and node1 may have read the next one already.
     enough = received() + 3
@@ -154,7 +154,7 @@ def test_waiting_database_client_gets_an_error_after_server_power_loss(tmp_path:
         after = last_event_id(c, "node2")
         with block_tickles(c, "node2", ports[1]):
             powered_off_at = c.power_off("node1")["at"]
-            tickled_at = wait_event(c, "node2", "clients-told", after)["at"] - time.time() + time.monotonic()
+            tickled_at = wait_event(c, "node2", "connections-reset", after)["at"] - time.time() + time.monotonic()
             result, ended_at = runs[0].result(10)
             time.sleep(HANG_S)
             assert not runs[1].done(), "the client was reset without a tickle ACK"

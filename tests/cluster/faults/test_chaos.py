@@ -141,7 +141,7 @@ def test_cluster_recovers_from_fault_without_split_brain(shared: tuple[Cluster, 
 
 
 @scenario
-def power_of_the_other_fails_while_it_takes_over(c: Cluster) -> None:
+def peer_loses_power_during_takeover(c: Cluster) -> None:
     """The owner loses power, then its peer does just as it takes over. Both nodes then boot again."""
     powered_off_at = c.power_off("node1")["at"]
     time.sleep(max(0.0, powered_off_at + 0.62 - time.monotonic()))
@@ -157,7 +157,7 @@ def power_off_both(c: Cluster) -> None:
 
 
 @scenario
-def both_booted_at_once(c: Cluster) -> None:
+def both_nodes_boot_simultaneously(c: Cluster) -> None:
     """Neither node waits for initdead, because each hears the other."""
     power_off_both(c)
     c.start()
@@ -176,7 +176,7 @@ def boot_alone(c: Cluster) -> None:
 
 
 @scenario
-def power_fails_in_the_middle_of_the_failback(c: Cluster) -> None:
+def power_loss_during_failback(c: Cluster) -> None:
     c.power_off("node1")
     c.wait_served(by="node2")
     c.power_on("node1")
@@ -202,7 +202,7 @@ def both_nodes_frozen(c: Cluster) -> None:
 
 
 @scenario
-def both_heartbeat_processes_stand_still(c: Cluster) -> None:
+def both_heartbeat_processes_stall(c: Cluster) -> None:
     for node in HOST:
         c.kill(node, "pulse", "STOP")
     time.sleep(1.5)
@@ -212,7 +212,7 @@ def both_heartbeat_processes_stand_still(c: Cluster) -> None:
 
 
 @scenario
-def frozen_for_a_moment_again_and_again(c: Cluster) -> None:
+def repeated_short_freezes(c: Cluster) -> None:
     """Freeze for 100 to 600 ms, which brackets the lease time, with 300 ms between freezes."""
     for length in (0.1, 0.25, 0.3, 0.35, 0.45, 0.6):
         c.freeze("node1")
@@ -232,17 +232,17 @@ def both_heartbeat_processes_killed(c: Cluster) -> None:
         c.kill(node, "pulse")
     until(lambda: all(set(c.pids(node, "daemon")).isdisjoint(old[node]) for node in HOST))
     for node in HOST:
-        wait_event(c, node, "daemon-resumed")
+        wait_event(c, node, "daemon-reloaded")
     wait_two_way(c)
     c.wait_served()
 
 
 @scenario
-def all_of_ours_killed_on_both(c: Cluster) -> None:
+def hbcored_killed_on_both_nodes(c: Cluster) -> None:
     """Only the running resources show who the owner was. They are adopted once the nodes hear each other."""
     service_pids = web_pids(c)
     for node in HOST:
-        c.kill(node, "ours")
+        c.kill(node, "hbcore")
     time.sleep(0.5)
     for node in HOST:
         start_hbcored(c, node)
@@ -251,7 +251,7 @@ def all_of_ours_killed_on_both(c: Cluster) -> None:
 
 
 @scenario
-def daemons_killed_again_and_again(c: Cluster) -> None:
+def daemons_killed_repeatedly(c: Cluster) -> None:
     """The service is unaffected as long as the daemon stays within its limit of ten starts per minute."""
     started_at = time.monotonic()
     for _ in range(3):
@@ -259,7 +259,7 @@ def daemons_killed_again_and_again(c: Cluster) -> None:
             old = c.pids(node, "daemon")
             c.kill(node, "daemon")
             until(lambda: c.pids(node, "daemon") not in ([], old))  # noqa: B023
-            wait_event(c, node, "daemon-resumed")
+            wait_event(c, node, "daemon-reloaded")
     until(lambda: group_status(c, "node1")["state"] == "started")
     assert_nothing_lost(c.report(started_at))
 
@@ -269,7 +269,7 @@ def restarted_ten_times(c: Cluster) -> None:
     """Stop and start hbcored at different stages of its startup, as an impatient administrator would."""
     for turn in range(10):
         c.kill("node1", "pulse", "TERM")
-        until(lambda: not c.pids("node1", "ours"), 15)
+        until(lambda: not c.pids("node1", "hbcore"), 15)
         start_hbcored(c, "node1")
         until(lambda: c.pids("node1", "daemon"))
         time.sleep(0.1 * turn)
@@ -306,14 +306,16 @@ def flapping_heartbeats_and_ping_node(c: Cluster) -> None:
         c.heal()
         time.sleep(0.2)
     if {owner["node"] for owner in c.report(started_at)["owners"]} != {"node1"}:
-        assert {"lapsed", "lapsed-late"} & set(event_codes(c, "node1", after)), "it moved although its lease held"
+        assert {"lapsed", "lease-expired-stall"} & set(event_codes(c, "node1", after)), (
+            "it moved although its lease held"
+        )
 
 
 # -- the kernel --------------------------------------------------------------------------------------------------------
 
 
 @scenario
-def flushed_again_and_again_by_somebody(c: Cluster) -> None:
+def ruleset_flushed_repeatedly(c: Cluster) -> None:
     flush = "for n in 1 2 3 4 5 6 7 8 9 10 11 12; do nft flush ruleset; sleep 0.0$n; done"
     started_at = time.monotonic()
     after = last_event_id(c, "node1")
@@ -324,14 +326,14 @@ def flushed_again_and_again_by_somebody(c: Cluster) -> None:
 
 
 @scenario
-def address_removed_again_and_again(c: Cluster) -> None:
+def address_removed_repeatedly(c: Cluster) -> None:
     remove = f"for n in 1 2 3 4 5 6; do ip addr del {VIP}/24 dev eth0; sleep 0.1; done 2>/dev/null; true"
     assert c.run("node1", "sh", "-c", remove).code == 0
     c.wait_served(by="node1")
 
 
 @scenario
-def address_put_on_the_other_node_by_hand(c: Cluster) -> None:
+def address_added_manually_on_the_peer(c: Cluster) -> None:
     """An address on the loopback interface, as on an LVS real server, is not ownership and causes no move.
 
     Such a server also needs `arp_announce`. Otherwise, retransmissions to an old client would announce the address.
@@ -354,7 +356,7 @@ def full_disks(c: Cluster) -> None:
     for node in HOST:
         assert c.run(node, "sh", "-c", fill).code == 0
     c.kill("node1", "daemon")
-    wait_event(c, "node1", "daemon-resumed")
+    wait_event(c, "node1", "daemon-reloaded")
     c.freeze("node1")
     c.wait_served(by="node2")
     assert "No space left" in until(lambda: alarms(c, "node2").get("alarm-disk"))
@@ -375,7 +377,7 @@ def full_disks(c: Cluster) -> None:
 
 
 @scenario
-def a_start_that_fails_at_home(c: Cluster) -> None:
+def start_fails_on_the_preferred_node(c: Cluster) -> None:
     """The group stays on the other node, which reports why, until the administrator clears the failure."""
     set_faults(c, "node1", "httpd start fail")
     c.power_off("node1")
@@ -389,7 +391,7 @@ def a_start_that_fails_at_home(c: Cluster) -> None:
 
 
 @scenario
-def a_stop_that_fails_for_a_while(c: Cluster) -> None:
+def stop_fails_temporarily(c: Cluster) -> None:
     """The resource's status is checked and the stop is retried. The move then completes."""
     set_faults(c, "node1", "httpd stop fail")
     outcome = c.call_api("node1", "act", verb="group-move", group=GROUP, node=HOST["node2"])
@@ -405,7 +407,7 @@ def a_stop_that_fails_for_a_while(c: Cluster) -> None:
 
 
 @scenario
-def processors_and_memory_are_hogged(c: Cluster) -> None:
+def cpu_and_memory_pressure(c: Cluster) -> None:
     """Each node runs four busy loops and repeatedly allocates 256 MB."""
     busy = "import time; end = time.monotonic() + 4\nwhile time.monotonic() < end: pass"
     allocate = "import time\nfor n in range(6): x = bytearray(256 << 20); x[::4096] = x[::4096]; time.sleep(0.3); del x"
@@ -474,7 +476,7 @@ def test_hung_scripts_time_out_without_blocking_other_groups(tmp_path: Path) -> 
             set_faults(c, "node2", "squid status hang")
             probe = pool.submit(c.run, "node1", sys.executable, "-c", MEASURE_OUTAGE, GROUPS[2], "15")
             c.kill("node2", "daemon")
-            wait_event(c, "node2", "daemon-resumed")
+            wait_event(c, "node2", "daemon-reloaded")
             for node in HOST:
                 until(lambda: groups(c, node)[GROUPS[2]] == ("unknown", None))  # noqa: B023
             assert hung_scripts(c, "node1") == {"nginx-start", "haproxy-stop"} and hung_scripts(c, "node2") == {

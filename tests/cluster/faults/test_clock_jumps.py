@@ -20,7 +20,7 @@ from tests.support.cluster.uml import COPY_CONFIG, HA_CF, HBCORED, UmlCluster
 
 VIP = "192.168.100.100"
 START = f"{COPY_CONFIG}\nsetsid {HBCORED} >>/run/host/hbcored.err 2>&1 &\necho $! >/run/host/pid\n"
-UNEXPECTED_CODES = {*MOVE_CODES, "peer-lost", "lapsed", "lapsed-late", "stalled", "peer-one-way"}
+UNEXPECTED_CODES = {*MOVE_CODES, "peer-lost", "lapsed", "lease-expired-stall", "stalled", "peer-one-way"}
 JUMPS = ("+1 day", "-2 days")
 OBSERVE_S = 3.2  # the deadtime is 3 s
 

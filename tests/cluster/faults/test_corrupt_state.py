@@ -40,7 +40,7 @@ def test_peer_with_corrupt_state_rejoins_with_an_alarm_and_no_move(cluster: Clus
     for name in ("state.json", "incarnation.json"):
         assert (state / name).exists()
         (state / name).write_bytes(damage)
-    until(lambda: "alarm-lost" in alarms(c, "node1"))
+    until(lambda: "alarm-lost-node" in alarms(c, "node1"))
     after = last_event_id(c, "node1")
     with assert_no_split_brain(c):
         powered_on_at = c.power_on("node2")["at"]
@@ -63,7 +63,7 @@ def test_peer_with_corrupt_state_rejoins_with_an_alarm_and_no_move(cluster: Clus
     old = c.pids("node2", "daemon")
     c.kill("node2", "daemon")
     until(lambda: [pid for pid in c.pids("node2", "daemon") if pid not in old])
-    wait_event(c, "node2", "daemon-resumed")
+    wait_event(c, "node2", "daemon-reloaded")
     assert "state-damaged" in alarms(c, "node2")
     c.power_off("node2")
     c.power_on("node2")
@@ -95,7 +95,7 @@ def test_restarted_daemon_with_corrupt_state_adopts_running_resources(cluster: C
     with assert_no_split_brain(c):
         (state / "state.json").write_bytes(b"\xff" * 64)
         killed = c.kill("node1", "daemon")["at"]
-        wait_event(c, "node1", "daemon-resumed")
+        wait_event(c, "node1", "daemon-reloaded")
         until(lambda: group_status(c, "node1")["state"] == "started")
         assert_nothing_lost(c.report(killed))
     assert "state-damaged" in alarms(c, "node1") and "state-damaged" in event_codes(c, "node1")

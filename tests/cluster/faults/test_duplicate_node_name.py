@@ -58,7 +58,7 @@ def mac(c: Cluster, node: str) -> str:
 
 
 def refusal_alarm(c: Cluster) -> str:
-    return alarms(c, CLONE).get("alarm-refused", "")
+    return alarms(c, CLONE).get("alarm-join-refused", "")
 
 
 @pytest.mark.slow
@@ -67,12 +67,12 @@ def test_clone_refuses_to_join_and_all_hosts_raise_an_alarm(c: Cluster) -> None:
     with assert_no_split_brain(c):
         start_as_node1(c, CLONE)
         assert mac(c, "node1") in until(partial(refusal_alarm, c), 20)
-        assert mac(c, CLONE) in until(lambda: alarms(c, "node1").get("alarm-namesake", ""), 20)
-        assert mac(c, CLONE) in until(lambda: alarms(c, "node2").get("alarm-beside", ""), 20)
+        assert mac(c, CLONE) in until(lambda: alarms(c, "node1").get("alarm-duplicate-node-name", ""), 20)
+        assert mac(c, CLONE) in until(lambda: alarms(c, "node2").get("alarm-duplicate-node-ignored", ""), 20)
         wait_two_way(c, 1)
         refused = c.call_api(CLONE, "act", verb="takeover", node=NAME)
         c.watch(3)
-    assert "alarm-refused" in event_codes(c, CLONE) and "alarm-namesake" in event_codes(c, "node1")
+    assert "alarm-join-refused" in event_codes(c, CLONE) and "alarm-duplicate-node-name" in event_codes(c, "node1")
     assert not web_pids(c, CLONE) and not has_address(c, CLONE) and group_status(c, CLONE)["node"] != NAME, refused
     assert_nothing_lost(c.report(started_at))
 
@@ -98,14 +98,20 @@ def test_switchover_and_failover_work_while_the_clone_runs(c: Cluster) -> None:
 def test_restarting_and_stopping_the_clone_does_not_affect_the_service(c: Cluster) -> None:
     started_at = time.monotonic()
     c.kill(CLONE, "pulse", "KILL")
-    until(lambda: not c.pids(CLONE, "ours"))
+    until(lambda: not c.pids(CLONE, "hbcore"))
     start_as_node1(c, CLONE)
     until(partial(refusal_alarm, c), 20)
     assert c.hbctl(CLONE, "restart").code == 0
     until(partial(refusal_alarm, c), 20)
     c.kill(CLONE, "pulse", "TERM")
-    until(lambda: not c.pids(CLONE, "ours"))
-    until(lambda: "alarm-namesake" not in alarms(c, "node1") and "alarm-beside" not in alarms(c, "node2"), 20)
+    until(lambda: not c.pids(CLONE, "hbcore"))
+    until(
+        lambda: (
+            "alarm-duplicate-node-name" not in alarms(c, "node1")
+            and "alarm-duplicate-node-ignored" not in alarms(c, "node2")
+        ),
+        20,
+    )
     wait_two_way(c, 1)
     assert_nothing_lost(c.report(started_at))
     assert {g["name"] for g in c.status("node2")["groups"]} == {GROUP}
@@ -126,10 +132,12 @@ def test_peer_reports_a_clone_that_only_it_can_hear(c: Cluster) -> None:
     started_at, after = time.monotonic(), last_event_id(c, "node1")
     with assert_no_split_brain(c):
         start_as_node1(c, CLONE)
-        assert mac(c, CLONE) in until(lambda: alarms(c, "node2").get("alarm-beside", ""), 20)
+        assert mac(c, CLONE) in until(lambda: alarms(c, "node2").get("alarm-duplicate-node-ignored", ""), 20)
         # The clone considers node2 lost.
         assert mac(c, "node1") in until(lambda: alarms(c, CLONE).get("why-vip-answers", ""), 60)
         c.watch(2)
-    assert "alarm-beside" in event_codes(c, "node2") and "alarm-namesake" not in event_codes(c, "node1", after)
+    assert "alarm-duplicate-node-ignored" in event_codes(c, "node2") and "alarm-duplicate-node-name" not in event_codes(
+        c, "node1", after
+    )
     assert not web_pids(c, CLONE) and not has_address(c, CLONE)
     assert_nothing_lost(c.report(started_at))

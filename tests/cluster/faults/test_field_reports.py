@@ -36,13 +36,13 @@ def addresses_are_flushed(c: Cluster) -> None:
     flush_addresses(c, "node1")
 
 
-def and_on_the_other_node_first(c: Cluster) -> None:
+def addresses_are_flushed_on_the_peer_first(c: Cluster) -> None:
     flush_addresses(c, "node2")
     time.sleep(1)
     flush_addresses(c, "node1")
 
 
-def card_down_and_up_then_the_other_node_leaves(c: Cluster) -> None:
+def interface_restarts_then_the_peer_leaves(c: Cluster) -> None:
     flush_addresses(c, "node1", "ip link set eth0 down; sleep 3; ip link set eth0 up")
     time.sleep(3)
     c.kill("node2", "pulse", "TERM")
@@ -50,18 +50,18 @@ def card_down_and_up_then_the_other_node_leaves(c: Cluster) -> None:
     start_hbcored(c, "node2")
 
 
-def address_put_on_the_other_node_by_hand(c: Cluster) -> None:
+def address_added_manually_on_the_peer(c: Cluster) -> None:
     sh(c, "node2", f"ip addr add {VIP}/24 dev eth0")
     until(lambda: VIP not in c.run("node2", "ip", "addr").out)
 
 
-def address_put_on_by_hand_before_the_start(c: Cluster) -> None:
+def address_added_manually_before_the_start(c: Cluster) -> None:
     assert c.hbctl("node1", "group", "stop", GROUP, "--wait").code == 0
     sh(c, "node1", f"ip addr add {VIP}/24 dev eth0")
     assert c.hbctl("node1", "group", "start", GROUP, "--wait").code == 0
 
 
-def dhcp_gives_another_address(c: Cluster) -> None:
+def dhcp_assigns_a_new_address(c: Cluster) -> None:
     sh(
         c,
         "node1",
@@ -75,17 +75,17 @@ def dhcp_gives_another_address(c: Cluster) -> None:
     )
 
 
-def default_route_goes_for_a_while(c: Cluster) -> None:
+def default_route_is_removed_temporarily(c: Cluster) -> None:
     sh(c, "node1", f"ip route del default; sleep 3; {ROUTE}")
 
 
 def machine_is_paused_for_a_snapshot(c: Cluster) -> None:
-    c.freeze("node1", whole=True)
+    c.freeze("node1", whole_node=True)
     time.sleep(3)
     c.thaw("node1")
 
 
-def card_is_down_when_the_node_starts(c: Cluster) -> None:
+def interface_is_down_at_startup(c: Cluster) -> None:
     c.kill("node1", "pulse", "TERM")
     c.wait_served(by="node2")
     sh(c, "node1", "ip link set eth0 down")
@@ -94,28 +94,28 @@ def card_is_down_when_the_node_starts(c: Cluster) -> None:
     sh(c, "node1", f"ip link set eth0 up; {ROUTE}")
 
 
-def second_card_in_the_same_subnet(c: Cluster) -> None:
+def second_interface_in_the_same_subnet(c: Cluster) -> None:
     sh(c, "node1", "ip link add link eth0 name eth7 type macvlan; ip addr add 192.168.100.77/24 dev eth7")
     sh(c, "node1", "ip link set eth7 up; sleep 3; ip link del eth7")
 
 
 CASES: tuple[Callable[[Cluster], None], ...] = (
     addresses_are_flushed,
-    and_on_the_other_node_first,
-    card_down_and_up_then_the_other_node_leaves,
-    address_put_on_the_other_node_by_hand,
-    address_put_on_by_hand_before_the_start,
-    dhcp_gives_another_address,
-    default_route_goes_for_a_while,
+    addresses_are_flushed_on_the_peer_first,
+    interface_restarts_then_the_peer_leaves,
+    address_added_manually_on_the_peer,
+    address_added_manually_before_the_start,
+    dhcp_assigns_a_new_address,
+    default_route_is_removed_temporarily,
     machine_is_paused_for_a_snapshot,
-    card_is_down_when_the_node_starts,
-    second_card_in_the_same_subnet,
+    interface_is_down_at_startup,
+    second_interface_in_the_same_subnet,
 )
-QUICK = (addresses_are_flushed, card_is_down_when_the_node_starts)
-STOPPED = (address_put_on_by_hand_before_the_start,)  # the group is stopped on purpose, so the outage is not limited
+QUICK = (addresses_are_flushed, interface_is_down_at_startup)
+STOPPED = (address_added_manually_before_the_start,)  # the group is stopped on purpose, so the outage is not limited
 DUPLICATE_REPLIES = (  # two hosts answer briefly, or one host answers on two interfaces
-    address_put_on_the_other_node_by_hand,
-    second_card_in_the_same_subnet,
+    address_added_manually_on_the_peer,
+    second_interface_in_the_same_subnet,
 )
 
 

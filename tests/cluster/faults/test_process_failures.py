@@ -66,7 +66,7 @@ def test_killed_daemon_is_replaced_without_an_outage(c: Cluster) -> None:
     with assert_no_split_brain(c):
         killed = c.kill("node1", "daemon")["at"]
         new = until(lambda: [p for p in c.pids("node1", "daemon") if p not in daemon])
-        wait_event(c, "node1", "daemon-resumed")
+        wait_event(c, "node1", "daemon-reloaded")
         until(lambda: group_status(c, "node1")["state"] == "started")
         time.sleep(1.5)
         assert_nothing_lost(c.report(killed))
@@ -99,7 +99,7 @@ def test_killing_both_daemons_causes_no_outage(c: Cluster) -> None:
         killed = c.kill("node1", "daemon")["at"]
         c.kill("node2", "daemon")
         for node in HOST:
-            wait_event(c, node, "daemon-resumed")
+            wait_event(c, node, "daemon-reloaded")
         wait_two_way(c)
         time.sleep(1)
         assert_nothing_lost(c.report(killed))
@@ -130,11 +130,11 @@ def test_killing_all_processes_causes_failover_and_restart_causes_failback(c: Cl
     """The web server keeps running behind the closed gate. The restarted hbcored finds it and yields to the peer."""
     service_pids = web_pids(c)
     with assert_no_split_brain(c):
-        killed = c.kill("node1", "ours")["at"]
+        killed = c.kill("node1", "hbcore")["at"]
         c.wait_served(by="node2")
         gap = c.report(killed)["echo"]
         assert net_outage_ms(c, gap) < MAX_OUTAGE_MS, gap
-        assert "alarm-lost" in alarms(c, "node2") and web_pids(c) == service_pids
+        assert "alarm-lost-node" in alarms(c, "node2") and web_pids(c) == service_pids
         start_hbcored(c, "node1")
         # The event also lists the address, unless it has expired by now (5 s after the last refresh).
         assert wait_event(c, "node1", "group-found", timeout=15)["text"].endswith("httpd")
@@ -169,7 +169,7 @@ def test_gratuitous_arp_resumes_when_daemon_dies_after_adding_the_address(c: Clu
         powered_off_at = c.power_off("node1")["at"]
         until(lambda: VIP in addresses.read_text(), 10, interval=0.0002)
         os.kill(daemon, 9)
-        wait_event(c, "node2", "daemon-resumed")
+        wait_event(c, "node2", "daemon-reloaded")
         until(lambda: group_status(c, "node2")["state"] == "started")
         c.wait_served(by="node2", timeout=15)
         print(c.report(powered_off_at)["echo"]["ms"])
@@ -220,7 +220,7 @@ def test_hbcored_frozen_for_eight_seconds_fails_over_and_back(c: Cluster) -> Non
         report = c.report(thawed)
         assert report["echo"]["ms"] < 1000, report
         print(f"after the thaw: {report['echo']['ms']} ms, page {report['page']['ms']} ms")
-    assert {"lapsed", "lapsed-late", "yielded"} & set(event_codes(c, "node1")), (
+    assert {"lapsed", "lease-expired-stall", "yielded"} & set(event_codes(c, "node1")), (
         "expected one of these, depending on which process resumed first"
     )
 
@@ -243,7 +243,7 @@ def test_stalled_pulse_fails_over_without_interference_from_its_daemon(c: Cluste
 @pytest.mark.slow
 def test_resumed_node_yields_to_the_new_owner_within_500_ms(c: Cluster) -> None:
     """A paused host acts as the owner until it receives a heartbeat. This measures that protection gap, H5."""
-    frozen = c.freeze("node1", whole=True)["at"]
+    frozen = c.freeze("node1", whole_node=True)["at"]
     c.wait_served(by="node2")
     assert_one_owner(c.report(frozen))
     time.sleep(1)
@@ -298,12 +298,12 @@ def test_slowly_starting_daemon_is_not_killed(c: Cluster) -> None:
 
 
 @pytest.mark.system
-@pytest.mark.parametrize("kind", ["pulse", pytest.param("ours", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("kind", ["pulse", pytest.param("hbcore", marks=pytest.mark.slow)])
 def test_sigterm_hands_over_and_exits_0(c: Cluster, kind: str) -> None:
     """The signal goes to pulse only, or to all processes, as it does from systemd or a terminal."""
     with assert_no_split_brain(c):
         result = c.hbctl("node1", "stop")
-        assert result.code == 0 and "hbcored stopped" in result.out and not c.pids("node1", "ours"), result
+        assert result.code == 0 and "hbcored stopped" in result.out and not c.pids("node1", "hbcore"), result
         c.wait_served(by="node2")
         start_hbcored(c, "node1")
         c.wait_served(by="node1", timeout=30)
@@ -312,7 +312,7 @@ def test_sigterm_hands_over_and_exits_0(c: Cluster, kind: str) -> None:
         c.kill("node1", kind, "TERM")
         c.wait_served(by="node2")
         assert_no_event(c, "node2", {"peer-lost", "taken-over"}, after)  # a handover, not a takeover after deadtime
-        until(lambda: not c.pids("node1", "ours"))
+        until(lambda: not c.pids("node1", "hbcore"))
         assert not has_address(c, "node1") and not web_pids(c)
         until(lambda: peer_contact(c, "node2") == "left")
         assert not alarms(c, "node2"), "a clean shutdown must not raise an alarm"
@@ -327,7 +327,7 @@ def test_sigterm_on_both_nodes_stops_all_resources(c: Cluster) -> None:
         c.kill("node2", "pulse", "TERM")
         until(lambda: peer_contact(c, "node1") == "left")
         c.kill("node1", "pulse", "TERM")
-        until(lambda: not c.pids("node1", "ours") and not c.pids("node2", "ours"))
+        until(lambda: not c.pids("node1", "hbcore") and not c.pids("node2", "hbcore"))
         for node in HOST:
             assert not has_address(c, node) and not web_pids(c, node)
 
@@ -401,7 +401,7 @@ def test_node_with_full_disk_takes_over_and_raises_an_alarm(c: Cluster) -> None:
     full = c.run("node2", "sh", "-c", fill)
     assert "100%" in full.out, full
     wait_events_shared(c)  # the tunnel process starts a little after the daemon
-    pids = c.pids("node2", "ours")
+    pids = c.pids("node2", "hbcore")
     with assert_no_split_brain(c):
         powered_off_at = c.power_off("node1")["at"]
         c.wait_served(by="node2")
@@ -413,7 +413,7 @@ def test_node_with_full_disk_takes_over_and_raises_an_alarm(c: Cluster) -> None:
         assert c.run("node2", "rm", "/var/lib/hbcore/fill").code == 0
         reset_cluster(c)
         until(lambda: "alarm-disk" not in alarms(c, "node2"), 20)
-    assert c.pids("node2", "ours") == pids
+    assert c.pids("node2", "hbcore") == pids
     assert c.run("node2", "umount", "/var/lib/hbcore").code == 0
 
 

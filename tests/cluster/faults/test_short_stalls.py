@@ -40,7 +40,7 @@ def watch(c: DatabaseCluster) -> None:
 
 
 def pause(c: DatabaseCluster, node: str) -> None:
-    c.freeze(node, whole=True)
+    c.freeze(node, whole_node=True)
     time.sleep(STALL_S)
     c.thaw(node)
 

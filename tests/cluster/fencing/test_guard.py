@@ -54,7 +54,7 @@ def assert_freeze_silences_owner(c: Cluster) -> None:
     started_at = time.monotonic()
     timing = freeze_and_thaw(c)
     stalled = c.stalls.longest_ms(started_at)
-    assert timing.silent <= SILENT_MS + stalled, timing
+    assert timing.silent_ms <= SILENT_MS + stalled, timing
 
 
 @pytest.mark.parametrize("turn", [1, *(pytest.param(turn, marks=pytest.mark.system) for turn in (2, 3))])
@@ -105,7 +105,7 @@ def test_deleted_guard_is_restored_immediately(c: Cluster, kind: str) -> None:
     assert sum(b - a for a, b in c.stalls.undisturbed(gap["from"], gap["to"])) <= LEASE_MS / 1000, gap
     for code, severity in (("guard-lost", "error"), ("guard-restored", "info")):
         assert wait_event(c, "node1", code, after)["severity"] == severity
-    assert_no_event(c, "node1", {"lapsed", "lapsed-late"}, after)
+    assert_no_event(c, "node1", {"lapsed", "lease-expired-stall"}, after)
     time.sleep(0.6)  # one second after the deletion
     assert_freeze_silences_owner(c)
 
@@ -120,7 +120,7 @@ def test_guard_restore_is_retried_until_it_succeeds(c: Cluster) -> None:
         assert c.run("node1", "sh", "-c", foreign).code == 0
         wait_event(c, "node1", "guard-restored", after)
         c.wait_served(by="node1")
-    assert event_codes(c, "node1", after).count("guard-none") == 1, "the failure must be logged once"
+    assert event_codes(c, "node1", after).count("guard-unavailable") == 1, "the failure must be logged once"
     assert VIP in c.run("node1", "nft", "list", "set", "inet", "hbcore_guard", "gated4").out
     reset_cluster(c)
     assert_freeze_silences_owner(c)
@@ -134,9 +134,9 @@ def test_externally_closed_gate_expires_the_lease_and_reopens_on_peer_contact(c:
     with assert_no_split_brain(c):
         timing = remove_guard(c, f"nft delete element inet hbcore_guard open4 '{{ {VIP} }}'")
         print(timing)
-        wait_event(c, "node1", "lapse-reopened", after)
+        wait_event(c, "node1", "lease-reacquired", after)
         c.wait_served(by="node1")
-    assert "lapsed-late" in event_codes(c, "node1", after)
+    assert "lease-expired-stall" in event_codes(c, "node1", after)
 
 
 @pytest.mark.slow

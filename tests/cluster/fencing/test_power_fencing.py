@@ -57,7 +57,7 @@ def has_joined(c: Cluster, node: str) -> bool:
     """True if the node has two-way contact with every peer and sees the group as started."""
     status = c.status(node)
     (group,) = status["groups"]
-    return {n["heard"] for n in status["nodes"]} <= {"self", "two-way"} and group["state"] == "started"
+    return {n["contact"] for n in status["nodes"]} <= {"self", "two-way"} and group["state"] == "started"
 
 
 @pytest.fixture(params=[2, 3])
@@ -84,7 +84,7 @@ def test_owner_that_drops_all_input_is_fenced(c: Cluster) -> None:
     with assert_no_split_brain(c):
         assert c.run("node1", "nft", firewall).code == 0
         c.wait_served(by="node2")
-        assert event_codes(c, "node2").count("fencing-deaf") == event_codes(c, "node2").count("fenced") == 1
+        assert event_codes(c, "node2").count("fencing-one-way") == event_codes(c, "node2").count("fenced") == 1
 
 
 @pytest.mark.system
@@ -110,7 +110,7 @@ def test_failed_fencing_raises_an_alarm_and_waits_for_confirm_off() -> None:
         start_with_fencing(c, ("node1", "node2"), port="nobody")
         c.cut_link("node1")
         until(lambda: "alarm-fence-failed" in alarms(c, "node2"))
-        assert c.status("node2")["power"][0]["error"]
+        assert c.status("node2")["fence_devices"][0]["error"]
         c.power_off("node1")
         until(lambda: c.hbctl("node2", "fence", "node1", "--confirm-off", "--yes").code == 0)
         c.wait_served(by="node2")
@@ -123,7 +123,7 @@ FENCING_YAML = "fencing:\n" + "".join(
 )
 FAULTS: dict[str, Callable[[Cluster], object]] = {
     "no power": lambda c: c.power_off("node1"),
-    "frozen": lambda c: c.freeze("node1", whole=True),
+    "frozen": lambda c: c.freeze("node1", whole_node=True),
     "cut off": lambda c: c.cut_link("node1"),
 }
 

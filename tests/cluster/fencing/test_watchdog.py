@@ -72,7 +72,7 @@ def test_short_faults_cause_no_reset_and_no_database_restart(tmp_path: Path) -> 
         time.sleep(5)
         before, started_at, hub = starts(), time.monotonic(), machines.hub
         owner = NAMES[before.index(1)]
-        assert "watchdog-runs" in machines.event_codes(owner)
+        assert "watchdog-active" in machines.event_codes(owner)
 
         machines.pause(owner, 3)
         for setting, value, seconds in (

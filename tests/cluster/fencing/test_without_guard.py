@@ -67,7 +67,7 @@ def c(shared: Cluster) -> Cluster:
 
 def gap_text(c: Cluster, node: str = "node1") -> str:
     """Return the node's message for protection gap H6, or "" if it reports none."""
-    return "".join(gap["text"] for gap in group_status(c, node)["protection"]["holes"] if gap["code"] == "H6")
+    return "".join(gap["text"] for gap in group_status(c, node)["protection"]["gaps"] if gap["code"] == "H6")
 
 
 def wait_address_refreshed(c: Cluster) -> None:
@@ -80,7 +80,7 @@ def test_guard_off_reports_gap_h6_and_creates_no_nftables_table(c: Cluster) -> N
     assert "(guard: off)" in gap_text(c) and "delayed by that time" in gap_text(c)
     assert gap_text(c) in c.hbctl("node1", "status").out.replace("\n   ", "")
     assert not c.run("node1", "nft", "list", "tables").out
-    assert "guard-none" not in event_codes(c, "node1"), "a disabled guard must not be reported as missing"
+    assert "guard-unavailable" not in event_codes(c, "node1"), "a disabled guard must not be reported as missing"
 
 
 @pytest.mark.slow
@@ -106,10 +106,10 @@ def test_killed_hbcored_raises_peer_alarm_and_adopts_resources_on_restart(c: Clu
     service_pids = web_pids(c)
     with assert_no_split_brain(c):
         wait_address_refreshed(c)
-        killed = c.kill("node1", "ours")["at"]
+        killed = c.kill("node1", "hbcore")["at"]
         alarm = until(lambda: alarms(c, "node2").get("why-vip-answers"))
         assert f"still answers for {VIP}" in alarm
-        assert "alarm-lost" in alarms(c, "node2")
+        assert "alarm-lost-node" in alarms(c, "node2")
         time.sleep(2)
         assert_nothing_lost(c.report(killed))
         assert "why-vip-answers" in placement_reasons(c, "node2")
@@ -130,7 +130,7 @@ def test_peer_takes_over_once_the_node_with_killed_hbcored_loses_power(c: Cluste
     """The takeover is blocked until the address has been silent for one deadtime."""
     with assert_no_split_brain(c):
         wait_address_refreshed(c)
-        c.kill("node1", "ours")
+        c.kill("node1", "hbcore")
         until(lambda: "why-vip-answers" in placement_reasons(c, "node2"))
         time.sleep(0.5)  # let the address answer a probe that was sent after the node was lost
         powered_off_at = c.power_off("node1")["at"]
@@ -145,7 +145,7 @@ def test_peer_takes_over_when_the_unrefreshed_address_expires(c: Cluster) -> Non
     """The address lifetime (`valid_lft`, 5 s) is a slower safeguard that also works without the guard."""
     with assert_no_split_brain(c):
         wait_address_refreshed(c)
-        killed = c.kill("node1", "ours")["at"]
+        killed = c.kill("node1", "hbcore")["at"]
         c.wait_served(by="node2", timeout=15)
         gap = c.report(killed)["echo"]
         assert 3.5 < gap["from"] - killed < 5.5 and gap["ms"] < 3000, gap
@@ -182,7 +182,7 @@ def test_guard_auto_warns_and_runs_without_nf_tables(tmp_path: Path) -> None:
         c.start()
         reset_cluster(c)
         assert "(EPROTONOSUPPORT)" in gap_text(c), gap_text(c)
-        event = wait_event(c, "node1", "guard-none")
+        event = wait_event(c, "node1", "guard-unavailable")
         assert event["severity"] == "warning" and "EPROTONOSUPPORT" in event["text"] and "H6" in event["text"]
         with assert_no_split_brain(c):
             c.freeze("node1")
@@ -205,7 +205,7 @@ def test_guard_required_refuses_to_start_without_nf_tables(tmp_path: Path) -> No
 def startup_errors(c: Cluster) -> list[str]:
     """Return the stderr lines of node1's hbcored once it has failed to start, or [] until then."""
     lines = (c.directory("node1", "log") / "hbcored.err").read_text().splitlines()
-    return lines if lines and lines[-1].startswith("hbcored did not start") and not c.pids("node1", "ours") else []
+    return lines if lines and lines[-1].startswith("hbcored did not start") and not c.pids("node1", "hbcore") else []
 
 
 def has_socket(c: Cluster) -> bool:

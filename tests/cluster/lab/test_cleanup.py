@@ -128,12 +128,12 @@ def test_lab_works_for_an_unprivileged_user(for_all: Path) -> None:
             bind = f"import socket; socket.socket(socket.AF_INET, socket.{kind}).bind(('', 694))"
             assert c.run("node1", "/usr/bin/python3", "-c", bind).code == 0, protocol
         c.cut_heartbeats("node1", "node2")
-        assert c.lab_event["beats_cut"] == [{"from": "node1", "to": "node2"}]
+        assert c.lab_event["heartbeats_cut"] == [{"from": "node1", "to": "node2"}]
         os.listdir(c.directory("node1", "log"))
         with c.capture() as capture:
             started_at = time.monotonic()
             # otherwise the node may be off before the client's first request
-            until(lambda: c.report(started_at)["answered"])
+            until(lambda: c.report(started_at)["replies"])
             power_off = c.power_off("node1")
         assert capture["owners"][0]["node"] == "node1" and capture["dropped"] == 0
         assert_silent(power_off, c.watch(0.5, since=power_off["at"]))

@@ -56,12 +56,12 @@ subprocess.run(["/etc/ha.d/resource.d/httpd", "start"], check=True)
 time.sleep(600)
 """
     on_node1 = f"import socket\nif socket.gethostname().startswith('node1'): exec({serve!r})"
-    code, summary = run_demo("--patience", "4", "--command", shlex.join([PYTHON, "-c", on_node1]))
+    code, summary = run_demo("--step-timeout", "4", "--command", shlex.join([PYTHON, "-c", on_node1]))
     assert code == 1 and summary["start"]["served"] and not summary["takeover"]["served"] and not summary["ok"], summary
     assert summary["takeover"]["echo"]["open"] and summary["takeover"]["echo"]["ms"] > 3000
 
 
 def test_demo_fails_if_two_nodes_answer() -> None:
     serve = f"import subprocess\nexec({TAKE_ADDRESS!r})\nsubprocess.run(['/etc/ha.d/resource.d/httpd', 'start'])\n"
-    code, summary = run_demo("--patience", "4", "--command", shlex.join([PYTHON, "-c", serve]))
+    code, summary = run_demo("--step-timeout", "4", "--command", shlex.join([PYTHON, "-c", serve]))
     assert code == 1 and summary["two_owners"] and not summary["ok"], summary

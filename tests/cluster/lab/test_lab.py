@@ -260,16 +260,16 @@ def test_freeze_and_kill_affect_only_the_selected_processes() -> None:
         assert len(daemon) == len(pulse) == 1 and daemon != pulse
 
         assert len(c.freeze("node1")["pids"]) == 2
-        assert c.lab_event["nodes"]["node1"]["frozen"] == "ours"
+        assert c.lab_event["nodes"]["node1"]["frozen"] == "hbcore"
         assert process_states([*daemon, *pulse]) == ["T", "T"]
         frozen = c.watch(0.5)
-        assert net_outage_ms(c, frozen["echo"]) < 100 and frozen["answered"], (
+        assert net_outage_ms(c, frozen["echo"]) < 100 and frozen["replies"], (
             "the kernel and the service must keep answering"
         )
         c.thaw("node1")
         until(lambda: process_states([*daemon, *pulse]) == ["S", "S"])
 
-        c.freeze("node1", whole=True)
+        c.freeze("node1", whole_node=True)
         frozen = c.watch(0.5)
         assert frozen["echo"]["ms"] > 400 and frozen["echo"]["open"] and frozen["owners"] == []
         c.thaw("node1")
@@ -280,8 +280,8 @@ def test_freeze_and_kill_affect_only_the_selected_processes() -> None:
         assert c.pids("node1", "pulse") == pulse
         c.kill("node1", "pulse")
         until(lambda: not c.pids("node1", "pulse"))
-        with pytest.raises(LabError, match="No process of kind ours"):
-            c.kill("node1", "ours")
+        with pytest.raises(LabError, match="No process of kind hbcore"):
+            c.kill("node1", "hbcore")
 
 
 def process_states(pids: list[int]) -> list[str]:
@@ -332,7 +332,7 @@ def test_httpd_script_starts_and_stops_within_150_ms(lab: Cluster) -> None:
         ({"cmd": "power_off", "node": "node9"}, "lab-unknown-node"),
         ({"cmd": "power_off"}, "lab-bad-command"),
         ({"cmd": "kill", "node": "node1", "kind": "cat"}, "lab-unknown-kind"),
-        ({"cmd": "kill", "node": "node1", "kind": "ours", "signal": "NONE"}, "lab-bad-command"),
+        ({"cmd": "kill", "node": "node1", "kind": "hbcore", "signal": "NONE"}, "lab-bad-command"),
         ({"cmd": "cut", "what": "hair"}, "lab-bad-command"),
         ({"cmd": "run", "node": "node1", "argv": []}, "lab-bad-command"),
         ({"cmd": "capture_stop"}, "lab-no-capture"),

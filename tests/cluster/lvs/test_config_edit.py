@@ -43,7 +43,7 @@ def server_states(pair: Cluster) -> dict[str, dict[str, str]]:
     directors = json.loads(pair.hbctl("node2", "lvs", "status", "--json").out or "[]")
     return {
         director["node"]: {
-            server["place"]: server["state"] for service in director["services"] for server in service["servers"]
+            server["endpoint"]: server["state"] for service in director["services"] for server in service["servers"]
         }
         for director in directors
     }

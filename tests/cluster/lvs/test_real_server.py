@@ -215,7 +215,7 @@ def both(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
         c.start()
         c.wait_served(by="node1", timeout=40)
         wait_two_way(c)
-        assert "is also on eth0" in real_server(c, "node1", ip)
+        assert "is also assigned to eth0" in real_server(c, "node1", ip)
         real_server(c, "node2", ip)
         yield c, ip
 
@@ -245,7 +245,7 @@ def test_address_moves_between_nodes_that_are_real_servers(both: tuple[Cluster, 
 
 def test_restarted_daemon_does_not_treat_address_on_lo_as_a_running_group(both: tuple[Cluster, str]) -> None:
     c, ip = both
-    c.kill("node2", "ours")
+    c.kill("node2", "hbcore")
     start_hbcored(c, "node2")
     wait_two_way(c)
     switch_over_and_back(c, ip)

@@ -80,7 +80,7 @@ def test_fault_and_recovery_each_alert_once_and_planned_work_does_not(told: tupl
     # Planned: node1 is in standby, and stays powered off until the alert for an unrelated fault has been delivered.
     assert pair.hbctl("node1", "standby", "--wait").code == 0
     pair.power_off("node1")
-    until(lambda: "alarm-lost" in alarms(pair, "node2"))
+    until(lambda: "alarm-lost-node" in alarms(pair, "node2"))
     pair.set_foreign_host(True)
     until(lambda: all(titles(inbox, "conflict")), DELIVERY_TIMEOUT_S)
     pair.set_foreign_host(False)

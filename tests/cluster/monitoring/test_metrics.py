@@ -19,7 +19,7 @@ from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.system
 
-GROUP_HERE = re.compile(r"^hbcore_group_here\{.*\} ([01])\.0$", re.M)
+GROUP_HERE = re.compile(r"^hbcore_group_active\{.*\} ([01])\.0$", re.M)
 FILES = ROOT / "hbcore/cli/files"
 DASHBOARD = json.loads((FILES / "grafana-dashboard.json").read_text())
 NODES = ("192.168.100.1:9694", "192.168.100.2:9694")
@@ -50,9 +50,9 @@ def test_metrics_and_health_reflect_a_takeover() -> None:
         assert check.code == 1 and "node1.xiaofei.com is unreachable" in check.out.partition(" | ")[0], check
         metrics = c.hbctl("node2", "metrics").out
         assert GROUP_HERE.findall(metrics) == ["1"]
-        assert re.search(r'^hbcore_alarm\{about="node1\.xiaofei\.com".*severity="critical".*\} 1\.0$', metrics, re.M), (
-            metrics
-        )
+        assert re.search(
+            r'^hbcore_alarm\{.*severity="critical",subject="node1\.xiaofei\.com".*\} 1\.0$', metrics, re.M
+        ), metrics
 
         assert c.hbctl("node2", "stop", "--force").code == 0
         after_stop = c.hbctl("node2", "metrics")

@@ -41,7 +41,7 @@ NODES = (*HOST.values(), "node3.xiaofei.com")
 GROUP_PORT = "016464E1:02B6"  # 225.100.0.1:694 in /proc/net/udp
 KEEPALIVE_S = 0.1
 PEER_CLASSES = {"accepted", "unproven"}  # classes in which real heartbeats may be counted
-FLOW_LIST_COUNTER = "listed"  # the owner's connection lists, sent at most once a second
+FLOW_LIST_COUNTER = "flow-page"  # the owner's connection lists, sent at most once a second
 
 
 @pytest.fixture(scope="module")
@@ -101,7 +101,7 @@ class TrafficCounts(Struct):
                 actual,
                 expected,
             ):  # an incarnation's first heartbeat in the node's own name counts as replayed
-                counts["namesake"] += counts.pop("replayed", 0)
+                counts["duplicate-name"] += counts.pop("replayed", 0)
             assert expected.total() == attack_report["sent"]
             from_peer = actual.total() + lost - attack_report["sent"]
             nominal = self.seconds / KEEPALIVE_S
@@ -128,8 +128,12 @@ def counting(c: Cluster) -> Iterator[TrafficCounts]:
         traffic.dropped[node] = lost - before[node][1]
 
 
-DUPLICATE_NAME_ALARMS = {"alarm-namesake", "alarm-beside"}
-HARMLESS_CODES = {"stalled", "said-again", *DUPLICATE_NAME_ALARMS}  # caused by a busy host, or purely informational
+DUPLICATE_NAME_ALARMS = {"alarm-duplicate-node-name", "alarm-duplicate-node-ignored"}
+HARMLESS_CODES = {
+    "stalled",
+    "message-repeated",
+    *DUPLICATE_NAME_ALARMS,
+}  # caused by a busy host, or purely informational
 
 
 def snapshot_state(c: Cluster, node: str) -> tuple[Any, ...]:
@@ -145,10 +149,10 @@ def snapshot_state(c: Cluster, node: str) -> tuple[Any, ...]:
         g["node"],
         g["state"],
         g["epoch"],
-        g["wanted"],
-        status["rules"],
+        g["target_state"],
+        status["location_overrides"],
         other_alarms,
-        [(n["name"], n["state"], n["heard"], n["incarnation"]) for n in status["nodes"]],
+        [(n["name"], n["state"], n["contact"], n["incarnation"]) for n in status["nodes"]],
         peer_contact(c, node),
         c.pids(node, "pulse"),
         sorted(c.pids(node, "web")),
@@ -188,13 +192,13 @@ def test_fuzzed_datagrams_are_classified_and_change_nothing(c: Cluster) -> None:
                     "truncated",
                     "oversized",
                     "foreign-cluster",
-                    "old-heartbeat",
+                    "legacy-heartbeat",
                     "bad-signature",
                     "malformed",
                     "unknown-node",
                     "unknown-key",
                     "version",
-                    "not-ours",
+                    "bad-magic",
                     "unproven",
                     "own",
                     "replayed",
@@ -202,7 +206,7 @@ def test_fuzzed_datagrams_are_classified_and_change_nothing(c: Cluster) -> None:
             )
             > 100
         )
-        assert traffic.counted[node]["namesake"], "only an incarnation's first heartbeat counts as replayed"
+        assert traffic.counted[node]["duplicate-name"], "only an incarnation's first heartbeat counts as replayed"
 
 
 @pytest.mark.slow

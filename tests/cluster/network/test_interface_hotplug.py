@@ -37,7 +37,7 @@ def runs_group(c: Cluster, node: str) -> bool:
 
 
 def missing_interfaces(c: Cluster, node: str) -> set[str]:
-    return {alarm["about"] for alarm in c.status(node)["alarms"] if alarm["code"] == "alarm-device"}
+    return {alarm["about"] for alarm in c.status(node)["alarms"] if alarm["code"] == "alarm-interface-missing"}
 
 
 @pytest.mark.needs("ip", "nsenter")
@@ -54,7 +54,7 @@ def test_interface_is_used_as_soon_as_it_appears(tmp_path: Path) -> None:
         for node in HOST:
             until(lambda node=node: missing_interfaces(c, node) == {BRIDGE, VETH})  # type: ignore[misc]
             stderr = (c.directory(node, "log") / "hbcored.err").read_text()
-            assert f"device-awaited: interface {BRIDGE} does not exist" in stderr
+            assert f"interface-missing: interface {BRIDGE} does not exist" in stderr
         assert hotplug_group(c, "node1")["state"] == "stopped"
 
         add_bridge(c, "node2")
@@ -92,7 +92,9 @@ def test_interface_that_becomes_a_bridge_port_is_reported_and_causes_no_takeover
         def is_reported() -> bool:
             alarms = {alarm["code"]: alarm["text"] for alarm in c.status("node2")["alarms"]}
             return (
-                "alarm-lost" in alarms and "why-address-on-port" in alarms and BRIDGE in alarms.get("alarm-unheard", "")
+                "alarm-lost-node" in alarms
+                and "why-address-on-port" in alarms
+                and BRIDGE in alarms.get("alarm-no-heartbeat", "")
             )
 
         until(is_reported)

@@ -109,10 +109,10 @@ def test_ping_group_is_a_single_connectivity_check(c: Cluster) -> None:
         )
     until(lambda: all(c.status(node)["pings"][0]["state"] == "up" for node in HOST))
     c.set_ping_node(False)
-    until(lambda: all("alarm-control" in alarms(c, node) for node in HOST))
-    assert "routers" in alarms(c, "node1")["alarm-control"]
+    until(lambda: all("alarm-ping-unreachable" in alarms(c, node) for node in HOST))
+    assert "routers" in alarms(c, "node1")["alarm-ping-unreachable"]
     c.set_ping_node(True)
-    until(lambda: not any("alarm-control" in alarms(c, node) for node in HOST))
+    until(lambda: not any("alarm-ping-unreachable" in alarms(c, node) for node in HOST))
     assert group_status(c, "node1")["state"] == "started"
 
 

@@ -83,7 +83,7 @@ def test_heartbeat_cut_is_reported_and_causes_no_takeover(
 
 
 def protection_gaps(c: Cluster, node: str) -> set[str]:
-    return {gap["code"] for gap in group_status(c, node)["protection"]["holes"]}
+    return {gap["code"] for gap in group_status(c, node)["protection"]["gaps"]}
 
 
 @pytest.mark.slow
@@ -93,7 +93,7 @@ def test_ping_node_failure_neither_stops_nor_moves_the_group(c: Cluster) -> None
     after = {node: last_event_id(c, node) for node in HOST}
     with assert_no_split_brain(c):
         failed_at = c.set_ping_node(False)["at"]
-        until(lambda: all("alarm-control" in alarms(c, node) for node in HOST))
+        until(lambda: all("alarm-ping-unreachable" in alarms(c, node) for node in HOST))
         until(lambda: "suspended" in protection_gaps(c, "node1"))
         time.sleep(PING_OFF_S - (time.monotonic() - failed_at))
         assert_nothing_lost(c.report(failed_at))
@@ -153,7 +153,7 @@ def test_isolated_peer_does_not_take_over(c: Cluster) -> None:
     """It reaches neither the owner nor the ping node, so it reports that the fault may be local."""
     with assert_no_split_brain(c):
         cut_at = c.cut_link("node2", silent=True)["at"]
-        reason = until(lambda: placement_reasons(c, "node2").get("why-control-lost"))
+        reason = until(lambda: placement_reasons(c, "node2").get("why-ping-target-lost"))
         assert "it may itself be isolated" in reason
         time.sleep(2)
         assert "192.168.100.100" not in c.run("node2", "ip", "-o", "addr", "show", "eth0").out

@@ -46,14 +46,14 @@ def test_status_shows_nodes_quorum_links_and_groups(c: Cluster) -> None:
         ("website-ip", "started"),
         ("website-httpd", "started"),
     ]
-    assert current["protection"] == {"level": "full", "holes": []}
+    assert current["protection"] == {"level": "full", "gaps": []}
 
 
 def test_metrics_and_health_match_the_cluster_state(c: Cluster) -> None:
     lines = c.hbctl("node2", "metrics").out.splitlines()
     assert 'hbcore_group_state{cluster="demo",group="website",state="started"} 1.0' in lines
     assert (
-        f'hbcore_group_here{{cluster="demo",group="website",node="node2"}} {float(website_owner(c) == "node2")}'
+        f'hbcore_group_active{{cluster="demo",group="website",node="node2"}} {float(website_owner(c) == "node2")}'
         in lines
     )
     check = c.hbctl("node2", "health")
@@ -80,10 +80,10 @@ def test_move_creates_an_expiring_pin_that_clear_removes(c: Cluster) -> None:
     assert f"-> {target}" in plan and "crm_resource --resource website --move" in plan
     assert c.hbctl("node1", "group", "move", "website", target, "--yes", "--wait").code == 0
     assert website_owner(c) == target
-    (override,) = status(c)["rules"]
+    (override,) = status(c)["location_overrides"]
     assert (override["kind"], override["node"]) == ("pin", target) and override["expires"]
     assert c.hbctl("node1", "group", "clear", "website", "--yes", "--wait").code == 0
-    assert status(c)["rules"] == []
+    assert status(c)["location_overrides"] == []
 
 
 def test_standby_moves_the_group_and_online_restores_the_node(c: Cluster) -> None:
@@ -99,8 +99,8 @@ def test_group_stop_succeeds_and_status_shows_the_reason(c: Cluster) -> None:
     """ClusterLabs/pcs#107: with `--wait`, the command failed although the resource had stopped."""
     assert c.hbctl("node1", "group", "stop", "website", "--yes", "--wait").code == 0
     group = website(c)
-    assert (group["state"], group["wanted"]) == ("stopped", "stopped")
-    assert group["why"][0]["text"] == "website was stopped by an operator. Start it: hbctl group start website"
+    assert (group["state"], group["target_state"]) == ("stopped", "stopped")
+    assert group["reasons"][0]["text"] == "website was stopped by an operator. Start it: hbctl group start website"
     assert c.hbctl("node1", "group", "start", "website", "--yes", "--wait").code == 0
     assert website_owner(c)
 
@@ -118,7 +118,7 @@ def test_restart_ban_maintenance_and_unmanage_take_effect(c: Cluster) -> None:
     assert "The cluster is in maintenance mode" in status(c)["alarms"][0]["text"]
     assert c.hbctl("node1", "maintenance", "off", "--yes", "--wait").code == 0
     assert c.hbctl("node1", "group", "unmanage", "website", "--yes", "--wait").code == 0
-    assert website(c)["why"][0]["code"] == "pcmk-group-unmanaged"
+    assert website(c)["reasons"][0]["code"] == "pcmk-group-unmanaged"
     assert c.hbctl("node1", "group", "manage", "website", "--yes", "--wait").code == 0
 
 
@@ -144,7 +144,9 @@ def test_unplaceable_group_shows_a_reason_for_each_node(c: Cluster) -> None:
     ):
         assert c.run("node1", *line.split()).code == 0
     parts = (f"{in_maintenance} is in maintenance", f"bans it from {banned} until", f"{owner} is in standby")
-    until(lambda: (why := website(c)["why"]) and all(part in why[0]["text"] for part in parts), START_TIMEOUT_S, 0.3)
+    until(
+        lambda: (why := website(c)["reasons"]) and all(part in why[0]["text"] for part in parts), START_TIMEOUT_S, 0.3
+    )
     for line in (
         f"crm_standby -N {owner} -D",
         "crm_resource --clear -r website",
@@ -275,7 +277,7 @@ def test_minority_partition_reports_loss_of_quorum(c: Cluster) -> None:
 @pytest.mark.slow
 def test_frozen_node_does_not_block_status(c: Cluster) -> None:
     """ClusterLabs/pcs#52: the status command hung for minutes because it queried a hung node."""
-    c.freeze("node3", whole=True)
+    c.freeze("node3", whole_node=True)
     until(
         lambda: next(node for node in status(c)["nodes"] if node["name"] == "node3")["state"] == "offline",
         START_TIMEOUT_S,

@@ -77,7 +77,7 @@ def test_dry_run_and_invalid_arguments_change_nothing(c: Cluster) -> None:
         (("192.168.100.100", DUMMY), "192.168.100.100 is already used by website"),
         (("192.168.100.100/24", DUMMY), "192.168.100.100 is already used by website"),
         ((IP, IP, DUMMY), "is already used by dummy"),
-        ((IP, f"{DUMMY}::password=****"), "Use - instead, and hbctl will prompt for it"),
+        ((IP, f"{DUMMY}::password=****"), "Replace it with -, and hbctl will prompt for the password"),
         ((IP, "httpdd"), "Did you mean httpd?"),
         ((IP, "ocf:heartbeat:Dumy"), "did you mean ocf:heartbeat:Dummy?"),
         ((IP, f"{DUMMY}::stat=/run/x"), "did you mean state?"),
@@ -92,16 +92,16 @@ def test_dry_run_and_invalid_arguments_change_nothing(c: Cluster) -> None:
 def test_apply_keeps_unrelated_changes_and_rejects_conflicting_ones(c: Cluster) -> None:
     """ClusterLabs/crmsh#1201: a tool wrote back the whole configuration, reverting concurrent changes."""
     args = ["add", IP, DUMMY, "--name", "shop"]
-    draft = c.call_api("node1", "draft", timeout=START_TIMEOUT_S, words=args)
+    draft = c.call_api("node1", "draft", timeout=START_TIMEOUT_S, argv=args)
     assert c.run("node1", *NOTE, "1").code == 0
-    assert c.call_api("node1", "apply", timeout=START_TIMEOUT_S, words=args, base=draft["base"])["refused"] is None
+    assert c.call_api("node1", "apply", timeout=START_TIMEOUT_S, argv=args, base=draft["base"])["refusal"] is None
     assert c.run("node1", *NOTE[:-1], "--query", "--quiet").out.strip() == "1"
 
     args = ["edit", "shop", "--set", "shop-ip", "192.168.100.103/24"]
-    draft = c.call_api("node1", "draft", timeout=START_TIMEOUT_S, words=args)
+    draft = c.call_api("node1", "draft", timeout=START_TIMEOUT_S, argv=args)
     address = "crm_resource", "--resource", "shop-ip", "--set-parameter", "ip", "--parameter-value", "192.168.100.104"
     assert c.run("node1", *address).code == 0
-    refused = c.call_api("node1", "apply", timeout=START_TIMEOUT_S, words=args, base=draft["base"])["refused"]
+    refused = c.call_api("node1", "apply", timeout=START_TIMEOUT_S, argv=args, base=draft["base"])["refusal"]
     assert refused["code"] == "state-changed"
     assert c.hbctl("node1", "group", "delete", "shop", "--yes").code == 0
 
@@ -121,7 +121,7 @@ def test_dropping_a_resource_restarts_only_what_the_review_lists(c: Cluster) -> 
     assert "two-ip" not in after and after == {name: since for name, since in before.items() if name != "two-ip"}
     result = c.hbctl("node1", "group", "edit", "two", "--drop", "two-dummy", "--dry-run")
     assert (
-        "two-dummy will be stopped first" in result.out and "restart: it starts after a removed resource" in result.out
+        "two-dummy will be stopped first" in result.out and "restart: it is ordered after a resource" in result.out
     ), result
     assert c.hbctl("node1", "group", "delete", "two", "--yes").code == 0
 
@@ -144,9 +144,9 @@ def test_caller_cannot_inject_arguments_into_pacemaker_tools(c: Cluster) -> None
     for node in ("node2 --output-to=/run/evil --", "--output-to=/run/evil"):
         for verb in ("standby", "fence", "if-off", "maintenance-on"):
             plan = c.call_api("node1", "plan", timeout=START_TIMEOUT_S, verb=verb, node=node)
-            assert plan["refused"]["code"] == "pcmk-not-there", plan
+            assert plan["refusal"]["code"] == "pcmk-node-unavailable", plan
     plan = c.call_api("node1", "plan", timeout=START_TIMEOUT_S, verb="cleanup", group="website", resource="--help")
-    assert plan["refused"]["code"] == "pcmk-no-group"
+    assert plan["refusal"]["code"] == "pcmk-no-group"
     assert c.run("node1", "test", "-e", "/run/evil").code == 1
 
 
@@ -170,12 +170,12 @@ def test_node_without_a_fence_device_is_reported_as_a_protection_gap(c: Cluster)
         c.hbctl("node1", "group", "edit", "power", "--set", agent, f"{agent}::pcmk_host_list=node1 node2", "--yes").code
         == 0
     )
-    gaps = until(lambda: status(c)["protection"]["holes"], START_TIMEOUT_S, 0.3)
+    gaps = until(lambda: status(c)["protection"]["gaps"], START_TIMEOUT_S, 0.3)
     assert "No fence device covers node3" in gaps[0]["text"]
     result = c.hbctl("node1", "group", "edit", "power", "--set", "power", f"{agent}::pcmk_host_lst=node1", "--dry-run")
     assert "pcmk_host_lst is not a Pacemaker fence device parameter" in result.out, result
     assert c.hbctl("node1", "group", "edit", "power", "--set", "power", agent, "--yes").code == 0
-    until(lambda: status(c)["protection"]["holes"] == [], START_TIMEOUT_S, 0.3)
+    until(lambda: status(c)["protection"]["gaps"] == [], START_TIMEOUT_S, 0.3)
 
 
 def test_group_add_succeeds_in_maintenance_mode(c: Cluster) -> None:

@@ -56,7 +56,7 @@ def hot_restart(c: Cluster, node: str) -> None:
     c.kill(node, "pulse", "USR2")
     until(lambda: len(c.pids(node, "pulse")) == 1 and old not in c.pids(node, "pulse"))
     until(lambda: c.pids(node, "daemon") not in ([], daemon))
-    wait_event(c, node, "daemon-resumed")
+    wait_event(c, node, "daemon-reloaded")
 
 
 @pytest.mark.slow
@@ -79,7 +79,7 @@ def test_twenty_hot_restarts_lose_no_requests(c: Cluster) -> None:
         f"{report['echo']['ms']} ms; {report['pages_lost']} of {report['fetches']} pages lost"
     )
     assert_nothing_lost(report)
-    assert not {"lapsed", "lapsed-late", "moving"} & set(event_codes(c, "node1"))
+    assert not {"lapsed", "lease-expired-stall", "moving"} & set(event_codes(c, "node1"))
     assert group_status(c, "node1")["node"] == HOST["node1"]
 
 
@@ -91,12 +91,12 @@ def test_hot_restart_loads_a_valid_configuration_and_rejects_an_invalid_one(c: C
     try:
         write_file(ha_cf, original + "keepalive 200ms\n")
         hot_restart(c, "node2")
-        wait_event(c, "node1", "config-differs-now", before)
+        wait_event(c, "node1", "config-mismatch", before)
         write_file(ha_cf, original + "keepalve 200ms\n")
         (pulse,) = c.pids("node2", "pulse")
         after = last_event_id(c, "node2")
         c.kill("node2", "pulse", "USR2")
-        wait_event(c, "node2", "successor-failed", after)
+        wait_event(c, "node2", "reload-failed", after)
         assert c.pids("node2", "pulse") == [pulse]
     finally:
         write_file(ha_cf, original)
@@ -125,7 +125,7 @@ def test_hot_restart_never_orphans_running_resources(c: Cluster) -> None:
         (pulse,), after = c.pids("node1", "pulse"), last_event_id(c, "node1")
         result = c.hbctl("node1", "restart")
         assert result.code == 1 and "the new configuration removes" in result.err
-        message = wait_event(c, "node1", "successor-orphans", after)["text"]
+        message = wait_event(c, "node1", "reload-orphaned-resources", after)["text"]
         assert f"removes {VIP}, httpd from {GROUP}" in message and f"hbctl group stop {GROUP}" in message
         assert c.pids("node1", "pulse") == [pulse] and group_status(c, "node1")["node"] == preferred
         assert_nothing_lost(c.report(started_at))
@@ -181,7 +181,7 @@ def test_daemon_crash_cancels_a_pending_hot_restart(c: Cluster) -> None:
         (daemon,) = c.pids("node1", "daemon")
         stop_daemon_with_successor_ready(c, pulse, daemon)
         os.kill(daemon, signal.SIGKILL)
-        assert "70 MB" in wait_event(c, "node1", "successor-dropped")["text"], (
+        assert "70 MB" in wait_event(c, "node1", "reload-process-died")["text"], (
             "the replacement daemon must log the cancellation"
         )
         until(lambda: c.pids("node1", "pulse") == [pulse])
@@ -194,8 +194,8 @@ def test_daemon_crash_cancels_a_pending_hot_restart(c: Cluster) -> None:
 def test_hbctl_restart_reports_the_new_pid_or_the_failure(c: Cluster) -> None:
     result = c.hbctl("node1", "restart", "--json")
     reply = json.loads(result.out)
-    assert result.code == 0 and c.run("node1", "cat", "/run/hbcore/hbcored.lock").out.strip() == str(reply["new"])
-    wait_event(c, "node1", "daemon-resumed")
+    assert result.code == 0 and c.run("node1", "cat", "/run/hbcore/hbcored.lock").out.strip() == str(reply["new_pid"])
+    wait_event(c, "node1", "daemon-reloaded")
     ha_cf = c.directory("node1", "config") / "ha.cf"
     original = ha_cf.read_text()
     try:
@@ -214,7 +214,7 @@ def test_killed_successor_leaves_the_old_hbcored_running(c: Cluster) -> None:
     c.kill("node1", "pulse", "USR2")
     (successor,) = until(lambda: [p for p in c.pids("node1", "pulse") if p != pulse], interval=0.005)
     os.kill(successor, 9)
-    wait_event(c, "node1", "successor-failed", after)
+    wait_event(c, "node1", "reload-failed", after)
     assert c.pids("node1", "pulse") == [pulse]
     assert_nothing_lost(c.watch(0.5, since=started_at))
 
@@ -234,7 +234,7 @@ def test_approval_for_a_dead_successor_does_not_apply_to_the_next_one(c: Cluster
     until(lambda: c.pids("node1", "daemon"))
     os.kill(second, signal.SIGKILL)
     until(lambda: c.pids("node1", "pulse") == [pulse])
-    wait_event(c, "node1", "successor-dropped")
+    wait_event(c, "node1", "reload-process-died")
     assert_nothing_lost(c.report(started_at))
 
 
@@ -248,7 +248,7 @@ def test_repeated_sigusr2_never_terminates_hbcored() -> None:
         started_at = time.monotonic()
         c.run("node1", "sh", "-c", signal_loop)
         until(lambda: peer_contact(c, "node1") == "two-way", 30)
-        until(lambda: "daemon-resumed" in event_codes(c, "node1"))
+        until(lambda: "daemon-reloaded" in event_codes(c, "node1"))
         assert_one_owner(c.report(started_at))
         until(lambda: group_status(c, "node1")["node"] == HOST["node1"])
         assert "taken-over" not in event_codes(c, "node2")

@@ -90,7 +90,7 @@ def replace_pulse(c: Cluster, node: str) -> None:
     (old,), after = c.pids(node, "pulse"), last_event_id(c, other)
     c.kill(node, "pulse", "USR2")
     until(lambda: len(c.pids(node, "pulse")) == 1 and old not in c.pids(node, "pulse"), 20)
-    wait_event(c, node, "daemon-resumed", timeout=20)
+    wait_event(c, node, "daemon-reloaded", timeout=20)
     wait_two_way(c)
     assert_no_event(c, other, ALARMING, after)
 
@@ -138,7 +138,7 @@ def test_rolling_upgrade_of_three_nodes_survives_a_failover_midway() -> None:
                 releases.install(node, former=False)
                 (old,) = c.pids(node, "pulse")
                 c.kill(node, "pulse", "USR2")
-                wait_event(c, node, "daemon-resumed", timeout=20)
+                wait_event(c, node, "daemon-reloaded", timeout=20)
                 until(partial(has_restarted, c, node, old), 20)
                 if node == "node2":  # node2 and node3 are upgraded, but the owner is not
                     assert_nothing_lost(c.report(started_at))

@@ -62,5 +62,5 @@ def test_notifications_cover_ready_watchdog_reload_new_main_pid_and_stop() -> No
 
         c.kill("node1", "pulse", "TERM")
         position = until(lambda: find_message("STOPPING=1", position))
-        until(lambda: not c.pids("node1", "ours"))
+        until(lambda: not c.pids("node1", "hbcore"))
         assert not find_message(r"READY=1.*", position), messages

@@ -84,7 +84,7 @@ def test_systemd_restart_keeps_resources_and_stop_releases_them(two: UmlCluster)
         assert two.run("one", "systemctl restart hbcored && systemctl is-active hbcored").strip() == "active"
         old_pid, pid = pid, until(lambda: tracked_pulse_pid(two, "one"), 20)
         assert pid not in (old_pid, "0") and two.run("one", f"tr '\\0' ' ' </proc/{pid}/cmdline").count("hbcored")
-        until(lambda: two.event_codes("one").count("daemon-resumed") >= turn, 20)  # noqa: B023
+        until(lambda: two.event_codes("one").count("daemon-reloaded") >= turn, 20)  # noqa: B023
         time.sleep(1)
     outage_s = two.longest_silence(started_at)
     print(f"{RESTARTS} restarts by systemd: longest silence {outage_s:.3f} s")
@@ -92,7 +92,9 @@ def test_systemd_restart_keeps_resources_and_stop_releases_them(two: UmlCluster)
     assert two.run("one", "systemctl show --property=MainPID --value web") == web, "the service must not be restarted"
     assert unit_property(two, "one", "NRestarts") == "0"
     for name, count in before.items():
-        assert not {"lapsed", "lapsed-late", "moving", "peer-lost", "abandoned"} & set(two.event_codes(name)[count:])
+        assert not {"lapsed", "lease-expired-stall", "moving", "peer-lost", "abandoned"} & set(
+            two.event_codes(name)[count:]
+        )
     assert "hbcored.service" in two.run("one", "systemctl show --property=Before --value web"), (
         "web.service must be ordered before hbcored.service"
     )

@@ -29,7 +29,7 @@ def test_last_survivor_serves_and_removes_a_destroyed_node() -> None:
         c.power_off("node1")
         until(lambda: [node["state"] for node in c.status("node2")["nodes"]].count("offline") == 2)
         takeover = c.hbctl("node2", "takeover", "--json")
-        assert (takeover.code, json.loads(takeover.out)["plan"]["refused"]["code"]) == (1, "command-no-quorum")
+        assert (takeover.code, json.loads(takeover.out)["plan"]["refusal"]["code"]) == (1, "command-no-quorum")
         unconfirmed = c.hbctl("node2", "cluster", "force-quorum", "--json")
         assert (unconfirmed.code, json.loads(unconfirmed.out)["error"]["code"]) == (1, "force-unconfirmed")
 
@@ -43,6 +43,6 @@ def test_last_survivor_serves_and_removes_a_destroyed_node() -> None:
         assert c.hbctl("node2", "node", "remove", "node3", "--yes").code == 1, "node1 may be running"
         assert c.hbctl("node2", "fence", "node1", "--confirm-off").code == 0
         change_membership(c, "node2", "remove", "node3")
-        assert c.status("node2")["quorum"]["mode"] == "classic"
+        assert c.status("node2")["quorum"]["mode"] == "two-node"
         assert "alarm-forced-quorum" not in severities(c)
         c.wait_served(by="node2")

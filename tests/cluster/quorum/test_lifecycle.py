@@ -124,7 +124,7 @@ def test_database_moved_by_hand_to_a_non_exclusive_group_is_refused_until_it_sto
                 file.write("groups:\n  192.168.100.101: {exclusive: false}\n")
         for node in c.nodes:
             assert c.hbctl(node, "restart").code == 1
-            assert "successor-exclusive" in event_codes(c, node)
+            assert "reload-exclusive-resource-moved" in event_codes(c, node)
         assert (c.starts(), c.sole_writer()) == (["node1"], "node1")
         hbctl(c, "node1", "group", "stop", VIP)
         for node in c.nodes:
@@ -205,7 +205,7 @@ def test_owner_that_serves_clients_cannot_be_confirmed_off(topology: Topology) -
         for node in c.nodes[1:]:
             c.cut_heartbeats("node1", node)
             c.cut_heartbeats(node, "node1")
-        until(lambda: any(code.startswith("alarm-lost") for code in alarms(c, "node2")))
+        until(lambda: any(code.startswith("alarm-lost-node") for code in alarms(c, "node2")))
         assert c.hbctl("node2", "fence", "node1", "--confirm-off", "--yes").code == 1
         assert_outcome(c, ["node1"], fences=0)
 
@@ -269,9 +269,9 @@ def test_node_that_missed_a_move_to_a_non_exclusive_group_catches_up() -> None:
         c.wait_serving("node1")
         c.start()
         time.sleep(LONGEST_TAKEOVER_S)
-        assert "files-caught" in event_codes(c, "node2")
+        assert "config-synced" in event_codes(c, "node2")
         restart = c.hbctl("node2", "restart")
-        assert "successor-exclusive" not in event_codes(c, "node2"), (restart, c.hbctl("node1", "health"))
+        assert "reload-exclusive-resource-moved" not in event_codes(c, "node2"), (restart, c.hbctl("node1", "health"))
         c.wait_healthy(20)
 
 

@@ -61,7 +61,7 @@ def test_node_is_removed_and_a_dead_node_is_replaced(c: Cluster) -> None:
         assert c.hbctl("node3", "stop").code == 0
         change_membership(c, "node1", "remove", "node3")
         wait_members(c, "node1", "node2")
-        assert c.status("node1")["quorum"]["mode"] == "classic"
+        assert c.status("node1")["quorum"]["mode"] == "two-node"
         c.power_off("node2")
         until(lambda: "offline" in {node["state"] for node in c.status("node1")["nodes"]})
         replace = ("replace", "node2", "node4", "--no-copy", "--ucast", "eth0", "192.168.100.4")
@@ -108,6 +108,6 @@ def test_node_add_is_rolled_back_when_the_peer_dies_during_it(c: Cluster) -> Non
     c.wait_served(by="node1")
     c.power_on("node2")
     wait_members(c, "node1", "node2")
-    until(lambda: c.status("node2")["quorum"]["mode"] == "classic", 60)  # it caught up
+    until(lambda: c.status("node2")["quorum"]["mode"] == "two-node", 60)  # it caught up
     wait_members(c, "node1", "node2")
     change_membership(c, "node2", "add", "node3", "--no-copy")

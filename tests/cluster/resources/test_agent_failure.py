@@ -38,7 +38,7 @@ def test_failed_start_shows_script_output_and_cleanup_allows_failback(c: Cluster
     ]  # node2's output may follow
     runs = json.loads(c.hbctl("node2", "output", "httpd", "--operation", "start", "--json").out)
     (node2_run,) = (run for run in runs if run["node"] == HOST["node2"])
-    assert (node2_run["exit"], node2_run["outcome"]) == (0, "ok") and "httpd started" in node2_run["lines"][0]
+    assert (node2_run["exit_code"], node2_run["outcome"]) == (0, "ok") and "httpd started" in node2_run["lines"][0]
 
     script.write_text(original)
     plan = c.hbctl("node2", "cleanup", "httpd", "--dry-run").out

@@ -55,6 +55,6 @@ def test_respawn_program_runs_once_across_daemon_crash_and_stops_after_release(t
         c.wait_served(by="node2", steady=0.1)
         assert len(log_lines()) == 3  # the peer does not wait for the program to exit
         may_end.touch()
-        until(lambda: not c.pids("node1", "ours"))
+        until(lambda: not c.pids("node1", "hbcore"))
         assert log_lines() == ["begin hello", "end 1", "begin hello", "end 0"]  # the address was removed first
         assert c.run("node1", "pgrep", "-x", "child").code == 1

@@ -193,7 +193,7 @@ def manual_move(c: Cluster) -> None:
 def clean_stop(c: Cluster) -> None:
     c.kill("node1", "pulse", "TERM")
     until(lambda: site_owner(c) == "node2", DATABASE_TIMEOUT_S)
-    until(lambda: not c.pids("node1", "ours"), DATABASE_TIMEOUT_S)
+    until(lambda: not c.pids("node1", "hbcore"), DATABASE_TIMEOUT_S)
     c.power_off("node1")
     c.power_on("node1")
     wait_moved(c, "node1")

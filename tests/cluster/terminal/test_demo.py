@@ -53,7 +53,7 @@ def lab(**nodes: DemoNodeState) -> DemoLabState:
     return DemoLabState(nodes=nodes)
 
 
-ON, OFF, FROZEN = DemoNodeState(power="on"), DemoNodeState(power="off"), DemoNodeState(power="on", frozen="ours")
+ON, OFF, FROZEN = DemoNodeState(power="on"), DemoNodeState(power="off"), DemoNodeState(power="on", frozen="hbcore")
 
 
 def test_key_labels_follow_the_lab_state() -> None:
@@ -61,9 +61,11 @@ def test_key_labels_follow_the_lab_state() -> None:
     demo.lab_state, demo.client_stats = lab(node1=ON, node2=ON), DemoClientStats(node="node2", silent_ms=2.0)
     assert demo.key_labels()["demo.power"] == "Power off node2"
     assert demo.key_labels()["demo.oneway"] == "Cut node1>node2"
-    demo.lab_state = msgspec.structs.replace(demo.lab_state, beats_cut=[{"from": "node1", "to": "node2"}])
+    demo.lab_state = msgspec.structs.replace(demo.lab_state, heartbeats_cut=[{"from": "node1", "to": "node2"}])
     assert demo.key_labels()["demo.oneway"] == "Cut node2>node1"
-    demo.lab_state = msgspec.structs.replace(demo.lab_state, beats_cut=[{"from": "node2", "to": "node1"}], ping=False)
+    demo.lab_state = msgspec.structs.replace(
+        demo.lab_state, heartbeats_cut=[{"from": "node2", "to": "node1"}], ping=False
+    )
     assert demo.key_labels()["demo.oneway"] == "Restore" and demo.key_labels()["demo.ping"] == "Ping node on"
     demo.lab_state = lab(node1=FROZEN, node2=OFF)
     assert demo.key_labels()["demo.power"] == "Power on node2" and demo.key_labels()["demo.freeze"] == "Thaw node1"
@@ -76,7 +78,7 @@ def test_demo_bar_fits_the_width_and_shows_outages(width: int) -> None:
     demo.client_stats = DemoClientStats(
         node="node1",
         page="node1",
-        answers_per_s=495.0,
+        replies_per_s=495.0,
         pages_per_s=67.0,
         owners=["node1"],
         silent_ms=2.0,

@@ -11,10 +11,10 @@ tests:
       - {series: 'hbcore_data_timestamp_seconds{instance="b"}', values: 0+15x40}
       - {series: 'hbcore_info{instance="a",cluster="shop",node="a"}', values: 1x40}
       - {series: 'hbcore_info{instance="b",cluster="shop",node="b"}', values: 1x40}
-      - {series: 'hbcore_group_wanted{instance="a",cluster="shop",group="web"}', values: 1x40}
+      - {series: 'hbcore_group_enabled{instance="a",cluster="shop",group="web"}', values: 1x40}
       - {series: 'hbcore_group_state{instance="a",cluster="shop",group="web",state="started"}', values: 1x10 0 0 1x28}
-      - {series: 'hbcore_group_here{instance="a",cluster="shop",group="web",node="a"}', values: 1x14 0x26}
-      - {series: 'hbcore_group_here{instance="b",cluster="shop",group="web",node="b"}', values: 0x10 1x30}
+      - {series: 'hbcore_group_active{instance="a",cluster="shop",group="web",node="a"}', values: 1x14 0x26}
+      - {series: 'hbcore_group_active{instance="b",cluster="shop",group="web",node="b"}', values: 0x10 1x30}
     alert_rule_test:
       - {eval_time: 9m, alertname: HbtuiTwoOwners}
       - {eval_time: 3m30s, alertname: HbtuiTwoOwners}
@@ -32,10 +32,10 @@ tests:
       - {series: 'hbcore_data_timestamp_seconds{instance="a"}', values: 0+15x40}
       - {series: 'hbcore_data_timestamp_seconds{instance="b"}', values: 0+15x40}
       - {series: 'hbcore_data_timestamp_seconds{instance="b2"}', values: 0+15x40}
-      - {series: 'hbcore_group_here{instance="a",cluster="shop",group="web",node="a"}', values: 1x40}
-      - {series: 'hbcore_group_here{instance="b",cluster="shop",group="web",node="b"}', values: 1x40}
-      - {series: 'hbcore_group_here{instance="b",cluster="shop",group="db",node="b"}', values: 1x40}
-      - {series: 'hbcore_group_here{instance="b2",cluster="shop",group="db",node="b"}', values: 1x40}
+      - {series: 'hbcore_group_active{instance="a",cluster="shop",group="web",node="a"}', values: 1x40}
+      - {series: 'hbcore_group_active{instance="b",cluster="shop",group="web",node="b"}', values: 1x40}
+      - {series: 'hbcore_group_active{instance="b",cluster="shop",group="db",node="b"}', values: 1x40}
+      - {series: 'hbcore_group_active{instance="b2",cluster="shop",group="db",node="b"}', values: 1x40}
     alert_rule_test:
       - eval_time: 3m
         alertname: HbtuiTwoOwners
@@ -50,8 +50,8 @@ tests:
     input_series:
       - {series: 'hbcore_data_timestamp_seconds{instance="a"}', values: 0x40}
       - {series: 'hbcore_data_timestamp_seconds{instance="b"}', values: 0+15x40}
-      - {series: 'hbcore_group_here{instance="a",cluster="shop",group="web",node="a"}', values: 1x40}
-      - {series: 'hbcore_group_here{instance="b",cluster="shop",group="web",node="b"}', values: 1x40}
+      - {series: 'hbcore_group_active{instance="a",cluster="shop",group="web",node="a"}', values: 1x40}
+      - {series: 'hbcore_group_active{instance="b",cluster="shop",group="web",node="b"}', values: 1x40}
     alert_rule_test:
       - {eval_time: 9m, alertname: HbtuiTwoOwners}
       - eval_time: 9m
@@ -65,11 +65,11 @@ tests:
   - name: a group is down, another was stopped by an operator, and an alarm brings its sentence
     interval: 15s
     input_series:
-      - {series: 'hbcore_group_wanted{instance="a",cluster="shop",group="web"}', values: 1x40}
-      - {series: 'hbcore_group_wanted{instance="a",cluster="shop",group="db"}', values: 0x40}
+      - {series: 'hbcore_group_enabled{instance="a",cluster="shop",group="web"}', values: 1x40}
+      - {series: 'hbcore_group_enabled{instance="a",cluster="shop",group="db"}', values: 0x40}
       - {series: 'hbcore_group_state{instance="a",cluster="shop",group="web",state="started"}', values: 0x40}
       - {series: 'hbcore_group_state{instance="a",cluster="shop",group="db",state="started"}', values: 0x40}
-      - {series: 'hbcore_alarm{instance="a",cluster="shop",code="c",about="b \"1\"",severity="warning",text="Why."}', values: 1x40}
+      - {series: 'hbcore_alarm{instance="a",cluster="shop",code="c",subject="b \"1\"",severity="warning",text="Why."}', values: 1x40}
     alert_rule_test:
       - eval_time: 3m
         alertname: HbtuiGroupDown
@@ -81,7 +81,7 @@ tests:
       - eval_time: 3m
         alertname: HbtuiAlarm
         exp_alerts:
-          - exp_labels: {cluster: shop, code: c, about: 'b "1"', severity: warning}
+          - exp_labels: {cluster: shop, code: c, subject: 'b "1"', severity: warning}
             exp_annotations:
               summary: Why.
               description: Alarm in cluster shop. Run hbctl status for details.

@@ -104,25 +104,25 @@ async def test_scripts_and_units_are_described_from_their_file_contents(
 @pytest.mark.parametrize(
     ("word", "code", "near"),
     [
-        ("ocf:heartbeat:FileSystem", "agent-not-here-near", "ocf:heartbeat:Filesystem"),
-        ("systemd:httpd", "agent-not-here-near", "systemd:apache2"),
-        ("mime", "agent-not-here-near", "mine"),
-        ("httpd", "agent-not-here-near", "systemd:apache2"),
-        ("lsb:nothing-like-it", "agent-not-here", ""),
+        ("ocf:heartbeat:FileSystem", "agent-not-installed-near", "ocf:heartbeat:Filesystem"),
+        ("systemd:httpd", "agent-not-installed-near", "systemd:apache2"),
+        ("mime", "agent-not-installed-near", "mine"),
+        ("httpd", "agent-not-installed-near", "systemd:apache2"),
+        ("lsb:nothing-like-it", "agent-not-installed", ""),
         ("notes", "agent-unusable", None),
-        ("ocf:heartbeat:../../../secret", "agent-word", None),
-        ("ocf:..:secret", "agent-word", None),
-        ("lsb:../ocf/secret", "agent-word", None),
-        ("systemd:../x", "agent-word", None),
-        ("", "agent-word", None),
-        ("ocf:", "agent-word", None),
+        ("ocf:heartbeat:../../../secret", "agent-invalid-name", None),
+        ("ocf:..:secret", "agent-invalid-name", None),
+        ("lsb:../ocf/secret", "agent-invalid-name", None),
+        ("systemd:../x", "agent-invalid-name", None),
+        ("", "agent-invalid-name", None),
+        ("ocf:", "agent-invalid-name", None),
     ],
 )
 async def test_missing_or_invalid_agent_is_reported_and_nothing_is_run(
     site: AgentCatalog, tmp_path: Path, word: str, code: str, near: str | None
 ) -> None:
     agent = await site.describe(word)
-    assert (agent.code, agent.args.get("near")) == (code, near)
+    assert (agent.code, agent.args.get("closest")) == (code, near)
     assert not (tmp_path / "ran").exists()
 
 
@@ -130,10 +130,10 @@ async def test_failed_or_timed_out_metadata_call_is_reported(
     site: AgentCatalog, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     failed = await site.describe("ocf:ours:mute")
-    assert (failed.code, failed.args["exit"], failed.args["said"]) == ("agent-silent", "5", "no shellfuncs")
+    assert (failed.code, failed.args["exit"], failed.args["output"]) == ("agent-invalid-metadata", "5", "no shellfuncs")
     monkeypatch.setattr(catalog, "METADATA_TIMEOUT_S", 1)
     slow = await site.describe("ocf:ours:slow")
-    assert (slow.code, slow.args["why"]) == ("agent-silent", "timeout")
+    assert (slow.code, slow.args["reason"]) == ("agent-invalid-metadata", "timeout")
 
 
 BOMB = '<!DOCTYPE a [<!ENTITY a "x">' + "".join(

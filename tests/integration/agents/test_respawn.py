@@ -71,15 +71,15 @@ async def test_crash_looping_program_is_abandoned_and_its_last_output_is_logged(
     await asyncio.wait_for(harness.task, 60)
     assert (tmp_path / "lives").read_text() == "x\n" * (MAX_SHORT_RUNS + 1)
     code, args, severity = harness.told[-1]
-    assert (code, severity, args["said"], args["how"]) == ("respawn-given-up", "error", "no luck", "exit 3")
-    assert harness.codes().count("respawn-ended") == MAX_SHORT_RUNS
+    assert (code, severity, args["output"], args["exit_status"]) == ("respawn-given-up", "error", "no luck", "exit 3")
+    assert harness.codes().count("respawn-exited") == MAX_SHORT_RUNS
     assert not list((tmp_path / "children").iterdir())
 
 
 async def test_exit_code_100_prevents_restart(tmp_path: Path) -> None:
     harness = SupervisorHarness(tmp_path, "exit 100")
     await asyncio.wait_for(harness.task, 60)
-    assert harness.codes() == ["respawn-started", "respawn-never"]
+    assert harness.codes() == ["respawn-started", "respawn-disabled"]
 
 
 async def test_programs_are_stopped_one_at_a_time_in_reverse_order(tmp_path: Path) -> None:
@@ -139,8 +139,8 @@ async def test_program_inherits_no_process_state_from_the_daemon(
             RespawnSupervisor([program], folder, ENVIRONMENT, lambda *event: events.append(event)).run(), 60
         )
     code, args, _ = events[-1]
-    assert code == "respawn-never", events
-    state = json.loads(args["said"])
+    assert code == "respawn-disabled", events
+    state = json.loads(args["output"])
     assert state["fds"] == ["0", "1", "2", "3"]  # 3 is the descriptor that listdir opens
     assert "HBCORE_SECRET" not in state["env"] and {"HA_CURHOST", "HOME", "USER", "LOGNAME"} <= set(state["env"])
     assert state["class"] == os.SCHED_OTHER and state["sid"] and state["cwd"] == "/"
@@ -155,7 +155,7 @@ async def test_program_runs_as_its_user_with_that_users_groups(tmp_path: Path) -
     await asyncio.wait_for(
         RespawnSupervisor([program], tmp_path / "c", ENVIRONMENT, lambda *t: events.append(t)).run(), 60
     )
-    output = events[-1][1]["said"]
+    output = events[-1][1]["output"]
     assert output.startswith("daemon | CapEff:") and output.endswith("0000000000000000")
 
 
@@ -168,7 +168,7 @@ async def test_program_starts_once_its_user_can_be_resolved(tmp_path: Path, monk
     await harness.until(lambda: harness.codes() == ["respawn-no-user-yet"])
     users["of-ldap"] = pwd.getpwuid(os.geteuid())
     await asyncio.wait_for(harness.task, 60)
-    assert harness.codes() == ["respawn-no-user-yet", "respawn-started", "respawn-never"]
+    assert harness.codes() == ["respawn-no-user-yet", "respawn-started", "respawn-disabled"]
 
 
 async def test_program_that_cannot_be_executed_is_logged(tmp_path: Path) -> None:
@@ -185,8 +185,8 @@ async def test_death_by_signal_is_logged_with_the_signal_name(tmp_path: Path) ->
     harness = SupervisorHarness(tmp_path, f"echo $$ >{tmp_path}/pid; exec sleep 60")
     await harness.until(lambda: (tmp_path / "pid").exists() and (tmp_path / "pid").read_text())
     os.kill(int((tmp_path / "pid").read_text()), signal.SIGSEGV)
-    await harness.until(lambda: harness.codes() == ["respawn-started", "respawn-ended", "respawn-started"])
-    assert harness.told[1][1]["how"] == "SIGSEGV"
+    await harness.until(lambda: harness.codes() == ["respawn-started", "respawn-exited", "respawn-started"])
+    assert harness.told[1][1]["exit_status"] == "SIGSEGV"
     await harness.children.stop()
     await asyncio.wait_for(harness.task, 60)
 

@@ -138,7 +138,7 @@ async def test_processes_left_on_purpose_do_not_prevent_stopped_state(units: Sys
 
 async def test_refusal_includes_the_systemd_error_message(units: SystemdDriver) -> None:
     outcome, code, args = await units.run("no.service", "start", 5)
-    assert (outcome, code, args["why"]) == (OperationOutcome.FAILED, "unit-refused", "Unit no.service not found.")
+    assert (outcome, code, args["reason"]) == (OperationOutcome.FAILED, "unit-refused", "Unit no.service not found.")
     assert (await units.run("no.service", "stop", 5))[0] is OperationOutcome.UNKNOWN
 
 

@@ -225,7 +225,7 @@ def test_takeover_is_not_delayed_by_a_frozen_log_file_system(disk: Path) -> None
             gap = cluster.report(power_off_at)["echo"]
             assert net_outage_ms(cluster, gap) < MAX_OUTAGE_MS, gap
             time.sleep(max(0.0, frozen_at + 15 - time.monotonic()))
-            assert {"keys-taken", "taken-over"} <= set(event_codes(cluster, "node2")), (
+            assert {"authkeys-reloaded", "taken-over"} <= set(event_codes(cluster, "node2")), (
                 "events must still reach API clients"
             )
         finally:

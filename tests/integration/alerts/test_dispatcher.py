@@ -42,17 +42,25 @@ def alarm(code: str, about: str, severity: str = "critical", text: str = "") -> 
     )
 
 
-LOST_ALARM = alarm("alarm-lost", "node1")
+LOST_ALARM = alarm("alarm-lost-node", "node1")
 
 
 def status(
     contacts: dict[str, str], *alarms: Alarm, me: str = "", quorate: bool = True, group: str = "started"
 ) -> ClusterStatus:
     me = me or next(name for name, contact in contacts.items() if contact == "self")
-    nodes = [{"name": name, "state": "online", "heard": contact} for name, contact in contacts.items()]
-    protection = {"level": "address", "holes": []}
+    nodes = [{"name": name, "state": "online", "contact": contact} for name, contact in contacts.items()]
+    protection = {"level": "address", "gaps": []}
     groups = [
-        {"name": "web", "state": group, "node": me, "prefer": [], "protection": protection, "why": [], "resources": []}
+        {
+            "name": "web",
+            "state": group,
+            "node": me,
+            "prefer": [],
+            "protection": protection,
+            "reasons": [],
+            "resources": [],
+        }
     ]
     fields = {
         "api": "1.0",
@@ -61,11 +69,11 @@ def status(
         "coordinator": None,
         "generation": 1,
         "protection": protection,
-        "quorum": {"quorate": quorate, "votes": 1, "expected": 2, "mode": "classic"},
+        "quorum": {"quorate": quorate, "votes": 1, "expected": 2, "mode": "two-node"},
         "nodes": nodes,
         "links": [],
         "groups": groups,
-        "rules": [],
+        "location_overrides": [],
         "at": 1060.0,
         "alarms": msgspec.to_builtins(alarms),
     }
@@ -75,13 +83,13 @@ def status(
 def test_lost_node_is_notified_once_and_resolved_once() -> None:
     collector = IncidentCollector()
     assert not collector.observe(status(BOTH_UP), 5)
-    ((delay_s, opened),) = collector.observe(status(NODE1_DOWN, LOST_ALARM, alarm("why-control-lost", "web")), 3600)
+    ((delay_s, opened),) = collector.observe(status(NODE1_DOWN, LOST_ALARM, alarm("why-ping-target-lost", "web")), 3600)
     assert (
         delay_s <= 3
         and not opened.resolved
-        and [item.code for item in opened.alarms] == ["alarm-lost", "why-control-lost"]
+        and [item.code for item in opened.alarms] == ["alarm-lost-node", "why-ping-target-lost"]
     )
-    assert not collector.observe(status(NODE1_DOWN, LOST_ALARM, alarm("why-takeover-waits", "web")), 100), (
+    assert not collector.observe(status(NODE1_DOWN, LOST_ALARM, alarm("why-takeover-delayed", "web")), 100), (
         "a consequence is not a new incident"
     )
     ((delay_s, resolved),) = collector.observe(status(BOTH_UP), 3600)
@@ -126,7 +134,7 @@ def test_owner_notifies_first_when_two_live_nodes_lose_contact() -> None:
 def test_incident_is_notified_again_only_when_it_escalates() -> None:
     """The start fails on one node, and then on the other as well."""
     collector = IncidentCollector()
-    failed, spare = alarm("why-start-failed-here", "web"), alarm("alarm-no-spare", "web", "warning")
+    failed, spare = alarm("why-start-failed-here", "web"), alarm("alarm-no-failover-target", "web", "warning")
     assert [notification.level for _, notification in collector.observe(status(BOTH_UP, spare), 100)] == [
         incidents.WARNING
     ]
@@ -143,7 +151,7 @@ def test_incident_is_notified_again_only_when_it_escalates() -> None:
 
 def test_failed_fencing_of_a_lost_node_gets_its_own_notification() -> None:
     collector, three = IncidentCollector(), {"node1": "lost", "node2": "self", "node3": "two-way"}
-    lost = alarm("alarm-lost-of-many", "node1")
+    lost = alarm("alarm-lost-node-quorum", "node1")
     assert len(collector.observe(status(three, lost), 100)) == 1
     ((_, notification),) = collector.observe(status(three, lost, alarm("alarm-fence-failed", "node1")), 100)
     assert notification.alarms[0].code == "alarm-fence-failed"
@@ -152,7 +160,10 @@ def test_failed_fencing_of_a_lost_node_gets_its_own_notification() -> None:
 def test_planned_maintenance_suppresses_notifications() -> None:
     collector = IncidentCollector(planned=["node1"])
     current = status(
-        NODE1_DOWN, LOST_ALARM, alarm("alarm-unheard", "eth0"), alarm("alarm-control", "10.0.0.1", "warning")
+        NODE1_DOWN,
+        LOST_ALARM,
+        alarm("alarm-no-heartbeat", "eth0"),
+        alarm("alarm-ping-unreachable", "10.0.0.1", "warning"),
     )
     assert not collector.observe(current, 3600, new_alarms=[alarm(TAKEN_OVER, "web")])
     collector.planned = []
@@ -162,7 +173,7 @@ def test_planned_maintenance_suppresses_notifications() -> None:
 def test_transient_alarms_are_not_notified() -> None:
     collector = IncidentCollector()
     assert not collector.observe(status(BOTH_UP, alarm("both-hold", "web")), 3)
-    assert not collector.observe(status(BOTH_UP, alarm("alarm-control", "10.0.0.1", "warning")), 50)
+    assert not collector.observe(status(BOTH_UP, alarm("alarm-ping-unreachable", "10.0.0.1", "warning")), 50)
     assert not collector.observe(status(BOTH_UP), 60)
     assert not collector.observe(status({"node1": "never", "node2": "self"}, LOST_ALARM), 60), (
         "this node has just started"
@@ -198,17 +209,17 @@ def test_both_sides_of_a_partition_use_the_same_incident_subject() -> None:
         return notification.subject
 
     assert subject_of(status(NODE1_DOWN, LOST_ALARM)) == subject_of(
-        status({"node1": "self", "node2": "lost"}, alarm("alarm-lost", "node2"))
+        status({"node1": "self", "node2": "lost"}, alarm("alarm-lost-node", "node2"))
     )
-    lost = [alarm("alarm-lost-of-many", node) for node in ("node2", "node3")]
+    lost = [alarm("alarm-lost-node-quorum", node) for node in ("node2", "node3")]
     minority = status({"node1": "self", "node2": "lost", "node3": "lost"}, *lost, quorate=False)
-    majority = status({"node1": "lost", "node2": "self", "node3": "two-way"}, alarm("alarm-lost-of-many", "node1"))
+    majority = status({"node1": "lost", "node2": "self", "node3": "two-way"}, alarm("alarm-lost-node-quorum", "node1"))
     assert subject_of(minority) == subject_of(majority) == "node1"
 
 
 def test_message_gives_the_cause_before_the_service_impact() -> None:
     ((_, notification),) = IncidentCollector().observe(
-        status(NODE1_DOWN, alarm("alarm-unheard", "eth0", text="its cable is out"), LOST_ALARM), 5
+        status(NODE1_DOWN, alarm("alarm-no-heartbeat", "eth0", text="its cable is out"), LOST_ALARM), 5
     )
     message = compose_alert(notification, status(NODE1_DOWN, group="failed"))
     assert message.title == "its cable is out"
@@ -304,7 +315,7 @@ async def test_failed_delivery_is_retried_after_restart_and_marked_late(
     for server in servers:
         server.close()
     by_hook, by_mail = read_alerts(tmp_path / "letters")
-    assert by_hook["title"] == by_mail["title"] == "alarm-lost" and "delayed" in by_mail["text"]
+    assert by_hook["title"] == by_mail["title"] == "alarm-lost-node" and "delayed" in by_mail["text"]
     assert [event.code for event in events].count("alert-sent") == 1
     assert state_file.stat().st_mode & 0o077 == 0
 
@@ -321,7 +332,9 @@ async def test_alert_sent_by_a_peer_is_removed_from_the_queue(tmp_path: Path, hu
     )
     task = asyncio.create_task(alert_dispatcher.run())
     await async_until(lambda: [event.code for event in events] == ["alert-failed"])
-    event = ClusterEvent(id=1, at=1001.0, node="node1", code="alert-sent", text="alert sent: x", about="node1 - node2")
+    event = ClusterEvent(
+        id=1, at=1001.0, node="node1", code="alert-sent", text="alert sent: x", subject="node1 - node2"
+    )
     alert_dispatcher.record_event(event)
     state_file = tmp_path / "alerts.json"
     await async_until(lambda: not msgspec.json.decode(state_file.read_bytes(), type=AlertState).queue)
@@ -347,7 +360,7 @@ def test_secrets_file_is_validated_and_tokens_are_not_leaked(secret: Path) -> No
 def test_acknowledged_alarm_is_notified_only_if_a_service_goes_down() -> None:
     failed = alarm("why-start-failed-here", "web")
     current_ack = Acknowledgment(
-        code=failed.code, about=failed.about, by="root", at=failed.since + 2, reason="disk is full"
+        code=failed.code, subject=failed.subject, by="root", at=failed.since + 2, reason="disk is full"
     )
     for ack, expected_count in ((current_ack, 0), (msgspec.structs.replace(current_ack, at=failed.since - 60), 1)):
         collector = IncidentCollector()

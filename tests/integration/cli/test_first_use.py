@@ -151,7 +151,7 @@ def test_agents_are_listed_and_described_without_a_daemon(tmp_path: Path) -> Non
 
     result = run_without_daemon("agents", "--class", "script")
     assert result.returncode == 0 and "mine" in result.stdout.splitlines()
-    assert result.stderr == f"hbctl: {format_message('agents-here')}\n"
+    assert result.stderr == f"hbctl: {format_message('agents-local')}\n"
     agent = json.loads(run_without_daemon("agents", "show", "mine", "--json").stdout)
     assert (agent["path"], agent["problem"]) == (str(config_dir / "resource.d/mine"), None)
     missing = run_without_daemon("agents", "show", "other")
@@ -170,7 +170,13 @@ def fix_text(facts: NodeFacts, code: str) -> str:
 
 
 def node_facts(**changed: object) -> NodeFacts:
-    fields = {"node": "node1", "uname": "node1", "config": "/srv/ha.d", "resolved": ["10.0.0.1"], **changed}
+    fields = {
+        "node": "node1",
+        "uname": "node1",
+        "config_dir": "/srv/ha.d",
+        "resolved_addresses": ["10.0.0.1"],
+        **changed,
+    }
     return NodeFacts(**fields)  # type: ignore[arg-type]
 
 
@@ -184,6 +190,6 @@ def test_fixes_for_config_problems_give_the_command_to_run() -> None:
 
 
 def test_suggested_etc_hosts_address_is_reachable_by_peers() -> None:
-    local = node_facts(resolved=["127.0.1.1"], addresses=["127.0.0.1", "::1", "fe80::1", "fd00::1"])
+    local = node_facts(resolved_addresses=["127.0.1.1"], addresses=["127.0.0.1", "::1", "fe80::1", "fd00::1"])
     assert fix_text(local, "dr-loopback") == "add to /etc/hosts: fd00::1 node1"
-    assert "ADDRESS" in fix_text(node_facts(resolved=[], addresses=["::1"]), "dr-unresolved")
+    assert "ADDRESS" in fix_text(node_facts(resolved_addresses=[], addresses=["::1"]), "dr-unresolved")

@@ -99,7 +99,7 @@ def test_output_and_agents_commands_print_text_and_json(served: ServerThread) ->
     assert f"start of httpd on {NODE1}: failed (exit code 7) after 12.0 ms" in output_lines[0]
     assert output_lines[1:] == ["  Starting httpd", "  ", "  port 80 is taken"]
     (record,) = json.loads(served.hbctl("output", "httpd", "--json").stdout)
-    assert (record["lines"][-1], record["exit"]) == ("port 80 is taken", 7)
+    assert (record["lines"][-1], record["exit_code"]) == ("port 80 is taken", 7)
     assert served.hbctl("agents", "--class", "ocf").stdout == "ocf:heartbeat:Filesystem\n"
     assert json.loads(served.hbctl("agents", "--json").stdout) == ["Filesystem", "ocf:heartbeat:Filesystem"]
     agent_lines = served.hbctl("agents", "show", "ocf:heartbeat:Filesystem").stdout.splitlines()
@@ -176,7 +176,7 @@ def test_wait_reports_completion_or_what_is_still_pending(served: ServerThread) 
     result = served.hbctl("standby", "--timeout", "0.2")
     assert result.returncode == 1 and "httpd is still stopping" in result.stdout
     result = served.hbctl("standby", "--wait", "--timeout", "0.2", "--json")
-    assert json.loads(result.stdout)["settled"]["done"] is False and result.returncode == 1
+    assert json.loads(result.stdout)["result"]["done"] is False and result.returncode == 1
 
 
 def test_refused_command_exits_1(served: ServerThread) -> None:
@@ -188,7 +188,7 @@ def test_refused_command_exits_1(served: ServerThread) -> None:
     result = served.hbctl("online", "nowhere")
     assert result.returncode == 1 and "refused: no such node" in result.stderr
     result = served.hbctl("online", "nowhere", "--json")
-    assert result.returncode == 1 and json.loads(result.stdout)["plan"]["refused"]["code"] == "no-such-node"
+    assert result.returncode == 1 and json.loads(result.stdout)["plan"]["refusal"]["code"] == "no-such-node"
     assert served.hbctl("online", "nowhere", "--dry-run").returncode == 1
 
 
@@ -228,7 +228,7 @@ def test_split_brain_alarm_derived_from_both_nodes_can_be_acknowledged(served: S
     finally:
         served.run(server.close())
     assert result.returncode == 0 and NODE2 in result.stdout, result
-    assert [action.alarm for action in served.cluster.actions] == ["split-owners-heavy vip"]
+    assert [action.alarm for action in served.cluster.actions] == ["split-brain-exclusive vip"]
 
 
 def test_watch_prints_changes_and_reconnects(served: ServerThread, runtime: Path) -> None:

@@ -63,7 +63,7 @@ async def test_latest_state_is_saved_when_the_disk_becomes_writable(tmp_path: Pa
     await writer.save(newest)
     mount_point.unlink()
     mount_point.mkdir()
-    assert await asyncio.wait_for(codes.get(), 60) == "persist-again" and writer.error == ""
+    assert await asyncio.wait_for(codes.get(), 60) == "persist-restored" and writer.error == ""
     watch_task.cancel()
     writer.close()
     assert node_state.load(mount_point / "hbcore", 0) == (newest, None)

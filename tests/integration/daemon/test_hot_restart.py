@@ -62,13 +62,13 @@ async def test_requeued_request_does_not_replace_a_newer_one(old: OldDaemon) -> 
 
 async def test_request_is_refused_if_its_config_lacks_a_running_resource(old: OldDaemon) -> None:
     assert await old.hand_over.decide(NO_GROUPS, lambda: 0) is False
-    assert [event.code for event in old.notes] == ["successor-orphans"]
+    assert [event.code for event in old.notes] == ["reload-orphaned-resources"]
 
 
 @pytest.mark.parametrize(
     ("source", "target", "phase", "code"),
     [
-        (True, False, ResourcePhase.STARTED, "successor-exclusive"),
+        (True, False, ResourcePhase.STARTED, "reload-exclusive-resource-moved"),
         (True, False, ResourcePhase.STOPPED, None),
         (True, True, ResourcePhase.STARTED, None),
         (False, False, ResourcePhase.STARTED, None),
@@ -97,9 +97,9 @@ async def test_request_with_new_voters_waits_for_the_peer_until_the_timeout(old:
     assert (old.hand_over.take_due(now), old.hand_over.ready_digest) == (None, new_config.digest())
     state.peer.heard_ns = late = now + PEER_READY_TIMEOUT_NS + 1
     due = old.hand_over.take_due(late)
-    assert due is not None and due[1] is not None and due[1].code == "successor-late"
+    assert due is not None and due[1] is not None and due[1].code == "reload-timeout"
     assert await old.hand_over.decide(*due[:1], lambda: 0, due[1]) is False
-    assert (old.hand_over.ready_digest, old.notes[-1].code) == (0, "successor-late")
+    assert (old.hand_over.ready_digest, old.notes[-1].code) == (0, "reload-timeout")
     old.hand_over.request = request
     assert old.hand_over.take_due(late) is None
     state.peer.report = NodeReport(config_digest=new_config.digest())

@@ -31,10 +31,10 @@ def test_no_process_imports_from_the_working_directory() -> None:
         first = node.pulse_pid()
         os.kill(first, signal.SIGUSR2)
         until(lambda: node.pulse_pid() not in (0, first) and node.daemon_pid(), START_TIMEOUT_S)
-        until(lambda: node.has_event("daemon-resumed"), START_TIMEOUT_S)
+        until(lambda: node.has_event("daemon-reloaded"), START_TIMEOUT_S)
         successor, daemon = node.pulse_pid(), node.daemon_pid()
         os.kill(successor, signal.SIGKILL)
-        until(lambda: node.pulse_pid() == daemon and node.has_event("daemon-resumed"), START_TIMEOUT_S)
+        until(lambda: node.pulse_pid() == daemon and node.has_event("daemon-reloaded"), START_TIMEOUT_S)
         for pid in (daemon, node.daemon_pid()):
             assert os.readlink(f"/proc/{pid}/cwd") == "/"
         assert not (node.directory / "caught").exists(), (node.directory / "caught").read_text()

@@ -57,7 +57,7 @@ def test_node_keeps_working_with_blocked_log_file_and_stderr() -> None:
         until(lambda: node.has_event("group-started"), START_TIMEOUT_S)
         first = node.pulse_pid()
         os.kill(first, signal.SIGKILL)
-        until(lambda: node.pulse_pid() not in (0, first) and node.has_event("daemon-resumed"), START_TIMEOUT_S)
+        until(lambda: node.pulse_pid() not in (0, first) and node.has_event("daemon-reloaded"), START_TIMEOUT_S)
         os.kill(node.pulse_pid(), signal.SIGTERM)
         until(lambda: not node.pids(), START_TIMEOUT_S)
 
@@ -84,7 +84,7 @@ def test_failed_or_hung_authkeys_reload_does_not_block_pulse() -> None:
         def send_signals() -> None:
             until(lambda: node.has_event("daemon-started"), START_TIMEOUT_S)
             os.kill(os.getpid(), signal.SIGHUP)
-            until(lambda: node.has_event("keys-kept"), START_TIMEOUT_S)
+            until(lambda: node.has_event("authkeys-invalid"), START_TIMEOUT_S)
             os.kill(os.getpid(), signal.SIGHUP)
             reloading.wait()
             os.kill(os.getpid(), signal.SIGTERM)

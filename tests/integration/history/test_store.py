@@ -73,7 +73,7 @@ def test_applying_a_delta_reproduces_the_status() -> None:
     single_node.step()
     now = stabilize(status_of(single_node), before)
     delta = compute_delta(before, now)
-    assert delta is not None and delta.nodes[-1].heard == "one-way" and not delta.groups[1:]
+    assert delta is not None and delta.nodes[-1].contact == "one-way" and not delta.groups[1:]
     assert apply_delta(before, delta, now.at) == now
     with pytest.raises(ValueError):
         compute_delta(before, replace(now, groups=[]))
@@ -101,9 +101,9 @@ def test_recorded_statuses_and_events_are_read_back(tmp_path: Path) -> None:
     daemon.look(second)
     segment = daemon.past(first.at)
     assert [r.event.id for r in segment.records if r.event] == [1, 2]
-    assert segment.records[0].booted and segment.until is None and segment.before is None
+    assert segment.records[0].booted and segment.next_start is None and segment.previous_start is None
     heard_by_time = {
-        status.at: [node.heard for node in status.nodes] for _, status in replay_records(segment.records) if status
+        status.at: [node.contact for node in status.nodes] for _, status in replay_records(segment.records) if status
     }
     assert heard_by_time == {first.at: ["self", "two-way"], second.at: ["self", "one-way"]}
 
@@ -176,13 +176,13 @@ def test_history_is_pruned_to_its_size_and_age_limits(tmp_path: Path, monkeypatc
     sizes = [path.stat().st_size for path in daemon.parts()]
     assert 100_000 < sum(sizes) <= 200_000 + max(sizes)
     segment = daemon.past(time.time())
-    assert segment.before is not None
+    assert segment.previous_start is not None
     assert [r.event.id for r in segment.records if r.event][-1] == 2999
     assert next(status for _, status in replay_records(daemon.past(0).records)) is not None, (
         "each segment must begin with a full status"
     )
     start_times, at = [], 0.0
-    while (until := daemon.past(at).until) is not None:
+    while (until := daemon.past(at).next_start) is not None:
         start_times.append(until)
         at = until
     assert start_times == [int(path.name) / 1000 for path in daemon.parts()[1:]], "the segments must be contiguous"
@@ -215,4 +215,4 @@ def test_recording_resumes_with_a_full_status_after_a_write_error(
     daemon.look(status_of(single_node))
     daemon.look(status_of(single_node))
     records = daemon.past(time.time()).records
-    assert records[0].whole is not None and [r.event.id for r in records if r.event] == [1]
+    assert records[0].snapshot is not None and [r.event.id for r in records if r.event] == [1]

@@ -56,10 +56,13 @@ def test_rejection_reports_its_reason_and_source() -> None:
         "2",
     )
     assert send_invalid(a, encode(heartbeat(FOREIGN_CONFIG), KEY), node2)[0] == "link-foreign-cluster"
-    assert send_invalid(a, encode(heartbeat(FOREIGN_CONFIG), OTHER_KEY), node2)[0] == "link-stranger"
-    assert send_invalid(a, encode(heartbeat(FOREIGN_CONFIG), replace(OTHER_KEY, id=9)), node2)[0] == "link-stranger"
+    assert send_invalid(a, encode(heartbeat(FOREIGN_CONFIG), OTHER_KEY), node2)[0] == "link-shared-multicast-group"
+    assert (
+        send_invalid(a, encode(heartbeat(FOREIGN_CONFIG), replace(OTHER_KEY, id=9)), node2)[0]
+        == "link-shared-multicast-group"
+    )
     assert send_invalid(a, b"###\nt=status\n", node2)[0] == "link-old-heartbeat"
-    assert send_invalid(a, b"M-SEARCH * HTTP/1.1\r\n", node2)[0] == "link-no-beats"
+    assert send_invalid(a, b"M-SEARCH * HTTP/1.1\r\n", node2)[0] == "link-foreign-packets"
     assert send_invalid(a, b"\x89hbc\x07" + bytes(60), node2)[0] == "link-other-version"
     send_datagram(a, encode(heartbeat(LOCAL_CONFIG), KEY), "10.0.0.255")
     received = []

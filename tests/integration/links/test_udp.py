@@ -234,7 +234,7 @@ def test_link_recovers_after_its_interface_is_recreated() -> None:
     time.sleep(ADDRESS_POLL_S)
     node1.send(b"lost")
     assert node1.stats["eth0>10.0.0.2"].send_errors == 2
-    assert {h.error_code for h in node1.stats.values()} == {"link-no-device"}
+    assert {h.error_code for h in node1.stats.values()} == {"link-interface-missing"}
     assert node1.drain() == []
     with a:
         ip(f"link add eth0 type veth peer name eth0 netns {b.path}")
@@ -262,7 +262,7 @@ def test_link_recovers_after_its_interface_is_recreated() -> None:
 def test_interface_missing_at_startup_is_used_once_it_appears() -> None:
     net = NetNamespace()
     node1 = open_links(net, ucast("10.9.0.2", "eth9"), mcast("eth9"))
-    assert {h.error_code for h in node1.stats.values()} == {"link-no-device"}
+    assert {h.error_code for h in node1.stats.values()} == {"link-interface-missing"}
     with net:
         ip("link add eth9 type veth peer name far9")
         for device in ("eth9", "far9"):

@@ -78,7 +78,7 @@ async def test_health_changes_are_reported_immediately() -> None:
         replies.append(GOOD.replace(b"Test", b"Other"))
         assert await changes.get() is False
         result = monitor.health[check(port)].last_result
-        assert result is not None and result.code == "server-other-text"
+        assert result is not None and result.code == "server-mismatch"
         replies.append(GOOD)
         assert await changes.get() is True
         await monitor.close()
@@ -119,19 +119,19 @@ def test_expensive_receive_pattern_is_aborted() -> None:
     """Python's `re` module needs half a minute for this search."""
     with pytest.raises(CheckFailedError) as caught:
         evaluate_body(replace(check(1), receive="Test.*Page"), b"Test" * 65536)
-    assert caught.value.result.code == "server-hard-text"
+    assert caught.value.result.code == "server-match-timeout"
 
 
 def test_result_with_undecodable_server_text_is_serializable() -> None:
-    assert b"\\udc" not in msgspec.json.encode(make_result(False, "server-said", said="\udcff\x1b[2J"))
+    assert b"\\udc" not in msgspec.json.encode(make_result(False, "server-response", response="\udcff\x1b[2J"))
 
 
 def test_managed_services_are_persisted_and_a_corrupt_file_is_ignored(tmp_path: Path) -> None:
     web, dns = IpvsServiceKey("10.0.0.1", 80, 6), IpvsServiceKey("10.0.0.1", 53, 17)
-    ManagedServices(tmp_path / "a.ours").save({web, dns})
-    assert ManagedServices(tmp_path / "a.ours").services == {web, dns}
-    (tmp_path / "a.ours").write_text("{")
-    assert ManagedServices(tmp_path / "a.ours").services == set()
+    ManagedServices(tmp_path / "a.services").save({web, dns})
+    assert ManagedServices(tmp_path / "a.services").services == {web, dns}
+    (tmp_path / "a.services").write_text("{")
+    assert ManagedServices(tmp_path / "a.services").services == set()
 
 
 @pytest.mark.parametrize(
@@ -152,7 +152,9 @@ def test_state_changes_after_the_configured_number_of_consecutive_results(
 ) -> None:
     health = ServerHealth()
     for outcome in answers:
-        health.record(make_result(outcome == "+", "server-well"), check(1, failures=failures, successes=successes), 0.0)
+        health.record(
+            make_result(outcome == "+", "server-healthy"), check(1, failures=failures, successes=successes), 0.0
+        )
     assert health.up is up
 
 
@@ -184,7 +186,7 @@ def kernel(monkeypatch: pytest.MonkeyPatch) -> Mock:
 async def test_failed_sync_daemon_is_reported_and_retried_until_it_starts(kernel: Mock, tmp_path: Path) -> None:
     kernel.start_sync_daemons.side_effect = [OSError(errno.ENODEV, "no device")] * 2 + [None]
     balancer = LoadBalancer(LvsConfigWatcher(tmp_path / "ldirectord.cf"), ConnectionSyncConfig("eth0", 1), Mock())
-    for expected in (["lvs-no-copies"], ["lvs-no-copies"], [], []):
+    for expected in (["lvs-sync-failed"], ["lvs-sync-failed"], [], []):
         await balancer.ipvs.refresh()
         assert [error.code for error in balancer.errors] == expected
     assert kernel.start_sync_daemons.call_count == 3
@@ -198,5 +200,5 @@ async def test_refused_change_is_reported_once_even_if_the_table_is_unreadable(k
     kernel.change_service.side_effect = kernel.read_table.side_effect = OSError(errno.ENOMEM, "no memory")
     for _ in range(2):
         await ipvs.apply(desired, desired)
-        assert [error.code for error in ipvs.errors] == ["lvs-no-right", "lvs-refused"]
+        assert [error.code for error in ipvs.errors] == ["lvs-table-unreadable", "lvs-refused"]
     await ipvs.close()

@@ -88,7 +88,8 @@ def make_status(
 
 def explanations(group: GroupStatus) -> str:
     return " ".join(
-        message.text for message in [*group.why, *(reason for resource in group.resources for reason in resource.why)]
+        message.text
+        for message in [*group.reasons, *(reason for resource in group.resources for reason in resource.reasons)]
     )
 
 
@@ -133,10 +134,11 @@ def test_stopped_group_explains_why(cluster: dict[str, str], says: str, tmp_path
 def test_group_names_the_stopped_member_that_blocks_the_others(tmp_path: Path) -> None:
     group_xml = f'<group id="shop">{DUMMY.format(id="db", more=meta("target-role", "Stopped"))}{WEB}</group>'
     (group,) = make_status(tmp_path, group_xml).groups
-    assert group.why[0].text == (
-        "db was stopped individually. Start it: crm_resource --resource db --meta --delete-parameter target-role"
+    assert group.reasons[0].text == (
+        "Group member db has target-role=Stopped. "
+        "Start it: crm_resource --resource db --meta --delete-parameter target-role"
     )
-    assert group.resources[1].why[0].text == "Starts after db, which is not running."
+    assert group.resources[1].reasons[0].text == "Starts after db, which is not running."
 
 
 def test_failure_alarm_includes_the_agents_exit_reason(tmp_path: Path) -> None:

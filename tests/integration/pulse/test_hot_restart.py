@@ -41,10 +41,10 @@ def test_successor_inherits_the_node_name_only_if_it_was_explicit(monkeypatch: p
     ("version", "cluster", "node", "groups", "code"),
     [
         (protocol.VERSION, CLUSTER, NODE, [], ""),
-        (protocol.VERSION + 1, CLUSTER, NODE, [], "successor-version"),
-        (protocol.VERSION + 1, CLUSTER, NODE, [GROUP], "successor-version"),
-        (protocol.VERSION, "another", NODE, [], "successor-cluster"),
-        (protocol.VERSION, CLUSTER, "node2", [], "successor-cluster"),
+        (protocol.VERSION + 1, CLUSTER, NODE, [], "reload-incompatible-version"),
+        (protocol.VERSION + 1, CLUSTER, NODE, [GROUP], "reload-incompatible-version"),
+        (protocol.VERSION, "another", NODE, [], "reload-name-changed"),
+        (protocol.VERSION, CLUSTER, "node2", [], "reload-name-changed"),
     ],
 )
 def test_successor_with_another_version_cluster_or_node_is_rejected(
@@ -69,12 +69,12 @@ def test_successor_with_another_version_cluster_or_node_is_rejected(
     successors[0].send(msgspec.msgpack.encode({"type": "successor-ready", **fields}))
     assert (hot_restart.read_messages(CONFIG, NODE), bool(hot_restart.ready)) == (code, not code)
     successors[0].close()
-    assert hot_restart.read_messages(CONFIG, NODE) == "successor-failed"
+    assert hot_restart.read_messages(CONFIG, NODE) == "reload-failed"
     hot_restart.pipe.close()
 
 
 def test_successor_waits_for_the_end_of_slow_imports(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    program = "import hbcore.daemon.__main__ as daemon; daemon.LIFE_SIGN_INTERVAL_S = 0.01; daemon.main()"
+    program = "import hbcore.daemon.__main__ as daemon; daemon.ALIVE_INTERVAL_S = 0.01; daemon.main()"
     monkeypatch.setattr("hbcore.pulse.supervisor.python_argv", lambda _, *args: [sys.executable, "-c", program, *args])
     supervisor = DaemonSupervisor(["--state", str(tmp_path), "--runtime", str(tmp_path)])
     with supervisor.start(0, preload=True).sock as sock:

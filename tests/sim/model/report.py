@@ -16,10 +16,10 @@ TICK_S = 0.1
 FAULT_TEXTS = {
     "wire A>B": "the heartbeat link drops A's heartbeats",
     "wire B>A": "the heartbeat link drops B's heartbeats",
-    "beats A>B": "the switch drops A's multicast heartbeats",
-    "beats B>A": "the switch drops B's multicast heartbeats",
-    "card A": "A's service NIC fails",
-    "card B": "B's service NIC fails",
+    "heartbeats A>B": "the switch drops A's multicast heartbeats",
+    "heartbeats B>A": "the switch drops B's multicast heartbeats",
+    "interface A": "A's service NIC fails",
+    "interface B": "B's service NIC fails",
     "A sends": "A's NIC stops sending",
     "B sends": "B's NIC stops sending",
     "A receives": "A's NIC stops receiving",
@@ -78,7 +78,7 @@ def write(records: list[Record], planned: int) -> Path:
     text = text.replace("@SEARCHES@", "\n".join(_format_search_row(record) for record in records))
     text = text.replace("@HOLES@", "\n".join(_format_gap_rows(findings)))
     violation_lines = [
-        f"- {record['run']}: {FINDING_TEXTS[f['what']]}: {format_path(f['path'])}" for record, f in violations
+        f"- {record['run']}: {FINDING_TEXTS[f['verdict']]}: {format_path(f['path'])}" for record, f in violations
     ]
     text = text.replace("@BAD@", "\n".join(violation_lines) or "- none")
     page = PAGE if len(records) == planned else RAW_RESULTS / PAGE.name
@@ -88,7 +88,7 @@ def write(records: list[Record], planned: int) -> Path:
 
 
 def _format_search_row(record: Record) -> str:
-    gaps = sorted({f["hole"] or "NONE" for f in record["findings"]})
+    gaps = sorted({f["gap"] or "NONE" for f in record["findings"]})
     return (
         f"| {record['run']} | {record['states']:,} | {record['depth']} | {record['engine_ticks']:,} | "
         f"{record['seconds']:.0f} | "
@@ -100,8 +100,8 @@ def _format_gap_rows(findings: list[tuple[Record, dict[str, Any]]]) -> list[str]
     """Return a table row with the shortest path for each protection gap, kind of group and verdict."""
     shortest: dict[tuple[str, str, str], tuple[Record, dict[str, Any]]] = {}
     for record, f in sorted(findings, key=lambda item: (item[1]["faults"] + item[1]["heals"], item[1]["ticks"])):
-        if f["hole"]:
-            shortest.setdefault((f["hole"], record["kind"], f["what"]), (record, f))
+        if f["gap"]:
+            shortest.setdefault((f["gap"], record["kind"], f["verdict"]), (record, f))
     return [
         f"| {gap} | {kind} | {record['topology']} | {FINDING_TEXTS[verdict]} | "
         f"{format_path(f['path'])} | {f['ticks'] * TICK_S:.1f} s |"

@@ -45,7 +45,7 @@ def save_record(run: SearchSpec, result: SearchResult, digest: str, commit: str)
 def list_violations(record: Record) -> list[dict[str, Any]]:
     """Return the findings that no protection gap excuses."""
     gaps = list_excused_gaps(record["kind"], record["faults"], has_ping_node="no-ping" not in record["run"])
-    return [f for f in record["findings"] if f["hole"] not in gaps]
+    return [f for f in record["findings"] if f["gap"] not in gaps]
 
 
 def format_result(result: SearchResult) -> str:

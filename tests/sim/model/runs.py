@@ -123,7 +123,7 @@ class _FailFastSearch(Search):
     def _record_finding(self, verdict: str, state_key: int, faults: int, heals: int, gap: str) -> None:
         super()._record_finding(verdict, state_key, faults, heals, gap)
         if gap not in self._excused_gaps:
-            raise _ViolationFoundError(next(f for f in self.findings.values() if f.hole == gap))
+            raise _ViolationFoundError(next(f for f in self.findings.values() if f.gap == gap))
 
 
 def list_excused_gaps(kind: str, faults: int, *, has_ping_node: bool) -> frozenset[str]:

@@ -37,20 +37,20 @@ class Finding(Struct):
     - "restless": the pair reaches no steady state.
 
     Attributes:
-        what: The verdict.
+        verdict: The verdict.
         faults: The number of faults on the path.
         heals: The number of repairs on the path.
-        hole: The protection gap of safety.md 4 that applies, "S7" if that row blocks a takeover, or "" if there is
+        gap: The protection gap of safety.md 4 that applies, "S7" if that row blocks a takeover, or "" if there is
             none.
         path: The events, as (tick, name).
         ticks: The length of the path.
         states: How many states have this finding.
     """
 
-    what: str
+    verdict: str
     faults: int
     heals: int
-    hole: str
+    gap: str
     path: list[tuple[int, str]]
     ticks: int
     states: int = 0
@@ -59,7 +59,7 @@ class Finding(Struct):
 class SearchResult(Struct):
     topology: str
     kind: str
-    first: int
+    first_node: int
     faults: int
     heals: int
     states: int = 0
@@ -125,7 +125,7 @@ class Search:
         result.states, result.depth = len(self.parents), depth
         result.node_states, result.engine_ticks = len(self._collect_node_states()), pair.engine_ticks
         result.seconds = time.monotonic() - started
-        result.findings = sorted(self.findings.values(), key=lambda f: (f.faults, f.heals, f.what, f.hole))
+        result.findings = sorted(self.findings.values(), key=lambda f: (f.faults, f.heals, f.verdict, f.gap))
         return result
 
     def _collect_node_states(self) -> set[int]:

@@ -29,5 +29,5 @@ def search_family(family: list[SearchSpec], digest: str, commit: str) -> None:
         result_store.save_record(run, result, digest, commit)
         print(f"{run.name}: {result_store.format_result(result)}", flush=True)
         for finding in result.findings:
-            excuse = finding.hole if finding.hole in run.excused_gaps else f"NOT EXCUSED {finding.hole}"
-            print("   ", excuse, finding.what, report.format_path(finding.path), flush=True)
+            excuse = finding.gap if finding.gap in run.excused_gaps else f"NOT EXCUSED {finding.gap}"
+            print("   ", excuse, finding.verdict, report.format_path(finding.path), flush=True)

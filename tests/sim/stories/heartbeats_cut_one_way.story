@@ -1,7 +1,7 @@
 # The owner's heartbeats no longer reach the peer, but its address still answers. Nothing moves.
 cluster non-exclusive
 links eth0
-10.0 beats node1 eth0 to for 8
+10.0 heartbeats node1 eth0 to for 8
 ends 22
 ---
     0.538  node2  node1 joined

@@ -24,7 +24,7 @@ LEVEL_BY_VERB = {"online": 1, "group-clear": 1, "group-start": 1, "group-stop": 
 def sample_status(owner: str = "node1.xiaofei.com") -> schema.ClusterStatus:
     nodes = ["node1.xiaofei.com", "node2.xiaofei.com"]
     gap = schema.Message(code="H2", text="every direct path cut while both reach the control")
-    protection = schema.Protection(level="classic", holes=[gap])
+    protection = schema.Protection(level="two-node", gaps=[gap])
     vip = schema.ResourceStatus(
         name="192.168.100.100", agent="address", state="started", node=owner, failcount=0, detail="eth0:0"
     )
@@ -37,11 +37,11 @@ def sample_status(owner: str = "node1.xiaofei.com") -> schema.ClusterStatus:
         node=nodes[0],
         coordinator=None,
         generation=7,
-        quorum=schema.Quorum(quorate=True, votes=2, expected=2, mode="classic"),
+        quorum=schema.Quorum(quorate=True, votes=2, expected=2, mode="two-node"),
         protection=protection,
         nodes=[
             schema.NodeStatus(name=nodes[0], state="online"),
-            schema.NodeStatus(name=nodes[1], state="online", heard="two-way"),
+            schema.NodeStatus(name=nodes[1], state="online", contact="two-way"),
         ],
         links=[
             schema.LinkStatus(
@@ -55,11 +55,11 @@ def sample_status(owner: str = "node1.xiaofei.com") -> schema.ClusterStatus:
                 node=owner,
                 prefer=nodes,
                 protection=protection,
-                why=reasons,
+                reasons=reasons,
                 resources=resources,
             )
         ],
-        rules=[],
+        location_overrides=[],
         at=time.time(),
     )
 
@@ -97,30 +97,32 @@ class FakeBackend:
             resource=params.resource,
             operation="start",
             outcome="failed",
-            exit=7,
-            said="failed",
+            exit_code=7,
+            detail="failed",
             at=1000.0,
-            took_ms=12.0,
+            duration_ms=12.0,
             lines=lines,
         )
         return [output] if params.resource == "httpd" and params.operation in (None, "start") else []
 
     async def get_directors(self, *, local_only: bool) -> list[schema.LvsDirector]:
-        server = schema.LvsServer(place="10.0.0.1:80", state="up", since=1000.0, said="Check passed.")
-        return [schema.LvsDirector(node="node1", services=[schema.LvsService(place="10.0.0.100:80", servers=[server])])]
+        server = schema.LvsServer(endpoint="10.0.0.1:80", state="up", since=1000.0, detail="Check passed.")
+        return [
+            schema.LvsDirector(node="node1", services=[schema.LvsService(endpoint="10.0.0.100:80", servers=[server])])
+        ]
 
     async def get_history(self, params: schema.HistoryParams) -> schema.HistorySegment:
         return schema.HistorySegment(
             node=params.node or self.current_status.node,
-            records=[schema.HistoryRecord(at=1000.0, whole=self.current_status)],
+            records=[schema.HistoryRecord(at=1000.0, snapshot=self.current_status)],
         )
 
     async def handle_config_request(
         self, method: str, params: schema.ApiStruct
     ) -> list[schema.ConfigVersionInfo] | schema.GroupConfigInfo:
         """Answer the configuration requests that the viewer role may make."""
-        if method == "written":
-            return schema.GroupConfigInfo(home="node1", resources=["httpd"])
+        if method == "group-config":
+            return schema.GroupConfigInfo(preferred_node="node1", resources=["httpd"])
         return [schema.ConfigVersionInfo(id="1", digest="1")]
 
     async def list_agents(self, params: schema.AgentsParams) -> list[str]:
@@ -129,20 +131,22 @@ class FakeBackend:
 
     async def describe_agent(self, name: str) -> schema.AgentDetails:
         problem = (
-            None if "Filesystem" in name else schema.Message(code="agent-not-here", text=f"{name} is not installed")
+            None
+            if "Filesystem" in name
+            else schema.Message(code="agent-not-installed", text=f"{name} is not installed")
         )
         device = schema.AgentParameter(
-            name="device", required=True, type="string", default=None, short="device", about=""
+            name="device", required=True, type="string", default=None, summary="device", description=""
         )
         slow = schema.AgentParameter(
-            name="slow", required=False, type="boolean", default="false", short="", about="wait long"
+            name="slow", required=False, type="boolean", default="false", summary="", description="wait long"
         )
         return schema.AgentDetails(
             name=name,
             kind="ocf",
             path="" if problem else "/usr/lib/ocf/x",
-            short="" if problem else "Mounts",
-            about=[],
+            summary="" if problem else "Mounts",
+            description=[],
             parameters=[] if problem else [device, slow],
             problem=problem,
         )
@@ -161,24 +165,24 @@ class FakeBackend:
             generation=self.current_status.generation,
             effects=[move],
             warnings=[schema.Message(code="w", text="node2 is then alone")],
-            refused=refusal,
+            refusal=refusal,
             level=LEVEL_BY_VERB.get(action.verb, 2),
             undo="hbctl online",
         )
 
     async def execute_action(self, action: schema.Action, actor: schema.ActorInfo) -> schema.ActionResponse:
         plan = await self.plan_action(action)
-        if plan.refused is not None:
+        if plan.refusal is not None:
             return schema.ActionResponse(accepted=False, plan=plan)
         self.actions.append(action)
         self.actors.append(actor)
-        return schema.ActionResponse(accepted=True, plan=plan, ticket=len(self.actions))
+        return schema.ActionResponse(accepted=True, plan=plan, command_id=len(self.actions))
 
     async def wait_settled(self, command_id: int, timeout_s: float) -> schema.SettleResult:
         if self.hang:
             await asyncio.sleep(timeout_s)
         messages = [schema.Message(code="waiting", text="httpd is still stopping")] if self.hang else []
-        return schema.SettleResult(done=not self.hang, ok=not self.hang, said=messages, elapsed_ms=12.0)
+        return schema.SettleResult(done=not self.hang, ok=not self.hang, messages=messages, elapsed_ms=12.0)
 
 
 class RawClient:

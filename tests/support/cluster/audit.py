@@ -75,11 +75,11 @@ class Auditor:
         def is_clean() -> bool:
             nonlocal summary
             counts = [len(c.pids(node, kind)) for kind in ("pulse", "daemon")]
-            others = set(c.pids(node, "all")) - set(c.pids(node, "ours")) - set(web_pids(c, node))
+            others = set(c.pids(node, "all")) - set(c.pids(node, "hbcore")) - set(web_pids(c, node))
             unexpected = [
                 line for line in map(read_cmdline, others) if line and not any(e in line for e in EXPECTED_CMDLINES)
             ]
-            summary = f"{node}: {counts} of ours, web {web_pids(c, node)}, besides {unexpected}"
+            summary = f"{node}: {counts} hbcore processes, web {web_pids(c, node)}, besides {unexpected}"
             return counts == [1, 1] and bool(web_pids(c, node)) is is_owner and not unexpected
 
         try:
@@ -103,13 +103,13 @@ class Auditor:
         assert atomic_file.read(directory / node_state.INCARNATION_FILE, node_state.INCARNATION_FORMAT, int) is not None
         for segment in (directory / quota.HISTORY_DIR).iterdir():
             first_line, newline, _ = segment.read_bytes().partition(b"\n")
-            assert not newline or msgspec.json.decode(first_line, type=HistoryRecord).whole is not None, segment
+            assert not newline or msgspec.json.decode(first_line, type=HistoryRecord).snapshot is not None, segment
 
     def _check_replay(self, directory: Path) -> None:
         """Assert that the recordings since the last audit replay with identical decisions."""
         for path in list_recordings(directory, self._replayed_at):
             result = replay_recording(path)
-            assert result.is_identical, result.first or result.broke
+            assert result.is_identical, result.first_difference or result.error
 
     def _check_logs(self, node: str, directory: Path) -> None:
         stderr = (directory / "hbcored.err").read_text()

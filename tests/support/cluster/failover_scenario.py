@@ -23,7 +23,7 @@ ROTATION_STEPS = (
     f"auth 3\n2 sha1 {OLD_KEY}\n3 sha256 {NEW_KEY}\n",  # sign with the new key
     f"auth 3\n3 sha256 {NEW_KEY}\n",  # remove the old key
 )
-HARMLESS_COUNTERS = {"accepted", "own", "repeat", "listed"}
+HARMLESS_COUNTERS = {"accepted", "own", "repeat", "flow-page"}
 KEEPALIVE_S = 0.1
 
 
@@ -31,16 +31,16 @@ class FailoverOutages(Struct, frozen=True):
     """The outages of a failover and the following failback, in milliseconds.
 
     Attributes:
-        off: The outage of the address after the power-off.
-        off_page: The outage of the web page after the power-off.
-        back: The outage of the address during the failback.
-        back_page: The outage of the web page during the failback.
+        failover_ms: The outage of the address after the power-off.
+        failover_page_ms: The outage of the web page after the power-off.
+        failback_ms: The outage of the address during the failback.
+        failback_page_ms: The outage of the web page during the failback.
     """
 
-    off: float
-    off_page: float
-    back: float
-    back_page: float
+    failover_ms: float
+    failover_page_ms: float
+    failback_ms: float
+    failback_page_ms: float
 
 
 def fail_over_and_back(c: Cluster) -> FailoverOutages:
@@ -66,7 +66,7 @@ def rotate_keys(c: Cluster) -> None:
             after = last_event_id(c, node)
             write_file(c.directory(node, "config") / "authkeys", text)
             c.kill(node, "pulse", "HUP")
-            wait_event(c, node, "keys-taken", after)
+            wait_event(c, node, "authkeys-reloaded", after)
 
 
 @contextmanager

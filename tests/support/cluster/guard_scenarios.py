@@ -25,16 +25,16 @@ class FreezeResult(Struct, frozen=True):
     """The timings of a freeze and thaw, in milliseconds.
 
     Attributes:
-        silent: From the freeze to the frozen node's last frame for the address.
-        answered: From the freeze to the peer's first reply.
-        outage: The longest time without a reply during the failover.
-        back: The longest time without a reply during the failback after the thaw.
+        silent_ms: From the freeze to the frozen node's last frame for the address.
+        takeover_ms: From the freeze to the peer's first reply.
+        outage_ms: The longest time without a reply during the failover.
+        failback_ms: The longest time without a reply during the failback after the thaw.
     """
 
-    silent: float
-    answered: float
-    outage: float
-    back: float
+    silent_ms: float
+    takeover_ms: float
+    outage_ms: float
+    failback_ms: float
 
 
 def freeze_and_thaw(c: Cluster, duration_s: float = 1.5) -> FreezeResult:

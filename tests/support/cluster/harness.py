@@ -194,9 +194,9 @@ class Cluster:
     def power_off(self, node: str) -> dict[str, Any]:
         return self.call_lab("power_off", node=node)
 
-    def freeze(self, node: str, whole: bool = False) -> dict[str, Any]:
-        """Send SIGSTOP to the node's hbcore processes. With `whole`, stop all its processes and drop its traffic."""
-        return self.call_lab("freeze", node=node, whole=whole)
+    def freeze(self, node: str, whole_node: bool = False) -> dict[str, Any]:
+        """Send SIGSTOP to the node's hbcore processes. With `whole_node`, stop all processes and drop its traffic."""
+        return self.call_lab("freeze", node=node, whole_node=whole_node)
 
     def thaw(self, node: str) -> dict[str, Any]:
         return self.call_lab("thaw", node=node)
@@ -206,7 +206,7 @@ class Cluster:
 
     def cut_heartbeats(self, source: str | None = None, target: str | None = None) -> dict[str, Any]:
         """Drop heartbeats from `source` to `target`. An omitted end means every node."""
-        return self.call_lab("cut", what="beats", **dict[str, Any]({"from": source, "to": target}))
+        return self.call_lab("cut", what="heartbeats", **dict[str, Any]({"from": source, "to": target}))
 
     def cut_link(self, node: str, silent: bool = False) -> dict[str, Any]:
         """Unplug the node's cable. With `silent`, drop its frames while the carrier stays up."""
@@ -278,7 +278,7 @@ class Cluster:
     def pids(self, node: str, kind: str) -> list[int]:
         """Return the PIDs of the node's processes, as seen from the test process.
 
-        `kind` is "pulse", "daemon", "ours" (all hbcore processes), "web" or "all".
+        `kind` is "pulse", "daemon", "hbcore" (all hbcore processes), "web" or "all".
         """
         return list(self.call_lab("find", node=node, kind=kind)["pids"])
 

@@ -21,9 +21,7 @@ T = TypeVar("T")
 GROUP = "192.168.100.100"  # the tutorial's only group is named after its address
 HOST = {"node1": "node1.xiaofei.com", "node2": "node2.xiaofei.com"}
 HBCORED = (sys.executable, "-m", "hbcore.cli.hbcored")
-MOVE_CODES = frozenset(
-    {"moving", "right-passed", "claiming", "taken-over", "group-stopped", "group-started", "yielded"}
-)
+MOVE_CODES = frozenset({"moving", "handed-over", "claiming", "taken-over", "group-stopped", "group-started", "yielded"})
 
 
 def until(condition: Callable[[], T | None], timeout: float = 30.0, interval: float = 0.05) -> T:
@@ -42,7 +40,7 @@ def group_status(c: Cluster, node: str) -> dict[str, Any]:
 
 def placement_reasons(c: Cluster, node: str) -> dict[str, str]:
     """Return the node's explanations of the group's placement, as message text by code."""
-    return {reason["code"]: reason["text"] for reason in group_status(c, node)["why"]}
+    return {reason["code"]: reason["text"] for reason in group_status(c, node)["reasons"]}
 
 
 def alarms(c: Cluster, node: str) -> dict[str, str]:
@@ -52,7 +50,7 @@ def alarms(c: Cluster, node: str) -> dict[str, str]:
 
 def peer_contact(c: Cluster, node: str) -> str:
     """Return the node's state of contact with its peer: "two-way", "one-way", "lost", "left" or "never"."""
-    (contact,) = (n["heard"] for n in c.status(node)["nodes"] if n["heard"] != "self")
+    (contact,) = (n["contact"] for n in c.status(node)["nodes"] if n["contact"] != "self")
     return str(contact)
 
 
@@ -143,7 +141,7 @@ def assert_nothing_lost(report: Mapping[str, Any]) -> None:
 
     A measured machine stall excuses only the losses and moves during it and the recovery from it.
     """
-    assert report["answered"] > 0, report
+    assert report["replies"] > 0, report
     assert_one_owner(report)
     for part in report["undisturbed"]:
         # Negative where a request that was counted as lost in an earlier part was answered late.

@@ -33,22 +33,22 @@ class SwitchoverResult(Struct, frozen=True):
     """The timings of one planned move, in milliseconds. Outages include any stalls of the client itself.
 
     Attributes:
-        order: The hbctl arguments.
+        command: The hbctl arguments.
         to: The destination node.
-        outage: The outage of the address.
-        page: The outage of the web page.
-        stop: The run time of the service's stop operation.
-        start: The run time of its start operation.
-        settled: The time until `hbctl --wait` returned.
+        outage_ms: The outage of the address.
+        page_ms: The outage of the web page.
+        stop_ms: The run time of the service's stop operation.
+        start_ms: The run time of its start operation.
+        settled_ms: The time until `hbctl --wait` returned.
     """
 
-    order: str
+    command: str
     to: str
-    outage: float
-    page: float
-    stop: float
-    start: float
-    settled: float
+    outage_ms: float
+    page_ms: float
+    stop_ms: float
+    start_ms: float
+    settled_ms: float
 
 
 def write_timed_config(directory: Path) -> Path:

@@ -14,73 +14,73 @@ from hbcore.model.config import ClusterConfig
 from hbcore.model.effects import LogEvent
 
 EVENT_TABLE = """
-persist-failed      error    failure  error
-watchdog-none       warning  failure  error
-watchdog-runs       info     other
-fencing             warning  fence    node
-fenced              warning  fence    node
-fence-failed        error    failure  node error
-not-off             error    fence    node by
-address-gone        warning  failure  group ip
-leaving             info     node
-peer-restarted      info     node     node
-rules-changed       info     config   node
-config-differs-now  info     config   node
-config-agrees       info     config   node
-peer-two-way        info     node     node
-peer-one-way        warning  node     node
-peer-lost           error    node     node
-peer-not-met        error    node     node
-peer-not-met-of-many error   node     node
-peer-left-cleanly   info     node     node
-stalled             warning  node     ms
-guard-lost          error    failure
-guard-none          warning  failure  error
-guard-restored      info     other
-carrier-up          info     link     device
-carrier-down        warning  link     device
-mac-changed         info     link     device
-vip-conflict        error    failure  group mac ip
-vip-conflict-director error  failure  group mac ip address
-group-found         info     start    group resources
-group-started       info     start    group
-group-stopped       info     stop     group why
-status-unknown      warning  failure  group resource detail
-status-unproved     warning  other    group resource
-notice-failed       warning  failure  group resource detail
-start-failed        error    failure  group resource detail
-resource-failed     error    failure  group resource count detail
-monitor-blind       warning  failure  group resource detail
-stop-failed         error    failure  group resource detail
-stop-blocked        error    failure  group resource
-claiming            warning  move     group row
-claim-dropped       warning  other    group row
-taken-over          warning  move     group peer
-takeover-waits      error    failure  group peer
-moving              info     move     group to why
-pin-removed         warning  move     group
-right-passed        info     move     group to why
-lapse-reopened      warning  start    group
-found-shut          warning  failure  group
-abandoned           error    failure  group
-lapsed              error    failure  group
-lapsed-late         error    failure  group
-isolated            error    failure  group
-one-way-claim       error    failure  group
-yielded             error    failure  group peer
-peer-answers        error    failure  group peer ip
-both-hold           error    failure  group peer
-contest-over        info     other    group
-asked-standby       info     standby  verb about scope
-asked-online        info     node     verb about scope
-asked-fence         info     fence    verb about scope
-asked-power-off     info     fence    verb about scope
-asked-takeover      info     move     verb about scope
-asked-group-move    info     move     verb about scope
-asked-group-start   info     other    verb about scope
-asked-group-stop    info     other    verb about scope
-asked-group-clear   info     other    verb about scope
-asked-cleanup       info     other    verb about scope
+persist-failed          error    failure  error
+watchdog-inactive       warning  failure  error
+watchdog-active         info     other
+fencing                 warning  fence    node
+fenced                  warning  fence    node
+fence-failed            error    failure  node error
+confirm-off-revoked     error    fence    node by
+address-gone            warning  failure  group ip
+leaving                 info     node
+peer-restarted          info     node     node
+rules-changed           info     config   node
+config-mismatch         info     config   node
+config-in-sync          info     config   node
+peer-two-way            info     node     node
+peer-one-way            warning  node     node
+peer-lost               error    node     node
+peer-not-seen           error    node     node
+peer-not-seen-quorum    error    node     node
+peer-left-cleanly       info     node     node
+stalled                 warning  node     ms
+guard-lost              error    failure
+guard-unavailable       warning  failure  error
+guard-restored          info     other
+carrier-up              info     link     device
+carrier-down            warning  link     device
+mac-changed             info     link     device
+vip-conflict            error    failure  group mac ip
+vip-conflict-director   error    failure  group mac ip address
+group-found             info     start    group resources
+group-started           info     start    group
+group-stopped           info     stop     group why
+status-unknown          warning  failure  group resource detail
+status-unconfirmed      warning  other    group resource
+notification-failed     warning  failure  group resource detail
+start-failed            error    failure  group resource detail
+resource-failed         error    failure  group resource count detail
+monitor-unsupported     warning  failure  group resource detail
+stop-failed             error    failure  group resource detail
+stop-blocked            error    failure  group resource
+claiming                warning  move     group row
+takeover-canceled       warning  other    group row
+taken-over              warning  move     group peer
+takeover-delayed        error    failure  group peer
+moving                  info     move     group to why
+pin-removed             warning  move     group
+handed-over             info     move     group to why
+lease-reacquired        warning  start    group
+found-shut              warning  failure  group
+abandoned               error    failure  group
+lapsed                  error    failure  group
+lease-expired-stall     error    failure  group
+isolated                error    failure  group
+one-way-claim           error    failure  group
+yielded                 error    failure  group peer
+peer-answers            error    failure  group peer ip
+both-hold               error    failure  group peer
+contest-over            info     other    group
+asked-standby           info     standby  verb about scope
+asked-online            info     node     verb about scope
+asked-fence             info     fence    verb about scope
+asked-power-off         info     fence    verb about scope
+asked-takeover          info     move     verb about scope
+asked-group-move        info     move     verb about scope
+asked-group-start       info     other    verb about scope
+asked-group-stop        info     other    verb about scope
+asked-group-clear       info     other    verb about scope
+asked-cleanup           info     other    verb about scope
 """
 EVENT_SPECS = {
     code: (severity, kind, names) for code, severity, kind, *names in map(str.split, EVENT_TABLE.split("\n")[1:-1])

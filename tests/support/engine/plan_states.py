@@ -100,13 +100,13 @@ STATES: dict[str, Callable[[TwoNodeSim], None]] = {
     "job moved to node1": run_commands(("group-move", "", "job")),
     "web stopped": run_commands(("group-stop", "", "web")),
     "node1 off": power_off_node1,
-    "beats cut": cut_heartbeats,
+    "heartbeats cut": cut_heartbeats,
     "web fails on node1": fail_web_on_node1,
     "web failed on both": fail_web_on_both,
     "web stopped on node2": run_commands(("group-move", "", "web"), ("group-stop", "", "web")),
-    "beats cut, web stopped by node2": in_sequence(cut_heartbeats, stop_web_from_node2),
+    "heartbeats cut, web stopped by node2": in_sequence(cut_heartbeats, stop_web_from_node2),
     "web stopped, node1 off": in_sequence(run_commands(("group-stop", "", "web")), power_off_node1),
-    "web stopped, beats cut": in_sequence(run_commands(("group-stop", "", "web")), cut_heartbeats),
+    "web stopped, heartbeats cut": in_sequence(run_commands(("group-stop", "", "web")), cut_heartbeats),
     "node1 in standby and off": in_sequence(run_commands(("standby", A)), power_off_node1),
 }
 COMMANDS = (

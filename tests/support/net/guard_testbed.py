@@ -95,7 +95,7 @@ def foreign_guard_table() -> Iterator[None]:
 
 def all_probes(*ips: str) -> set[tuple[str, str]]:
     """Return the result of `GuardTestbed.answered_probes` if these addresses answer every probe."""
-    return {(ip, probe) for ip in ips for probe in ("neighbour", "icmp", "tcp", "udp", "itself")}
+    return {(ip, probe) for ip in ips for probe in ("neighbor", "icmp", "tcp", "udp", "loopback")}
 
 
 def assert_observed(expected: set[T], observe: Callable[[], set[T]]) -> None:
@@ -153,7 +153,7 @@ class GuardTestbed:
 
     # -- Probes, which return True if they are answered ----------------------------------------------------------------
 
-    def neighbour(self, address: str) -> bool:
+    def neighbor(self, address: str) -> bool:
         return self.ndp(address) if ":" in address else self.arp(address)
 
     def arp(self, address: str) -> bool:
@@ -199,7 +199,7 @@ class GuardTestbed:
     def udp(self, address: str) -> bool:
         return _probe_udp(self.client, address)
 
-    def itself(self, address: str) -> bool:
+    def loopback(self, address: str) -> bool:
         """True if the node can reach the address over its own loopback interface."""
         return _probe_udp(self.node, address) or _probe_tcp(self.node, address)
 
@@ -208,7 +208,7 @@ class GuardTestbed:
 
         The default addresses are `V4` and `V6`.
         """
-        probes: list[Callable[[str], bool]] = [self.neighbour, self.icmp, self.tcp, self.udp, self.itself]
+        probes: list[Callable[[str], bool]] = [self.neighbor, self.icmp, self.tcp, self.udp, self.loopback]
         pairs = [(address, probe) for address in addresses or (V4, V6) for probe in probes]
         with ThreadPoolExecutor(len(pairs)) as pool:
             results = pool.map(lambda pair: pair[1](pair[0]), pairs)

@@ -84,7 +84,7 @@ def expected_counts(datagrams: Iterable[bytes], config: ClusterConfig, keys: Key
         decoded = decode_datagram(data, keys, config.cluster_id, len(nodes))
         for index, node in enumerate(nodes):
             if isinstance(decoded, Heartbeat):
-                own_class = "namesake" if decoded.report.interfaces else "own"  # random MACs are never the node's
+                own_class = "duplicate-name" if decoded.report.interfaces else "own"  # random MACs are never the node's
                 counts[node][own_class if decoded.header.node == index else "unproven"] += 1
             elif isinstance(decoded, FlowPage):
                 counts[node]["own" if decoded.node == index else "unproven"] += 1

@@ -63,7 +63,7 @@ class HealthObserver:
             self.counts[state] += 1
             if state == "ok":
                 false_ok += [
-                    (machine.name, g.name) for g in status.groups if g.wanted == "started" and g.name in faulty
+                    (machine.name, g.name) for g in status.groups if g.target_state == "started" and g.name in faulty
                 ]
             self._report_alarms(machine)
         self._false_ok_since = {key: self._false_ok_since.get(key, world.now) for key in false_ok}

@@ -78,8 +78,8 @@ def make_group(
         state="started" if owner else "stopped",
         node=owner,
         prefer=prefer,
-        protection=Protection(level="classic", holes=PROTECTION_GAPS[1:3]),
-        why=reasons,
+        protection=Protection(level="two-node", gaps=PROTECTION_GAPS[1:3]),
+        reasons=reasons,
         resources=resources,
         exclusive=False,
         exclusive_reason=Message(code="weight-known-light", text="all its resources may run twice for a moment"),
@@ -101,26 +101,33 @@ def healthy_status(at: float | None = None) -> ClusterStatus:
         node=NODE1,
         coordinator=None,
         generation=41,
-        quorum=Quorum(quorate=True, votes=2, expected=2, mode="classic"),
-        protection=Protection(level="classic", holes=PROTECTION_GAPS),
+        quorum=Quorum(quorate=True, votes=2, expected=2, mode="two-node"),
+        protection=Protection(level="two-node", gaps=PROTECTION_GAPS),
         nodes=[
-            NodeStatus(name=NODE1, state="online", heard="self", version="0.2.0", incarnation=1795340511, control="ok"),
             NodeStatus(
-                name=NODE2, state="online", heard="two-way", version="0.2.0", incarnation=1795340513, control="ok"
+                name=NODE1, state="online", contact="self", version="0.2.0", incarnation=1795340511, connectivity="ok"
+            ),
+            NodeStatus(
+                name=NODE2,
+                state="online",
+                contact="two-way",
+                version="0.2.0",
+                incarnation=1795340513,
+                connectivity="ok",
             ),
         ],
         links=[LinkStatus(name="eth0", peer=NODE2, state="up", rtt_ms=0.41, reason=None, media="mcast", age_ms=41.0)],
         groups=[make_group("192.168.100.100", NODE1, [NODE1, NODE2], at - 11_220, *resource_specs)],
-        rules=[],
+        location_overrides=[],
         at=at,
         version="0.2.0",
         pings=[PingNodeStatus(name="192.168.100.254", state="up", rtt_ms=0.3, age_ms=80.0)],
-        values=[
-            EffectiveSetting(option="keepalive", value="100 ms", source="ours", heartbeats="1 s"),
-            EffectiveSetting(option="warntime", value="250 ms", source="ours", heartbeats="10 s"),
-            EffectiveSetting(option="deadtime", value="500 ms", source="ours", heartbeats="30 s"),
-            EffectiveSetting(option="initdead", value="12 s", source="ours", heartbeats="60 s"),
-            EffectiveSetting(option="auto_failback", value="on", source="ours", heartbeats="legacy"),
+        settings=[
+            EffectiveSetting(option="keepalive", value="100 ms", source="default", heartbeat_default="1 s"),
+            EffectiveSetting(option="warntime", value="250 ms", source="default", heartbeat_default="10 s"),
+            EffectiveSetting(option="deadtime", value="500 ms", source="default", heartbeat_default="30 s"),
+            EffectiveSetting(option="initdead", value="12 s", source="default", heartbeat_default="60 s"),
+            EffectiveSetting(option="auto_failback", value="on", source="default", heartbeat_default="legacy"),
             EffectiveSetting(option="mcast", value="eth0 225.100.0.1:694", source="file"),
         ],
     )
@@ -148,7 +155,7 @@ def large_status(nodes: int, groups: int, per_group: int) -> ClusterStatus:
     return msgspec.structs.replace(
         base,
         node=names[0],
-        nodes=[NodeStatus(name=n, state="online", heard="two-way" if n != names[0] else "self") for n in names],
+        nodes=[NodeStatus(name=n, state="online", contact="two-way" if n != names[0] else "self") for n in names],
         links=[LinkStatus(name="eth0", peer=n, state="up", rtt_ms=0.3, reason=None, media="ucast") for n in names[1:]],
         groups=group_statuses,
     )
@@ -191,8 +198,8 @@ class FakeCluster:
         return []
 
     async def describe_agent(self, name: str) -> AgentDetails:
-        problem = Message(code="agent-not-here", text=f"there is no {name} on this node")
-        return AgentDetails(name=name, kind="", path="", short="", about=[], parameters=[], problem=problem)
+        problem = Message(code="agent-not-installed", text=f"there is no {name} on this node")
+        return AgentDetails(name=name, kind="", path="", summary="", description=[], parameters=[], problem=problem)
 
     async def plan_action(self, action: Action) -> ActionPlan:
         refusal = None
@@ -207,19 +214,19 @@ class FakeCluster:
             generation=self.current_status.generation,
             effects=self.plan_effects(action),
             warnings=[Message(code="alone", text="node1 is then the only node that can run anything")],
-            refused=refusal,
+            refusal=refusal,
             level=LEVEL_BY_VERB.get(action.verb, 2),
             undo=self.undo_command(action),
         )
 
     async def execute_action(self, action: Action, actor: ActorInfo) -> ActionResponse:
         plan = await self.plan_action(action)
-        if plan.refused is not None:
+        if plan.refusal is not None:
             return ActionResponse(accepted=False, plan=plan)
         self.actions.append((action, actor))
         command_id = len(self.actions)
         self._tasks[command_id] = asyncio.create_task(self._run(plan.effects, action, actor))
-        return ActionResponse(accepted=True, plan=plan, ticket=command_id)
+        return ActionResponse(accepted=True, plan=plan, command_id=command_id)
 
     async def get_history(self, params: HistoryParams) -> HistorySegment:
         """Return all of `records` as one segment."""
@@ -230,7 +237,7 @@ class FakeCluster:
         done, _ = await asyncio.wait({self._tasks[command_id]}, timeout=timeout_s)
         elapsed = (time.monotonic() - start) * 1000
         messages = [] if done else [Message(code="waiting", text="httpd is still stopping")]
-        return SettleResult(done=bool(done), ok=bool(done), said=messages, elapsed_ms=elapsed)
+        return SettleResult(done=bool(done), ok=bool(done), messages=messages, elapsed_ms=elapsed)
 
     # -- Cluster simulation --------------------------------------------------------------------------------------------
 
@@ -289,9 +296,9 @@ class FakeCluster:
                     await self.move(effect.subject, effect.to)
                 case "stop":
                     await self.move(effect.subject, None)
-                    self.set_group(effect.subject, wanted="stopped")
+                    self.set_group(effect.subject, target_state="stopped")
                 case "start":
-                    self.set_group(effect.subject, wanted="started")
+                    self.set_group(effect.subject, target_state="started")
                     await self.move(effect.subject, effect.node)
 
     async def move(self, name: str, to: str | None) -> None:
@@ -340,7 +347,7 @@ class FakeCluster:
             code=f"{kind}-said",
             text=text,
             kind=kind,
-            about=about,
+            subject=about,
             actor=actor,
             severity=severity,
         )
@@ -356,11 +363,11 @@ def degraded_status(at: float | None = None) -> ClusterStatus:
     """Return the tutorial's cluster with its group pinned to node2, a one-way link and an alarm."""
     base = healthy_status(at)
     moved = make_group("192.168.100.100", NODE2, [NODE1, NODE2], base.at - 42, *_resource_specs(base))
-    moved = msgspec.structs.replace(moved, why=[Message(code="why-pinned", text=f"pinned to {NODE2}")])
+    moved = msgspec.structs.replace(moved, reasons=[Message(code="why-pinned", text=f"pinned to {NODE2}")])
     return msgspec.structs.replace(
         base,
         groups=[moved],
-        rules=[
+        location_overrides=[
             LocationOverride(
                 group=moved.name,
                 node=NODE2,
@@ -388,7 +395,7 @@ def degraded_status(at: float | None = None) -> ClusterStatus:
                 code="one-way",
                 text="node2.xiaofei.com is heard one-way on every link",
                 since=base.at - 40,
-                about=NODE2,
+                subject=NODE2,
                 severity="critical",
             )
         ],

@@ -3,7 +3,7 @@
     python -m tests.tools.bench.address_prober MAC BASE_IP ADDRESS...
 
 Run it in a network namespace of the lab. BASE_IP is a permanent address of the machine. Every 100 ms it prints a JSON
-line with what is new since the previous one: `{"t": now, "there": whether BASE_IP answered, "answered": {address:
+line with what is new since the previous one: `{"t": now, "host_up": whether BASE_IP answered, "answered": {address:
 time}, "announced": {address: time}}`. Times are seconds on CLOCK_MONOTONIC.
 
 The probes are pings sent directly to MAC, because the daemons would have to read ARP requests. An address is no longer
@@ -82,7 +82,7 @@ def main(mac: str, base_ip: str, *addresses: str) -> None:
     while True:
         now = time.monotonic()
         if now >= next_report:
-            print(json.dumps({"t": now, "there": host_up, "answered": answered, "announced": announced}), flush=True)
+            print(json.dumps({"t": now, "host_up": host_up, "answered": answered, "announced": announced}), flush=True)
             host_up, answered, announced = False, {}, {}
             next_report = max(next_report + REPORT_INTERVAL_S, now)
         if now >= next_round:

@@ -134,7 +134,7 @@ class AddressProber:
         ]
         self._process = subprocess.Popen([*argv, *addresses], stdout=subprocess.PIPE, cwd=ROOT, text=True)
         deadline = time.monotonic() + HOST_TIMEOUT_S
-        while not self.read()["there"]:
+        while not self.read()["host_up"]:
             if time.monotonic() > deadline:
                 self.__exit__()
                 raise MeasurementError(f"{self._node} does not answer on its own address")

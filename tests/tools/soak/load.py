@@ -25,7 +25,7 @@ RUN_S = 300.0
 DISK_DIR = "/var/tmp"  # on a real disk, not tmpfs
 BUSY_LOOPS_PER_CORE = 4
 WRITERS = 4
-LEASE_EXPIRY_CODES = frozenset({"lapsed", "lapsed-late"})
+LEASE_EXPIRY_CODES = frozenset({"lapsed", "lease-expired-stall"})
 PEER_LOSS_CODES = frozenset({"peer-lost", "peer-one-way"})
 
 BUSY_SCRIPT = "while True: pass"
@@ -79,14 +79,14 @@ def run_under_load(kind: str, seconds: float) -> Record:
     record: Record = {
         "ok": passed,
         "seconds": round(seconds),
-        "lapses": expiries,
-        "deaths": losses,
-        "gap": report["echo"]["ms"],
-        "page": report["page"]["ms"],
+        "lease_expiries": expiries,
+        "peer_losses": losses,
+        "gap_ms": report["echo"]["ms"],
+        "page_ms": report["page"]["ms"],
         "lost": report["lost"],
         "sent": report["sent"],
-        "stalled": report["machine_ms"],
-        "hogged": round(load, 1),
+        "stalled_ms": report["machine_ms"],
+        "load_average": round(load, 1),
         "realtime": realtime,
     }
     return record if passed else {**record, "error": f"{owners}, {sorted(set(codes))}"[:300]}

@@ -86,10 +86,10 @@ def run_flushes(count: int) -> Iterator[Record]:
         impact = remove_guard(cluster, "nft flush ruleset")
         time.sleep(1 - OBSERVE_AFTER_S)
         return {
-            "away": impact.missing_ms,
-            "gap": impact.gap_ms,
+            "missing_ms": impact.missing_ms,
+            "gap_ms": impact.gap_ms,
             "lost": impact.lost,
-            "silent": freeze_and_thaw(cluster).silent,
+            "silent_ms": freeze_and_thaw(cluster).silent_ms,
         }
 
     yield from repeat_on_cluster(count, run_once)
@@ -98,7 +98,7 @@ def run_flushes(count: int) -> Iterator[Record]:
 def repeat_on_cluster(count: int, run_once: Callable[[Cluster], Record]) -> Iterator[Record]:
     """Call `run_once` `count` times, resetting the cluster before each run and replacing it after a failure.
 
-    Each record's "stalled" is the longest stall of the whole machine, in milliseconds.
+    Each record's "stalled_ms" is the longest stall of the whole machine, in milliseconds.
     """
     remaining = count
     while remaining:
@@ -110,7 +110,7 @@ def repeat_on_cluster(count: int, run_once: Callable[[Cluster], Record]) -> Iter
                     started = time.monotonic()
                     result = run_once(cluster)
                     remaining -= 1
-                    yield {"ok": True, **result, "stalled": cluster.stalls.longest_ms(started)}
+                    yield {"ok": True, **result, "stalled_ms": cluster.stalls.longest_ms(started)}
         except RUN_ERRORS as error:
             remaining -= 1
             yield failure_record(error)
@@ -135,7 +135,7 @@ def run_demo_kills(count: int) -> Iterator[Record]:
         try:
             assert_cleaned_up(pids, before)
             gone_ms = (time.monotonic() - killed_at) * 1000
-            yield {"ok": True, "after_s": round(after_s, 2), "processes": len(pids), "gone": round(gone_ms, 1)}
+            yield {"ok": True, "after_s": round(after_s, 2), "processes": len(pids), "cleanup_ms": round(gone_ms, 1)}
         except RUN_ERRORS as error:
             yield failure_record(error) | {"after_s": round(after_s, 2), "processes": len(pids)}
         finally:

@@ -13,25 +13,6 @@ from tests.tools.soak.result_store import Record, load_records
 
 BATCH_SIZE = 100
 MIN_SPEEDUP = 200  # relative to real time, using all cores
-# Labels for the counters whose stored names are not self-explanatory.
-COUNTER_LABELS = {
-    "claims dropped": "claims withdrawn",
-    "lapses": "lease expiries",
-    "lapses by the kernel": "lease expiries enforced by the kernel",
-    "reopened": "gates reopened after an expiry",
-    "heals": "ownership conflicts resolved",
-    "losses": "peer losses",
-    "crashes at edges": "crashes at critical points",
-    "guards lost": "guard removals",
-    "adopted": "groups found running",
-    "yields": "groups yielded to the peer",
-    "abandoned": "groups abandoned after a daemon failure",
-    "rights passed": "ownership passed on",
-    "right by release": "ownership acquired by release",
-    "right by bye": "ownership acquired after the peer left",
-    "right by found": "ownership of a group found running",
-    "right by stored": "ownership restored from disk",
-}
 
 
 def run_simulations(count: int) -> Iterator[Record]:
@@ -86,7 +67,7 @@ def render_summary(batch: Batch) -> Iterator[str]:
     yield f"Speed: {batch.speed:.0f} x real time (target: {MIN_SPEEDUP} x), or {batch.speed_per_cpu:.0f} x per core."
     yield f"Batches with a violation outside the protection gaps: {len(batch.violations)}."
     yield ""
-    gaps = {name.removeprefix("hole "): n for name, n in batch.counts.items() if name.startswith("hole ")}
+    gaps = {name.removeprefix("gap "): n for name, n in batch.counts.items() if name.startswith("gap ")}
     yield (
         "Two owners inside a protection gap: "
         + (", ".join(f"{gap} {n} x" for gap, n in sorted(gaps.items())) or "none")
@@ -96,8 +77,8 @@ def render_summary(batch: Batch) -> Iterator[str]:
     yield "| event | count | required minimum |"
     yield "|---|---|---|"
     for name, floor in MIN_COUNTS.items():
-        yield f"| {COUNTER_LABELS.get(name, name)} | {batch.counts[name]:,} | {floor * batch.runs // 1000:,} |"
+        yield f"| {name} | {batch.counts[name]:,} | {floor * batch.runs // 1000:,} |"
     if below_floor := batch.below_minimum():
         yield ""
-        yield "Below the minimum: " + ", ".join(COUNTER_LABELS.get(name, name) for name in below_floor)
+        yield "Below the minimum: " + ", ".join(below_floor)
     yield ""

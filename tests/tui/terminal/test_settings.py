@@ -34,10 +34,19 @@ def test_saving_a_setting_rewrites_only_its_line(path: Path) -> None:
     assert (loaded.glyphs, loaded.keys, loaded.errors) == ("ascii", {"node.standby": "f5,B"}, [])
     assert loaded.clusters == {"shop": ["root@hb1", "root@hb2"]}
     settings.save(path, ["key", "node.standby"], ["f8"])
-    settings.save(path, ["colours"], ["hbtui-light"])
-    assert path.read_text() == FILE.replace("f5 B", "f8") + "colours hbtui-light\n"
+    settings.save(path, ["theme"], ["hbtui-light"])
+    assert path.read_text() == FILE.replace("f5 B", "f8") + "theme hbtui-light\n"
     settings.save(path, ["key", "node.standby"], [])
     assert settings.load(path).keys == {} and path.read_text().startswith("# mine\nglyphs")
+
+
+@pytest.mark.parametrize(("line", "replacement"), [("colours nord", "theme"), ("key ui.ran f5", "ui.log")])
+def test_former_name_is_rejected_with_its_replacement(path: Path, line: str, replacement: str) -> None:
+    path.parent.mkdir()
+    path.write_text(line)
+    loaded = settings.load(path)
+    assert (loaded.theme, loaded.keys) == ("", {})
+    assert [error.rpartition("; ")[2] for error in loaded.errors] == [f"did you mean {replacement}?"]
 
 
 def test_invalid_lines_are_reported_and_valid_ones_apply(path: Path) -> None:

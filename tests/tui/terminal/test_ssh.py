@@ -47,4 +47,4 @@ async def test_peer_name_that_resolves_to_the_same_node_is_not_a_second_view(pla
         tui = TuiDriver(app, pilot, FakeCluster(healthy_status()), place.dir)
         await tui.shows("ssh node1", "live")
         await tui.press("!")
-        await tui.shows("node2 sees", "no data: node2 is a different node (node1)")
+        await tui.shows("node2 sees", "no data: node2 connects to the wrong node (node1)")

@@ -28,7 +28,7 @@ def test_published_file_is_up_to_date() -> None:
 
 
 def _drop(schema: Schema) -> None:
-    del schema["types"]["NodeStatus"]["properties"]["heard"]
+    del schema["types"]["NodeStatus"]["properties"]["contact"]
 
 
 def _rename(schema: Schema) -> None:
@@ -54,7 +54,7 @@ def _loosen(schema: Schema) -> None:
 
 
 def _remove(schema: Schema) -> None:
-    del schema["methods"]["settled"]
+    del schema["methods"]["wait"]
 
 
 def _raise_role(schema: Schema) -> None:
@@ -68,13 +68,13 @@ def _forget(schema: Schema) -> None:
 @pytest.mark.parametrize(
     ("change", "word"),
     [
-        (_drop, "NodeStatus.heard"),
+        (_drop, "NodeStatus.contact"),
         (_rename, "GroupStatus.node"),
         (_retype, "ClusterEvent.at"),
         (_reword, "NodeStatus.state"),
         (_require, "Action.token"),
         (_loosen, "ClusterStatus.groups"),
-        (_remove, "settled"),
+        (_remove, "wait"),
         (_raise_role, "act"),
         (_forget, "event"),
     ],

@@ -97,18 +97,18 @@ def test_status_output_includes_optional_fields() -> None:
         at=NOW,
         pending=2,
         pings=[PingNodeStatus(name="192.168.100.254", state="up", rtt_ms=0.2)],
-        alarms=[Alarm(code="a", text="the VIP answers elsewhere", since=NOW - 75, about="vip", severity="critical")],
-        rules=[
+        alarms=[Alarm(code="a", text="the VIP answers elsewhere", since=NOW - 75, subject="vip", severity="critical")],
+        location_overrides=[
             LocationOverride(
                 group="vip", node="node1", kind="pin", by="root", at="t", expires="2026-11-23", reason="why"
             )
         ],
-        values=[EffectiveSetting(option="keepalive", value="100 ms", source="ours", heartbeats="1 s")],
+        settings=[EffectiveSetting(option="keepalive", value="100 ms", source="default", heartbeat_default="1 s")],
         groups=[
             msgspec.structs.replace(
                 sample_status().groups[0],
                 since=NOW - 3600,
-                wanted="stopped",
+                target_state="stopped",
                 exclusive_reason=Message(code="w", text="httpd may run twice"),
             )
         ],
@@ -162,7 +162,7 @@ def test_long_line_wraps_with_hanging_indent_and_keeps_all_words() -> None:
 def test_plan_shows_message_below_its_effect() -> None:
     effects = [
         PlannedEffect(kind="move", subject="web", node="n1", to="n2", outage_ms=16.4),
-        PlannedEffect(kind="mode", subject="n1", node="n1", said=Message(code="c", text="takes nothing")),
+        PlannedEffect(kind="mode", subject="n1", node="n1", message=Message(code="c", text="takes nothing")),
     ]
     plan = ActionPlan(
         action="standby",
@@ -170,7 +170,7 @@ def test_plan_shows_message_below_its_effect() -> None:
         effects=effects,
         warnings=[],
         undo="hbctl online n1",
-        refused=None,
+        refusal=None,
         level=2,
         command="hbctl standby n1",
     )
@@ -185,7 +185,7 @@ def test_plan_shows_message_below_its_effect() -> None:
 
 def test_operator_stop_is_shown_once() -> None:
     why = [Message(code="why-stopped-by-operator", text="stopped by the operator")]
-    stopped = msgspec.structs.replace(sample_status().groups[0], wanted="stopped", state="stopped", why=why)
+    stopped = msgspec.structs.replace(sample_status().groups[0], target_state="stopped", state="stopped", reasons=why)
     text = "\n".join(render.format_status(msgspec.structs.replace(sample_status(), groups=[stopped]), PLAIN, 0.0))
     assert text.count("stopped by") == 1
 
@@ -201,7 +201,7 @@ def test_status_diff_lists_changed_added_and_removed_items() -> None:
 
 def test_consecutive_addresses_in_the_same_state_share_one_line() -> None:
     (group, *_) = sample_status().groups
-    address = replace(group.resources[0], agent="address", state="started", failcount=0, why=[])
+    address = replace(group.resources[0], agent="address", state="started", failcount=0, reasons=[])
     addresses = [replace(address, name=f"10.0.0.{n}", state="failed" if n == 30 else "started") for n in range(1, 41)]
     script = replace(address, name="httpd", agent="script")
     full = replace(sample_status(), groups=[replace(group, resources=[*addresses, script])])

@@ -135,7 +135,7 @@ KEY = "6b1f0c9a7e2d4f58b3a1c0d9e8f70615"
         (f"auth 1\n1 sha256 {KEY}\n2 sha1 two words\n", 3, "must be one word"),
         (f"auth 1\n1 sha256 {KEY}\n1 sha1 {KEY}\n", 3, "already defined on line 2"),
         (f"auth 2\n1 sha256 {KEY}\n", 1, "key 2 is not defined"),
-        (f"auth 1\n1 crc {KEY}\n", 2, "crc uses no key"),
+        (f"auth 1\n1 crc {KEY}\n", 2, "crc does not accept a key"),
         ("auth 1\n1 sha256\n", 2, "requires a key"),
         (f"auth 16\n16 sha256 {KEY}\n", 1, "0 to 15"),
         (f"1 sha256 {KEY}\n", 0, "no signing key is selected"),

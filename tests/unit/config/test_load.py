@@ -36,7 +36,7 @@ def test_valid_directory_loads(directory: Path) -> None:
 
 def test_local_node_must_be_listed_in_ha_cf(directory: Path) -> None:
     loaded = load_config(directory, "node2.example.com")
-    assert errors(loaded) == [("ha.cf", 7, "node-not-here")]
+    assert errors(loaded) == [("ha.cf", 7, "hostname-not-listed")]
     assert loaded.config is None
     assert loaded.keys is not None
 
@@ -53,7 +53,7 @@ def test_missing_file_error_suggests_a_similar_filename(directory: Path) -> None
     (directory / "haresources").rename(directory / "haresource")
     loaded = load_config(directory)
     assert errors(loaded) == [("haresources", 0, "file-missing-near")]
-    assert dict(loaded.problems[0].args)["near"] == "haresource"
+    assert dict(loaded.problems[0].args)["closest"] == "haresource"
 
 
 @pytest.mark.parametrize("mode", [0o640, 0o604, 0o620, 0o602, 0o610, 0o644, 0o666, 0o601])
@@ -130,11 +130,11 @@ def test_utf16_is_rejected_but_gbk_comments_and_crlf_are_accepted(directory: Pat
 
 def test_cluster_yaml_is_rejected_as_unsupported(directory: Path, tmp_path: Path) -> None:
     (directory / "cluster.yaml").write_text("schema: 1\n")
-    assert errors(load_config(directory)) == [("cluster.yaml", 0, "cluster-yaml-both")]
+    assert errors(load_config(directory)) == [("cluster.yaml", 0, "cluster-yaml-conflict")]
     alone = tmp_path / "alone"
     alone.mkdir()
     (alone / "cluster.yaml").write_text("schema: 1\n")
-    assert ("cluster.yaml", 0, "cluster-yaml-later") in errors(load_config(alone))
+    assert ("cluster.yaml", 0, "cluster-yaml-unsupported") in errors(load_config(alone))
 
 
 def test_hbcore_yaml_is_loaded_from_the_same_directory(directory: Path) -> None:

@@ -175,8 +175,9 @@ MISTAKES = {
                          "witness and cannot run groups: remove it from this list"),
     "prefer is no list": (3, PREFER + "node2\n", "hbcore.yaml:4: error: prefer takes a list of nodes: use `prefer: "
                           "[node2]`"),
-    "prefer another home": (3, PREFER + "[node2, node1]\n", "hbcore.yaml:4: warning: node1 is the preferred node in "
-                            "haresources and always comes first: list it first, or omit it"),
+    "prefer another home": (3, PREFER + "[node2, node1]\n", "hbcore.yaml:4: warning: the position of node1 in this "
+                            "list is ignored, because the preferred node in haresources always comes first: "
+                            "list it first, or omit it"),
 }  # fmt: skip
 
 
@@ -208,7 +209,7 @@ def test_invalid_node_line_causes_no_errors_in_its_groups(tmp_path: Path) -> Non
         ]
 
 
-EVEN_VOTES_NOTE = "nodes need {} votes for quorum, so they tolerate no more failures than {} nodes: "
+EVEN_VOTES_NOTE = "nodes needs {} votes for quorum, so it tolerates no more failures than a cluster of {}: "
 
 
 @pytest.mark.usefixtures("many")
@@ -218,13 +219,13 @@ EVEN_VOTES_NOTE = "nodes need {} votes for quorum, so they tolerate no more fail
         (2, "", ""),
         (3, "", ""),
         (3, "witness: [node3]\n", ""),
-        (4, "", "ha.cf:4: note: 4 " + EVEN_VOTES_NOTE.format(3, 3) + "add a witness"),
+        (4, "", "ha.cf:4: note: a cluster of 4 " + EVEN_VOTES_NOTE.format(3, 3) + "add a witness"),
         (
             4,
             "witness: [node2]\n",
-            "ha.cf:4: note: 4 " + EVEN_VOTES_NOTE.format(3, 3) + "remove witness node2, or add a node",
+            "ha.cf:4: note: a cluster of 4 " + EVEN_VOTES_NOTE.format(3, 3) + "remove witness node2, or add a node",
         ),
-        (30, "", "ha.cf:30: note: 30 " + EVEN_VOTES_NOTE.format(16, 29) + "add a witness"),
+        (30, "", "ha.cf:30: note: a cluster of 30 " + EVEN_VOTES_NOTE.format(16, 29) + "add a witness"),
         (32, "", ""),  # no node can be added
     ],
 )
@@ -266,7 +267,7 @@ def test_each_node_needs_a_ucast_line(tmp_path: Path, targets: str, own: str, er
 def test_check_rejects_ucast_lines_that_omit_a_node(tmp_path: Path) -> None:
     directory = write_config(tmp_path / "ha.d", cluster_files(3, media="ucast eth0 10.0.0.2\n"))
     result = run_preflight(directory, check_host=False)
-    assert result.config is None and "ucast-few" in [p.code for p in result.problems]
+    assert result.config is None and "ucast-too-few" in [p.code for p in result.problems]
     assert (
         run_preflight(
             write_config(tmp_path / "two", cluster_files(2, media="ucast eth0 10.0.0.2\n")), check_host=False

@@ -284,7 +284,7 @@ def test_all_ipv6_notations_parse_to_the_same_address(ip: IPv6Address, how: str,
     text = ip.exploded if how == "exploded" else str(ip).upper() if how == "upper" else str(ip)
     parsed = address.parse(f"{text}/{prefix}/eth0")
     if isinstance(parsed, ParseFailure):
-        assert parsed.code in ("ipv4-multicast", "ipv4-nobody", "ipv6-mapped", "ipv6-reserved", "ip-is-network")
+        assert parsed.code in ("ipv4-multicast", "address-not-host", "ipv6-mapped", "ipv6-reserved", "ip-is-network")
     else:
         assert (parsed.ip, parsed.prefix, parsed.device) == (str(ip), prefix, "eth0")
         (group,), problems = haresources.parse(f"node1 IPv6addr::{text}/{prefix}/eth0\n")

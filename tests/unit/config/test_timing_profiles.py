@@ -103,7 +103,7 @@ def test_inconsistent_time_is_reported_in_the_file_that_sets_it() -> None:
     (deadtime,) = config_errors("keepalive 400ms\n", "timing: {deadtime: 500ms}\n")
     assert deadtime.startswith("hbcore.yaml:2: error: deadtime 500ms must be more than twice keepalive 400ms")
     (initdead,) = config_errors("deadtime 20\n", "timing: {initdead: 10}\n")
-    assert initdead.startswith("hbcore.yaml:2: error: initdead 10 is shorter")
+    assert initdead.startswith("hbcore.yaml:2: error: initdead 10 must not be shorter")
     (deadping,) = config_errors("deadping 100ms\n", "timing: {keepalive: 100ms}\n")
     assert deadping.startswith("ha.cf:4: error: deadping 100ms")
 
@@ -120,9 +120,9 @@ TIMES = st.one_of(st.integers(1, 2_000), st.integers(1_000, 100_000), st.integer
     lambda ms: ms * MS
 )
 LIMIT_ARGS = {
-    "keepalive-short": ("keepalive", "least"),
-    "keepalive-long": ("keepalive", "most"),
-    "deadtime-long": ("deadtime", "most"),
+    "keepalive-short": ("keepalive", "min"),
+    "keepalive-long": ("keepalive", "max"),
+    "deadtime-long": ("deadtime", "max"),
 }
 
 
@@ -162,12 +162,12 @@ def test_suggested_times_are_accepted_without_further_problems(keepalive: int, d
         else:
             suggestions += [
                 (option, args[name])
-                for option, name in (("deadtime", "longer"), ("keepalive", "shorter"))
+                for option, name in (("deadtime", "min_deadtime"), ("keepalive", "max_keepalive"))
                 if name in args
             ]
         assert all(
             args[name] in format_problems([problem])[0]
-            for name in ("longer", "shorter", "least", "most")
+            for name in ("min_deadtime", "max_keepalive", "min", "max")
             if name in args
         )
     for suggested in [{**requested, option: parse_time(word)} for option, word in suggestions] or [requested]:

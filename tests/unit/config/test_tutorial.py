@@ -98,7 +98,7 @@ def test_httpd_example_reports_defaults_that_differ_from_heartbeats(tmp_path: Pa
         line.startswith("ha.cf: note: using defaults") and "deadtime 500 ms (30 s)" in line and "(legacy)" in line
         for line in messages
     )
-    assert any(line.startswith("authkeys:2: warning: key 2 (sha1) has 64 bits") for line in messages)
+    assert any(line.startswith("authkeys:2: warning: key 2 (sha1) has only 64 bits") for line in messages)
     assert any(line.startswith("haresources:1: note: group 192.168.100.100 is non-exclusive") for line in messages)
 
 
@@ -157,7 +157,7 @@ def test_json_output_lists_the_same_problems(tmp_path: Path) -> None:
     problems = run_preflight(copy_tutorial("4-crm/ha.d", tmp_path / "ha.d"), check_host=False).problems
     listed = problems_to_json(problems)
     assert len(listed) == len(problems)
-    crm = next(entry for entry in listed if entry["code"] == "refused-crm")
+    crm = next(entry for entry in listed if entry["code"] == "unsupported-crm")
     assert (crm["file"], crm["line"], crm["severity"]) == ("ha.cf", 13, "error")
     assert "Pacemaker" in str(crm["text"])
     assert format_problems(problems, "/etc/ha.d/")[0].startswith("/etc/ha.d/")

@@ -36,7 +36,7 @@ def test_flood_of_conflicts_with_new_macs_fills_neither_log_nor_memory(
     monkeypatch.setattr(event_log, "RATE_LIMIT_PERIOD_S", 0.0)
     log.flush_suppressed()
     last = log.events[-1]
-    assert (last.code, last.severity, last.about) == ("said-again", "error", "web")
+    assert (last.code, last.severity, last.subject) == ("message-repeated", "error", "web")
     assert f"repeated {50_000 - MAX_REPEATS} times" in last.text and "00:00:00:00:c3:4f" in last.text
     assert async_writer.flush_all(60) and (tmp_path / "ha-log").stat().st_size < 4096
 

@@ -94,7 +94,7 @@ def test_move_to_a_node_with_a_slower_disk_completes(nodes: int, witnesses: int)
     sim.node(2).disk_latency_ns = 2 * SECOND
     command(sim, 1, "group-move", "node2")
     run_exclusively(sim, 12)
-    assert (nodes_running(sim), sim.checker.counts["right-passed"]) == (["node2"], 0)
+    assert (nodes_running(sim), sim.checker.counts["handed-over"]) == (["node2"], 0)
 
 
 @every_topology
@@ -116,7 +116,7 @@ def test_expired_lease_resumes_without_a_restart(nodes: int, witnesses: int) -> 
     sim.run(2)
     sim.node(1).thaw()
     sim.run(1)
-    assert (sim.owners(), sim.checker.counts["lapse-reopened"]) == (["node1"], 1)
+    assert (sim.owners(), sim.checker.counts["lease-reacquired"]) == (["node1"], 1)
     sim.run(5)
     assert (sim.owners(), sim.checker.counts["group-stopped"]) == (["node1"], 0)
 
@@ -127,7 +127,7 @@ def test_owner_that_cannot_send_does_not_resume(nodes: int, witnesses: int) -> N
     sim.run(3)  # until pulse reports a steady state, in which the daemon assumes that the votes are fresh
     sim.world.network.heartbeats_cut |= {(DEVICE, 0, other) for other in (1, 2)}
     sim.run(2)
-    assert (sim.owners(), sim.checker.counts["lapse-reopened"]) == (["node2"], 0)
+    assert (sim.owners(), sim.checker.counts["lease-reacquired"]) == (["node2"], 0)
 
 
 @every_topology
@@ -453,7 +453,7 @@ def test_waiting_group_made_non_exclusive_does_not_start_a_second_database(nodes
     for machine in reversed(sim.world.machines):
         while (code := machine.hot_restart(relaxed)) == "busy":
             run_exclusively(sim, 0.05)
-        assert code == "successor-exclusive"
+        assert code == "reload-exclusive-resource-moved"
         run_exclusively(sim, 3)
     run_exclusively(sim, 8)
     assert nodes_running(sim) == ["node1"]
@@ -470,16 +470,22 @@ def test_confirmation_is_refused_from_the_moment_that_initdead_expires(nodes: in
     for _ in range(PAST_INITDEAD_S * 100):
         run_exclusively(sim, 0.01)
         refusals.add(sim.node(2).run_command("fence", "node1"))
-    assert refusals - {"no-daemon"} == {"fence-heard", "fence-probing", "fence-answers"}
+    assert refusals - {"no-daemon"} == {"fence-node-alive", "fence-probing", "fence-vip-responds"}
     assert nodes_running(sim) == ["node1"]
 
 
-@with_majority
-def test_only_eligible_node_starts_the_group_once_its_disk_recovers(nodes: int, witnesses: int) -> None:
+def sim_with_only_node1_eligible(nodes: int, witnesses: int) -> MajoritySim:
+    """Return a cluster whose group is stopped and whose other servers are in standby."""
     sim = MajoritySim(database_config(nodes, witnesses=witnesses))
     command(sim, 2, "group-stop")
     for number in range(2, nodes - witnesses + 1):
         sim.node(number).run_command("standby", f"node{number}")
+    return sim
+
+
+@with_majority
+def test_only_eligible_node_starts_the_group_once_its_disk_recovers(nodes: int, witnesses: int) -> None:
+    sim = sim_with_only_node1_eligible(nodes, witnesses)
     sim.node(1).disk_full = True
     command(sim, 2, "group-start")
     assert nodes_running(sim) == []
@@ -545,10 +551,7 @@ def test_service_is_restarted_after_a_move_between_running_groups(nodes: int, wi
 @with_majority
 def test_only_eligible_node_starts_the_group_on_a_very_slow_disk(nodes: int, witnesses: int) -> None:
     """Each write takes 12 s. The alarm is raised as by the daemon: while the oldest pending write is 10 s old."""
-    sim = MajoritySim(database_config(nodes, witnesses=witnesses))
-    command(sim, 2, "group-stop")
-    for number in range(2, nodes - witnesses + 1):
-        sim.node(number).run_command("standby", f"node{number}")
+    sim = sim_with_only_node1_eligible(nodes, witnesses)
     sim.world.run(2)
     machine = sim.node(1)
     machine.disk_latency_ns = 12 * SECOND

@@ -56,7 +56,7 @@ def settled(config: ClusterConfig) -> MajoritySim:
 
 
 def resets(sim: MajoritySim) -> int:
-    return sim.checker.counts["switched off"] + sim.checker.counts["restarted by the watchdog"]
+    return sim.checker.counts["powered off by fencing"] + sim.checker.counts["restarted by the watchdog"]
 
 
 def assert_undisturbed(sim: MajoritySim) -> None:
@@ -197,7 +197,8 @@ def test_fenced_node_that_boots_within_the_deadtime_does_not_block_the_takeover(
     seconds_until(sim, lambda: nodes_running(sim) == ["node1"])
     run_exclusively(sim, 12)
     sim.partition(1)
-    seconds_until(sim, lambda: nodes_running(sim) == ["node2"])
+    seconds_until(sim, lambda: resets(sim))
+    seconds_until(sim, lambda: nodes_running(sim) == ["node2"], 3)
     run_exclusively(sim, PAST_EVERY_DELAY_S)
     assert (nodes_running(sim), resets(sim), sim.node(1).powered) == (["node2"], 1, True)
 
@@ -301,7 +302,7 @@ def test_unsent_fence_is_cancelled_when_contact_returns(config: ClusterConfig) -
     sim.world.network.heal()
     run_exclusively(sim, 10)
     assert_undisturbed(sim)
-    assert (sim.checker.counts["fencing"], sim.checker.counts["fence-cancelled"]) == (1, 1)
+    assert (sim.checker.counts["fencing"], sim.checker.counts["fence-canceled"]) == (1, 1)
 
 
 def test_unsent_fence_is_cancelled_when_the_stop_succeeds() -> None:
@@ -406,7 +407,7 @@ def test_node_that_answers_cannot_be_confirmed_off(config: ClusterConfig) -> Non
     sim = settled(config)
     sim.partition(1)
     run_exclusively(sim, 2)
-    assert sim.node(2).run_command("fence", "node1") == "fence-answers"
+    assert sim.node(2).run_command("fence", "node1") == "fence-vip-responds"
     sim.node(1).power_off()
     run_exclusively(sim, 2)
     assert sim.node(2).run_command("fence", "node1") == ""
@@ -421,7 +422,7 @@ def test_rebooted_nodes_cannot_confirm_off_an_owner_that_answers(config: Cluster
         sim.node(number).power_off()
         sim.node(number).boot()
     run_exclusively(sim, 14)
-    assert sim.node(2).run_command("fence", "node1") == "fence-answers"
+    assert sim.node(2).run_command("fence", "node1") == "fence-vip-responds"
     status = status_of(sim.node(2))
     assert status is not None
     assert (status.groups[0].state, status.groups[0].node, evaluate_health(status).state) == (
@@ -443,7 +444,7 @@ def test_rebooted_node_cannot_force_quorum_while_the_owner_answers(config: Clust
     sim.node(2).boot()
     run_exclusively(sim, 14)
     assert sim.node(2).run_command("force-quorum") == "force-node-answers"
-    assert sim.node(2).run_command("fence", "node1") == "fence-answers"
+    assert sim.node(2).run_command("fence", "node1") == "fence-vip-responds"
 
 
 # -- Failure expiry and failback ---------------------------------------------------------------------------------------

@@ -215,8 +215,8 @@ def test_config_mismatch_is_logged_when_it_begins_and_ends() -> None:
         [code for code, _, _ in step_and_collect_log(node, heartbeat)]
         for heartbeat in (same, other, other, same, other, none)
     ]
-    assert codes == [[], ["config-differs-now"], [], ["config-agrees"], ["config-differs-now"], ["config-agrees"]]
-    assert step_and_collect_log(node, other) == [("config-differs-now", {"node": "node2"}, "")]
+    assert codes == [[], ["config-mismatch"], [], ["config-in-sync"], ["config-mismatch"], ["config-in-sync"]]
+    assert step_and_collect_log(node, other) == [("config-mismatch", {"node": "node2"}, "")]
 
 
 def test_dual_ownership_is_logged_when_it_begins_and_ends() -> None:
@@ -371,7 +371,7 @@ def test_isolated_idle_owner_in_one_way_contact_releases_to_a_ready_connected_pe
     received = node.heartbeat(epoch=4, two_way=False, connectivity=theirs)
     report = replace(received.heartbeat.report, groups=(replace(received.heartbeat.report.groups[0], ready=ready),))
     node.run(1500, replace(received, heartbeat=replace(received.heartbeat, report=report)))
-    assert ("right-passed" in node.codes) is passes
+    assert ("handed-over" in node.codes) is passes
 
 
 @pytest.mark.parametrize(("ago_ns", "stops"), [(5 * SECOND - 1, False), (5 * SECOND, True)])
@@ -388,7 +388,7 @@ def test_idle_owner_without_connectivity_passes_ownership_on() -> None:
     for _ in range(10):
         node.run(100, node.heartbeat(epoch=4))
     assert not node.group.is_owner
-    assert "right-passed" in node.codes and node.last_report().ownership is OwnershipState.RELEASED
+    assert "handed-over" in node.codes and node.last_report().ownership is OwnershipState.RELEASED
 
 
 def test_idle_owner_without_connectivity_keeps_ownership_if_the_peer_is_in_standby() -> None:

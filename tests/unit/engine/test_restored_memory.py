@@ -41,7 +41,7 @@ def assert_recovers(play: MajoritySim, owner: str) -> None:
     assert {node.state for status in statuses(play) for node in status.nodes} == {"online"}
     run_exclusively(play, PAST_ALL_DELAYS_S)
     assert {evaluate_health(status).state for status in statuses(play)} == {"ok"}
-    assert (nodes_running(play), play.checker.counts["starts"], play.checker.counts["switched off"]) == (
+    assert (nodes_running(play), play.checker.counts["starts"], play.checker.counts["powered off by fencing"]) == (
         [owner],
         starts,
         0,

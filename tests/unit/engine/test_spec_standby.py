@@ -90,7 +90,7 @@ def test_e9_standby_and_takeover_move_the_groups_in_scope_from_either_node(
     plan = sim.command(NODE_INDEX[node], verb, node=node, scope=scope)
     sim.run(2)
     if after is None:
-        assert plan.refused == {"standby": "nothing-to-move", "takeover": "all-here-already"}[verb]
+        assert plan.refused == {"standby": "nothing-to-move", "takeover": "nothing-to-take-over"}[verb]
         assert started_groups(sim) == before
     else:
         assert not plan.refused and (started_groups(sim) if node == A else mirrored_placement(sim)) == after

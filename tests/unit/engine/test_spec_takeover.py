@@ -209,7 +209,7 @@ def test_e6_exclusive_takeover_from_a_host_that_answers_waits_for_confirmation(h
     sim.run(30)
     assert started_groups(sim)[1] == {"web", "ftp"} - blocked_groups
     for name in blocked_groups:
-        assert not_running_reason(sim, 1, name) == "machine-answers" and {"H1", "H4"} <= gap_codes(sim, 1, name)
+        assert not_running_reason(sim, 1, name) == "host-answers" and {"H1", "H4"} <= gap_codes(sim, 1, name)
     sim.power_off(0)
     assert not sim.command(1, "fence", node=A).refused
     assert wait_placement(sim, set(), {"web", "ftp"}) < 3
@@ -232,7 +232,7 @@ def test_e7_blocked_takeover_is_canceled_when_the_peer_returns() -> None:
     sim.freeze(0)
     sim.nodes[0].machine.kernel.addresses.clear()
     sim.run(20)
-    assert not_running_reason(sim, 1) == "machine-answers"
+    assert not_running_reason(sim, 1) == "host-answers"
     sim.thaw(0)
     sim.until(lambda: "web" in started_groups(sim)[0], 5)
     assert_stays(sim, {"web"}, {"ftp"}, 10)

@@ -178,7 +178,7 @@ def test_frozen_owner_vetoes_the_takeover_and_resumes_after_the_thaw() -> None:
     sim.thaw(0)
     sim.run(5)
     assert sim.vip_owners() == (0,) and not sim.had_two_owners()
-    assert "stalled" in sim.nodes[0].codes() and "lapse-reopened" in sim.nodes[0].codes()
+    assert "stalled" in sim.nodes[0].codes() and "lease-reacquired" in sim.nodes[0].codes()
 
 
 @pytest.mark.rule("S7")
@@ -378,7 +378,7 @@ def test_confirming_the_peer_off_unblocks_the_takeover() -> None:
 
 def test_fencing_a_node_that_is_heard_is_refused() -> None:
     sim = boot_both()
-    assert sim.command(1, "fence", node="node1").refused == "fence-heard"
+    assert sim.command(1, "fence", node="node1").refused == "fence-node-alive"
 
 
 @pytest.mark.rule("probe")
@@ -752,7 +752,7 @@ def test_guard_restored_after_a_failed_rebuild_is_logged() -> None:
     for error in ("lost", "EBUSY", ""):
         sim.step(0, GuardStatus(error))
     codes = [code for code in sim.nodes[0].codes() if code.startswith("guard")]
-    assert codes[-3:] == ["guard-lost", "guard-none", "guard-restored"]
+    assert codes[-3:] == ["guard-lost", "guard-unavailable", "guard-restored"]
 
 
 def test_simulated_cluster_uses_the_expected_node_names() -> None:

@@ -110,7 +110,7 @@ def test_only_whole_node_names_are_shortened_in_messages() -> None:
 
 # -- filter ------------------------------------------------------------------------------------------------------------
 
-FIELDS = {"name": "db/postgres", "state": "failed", "node": "hb2", "home": "hb1", "moved": "yes", "kind": "group"}
+FIELDS = {"name": "db/postgres", "state": "failed", "node": "hb2", "prefer": "hb1", "moved": "yes", "kind": "group"}
 
 
 @pytest.mark.parametrize(
@@ -196,7 +196,7 @@ def test_folded_group_has_one_row_unless_it_has_a_problem() -> None:
     status = large_status(2, 3, 4)
     assert len(group_rows(status, ViewContext(UNICODE, is_folded=lambda name: True))) == 3
     broken = msgspec.structs.replace(
-        status.groups[0], state="blocked", why=[Message(code="w", text="fence or confirm")]
+        status.groups[0], state="blocked", reasons=[Message(code="w", text="fence or confirm")]
     )
     status = msgspec.structs.replace(status, groups=[broken, *status.groups[1:]])
     rows = text_of(group_rows(status, ViewContext(UNICODE, is_folded=lambda name: True)))
@@ -261,8 +261,8 @@ def test_protection_page_lists_gaps_and_applied_defaults() -> None:
         assert expected in text
     bare = msgspec.structs.replace(
         healthy_status(),
-        values=[],
-        protection=msgspec.structs.replace(healthy_status().protection, level="full", holes=[]),
+        settings=[],
+        protection=msgspec.structs.replace(healthy_status().protection, level="full", gaps=[]),
     )
     assert "no known protection gaps" in str(detail.render_protection(bare, ViewContext(UNICODE)))
 
@@ -332,7 +332,7 @@ def test_effects_are_done_when_the_status_shows_them() -> None:
     assert [is_effect_done(e, on_two) for e in (stop, start, move)] == [True, True, True]
     unknown = msgspec.structs.replace(status, groups=[msgspec.structs.replace(group, state="unknown", node=NODE2)])
     assert is_effect_done(move, unknown) is False, "unknown is not started"
-    assert is_effect_done(PlannedEffect(kind="rule", subject=group.name), status) is None
+    assert is_effect_done(PlannedEffect(kind="override", subject=group.name), status) is None
 
 
 # -- keymap ------------------------------------------------------------------------------------------------------------
@@ -353,9 +353,9 @@ def test_keymap_has_no_duplicate_ids_or_keys_and_no_intercepted_keys() -> None:
 def test_stale_status_is_unknown_and_the_history_bar_uses_a_live_source() -> None:
     dead = StatusSource("x", phase="lost", node=NODE1, status=healthy_status(), received_at=50.0)
     live = StatusSource("y", phase="live", node=NODE2, status=degraded_status(), received_at=100.0)
-    assert header.describe_health(dead, 100.3)[1] == "UNKNOWN"
+    assert header.describe_health(dead, 100.3)[0] == "UNKNOWN"
     ((text, _),) = header.render_history_line([dead, live], healthy_status(), 100.3, 0.0, 200)
-    assert header.describe_health(live, 100.3)[1] in text and "OK" not in text
+    assert header.describe_health(live, 100.3)[0] in text and "OK" not in text
 
 
 def test_alarms_of_other_nodes_are_listed_when_the_source_is_stale() -> None:

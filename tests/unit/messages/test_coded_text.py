@@ -42,12 +42,14 @@ def nest(depth: int) -> MessageRef:
 
 def test_translation_does_not_depend_on_the_senders_wording(monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as sender:
-        sender.setitem(CATALOG, "alarm-unheard", "{reason}: nothing from {node} on {link}")
+        sender.setitem(CATALOG, "alarm-no-heartbeat", "{reason}: nothing from {node} on {link}")
         sender.setitem(CATALOG, "link-is-down", "dead")
-        sent = make_message("alarm-unheard", node="node2", link="eth0", reason=coded("link-is-down"))
+        sent = make_message("alarm-no-heartbeat", node="node2", link="eth0", reason=coded("link-is-down"))
     assert sent.text == "dead: nothing from node2 on eth0"
     with i18n.use_language(ZH):
-        expected = format_message("alarm-unheard", node="node2", link="eth0", reason=format_message("link-is-down"))
+        expected = format_message(
+            "alarm-no-heartbeat", node="node2", link="eth0", reason=format_message("link-is-down")
+        )
     assert receive(sent).text == expected and not expected.isascii()
 
 
@@ -82,7 +84,7 @@ def test_event_without_a_reference_loads_and_stays_english() -> None:
 
 def test_failure_is_translated_inside_a_later_reason() -> None:
     log = EventLog("node1", None, lambda event: None)
-    args = ("group", "web"), ("resource", "httpd"), ("detail", coded("alert-silent", seconds="5"))
+    args = ("group", "web"), ("resource", "httpd"), ("detail", coded("alert-timeout", seconds="5"))
     log.write(LogEvent("start-failed", args, about="web"))
     sent = make_message("why-stop-fails", failed_here=log.failures["node1", "web"])
     assert sent.text.startswith("httpd failed to start on node1: no response within 5 s")
@@ -96,7 +98,7 @@ def test_error_from_a_server_is_translated_and_sanitized() -> None:
 
 
 def test_alert_is_translated_by_the_process_that_sends_it() -> None:
-    alarm = schema.Alarm(code="alarm-lost", text=coded("alarm-lost", node="node2"), since=1.0)
+    alarm = schema.Alarm(code="alarm-lost-node", text=coded("alarm-lost-node", node="node2"), since=1.0)
     stored = msgspec.json.encode(
         compose_alert(Incident("node2", 1.0, 1.0, (alarm,)), replace(sample_status(), node="a", groups=[]))
     )
@@ -153,7 +155,7 @@ def test_count_selects_the_plural_form(count: object, text: str) -> None:
 
 def test_logged_reason_may_be_a_finished_message() -> None:
     log = EventLog("node1", None, lambda event: None)
-    why = coded("alert-silent", seconds="5")
-    log.write(LogEvent("alert-failed", (("target", "mail"), ("why", why))))
+    why = coded("alert-timeout", seconds="5")
+    log.write(LogEvent("alert-failed", (("target", "mail"), ("reason", why))))
     (event,) = log.query(None, 1)
-    assert event.text == format_message("alert-failed", target="mail", why=why)
+    assert event.text == format_message("alert-failed", target="mail", reason=why)

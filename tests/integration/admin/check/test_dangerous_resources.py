@@ -113,14 +113,14 @@ def test_boot_mounted_duplicate_and_missing_disks_are_reported(tmp_path: Path) -
         fstab.write_text(f"# shared\n{disk} /srv/x ext4 {options} 0 2\nUUID=1 / ext4\n")
         assert [problem.code for problem in mounts.find_problems(config, fstab)] == [
             *codes,
-            "mount-twice",
+            "mount-point-duplicate",
             "disk-missing",
         ]
 
 
 @pytest.mark.parametrize(
     ("kind", "told"),
-    [("etc4", ("mount-kind-near", "ext4")), ("wekafs", ("mount-kind", "")), ("erofs", None), ("xfs", None)],
+    [("etc4", ("mount-fstype-near", "ext4")), ("wekafs", ("mount-fstype", "")), ("erofs", None), ("xfs", None)],
 )
 def test_unsupported_filesystem_type_is_reported(tmp_path: Path, kind: str, told: tuple[str, str] | None) -> None:
     """Otherwise the mistake would show only at a takeover, possibly months later.
@@ -139,7 +139,7 @@ def test_unsupported_filesystem_type_is_reported(tmp_path: Path, kind: str, told
     config = load_config(write_config(tmp_path / "ha.d", {**BASE, "haresources": group})).config
     assert config is not None
     reported = [
-        (problem.code, dict(problem.args)["near"])
+        (problem.code, dict(problem.args)["closest"])
         for problem in mounts.find_problems(config, tmp_path / "fstab", kinds)
     ]
     assert reported == ([told] if told else [])

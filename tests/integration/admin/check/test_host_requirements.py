@@ -106,7 +106,7 @@ def test_nftables_is_not_needed_unless_the_guard_is_required(tmp_path: Path, gua
     directory = write_config(tmp_path / "ha.d", {**BASE_FILES, "hbcore.yaml": f"schema: 1\nguard: {guard}\n"})
     code, lines = run_check(directory)
     assert code == 0
-    assert len(lines) == (2 if guard == "off" else 0) and all("(H6)" in line for line in lines)
+    assert len(lines) == (2 if guard == "off" else 0) and all("(protection gap H6)" in line for line in lines)
 
 
 def test_preflight_reports_the_guard_probe_error_if_there_is_one(tmp_path: Path) -> None:

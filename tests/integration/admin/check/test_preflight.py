@@ -127,7 +127,7 @@ def test_interfaces_are_checked_only_on_a_cluster_node(tmp_path: Path) -> None:
     text = BASE["ha.cf"].replace("mcast eth0", "mcast nodev0")
     directory = write_config(tmp_path / "ha.d", base_files(text, "node1 192.168.100.100/24/nodev1 httpd\n"))
     assert errors_and_warnings(directory) == []  # no node is given, and this host is not in the cluster
-    assert "node-elsewhere" in [p.code for p in run_preflight(directory).problems]
+    assert "host-not-a-node" in [p.code for p in run_preflight(directory).problems]
     assert errors_and_warnings(directory, "node1", here=False) == []
     present = format_names(sorted(name for _, name in socket.if_nameindex()))
     assert errors_and_warnings(directory, "node1") == [
@@ -172,7 +172,7 @@ def test_address_outside_local_subnets_causes_a_warning(tmp_path: Path) -> None:
     text = BASE["ha.cf"].replace("mcast eth0", "mcast lo")
     directory = write_config(tmp_path / "ha.d", base_files(text, "node1 203.0.113.77 httpd\n"))
     (line,) = errors_and_warnings(directory, "node1")
-    assert line.startswith("haresources:1: warning: no subnet on this node contains 203.0.113.77")
+    assert line.startswith("haresources:1: warning: 203.0.113.77 is not in any subnet of this node")
 
 
 def test_missing_ping_node_is_reported_as_a_protection_gap(tmp_path: Path) -> None:
@@ -211,11 +211,11 @@ def test_unusable_script_in_resource_d_is_reported_even_without_host_checks(tmp_
 
 def test_single_link_note_appears_until_a_second_interface_is_used(tmp_path: Path) -> None:
     directory = write_config(tmp_path / "ha.d", BASE)
-    assert "one-link" in [p.code for p in run_preflight(directory).problems]
+    assert "single-link" in [p.code for p in run_preflight(directory).problems]
     (directory / "ha.cf").write_text(BASE["ha.cf"] + "bcast eth0\n")
-    assert "one-link" in [p.code for p in run_preflight(directory).problems], "both links use the same interface"
+    assert "single-link" in [p.code for p in run_preflight(directory).problems], "both links use the same interface"
     (directory / "ha.cf").write_text(BASE["ha.cf"] + "mcast eth1 225.0.0.1 694 1 0\n")
-    assert "one-link" not in [p.code for p in run_preflight(directory).problems]
+    assert "single-link" not in [p.code for p in run_preflight(directory).problems]
 
 
 def test_notes_alone_do_not_reject_the_configuration(tmp_path: Path) -> None:
@@ -335,8 +335,8 @@ def test_default_timing_is_slowed_to_fit_the_serial_link(tmp_path: Path) -> None
 @pytest.mark.parametrize(
     ("device", "code", "severity"),
     [
-        ("/etc/hostname", "serial-no-line", Severity.ERROR),
-        ("/dev/tty-of-nobody", "serial-not-there", Severity.WARNING),
+        ("/etc/hostname", "serial-not-tty", Severity.ERROR),
+        ("/dev/tty-of-nobody", "serial-device-missing", Severity.WARNING),
         ("/dev/null", None, None),  # only opening it would show that it is not a terminal
     ],
 )

@@ -209,10 +209,10 @@ HELLO = b'{"product":"hbcore","version":"2.1.0","api":"1.9","role":"admin","node
         ([HELLO.replace(b'"1.9"', b'"2.0"')], "api-mismatch", "node1 runs hbcore 2.1.0 with control API 2.0"),
         ([b"hello?\n" * 60], "not-a-daemon", "does not come from hbcored"),
         ([b'{"id":1}\n'], "not-a-daemon", "does not come from hbcored"),
-        ([HELLO, b'{"method":"status","params":{"api":7}}\n'], "bad-answer", "sent an invalid message"),
-        ([HELLO, b"{" * 10_000 + b"\n"], "bad-answer", "sent an invalid message"),
-        ([HELLO, b'{"id":1,"result":[]}\n'], "bad-answer", "sent an invalid message"),
-        ([HELLO, b"x" * (17 << 20)], "bad-answer", "sent an invalid message"),
+        ([HELLO, b'{"method":"status","params":{"api":7}}\n'], "bad-response", "sent an invalid message"),
+        ([HELLO, b"{" * 10_000 + b"\n"], "bad-response", "sent an invalid message"),
+        ([HELLO, b'{"id":1,"result":[]}\n'], "bad-response", "sent an invalid message"),
+        ([HELLO, b"x" * (17 << 20)], "bad-response", "sent an invalid message"),
         ([HELLO, b'{"id":1,"error":{"code":1,"message":"\\u001b[2J","data":"refused"}}\n'], "refused", "[2J"),
     ],
 )
@@ -240,7 +240,7 @@ async def test_silent_daemon_raises_no_answer(path: Path, monkeypatch: pytest.Mo
         with pytest.raises(ControlError) as error:
             async with connect(str(path)):
                 pass
-        assert error.value.code == "no-answer"
+        assert error.value.code == "no-response"
 
 
 async def test_pending_call_fails_when_the_connection_is_lost(path: Path) -> None:

@@ -103,7 +103,7 @@ async def web_port() -> AsyncIterator[int]:
     ("breakage", "codes"),
     [
         ("daemon", {"no-daemon"}),
-        ("hbctl", {"no-hbctl-there"}),
+        ("hbctl", {"no-remote-hbctl"}),
         ("key", {"ssh-auth", "ssh-failed"}),
         ("sshd", {"unreachable", "ssh-failed"}),
         ("name", {"unknown-host", "ssh-failed"}),

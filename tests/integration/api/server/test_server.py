@@ -73,13 +73,17 @@ async def test_client_methods_return_typed_results(server: ApiServer, path: Path
         assert [event.id for event in await client.get_events(limit=2)] == [4, 5]
         assert (await client.plan_action(Action(verb="standby"))).level == 2
         (output,) = await client.get_output("vip", "httpd")
-        assert (output.operation, output.exit, output.lines) == ("start", 7, ["Starting httpd", "", "port 80 is taken"])
+        assert (output.operation, output.exit_code, output.lines) == (
+            "start",
+            7,
+            ["Starting httpd", "", "port 80 is taken"],
+        )
         assert await client.get_output("vip", "httpd", "stop") == []
         assert await client.list_agents("ocf") == ["ocf:heartbeat:Filesystem"] and len(await client.list_agents()) == 2
         described = await client.describe_agent("ocf:heartbeat:Filesystem")
         assert [p.name for p in described.parameters] == ["device", "slow"] and described.problem is None
         outcome = await client.execute_action(Action(verb="standby", node="node2.xiaofei.com", reason="update"))
-        assert outcome.accepted and (await client.wait_settled(outcome.ticket)).ok
+        assert outcome.accepted and (await client.wait_settled(outcome.command_id)).ok
         started = time.monotonic()
         assert 0 < await client.ping() <= time.monotonic() - started
     assert cluster.actions[0].reason == "update"
@@ -168,7 +172,7 @@ async def test_viewer_can_call_only_viewer_methods(server: ApiServer, path: Path
         for name, method in METHODS.items():
             params = {
                 "verb": "standby",
-                "ticket": 1,
+                "command_id": 1,
                 "timeout_s": 0,
                 "group": "vip",
                 "resource": "httpd",
@@ -338,7 +342,7 @@ async def test_in_flight_requests_are_limited_and_do_not_block_others(
     cluster.hang = True
     async with raw_client(path) as client:
         for number in range(ClientConnection.MAX_IN_FLIGHT + 1):
-            client.writer.write(b'{"id":%d,"method":"settled","params":{"ticket":1,"timeout_s":3600}}\n' % number)
+            client.writer.write(b'{"id":%d,"method":"wait","params":{"command_id":1,"timeout_s":3600}}\n' % number)
         assert (await client.read())["error"]["data"] == "too-many-requests"
         assert "result" in await client.request('{"id":99,"method":"ping"}')
     await async_until(lambda: server.client_count == 0)  # pending requests end when their client disconnects

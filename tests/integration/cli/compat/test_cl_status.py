@@ -34,16 +34,16 @@ def served() -> Iterator[ServerThread]:
     directory = Path(tempfile.mkdtemp(prefix="cl-"))
     server = ServerThread(directory)
     values = [
-        schema.EffectiveSetting(option="keepalive", value="100 ms", source="ours"),
+        schema.EffectiveSetting(option="keepalive", value="100 ms", source="default"),
         schema.EffectiveSetting(option="deadtime", value="1.5 s", source="file"),
-        schema.EffectiveSetting(option="auto_failback", value="on", source="ours"),
+        schema.EffectiveSetting(option="auto_failback", value="on", source="default"),
     ]
     pings = [
         schema.PingNodeStatus(name=PING_NODE, state="up"),
         schema.PingNodeStatus(name="192.168.100.253", state="down"),
     ]
     server.cluster.current_status = msgspec.structs.replace(
-        server.cluster.current_status, values=values, pings=pings, version="1.2"
+        server.cluster.current_status, settings=values, pings=pings, version="1.2"
     )
     yield server
     server.close()
@@ -155,7 +155,7 @@ def status_with(**fields: Any) -> schema.ClusterStatus:
 
 
 def nodes_with_contact(contact: str, state: Any = "offline") -> list[schema.NodeStatus]:
-    return [schema.NodeStatus(name=NODE1, state="online"), schema.NodeStatus(name=NODE2, state=state, heard=contact)]
+    return [schema.NodeStatus(name=NODE1, state="online"), schema.NodeStatus(name=NODE2, state=state, contact=contact)]
 
 
 @pytest.mark.parametrize(

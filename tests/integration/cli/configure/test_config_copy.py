@@ -212,7 +212,7 @@ def test_remote_edit_between_diff_and_confirmation_aborts_the_copy(pair: ConfigP
     process.stdin.flush()
     assert json.loads(process.stdout.readline())["files"][0]["state"] == "differs"
     pair.write(pair.there, "ha.cf", HA_CF.replace("100ms", "150ms"))
-    process.stdin.write('{"really": true}\n')
+    process.stdin.write('{"confirmed": true}\n')
     process.stdin.flush()
     assert "changed in the meantime" in json.loads(process.stdout.readline())["error"]
     process.communicate(timeout=10)
@@ -231,7 +231,7 @@ def test_file_too_large_to_back_up_is_not_replaced(pair: ConfigPair) -> None:
 def test_receive_accepts_only_configuration_files(pair: ConfigPair, name: str) -> None:
     env = {**pair.env, "HBCORE_CONFIG": str(pair.there)}
     argv = [sys.executable, "-m", "hbcore.cli.hbctl", "receive"]
-    line = json.dumps({"files": [{"name": name, "data": ""}]}) + '\n{"really": true}\n'
+    line = json.dumps({"files": [{"name": name, "data": ""}]}) + '\n{"confirmed": true}\n'
     result = subprocess.run(argv, env=env, input=line, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert result.returncode == 1 and "is not a configuration file that can be copied" in result.stdout
     assert pair.listing() == ["authkeys", "ha.cf", "haresources"]

@@ -81,7 +81,7 @@ def test_group_add_edit_and_delete_update_files_and_history(place: Path) -> None
     assert read_files(place) == before
     history = json.loads(hbctl_ok(place, "config", "history", "--json"))
     assert [version["number"] for version in history] == [5, 4, 3, 2, 1]
-    assert history[3]["reason"] == "ticket 7" and history[3]["what"].startswith("hbctl group add 192.168.100.110")
+    assert history[3]["reason"] == "ticket 7" and history[3]["command"].startswith("hbctl group add 192.168.100.110")
 
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
@@ -89,7 +89,7 @@ def test_history_redacts_passwords(place: Path) -> None:
     resource = f"{SHOP[2]}::test_passwd=hunter2::log=/var/log/mysql.log"
     hbctl_ok(place, "group", "add", "192.168.100.110", resource)
     (newest, *_) = json.loads(hbctl_ok(place, "config", "history", "--json"))
-    assert "::test_passwd=****::log=/var/log/mysql.log" in newest["what"] and "hunter2" not in newest["what"]
+    assert "::test_passwd=****::log=/var/log/mysql.log" in newest["command"] and "hunter2" not in newest["command"]
     assert "hunter2" in read_files(place)["haresources"]
 
 

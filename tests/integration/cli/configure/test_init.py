@@ -124,7 +124,7 @@ def test_json_reports_detected_settings_but_not_the_key(place: Path) -> None:
     result = hbctl("init", str(place), *BASIC_ARGS, "--json")
     report = json.loads(result.stdout)
     assert report["files"] == [str(place / name) for name in ("ha.cf", "authkeys", "haresources")]
-    assert (report["node"], report["peers"], report["devices"]) == ("node1", ["node2"], ["eth0"])
+    assert (report["node"], report["peers"], report["interfaces"]) == ("node1", ["node2"], ["eth0"])
     assert (report["ping"], report["address"], report["services"]) == (
         "192.168.100.254",
         "192.168.100.100/24/eth0",
@@ -196,7 +196,7 @@ def test_host_without_a_route_needs_device_option_and_gets_a_warning(tmp_path: P
     without_device = hbctl("init", str(tmp_path / "ha.d"), "--peer", "node2", machine=NO_ROUTE_SETUP)
     assert without_device.returncode == 2 and "--device (available: eth0, eth1)" in without_device.stderr
     result = hbctl("init", str(tmp_path / "ha.d"), "--peer", "node2", "--device", "eth1", machine=NO_ROUTE_SETUP)
-    assert result.returncode == 0 and "(H3)" in result.stdout
+    assert result.returncode == 0 and "(protection gap H3)" in result.stdout
     assert "No gateway was found" in (tmp_path / "ha.d" / "ha.cf").read_text()
 
 

@@ -68,7 +68,7 @@ def managed_services(root: Path, tmp_path: Path) -> set[tuple[str, bool, bool]]:
     config = load_config(folder if folder.exists() else write_config(folder, {**BASE, "haresources": RESOURCES})).config
     assert config is not None
     running = {name for _, name in procfs.list_processes(root)}
-    return {(s.unit, s.enabled, s.runs) for s in collect.find_managed_services(config, root, running)}
+    return {(s.unit, s.enabled, s.running) for s in collect.find_managed_services(config, root, running)}
 
 
 def enable(root: Path, unit: str) -> None:
@@ -180,22 +180,22 @@ def test_heartbeat_ports_blocked_by_the_firewall_are_detected() -> None:
 HEALTHY = NodeFacts(
     node="node1",
     uname="node1",
-    config="/etc/ha.d",
+    config_dir="/etc/ha.d",
     nodes=["node1", "node2"],
-    resolved=["10.0.0.1"],
+    resolved_addresses=["10.0.0.1"],
     addresses=["10.0.0.1", "127.0.0.1"],
     macs=["02:00:00:00:00:01"],
-    daemon=True,
-    held=["web"],
+    daemon_running=True,
+    local_groups=["web"],
 )
 PEER = msgspec.structs.replace(
     HEALTHY,
     node="node2",
     uname="node2",
-    resolved=["10.0.0.2"],
+    resolved_addresses=["10.0.0.2"],
     addresses=["10.0.0.2"],
     macs=["02:00:00:00:00:02"],
-    held=[],
+    local_groups=[],
 )
 
 
@@ -226,25 +226,41 @@ def test_two_healthy_nodes_have_no_findings() -> None:
 @pytest.mark.parametrize(
     ("changed", "code", "fix"),
     [
-        ({"audited": True}, "audited", "-a never,exclude -F msgtype=NETFILTER_CFG"),
-        ({"alarms": [alarm("last-life")]}, "alarm-last-life", "then: hbctl restart"),
-        ({"alarms": [alarm("refused")]}, "alarm-refused", "hostnamectl set-hostname NAME on one of them"),
-        ({"daemon": False}, "off", "systemctl enable --now hbcored"),
-        ({"at_boot": False}, "not-at-boot", "systemctl enable hbcored"),
-        ({"down": [DownGroup("web", "httpd did not start")]}, "down", "hbctl status"),
-        ({"owners": [UnknownFileOwner("web", "/srv/www", 4242)]}, "owner", "chown -R USER /srv/www"),
-        ({"uname": "other"}, "name", "hostnamectl set-hostname node2"),
-        ({"resolved": ["127.0.1.1"]}, "loopback", "10.0.0.2 node2"),
-        ({"resolved": []}, "unresolved", "10.0.0.2 node2"),
-        ({"services": [service(enabled=True)]}, "enabled", "systemctl disable apache2.service"),
-        ({"services": [service(enabled=True, runs=True)]}, "enabled-runs", "systemctl disable --now apache2.service"),
-        ({"services": [service(runs=True)]}, "runs", "systemctl stop apache2.service"),
-        ({"managers": [ClusterManagerFact("keepalived", True)]}, "manager-runs", "systemctl disable --now keepalived"),
+        ({"audited": True}, "audit-flood", "-a never,exclude -F msgtype=NETFILTER_CFG"),
+        ({"alarms": [alarm("restart-would-fail")]}, "alarm-restart-would-fail", "then: hbctl restart"),
+        ({"alarms": [alarm("join-refused")]}, "alarm-join-refused", "hostnamectl set-hostname NAME on one of them"),
+        ({"daemon_running": False}, "daemon-stopped", "systemctl enable --now hbcored"),
+        ({"enabled_at_boot": False}, "daemon-not-enabled", "systemctl enable hbcored"),
+        ({"down_groups": [DownGroup("web", "httpd did not start")]}, "group-down", "hbctl status"),
+        ({"unknown_owners": [UnknownFileOwner("web", "/srv/www", 4242)]}, "unknown-owner", "chown -R USER /srv/www"),
+        ({"uname": "other"}, "node-name-override", "hostnamectl set-hostname node2"),
+        ({"resolved_addresses": ["127.0.1.1"]}, "loopback", "10.0.0.2 node2"),
+        ({"resolved_addresses": []}, "unresolved", "10.0.0.2 node2"),
+        ({"services": [service(enabled=True)]}, "service-enabled", "systemctl disable apache2.service"),
+        (
+            {"services": [service(enabled=True, runs=True)]},
+            "service-enabled-running",
+            "systemctl disable --now apache2.service",
+        ),
+        ({"services": [service(runs=True)]}, "service-running", "systemctl stop apache2.service"),
+        (
+            {"managers": [ClusterManagerFact("keepalived", True)]},
+            "manager-running",
+            "systemctl disable --now keepalived",
+        ),
         ({"managers": [ClusterManagerFact("heartbeat", False)]}, "manager-enabled", "systemctl disable heartbeat"),
-        ({"taken": [OccupiedPort(694, "ha_old")]}, "port-taken", "stop ha_old"),
-        ({"shut": [BlockedPort("eth0", 694, "inet filter input")]}, "port-shut", "hbctl firewall"),
-        ({"shut": [BlockedPort("eth0", 694, "inet filter input", "tcp")]}, "channel-shut", "hbctl firewall"),
-        ({"folders": [MissingMountPoint("web", "/srv/www")]}, "folder", "mkdir -p /srv/www (it exists on node1)"),
+        ({"occupied_ports": [OccupiedPort(694, "ha_old")]}, "port-in-use", "stop ha_old"),
+        ({"blocked_ports": [BlockedPort("eth0", 694, "inet filter input")]}, "port-blocked", "hbctl firewall"),
+        (
+            {"blocked_ports": [BlockedPort("eth0", 694, "inet filter input", "tcp")]},
+            "tunnel-port-blocked",
+            "hbctl firewall",
+        ),
+        (
+            {"missing_mount_points": [MissingMountPoint("web", "/srv/www")]},
+            "mount-point-missing",
+            "mkdir -p /srv/www (it exists on node1)",
+        ),
     ],
 )
 def test_each_node_problem_yields_one_finding_with_a_fix(changed: dict[str, Any], code: str, fix: str) -> None:
@@ -254,24 +270,24 @@ def test_each_node_problem_yields_one_finding_with_a_fix(changed: dict[str, Any]
 
 
 def test_daemon_alarms_become_findings() -> None:
-    facts = with_changes(HEALTHY, alarms=[alarm("lost"), alarm("link", "warning")])
+    facts = with_changes(HEALTHY, alarms=[alarm("lost-node"), alarm("link", "warning")])
     assert [(finding.code, finding.severity, finding.text) for finding in diagnose_node(facts)] == [
-        ("alarm-lost", Severity.ERROR, "a sentence"),
+        ("alarm-lost-node", Severity.ERROR, "a sentence"),
         ("alarm-link", Severity.WARNING, "a sentence"),
     ]
 
 
 def test_stopped_daemon_is_only_a_note_before_the_first_start() -> None:
-    (finding,) = diagnose_node(with_changes(HEALTHY, daemon=False), with_changes(PEER, daemon=False))
-    assert finding.code == "dr-off" and not has_problems([finding])
-    findings = diagnose_node(with_changes(PEER, services=[service(runs=True)], daemon=False), HEALTHY)
-    assert codes(findings) == ["off", "runs-before"]
+    (finding,) = diagnose_node(with_changes(HEALTHY, daemon_running=False), with_changes(PEER, daemon_running=False))
+    assert finding.code == "dr-daemon-stopped" and not has_problems([finding])
+    findings = diagnose_node(with_changes(PEER, services=[service(runs=True)], daemon_running=False), HEALTHY)
+    assert codes(findings) == ["daemon-stopped", "service-running-no-daemon"]
 
 
 def test_differing_config_files_are_reported() -> None:
     local = with_changes(HEALTHY, files=[ConfigFileDigest("authkeys", "12ab"), ConfigFileDigest("ha.cf", "1" * 16)])
     remote = with_changes(PEER, files=[ConfigFileDigest("authkeys", "12ac"), ConfigFileDigest("ha.cf", "2" * 16)])
-    assert codes(diagnose_pair(local, remote, 0, 0)) == ["files", "keys"]
+    assert codes(diagnose_pair(local, remote, 0, 0)) == ["config-differs", "keys-differ"]
     assert codes(diagnose_pair(local, with_changes(remote, files=local.files), 0, 0)) == []
     assert codes(diagnose_pair(with_changes(local, alarms=[alarm("config")]), remote, 0, 0)) == [], (
         "hbcored's own alarm already covers this"
@@ -284,7 +300,7 @@ def test_running_service_of_an_owned_group_is_not_a_finding() -> None:
 
 @pytest.mark.parametrize("offset_ns", [3 * SECOND, -3 * SECOND])
 def test_clock_offset_is_reported_only_beyond_the_measurement_error(offset_ns: int) -> None:
-    assert codes(diagnose_pair(HEALTHY, PEER, offset_ns, SECOND)) == ["clock"]
+    assert codes(diagnose_pair(HEALTHY, PEER, offset_ns, SECOND)) == ["clock-skew"]
     assert codes(diagnose_pair(HEALTHY, PEER, offset_ns, 2 * SECOND)) == []
 
 
@@ -293,7 +309,7 @@ def test_duplicate_name_self_and_unknown_peer_are_distinguished() -> None:
     text = _format_text(finding)
     assert finding.severity is Severity.ERROR and "02:00:00:00:00:01" in text and "02:00:00:00:00:02" in text
     assert codes(diagnose_pair(HEALTHY, with_changes(HEALTHY), 0, 0)) == ["peer-is-self"]
-    assert codes(diagnose_pair(HEALTHY, with_changes(PEER, node="node7"), 0, 0)) == ["stranger"]
+    assert codes(diagnose_pair(HEALTHY, with_changes(PEER, node="node7"), 0, 0)) == ["unlisted-host"]
 
 
 def test_link_ping_node_and_user_problems_are_found_by_comparing_nodes() -> None:
@@ -302,8 +318,11 @@ def test_link_ping_node_and_user_problems_are_found_by_comparing_nodes() -> None
         PEER, users=[UserFact("mysql", 102, 101), UserFact("www-data", 33, 33), UserFact("bind", 5, 5)]
     )
     remote = with_changes(remote, links=[LinkFact("eth0", "one-way", ""), LinkFact("eth1", "up", "")])
-    assert codes(diagnose_pair(local, remote, 0, 0)) == ["link", "ping-member", "user"]
-    assert codes(diagnose_pair(with_changes(local, daemon=False), remote, 0, 0)) == ["ping-member", "user"]
+    assert codes(diagnose_pair(local, remote, 0, 0)) == ["link-down", "ping-member", "uid-mismatch"]
+    assert codes(diagnose_pair(with_changes(local, daemon_running=False), remote, 0, 0)) == [
+        "ping-member",
+        "uid-mismatch",
+    ]
 
 
 def test_fix_for_missing_script_names_the_peer_that_has_it() -> None:
@@ -319,11 +338,11 @@ def test_fix_for_missing_script_names_the_peer_that_has_it() -> None:
 def test_findings_are_sorted_by_severity_and_notes_are_not_problems() -> None:
     findings = [
         *diagnose_node(
-            with_changes(HEALTHY, unseen=["firewall"], uname="x", managers=[ClusterManagerFact("corosync", True)])
+            with_changes(HEALTHY, unchecked=["firewall"], uname="x", managers=[ClusterManagerFact("corosync", True)])
         )
     ]
     assert [finding.severity for finding in sort_findings([*findings, *findings])] == list(Severity)
-    assert not has_problems(diagnose_node(with_changes(HEALTHY, unseen=["firewall"])))
+    assert not has_problems(diagnose_node(with_changes(HEALTHY, unchecked=["firewall"])))
 
 
 def test_every_finding_has_a_fully_formatted_message_and_fix() -> None:
@@ -331,23 +350,23 @@ def test_every_finding_has_a_fully_formatted_message_and_fix() -> None:
     known = [code for code in CATALOG if code.startswith(("dr-", "fix-"))]
     assert len(known) > 40
     for code in known:
-        assert f'"{code.partition("-")[2]}"' in source or f'"{code}"' in source or "-unseen-" in code, code
+        assert f'"{code.partition("-")[2]}"' in source or f'"{code}"' in source or "-unchecked-" in code, code
     local = with_changes(
         HEALTHY,
         uname="x",
-        resolved=[],
+        resolved_addresses=[],
         services=[service(enabled=True)],
         managers=[ClusterManagerFact("cman", True)],
-        taken=[OccupiedPort(1, "")],
-        down=[DownGroup("a", "b")],
-        owners=[UnknownFileOwner("a", "b", 1)],
-        at_boot=False,
-        shut=[BlockedPort("a", 1, "b")],
-        folders=[MissingMountPoint("a", "b")],
+        occupied_ports=[OccupiedPort(1, "")],
+        down_groups=[DownGroup("a", "b")],
+        unknown_owners=[UnknownFileOwner("a", "b", 1)],
+        enabled_at_boot=False,
+        blocked_ports=[BlockedPort("a", 1, "b")],
+        missing_mount_points=[MissingMountPoint("a", "b")],
         users=[UserFact("u", 1, 1)],
         pings=["10.0.0.2"],
         links=[LinkFact("eth0", "down", "")],
-        unseen=["firewall"],
+        unchecked=["firewall"],
         files=[ConfigFileDigest("authkeys", "1"), ConfigFileDigest("ha.cf", "1")],
     )
     remote = with_changes(PEER, users=[UserFact("u", 2, 2)], node="node3", files=[ConfigFileDigest("ha.cf", "2")])
@@ -365,20 +384,22 @@ def test_facts_command_answers_only_known_requests(tmp_path: Path) -> None:
     before = time.time_ns()
     result = hbctl(
         "facts",
-        stdin='{"what":"facts"}\n{"what":"clock"}\n',
+        stdin='{"kind":"facts"}\n{"kind":"clock"}\n',
         HBCORE_CONFIG=config,
         HBCORE_NODE="node1",
         HBCORE_RUNTIME=str(tmp_path),
     )
     first, second = result.stdout.splitlines()
     facts = decode(first.encode(), NodeFacts)
-    assert (facts.node, facts.nodes, facts.daemon) == ("node1", ["node1", "node2"], False)
+    assert (facts.node, facts.nodes, facts.daemon_running) == ("node1", ["node1", "node2"], False)
     assert before < json.loads(second)["unix_ns"] < time.time_ns()
-    result = hbctl("facts", stdin='{"what":"keys"}\n', HBCORE_CONFIG=config)
+    result = hbctl("facts", stdin='{"kind":"keys"}\n', HBCORE_CONFIG=config)
     assert (result.returncode, result.stdout) == (1, "")
 
 
-@pytest.mark.parametrize("changed", [{"addresses": ["x"] * 257}, {"uname": "x" * 1001}, {"held": [7]}, {"node": None}])
+@pytest.mark.parametrize(
+    "changed", [{"addresses": ["x"] * 257}, {"uname": "x" * 1001}, {"local_groups": [7]}, {"node": None}]
+)
 def test_out_of_bounds_facts_are_rejected(changed: dict[str, Any]) -> None:
     raw = msgspec.json.encode({**msgspec.to_builtins(HEALTHY), **changed})
     with pytest.raises(MalformedMessageError):
@@ -412,7 +433,7 @@ def test_unreachable_peer_is_a_finding(tmp_path: Path) -> None:
         HBCORE_NODE="node1",
         HBCORE_RUNTIME=str(tmp_path),
     )
-    (unreachable,) = [finding for finding in json.loads(result.stdout) if finding["code"] == "peer-unseen"]
+    (unreachable,) = [finding for finding in json.loads(result.stdout) if finding["code"] == "unchecked-peer"]
     assert result.returncode == 1 and "Cannot connect to" in unreachable["text"] and "ssh" in unreachable["fix"]
 
 

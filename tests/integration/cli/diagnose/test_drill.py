@@ -95,7 +95,9 @@ def draw_faults(config: ClusterConfig, capable: tuple[bool, bool] = (True, True)
 def test_network_faults_target_the_configured_interfaces(tmp_path: Path) -> None:
     config = write_and_load(tmp_path, TWO_NETWORKS)
     assert build_world(draw_plan(0, config), InvariantChecker()).network.service_interface == "ens3"
-    interfaces = {fault.device for fault in draw_faults(config) if fault.kind in ("card", "flap", "switch", "pair")}
+    interfaces = {
+        fault.device for fault in draw_faults(config) if fault.kind in ("interface", "flap", "switch", "pair")
+    }
     assert interfaces == {"ens3", "ens4"}
 
 
@@ -135,11 +137,11 @@ def test_guard_support_is_probed_on_a_cluster_node(tmp_path: Path) -> None:
     local_files = {name: text.replace("node1", os.uname().nodename.lower()) for name, text in BASE.items()}
     directory = write_config(tmp_path / "ha.d", local_files)
     if os.geteuid() != 0:  # probing the guard needs the same privilege as installing it
-        assert assumption_codes(directory) == {"drill-guard-unasked"}
+        assert assumption_codes(directory) == {"drill-guard-untested"}
         return
     error = probe_guard_error()
     assert load_drill_setup(directory).guard_capable == (not error,) * 2
-    assert assumption_codes(directory) == {"drill-guard-none" if error else "drill-guard-here"}
+    assert assumption_codes(directory) == {"drill-guard-unavailable" if error else "drill-guard-verified"}
     drop_net_admin = ["setpriv", "--bounding-set=-net_admin"]  # root, but unable to install the guard
     argv = [*drop_net_admin, *HBCTL, "drill", "--config", str(directory), "--seeds", "1"]
     result = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=120, check=False)
@@ -149,7 +151,7 @@ def test_guard_support_is_probed_on_a_cluster_node(tmp_path: Path) -> None:
 def test_guard_support_is_a_stated_assumption_on_other_hosts(tmp_path: Path) -> None:
     directory = write_config(tmp_path / "ha.d", BASE)
     assert load_drill_setup(directory).guard_capable == (True, True)
-    assert assumption_codes(directory) == {"drill-guard-unasked"}
+    assert assumption_codes(directory) == {"drill-guard-untested"}
 
 
 def test_no_guard_assumption_without_addresses(tmp_path: Path) -> None:
@@ -161,7 +163,7 @@ def test_ping_node_is_used_unless_outside_the_known_subnets(tmp_path: Path, addr
     """This matches hbcored (`hbcore.daemon.monitors.host_facts`)."""
     directory = write_config(tmp_path / "ha.d", {**BASE, "haresources": f"node1 {address}/eth0 httpd\n"})
     assert len(load_drill_setup(directory).config.pings) == pings
-    assert ("drill-no-control" in assumption_codes(directory)) is (pings == 0)
+    assert ("drill-no-ping-node" in assumption_codes(directory)) is (pings == 0)
 
 
 def test_merging_of_service_networks_is_a_stated_assumption(tmp_path: Path) -> None:
@@ -248,7 +250,7 @@ def test_results_cover_all_runs_and_are_deterministic(tmp_path: Path) -> None:
     first, second = (json.loads(drill(directory, "--seeds", "3", "--json").stdout) for _ in range(2))
     bounds = [settle_limit_ns(draw_plan(seed, load_config(directory).config)) / MS for seed in range(3)]
     assert first["bound_ms"] == max(bounds) > bounds[0]
-    assert first["runs"] == 3 and first["simulated_s"] == 360 and first["broken"] == []
+    assert first["runs"] == 3 and first["simulated_s"] == 360 and first["violations"] == []
     assert {**first, "speed": 0} == {**second, "speed": 0}
 
 
@@ -257,7 +259,7 @@ def test_unguarded_non_exclusive_group_overlaps_only_if_its_address_does(tmp_pat
     unguarded = {**BASE, "hbcore.yaml": "schema: 1\nguard: off\n"}
     hangs = (FaultSpec(15 * SECOND, "hang", 0, "eth0", 20 * SECOND),)
     result = run_plan(RunPlan(0, write_and_load(tmp_path, unguarded), faults=hangs))
-    assert result.counts["losses"] and not result.overlaps and result.passed
+    assert result.counts["peer losses"] and not result.overlaps and result.passed
 
 
 def test_passing_plan_is_not_shrunk(tmp_path: Path) -> None:

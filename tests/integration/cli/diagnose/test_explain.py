@@ -25,7 +25,7 @@ FAULTS = {
     "when-all-links",
     "when-idle",
     "when-boot",
-    "when-leave",
+    "when-shutdown",
     "when-service",
     "when-start",
     "when-stop",
@@ -59,7 +59,9 @@ def explain(
     assert result.stderr == "" and result.returncode == 0
     report = json.loads(result.stdout)
     parts = {
-        f["code"]: "\n".join(f"{kind}: {s['text']}" for kind in ("here", "heartbeat", "holes") for s in f[kind])
+        f["code"]: "\n".join(
+            f"{kind}: {s['text']}" for kind in ("hbcore", "heartbeat", "protection_gaps") for s in f[kind]
+        )
         for f in report["faults"]
     }
     assert parts.keys() >= required_faults
@@ -70,18 +72,20 @@ def explain(
 def test_non_exclusive_groups_with_standard_timing_are_explained(tmp_path: Path) -> None:
     report, faults = explain(tmp_path)
     assert report["nodes"] == ["node1", "node2"]
-    assert [(g["name"], g["home"], g["kind"]) for g in report["groups"]] == [
+    assert [(g["name"], g["preferred_node"], g["kind"]) for g in report["groups"]] == [
         ("192.168.100.100", "node1", "gated"),
         ("192.168.100.101", "node2", "gated"),
     ]
-    assert "here: 192.168.100.100, 192.168.100.101: the peer takes over about 700 ms after" in faults["when-power"]
-    assert "192.168.100.254 continuously for 500 ms" in faults["when-power"]
+    assert "hbcore: 192.168.100.100, 192.168.100.101: the peer takes over about 700 ms after" in faults["when-power"]
+    assert "192.168.100.254 has responded to it continuously for 500 ms" in faults["when-power"]
     assert "stable for 1 s (auto_failback on)" in faults["when-power"]
-    assert "blocks the virtual IP 350 ms after" in faults["when-frozen"] and "holes" not in faults["when-frozen"]
+    assert (
+        "blocks the virtual IP 350 ms after" in faults["when-frozen"] and "protection_gaps" not in faults["when-frozen"]
+    )
     assert "removes its virtual IPs 300 ms after" in faults["when-all-links"]
-    assert "hole-H2" in json.dumps(report) and "hole-H3" not in json.dumps(report)
+    assert "gap-H2" in json.dumps(report) and "gap-H3" not in json.dumps(report)
     assert "waits for 12 s" in faults["when-boot"]
-    assert "neither node has reached it for 500 ms" in faults["when-ping"]
+    assert "neither node has reached the ping node for 500 ms" in faults["when-ping"]
     assert "H1" not in json.dumps(report) and "H4" not in json.dumps(report) and "H7" not in json.dumps(report)
 
 
@@ -128,10 +132,10 @@ def test_exclusive_group_without_fencing_waits_and_has_protection_gaps(tmp_path:
     assert "192.168.100.100: keeps running unmanaged" in faults["when-frozen"]
     assert "--confirm-off" in faults["when-frozen"] and "hole" not in faults["when-power"]
     assert "192.168.100.101: the kernel blocks" in faults["when-frozen"]
-    gaps = {f["code"]: [h["code"] for h in f["holes"]] for f in report["faults"]}
-    assert gaps["when-frozen"] == ["hole-H4"]
-    assert gaps["when-paused"] == ["hole-H5", "hole-H1"]
-    assert gaps["when-all-links"] == ["hole-H2", "hole-H1"]
+    gaps = {f["code"]: [h["code"] for h in f["protection_gaps"]] for f in report["faults"]}
+    assert gaps["when-frozen"] == ["gap-H4"]
+    assert gaps["when-paused"] == ["gap-H5", "gap-H1"]
+    assert gaps["when-all-links"] == ["gap-H2", "gap-H1"]
 
 
 @pytest.mark.parametrize(("takeover", "text"), [("manual", "only when you run"), ("after 5m", "unreachable for 300 s")])
@@ -145,47 +149,48 @@ def test_groups_without_an_address_or_guard_are_explained(tmp_path: Path) -> Non
     report, faults = explain(tmp_path, haresources=BASE["haresources"] + "node1 haproxy\n", hbcore_yaml=yaml)
     assert [g["kind"] for g in report["groups"]] == ["gated", "open", "bare"]
     assert (
-        "192.168.100.101: the virtual IP has no kernel guard" in faults["when-frozen"]
+        "192.168.100.101: the kernel does not block the virtual IP" in faults["when-frozen"]
         and "another 5 s" in faults["when-frozen"]
     )
     assert "haproxy: there is no virtual IP to block" in faults["when-frozen"]
     assert "may stay active on the failed node for up to 5 s" in faults["when-frozen"]
-    assert "haproxy: no failover while the active node's host responds" in faults["when-all-links"]
+    assert "haproxy: no failover while the active node still responds" in faults["when-all-links"]
     assert "the group could run on both nodes" in faults["when-all-links"]
 
 
 def test_missing_ping_node_is_explained_as_gap_h3(tmp_path: Path) -> None:
     report, faults = explain(tmp_path, ha_cf=BASE["ha.cf"].replace("ping 192.168.100.254\n", ""))
     assert "when-ping" not in faults
-    assert "hole-H3" in json.dumps(report) and "hole-H2" not in json.dumps(report)
+    assert "gap-H3" in json.dumps(report) and "gap-H2" not in json.dumps(report)
     assert "the gateway of the virtual IP's network" in faults["when-all-links"]
 
 
 def test_link_failure_explanation_depends_on_second_link_and_ipfail(tmp_path: Path) -> None:
     _, single_link = explain(tmp_path / "one")
-    assert "eth0 is the only link" in single_link["when-one-link"] and "when-card" not in single_link
+    assert "eth0 is the only heartbeat link" in single_link["when-one-link"] and "when-interface" not in single_link
     ha_cf = BASE["ha.cf"] + "mcast eth1 225.0.0.1 694 1 0\n"
     _, two_links = explain(tmp_path / "two", ha_cf=ha_cf)
     assert "After 500 ms the link is marked down" in two_links["when-one-link"]
-    assert "ipfail is not in use" in two_links["when-card"]
-    assert "after 500 ms, exclusive groups after 5 s" in two_links["when-card"]
+    assert "ipfail is not in use" in two_links["when-interface"]
+    assert "after 500 ms, exclusive groups after 5 s" in two_links["when-interface"]
     respawn = "respawn hacluster /usr/lib/heartbeat/ipfail\n"
     _, with_ipfail = explain(tmp_path / "three", ha_cf=ha_cf + respawn)
     assert (
-        "declared dead (500 ms)" in with_ipfail["when-card"] and "all groups 200 ms later" in with_ipfail["when-card"]
+        "declared dead (500 ms)" in with_ipfail["when-interface"]
+        and "all groups 200 ms later" in with_ipfail["when-interface"]
     )
 
 
 def test_weak_key_and_disabled_failback_are_explained(tmp_path: Path) -> None:
     ha_cf = BASE["ha.cf"].replace("auto_failback on", "auto_failback off")
     report, faults = explain(tmp_path, authkeys="auth 1\n1 sha1 0576e27920f46d92\n", ha_cf=ha_cf)
-    assert any(s["code"] == "hole-H7" and "64 bit" in s["text"] for s in report["said"])
+    assert any(s["code"] == "gap-H7" and "64 bit" in s["text"] for s in report["summary"])
     assert "do not fail back (auto_failback off)" in faults["when-power"]
 
 
 def test_service_failure_is_detected_by_hbcored_but_not_by_heartbeat(tmp_path: Path) -> None:
     _, faults = explain(tmp_path)
-    assert "here: detected within 10 s" in faults["when-service"] and "more than 3 failures" in faults["when-service"]
+    assert "hbcore: detected within 10 s" in faults["when-service"] and "more than 3 failures" in faults["when-service"]
     assert "heartbeat: not detected" in faults["when-service"]
 
 
@@ -201,20 +206,20 @@ groups:
 
 def test_per_resource_settings_are_explained(tmp_path: Path) -> None:
     report, faults = explain(tmp_path, haresources=TWO_SERVICES, hbcore_yaml=RESOURCE_POLICY_YAML)
-    first, second = (group["care"] for group in report["groups"])
+    first, second = (group["policies"] for group in report["groups"])
     assert [line.rpartition("parentheses): ")[2] for line in first] == [
         "monitor 30 s (10 s), start 300 s (60 s), on_fail move (restart)",
         "monitor never (10 s), stop 120 s (60 s)",
     ]
     assert "httpd" in first[0] and "mydb" in first[1] and second == []
     services = faults["when-service"].splitlines()
-    httpd, mydb, rest = (f"here: {label}: " for label in RESOURCE_LABELS)
+    httpd, mydb, rest = (f"hbcore: {label}: " for label in RESOURCE_LABELS)
     assert services[0].startswith(httpd + "detected within 30 s. The group fails over immediately")
     assert services[1].startswith(mydb + "not detected")
     assert services[2].startswith(rest + "detected within 10 s") and "more than 3 failures within 600 s" in services[2]
     assert httpd + "a hung start counts as failed after 300 s" in faults["when-start"]
     assert (
-        f"here: {RESOURCE_LABELS[1]}, {RESOURCE_LABELS[2]}: a hung start counts as failed after 60 s"
+        f"hbcore: {RESOURCE_LABELS[1]}, {RESOURCE_LABELS[2]}: a hung start counts as failed after 60 s"
         in faults["when-start"]
     )
     assert mydb + "a hung stop is killed after 120 s" in faults["when-stop"]
@@ -228,10 +233,10 @@ RESOURCE_LABELS = ("httpd in 192.168.100.100", "mydb in 192.168.100.100", "named
 def test_address_only_group_has_no_service_failures(tmp_path: Path) -> None:
     _, faults = explain(tmp_path, haresources="node1 192.168.100.100/24/eth0\n")
     assert faults["when-service"].splitlines() == [
-        "here: a virtual IP that is removed is added again",
+        "hbcore: a virtual IP that is removed externally is added again automatically",
         "heartbeat: not detected",
     ]
-    assert "here: a hung st" not in faults["when-start"] + faults["when-stop"]
+    assert "hbcore: a hung st" not in faults["when-start"] + faults["when-stop"]
 
 
 def test_address_recovery_is_not_mentioned_without_addresses(tmp_path: Path) -> None:
@@ -241,7 +246,7 @@ def test_address_recovery_is_not_mentioned_without_addresses(tmp_path: Path) -> 
 def test_each_link_type_is_named(tmp_path: Path) -> None:
     ha_cf = BASE["ha.cf"] + "bcast eth1\nucast6 eth0 fd00::2\nbaud 115200\nserial /dev/ttyS0\n"
     report, _ = explain(tmp_path, ha_cf=ha_cf)
-    heartbeat_text = next(s["text"] for s in report["said"] if s["code"] == "explain-beat")
+    heartbeat_text = next(s["text"] for s in report["summary"] if s["code"] == "explain-timing")
     assert "eth1 (broadcast), eth0 (fd00::2), /dev/ttyS0 (115200 baud, every 100 ms)" in heartbeat_text
 
 
@@ -257,9 +262,9 @@ def test_text_output_matches_json(tmp_path: Path) -> None:
     assert result.returncode == 0
     for fault in report["faults"]:
         assert f"\n{fault['text']}\n" in result.stdout
-        assert all(f"  {message['text']}\n" in result.stdout for message in fault["here"])
+        assert all(f"  {message['text']}\n" in result.stdout for message in fault["hbcore"])
         assert all(f"  heartbeat 3: {message['text']}\n" in result.stdout for message in fault["heartbeat"])
-        assert all(f": {gap['text']}\n" in result.stdout for gap in fault["holes"])
+        assert all(f": {gap['text']}\n" in result.stdout for gap in fault["protection_gaps"])
     assert "192.168.100.100/24/eth0/192.168.100.255  httpd" in result.stdout
 
 
@@ -294,26 +299,26 @@ def test_fencing_replaces_the_wait_for_an_exclusive_group(tmp_path: Path) -> Non
     for code in ("when-power", "when-frozen", "when-all-links"):
         assert "192.168.100.100: the node is fenced after 5 s without heartbeats" in faults[code]
     assert "waits 10 s longer" in faults["when-all-links"]
-    gaps = {f["code"]: [(h["code"], "100.100" in h["text"]) for h in f["holes"]] for f in report["faults"]}
-    assert gaps["when-paused"] == [("hole-H5", False)] and gaps["when-all-links"] == [("hole-H2", False)]
+    gaps = {f["code"]: [(h["code"], "100.100" in h["text"]) for h in f["protection_gaps"]] for f in report["faults"]}
+    assert gaps["when-paused"] == [("gap-H5", False)] and gaps["when-all-links"] == [("gap-H2", False)]
 
 
 def explain_majority_cluster(tmp_path: Path, nodes: int, **changed: str) -> tuple[dict[str, Any], dict[str, str]]:
     names = "".join(f"node node{number}\n" for number in range(3, nodes + 1))
     ha_cf = BASE["ha.cf"] + names + changed.pop("more", "")
-    return explain(tmp_path, {"when-minority", "when-parted", "when-boots"}, ha_cf=ha_cf, **changed)
+    return explain(tmp_path, {"when-quorum-lost", "when-partition", "when-boot-quorum"}, ha_cf=ha_cf, **changed)
 
 
 def test_three_node_cluster_with_a_witness_is_explained(tmp_path: Path) -> None:
     report, faults = explain_majority_cluster(
         tmp_path, 3, haresources=EXCLUSIVE_RESOURCES, hbcore_yaml="schema: 1\nwitness: [node3]\n"
     )
-    messages = {message["code"]: message["text"] for message in report["said"]}
+    messages = {message["code"]: message["text"] for message in report["summary"]}
     assert messages["explain-votes"].startswith("3 voting nodes, 2 needed for quorum: 1 can fail")
-    assert "one more node failure will lose quorum" in faults["when-witness"]
+    assert "quorum is lost if one more node fails" in faults["when-witness"]
     assert "192.168.100.101: starts on the next node in its list just over 500 ms" in faults["when-power"]
     assert "192.168.100.100: the cluster cannot verify that the node is off" in faults["when-power"]
-    assert "192.168.100.100: keeps running where it is" in faults["when-minority"]
+    assert "192.168.100.100: keeps running where it is" in faults["when-quorum-lost"]
     assert "heartbeat:" not in "".join(faults.values()) and "H2" not in json.dumps(report)
 
 
@@ -321,9 +326,9 @@ def test_majority_cluster_with_a_watchdog_or_fencing_is_explained(tmp_path: Path
     report, faults = explain_majority_cluster(
         tmp_path / "four", 4, haresources=EXCLUSIVE_RESOURCES, more="watchdog /dev/watchdog\n"
     )
-    assert report["groups"][0]["kind"] == "watched" and "an odd number" in faults["when-parted"]
+    assert report["groups"][0]["kind"] == "watched" and "an odd number" in faults["when-partition"]
     assert "about 27.5 s after the last heartbeat" in faults["when-power"]
-    assert "then node2, node3, node4" in report["groups"][0]["why"]
+    assert "then node2, node3, node4" in report["groups"][0]["description"]
     report, faults = explain_majority_cluster(
         tmp_path / "three", 3, haresources=EXCLUSIVE_RESOURCES, hbcore_yaml=FENCING
     )

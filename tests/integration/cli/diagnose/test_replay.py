@@ -60,7 +60,7 @@ def test_replay_prints_header_decisions_and_verdict(recording: Path) -> None:
 def test_json_output_has_the_same_information(recording: Path) -> None:
     result = replay(recording, "--json")
     (report,) = map(json.loads, result.stdout.splitlines())
-    assert result.returncode == 0 and report["same"] and (report["node"], report["steps"]) == ("node1", 3)
+    assert result.returncode == 0 and report["identical"] and (report["node"], report["steps"]) == ("node1", 3)
     assert "leaving" in [decision["code"] for decision in report["decisions"]]
 
 

@@ -36,14 +36,16 @@ def test_health_reflects_nodes_ping_nodes_and_quorum() -> None:
 
 def status_with_alarm(severity: str, text: str = "node2 | is lost", about: str = "") -> ClusterStatus:
     alarms = [
-        Alarm(code="a", text=text, since=1.0, about=about, severity="critical" if severity == "critical" else "warning")
+        Alarm(
+            code="a", text=text, since=1.0, subject=about, severity="critical" if severity == "critical" else "warning"
+        )
     ]
     return replace(sample_status(), alarms=alarms)
 
 
 def status_with_group(state: str, wanted: str = "started") -> ClusterStatus:
     status = sample_status()
-    return replace(status, groups=[replace(status.groups[0], state=state, wanted=wanted)])
+    return replace(status, groups=[replace(status.groups[0], state=state, target_state=wanted)])
 
 
 @pytest.mark.parametrize(

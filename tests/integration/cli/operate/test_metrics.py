@@ -72,29 +72,33 @@ def full_status() -> ClusterStatus:
         cluster="linux-ha",
         counters={"accepted": 7},
         nodes=[
-            NodeStatus(name=NODE1, state="online", control="ok"),
-            NodeStatus(name=NODE2, state="offline", control="none"),
+            NodeStatus(name=NODE1, state="online", connectivity="ok"),
+            NodeStatus(name=NODE2, state="offline", connectivity="none"),
         ],
         links=[
             LinkStatus(name="eth0", peer=NODE2, state="down", rtt_ms=None, reason="cut", age_ms=4000.0, late=3),
             LinkStatus(name="eth1", peer=NODE2, state="up", rtt_ms=0.5, reason=None),
         ],
         pings=[PingNodeStatus(name="192.168.100.254", state="up", rtt_ms=0.25)],
-        alarms=[Alarm(code="alarm-lost", text='"node2"\\ is | lost', since=1.0, about="vip", severity="critical")],
-        rules=[LocationOverride(group="vip", node=NODE2, kind="ban", by="", at="", expires=None, reason=None)],
-        power=[
+        alarms=[
+            Alarm(code="alarm-lost-node", text='"node2"\\ is | lost', since=1.0, subject="vip", severity="critical")
+        ],
+        location_overrides=[
+            LocationOverride(group="vip", node=NODE2, kind="ban", by="", at="", expires=None, reason=None)
+        ],
+        fence_devices=[
             FenceDeviceStatus(node=NODE1, agent="fence_ipmilan"),
-            FenceDeviceStatus(node=NODE2, agent="fence_ipmilan", asked=1_699_999_990.0, error="no answer"),
+            FenceDeviceStatus(node=NODE2, agent="fence_ipmilan", checked_at=1_699_999_990.0, error="no answer"),
         ],
         groups=[replace(status.groups[0], title="shop")],
     )
 
 
 def sample_director() -> LvsDirector:
-    up = LvsServer(place="192.168.100.3:80", state="up", connections=12)
-    down = LvsServer(place="192.168.100.4:80", state="down", weight=0)
-    unknown = LvsServer(place="192.168.100.5:80")
-    service = LvsService(place="192.168.100.100:80", servers=[up, down, unknown])
+    up = LvsServer(endpoint="192.168.100.3:80", state="up", connections=12)
+    down = LvsServer(endpoint="192.168.100.4:80", state="down", weight=0)
+    unknown = LvsServer(endpoint="192.168.100.5:80")
+    service = LvsService(endpoint="192.168.100.100:80", servers=[up, down, unknown])
     return LvsDirector(node=NODE1, file="ldirectord.cf", serving=True, services=[service])
 
 
@@ -108,20 +112,20 @@ def test_every_part_of_the_status_is_exported() -> None:
         f"hbcore_quorum_votes{{{cluster_label}}}": 2,
         f'hbcore_datagrams_total{{class="accepted",{cluster_label}}}': 7,
         f'hbcore_alarms{{{cluster_label},severity="critical"}}': 1,
-        f'hbcore_alarm{{about="shop",{cluster_label},code="alarm-lost",severity="critical",'
+        f'hbcore_alarm{{{cluster_label},code="alarm-lost-node",severity="critical",subject="shop",'
         'text="\\"node2\\"\\\\ is | lost"}': 1,
-        f'hbcore_rule{{{cluster_label},group="shop",kind="ban",node="{NODE2}"}}': 1,
+        f'hbcore_location_override{{{cluster_label},group="shop",kind="ban",node="{NODE2}"}}': 1,
         f'hbcore_node_state{{{cluster_label},node="{NODE2}",state="offline"}}': 1,
         f'hbcore_node_state{{{cluster_label},node="{NODE2}",state="online"}}': 0,
         f'hbcore_node_network_up{{{cluster_label},node="{NODE1}"}}': 1,
         f'hbcore_fence_device_up{{agent="fence_ipmilan",{cluster_label},node="{NODE2}"}}': 0,
         f'hbcore_link_state{{{cluster_label},link="eth0",peer="{NODE2}",state="down"}}': 1,
-        f'hbcore_link_silence_seconds{{{cluster_label},link="eth0",peer="{NODE2}"}}': 4,
-        f'hbcore_link_late_beats{{{cluster_label},link="eth0",peer="{NODE2}"}}': 3,
+        f'hbcore_link_heartbeat_age_seconds{{{cluster_label},link="eth0",peer="{NODE2}"}}': 4,
+        f'hbcore_link_late_heartbeats{{{cluster_label},link="eth0",peer="{NODE2}"}}': 3,
         f'hbcore_ping_round_trip_seconds{{{cluster_label},ping="192.168.100.254"}}': 0.00025,
         f'hbcore_group_state{{{cluster_label},group="shop",state="started"}}': 1,
-        f'hbcore_group_wanted{{{cluster_label},group="shop"}}': 1,
-        f'hbcore_group_here{{{cluster_label},group="shop",node="{NODE1}"}}': 1,
+        f'hbcore_group_enabled{{{cluster_label},group="shop"}}': 1,
+        f'hbcore_group_active{{{cluster_label},group="shop",node="{NODE1}"}}': 1,
         f'hbcore_resource_failures{{{cluster_label},group="shop",resource="httpd"}}': 0,
         f'hbcore_balancer_active{{{cluster_label},file="ldirectord.cf"}}': 1,
         f'hbcore_real_server_up{{{cluster_label},server="192.168.100.3:80",service="192.168.100.100:80"}}': 1,

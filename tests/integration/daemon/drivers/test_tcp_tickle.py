@@ -117,7 +117,7 @@ async def tickles_wait_for_the_gate_to_open() -> None:
     started = time.monotonic()
     assert await wait_for_reset(client, 30)
     print(f"reset {(time.monotonic() - started) * 1000:.0f} ms after the gate opened")
-    await async_until(lambda: [code for code, *_ in host.told] == ["clients-told"])
+    await async_until(lambda: [code for code, *_ in host.told] == ["connections-reset"])
     assert "1" in format_message(*host.told[0][:1], **host.told[0][1])
 
 
@@ -207,7 +207,7 @@ async def missing_sock_diag_is_logged_once() -> None:
             await async_until(lambda: host.told)
             await asyncio.sleep(0.1)
     assert [(code, args["error"], severity) for code, args, severity in host.told] == [
-        ("clients-unseen", "EPROTONOSUPPORT", "warning")
+        ("connection-list-failed", "EPROTONOSUPPORT", "warning")
     ]
     assert format_message(*host.told[0][:1], **host.told[0][1]) and host.sent == []
 

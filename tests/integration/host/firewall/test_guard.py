@@ -364,7 +364,7 @@ def test_neighbor_only_gate_blocks_arp_and_ndp_but_not_ip_traffic() -> None:
     testbed = GuardTestbed()
     guard = install_guard(testbed, Gate(V4, neighbor_only=True), Gate(V6, neighbor_only=True))
     testbed.add_addresses()
-    neighbor_probes = {(address, "neighbour") for address in BOTH}
+    neighbor_probes = {(address, "neighbor") for address in BOTH}
     assert_observed(all_probes(*BOTH) - neighbor_probes, testbed.answered_probes)
     sniffer = testbed.sniff()
     for address in BOTH:
@@ -468,7 +468,7 @@ def test_external_changes_are_detected_and_a_missing_guard_is_not_an_expiry() ->
         ("add chain inet hbcore_guard prerouting { policy drop; }", False, done),
         (f"delete element inet hbcore_guard gated4 {{ {V4} }}", False, done),
         (f"delete element arp hbcore_guard gated {{ {V4} }}", False, done),
-        (f"delete element inet hbcore_guard near6 {{ {as_integer(V6)} }}", False, done),
+        (f"delete element inet hbcore_guard gated_nd6 {{ {as_integer(V6)} }}", False, done),
         (f"delete element inet hbcore_guard open4 {{ {V4} }}", True, expired),
         (f"delete element inet hbcore_guard open6 {{ {as_integer(V6)} }}", True, expired),
         ("add table ip somebody", True, done),

@@ -54,9 +54,9 @@ def open_shared_leases(*leases: LeasedAddresses) -> Guard:
 
 
 def read_shared_addresses() -> set[str]:
-    """Return the addresses in the `kept` sets."""
+    """Return the addresses in the `shared` sets."""
     addresses: set[str] = set()
-    for name in ("kept4", "kept6"):
+    for name in ("shared4", "shared6"):
         elements = nft(f"list set inet hbcore_guard {name}").partition("elements = {")[2].partition("}")[0]
         keys = elements.replace(",", " ").split()
         addresses |= {str(IPv6Address(int(key, 16))) if key.startswith("0x") else key for key in keys}

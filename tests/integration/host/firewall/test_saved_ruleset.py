@@ -88,7 +88,7 @@ def test_reloaded_ruleset_still_blocks_neighbor_discovery_alone() -> None:
     guard = install_guard(testbed, Gate(V6, neighbor_only=True))
     testbed.add_addresses(V6)
     reload_after_reboot_and_with_flush(testbed)
-    assert_observed(all_probes(V6) - {(V6, "neighbour")}, lambda: testbed.answered_probes(V6))
+    assert_observed(all_probes(V6) - {(V6, "neighbor")}, lambda: testbed.answered_probes(V6))
     open_gates(guard, V6)
     assert_observed(all_probes(V6), lambda: testbed.answered_probes(V6))
 

@@ -119,7 +119,7 @@ async def add_fails_without_subnet_or_interface_or_after_the_deadline() -> None:
         assert await host.run_operation(Address(VIP, 24, "eth9")) == ("unready", "address-no-device")
         assert await host.run_operation(Address(VIP, 24, "eth0"), "down") == ("ok", "address-absent")
         late = await host.up(Address(VIP), clock.now_ns() - 1)
-        assert late[:2] == (OperationOutcome.LATE, "address-late")
+        assert late[:2] == (OperationOutcome.LATE, "address-start-expired")
         ip("link", "set", "eth0", "down")
         assert await host.run_operation(Address(VIP, 24, "eth0")) == ("unready", "address-device-down")
         assert VIP + "/24" not in host.list_addresses()
@@ -660,7 +660,7 @@ async def address_is_not_added_if_its_gate_cannot_be_installed() -> None:
         both = [(Address(VIP), 0, None), (Address(OTHER_VIP), 0, None)]
         with foreign_guard_table():
             for (outcome, code, args), ip in zip(await addresses.add(both), (VIP, OTHER_VIP), strict=True):
-                assert (outcome, code, args["ip"]) == (OperationOutcome.FAILED, "address-ungated", ip)
+                assert (outcome, code, args["ip"]) == (OperationOutcome.FAILED, "address-guard-failed", ip)
                 assert format_message(code, **args)
             assert not await addresses.filter_present({VIP: "", OTHER_VIP: ""})
         assert {result[0] for result in await addresses.add(both)} == {OperationOutcome.OK} and gates.is_silenced(VIP)

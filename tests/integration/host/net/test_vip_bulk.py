@@ -77,7 +77,7 @@ async def failure_of_one_address_does_not_affect_others() -> None:
         results = await host.addresses.add(requests)
         failures = {
             100: ("failed", "address-ipv6-off"),
-            200: ("late", "address-late"),
+            200: ("late", "address-start-expired"),
             300: ("unready", "address-no-device"),
         }
         assert {n: (results[n][0].value, results[n][1]) for n in failures} == failures

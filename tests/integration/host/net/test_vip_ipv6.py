@@ -179,7 +179,7 @@ async def add_fails_without_prefix_interface_or_ipv6_or_after_the_deadline() -> 
         assert await host.run_operation(Address(VIP, 64, "eth9")) == ("unready", "address-no-device")
         assert await host.run_operation(Address(VIP, None, "eth0")) == ("unready", "address-no-prefix")
         late = await host.up(Address(VIP, 64, "eth0"), clock.now_ns() - 1)
-        assert late[:2] == (OperationOutcome.LATE, "address-late")
+        assert late[:2] == (OperationOutcome.LATE, "address-start-expired")
         set_ipv6_sysctl("eth0", "disable_ipv6", 1)
         assert await host.run_operation(Address(VIP, 64, "eth0")) == ("failed", "address-ipv6-off")
         assert await host.run_operation(Address(VIP, 64, "eth0"), "down") == ("ok", "address-absent")

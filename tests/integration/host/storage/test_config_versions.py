@@ -31,14 +31,14 @@ HAND_EDITED = VersionRef("", "9")
         ([A], [B, A], "behind"),
         ([B, A], [C, B, A], "behind"),
         ([C, B, A], [A], "ahead"),
-        ([B, A], [C, A], "apart"),
-        ([HAND_EDITED, A], [B, A], "apart"),  # edited by hand on this node
-        ([A], [HAND_EDITED, A], "apart"),  # edited on the peer: only the operator knows if it is meant for all nodes
+        ([B, A], [C, A], "diverged"),
+        ([HAND_EDITED, A], [B, A], "diverged"),  # edited by hand on this node
+        ([A], [HAND_EDITED, A], "diverged"),  # edited on the peer: only the operator knows if it is meant for all nodes
         ([HAND_EDITED, A], [HAND_EDITED, B, A], "same"),
         ([VersionRef("", "1")], [B, A], "behind"),  # a new node with the files of the first version
-        ([VersionRef("", "1")], [B], "apart"),
+        ([VersionRef("", "1")], [B], "diverged"),
         ([VersionRef("x", "1")], [VersionRef("y", "1"), B], "same"),
-        ([A, B], [B, A, VersionRef("b", "2")], "apart"),  # each history contains the other's head
+        ([A, B], [B, A, VersionRef("b", "2")], "diverged"),  # each history contains the other's head
     ],
 )
 def test_history_comparison_gives_the_same_relation_from_both_sides(

@@ -74,12 +74,15 @@ def mariadb() -> Iterator[int]:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ('request="SELECT 1"\n passwd=hunter2', "server-well"),
+        ('request="SELECT 1"\n passwd=hunter2', "server-healthy"),
         ('request="SELECT number FROM posts"\n passwd=hunter2\n database=site', "server-empty"),
-        ('request="SELECT seq, repeat(1, 1000) FROM seq_1_to_100000"\n passwd=hunter2\n database=site', "server-well"),
-        ('request="SELECT repeat(1, 2000000)"\n passwd=hunter2', "server-endless"),
-        ('request="SELECT number FROM none"\n passwd=hunter2\n database=site', "server-said"),
-        ('request="SELECT 1"\n passwd=wrong', "server-said"),
+        (
+            'request="SELECT seq, repeat(1, 1000) FROM seq_1_to_100000"\n passwd=hunter2\n database=site',
+            "server-healthy",
+        ),
+        ('request="SELECT repeat(1, 2000000)"\n passwd=hunter2', "server-response-too-long"),
+        ('request="SELECT number FROM none"\n passwd=hunter2\n database=site', "server-response"),
+        ('request="SELECT 1"\n passwd=wrong', "server-response"),
     ],
 )
 async def test_mysql_check_passes_only_if_the_query_returns_a_row(mariadb: int, text: str, said: str) -> None:
@@ -102,7 +105,7 @@ async def test_malformed_mysql_reply_fails_the_check() -> None:
     requests: list[bytes] = []
     async with listening(serve) as port:
         result = await run_check(make_check('service=mysql\n login=me\n request="SELECT 1"', port))
-    assert result.code == "server-foreign" and b"SELECT 1" in requests[2]
+    assert result.code == "server-invalid-response" and b"SELECT 1" in requests[2]
 
 
 # PostgreSQL
@@ -134,16 +137,22 @@ def fake_postgres(*replies: bytes, repeat: bytes = b"") -> ConnectionHandler:
 
 SCRAM = packet(b"R", struct.pack("!I", 10) + b"SCRAM-SHA-256\0\0")
 HOSTILE_SERVERS = {
-    "huge message": (fake_postgres(b"R\x3f\xff\xff\xff", repeat=bytes(4096)), "server-endless"),
-    "endless notices": (fake_postgres(LOGGED_IN, repeat=packet(b"N", b"M" + b"x" * 999 + b"\0\0")), "server-endless"),
-    "length below the minimum": (fake_postgres(bytes(100)), "server-foreign"),
-    "hangs up during login": (fake_postgres(b""), "server-hung-up"),
-    "hangs up during the query": (fake_postgres(LOGGED_IN, b""), "server-hung-up"),
+    "huge message": (fake_postgres(b"R\x3f\xff\xff\xff", repeat=bytes(4096)), "server-response-too-long"),
+    "endless notices": (
+        fake_postgres(LOGGED_IN, repeat=packet(b"N", b"M" + b"x" * 999 + b"\0\0")),
+        "server-response-too-long",
+    ),
+    "length below the minimum": (fake_postgres(bytes(100)), "server-invalid-response"),
+    "hangs up during login": (fake_postgres(b""), "server-closed"),
+    "hangs up during the query": (fake_postgres(LOGGED_IN, b""), "server-closed"),
     "unknown authentication method": (fake_postgres(packet(b"R", struct.pack("!I", 99))), "server-login"),
     "excessive SCRAM iterations": (fake_postgres(SCRAM, b"r=NONCEx,s=c2FsdA==,i=2000000"), "server-login"),
     "second SCRAM challenge": (fake_postgres(SCRAM, *[b"r=NONCEx,s=c2FsdA==,i=4096"] * 2), "server-login"),
-    "repeats the password": (fake_postgres(packet(b"E", b"SFATAL\0C28P01\0Mnot hunter2\0\0")), "server-said"),
-    "fatal error in the query": (fake_postgres(LOGGED_IN, packet(b"E", b"SFATAL\0C57P01\0Mbye\0\0")), "server-said"),
+    "repeats the password": (fake_postgres(packet(b"E", b"SFATAL\0C28P01\0Mnot hunter2\0\0")), "server-response"),
+    "fatal error in the query": (
+        fake_postgres(LOGGED_IN, packet(b"E", b"SFATAL\0C57P01\0Mbye\0\0")),
+        "server-response",
+    ),
 }
 
 
@@ -188,24 +197,24 @@ async def test_postgresql_check_passes_only_if_the_query_returns_a_row(postgres:
     async def query(request: str, login: str = "me", passwd: str = "hunter2") -> str:
         text = f'service=pgsql\n login={login}\n passwd={passwd}\n database=postgres\n request="{request}"'
         result = await run_check(make_check(text, postgres, timeout=60))
-        return result.code if result.code != "server-said" else result.args[0][1]
+        return result.code if result.code != "server-response" else result.args[0][1]
 
     while (first := await query("SELECT 1")) == "the database system is starting up":
         pass
-    assert first == "server-well"
-    assert await query("SELECT 1 FROM pg_stat_ssl WHERE pid = pg_backend_pid() AND ssl") == "server-well"
+    assert first == "server-healthy"
+    assert await query("SELECT 1 FROM pg_stat_ssl WHERE pid = pg_backend_pid() AND ssl") == "server-healthy"
     assert await query("SELECT 1 WHERE false") == "server-empty"
-    assert await query("SELECT repeat('x', 9000000)") == "server-endless"
-    assert await query("SELECT repeat('x', 1000) FROM generate_series(1, 100000)") == "server-well"
-    assert await query("SHOW transaction_read_only") == "server-well"
+    assert await query("SELECT repeat('x', 9000000)") == "server-response-too-long"
+    assert await query("SELECT repeat('x', 1000) FROM generate_series(1, 100000)") == "server-healthy"
+    assert await query("SHOW transaction_read_only") == "server-healthy"
     assert await query("SET statement_timeout = 5000; SELECT 1 WHERE false") == "server-empty"
     slow_query = 'service=pgsql\n login=me\n passwd=hunter2\n database=postgres\n request="SELECT pg_sleep(60)"'
-    assert (await run_check(make_check(slow_query, postgres, timeout=1))).code == "server-silent"
+    assert (await run_check(make_check(slow_query, postgres, timeout=1))).code == "server-timeout"
     assert "syntax error" in await query("SELEC")
     assert "authentication failed" in await query("SELECT 1", passwd="wrong")
-    assert await query(ROLES + "SELECT 1") == "server-well"
+    assert await query(ROLES + "SELECT 1") == "server-healthy"
     for method in ("password", "md5", "trust"):
-        assert await query("SELECT 1", method) == "server-well"
+        assert await query("SELECT 1", method) == "server-healthy"
     assert "authentication failed" in await query("SELECT 1", "md5", "wrong")
 
 
@@ -240,12 +249,12 @@ def slapd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("", "server-well"),
-        ("request=dc=example,dc=com", "server-well"),
-        ("request=dc=example,dc=com\n receive=^dc=ex", "server-well"),
-        ("request=dc=example,dc=com\n receive=other", "server-other-text"),
+        ("", "server-healthy"),
+        ("request=dc=example,dc=com", "server-healthy"),
+        ("request=dc=example,dc=com\n receive=^dc=ex", "server-healthy"),
+        ("request=dc=example,dc=com\n receive=other", "server-mismatch"),
         ("request=dc=none,dc=example,dc=com", "server-empty"),
-        ("request=dc=example,dc=com\n login=cn=me,dc=example,dc=com\n passwd=hunter2", "server-well"),
+        ("request=dc=example,dc=com\n login=cn=me,dc=example,dc=com\n passwd=hunter2", "server-healthy"),
         ("request=dc=example,dc=com\n login=cn=me,dc=example,dc=com\n passwd=wrong", "server-login"),
         ("request=nonsense", "server-status"),
     ],

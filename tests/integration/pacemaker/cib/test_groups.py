@@ -88,9 +88,9 @@ def test_resource_spec_round_trips_through_a_primitive(word: str, again: str) ->
     ("word", "code"),
     [
         ("192.168.1.999", "ipv4-octet"),
-        ("httpd::80", "pcmk-word-arguments"),
-        ("upstart:httpd", "pcmk-word"),
-        ("ocf:heartbeat:Dummy::/run/x", "pcmk-word-named"),
+        ("httpd::80", "pcmk-parameters-ocf-only"),
+        ("upstart:httpd", "pcmk-bad-resource"),
+        ("ocf:heartbeat:Dummy::/run/x", "pcmk-parameter-unnamed"),
     ],
 )
 def test_invalid_resource_spec_is_rejected(word: str, code: str) -> None:

@@ -23,19 +23,19 @@ START, END = 1000.0, 2000.0
 
 def event(at: float, node: str, code: str, about: str = GROUP, **args: str) -> ClusterEvent:
     return ClusterEvent(
-        id=int(at * 10), at=at, node=node, code=code, text=coded(code, group=about, node=about, **args), about=about
+        id=int(at * 10), at=at, node=node, code=code, text=coded(code, group=about, node=about, **args), subject=about
     )
 
 
 def status_from(by: str, heard: str = "two-way", *alarms: Alarm) -> ClusterStatus:
     """Return the status as node `by` reports it, with `heard` as its contact with the other node."""
     status = sample_status()
-    nodes = [replace(node, heard="self" if node.name == by else heard) for node in status.nodes]
+    nodes = [replace(node, contact="self" if node.name == by else heard) for node in status.nodes]
     return replace(status, node=by, nodes=nodes, alarms=list(alarms))
 
 
 def lost_alarm(at: float) -> Alarm:
-    return Alarm(code="alarm-lost", text="it is lost", since=at, about=NODE1, severity="critical")
+    return Alarm(code="alarm-lost-node", text="it is lost", since=at, subject=NODE1, severity="critical")
 
 
 def build_report(histories: Sequence[NodeHistory], *events: ClusterEvent) -> tuple[FaultTimeline, str]:
@@ -60,7 +60,7 @@ SURVIVOR_HISTORY = NodeHistory(
 
 
 @pytest.mark.parametrize(
-    ("own", "fate", "sentence"),
+    ("own", "detail", "sentence"),
     [
         (None, "off", "lost power, lost all network connectivity, or hung"),
         (
@@ -73,11 +73,11 @@ SURVIVOR_HISTORY = NodeHistory(
     ],
 )
 def test_cause_of_node_loss_comes_from_the_lost_nodes_history(
-    own: NodeHistory | None, fate: str, sentence: str
+    own: NodeHistory | None, detail: str, sentence: str
 ) -> None:
     timeline, text = build_report([SURVIVOR_HISTORY, *([own] if own else [])], *NODE_LOSS_EVENTS)
     (fault,) = timeline.faults
-    assert (fault.fate, fault.since, fault.until) == (fate, 1100, 1200) and sentence in text
+    assert (fault.detail, fault.since, fault.until) == (detail, 1100, 1200) and sentence in text
     (outage,) = fault.outages
     assert (outage.since, outage.until) == (1100, 1101), "the outage starts at the last heartbeat"
     assert [(outage.since, outage.until) for outage in timeline.planned_outages] == [(1201, 1202)], (
@@ -88,7 +88,7 @@ def test_cause_of_node_loss_comes_from_the_lost_nodes_history(
 def test_timeline_includes_ongoing_faults_and_omits_earlier_ones() -> None:
     events = NODE_LOSS_EVENTS[:3]
     timeline = build_timeline([NodeHistory(NODE2, SURVIVOR_HISTORY.snapshots[:2])], events, 1150, END)
-    assert [fault.about for fault in timeline.faults] == [NODE1]
+    assert [fault.subject for fault in timeline.faults] == [NODE1]
     assert build_timeline([SURVIVOR_HISTORY], NODE_LOSS_EVENTS, 1500, END) == FaultTimeline([], [], [])
 
 
@@ -98,19 +98,19 @@ def test_node_partitioned_from_two_peers_is_one_fault() -> None:
     events = [event(1100 + number / 10, by, "peer-lost", about) for number, (by, about) in enumerate(pairs)]
     rejoined = event(1200, NODE1, "peer-two-way", third)
     (fault,) = build_timeline([], [*events, rejoined], START, END).faults
-    assert (fault.about, fault.until) == (third, 1200)
+    assert (fault.subject, fault.until) == (third, 1200)
 
 
 def test_merge_corrects_clock_offsets_and_drops_duplicate_events() -> None:
     """The clock of node1 is 30 s ahead, and node2 also stored node1's event."""
     failed, started = event(1130, NODE1, "resource-failed"), event(1101, NODE2, "group-started")
-    alarm = Alarm(code="alarm-disk", text="x", since=1130, about=NODE1)
+    alarm = Alarm(code="alarm-disk", text="x", since=1130, subject=NODE1)
     node1_records = [
-        HistoryRecord(at=1030, whole=status_from(NODE1, "two-way", alarm)),
+        HistoryRecord(at=1030, snapshot=status_from(NODE1, "two-way", alarm)),
         HistoryRecord(at=1130, event=failed),
     ]
     node2_records = [
-        HistoryRecord(at=1000, whole=status_from(NODE2)),
+        HistoryRecord(at=1000, snapshot=status_from(NODE2)),
         HistoryRecord(at=1101, event=started),
         HistoryRecord(at=1130, event=failed),
     ]
@@ -128,14 +128,14 @@ def test_outage_without_takeover_event_starts_at_node_loss() -> None:
 
 
 def test_repeated_start_failure_is_one_fault_until_the_group_recovers() -> None:
-    alarm = Alarm(code="why-start-failed-here", text="x", since=1100, about=GROUP)
+    alarm = Alarm(code="why-start-failed-here", text="x", since=1100, subject=GROUP)
     failed = [event(at, NODE1, "start-failed", resource="httpd", detail=why) for at, why in ((1100, "a"), (1300, "b"))]
     started = [event(at, NODE2, "group-started") for at in (1101, 1301)]
     events = sorted([*failed, *started], key=lambda entry: entry.at)
     (fault,) = build_report(
         [NodeHistory(NODE1, [(1000, status_from(NODE1)), (1101, status_from(NODE1, "two-way", alarm))])], *events
     )[0].faults
-    assert (fault.until, len(fault.said), len(fault.outages)) == (None, 2, 2)
+    assert (fault.until, len(fault.reasons), len(fault.outages)) == (None, 2, 2)
     again = [event(1200, NODE1, "group-started"), event(1250, NODE1, "resource-failed")]
     histories = [
         NodeHistory(
@@ -153,7 +153,9 @@ def test_split_brain_is_reported_as_possible_data_damage() -> None:
 
 
 def test_only_a_lasting_alarm_counts_as_a_fault() -> None:
-    ping_alarm = Alarm(code="alarm-control", text="the ping node is silent. Check it", since=1100, about="ping")
+    ping_alarm = Alarm(
+        code="alarm-ping-unreachable", text="the ping node is silent. Check it", since=1100, subject="ping"
+    )
     for end, count in ((1110, 0), (1300, 1)):
         timeline, text = build_report(
             [
@@ -178,7 +180,7 @@ def test_report_without_faults_says_nothing_went_wrong() -> None:
 
 async def test_clock_offsets_do_not_depend_on_the_client_clock() -> None:
     async def get_history(at: float, node: str) -> Mock:
-        return Mock(records=[], until=None, now=time.time() + {NODE1: 3600, NODE2: 3700}[node])
+        return Mock(records=[], next_start=None, now=time.time() + {NODE1: 3600, NODE2: 3700}[node])
 
     history = await collect_history(Mock(get_history=get_history), status_from(NODE1), START, END)
     assert history.clock_offsets_s == {NODE2: pytest.approx(100, abs=10)}

@@ -39,7 +39,7 @@ def make_status(
     `heard` maps each peer to its contact state, and `groups` maps each group to the node that runs it. `off` names a
     node that was declared powered off. `votes=0` selects two-node mode.
     """
-    protection = {"level": "address", "holes": []}
+    protection = {"level": "address", "gaps": []}
     names = sorted([node, *heard])
     why = [{"code": "declared-off", "text": ""}]
     fields = {
@@ -53,15 +53,15 @@ def make_status(
             "quorate": not votes or votes > len(names) // 2,
             "votes": votes or 1,
             "expected": len(names),
-            "mode": "majority" if votes else "classic",
+            "mode": "majority" if votes else "two-node",
         },
         "nodes": [
             {
                 "name": name,
                 "state": "online",
-                "heard": heard.get(name, "self"),
-                "why": why if name == off else [],
-                "control": control if name == node else "none",
+                "contact": heard.get(name, "self"),
+                "reasons": why if name == off else [],
+                "connectivity": control if name == node else "none",
             }
             for name in names
         ],
@@ -83,7 +83,7 @@ def make_status(
                 "node": owner,
                 "prefer": names,
                 "protection": protection,
-                "why": [],
+                "reasons": [],
                 "resources": [],
                 "since": since,
                 "exclusive": exclusive,
@@ -91,7 +91,7 @@ def make_status(
             }
             for name, owner in groups.items()
         ],
-        "rules": [],
+        "location_overrides": [],
         "at": at,
     }
     return msgspec.convert(fields, ClusterStatus)
@@ -138,10 +138,10 @@ SPLIT_BRAIN = (
         (CONSISTENT, []),
         (PARTITIONED, [("cut", "")]),
         (SPLIT_BRAIN, [("owners", "db"), ("cut", "")]),
-        ((make_status("a", {"b": "one-way"}), make_status("b", {"a": LOST})), [("deaf", "")]),
+        ((make_status("a", {"b": "one-way"}), make_status("b", {"a": LOST})), [("one-way", "")]),
         (
             (make_status("a", {"b": TWO_WAY}, {"db": "b"}), make_status("b", {"a": TWO_WAY}, {"db": "a"})),
-            [("places", "db")] * 2,
+            [("placement", "db")] * 2,
         ),
         (
             (make_status("a", {"b": TWO_WAY}, {"new": "a"}), make_status("b", {"a": TWO_WAY})),
@@ -241,7 +241,7 @@ def test_broken_link_between_two_of_three_nodes_is_not_a_partition() -> None:
     assert client.hear(*statuses) == [("cut", "")]
     assert len(find_partitions(client.all, client.found)) == 1
     assert [alarm.code for alarm in build_split_brain_alarms(client.all, client.found, client.views["c"])] == [
-        "split-apart"
+        "split-partial-partition"
     ]
 
 
@@ -261,7 +261,7 @@ def test_every_recovery_option_states_its_consequence() -> None:
 def test_node_with_connectivity_is_the_recommended_survivor() -> None:
     client = FakeClient()
     client.hear(
-        make_status("a", {"b": LOST}, {"db": "a"}, control="no"),
+        make_status("a", {"b": LOST}, {"db": "a"}, control="failed"),
         make_status("b", {"a": LOST}, {"db": "b"}, control="ok"),
     )
     assert recommend_survivor(client.all, client.found)[0] == "b"
@@ -271,7 +271,7 @@ def test_acknowledgment_applies_only_to_one_occurrence_of_an_alarm() -> None:
     client = FakeClient()
     client.hear(*SPLIT_BRAIN)
     alarm = build_split_brain_alarms(client.all, client.found, client.views["a"])[0]
-    acknowledgment = Acknowledgment(code=alarm.code, about=alarm.about, by="root", at=alarm.since + 30)
+    acknowledgment = Acknowledgment(code=alarm.code, subject=alarm.subject, by="root", at=alarm.since + 30)
     status = msgspec.structs.replace(SPLIT_BRAIN[1], acknowledged=[acknowledgment])
     assert find_acknowledgment(alarm, [SPLIT_BRAIN[0], status]) == acknowledgment, (
         "an acknowledgment on either node counts"

@@ -73,17 +73,17 @@ def test_new_service_uses_the_port_of_its_servers() -> None:
 @pytest.mark.parametrize(
     ("made", "code"),
     [
-        (lambda: add_service(WEB, "10.0.0.100", ["10.0.0.9"]), "lvs-service-there"),
+        (lambda: add_service(WEB, "10.0.0.100", ["10.0.0.9"]), "lvs-service-exists"),
         (lambda: drain_server(WEB, "10.0.0.1", "10.0.0.9:80"), "lvs-no-service"),
-        (lambda: drain_server(WEB + "nonsense\n", "10.0.0.1"), "lvs-file-wrong"),
+        (lambda: drain_server(WEB + "nonsense\n", "10.0.0.1"), "lvs-file-invalid"),
         (lambda: add_server(DNS, "10.0.0.3", "10.0.0.100:53"), "lvs-no-service"),
         (lambda: drain_server(WEB, "10.0.0.9"), "lvs-no-server"),
-        (lambda: add_server(WEB, "10.0.0.3"), "lvs-which-service"),
+        (lambda: add_server(WEB, "10.0.0.3"), "lvs-service-ambiguous"),
         (lambda: add_server(WEB, "10.0.0.3", "10.0.0.9:80"), "lvs-no-service"),
-        (lambda: add_server(WEB, "web2", "10.0.0.100:80"), "lvs-server-there"),
+        (lambda: add_server(WEB, "web2", "10.0.0.100:80"), "lvs-server-exists"),
         (
             lambda: remove_server("virtual=10.0.0.1:80\n real=10.0.0.2->10.0.0.4:80 gate\n", "10.0.0.3"),
-            "lvs-server-of-many",
+            "lvs-server-in-range",
         ),
     ],
 )

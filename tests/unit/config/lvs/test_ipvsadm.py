@@ -39,7 +39,13 @@ def test_saved_table_is_parsed_with_ipvsadm_semantics() -> None:
         ("-a -t 192.168.100.101:80 -r 10.0.0.1:80", "not defined on an earlier line"),
         ("-a -t 192.168.100.100:80 -r 10.0.0.1:80 -q", "-q is not a valid option"),
         ("-a -t 192.168.100.100:80 -r", "-r requires a value"),
-        ("-a -t 192.168.100.100:80 -r 10.0.0.1:80 -w many", "many"),
+        ("-a -t 192.168.100.100:80 -r 10.0.0.1:80 -w many", "-w must be an integer from 0 to 2147483647, not many"),
+        ("-a -t 192.168.100.100:80 -r 10.0.0.1:80 -x 3x", "-x must be an integer"),
+        ("-a -t 192.168.100.100:80 -r 10.0.0.1:80x", "port must be an integer from 0 to 65535, not 80x"),
+        ("-A -t 192.168.100.101:70000", "port must be in the range 0 to 65535, not 70000"),
+        ("-A -t 192.168.100.101:80 -p 9999999999", "-p must be an integer"),
+        ("-A -t 192.168.100.101:80 -M 200", "netmask must be in the range"),
+        ("-A -f 0", "-f must be in the range"),
         ("-L -n", "-L is not a valid option"),
         ("-t 192.168.100.100:80", "must add a service or a server"),
         ("-A -t 192.168.100.101", "has no port"),
@@ -48,4 +54,4 @@ def test_saved_table_is_parsed_with_ipvsadm_semantics() -> None:
 )
 def test_invalid_line_is_reported_with_its_line_number(line: str, word: str) -> None:
     (message,) = format_problems(parse(f"{SAVED}{line}\n", "rules")[1])
-    assert message.startswith("rules:6: error: ") and word in message
+    assert message.startswith("rules:6: error: ") and word in message and "{" not in message

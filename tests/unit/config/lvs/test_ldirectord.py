@@ -177,7 +177,7 @@ def test_duplicate_server_port_mismatch_and_curly_quotes_are_reported() -> None:
     assert [kind for kind, _ in messages] == ["warning", "warning", "error"]
     assert (
         "on line 2" in messages[0][1]
-        and "not 8080" in messages[1][1]
+        and "port 8080 is ignored" in messages[1][1]
         and 'change the line to `receive="Test Page"`' in messages[2][1]
     )
 
@@ -216,7 +216,7 @@ def test_parser_never_raises(rows: list[tuple[str, str, bool]]) -> None:
 
 @pytest.mark.parametrize("mark", ["\u00b2", "0" * 10 + "1" * 11])
 def test_malformed_firewall_mark_is_an_error(mark: str) -> None:
-    assert {"number-range", "odd-character"} & {problem.code for problem in parse(f"virtual={mark}\n")[1]}
+    assert {"number-range", "non-ascii-character"} & {problem.code for problem in parse(f"virtual={mark}\n")[1]}
 
 
 def test_empty_string_is_not_a_service_name(tmp_path: Path) -> None:

@@ -29,11 +29,17 @@ def test_constraints_accept_name_or_title_and_apart_binds_the_later_group() -> N
 @pytest.mark.parametrize(
     ("relations", "code"),
     [
-        ({"10.0.0.1": entries(together="10.0.0.2"), "10.0.0.2": entries(after="db")}, "related-circle"),
-        ({"10.0.0.2": entries(together="db", apart="db")}, "related-both"),
-        ({"10.0.0.1": entries(together="10.0.0.2", apart="10.0.0.2")}, "related-both"),
-        ({"10.0.0.3": entries(together="10.0.0.2", apart="db"), "10.0.0.2": entries(together="db")}, "related-both"),
-        ({"10.0.0.2": entries(together="db"), "10.0.0.3": entries(together="db", apart="10.0.0.2")}, "related-both"),
+        ({"10.0.0.1": entries(together="10.0.0.2"), "10.0.0.2": entries(after="db")}, "constraint-cycle"),
+        ({"10.0.0.2": entries(together="db", apart="db")}, "constraint-conflict"),
+        ({"10.0.0.1": entries(together="10.0.0.2", apart="10.0.0.2")}, "constraint-conflict"),
+        (
+            {"10.0.0.3": entries(together="10.0.0.2", apart="db"), "10.0.0.2": entries(together="db")},
+            "constraint-conflict",
+        ),
+        (
+            {"10.0.0.2": entries(together="db"), "10.0.0.3": entries(together="db", apart="10.0.0.2")},
+            "constraint-conflict",
+        ),
     ],
 )
 def test_cyclic_or_contradictory_constraints_are_rejected(relations: dict[str, ConstraintEntries], code: str) -> None:

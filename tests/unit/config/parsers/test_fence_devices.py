@@ -54,9 +54,9 @@ def test_each_node_gets_a_distinct_scsi_reservation_key() -> None:
 def test_shared_key_and_second_storage_fence_device_are_rejected() -> None:
     disk = "{agent: fence_mpath, devices: /dev/dm-1, key: 1a}"
     problems = hbcore_yaml.parse(f"{HEAD}  node1: {disk}\n  node2: {disk}\n")[1]
-    assert [(problem.code, problem.location.line) for problem in problems] == [("fencing-key-twice", 4)]
+    assert [(problem.code, problem.location.line) for problem in problems] == [("fencing-key-duplicate", 4)]
     problems = hbcore_yaml.parse(f"{HEAD}  node1: [{disk}, {disk.replace('1a', '1b')}]\n")[1]
-    assert [problem.code for problem in problems] == ["fencing-locks-twice"]
+    assert [problem.code for problem in problems] == ["fencing-storage-duplicate"]
 
 
 @pytest.mark.parametrize(

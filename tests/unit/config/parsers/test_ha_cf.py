@@ -66,7 +66,7 @@ def test_invalid_times_are_rejected(word: str) -> None:
 def test_unsupported_time_unit_error_suggests_a_valid_value(word: str, write: str) -> None:
     failure = values.parse_time_ns(word)
     assert isinstance(failure, values.ParseFailure)
-    assert dict(failure.args)["write"] == write
+    assert dict(failure.args)["suggestion"] == write
     assert isinstance(values.parse_time_ns(write), int)
 
 
@@ -255,7 +255,7 @@ def test_explicit_times_are_used_unchanged() -> None:
     assert problem_codes == []
 
 
-@pytest.mark.parametrize("warntime, code", [(500, "warntime-late"), (900, "warntime-late"), (100, "warntime-early")])
+@pytest.mark.parametrize("warntime, code", [(500, "warntime-long"), (900, "warntime-long"), (100, "warntime-short")])
 def test_warntime_outside_the_useful_range_gives_a_warning(warntime: int, code: str) -> None:
     assert resolve_timing(warntime=warntime)[2] == [code]
 
@@ -272,7 +272,7 @@ def test_suggested_deadtime_and_keepalive_are_the_nearest_valid_values(keepalive
         assert deadtime > 2 * keepalive
         return
     args = dict(errors[0].args)
-    longer = values.parse_time_ns(args["longer"])
+    longer = values.parse_time_ns(args["min_deadtime"])
     assert isinstance(longer, int)
     assert resolve_timing(keepalive=keepalive, deadtime=longer // MS, initdead=86400_000)[2] == []
     assert resolve_timing(keepalive=keepalive, deadtime=longer // MS - 1, initdead=86400_000)[2] != []
@@ -299,18 +299,18 @@ def test_suggested_deadtime_and_keepalive_are_the_nearest_valid_values(keepalive
         ("baud 300", "not-one-of"),
         ("compression lz4", "not-one-of"),
         ("msgfmt xml", "not-one-of"),
-        ("conn_logd_time 1m", "time-unit-whole"),
+        ("conn_logd_time 1m", "time-unit-integer"),
         ("deadping 1.5s", "time-unit"),
         ("deadping 2d", "time-too-long"),
-        ("ping 10.0.0.1\nping 10.0.0.1", "ping-twice"),
-        ("ping " + " ".join(f"10.0.0.{n}" for n in range(1, 18)), "ping-many"),
-        ("\n".join(f"mcast eth{n} 225.0.0.1 694 1 0" for n in range(1, 17)), "medium-many"),
-        ("respawn root /usr/lib/heartbeat/mgmtd -v", "respawn-unneeded"),
+        ("ping 10.0.0.1\nping 10.0.0.1", "ping-duplicate"),
+        ("ping " + " ".join(f"10.0.0.{n}" for n in range(1, 18)), "too-many-ping-nodes"),
+        ("\n".join(f"mcast eth{n} 225.0.0.1 694 1 0" for n in range(1, 17)), "too-many-links"),
+        ("respawn root /usr/lib/heartbeat/mgmtd -v", "respawn-obsolete"),
         ("node ,", "no-value"),
         ("debug 256", "number-range"),
-        ("respawn hacluster ipfail", "respawn-short"),
-        ("env a=1 b=2", "idle-env"),
-        ("stonith_host = * baytech secret", "refused-stonith"),
+        ("respawn hacluster ipfail", "respawn-incomplete"),
+        ("env a=1 b=2", "ignored-env"),
+        ("stonith_host = * baytech secret", "unsupported-stonith"),
     ],
 )
 def test_invalid_or_out_of_range_value_is_reported_with_its_code(line: str, code: str) -> None:

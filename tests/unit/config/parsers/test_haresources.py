@@ -69,16 +69,16 @@ def test_valid_address_is_parsed(spec: str, expected: Address) -> None:
         ("10.0.0.1/255.0.255.0", "ip-prefix"),
         ("10.0.0.1/+", "ip-prefix"),
         ("10.0.0.1/24/", "ip-empty-field"),
-        ("10.0.0.1/24/eth0/10.0.0.0", "ip-broadcast-other"),
+        ("10.0.0.1/24/eth0/10.0.0.0", "ip-broadcast-mismatch"),
         ("10.0.0.1/24/a-device-with-a-long-name", "device-bad"),
         ("1.2.3.4.5", "ipv4-parts"),
         ("300.1.2.3", "ipv4-octet"),
         ("10.0.0.1/33", "ip-prefix"),
-        ("0.0.0.0", "ipv4-nobody"),
-        ("0.1.2.3", "ipv4-nobody"),
-        ("127.0.0.1", "ipv4-nobody"),
-        ("240.0.0.1", "ipv4-nobody"),
-        ("255.255.255.255", "ipv4-nobody"),
+        ("0.0.0.0", "address-not-host"),
+        ("0.1.2.3", "address-not-host"),
+        ("127.0.0.1", "address-not-host"),
+        ("240.0.0.1", "address-not-host"),
+        ("255.255.255.255", "address-not-host"),
     ],
 )
 def test_invalid_address_is_rejected_with_its_code(spec: str, code: str) -> None:
@@ -138,15 +138,19 @@ def test_comment_on_a_continued_line_gives_a_warning() -> None:
 
 def test_error_in_a_continued_group_is_reported_once() -> None:
     """The remaining lines of the invalid group must not be parsed as new groups."""
-    assert codes("node1 10.0.0.1 \\\n  ht\u00a0tpd \\\n  named\nnode2 10.0.0.2\n") == [("haresources", 2, "odd-blank")]
-    assert codes("node1 10.0.0.1\u00a0 \\\n  httpd \\\n  named\nnode2 10.0.0.2\n") == [("haresources", 1, "odd-blank")]
+    assert codes("node1 10.0.0.1 \\\n  ht\u00a0tpd \\\n  named\nnode2 10.0.0.2\n") == [
+        ("haresources", 2, "non-ascii-space")
+    ]
+    assert codes("node1 10.0.0.1\u00a0 \\\n  httpd \\\n  named\nnode2 10.0.0.2\n") == [
+        ("haresources", 1, "non-ascii-space")
+    ]
     assert codes("node1 10.0.0.1 \\ \n  httpd\nnode2 10.0.0.2\n") == [("haresources", 1, "continuation-then-blank")]
-    assert codes("node1 10.0.0.1 \\\n\nnode2 10.0.0.2\n") == [("haresources", 1, "continuation-open")]
+    assert codes("node1 10.0.0.1 \\\n\nnode2 10.0.0.2\n") == [("haresources", 1, "continuation-unterminated")]
 
 
 def test_node_list_error_is_not_repeated_for_each_group() -> None:
     assert codes("node1 10.0.0.1\nnode2 10.0.0.2\n", HA_CF.replace("node1 node2", "node1")) == [
-        ("ha.cf", 1, "node-alone")
+        ("ha.cf", 1, "too-few-nodes")
     ]
 
 
@@ -231,18 +235,18 @@ def test_script_shared_by_two_groups_gives_a_warning() -> None:
 @pytest.mark.parametrize(
     "text, code",
     [
-        ("backup httpd", "group-node"),
-        ("node1 ht!tpd", "kind-bad"),
-        ("node1 " + "x" * 65, "kind-bad"),
+        ("backup httpd", "group-unknown-node"),
+        ("node1 ht!tpd", "script-name-bad"),
+        ("node1 " + "x" * 65, "script-name-bad"),
         ("node1 Filesystem::" + "x" * 256, "resource-long"),
-        ("node1 " + " \\\n".join(f"s{n}" for n in range(2001)), "resource-many"),
+        ("node1 " + " \\\n".join(f"s{n}" for n in range(2001)), "too-many-resources"),
         ("-node1 httpd", "node-bad"),
         ("  httpd::a", "group-no-node"),
         ("node1 IPaddr::fe80::1", "ip-family"),
         ("node1 IPv6addr::eth0", "ipv6-bad"),
         ("node1 a:b:c", "ipv6-bad"),
         ("node1 ::192.168.1.1", "ipv6-reserved"),
-        ("node1 ::/0", "ipv4-nobody"),
+        ("node1 ::/0", "address-not-host"),
         ("node1 2001:db8::5/0", "ipv6-prefix"),
         ("node1 2001:db8::5/ffff::", "ipv6-prefix"),
         ("node1 2001:db8::5/64/eth0:1", "device-alias"),
@@ -255,7 +259,7 @@ def test_invalid_or_oversized_group_is_reported_with_its_code(text: str, code: s
 
 
 def test_too_many_groups_are_rejected() -> None:
-    assert codes("".join(f"node1 s{n}\n" for n in range(65))) == [("haresources", 65, "group-many")]
+    assert codes("".join(f"node1 s{n}\n" for n in range(65))) == [("haresources", 65, "too-many-groups")]
 
 
 def test_resource_names_contain_no_passwords() -> None:
@@ -274,7 +278,7 @@ def test_resource_names_contain_no_passwords() -> None:
 
 
 def test_group_names_with_colliding_digests_are_rejected() -> None:
-    assert codes("node1 svc1f83d\nnode2 d-172798-x3\n") == [("haresources", 2, "group-digest")]
+    assert codes("node1 svc1f83d\nnode2 d-172798-x3\n") == [("haresources", 2, "group-hash-collision")]
 
 
 def test_file_without_groups_gives_a_warning() -> None:
@@ -292,30 +296,30 @@ def test_peer_link_address_is_rejected_as_a_vip() -> None:
         ("- a\n", 1, "yaml-not-mapping"),
         ("groups: {}\n", 0, "yaml-no-schema"),
         ("schema: 2\n", 1, "yaml-schema"),
-        ("schema: 1\nschema: 1\n", 2, "yaml-key-twice"),
-        ("schema: 1\ntwo_node: fenced\n", 2, "yaml-key-later"),
+        ("schema: 1\nschema: 1\n", 2, "yaml-key-duplicate"),
+        ("schema: 1\ntwo_node: fenced\n", 2, "yaml-key-unsupported"),
         ("schema: 1\ngruops: {}\n", 2, "yaml-key-unknown"),
         ("schema: 1\ngroups: [a]\n", 2, "yaml-not-mapping"),
         ("schema: 1\ngroups:\n  10.0.0.1: exclusive\n", 3, "yaml-not-mapping"),
-        ("schema: 1\ngroups:\n  10.0.0.1: {name: 10.0.0.2}\n", 3, "yaml-title"),
+        ("schema: 1\ngroups:\n  10.0.0.1: {name: 10.0.0.2}\n", 3, "yaml-group-name"),
         ("schema: 1\ngroups:\n  10.0.0.1: medium\n", 3, "yaml-not-mapping"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    exclusive: light\n", 4, "yaml-not-boolean"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    exclusive:\n", 4, "yaml-not-boolean"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    exclusive: [false]\n", 4, "yaml-not-boolean"),
-        ("schema: 1\ngroups:\n  10.0.0.1:\n    apart: mail\n", 4, "related-group"),
-        ("schema: 1\ngroups:\n  10.0.0.1:\n    after: 10.0.0.1\n", 4, "related-itself"),
-        ("schema: 1\ngroups:\n  10.0.0.1:\n    together: {a: b}\n", 4, "related-word"),
+        ("schema: 1\ngroups:\n  10.0.0.1:\n    apart: mail\n", 4, "constraint-unknown-group"),
+        ("schema: 1\ngroups:\n  10.0.0.1:\n    after: 10.0.0.1\n", 4, "constraint-self-reference"),
+        ("schema: 1\ngroups:\n  10.0.0.1:\n    together: {a: b}\n", 4, "constraint-bad"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    takeover: later\n", 4, "yaml-choice"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    takeover: after tea\n", 4, "time-bad"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    takeover: after 5 parsecs\n", 4, "time-bad"),
         ("schema: 1\ngroups:\n  10.0.0.1:\n    exlcusive: true\n", 4, "yaml-key-unknown"),
         ("schema: 1\ngroups:\n  10.0.0.2: {exclusive: true}\n", 3, "yaml-group-near"),
         ("schema: 1\ngroups:\n\t10.0.0.1: {exclusive: true}\n", 3, "yaml-syntax"),
-        ("schema: 1\ngroups: {a: &x {exclusive: true}, b: *x}\n", 2, "yaml-too-clever"),
-        ("schema: 1\ngroups: " + "[" * 5000 + "\n", 2, "yaml-too-clever"),
+        ("schema: 1\ngroups: {a: &x {exclusive: true}, b: *x}\n", 2, "yaml-unsupported-syntax"),
+        ("schema: 1\ngroups: " + "[" * 5000 + "\n", 2, "yaml-unsupported-syntax"),
         ("schema: 1\n# b\x00d\n", 2, "yaml-character"),
         ("schema: 1\n# b\udcf6d\n", 2, "not-utf8"),
-        ("schema: 1\ngroups:\n  ? [a]\n  : {exclusive: true}\n", 3, "yaml-key-not-word"),
+        ("schema: 1\ngroups:\n  ? [a]\n  : {exclusive: true}\n", 3, "yaml-key-not-string"),
     ],
 )
 def test_invalid_yaml_is_reported_with_line_and_code(yaml: str, line: int, code: str) -> None:

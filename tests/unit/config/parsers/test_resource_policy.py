@@ -53,6 +53,7 @@ def test_only_a_non_default_policy_changes_the_group_digest() -> None:
         ("{stop: soon}", "soon"),
         ("{restarts: -1}", "restarts"),
         ("{restarts: many}", "many"),
+        ("{restarts: 3x}", "restarts must be an integer from 0 to"),
         ("{on_fail: reboot}", "restart, move, ignore"),
         ("{onfail: move}", "on_fail"),
         ("{interval: 10}", "unknown key interval"),
@@ -61,7 +62,7 @@ def test_only_a_non_default_policy_changes_the_group_digest() -> None:
 )
 def test_invalid_policy_is_reported_with_its_line_number(care: str, words: str) -> None:
     (text,) = config_errors("", yaml_with_policy(care), "node1 10.0.0.1 httpd mysql\n")
-    assert text.startswith("hbcore.yaml:6: ") and words in text, text
+    assert text.startswith("hbcore.yaml:6: ") and words in text and "{" not in text, text
 
 
 def test_policy_for_unknown_resource_or_address_is_rejected() -> None:

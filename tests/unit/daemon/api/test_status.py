@@ -58,12 +58,12 @@ def test_link_alarm_precedes_node_loss_only_if_all_links_lost_carrier() -> None:
     node.run(3000)
     unplugged = {name: ("link-no-carrier", {"device": name}) for name in ("eth0", "eth1")}
     for causes, first in (
-        ({"eth1": unplugged["eth1"]}, "alarm-lost"),
-        ({**unplugged, "eth0": ("link-none-comes", {"port": "694"})}, "alarm-lost"),
-        (unplugged, "alarm-unheard"),
+        ({"eth1": unplugged["eth1"]}, "alarm-lost-node"),
+        ({**unplugged, "eth0": ("link-nothing-received", {"port": "694"})}, "alarm-lost-node"),
+        (unplugged, "alarm-no-heartbeat"),
     ):
         status = build_status(node.engine, StatusInputs(link_causes=causes), node.now)
-        assert status.alarms[0].code == first and "alarm-unheard" in [alarm.code for alarm in status.alarms]
+        assert status.alarms[0].code == first and "alarm-no-heartbeat" in [alarm.code for alarm in status.alarms]
         ((_, incident),) = IncidentCollector().observe(status, 5)
         assert incident.alarms[0].code == first
 
@@ -100,12 +100,12 @@ def healthy_owner(alarm_flags: int = 0, state: GroupRunState = GroupRunState.STO
 def test_real_servers_decide_health_on_both_nodes(
     servers: list[Any], serving: bool, expected: str, alert_s: int | None
 ) -> None:
-    service = LvsService(place="10.0.0.1:80", servers=[LvsServer(place="10.0.0.2:80", state=s) for s in servers])
+    service = LvsService(endpoint="10.0.0.1:80", servers=[LvsServer(endpoint="10.0.0.2:80", state=s) for s in servers])
     owner, inputs = healthy_owner(), StatusInputs(directors={"lb.cf": LvsDirector(serving=serving, services=[service])})
     status = build_status(owner.engine, inputs, owner.now)
     assert evaluate_health(status).state == expected
     sent = IncidentCollector().observe(
-        replace(status, nodes=sorted(status.nodes, key=lambda node: node.heard != "self")), 70
+        replace(status, nodes=sorted(status.nodes, key=lambda node: node.contact != "self")), 70
     )
     assert [second - 1 for second, _ in sent] == ([alert_s] if alert_s else [])
     peer = healthy_owner(compute_alarm_flags(owner.engine.state, inputs, owner.now))

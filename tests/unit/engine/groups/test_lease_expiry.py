@@ -77,7 +77,7 @@ def test_found_group_is_suspended_on_lease_expiry_only_without_a_guard(
     node.slow = True
     node.step(LeaseExpired("web", node.now))
     assert (node.group.phase, node.group.lifecycle.expired_ns > 0) == (phase, phase is GroupPhase.SUSPENDED)
-    assert [code for code in node.codes if code in ("found-shut", "lapsed", "lapsed-late")] == [told]
+    assert [code for code in node.codes if code in ("found-shut", "lapsed", "lease-expired-stall")] == [told]
     assert (node.group.ownership.acquired_by == "found") is (phase is GroupPhase.SUSPENDED)
 
 
@@ -114,7 +114,7 @@ def test_lease_expiry_during_a_stop_becomes_the_reason_and_removes_addresses_at_
     )
     other = owner_node()
     other.step(LeaseExpired("web", other.now, True))
-    assert "lapsed-late" in other.codes and "lapsed" not in other.codes
+    assert "lease-expired-stall" in other.codes and "lapsed" not in other.codes
 
 
 SECOND_VIP = Resource("second", "address", "192.168.100.101", (), Address("192.168.100.101", 24, "eth0"))

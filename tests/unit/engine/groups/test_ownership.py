@@ -420,7 +420,7 @@ def test_any_peer_heartbeat_cancels_a_claim() -> None:
     for ownership in (OwnershipState.HOLDS, OwnershipState.CLAIMS, OwnershipState.NONE):
         node = non_owner_node().run_until_claiming()
         node.run(20, node.heartbeat(ownership, 4, two_way=False))
-        assert node.group.phase is GroupPhase.IDLE and "claim-dropped" in node.codes
+        assert node.group.phase is GroupPhase.IDLE and "takeover-canceled" in node.codes
 
 
 @pytest.mark.rule("takeover")
@@ -460,7 +460,7 @@ def test_client_arp_requests_do_not_delay_a_claim_when_the_peer_is_unknown() -> 
         while not node.group.is_owner and node.now - start_ns < 60 * SECOND:
             node.run(20)
             node.step(AddressObserved("eth0", VIP, CLIENT_MAC, "question", node.now))
-        assert node.group.is_owner and "claim-dropped" not in node.codes
+        assert node.group.is_owner and "takeover-canceled" not in node.codes
 
 
 @pytest.mark.parametrize(
@@ -512,7 +512,7 @@ def test_ownership_is_not_passed_on_while_both_nodes_lack_connectivity() -> None
         node.run(3000, node.heartbeat(epoch=5, two_way=False, connectivity=Connectivity.FAILED))
         assert node.group.is_owner and node.group.phase is GroupPhase.IDLE and node.group.decision == "O6"
         node.run(3000, node.heartbeat(epoch=5, two_way=False, connectivity=peer_connectivity))
-        assert node.group.is_owner is stays and ("right-passed" in node.codes) is not stays
+        assert node.group.is_owner is stays and ("handed-over" in node.codes) is not stays
 
 
 @pytest.mark.rule("claim")
@@ -597,7 +597,8 @@ def test_start_without_its_interface_is_not_a_failure_and_resumes_when_it_return
     node.run(1000)
     assert node.group.phase == "idle" and node.group.is_owner and not node.group.lifecycle.failed
     assert (
-        node.group.lifecycle.stop_reason == ("start-unready", (("resource", VIP),)) and "start-failed" not in node.codes
+        node.group.lifecycle.stop_reason == ("start-not-ready", (("resource", VIP),))
+        and "start-failed" not in node.codes
     )
     environment = node.group.environment
     node.step(InterfacesRead((), (GroupEnvironment("web", problem="address-no-device"),)))
@@ -699,7 +700,7 @@ def test_nothing_starts_while_a_duplicate_node_name_is_heard() -> None:
         node.step(DuplicateNodeName(node.now, refused=False))
         node.run(100)
     assert node.group.phase is GroupPhase.IDLE and not node.resources_run("start")
-    assert explain_not_running(node.engine.state, node.group, node.now) == "namesake"
+    assert explain_not_running(node.engine.state, node.group, node.now) == "duplicate-name"
     node.run(1000)
     assert node.group.is_owner and node.resources_run("start"), "the takeover proceeds once the duplicate is gone"
 

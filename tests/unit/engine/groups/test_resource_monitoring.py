@@ -167,7 +167,7 @@ def test_stopped_status_is_ignored_until_the_script_has_reported_running() -> No
     node.effects.clear()
     for _ in range(3):
         crash_resource(node)
-    assert node.codes == ["monitor-blind"] and starts_and_stops(node) == [], "logged only once"
+    assert node.codes == ["monitor-unsupported"] and starts_and_stops(node) == [], "logged only once"
     node.started.add("httpd")
     node.run(MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
     crash_resource(node)
@@ -259,7 +259,7 @@ def test_start_with_an_unknown_outcome_counts_as_failed() -> None:
 def test_resource_with_an_unverified_running_status_is_started_anyway() -> None:
     node = SingleNode(status=OperationOutcome.RUNNING_UNVERIFIED)
     node.run(5000, node.heartbeat())
-    assert node.resources_run("start").count("httpd") == 1 and "status-unproved" in node.codes
+    assert node.resources_run("start").count("httpd") == 1 and "status-unconfirmed" in node.codes
     assert node.group.phase is GroupPhase.RUNNING and resource_state(node).failures == 0
 
 
@@ -288,7 +288,7 @@ def test_failing_mailto_resource_does_not_block_the_group(kind: str) -> None:
         "MailTo",
         "mailer",
     ]
-    assert "notice-failed" in node.codes and not node.group.lifecycle.failed
+    assert "notification-failed" in node.codes and not node.group.lifecycle.failed
     node.run(3 * MONITOR_INTERVAL_MS, node.heartbeat(epoch=4))
     assert "resource-failed" not in node.codes
     plan = node.engine.plan(node.now, Command(CommandVerb("group-stop"), "", "web"))

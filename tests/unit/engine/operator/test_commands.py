@@ -7,7 +7,7 @@ import pytest
 from tests.support.engine.plan_states import STATES, plan_all_commands, running_groups, sim_in_state
 from tests.support.engine.two_nodes import NAMES
 
-FIRST_TIER = ("at home", "node1 off", "beats cut")
+FIRST_TIER = ("at home", "node1 off", "heartbeats cut")
 
 
 @pytest.mark.parametrize(
@@ -17,7 +17,7 @@ def test_executed_command_has_the_planned_result(state: str) -> None:
     """Each distinct plan is executed once. Only a silent peer may leave a command pending."""
     node_index = 1 if state.endswith("off") else 0
     plans = plan_all_commands(sim_in_state(state), node_index)
-    if "beats cut" in state:
+    if "heartbeats cut" in state:
         del plans["fence node2"]  # node2 is alive, so the confirmation would be false
     distinct = {(plan.steps, plan.overrides): plan for plan in plans.values() if not plan.refused}
     assert len(distinct) > 1
@@ -37,9 +37,9 @@ def test_executed_command_has_the_planned_result(state: str) -> None:
             continue
         for group, node in plan.expected:
             actual, expected = [group in groups for groups in running_groups(sim)], [node == name for name in NAMES]
-            if any(code == "may-start-there" for code, _ in plan.warnings):
+            if any(code == "peer-may-take-over" for code, _ in plan.warnings):
                 actual, expected = [actual[node_index]], [False]
             assert actual == expected, (command, group, running_groups(sim))
         if not pending.done_ns:  # a silent peer confirms nothing
-            assert "beats cut" in state or state.endswith("off"), (command, pending.unmet)
+            assert "heartbeats cut" in state or state.endswith("off"), (command, pending.unmet)
             assert {unmet.code for unmet in pending.unmet} <= {"stop-unconfirmed", "not-started-yet"}, command

@@ -91,7 +91,7 @@ def test_failed_command_reports_its_unmet_condition_and_old_commands_are_evicted
     engine = sim.nodes[0].engine
     assert engine is not None
     (pending,) = engine.pending_commands.values()
-    assert pending.unmet == [Unmet("failed-there", (("group", "web"), ("node", B)), final=True)]
+    assert pending.unmet == [Unmet("start-failed-on-node", (("group", "web"), ("node", B)), final=True)]
     assert not pending.done_ns
     sim.nodes[1].fails = set()
     machine = sim.world.machines[0]
@@ -108,8 +108,8 @@ def test_failed_command_reports_its_unmet_condition_and_old_commands_are_evicted
 @pytest.mark.parametrize(
     ("asked", "order", "group", "there", "missing"),
     [
-        (0, ("group-move", "", "web"), "web", {1}, "not-there-yet"),
-        (1, ("group-move", "", "web"), "web", {1}, "not-there-yet"),
+        (0, ("group-move", "", "web"), "web", {1}, "not-started-on-node"),
+        (1, ("group-move", "", "web"), "web", {1}, "not-started-on-node"),
         (0, ("group-stop", "", "web"), "web", set(), "not-stopped-yet"),
         (1, ("group-stop", "", "web"), "web", set(), "not-stopped-yet"),
         (0, ("group-stop", "", "job"), "job", set(), "not-stopped-yet"),
@@ -189,18 +189,18 @@ def test_online_plan_expects_all_preferred_groups_to_return() -> None:
     assert sim.command(0, "online", A).expected == (("web", A), ("job", A))
 
 
-@pytest.mark.parametrize("what", ["failures-go", "failback-again"])
+@pytest.mark.parametrize("what", ["plan-failures-cleared", "plan-failback-resumed"])
 def test_clear_plan_without_a_move_lists_what_it_resets(what: str) -> None:
     sim = two_groups()
     engine = sim.nodes[0].engine
     assert engine is not None
     group = engine.state.groups["web"]
-    if what == "failures-go":
+    if what == "plan-failures-cleared":
         group.lifecycle.resources[0].failures = 1
     else:
         group.failback.manual = True
     plan = engine.plan(sim.world.machines[0].now, Command(CommandVerb("group-clear"), "", "web"))
-    assert plan.steps == (PlanStep("rule", "web", A, "", -1, what),)
+    assert plan.steps == (PlanStep("override", "web", A, "", -1, what),)
 
 
 def test_clear_resets_failure_and_stop_failure_counts() -> None:

@@ -113,7 +113,7 @@ def test_command_fails_if_a_later_one_reverts_it() -> None:
 
 @pytest.mark.parametrize(("group", "runs_on"), [("web", 0), ("job", 1)])
 def test_stop_is_pending_while_the_group_runs_on_an_unreachable_node(group: str, runs_on: int) -> None:
-    sim = sim_in_state("beats cut")
+    sim = sim_in_state("heartbeats cut")
     command = execute(sim.world.machines[1 - runs_on], "group-stop", group=group)
     sim.run(3)
     assert group in running_groups(sim)[runs_on]
@@ -125,7 +125,7 @@ def test_stop_is_pending_while_the_group_runs_on_an_unreachable_node(group: str,
 
 
 def test_stop_is_pending_if_the_unreachable_peer_takes_the_group_over() -> None:
-    sim = sim_in_state("beats cut")
+    sim = sim_in_state("heartbeats cut")
     command = execute(sim.world.machines[0], "group-stop", group="web")
     sim.run(6)
     assert "web" in running_groups(sim)[1]
@@ -152,10 +152,12 @@ def test_clear_fails_if_the_stop_fails_again() -> None:
         command = execute(sim.world.machines[0], verb, group="job")
         sim.run(14)
         assert "job" in running_groups(sim)[1]
-        assert result(command) == ("failed", {"stop-failed-there"}), verb
+        assert result(command) == ("failed", {"stop-failed-on-node"}), verb
 
 
-@pytest.mark.parametrize(("failing", "expected"), [((0,), ("done", set())), ((0, 1), ("failed", {"failed-there"}))])
+@pytest.mark.parametrize(
+    ("failing", "expected"), [((0,), ("done", set())), ((0, 1), ("failed", {"start-failed-on-node"}))]
+)
 def test_start_succeeds_on_any_node(failing: tuple[int, ...], expected: tuple[str, set[str]]) -> None:
     sim = sim_in_state("web stopped")
     for number in failing:
@@ -170,7 +172,7 @@ def test_clear_fails_if_the_planned_failback_fails() -> None:
     command = execute(sim.world.machines[1], "group-clear", group="web")
     sim.run(8)
     assert "web" in running_groups(sim)[1]
-    assert result(command) == ("failed", {"failed-there"})
+    assert result(command) == ("failed", {"start-failed-on-node"})
 
 
 @pytest.mark.parametrize(

@@ -25,7 +25,7 @@ def test_groups_move_as_forecast_by_any_node(asked: int) -> None:
     sim = MajoritySim(build_cluster(3, 2))
     plan = forecast(sim, "node1", asked=asked)
     assert step_summaries(plan) == [("move", "httpd0", "node2", "")]
-    assert [code for code, _ in plan.warnings] == ["majority-left"]
+    assert [code for code, _ in plan.warnings] == ["quorum-kept"]
     sim.node(1).power_off()
     sim.run(2)
     assert (sim.owners("httpd0"), sim.owners("httpd1")) == (["node2"], ["node2"])
@@ -35,7 +35,7 @@ def test_forecast_of_quorum_loss_stops_only_non_exclusive_groups() -> None:
     sim = MajoritySim(build_cluster(3, 2, exclusive_groups=1))
     plan = forecast(sim, "node1", "node3")
     assert step_summaries(plan) == [("stop", "httpd0", "", "")]
-    assert [code for code, _ in plan.warnings] == ["majority-gone"]
+    assert [code for code, _ in plan.warnings] == ["quorum-lost"]
     sim.node(1).power_off()
     sim.node(3).power_off()
     sim.run(2)
@@ -48,11 +48,11 @@ EXCLUSIVE = build_cluster(3, exclusive_groups=1)
 @pytest.mark.parametrize(
     ("config", "kind", "code"),
     [
-        (EXCLUSIVE, "blocked", "waits-for-proof"),
+        (EXCLUSIVE, "blocked", "waits-for-fencing"),
         (with_watchdog(EXCLUSIVE), "move", "after-watchdog"),
-        (with_fence_devices(EXCLUSIVE), "move", "after-device"),
-        (with_takeover_delay(build_cluster(3)), "blocked", "takeover-waits"),
-        (with_takeover_delay(build_cluster(3), 60 * SECOND), "blocked", "takeover-in-time"),
+        (with_fence_devices(EXCLUSIVE), "move", "after-fencing"),
+        (with_takeover_delay(build_cluster(3)), "blocked", "takeover-delayed"),
+        (with_takeover_delay(build_cluster(3), 60 * SECOND), "blocked", "takeover-after-delay"),
     ],
 )
 def test_forecast_names_what_a_takeover_waits_for(config: ClusterConfig, kind: str, code: str) -> None:

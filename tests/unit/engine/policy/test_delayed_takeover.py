@@ -28,7 +28,7 @@ def test_manual_takeover_waits_for_a_start_command() -> None:
     sim = boot_pair()
     sim.power_off(0)
     sim.run(20)
-    assert sim.vip_owners() == () and "takeover-waits" in sim.nodes[1].codes()
+    assert sim.vip_owners() == () and "takeover-delayed" in sim.nodes[1].codes()
     sim.command(1, "group-stop", "", "web")
     sim.run(1)
     plan = sim.command(1, "group-start", "", "web")
@@ -37,14 +37,14 @@ def test_manual_takeover_waits_for_a_start_command() -> None:
     sim.boot(0)
     sim.run(10)
     assert sim.vip_owners() == (0,), "the failback must not wait"
-    assert sim.command(1, "group-start", "", "web").refused == "runs-already"
+    assert sim.command(1, "group-start", "", "web").refused == "already-running"
 
 
 @pytest.mark.parametrize(
     ("takeover_ns", "code", "text"),
     [
-        (MANUAL_TAKEOVER, "why-takeover-waits", "failover is manual: run `hbctl group start web`"),
-        (300 * SECOND, "why-takeover-later", "or now with `hbctl group start web`"),
+        (MANUAL_TAKEOVER, "why-takeover-delayed", "failover is set to manual: run `hbctl group start web`"),
+        (300 * SECOND, "why-takeover-scheduled", "or now with `hbctl group start web`"),
     ],
 )
 def test_alarm_names_the_command_that_ends_the_wait(takeover_ns: int, code: str, text: str) -> None:
@@ -54,7 +54,7 @@ def test_alarm_names_the_command_that_ends_the_wait(takeover_ns: int, code: str,
     engine = sim.nodes[1].engine
     assert engine is not None
     (alarm,) = (
-        candidate for candidate in build_status(engine, StatusInputs(), sim.now).alarms if candidate.about == "web"
+        candidate for candidate in build_status(engine, StatusInputs(), sim.now).alarms if candidate.subject == "web"
     )
     assert (alarm.code, alarm.severity) == (code, "critical") and text in alarm.text
 

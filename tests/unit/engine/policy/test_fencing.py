@@ -181,7 +181,9 @@ def test_split_brain_after_a_false_confirmation_ends_when_the_node_returns() -> 
     sim.world.run(1)
     assert len(sim.owners(DATABASE)) == 1
     sim.world.run(3)
-    assert sim.checker.counts["not-off"] >= 1, "the confirmation must be revoked, so that the next loss needs a new one"
+    assert sim.checker.counts["confirm-off-revoked"] >= 1, (
+        "the confirmation must be revoked, so that the next loss needs a new one"
+    )
 
 
 def test_node_that_left_cleanly_is_not_fenced_after_a_daemon_restart() -> None:

@@ -97,7 +97,7 @@ def test_force_quorum_is_refused_while_an_absent_node_answers(witnesses: int) ->
     sim = MajoritySim(build_cluster(3, witnesses=witnesses))
     sim.world.network.heartbeats_cut |= {(DEVICE, 1, 0), (DEVICE, 1, 2)}
     sim.run(3)
-    assert sim.node(2).run_command("force-quorum") == "force-node-heard"
+    assert sim.node(2).run_command("force-quorum") == "force-node-running"
     sim.partition(2)
     sim.run(3)
     assert sim.node(2).run_command("force-quorum") == "force-node-answers"

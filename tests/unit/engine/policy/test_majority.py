@@ -413,7 +413,7 @@ def test_inconclusive_probe_blocks_an_exclusive_group(agent: AgentBehavior) -> N
     run_exclusively(sim, 14)
     sim.partition(2)
     run_exclusively(sim, 2)
-    assert sim.node(3).run_command("fence", "node2") == "fence-answers"
+    assert sim.node(3).run_command("fence", "node2") == "fence-vip-responds"
     sim.node(2).power_off()
     run_exclusively(sim, 1)
     assert sim.node(3).run_command("fence", "node2") == ""

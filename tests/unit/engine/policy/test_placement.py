@@ -134,7 +134,7 @@ def test_node_that_failed_before_a_reboot_gets_a_takeover_but_no_failback() -> N
     )
     node = non_preferred_owner()
     node.run(200, node.heartbeat(epoch=4, failed=True))
-    assert placement(node) == ("node2", "failback-doubted")
+    assert placement(node) == ("node2", "failback-failed-earlier")
     node.engine.state.overrides.put("mode", "node2", "standby", now_s=0)
     assert placement(node) == ("node1", "standby-here"), "standby overrides the earlier failure"
     preferred.run_until_claiming().run(3000)
@@ -261,7 +261,7 @@ def test_move_is_refused_while_the_definitions_differ() -> None:
     node = non_owner_node(index=0)
     node.run(300, node.heartbeat(OwnershipState.HOLDS, 4, state=GroupRunState.STARTED, digest=node.group.digest + 1))
     plan = node.engine.plan(node.now, Command(CommandVerb("takeover")))
-    assert (plan.refused, dict(plan.refused_args)["why"]) == ("cannot-move", "config-differs")
+    assert (plan.refused, dict(plan.refused_args)["reason"]) == ("cannot-move", "config-differs")
 
 
 @pytest.mark.parametrize("bare", [False, True])
@@ -280,7 +280,7 @@ def test_clear_plan_for_a_group_running_nowhere_expects_no_failback() -> None:
     node.step(node.heartbeat(epoch=4))
     node.group.lifecycle.failed = True
     plan = node.engine.plan(node.now, Command(CommandVerb("group-clear"), "", "web"))
-    assert [step.code for step in plan.steps] == ["failures-go"] and plan.expected == ()
+    assert [step.code for step in plan.steps] == ["plan-failures-cleared"] and plan.expected == ()
 
 
 def test_node_reports_probing_after_peer_loss_until_a_round_completes() -> None:

@@ -37,34 +37,34 @@ def with_guard(guard: GuardMode) -> TwoNodeSim:
     return guarded(TwoNodeSim(replace(two_node_config(), groups=(replace(web, guard=guard),))))
 
 
-PING_TARGET_ARGS = (("control", PING),)
+PING_TARGET_ARGS = (("ping_target", PING),)
 CASES: dict[str, tuple[Callable[[], TwoNodeSim], int, list[ProtectionGap], str]] = {
-    "non-exclusive": (lambda: guarded(TwoNodeSim()), 160, [("H2", PING_TARGET_ARGS), ("H5", ())], "classic"),
+    "non-exclusive": (lambda: guarded(TwoNodeSim()), 160, [("H2", PING_TARGET_ARGS), ("H5", ())], "two-node"),
     "a short key": (
         lambda: guarded(TwoNodeSim()),
         127,
         [("H2", PING_TARGET_ARGS), ("H5", ()), ("H7", (("bits", "127"),))],
-        "classic",
+        "two-node",
     ),
-    "a key just long enough": (lambda: guarded(TwoNodeSim()), 128, [("H2", PING_TARGET_ARGS), ("H5", ())], "classic"),
+    "a key just long enough": (lambda: guarded(TwoNodeSim()), 128, [("H2", PING_TARGET_ARGS), ("H5", ())], "two-node"),
     "guard: off": (
         lambda: with_guard(GuardMode.OFF),
         160,
         [("H2", PING_TARGET_ARGS), ("H5", ()), ("H6", (("error", "guard: off"), ("seconds", "5")))],
-        "classic",
+        "two-node",
     ),
-    "no ping node": (lambda: guarded(TwoNodeSim(two_node_config(pings=()))), 160, [("H3", ()), ("H5", ())], "classic"),
+    "no ping node": (lambda: guarded(TwoNodeSim(two_node_config(pings=()))), 160, [("H3", ()), ("H5", ())], "two-node"),
     "exclusive": (
         lambda: guarded(TwoNodeSim(two_node_config(exclusive=True))),
         160,
         [("H1", ()), ("H2", PING_TARGET_ARGS), ("H4", ()), ("H5", ())],
-        "classic",
+        "two-node",
     ),
     "no address": (
         lambda: guarded(TwoNodeSim(two_node_config(no_address=True))),
         160,
         [("H1", ()), ("H2", PING_TARGET_ARGS), ("H5", ())],
-        "classic",
+        "two-node",
     ),
     "neither address nor ping node": (
         lambda: guarded(TwoNodeSim(two_node_config(no_address=True, pings=()))),
@@ -105,7 +105,7 @@ def test_owner_that_never_answers_address_probes_is_reported_as_a_gap() -> None:
     assert ("blind", (("peer", "node1"),)) in reported_gaps(sim, 1)
     assert "blind" not in dict(reported_gaps(sim, 0)), "the owner expects no reply from its peer"
     gaps = [gap for gap in reported_gaps(sim, 1) if gap[0] != "H2"]
-    assert protection_level(gaps, web_group(sim, 1)) == "classic"
+    assert protection_level(gaps, web_group(sim, 1)) == "two-node"
     assert protection_level([*gaps, ("H3", ())], web_group(sim, 1)) == "none"
     address_probe = web_group(sim, 1).address_probe
     assert address_probe.expected_rounds > 1
@@ -218,9 +218,9 @@ def test_veto_lost_ping_node_and_one_way_contact_are_reported_as_reasons() -> No
     sim.run(2)
     sim.power_off(0)
     sim.run(1)
-    assert not_running_reason(sim) == "control-lost"
+    assert not_running_reason(sim) == "ping-target-lost"
     sim.ping_reachable = {0: True, 1: True}
-    assert "control-unsteady" in collect_reasons(sim, 1.0)
+    assert "ping-target-unstable" in collect_reasons(sim, 1.0)
     sim = boot_both()
     sim.cut((1, 0))
     assert "one-way" in collect_reasons(sim, 0.6)
@@ -233,7 +233,7 @@ def test_answering_peer_host_and_foreign_host_are_reported_as_reasons() -> None:
     sim.run(14)
     sim.cut()
     sim.run(3)
-    assert not_running_reason(sim) == "machine-answers"
+    assert not_running_reason(sim) == "host-answers"
     sim = boot_both()
     sim.foreign_host = True
     sim.power_off(0)

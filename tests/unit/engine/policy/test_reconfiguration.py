@@ -58,7 +58,7 @@ def test_pair_gains_a_witness_and_a_server_without_downtime() -> None:
     three = (*pair, "node5")
     assert sim.change(with_nodes(FULL_CLUSTER, three), pair) == ["", ""]
     assert sim.change(with_nodes(FULL_CLUSTER, (*three, "node3")), three) == ["", "", ""]
-    assert sim.change(with_nodes(FULL_CLUSTER, three), three) == ["successor-not-off"] * 3
+    assert sim.change(with_nodes(FULL_CLUSTER, three), three) == ["reload-node-not-stopped"] * 3
     assert (sim.owners("httpd0"), sim.owners("httpd1"), sim.checker.downtimes) == (["node1"], ["node2"], [])
     sim.node(1).power_off()
     sim.run(2)
@@ -98,11 +98,11 @@ THREE_NODES = with_nodes(FULL_CLUSTER, ALL_NODES[:3])
     [
         (THREE_NODES, "", ""),
         (with_nodes(FULL_CLUSTER, ALL_NODES[:4]), "", ""),
-        (with_nodes(FULL_CLUSTER, ALL_NODES), "successor-many", "node4, node5"),
-        (with_nodes(FULL_CLUSTER, ALL_NODES[1:4]), "successor-without", "node1"),
-        (with_nodes(FULL_CLUSTER, ALL_NODES[:2]), "successor-step", "node3"),
-        (with_nodes(FULL_CLUSTER, ALL_NODES[:2], majority=True), "successor-not-off", "node3"),
-        (with_nodes(FULL_CLUSTER, (*ALL_NODES[:2], "node4")), "successor-not-off", "node3"),
+        (with_nodes(FULL_CLUSTER, ALL_NODES), "reload-multiple-node-changes", "node4, node5"),
+        (with_nodes(FULL_CLUSTER, ALL_NODES[1:4]), "reload-local-node-removed", "node1"),
+        (with_nodes(FULL_CLUSTER, ALL_NODES[:2]), "reload-needs-two-steps", "node3"),
+        (with_nodes(FULL_CLUSTER, ALL_NODES[:2], majority=True), "reload-node-not-stopped", "node3"),
+        (with_nodes(FULL_CLUSTER, (*ALL_NODES[:2], "node4")), "reload-node-not-stopped", "node3"),
     ],
 )
 def test_membership_change_is_accepted_or_refused_with_a_reason(config: ClusterConfig, code: str, what: str) -> None:
@@ -117,7 +117,7 @@ def test_membership_change_is_accepted_or_refused_with_a_reason(config: ClusterC
 def test_node_list_must_be_in_use_for_a_deadtime_before_the_next_change() -> None:
     """Otherwise a lease granted under the previous list could still be valid."""
     sim = ReconfigurableSim(THREE_NODES, 0.7)
-    assert sim.node(1).hot_restart(with_nodes(FULL_CLUSTER, ALL_NODES[:4])) == "successor-unheard"
+    assert sim.node(1).hot_restart(with_nodes(FULL_CLUSTER, ALL_NODES[:4])) == "reload-node-unreachable"
 
 
 def test_renumbering_converts_peer_indexes_and_votes() -> None:
@@ -164,11 +164,11 @@ def test_membership_change_is_refused_while_votes_or_configurations_differ() -> 
     assert check_membership_change(state, four.voters, four.digest(), state.pulse.drained_ns) == ("", "")
     state.groups["mysqld0"].election.vote = "node2"
     assert check_membership_change(state, four.voters, four.digest(), state.pulse.drained_ns) == (
-        "successor-votes",
+        "reload-owner-disputed",
         "mysqld0",
     )
     state.config_sync.digest += 1
     assert check_membership_change(state, four.voters, four.digest(), state.pulse.drained_ns) == (
-        "successor-differs",
+        "reload-config-mismatch",
         "node2",
     )

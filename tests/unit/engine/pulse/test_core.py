@@ -91,7 +91,7 @@ def echoed_nonces(effects: list[PulseEffect]) -> list[int]:
     ]
 
 
-@pytest.mark.rule("beats")
+@pytest.mark.rule("heartbeats")
 def test_heartbeat_without_the_local_nonce_is_echoed_but_not_accepted() -> None:
     core = ready_core()
     assert core.receive_heartbeat("eth0", START, peer_heartbeat(1, echo_nonce=0)) == (HeartbeatClass.UNPROVEN, None)
@@ -100,7 +100,7 @@ def test_heartbeat_without_the_local_nonce_is_echoed_but_not_accepted() -> None:
     assert core.receive_heartbeat("eth0", START, peer_heartbeat(2))[0] is HeartbeatClass.ACCEPTED
 
 
-@pytest.mark.rule("beats")
+@pytest.mark.rule("heartbeats")
 def test_heartbeats_are_classified_by_sequence_number_and_link() -> None:
     core = ready_core()
     assert core.receive_heartbeat("eth0", START, peer_heartbeat(5))[0] is HeartbeatClass.ACCEPTED
@@ -121,7 +121,7 @@ def test_heartbeats_are_classified_by_sequence_number_and_link() -> None:
     assert core.receive_heartbeat("eth1", START, peer_heartbeat(90))[0] is HeartbeatClass.REPEAT
 
 
-@pytest.mark.rule("beats")
+@pytest.mark.rule("heartbeats")
 def test_old_heartbeats_arriving_on_a_recovered_link_do_not_keep_the_peer_alive() -> None:
     """They are new to that link, but each would otherwise delay the takeover by a deadtime."""
     core = ready_core()
@@ -192,7 +192,7 @@ def sent_heartbeats(effects: list[tuple[int, PulseEffect]]) -> list[tuple[int, H
 REPORT_WITH_INTERFACE = replace(REPORT, interfaces=(LOCAL_INTERFACE,))
 
 
-@pytest.mark.rule("beats")
+@pytest.mark.rule("heartbeats")
 def test_booted_node_listens_before_sending_heartbeats() -> None:
     core = new_core()
     core.on_daemon_changed(START)
@@ -212,7 +212,7 @@ def test_booted_node_listens_before_sending_heartbeats() -> None:
     )
 
 
-@pytest.mark.rule("beats")
+@pytest.mark.rule("heartbeats")
 @pytest.mark.parametrize("after_ms", [50, 250, 30_000])  # still listening; just started sending; network comes up late
 def test_newer_of_two_hosts_with_the_same_name_refuses_to_join(after_ms: int) -> None:
     core = new_core(guard="")
@@ -289,7 +289,7 @@ def test_established_node_reports_a_duplicate_name_and_continues(holds: bool, si
         assert sent_heartbeats(run(instance, at, at + SECOND))[-1][1].report.mode is NodeMode.ONLINE
 
 
-@pytest.mark.rule("beats")
+@pytest.mark.rule("heartbeats")
 def test_refused_duplicate_does_not_displace_a_restarting_node() -> None:
     core = new_core()
     core.on_daemon_changed(START)
@@ -378,7 +378,7 @@ def test_unproven_peer_is_echoed_with_its_sequence_and_age() -> None:
     assert sent.heartbeat.header.echoes == (Echo(1, PEER_NONCE, 7, 20_000),)
 
 
-@pytest.mark.rule("beats")
+@pytest.mark.rule("heartbeats")
 def test_late_peer_is_still_echoed_alongside_an_unproven_sender() -> None:
     """The peer may still hear this node, and depend on the echoes for its leases."""
     core = ready_core()
@@ -400,7 +400,7 @@ def test_superseded_incarnation_is_not_echoed() -> None:
     assert [nonce for _ in range(4) for nonce in echoed_nonces(core.send_goodbye(START + SECOND))] == [3333] * 4
 
 
-@pytest.mark.rule("beats")
+@pytest.mark.rule("heartbeats")
 def test_restarted_peer_is_accepted_and_its_old_incarnation_is_rejected() -> None:
     core = ready_core()
     assert core.receive_heartbeat("eth0", START, peer_heartbeat(500, key=(50, 0)))[0] is HeartbeatClass.ACCEPTED
@@ -419,7 +419,7 @@ def test_restarted_peer_is_accepted_and_its_old_incarnation_is_rejected() -> Non
     )
 
 
-@pytest.mark.rule("beats")
+@pytest.mark.rule("heartbeats")
 def test_clone_of_a_live_peer_is_neither_accepted_nor_echoed() -> None:
     core = ready_core()
     for ms in range(0, 1000, 100):
@@ -441,7 +441,7 @@ def test_clone_of_a_live_peer_is_neither_accepted_nor_echoed() -> None:
         assert core.peers[1].last_duplicate == (at, (OTHER_INTERFACE.mac,))
 
 
-@pytest.mark.rule("beats")
+@pytest.mark.rule("heartbeats")
 def test_lower_incarnation_is_accepted_after_a_deadtime_of_silence() -> None:
     core = ready_core()
     assert core.receive_heartbeat("eth0", START, peer_heartbeat(500, key=(50, 0)))[0] is HeartbeatClass.ACCEPTED

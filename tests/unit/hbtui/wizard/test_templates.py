@@ -97,7 +97,7 @@ def test_edit_arguments_contain_only_the_changes() -> None:
 
 def test_agent_parameters_become_fields_and_unknown_ones_are_kept() -> None:
     def parameter(name: str, *, required: bool = False) -> AgentParameter:
-        return AgentParameter(name=name, required=required, type="string", default=None, short="", about="")
+        return AgentParameter(name=name, required=required, type="string", default=None, summary="", description="")
 
     text = "ocf:heartbeat:mysql::user=me::datadri=/srv"
     resource = templates.resource_from_agent(text, [parameter("config", required=True), parameter("user")])
@@ -142,7 +142,7 @@ def test_changing_a_field_updates_dependent_defaults() -> None:
 
 def test_suggested_web_server_is_unused_and_installed_on_all_nodes() -> None:
     def node(name: str, *words: str) -> NodeInventory:
-        return NodeInventory(node=name, services=[ServiceInfo(word=word) for word in words], disks=[])
+        return NodeInventory(node=name, services=[ServiceInfo(name=word) for word in words], disks=[])
 
     inventories = [
         node("node1", "mine", "systemd:apache2", "systemd:nginx"),

@@ -87,7 +87,7 @@ def test_loopback_and_host_addresses_are_never_base_addresses() -> None:
 
 def test_placement_failure_lists_available_interfaces_and_subnets() -> None:
     code, args = resolve_failure(Address(VIP, 24, "eht0"))
-    assert (code, args["near"], args["have"]) == ("address-no-device-near", "eth0", "eth0, eth1, eth2")
+    assert (code, args["closest"], args["available"]) == ("address-no-device-near", "eth0", "eth0, eth1, eth2")
     assert resolve_failure(Address(VIP, 24, "bond0"))[0] == "address-no-device"
     assert resolve_failure(Address(VIP, 24, "eth7"))[0] == "address-no-device"  # no suggestion: eth7 may appear later
     code, args = resolve_failure(Address("203.0.113.1"))

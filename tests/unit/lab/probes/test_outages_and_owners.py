@@ -82,8 +82,8 @@ def test_ongoing_gap_and_probe_counts_are_reported_per_time_range() -> None:
     early = history.find_longest_gap(0.0, 0.15)
     assert early is not None and early.seconds < 0.004
     counts = history.count_probes(0.0, 1.0)
-    assert counts.answered == 100
-    assert counts.sent - counts.answered - counts.lost == pytest.approx(100, abs=1), (
+    assert counts.replies == 100
+    assert counts.sent - counts.replies - counts.lost == pytest.approx(100, abs=1), (
         "probes of the last 200 ms are still pending"
     )
     assert history.count_replies_by_node(0.1, 0.2) == {"n1": 50}
@@ -171,7 +171,7 @@ def test_ipv4_capture_yields_sightings_and_conflicts(tmp_path: Path) -> None:
 
 def test_switch_cuts_become_one_nftables_transaction() -> None:
     text = build_ruleset(
-        [SwitchCut("beats", "node1", "node2"), SwitchCut("traffic", "node2", "ping")], 694, NetworkImpairment()
+        [SwitchCut("heartbeats", "node1", "node2"), SwitchCut("traffic", "node2", "ping")], 694, NetworkImpairment()
     )
     assert text.startswith("table bridge lab\ndelete table bridge lab\n")
     assert 'iifname "node1" oifname "node2" udp dport 694 drop' in text

@@ -2,7 +2,7 @@
 # partition from a dead peer.
 cluster non-exclusive
 links eth0
-10.0 all-beats for 5
+10.0 all-heartbeats for 5
 10.0 pair eth0 for 5
 ends 25
 ---

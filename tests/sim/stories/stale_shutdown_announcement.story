@@ -1,10 +1,10 @@
 # node1 cannot send. node2 takes over, shuts down cleanly, and restarts without hearing node1. Its shutdown announcement
 # must not allow node1 to start the group half a minute later. (Found by hbctl drill.)
-# Guards: S2 beats heal
+# Guards: S2 heartbeats heal
 cluster non-exclusive
 links eth0
-10.0 card node1 eth0 no-tx for 48
-22.0 leave node2 for 4
+10.0 interface node1 eth0 no-tx for 48
+22.0 shutdown node2 for 4
 ends 70
 ---
     0.538  node2  node1 joined
@@ -16,7 +16,7 @@ ends 70
    10.200  node1  non-exclusive0: lease expired on node1 (network down or too slow); removing its virtual IPs. If this recurs, set `profile: vm` in hbcore.yaml for longer timeouts
    10.400  node2  node1 is unreachable (no heartbeat within deadtime)
    10.400  node2  non-exclusive0: node2 is preparing to take over
-   10.413  node1  non-exclusive0: stopping on node1, because the peer receives no heartbeats and is taking over
+   10.413  node1  non-exclusive0: stopping on node1, because its heartbeats do not reach the peer, which is taking over
    10.434  node1  non-exclusive0 stopped (the peer is taking over)
    10.500  node2  non-exclusive0: failing over to node2 because node1 is unreachable
    10.503  *      node2 is serving non-exclusive0
@@ -35,10 +35,10 @@ ends 70
    38.769  node2  non-exclusive0 started
    58.000  *      fault cleared: eth0 on node1 cannot send
    58.100  node2  node1 joined
-   58.100  node2  non-exclusive0: also running on node1, which must stop it
+   58.100  node2  non-exclusive0: split brain: also running on node1, which must stop it
    58.100  node1  node2 restarted
    58.100  node1  node2 joined
-   58.101  node2  non-exclusive0: now running only on node2; announcing its virtual IPs again
+   58.101  node2  non-exclusive0: split brain resolved; now running only on node2, which announces its virtual IPs again
    59.101  node2  non-exclusive0: moving to node1 (failback)
    59.124  node2  non-exclusive0 stopped (failback)
    59.124  *      node2 stopped serving non-exclusive0

@@ -5,7 +5,7 @@ cluster non-exclusive
 links eth0
 10.0 noise slow ms 320 for 30
 14.0 renew-pause node1 ms 350
-20.0 card node2 eth0 silent for 1
+20.0 interface node2 eth0 silent for 1
 ends 60
 ---
     0.538  node2  node1 joined

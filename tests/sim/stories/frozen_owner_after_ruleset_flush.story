@@ -11,8 +11,8 @@ ends 20
     0.542  *      node1 is serving non-exclusive0
     0.563  node1  non-exclusive0 started
    10.000  *      firewall rules on node1 are flushed (nft flush ruleset)
-   10.001  node1  the nftables rules that guard the virtual IPs were removed (for example by `nft flush ruleset`). Reinstalling them
-   10.001  node1  the kernel guard for the virtual IPs is active again
+   10.001  node1  the nftables rules that block the virtual IPs if hbcored hangs (kernel guard) were removed, for example by `nft flush ruleset`. Reinstalling them
+   10.001  node1  the nftables rules that guard the virtual IPs (kernel guard) are active again
    11.000  *      hbcored on node1 is frozen (SIGSTOP)
    11.200  *      node1 stopped serving non-exclusive0
    11.400  node2  node1 is unreachable (no heartbeat within deadtime)

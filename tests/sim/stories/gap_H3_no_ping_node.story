@@ -3,7 +3,7 @@
 cluster non-exclusive
 links eth0
 without ping
-10.0 card node1 eth0 silent for 5
+10.0 interface node1 eth0 silent for 5
 ends 25
 ---
     0.538  node2  node1 joined

@@ -5,7 +5,7 @@ cluster non-exclusive
 links eth0 eth1
 6.0 ping node1 one for 10
 6.0 noise slow ms 783 for 40
-8.0 card node2 eth0 no-tx for 23
+8.0 interface node2 eth0 no-tx for 23
 ends 60
 ---
     0.538  node2  node1 joined

@@ -3,7 +3,7 @@
 cluster exclusive
 links eth0
 10.0 freeze node1 for 20
-10.1 card node1 eth0 silent for 20
+10.1 interface node1 eth0 silent for 20
 ends 40
 ---
     0.538  node2  node1 joined

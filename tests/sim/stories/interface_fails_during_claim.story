@@ -3,10 +3,10 @@
 # last reply from a neighbor counted for 400 ms, and both nodes had the address.)
 cluster non-exclusive
 links eth1
-with neighbours
+with neighbors
 10.0 ping
-10.8 card node1 eth1 silent
-11.1 card node2 eth0 silent
+10.8 interface node1 eth1 silent
+11.1 interface node2 eth0 silent
 ends 16
 ---
     0.538  node2  node1 joined

@@ -4,8 +4,8 @@
 # Guards: order
 cluster non-exclusive
 links eth0
-10.0 still node1 for 8
-25.0 still node2 for 3
+10.0 suspend-pulse node1 for 8
+25.0 suspend-pulse node2 for 3
 ends 32
 ---
     0.538  node2  node1 joined
@@ -19,14 +19,14 @@ ends 32
    10.600  node2  non-exclusive0: failing over to node2 because node1 is unreachable
    10.603  *      node2 is serving non-exclusive0
    10.624  node2  non-exclusive0 started
-   11.246  node1  non-exclusive0: stopping on node1, because node2 released the group but still answers for 192.168.100.100
+   11.246  node1  non-exclusive0: stopping on node1 to avoid an IP address conflict: node2 released the group but still answers for 192.168.100.100
    11.269  node1  non-exclusive0 stopped (the peer still answers for the virtual IP)
    18.000  *      fault cleared: the heartbeat process on node1 stalls; the daemon keeps running
    18.000  node1  hbcored stalled for 8000 ms (host paused or overloaded) and could not receive heartbeats. The stall does not count toward deadtime. If it happens often, set `profile: vm` in hbcore.yaml
    18.000  node1  node2 sends heartbeats but does not receive them: check the network and its firewall (`hbctl firewall` prints the required rules)
    18.000  node2  node1 joined
-   18.000  node2  non-exclusive0: also running on node1, which must stop it
-   18.000  node2  non-exclusive0: now running only on node2; announcing its virtual IPs again
+   18.000  node2  non-exclusive0: split brain: also running on node1, which must stop it
+   18.000  node2  non-exclusive0: split brain resolved; now running only on node2, which announces its virtual IPs again
    18.082  node1  node2 joined
    19.100  node2  non-exclusive0: moving to node1 (failback)
    19.123  node2  non-exclusive0 stopped (failback)

@@ -6,8 +6,8 @@ without guard
 10.0 freeze node1 for 5
 ends 20
 ---
-    0.250  node1  the kernel cannot block the virtual IPs if hbcored hangs (EOPNOTSUPP), so failover would take longer (H6). hbcored continues without the guard; to enable it, try `modprobe nf_tables`
-    0.250  node2  the kernel cannot block the virtual IPs if hbcored hangs (EOPNOTSUPP), so failover would take longer (H6). hbcored continues without the guard; to enable it, try `modprobe nf_tables`
+    0.250  node1  the kernel cannot block the virtual IPs if hbcored hangs (EOPNOTSUPP), so failover would take longer (protection gap H6). hbcored continues without this guard; to enable it, try `modprobe nf_tables`
+    0.250  node2  the kernel cannot block the virtual IPs if hbcored hangs (EOPNOTSUPP), so failover would take longer (protection gap H6). hbcored continues without this guard; to enable it, try `modprobe nf_tables`
     0.538  node2  node1 joined
     0.538  node1  node2 joined
     0.542  *      node1 is serving non-exclusive0

@@ -3,8 +3,8 @@
 # Guards: 0003.2
 cluster non-exclusive
 links eth1
-10.0 card node2 eth0 silent for 5
-10.1 card node1 eth0 silent
+10.0 interface node2 eth0 silent for 5
+10.1 interface node1 eth0 silent
 ends 25
 ---
     0.538  node2  node1 joined

@@ -4,7 +4,7 @@ cluster non-exclusive
 links eth0
 without ping
 10.0 noise slow ms 90 for 30
-20.0 card node1 eth0 no-tx for 5
+20.0 interface node1 eth0 no-tx for 5
 ends 40
 ---
     0.538  node2  node1 joined
@@ -15,7 +15,7 @@ ends 40
    20.000  *      eth0 on node1 cannot send
    20.490  node2  node1 is unreachable (no heartbeat within deadtime)
    20.490  node2  non-exclusive0: node2 is preparing to take over
-   20.581  node1  non-exclusive0: stopping on node1, because the peer receives no heartbeats and is taking over
+   20.581  node1  non-exclusive0: stopping on node1, because its heartbeats do not reach the peer, which is taking over
    20.583  *      node1 stopped serving non-exclusive0
    20.604  node1  non-exclusive0 stopped (the peer is taking over)
    20.690  node2  non-exclusive0: failing over to node2 because node1 is unreachable

@@ -3,8 +3,8 @@
 # 80.)
 cluster non-exclusive
 links eth0
-11.90 beats node1 eth0 to for 0.85
-12.00 daemon node1
+11.90 heartbeats node1 eth0 to for 0.85
+12.00 kill-daemon node1
 ends 25
 ---
     0.538  node2  node1 joined

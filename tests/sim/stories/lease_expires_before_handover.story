@@ -3,7 +3,7 @@
 # Guards: O3
 cluster non-exclusive
 links eth1
-10.0 card node1 eth0 silent
+10.0 interface node1 eth0 silent
 10.25 freeze node1 for 0.36
 ends 20
 ---

@@ -1,0 +1,50 @@
+"""Test that text for people uses a group's name, while fields that programs read keep its ID."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from unittest.mock import Mock
+
+from msgspec.structs import replace
+
+from hbcore.api.schema import Action
+from hbcore.daemon.api.backend import DaemonBackend
+from hbcore.daemon.event_log import EventLog
+from hbcore.engine.groups.log_buffer import GroupLog
+from tests.support.config.invalid_configs import BASE, write_config
+from tests.support.engine.single_node import owner_node
+from tests.support.forking import run_module
+
+ADDRESS = "192.168.100.100"
+
+
+def test_event_text_uses_the_name_and_its_subject_keeps_the_id() -> None:
+    log, group_log = EventLog("node1", None, lambda event: None, {ADDRESS: "shop"}), GroupLog(ADDRESS)
+    group_log.add("start-failed", "error", "failure", resource="httpd", detail="exit code 1")
+    log.write(*group_log.drain())
+    (event,) = log.events
+    assert event.subject == ADDRESS and ADDRESS not in event.text
+    assert event.text == f"shop: {log.failures['node1', ADDRESS]}"
+
+
+async def test_refusal_and_suggested_commands_use_the_name() -> None:
+    engine = owner_node().engine
+    config = engine.state.config
+    engine.state.config = replace(config, groups=(replace(config.groups[0], title="shop"),))
+    backend = DaemonBackend(engine, *[Mock()] * 9)
+    refused = await backend.plan_action(Action(verb="group-move", group="web", node=engine.state.node_name))
+    assert refused.refusal is not None and refused.refusal.code == "already-on-node"
+    assert "shop" in refused.refusal.text and "web" not in refused.refusal.text
+    for group in ("web", "shop"):  # the TUI sends the name when it executes an undo command
+        plan = await backend.plan_action(Action(verb="group-stop", group=group))
+        assert (plan.command, plan.undo) == ("hbctl group stop shop", "hbctl group start shop")
+
+
+def test_explain_uses_the_name_and_its_json_keeps_the_id(tmp_path: Path) -> None:
+    files = {**BASE, "hbcore.yaml": f"schema: 1\ngroups:\n  {ADDRESS}: {{name: shop}}\n"}
+    result = run_module("hbcore.cli.hbctl", ["explain", str(write_config(tmp_path / "ha.d", files)), "--json"])
+    report = json.loads(result.stdout)
+    assert report["groups"][0]["name"] == ADDRESS and "shop" in report["groups"][0]["description"]
+    faults = json.dumps(report["faults"])
+    assert "shop, 192.168.100.101: " in faults and ADDRESS not in faults
