@@ -187,6 +187,12 @@ class AddressProbe(Struct):
         self.vetoed, self.peer_silent_since_ns = False, 0
         self.discard_results()
 
+    def restart(self) -> None:
+        """Forget the peer's replies, including those of a round in progress, and make a new round due at once."""
+        self.pending_id = 0
+        self.clear_veto()
+        self.schedule_now()
+
     def record_peer_probe(self, at_ns: int) -> None:
         """Record that the peer has probed one of the addresses."""
         if not self.peer_probing_for_ns(at_ns) and at_ns != self.peer_probed_ns:

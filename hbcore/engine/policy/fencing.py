@@ -167,8 +167,7 @@ def _confirm_fenced(state: EngineState, peer: PeerView, now_ns: int) -> None:
     elif silent and peer.incarnation == attempt.incarnation:
         peer.confirm_off(now_ns, by_device=True)
         for group in state.groups.values():  # earlier replies came from a machine that is off now
-            group.address_probe.clear_veto()
-            group.address_probe.schedule_now()
+            group.address_probe.restart()
 
 
 # -- Causes ------------------------------------------------------------------------------------------------------------

@@ -233,7 +233,8 @@ def find_claim_blocker(state: EngineState, group: Group, inputs: DecisionInputs,
         return code
     if _may_still_be_stopping(state, group, inputs, now_ns):
         return "waits-for-stop"
-    if now_ns < group.claim.backoff_until_ns:
+    # A fenced node probes the addresses when it boots, but cannot start an exclusive group while this host is up.
+    if now_ns < group.claim.backoff_until_ns and not (group.exclusive and state.peer.fenced_by_device):
         return "peer-claim"
     report = state.peer.group_report(group.wire_id)
     peer_held_last = report is not None and report.ownership is OwnershipState.HOLDS

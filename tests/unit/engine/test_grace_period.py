@@ -15,6 +15,7 @@ from hbcore.api.analysis.health import evaluate_health
 from hbcore.model.commands import Command, CommandVerb
 from hbcore.model.config import MS, SECOND, ClusterConfig, FenceDevice, OnFail, ResourcePolicy
 from hbcore.model.events import Actor, CommandReceived
+from hbcore.sim.cluster import daemon
 from hbcore.sim.cluster.daemon import POWER_OFF_DELAY_NS, AgentBehavior
 from hbcore.sim.cluster.world import NetworkNoise
 from hbcore.sim.majority_scenario import DEVICE, build_cluster, with_fence_devices, with_ping_node, with_watchdog
@@ -190,7 +191,16 @@ def test_stop_longer_than_the_allowance_is_reported() -> None:
     assert sim.checker.counts["stop-slow"] == 1
 
 
-def test_fenced_node_that_boots_within_the_deadtime_does_not_block_the_takeover() -> None:
+@pytest.mark.parametrize(
+    ("power_off_ms", "power_on_ms"),
+    [(800, 2000), (800, 50), (40, 10_000)],
+    ids=["boots after the claim", "probes during the claim", "answers a probe just before the power cut"],
+)
+def test_fenced_node_that_boots_within_the_deadtime_does_not_block_the_takeover(
+    power_off_ms: int, power_on_ms: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(daemon, "POWER_OFF_DELAY_NS", power_off_ms * MS)
+    monkeypatch.setattr(daemon, "POWER_ON_DELAY_NS", power_on_ms * MS)
     config = with_fence_devices(PAIR)
     timing = replace(config.timing, keepalive_ns=SECOND, deadtime_ns=10 * SECOND, warntime_ns=5 * SECOND)
     sim = MajoritySim(replace(config, timing=timing))
