@@ -131,14 +131,13 @@ class Alarm(TextStruct, frozen=True, kw_only=True):
         code: A stable identifier of the kind of problem.
         since: Unix time at which the problem began.
         subject: The name of the affected node, group, link or other object; "" if there is none.
-            Its JSON key is "about".
     """
 
     code: str
     text: str
     text_ref: MessageRef | UnsetType = UNSET
     since: float
-    subject: str = msgspec.field(default="", name="about")  # the key is part of the format of alerts.json
+    subject: str = ""
     severity: Literal["warning", "critical"] = "warning"
 
 

@@ -64,7 +64,9 @@ def disk_alarms(c: Cluster, node: str) -> list[str]:
     status = c.status(node)
     all_alarms = [*status["alarms"], *(alarm for peer in status["nodes"] for alarm in peer["alarms"])]
     return [
-        alarm["about"] for alarm in all_alarms if alarm["code"] == "alarm-disk" and "read-only" in alarm["text"].lower()
+        alarm["subject"]
+        for alarm in all_alarms
+        if alarm["code"] == "alarm-disk" and "read-only" in alarm["text"].lower()
     ]
 
 

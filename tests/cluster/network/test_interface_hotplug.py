@@ -37,7 +37,7 @@ def runs_group(c: Cluster, node: str) -> bool:
 
 
 def missing_interfaces(c: Cluster, node: str) -> set[str]:
-    return {alarm["about"] for alarm in c.status(node)["alarms"] if alarm["code"] == "alarm-interface-missing"}
+    return {alarm["subject"] for alarm in c.status(node)["alarms"] if alarm["code"] == "alarm-interface-missing"}
 
 
 @pytest.mark.needs("ip", "nsenter")

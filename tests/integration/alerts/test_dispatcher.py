@@ -35,7 +35,7 @@ def alarm(code: str, about: str, severity: str = "critical", text: str = "") -> 
             "code": code,
             "text": text or f"{code}. Look at {about}",
             "since": 1000.0,
-            "about": about,
+            "subject": about,
             "severity": severity,
         },
         Alarm,
