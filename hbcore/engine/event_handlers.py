@@ -20,6 +20,7 @@ from hbcore.model.events import (
     AddressRemoved,
     AlarmsChanged,
     CarrierChanged,
+    CheckChanged,
     ConfigPending,
     DuplicateNodeName,
     ElectionWon,
@@ -94,6 +95,8 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
                     controller.on_abandoned(state, abandoned_group, epoch, now_ns)
         case AddressObserved():
             _on_address_observed(state, event, now_ns)
+        case CheckChanged():
+            pass
         case CarrierChanged():
             _on_carrier_changed(state, event, now_ns)
         case InterfacesRead():

@@ -148,6 +148,62 @@ class OnFail(StrEnum):
     IGNORE = "ignore"  # only report the failure
 
 
+class CheckKind(StrEnum):
+    """How a health check tests its target. Each value is the key that holds the target in hbcore.yaml."""
+
+    HTTP = "http"  # a URL
+    TCP = "tcp"  # HOST:PORT
+    RUN = "run"  # a command line, which is split like a shell's but run without one; only its exit code counts
+    SYSTEMD = "systemd"  # a unit that must be active
+    LINK = "link"  # an interface that must have a carrier
+
+
+class CheckDef(Struct, frozen=True):
+    """The definition of a health check, for a group (`GroupDef.checks`) or a resource (`Resource.check`).
+
+    The first result decides at once. After that, `fall` consecutive failures or `rise` consecutive successes change the
+    state. A timeout is a failure.
+
+    Attributes:
+        name: The key under `checks:` in hbcore.yaml, or the resource's name for a check that is defined inline.
+        user: The user that runs a `run` check; "" for hbcored's own.
+    """
+
+    name: str
+    kind: CheckKind
+    target: str
+    interval_ns: int = 2 * SECOND
+    timeout_ns: int = 2 * SECOND
+    rise: int = 2
+    fall: int = 2
+    user: str = ""
+
+
+class AllFail(StrEnum):
+    """What happens to a group when no node passes its health checks."""
+
+    KEEP = "keep"  # it keeps running, or starts, on an unhealthy node
+    STOP = "stop"  # it runs nowhere until a node passes
+
+
+class HookEvent(StrEnum):
+    """The state of a group on a node, on entering which that node runs a hook."""
+
+    ACTIVE = "active"  # the group has started here
+    STANDBY = "standby"  # it is stopped here, and the node could take it over
+    FAULT = "fault"  # it is stopped here, and the node cannot run it
+    STOP = "stop"  # hbcored is shutting down
+
+
+class Hook(Struct, frozen=True):
+    """A command that runs when a group changes its state on a node. `command` is split as for `CheckKind.RUN`."""
+
+    event: HookEvent
+    command: str
+    timeout_ns: int = 30 * SECOND
+    user: str = ""
+
+
 class ResourcePolicy(Struct, frozen=True):
     """Monitoring, timeouts and failure handling of a resource.
 
@@ -184,6 +240,7 @@ class Resource(Struct, frozen=True):
     args: tuple[str, ...] = ()
     address: Address | None = None
     policy: ResourcePolicy = DEFAULT_RESOURCE_POLICY
+    check: CheckDef | None = None  # runs while the resource is started; a failure counts as a failed monitor
 
     @property
     def is_notifier(self) -> bool:
@@ -246,6 +303,10 @@ class GroupDef(Struct, frozen=True):
     together: tuple[str, ...] = ()
     apart: tuple[str, ...] = ()
     after: tuple[str, ...] = ()
+    checks: tuple[CheckDef, ...] = ()  # run on every candidate node; a node is eligible only while all of them pass
+    all_fail: AllFail = AllFail.KEEP
+    failback_delay_ns: int = 0  # how long the preferred node must have been eligible before an automatic failback
+    hooks: tuple[Hook, ...] = ()  # those of one event run in this order
 
     @property
     def display_name(self) -> str:
@@ -299,6 +360,14 @@ class GroupDef(Struct, frozen=True):
                 "together": self.together,
                 "apart": self.apart,
                 "after": self.after,
+                **_omit_empty(
+                    {
+                        "checks": [_check_settings(check) for check in self.checks],
+                        "stop-if-all-fail": self.all_fail is AllFail.STOP,
+                        "failback-delay-ns": self.failback_delay_ns,
+                        "hooks": [(hook.event.value, hook.command, hook.timeout_ns, hook.user) for hook in self.hooks],
+                    }
+                ),
             }
         )
 
@@ -318,7 +387,17 @@ def _resource_settings(resource: Resource) -> dict[str, object]:
         "max-restarts": policy.restarts,
         "failure-timeout-ns": policy.failure_timeout_ns,
         "on-fail": policy.on_fail.value,
+        **_omit_empty({"check": resource.check and _check_settings(resource.check)}),
     }
+
+
+def _check_settings(check: CheckDef) -> tuple[object, ...]:
+    timing = (check.interval_ns, check.timeout_ns, check.rise, check.fall)
+    return (check.name, check.kind.value, check.target, *timing, check.user)
+
+
+def _omit_empty(settings: dict[str, object]) -> dict[str, object]:
+    return {key: value for key, value in settings.items() if value}
 
 
 def _digest(settings: dict[str, object]) -> int:

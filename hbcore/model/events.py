@@ -256,6 +256,24 @@ class CarrierChanged(Struct, frozen=True, tag="carrier-changed"):
     mac_changed: bool = False  # the interface already had a carrier, and its MAC address changed
 
 
+class CheckChanged(Struct, frozen=True, tag="check-changed"):
+    """A health check has its first result, or has changed its state after `rise` or `fall` consecutive results.
+
+    Attributes:
+        group: The group that uses the check. A check that several groups share yields an event for each.
+        check: `CheckDef.name`.
+        passing: The new state; None if it is no longer known, because the checker process has failed.
+        resource: The resource whose check this is, or "" for a check of the group.
+        output: A short, sanitized description of the last result.
+    """
+
+    group: str
+    check: str
+    passing: bool | None
+    resource: str = ""
+    output: str = ""
+
+
 class CommandReceived(Struct, frozen=True, tag="command-received"):
     """An operator issued an authorized command, and the engine is to execute it.
 
@@ -319,6 +337,7 @@ ObservedEvent = (
     | LeaseExpired
     | AddressRemoved
     | CarrierChanged
+    | CheckChanged
     | GroupsAbandoned
     | ElectionWon
     | GuardStatus

@@ -123,7 +123,7 @@ class GroupReport(Struct, frozen=True):
 
     Attributes:
         group: The group's ID, which is the CRC-32 of its name.
-        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 47 bits of it.
+        epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 44 bits of it.
         digest: `GroupDef.digest()`, by which nodes compare definitions.
         failed: A start failed on the sender, and that has not expired. See also `failed_earlier`.
         ready: The sender has probed the group and is allowed and able to run it.
@@ -132,6 +132,8 @@ class GroupReport(Struct, frozen=True):
         armed: Lease expiry is enforced even if hbcored is frozen: the guard blocks the addresses of a non-exclusive
             group, and the watchdog reboots the owner of an exclusive one.
         located: No node runs the resources of this exclusive group, except the sender or the one it votes for.
+        unhealthy: One of the group's health checks fails on the sender, or has no result yet.
+        frozen: The sender has stored that the group is in maintenance, and will not start or stop it.
     """
 
     group: int
@@ -145,6 +147,8 @@ class GroupReport(Struct, frozen=True):
     vote: int = 0
     armed: bool = False
     located: bool = False
+    unhealthy: bool = False
+    frozen: bool = False
 
     @property
     def refuses_start(self) -> bool:

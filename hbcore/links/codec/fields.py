@@ -62,7 +62,9 @@ _OWNERSHIP, _CONNECTIVITY, _STATE, _FAILED, _READY, _VOTE, _ARMED = (
     0x7E00,
     0x8000,
 )
-_LOCATED = 1 << 47  # in the epoch field
+# The low bits of the result of `pack_epoch`. They are not the high bits, because a serial link sends it as a varint.
+_LOCATED, _UNHEALTHY, _FROZEN = 0x1, 0x2, 0x4  # 0x8 is unassigned
+_EPOCH_SHIFT = 4
 
 _INTERFACE = struct.Struct(">6s4s")  # MAC, IPv4 address; 0.0.0.0 = none
 INTERFACE_BYTES = _INTERFACE.size
@@ -131,8 +133,9 @@ def pack_group_bits(report: GroupReport) -> int:
 
 
 def pack_epoch(report: GroupReport) -> int:
-    """Pack a group's ownership epoch into the low 47 bits of a number, and its `located` flag into the next bit."""
-    return _LOCATED * report.located | clamp(report.epoch, _LOCATED - 1)
+    """Pack a group's ownership epoch and the flags that do not fit into `pack_group_bits` into 48 bits."""
+    flags = _LOCATED * report.located | _UNHEALTHY * report.unhealthy | _FROZEN * report.frozen
+    return clamp(report.epoch, U48 >> _EPOCH_SHIFT) << _EPOCH_SHIFT | flags
 
 
 def iter_override_subsets(overrides: tuple[Override, ...], seq: int) -> Iterator[tuple[WireOverride, ...]]:
@@ -181,7 +184,7 @@ def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> Group
     return GroupReport(
         group=group,
         ownership=OwnershipState(bits & _OWNERSHIP),
-        epoch=packed_epoch & (_LOCATED - 1),
+        epoch=(packed_epoch & U48) >> _EPOCH_SHIFT,
         digest=digest,
         failed=bool(bits & _FAILED),
         state=GroupRunState((bits & _STATE) >> 4),  # raises ValueError for the unassigned value 7
@@ -190,6 +193,8 @@ def decode_group(group: int, digest: int, bits: int, packed_epoch: int) -> Group
         vote=vote,
         armed=bool(bits & _ARMED),
         located=bool(packed_epoch & _LOCATED),
+        unhealthy=bool(packed_epoch & _UNHEALTHY),
+        frozen=bool(packed_epoch & _FROZEN),
     )
 
 
