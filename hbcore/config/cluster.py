@@ -180,6 +180,7 @@ def _build_group(
         source,
         SourceLocation(file_names[1], group.line),
         title=options.title if options else "",
+        hooks=options.hooks if options else (),
         takeover_delay_ns=options.takeover_delay_ns if options else 0,
         failback=options.failback if options else None,
     )

@@ -13,12 +13,22 @@ from string import Template
 from hbcore.alerts import dispatcher, incidents
 from hbcore.config import cluster
 from hbcore.config.exclusivity import NON_EXCLUSIVE_SCRIPTS
-from hbcore.config.parsers import alert_targets, fence_devices, ha_cf, haresources, hbcore_yaml
+from hbcore.config.parsers import alert_targets, fence_devices, ha_cf, haresources, hbcore_yaml, hooks
 from hbcore.config.syntax.values import format_time
 from hbcore.daemon.drivers.fencing import CHECK_INTERVAL_S, RECHECK_INTERVAL_S
 from hbcore.engine.groups.lifecycle import FAILURE_BACKOFF_NS, MAX_BACKOFF_DOUBLINGS
 from hbcore.engine.policy.fencing import FENCE_DELAY_NS
-from hbcore.model.config import MANUAL_TAKEOVER, SECOND, ClusterConfig, FenceDevice, GroupDef, ResourcePolicy, Timing
+from hbcore.model.config import (
+    MANUAL_TAKEOVER,
+    SECOND,
+    ClusterConfig,
+    FenceDevice,
+    GroupDef,
+    Hook,
+    HookEvent,
+    ResourcePolicy,
+    Timing,
+)
 from hbcore.model.timing import PROFILES, WATCHDOG_NS, compute_lease_timing, unfenced_takeover_ns
 from tests.support.paths import ROOT
 
@@ -40,6 +50,9 @@ def render_page() -> str:
         guard_table=_render_guard_table(),
         group_table=_render_group_table(group),
         takeover_table=_render_takeover_table(),
+        hook_event_table=_render_hook_event_table(),
+        hook_table=_render_hook_table(),
+        max_hooks=hooks.MAX_HOOKS_PER_EVENT,
         policy_table=_render_policy_table(group.resources[-1].policy),
         on_fail_table=_render_on_fail_table(),
         fence_table=_render_fence_table(config.fencing[0]),
@@ -199,6 +212,7 @@ def _render_group_table(group: GroupDef) -> str:
             NO_DEFAULT,
             "Start once the other group is running on any node. Keep running if it stops later",
         ),
+        "hooks": ("mapping", NO_DEFAULT, "[Commands to run](#hooks) when the group changes its state on a node"),
         "exclusive": (
             "boolean",
             "[depends on the resources](#exclusive)",
@@ -212,6 +226,26 @@ def _render_group_table(group: GroupDef) -> str:
         "resources": ("mapping", NO_DEFAULT, "The [policy of each resource](#resources)"),
     }
     return _render_table(KEY_COLUMNS, hbcore_yaml.GROUP_KEYS, rows)
+
+
+def _render_hook_event_table() -> str:
+    rows = {
+        "active": ["The group has started on the node"],
+        "standby": ["The group is stopped on the node, which is able to run it"],
+        "fault": ["The group is stopped on the node, which cannot run it"],
+        "stop": ["hbcored shuts down, and has stopped the group"],
+    }
+    return _render_table(("Event", "Occurs when"), hooks.EVENT_KEYS, rows)
+
+
+def _render_hook_table() -> str:
+    default = Hook(HookEvent.ACTIVE, "")
+    rows = {
+        "run": ("command", REQUIRED, "The program and its arguments. Quotes work as in a shell, but no shell is used"),
+        "timeout": ("duration", format_time(default.timeout_ns), "When the command is killed and counts as failed"),
+        "user": ("user name", "the user of hbcored", "The user that runs the command"),
+    }
+    return _render_table(KEY_COLUMNS, hooks.HOOK_KEYS, rows)
 
 
 def _render_takeover_table() -> str:

@@ -18,6 +18,7 @@
         together: web                        # run on the same node as this group, or list of groups
         apart: mail                          # run on a different node than this group, if there is one
         after: ldap                          # start once this group is running
+        hooks: {active: /usr/local/bin/promote}   # see hooks.py
         resources:                           # the policy of each resource
           httpd: {monitor: 30, stop: 120, restarts: 1, on_fail: move}
 
@@ -36,7 +37,7 @@ import yaml
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.config.parsers import alert_targets, constraints, fence_devices
+from hbcore.config.parsers import alert_targets, constraints, fence_devices, hooks
 from hbcore.config.parsers.ha_cf import EXAMPLES
 from hbcore.config.parsers.ha_cf_directives import TIMERS
 from hbcore.config.syntax.lines import LocatedWord, ProblemReport
@@ -57,6 +58,7 @@ from hbcore.model.config import (
     AlertTarget,
     FenceDevice,
     GuardMode,
+    Hook,
     OnFail,
     Problem,
     ResourcePolicy,
@@ -66,7 +68,7 @@ from hbcore.model.timing import PROFILES
 SCHEMA_VERSION = "1"
 TOP_LEVEL_KEYS = ("schema", "profile", "timing", "guard", "witness", "quorum", "fencing", "alerts", "groups")
 TIMING_KEYS = (*TIMERS, "grace", "stop_allowance")
-GROUP_KEYS = ("name", "prefer", "takeover", "failback", *RELATIONS, "exclusive", "guard", "resources")
+GROUP_KEYS = ("name", "prefer", "takeover", "failback", *RELATIONS, "exclusive", "guard", "hooks", "resources")
 POLICY_TIME_KEYS = ("monitor", "start", "stop", "status", "failure_timeout")
 POLICY_KEYS = (*POLICY_TIME_KEYS, "restarts", "on_fail")
 RESERVED_KEYS = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "cluster")
@@ -108,6 +110,7 @@ class GroupOptions(Struct, frozen=True):
     takeover_delay_ns: int = 0  # see `GroupDef.takeover_delay_ns`
     failback: bool | None = None
     constraint_entries: constraints.ConstraintEntries = ()
+    hooks: tuple[Hook, ...] = ()
 
 
 class HbcoreYaml(Struct, frozen=True):
@@ -195,6 +198,7 @@ def _parse_group(name: str, node: yaml.Node, report: ProblemReport) -> GroupOpti
     takeover_delay_ns, takeover_line = _parse_takeover(entries, report)
     failback, failback_line = parse_choice(entries, "failback", FAILBACK_CHOICES, report)
     constraint_entries = constraints.parse(entries, report)
+    group_hooks = hooks.parse(entries, report)
     lines = [
         *(entry.line for _, entry in constraint_entries),
         title_line,
@@ -204,6 +208,7 @@ def _parse_group(name: str, node: yaml.Node, report: ProblemReport) -> GroupOpti
         failback_line,
         *(policy.line for policy in policies),
         *(entry.line for entry in prefer),
+        get_line(entries["hooks"]) if group_hooks else 0,
     ]
     if not any(lines):
         return None
@@ -221,6 +226,7 @@ def _parse_group(name: str, node: yaml.Node, report: ProblemReport) -> GroupOpti
         takeover_delay_ns,
         None if failback is None else failback == "auto",
         constraint_entries,
+        hooks=group_hooks,
     )
 
 

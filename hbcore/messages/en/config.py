@@ -405,6 +405,13 @@ YAML = {
     "10.0.0.11}}",
     "fencing-secret": "{option} is not allowed here, where it would be world-readable: put it in a file with mode "
     "600, and set {option}_file: /etc/ha.d/NAME",
+    "hook-no-command": "the {event} hook needs a command of up to {limit} characters: use `{event}: COMMAND` or "
+    "`{event}: {{run: COMMAND, timeout: 30}}`",
+    "hook-quotes": "the command of the {event} hook has an unclosed quote or ends with a backslash: correct it",
+    "hook-no-shell": "the {event} hook runs without a shell, so `{operator}` is an ordinary argument: use a script, or "
+    "`sh -c '...'`",
+    "hook-user-bad": "`user` of the {event} hook must be a user name, such as nobody",
+    "too-many-hooks": "more than {limit} {event} hooks: combine them in a script",
     "constraint-bad": "`{kind}` takes the name of another group, or a list of names",
     "constraint-unknown-group": "`{kind}` refers to unknown group {value}; did you mean {closest}?",
     "constraint-self-reference": "`{kind}` of {group} refers to the group itself",
