@@ -22,6 +22,7 @@ from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.config.syntax.values import format_config_time
 from hbcore.model import serial_timing
 from hbcore.model.config import (
+    AllFail,
     AppliedDefault,
     ClusterConfig,
     GroupDef,
@@ -183,6 +184,8 @@ def _build_group(
         hooks=options.hooks if options else (),
         takeover_delay_ns=options.takeover_delay_ns if options else 0,
         failback=options.failback if options else None,
+        checks=options.checks if options else (),
+        all_fail=options.all_fail if options else AllFail.KEEP,
     )
 
 
@@ -200,7 +203,8 @@ def _apply_policies(group: GroupLine, options: GroupOptions, report: ProblemRepo
         elif resource.address is not None:
             report.error(entry.line, "policy-on-vip", resource=entry.resource)
         else:
-            resources[resource.name] = replace(resource, policy=entry.policy)
+            check = entry.check and replace(entry.check, name=entry.check.name or resource.name)
+            resources[resource.name] = replace(resource, policy=entry.policy, check=check)
     return tuple(resources.values())
 
 

@@ -177,6 +177,7 @@ class CheckDef(Struct, frozen=True):
     rise: int = 2
     fall: int = 2
     user: str = ""
+    location: SourceLocation = SourceLocation("")
 
 
 class AllFail(StrEnum):

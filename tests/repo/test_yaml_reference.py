@@ -7,13 +7,13 @@ from types import ModuleType
 
 import pytest
 
-from hbcore.config.parsers import alert_targets, fence_devices, hbcore_yaml, hooks
+from hbcore.config.parsers import alert_targets, checks, fence_devices, hbcore_yaml, hooks
 from tests.tools.yaml_reference import PAGE, render_page
 
 # Found by name, so that a new table is checked without being listed here.
 KEY_TABLES = {
     name: module
-    for module in (hbcore_yaml, fence_devices, alert_targets, hooks)
+    for module in (hbcore_yaml, fence_devices, alert_targets, hooks, checks)
     for name in vars(module)
     if name.endswith("_KEYS") and name not in ("RESERVED_KEYS", "POLICY_TIME_KEYS")  # rejected; part of POLICY_KEYS
 }

@@ -13,7 +13,7 @@ from string import Template
 from hbcore.alerts import dispatcher, incidents
 from hbcore.config import cluster
 from hbcore.config.exclusivity import NON_EXCLUSIVE_SCRIPTS
-from hbcore.config.parsers import alert_targets, fence_devices, ha_cf, haresources, hbcore_yaml, hooks
+from hbcore.config.parsers import alert_targets, checks, fence_devices, ha_cf, haresources, hbcore_yaml, hooks
 from hbcore.config.syntax.values import format_time
 from hbcore.daemon.drivers.fencing import CHECK_INTERVAL_S, RECHECK_INTERVAL_S
 from hbcore.engine.groups.lifecycle import FAILURE_BACKOFF_NS, MAX_BACKOFF_DOUBLINGS
@@ -21,6 +21,8 @@ from hbcore.engine.policy.fencing import FENCE_DELAY_NS
 from hbcore.model.config import (
     MANUAL_TAKEOVER,
     SECOND,
+    CheckDef,
+    CheckKind,
     ClusterConfig,
     FenceDevice,
     GroupDef,
@@ -55,6 +57,8 @@ def render_page() -> str:
         max_hooks=hooks.MAX_HOOKS_PER_EVENT,
         policy_table=_render_policy_table(group.resources[-1].policy),
         on_fail_table=_render_on_fail_table(),
+        check_table=_render_check_table(),
+        max_checks=checks.MAX_CHECKS,
         fence_table=_render_fence_table(config.fencing[0]),
         alert_table=_render_alert_table(),
         reserved_keys=_format_literals(hbcore_yaml.RESERVED_KEYS),
@@ -128,6 +132,7 @@ def _render_top_level_table(config: ClusterConfig) -> str:
         ),
         "fencing": ("mapping", NO_DEFAULT, "The [fence devices](#fencing) of each node"),
         "alerts": ("mapping", NO_DEFAULT, "The [recipients of alerts](#alerts)"),
+        "checks": ("mapping", NO_DEFAULT, "[Health checks](#checks), by name"),
         "groups": ("mapping", NO_DEFAULT, "The [options of each group](#groups)"),
     }
     return _render_table(KEY_COLUMNS, hbcore_yaml.TOP_LEVEL_KEYS, rows)
@@ -223,6 +228,16 @@ def _render_group_table(group: GroupDef) -> str:
             "top-level `guard`",
             "Whether the [kernel guard](#guard) is used for this group",
         ),
+        "checks": (
+            "check or list of checks",
+            NO_DEFAULT,
+            "[Health checks](#checks) that run on every node. A node is eligible only while all of them pass",
+        ),
+        "all_fail": (
+            _format_literals(hbcore_yaml.ALL_FAIL_CHOICES),
+            f"`{group.all_fail}`",
+            "Whether the group keeps running or stops when no node passes its checks",
+        ),
         "resources": ("mapping", NO_DEFAULT, "The [policy of each resource](#resources)"),
     }
     return _render_table(KEY_COLUMNS, hbcore_yaml.GROUP_KEYS, rows)
@@ -274,6 +289,11 @@ def _render_policy_table(policy: ResourcePolicy) -> str:
             "The number of restarts in place within `failure_timeout`",
         ),
         "on_fail": (_format_literals(hbcore_yaml.ON_FAIL_CHOICES), f"`{policy.on_fail}`", "The reaction to a failure"),
+        "check": (
+            "name or definition",
+            NO_DEFAULT,
+            "A [health check](#checks) that runs while the resource is started. A failure counts as a failed `status`",
+        ),
     }
     return _render_table(KEY_COLUMNS, hbcore_yaml.POLICY_KEYS, rows)
 
@@ -288,6 +308,28 @@ def _render_on_fail_table() -> str:
         "ignore": ["Only report the failure"],
     }
     return _render_table(("`on_fail`", "Description"), hbcore_yaml.ON_FAIL_CHOICES, rows)
+
+
+def _render_check_table() -> str:
+    check = CheckDef("", CheckKind.RUN, "")
+    duration, count = f"duration, at least {format_time(checks.MIN_TIME_NS)}", f"1 to {checks.MAX_THRESHOLD}"
+    rows = {
+        "http": (
+            "URL",
+            NO_DEFAULT,
+            "Passes if a GET request returns a status below 400. Certificates are not verified",
+        ),
+        "tcp": ("`HOST:PORT`", NO_DEFAULT, "Passes if the connection is accepted"),
+        "run": ("command", NO_DEFAULT, "Passes if the command exits with status 0. Quotes work, but there is no shell"),
+        "systemd": ("unit", NO_DEFAULT, "Passes if the unit is active"),
+        "link": ("interface", NO_DEFAULT, "Passes if the interface is up and has a carrier"),
+        "interval": (duration, format_time(check.interval_ns), "The time from the start of one run to the next"),
+        "timeout": (duration, "`interval`", "A run that takes longer is killed, and counts as a failure"),
+        "rise": (count, str(check.rise), "Consecutive successes after which a failing check passes"),
+        "fall": (count, str(check.fall), "Consecutive failures after which a passing check fails"),
+        "user": ("user name", "root", "The user that runs the command of a `run` check"),
+    }
+    return _render_table(KEY_COLUMNS, checks.CHECK_KEYS, rows)
 
 
 def _render_fence_table(device: FenceDevice) -> str:

@@ -212,7 +212,7 @@ def _parse_resource(word: str) -> Resource | ParseFailure:
     if agent_class.lower() in AGENT_CLASSES and (":" in kind or args):
         return _parse_class_resource(agent_class, word, kind, args)
     if kind.endswith(UNIT_SUFFIXES) and not args:
-        return _parse_unit(kind)
+        return parse_unit(kind)
     if failure := _find_syntax_error(word, kind, args):
         return failure
     if address.looks_like_ipv4(word):
@@ -262,7 +262,7 @@ def _parse_class_resource(agent_class: str, word: str, kind: str, args: list[str
     if len(word) > MAX_RESOURCE_CHARS:
         return make_failure("resource-long", limit=MAX_RESOURCE_CHARS)
     if agent_class == "systemd":
-        return make_failure("unit-args", value=word, suggestion=f"systemd:{name}") if args else _parse_unit(name)
+        return make_failure("unit-args", value=word, suggestion=f"systemd:{name}") if args else parse_unit(name)
     if agent_class == "lsb":
         return (
             Resource(name, "lsb", name, tuple(args))
@@ -281,7 +281,8 @@ def _parse_class_resource(agent_class: str, word: str, kind: str, args: list[str
     return Resource(agent_type, "ocf", name, tuple(args))
 
 
-def _parse_unit(name: str) -> Resource | ParseFailure:
+def parse_unit(name: str) -> Resource | ParseFailure:
+    """Parse the name of a systemd unit. The resource's `kind` is the full name, by default that of a service."""
     unit = name if name.endswith(UNIT_SUFFIXES) else f"{name}.service"
     if _UNIT_NAME.fullmatch(unit) is None:
         return make_failure("unit-bad", value=name)

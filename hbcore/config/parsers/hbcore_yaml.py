@@ -8,10 +8,13 @@
     quorum: majority                       # vote even with two nodes, so both must agree; or auto
     fencing: {node1: {agent: fence_ipmilan, ip: 10.0.0.11}}   # see fence_devices.py
     alerts: {to: [/etc/ha.d/alerts.secret]}  # see alert_targets.py
+    checks: {proxy: {run: pidof haproxy}}  # see checks.py
     groups:
       192.168.100.100: {name: web, exclusive: false}   # display name; whether it must never run on two nodes at once
       192.168.100.101:
         guard: off
+        checks: [proxy]                      # a node is eligible only while these pass
+        all_fail: stop                       # if no node passes; or keep
         prefer: [node4, node2]               # takeover order after the node named in haresources
         failback: manual                     # stay when the preferred node returns; auto moves the group back
         takeover: after 5m                   # delay after the owner is lost; or auto, or manual (on command only)
@@ -38,6 +41,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from hbcore.config.parsers import alert_targets, constraints, fence_devices, hooks
+from hbcore.config.parsers.checks import CheckDefinitions
 from hbcore.config.parsers.ha_cf import EXAMPLES
 from hbcore.config.parsers.ha_cf_directives import TIMERS
 from hbcore.config.syntax.lines import LocatedWord, ProblemReport
@@ -56,6 +60,8 @@ from hbcore.model.config import (
     RELATIONS,
     SECOND,
     AlertTarget,
+    AllFail,
+    CheckDef,
     FenceDevice,
     GuardMode,
     Hook,
@@ -66,14 +72,27 @@ from hbcore.model.config import (
 from hbcore.model.timing import PROFILES
 
 SCHEMA_VERSION = "1"
-TOP_LEVEL_KEYS = ("schema", "profile", "timing", "guard", "witness", "quorum", "fencing", "alerts", "groups")
+TOP_LEVEL_KEYS = ("schema", "profile", "timing", "guard", "witness", "quorum", "fencing", "alerts", "checks", "groups")
 TIMING_KEYS = (*TIMERS, "grace", "stop_allowance")
-GROUP_KEYS = ("name", "prefer", "takeover", "failback", *RELATIONS, "exclusive", "guard", "hooks", "resources")
+GROUP_KEYS = (
+    "name",
+    "prefer",
+    "takeover",
+    "failback",
+    *RELATIONS,
+    "exclusive",
+    "guard",
+    "checks",
+    "all_fail",
+    "hooks",
+    "resources",
+)
 POLICY_TIME_KEYS = ("monitor", "start", "stop", "status", "failure_timeout")
-POLICY_KEYS = (*POLICY_TIME_KEYS, "restarts", "on_fail")
+POLICY_KEYS = (*POLICY_TIME_KEYS, "restarts", "on_fail", "check")
 RESERVED_KEYS = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "cluster")
 GUARD_CHOICES = tuple(g.value for g in GuardMode)
 FAILBACK_CHOICES = ("auto", "manual")
+ALL_FAIL_CHOICES = tuple(a.value for a in AllFail)
 QUORUM_CHOICES = ("auto", "majority")
 ON_FAIL_CHOICES = tuple(o.value for o in OnFail)
 MONITOR_NEVER = "never"
@@ -89,6 +108,7 @@ class PolicyEntry(Struct, frozen=True):
     resource: str
     line: int
     policy: ResourcePolicy
+    check: CheckDef | None = None  # its name is "" if it is defined inline
 
 
 class GroupOptions(Struct, frozen=True):
@@ -110,6 +130,8 @@ class GroupOptions(Struct, frozen=True):
     takeover_delay_ns: int = 0  # see `GroupDef.takeover_delay_ns`
     failback: bool | None = None
     constraint_entries: constraints.ConstraintEntries = ()
+    checks: tuple[CheckDef, ...] = ()
+    all_fail: AllFail = AllFail.KEEP
     hooks: tuple[Hook, ...] = ()
 
 
@@ -154,7 +176,10 @@ def _parse_root(root: yaml.Node, report: ProblemReport) -> HbcoreYaml:
     profile, profile_line = parse_choice(entries, "profile", PROFILES, report)
     guard, guard_line = parse_choice(entries, "guard", GUARD_CHOICES, report)
     quorum, quorum_line = parse_choice(entries, "quorum", QUORUM_CHOICES, report)
-    groups = [_parse_group(name, node, report) for name, node in parse_section(entries, "groups", None, report).items()]
+    definitions = CheckDefinitions(entries, report)
+    group_nodes = parse_section(entries, "groups", None, report)
+    groups = [_parse_group(name, node, definitions, report) for name, node in group_nodes.items()]
+    definitions.report_unused()
     return HbcoreYaml(
         profile or "",
         profile_line,
@@ -186,18 +211,24 @@ def _parse_times(entries: dict[str, yaml.Node], report: ProblemReport) -> dict[s
     return times
 
 
-def _parse_group(name: str, node: yaml.Node, report: ProblemReport) -> GroupOptions | None:
+def _parse_group(
+    name: str, node: yaml.Node, definitions: CheckDefinitions, report: ProblemReport
+) -> GroupOptions | None:
     node = _reject_renamed_key(node, "weight", "exclusive", report, {"light": "false"}, "true")
     entries = parse_mapping(node, report, f"group {name}", GROUP_KEYS, ())
     exclusive, exclusive_line = _parse_boolean(entries, "exclusive", report)
     guard, guard_line = parse_choice(entries, "guard", GUARD_CHOICES, report)
     resources = parse_section(entries, "resources", None, report)
-    policies = tuple(PolicyEntry(r, get_line(n), _parse_policy(r, n, report)) for r, n in resources.items())
+    policies = tuple(_parse_policy(r, n, definitions, report) for r, n in resources.items())
     title, title_line = _parse_title(entries, report)
     prefer = _parse_node_list(entries, "prefer", report)
     takeover_delay_ns, takeover_line = _parse_takeover(entries, report)
     failback, failback_line = parse_choice(entries, "failback", FAILBACK_CHOICES, report)
     constraint_entries = constraints.parse(entries, report)
+    checks = definitions.parse_group_checks(entries.get("checks"))
+    all_fail, all_fail_line = parse_choice(entries, "all_fail", ALL_FAIL_CHOICES, report)
+    if all_fail and "checks" not in entries:
+        report.warning(all_fail_line, "all-fail-unused", group=name)
     group_hooks = hooks.parse(entries, report)
     lines = [
         *(entry.line for _, entry in constraint_entries),
@@ -208,6 +239,7 @@ def _parse_group(name: str, node: yaml.Node, report: ProblemReport) -> GroupOpti
         failback_line,
         *(policy.line for policy in policies),
         *(entry.line for entry in prefer),
+        get_line(entries["checks"]) if checks else all_fail_line,
         get_line(entries["hooks"]) if group_hooks else 0,
     ]
     if not any(lines):
@@ -226,6 +258,8 @@ def _parse_group(name: str, node: yaml.Node, report: ProblemReport) -> GroupOpti
         takeover_delay_ns,
         None if failback is None else failback == "auto",
         constraint_entries,
+        checks=checks,
+        all_fail=AllFail(all_fail or AllFail.KEEP),
         hooks=group_hooks,
     )
 
@@ -308,7 +342,7 @@ def _parse_node_list(entries: dict[str, yaml.Node], key: str, report: ProblemRep
     return tuple(names.values())
 
 
-def _parse_policy(resource: str, node: yaml.Node, report: ProblemReport) -> ResourcePolicy:
+def _parse_policy(resource: str, node: yaml.Node, definitions: CheckDefinitions, report: ProblemReport) -> PolicyEntry:
     node = _reject_renamed_key(node, "forget", "failure_timeout", report, {}, "SECONDS")
     entries = parse_mapping(node, report, f"resource {resource}", POLICY_KEYS, ())
     overrides: dict[str, Any] = {}
@@ -331,4 +365,5 @@ def _parse_policy(resource: str, node: yaml.Node, report: ProblemReport) -> Reso
     on_fail, _ = parse_choice(entries, "on_fail", ON_FAIL_CHOICES, report)
     if on_fail:
         overrides["on_fail"] = OnFail(on_fail)
-    return replace(DEFAULT_RESOURCE_POLICY, **overrides)
+    check = definitions.parse_resource_check(entries.get("check"))
+    return PolicyEntry(resource, get_line(node), replace(DEFAULT_RESOURCE_POLICY, **overrides), check=check)

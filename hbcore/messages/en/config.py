@@ -458,6 +458,27 @@ YAML = {
     "guard-no-vips": "no non-exclusive group has a virtual IP, so there is nothing to guard: use `guard: auto`",
 }
 
+HEALTH_CHECKS = {
+    "too-many-checks": "too many health checks (maximum: {max})",
+    "check-name-bad": "{name} is not a valid check name: use up to 64 letters, digits, `-`, `_` or `.`",
+    "check-kind": "a check needs exactly one of these keys: {kinds}",
+    "check-value": "{option} requires a single-line value of at most {limit} characters",
+    "check-time-short": "{option} is too short: use {min} or more",
+    "check-url-bad": "{value} is not an HTTP URL: use the form http://127.0.0.1:8080/health",
+    "check-url-credentials": "credentials are not allowed here, where they would be world-readable: use a page that "
+    "needs none, or a script with `run`",
+    "check-endpoint-bad": "{value} is not a host and port: use the form 127.0.0.1:80",
+    "check-command-quotes": "the command has an unclosed quote or ends with a backslash",
+    "check-command-relative": "{value} is a relative path: use an absolute path, or the name of a program in PATH",
+    "check-user-bad": "{value} is not a valid user name",
+    "check-user-unused": "`user` applies only to `run` checks, not to `{kind}`: remove it",
+    "check-list-bad": "a group's `checks` takes a list of names: define each check in the top-level `checks` section",
+    "check-undefined": "check {name} is not defined: add it to the top-level `checks` section",
+    "check-undefined-near": "check {name} is not defined; did you mean {closest}?",
+    "check-unused": "check {name} never runs: add it to a group's `checks` or a resource's `check`, or remove it",
+    "all-fail-unused": "`all_fail` has no effect, because group {group} has no `checks`",
+}
+
 HOST_CHECKS = {
     "script-missing": "script {kind} not found in {dir} or /etc/init.d: install one that supports start, stop and "
     "status",
@@ -617,6 +638,7 @@ MESSAGES: dict[str, str] = {
     **AUTHKEYS,
     **HARESOURCES,
     **YAML,
+    **HEALTH_CHECKS,
     **HOST_CHECKS,
     **LDIRECTORD,
 }

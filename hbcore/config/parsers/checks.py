@@ -1,0 +1,182 @@
+"""Parse the health checks in hbcore.yaml: the top-level `checks` section, and its uses by groups and resources.
+
+    checks:
+      haproxy: {run: killall -0 haproxy, interval: 2, timeout: 2, fall: 2, rise: 2, user: root}
+      web: {http: "http://127.0.0.1/health"}
+    groups:
+      192.168.100.100:
+        checks: [haproxy]                    # run on every node that may run the group
+        resources:
+          apache2: {check: web}              # run where the resource runs; or inline, as in {tcp: "127.0.0.1:80"}
+
+Whatever depends on the host, such as whether a script exists, is inspected by `hbcore.admin.check`.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from typing import Any
+from urllib.parse import urlsplit
+
+import yaml
+
+from hbcore.config.parsers.haresources import parse_unit
+from hbcore.config.syntax.lines import ProblemReport, find_closest
+from hbcore.config.syntax.values import (
+    ParseFailure,
+    format_config_time,
+    make_failure,
+    parse_device,
+    parse_int,
+    parse_time_ns,
+)
+from hbcore.config.syntax.yaml_tree import get_line, is_null, parse_mapping, parse_section
+from hbcore.model.config import MS, CheckDef, CheckKind, SourceLocation
+
+KINDS = tuple(kind.value for kind in CheckKind)
+CHECK_KEYS = (*KINDS, "interval", "timeout", "rise", "fall", "user")
+NAME_PATTERN = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
+USER_PATTERN = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@$-]{0,63}")
+MAX_CHECKS = 256
+MAX_TARGET_CHARS = 1024
+MAX_THRESHOLD = 1000  # of `rise` and `fall`
+MIN_TIME_NS = 100 * MS  # of `interval` and `timeout`
+
+
+class CheckDefinitions:
+    """The named checks of one file. It resolves the references to them, and reports those that have none."""
+
+    def __init__(self, entries: dict[str, yaml.Node], report: ProblemReport) -> None:
+        """Parse the `checks` section, given the top-level entries of hbcore.yaml."""
+        self._report = report
+        self._used = set[str]()
+        # An invalid definition is None, so that its uses are not reported as well.
+        self._by_name: dict[str, CheckDef | None] = {}
+        for name, node in parse_section(entries, "checks", None, report).items():
+            if len(self._by_name) == MAX_CHECKS:
+                report.error(get_line(node), "too-many-checks", max=MAX_CHECKS)
+            elif NAME_PATTERN.fullmatch(name) is None:
+                report.error(get_line(node), "check-name-bad", name=name)
+            self._by_name[name] = _parse_definition(name, node, report)
+
+    def parse_group_checks(self, node: yaml.Node | None) -> tuple[CheckDef, ...]:
+        """Return the checks in the value of a group's `checks` key, which is a name or a list of names."""
+        if node is None or is_null(node):
+            return ()
+        checks: dict[str, CheckDef | None] = {}
+        for item in node.value if isinstance(node, yaml.SequenceNode) else [node]:
+            if not isinstance(item, yaml.ScalarNode):
+                self._report.error(get_line(item), "check-list-bad")
+            elif item.value in checks:
+                self._report.error(get_line(item), "yaml-key-duplicate", key=item.value, section="checks")
+            else:
+                checks[item.value] = self._resolve(item)
+        return tuple(check for check in checks.values() if check is not None)
+
+    def parse_resource_check(self, node: yaml.Node | None) -> CheckDef | None:
+        """Return the check in the value of a resource's `check` key. One that is defined inline has no name yet."""
+        if node is None or is_null(node):
+            return None
+        return self._resolve(node) if isinstance(node, yaml.ScalarNode) else _parse_definition("", node, self._report)
+
+    def report_unused(self) -> None:
+        """Warn about each check that nothing refers to, unless an error may have hidden a reference."""
+        if self._report.has_errors:
+            return
+        for name, check in self._by_name.items():
+            if check is not None and name not in self._used:
+                self._report.warning(check.location.line, "check-unused", name=name)
+
+    def _resolve(self, node: yaml.ScalarNode) -> CheckDef | None:
+        self._used.add(node.value)
+        if node.value not in self._by_name:
+            closest = find_closest(node.value, self._by_name)
+            code = "check-undefined-near" if closest else "check-undefined"
+            self._report.error(get_line(node), code, name=node.value, closest=closest or "")
+        return self._by_name.get(node.value)
+
+
+def _parse_definition(name: str, node: yaml.Node, report: ProblemReport) -> CheckDef | None:
+    """Return the check that the mapping `node` defines, or None if an error was reported."""
+    problem_count = len(report.problems)
+    entries = parse_mapping(node, report, f"check {name}".strip(), CHECK_KEYS, ())
+    kinds = [CheckKind(key) for key in entries if key in KINDS]
+    if len(kinds) != 1:
+        if len(report.problems) == problem_count:  # otherwise the kind is probably the misspelled key
+            report.error(get_line(node), "check-kind", kinds=", ".join(KINDS))
+        return None
+    fields: dict[str, Any] = {}
+    for key, value in entries.items():
+        word = str(value.value).strip() if isinstance(value, yaml.ScalarNode) else ""
+        field, parsed = _parse_setting(kinds[0], key, word)
+        if isinstance(parsed, ParseFailure):
+            report.error(get_line(value), parsed.code, **{"option": key, **dict(parsed.args)})
+        else:
+            fields[field] = parsed
+    if len(fields) < len(entries):
+        return None
+    if "interval_ns" in fields:
+        fields.setdefault("timeout_ns", fields["interval_ns"])
+    return CheckDef(name, kinds[0], **fields, location=SourceLocation(report.file, get_line(entries[kinds[0]])))
+
+
+def _parse_setting(kind: CheckKind, key: str, word: str) -> tuple[str, str | int | ParseFailure]:
+    """Return the field of `CheckDef` that `key` sets, and its value."""
+    if not word or len(word) > MAX_TARGET_CHARS or not word.replace("\t", " ").isprintable():
+        return key, make_failure("check-value", limit=MAX_TARGET_CHARS)
+    if key in ("interval", "timeout"):
+        ns = parse_time_ns(word)
+        if isinstance(ns, int) and ns < MIN_TIME_NS:
+            return key, make_failure("check-time-short", min=format_config_time(MIN_TIME_NS))
+        return f"{key}_ns", ns
+    if key in ("rise", "fall"):
+        return key, parse_int(word, 1, MAX_THRESHOLD)
+    if key == "user":
+        if kind is not CheckKind.RUN:
+            return key, make_failure("check-user-unused", kind=kind)
+        return key, word if USER_PATTERN.fullmatch(word) else make_failure("check-user-bad", value=word)
+    return "target", _TARGET_PARSERS[kind](word)
+
+
+def _parse_url(word: str) -> str | ParseFailure:
+    if re.match(r"([^/]*//)?[^/?#]*@", word):
+        return make_failure("check-url-credentials")
+    try:
+        url = urlsplit(word)
+        is_valid = url.scheme in ("http", "https") and bool(url.hostname) and url.port != 0 and " " not in word
+    except ValueError:
+        is_valid = False
+    return word if is_valid else make_failure("check-url-bad", value=word)
+
+
+def _parse_endpoint(word: str) -> str | ParseFailure:
+    try:
+        is_valid = re.fullmatch(r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+):[0-9]+", word) and urlsplit(f"//{word}").port
+    except ValueError:
+        is_valid = False
+    return word if is_valid else make_failure("check-endpoint-bad", value=word)
+
+
+def _parse_command(word: str) -> str | ParseFailure:
+    try:
+        program = shlex.split(word)[0]
+    except ValueError:
+        return make_failure("check-command-quotes")
+    if not program or ("/" in program and not program.startswith("/")):
+        return make_failure("check-command-relative", value=program or '""')
+    return word
+
+
+def _parse_unit_name(word: str) -> str | ParseFailure:
+    unit = parse_unit(word)
+    return unit if isinstance(unit, ParseFailure) else unit.kind
+
+
+_TARGET_PARSERS = {
+    CheckKind.HTTP: _parse_url,
+    CheckKind.TCP: _parse_endpoint,
+    CheckKind.RUN: _parse_command,
+    CheckKind.SYSTEMD: _parse_unit_name,
+    CheckKind.LINK: parse_device,
+}
