@@ -1,24 +1,154 @@
-"""Mask passwords, tokens and keys in script output and user input.
+"""Mask passwords, tokens and keys in process output, user input and configuration text.
 
-Pass external text through `redact_secrets` where it enters the program, because it may then reach logs, messages and
-any user with read access. The running time must stay linear in the length of the text, even for malicious input.
+Secrets are recognized in two ways: by value, if this process has read them (`KNOWN_SECRETS`), and by the text around
+them, such as `password=`. Mask external text where it enters the program, because it may then reach logs, messages and
+any user with read access. Mask it before it is shortened or reformatted. The running time must stay linear in the
+length of the text, even for malicious input.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable, Iterator
 
-SECRET_NAME_PATTERN = "pass|pwd|secret|token|community|access_key"  # matches anywhere in a parameter name
 MASK = "****"
-_URL_PASSWORD = re.compile(r"(://[^/\s:@]*:)[^/\s@]+@")
+MAX_KNOWN_SECRETS = 4096  # the oldest is forgotten first
+MIN_SUBSTRING_BYTES = 4  # a shorter secret is masked only as a whole word, or it would make all output unreadable
+_SECRET_WORD = "pass|pwd|secret|token|community|access_key|api_?key"  # matches anywhere in a name
+_SECRET_NAME = re.compile(_SECRET_WORD, re.IGNORECASE)
+# Names that contain such a word, but whose value is a switch, a number or the location of a secret.
+_HARMLESS_NAME = re.compile(r"passive|bypass|pass_?thr|(file|path|dir|script|timeout)$", re.IGNORECASE)
+_URL_PASSWORD = re.compile(r"(://[^/\s:@]*:)([^/\s@]+)@")
 _SECRET_ASSIGNMENT = re.compile(
-    rf"((?:{SECRET_NAME_PATTERN})[\w-]{{0,40}}\s{{0,9}}(?:=|:(?!:))\s{{0,9}}|identified by\s{{1,9}})"
+    rf"((?:{_SECRET_WORD})[\w-]{{0,40}}\s{{0,9}}(?:=|:(?!:))\s{{0,9}}|identified by\s{{1,9}})"
     r"""("[^"]*"|'[^']*'|\S+)""",
     re.IGNORECASE,
 )
 _HEX_KEY = re.compile(r"\b[0-9a-fA-F]{32,}\b")
+_PARAMETER_NAME = re.compile(r"(?<![\w-])([\w-]+)=")
+_NEXT_PARAMETER = re.compile(r"::(?=[A-Za-z_][\w-]*=)")
+_OPTION_VALUE = re.compile(r"[^\s,;&]*")  # within a list of options or a URL's query
+_QUOTED = r""""(?:\\.|[^"\\])*"?|'(?:''|[^'])*'?"""
+_CONFIG_KEY = re.compile(r"""(?<![\w-])([\w-]+)(?:[ \t]{0,9}(=)[ \t]{0,9}|["']?:[ \t]{1,9})""")
+_CONFIG_WORD = re.compile(rf"{_QUOTED}|(?:(?!::[A-Za-z_][\w-]*=)\S)*")  # after "=" in haresources or ldirectord.cf
+_YAML_VALUE = re.compile(rf"{_QUOTED}|(?![{{\[])(?:(?!,\s*[\w-]+:\s|\}}+\s*$).)*")
+_NOT_URL_SAFE = re.compile(rb"[^A-Za-z0-9_.~-]")
+
+
+class SecretValues:
+    """A set of secret values, and the means to mask them."""
+
+    def __init__(self) -> None:
+        self._spellings: dict[str, frozenset[bytes]] = {}  # by value; replaced as a whole, so threads can read it
+
+    def add(self, *values: str) -> None:
+        """Mask these values from now on, also as the shell's `set -x` quotes them and in percent-encoding."""
+        for value in values:
+            if value.strip() and value != MASK and value not in self._spellings:
+                raw = value.strip().encode("utf-8", "replace")
+                encoded = _NOT_URL_SAFE.sub(lambda match: b"%%%02X" % match[0][0], raw)
+                spellings = frozenset((raw, raw.replace(b"'", rb"'\''"), b" ".join(raw.split()), encoded))
+                self._spellings = dict([*self._spellings.items(), (value, spellings)][-MAX_KNOWN_SECRETS:])
+
+    def clear(self) -> None:
+        self._spellings = {}
+
+    def mask_bytes(self, data: bytes, *, cut_start: bool = False, cut_end: bool = False) -> bytes:
+        """Replace every secret in `data` with `MASK`.
+
+        Args:
+            data: The text to mask.
+            cut_start: Text before `data` is missing, so it may begin with the end of a secret, which is masked too.
+            cut_end: The same for text after `data`.
+        """
+        spans = [
+            span
+            for spellings in self._spellings.values()
+            for secret in spellings
+            for span in _find_spans(data, secret, cut_start, cut_end)
+        ]
+        pieces, index = [], 0
+        for start, end in sorted(spans):
+            if start >= index:  # overlapping secrets share one mask
+                pieces += [data[index:start], MASK.encode()]
+            index = max(index, end)
+        return b"".join([*pieces, data[index:]])
+
+    def mask(self, text: str, *, cut_start: bool = False, cut_end: bool = False) -> str:
+        """Like `mask_bytes`, for a string. A text without secrets is returned as the same object."""
+        if not self._spellings:
+            return text
+        data = text.encode("utf-8", "replace")
+        masked = self.mask_bytes(data, cut_start=cut_start, cut_end=cut_end)
+        return text if masked == data else masked.decode("utf-8", "replace")
+
+
+# The secrets that this process has read from files (`hbcore.host.storage.secret_files`) or found in its configuration.
+KNOWN_SECRETS = SecretValues()
+
+
+def _find_spans(data: bytes, secret: bytes, cut_start: bool, cut_end: bool) -> Iterator[tuple[int, int]]:
+    start = data.find(secret)
+    while start >= 0:
+        end = start + len(secret)
+        if len(secret) >= MIN_SUBSTRING_BYTES or not (
+            data[start - 1 : start].isalnum() or data[end : end + 1].isalnum()
+        ):
+            yield start, end
+        start = data.find(secret, end)
+    lengths = range(min(len(secret), len(data)), 0, -1)
+    if cut_start and (length := next((n for n in lengths if data.startswith(secret[-n:])), 0)):
+        yield 0, length
+    if cut_end and (length := next((n for n in lengths if data.endswith(secret[:n])), 0)):
+        yield len(data) - length, len(data)
 
 
 def redact_secrets(text: str) -> str:
-    """Replace URL passwords, values of secret parameters and long hexadecimal strings with `MASK`."""
-    return _HEX_KEY.sub(MASK, _SECRET_ASSIGNMENT.sub(rf"\1{MASK}", _URL_PASSWORD.sub(rf"\1{MASK}@", text)))
+    """Replace known secrets, URL passwords, values of secret parameters and long hexadecimal strings with `MASK`."""
+    text = _URL_PASSWORD.sub(rf"\1{MASK}@", KNOWN_SECRETS.mask(text))
+    return _HEX_KEY.sub(MASK, _SECRET_ASSIGNMENT.sub(rf"\1{MASK}", text))
+
+
+def is_secret_name(name: str) -> bool:
+    """True if the name of a parameter or option suggests that its value is a password or another secret."""
+    return _SECRET_NAME.search(name) is not None and _HARMLESS_NAME.search(name) is None
+
+
+def find_secrets(arguments: Iterable[str]) -> list[str]:
+    """Return the secrets that are written out in the arguments of a resource or a command.
+
+    They are the values of secret NAME=VALUE parameters, also within a list of options, and the passwords in URLs.
+    """
+    values = []
+    for argument in arguments:
+        values += [match[2] for match in _URL_PASSWORD.finditer(argument)]
+        for name in _PARAMETER_NAME.finditer(argument):
+            if is_secret_name(name[1]) and (option := _OPTION_VALUE.match(argument, name.end())):
+                values += [option[0].strip("\"'"), argument[name.end() :] if name.start() == 0 else ""]
+    return [value for value in dict.fromkeys(values) if value not in ("", MASK)]
+
+
+def split_parameters(spec: str) -> list[str]:
+    """Split `AGENT::NAME=VALUE::NAME=VALUE` before each name, so that a value may contain `::`."""
+    return _NEXT_PARAMETER.split(spec)
+
+
+def mask_secrets(spec: str) -> str:
+    """Mask the secrets in a resource's text, for use in a command line or a log."""
+    parts = split_parameters(spec)
+    for index, part in enumerate(parts):
+        name = next((name for name in _PARAMETER_NAME.finditer(part) if is_secret_name(name[1])), None)
+        parts[index] = _URL_PASSWORD.sub(rf"\1{MASK}@", part[: name.end()] + MASK if name else part)
+    return "::".join(parts)
+
+
+def mask_config_line(line: str) -> str:
+    """Mask the secrets in a line of haresources, hbcore.yaml or ldirectord.cf, and keep the rest readable."""
+    pieces, index = [], 0
+    for key in _CONFIG_KEY.finditer(line):
+        if key.start() >= index and is_secret_name(key[1]):
+            value = (_CONFIG_WORD if key[2] else _YAML_VALUE).match(line, key.end())
+            if value and value[0]:
+                pieces += [line[index : key.end()], MASK]
+                index = value.end()
+    return _URL_PASSWORD.sub(rf"\1{MASK}@", "".join([*pieces, line[index:]]))

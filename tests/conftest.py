@@ -17,6 +17,7 @@ import hypothesis
 import pytest
 from _pytest.unraisableexception import collect_unraisable
 
+from hbcore.redact import KNOWN_SECRETS
 from tests.support import programs, safety_rules, tiers
 from tests.support.exclusive import MachineLock
 
@@ -155,3 +156,9 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
         write_line(f"not run: {count}: {reason}", yellow=not IS_ROOT, red=IS_ROOT)
     if IS_ROOT and _skip_reasons:
         write_line("as root every test runs: this run has failed", red=True)
+
+
+@pytest.fixture(autouse=True)
+def _forget_secrets() -> None:
+    """Keep the secrets that one test has read from being masked in the output of the next."""
+    KNOWN_SECRETS.clear()

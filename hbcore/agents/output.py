@@ -2,8 +2,8 @@
 
 A script's stdout and stderr are files, not pipes, because a service that it starts inherits them: a pipe would block
 the reader for as long as the service lives, and closing it would kill the service at its next write. Output is bounded
-on disk and in memory, where the oldest entries are dropped first. Control characters are removed before it is shown or
-logged.
+on disk and in memory, where the oldest entries are dropped first. Control characters are removed, and known secrets are
+masked, before it is shown or logged.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from urllib.parse import quote
 from msgspec import Struct
 
 from hbcore.model.events import OperationOutcome
-from hbcore.redact import redact_secrets
+from hbcore.redact import KNOWN_SECRETS, redact_secrets
 
 TAIL_BYTES = 64 << 10  # how much of the end of the output is kept
 MAX_FILE_BYTES = 1 << 20  # a larger output file is emptied
@@ -45,6 +45,7 @@ def summarize_output(text: str, max_chars: int = 300) -> str:
 
     The summary is the OCF agent's exit reason if there is one, and otherwise the last lines, without duplicates.
     """
+    text = KNOWN_SECRETS.mask(text)  # before a secret can be cut
     if reasons := _EXIT_REASON.findall(text):
         text = reasons[-1]
     parts = list(dict.fromkeys(part.strip() for part in text[-_SUMMARY_SCAN_CHARS:].splitlines() if part.strip()))
@@ -72,6 +73,7 @@ class OutputCapture:
             fcntl.fcntl(self.fd, fcntl.F_SETFL, os.O_APPEND)  # otherwise a write after truncation would leave a hole
         self._start_offset = os.fstat(self.fd).st_size
         self._saved_tail = b""
+        self._was_emptied = False  # what was written between the last read and the truncation is lost
         self.enforce_limit()
 
     def enforce_limit(self) -> None:
@@ -79,10 +81,18 @@ class OutputCapture:
         if os.fstat(self.fd).st_size > MAX_FILE_BYTES:
             self._saved_tail = self._read()
             os.ftruncate(self.fd, 0)
-            self._start_offset = 0
+            self._start_offset, self._was_emptied = 0, True
 
     def read_tail(self) -> str:
-        """Return the last TAIL_BYTES of this run's output, sanitized."""
+        """Return the last TAIL_BYTES of this run's output, sanitized and with known secrets masked."""
+        data = self._read()
+        is_cut = self._was_emptied or len(data) == TAIL_BYTES or os.fstat(self.fd).st_size < self._start_offset
+        saved = KNOWN_SECRETS.mask_bytes(self._saved_tail, cut_start=True, cut_end=True)
+        text = sanitize((saved + KNOWN_SECRETS.mask_bytes(data, cut_start=is_cut))[-TAIL_BYTES:])
+        return KNOWN_SECRETS.mask(text)  # an escape sequence may have interrupted a secret
+
+    def read_unmasked_tail(self) -> str:
+        """Like `read_tail`, but only for parsing: masking a secret such as "running" would change the meaning."""
         return sanitize((self._saved_tail + self._read())[-TAIL_BYTES:])
 
     def close(self) -> None:
@@ -118,7 +128,7 @@ class OutputRecord(Struct, frozen=True):
         exit_code: The script's exit code, or None if there was none.
         detail: The message that describes the outcome.
         finished_s: The Unix time at which the operation ended.
-        raw: The last 64 KiB of the output, in UTF-8, with secrets not yet redacted.
+        raw: The last 64 KiB of the output, in UTF-8, with only the known secrets masked.
     """
 
     group: str

@@ -45,10 +45,10 @@ class ScriptResult(Struct, frozen=True):
     Attributes:
         exit_code: The exit code, or the negated number of the signal that ended the script. None if `ScriptRun` killed
             it or could not start it.
-        output: The sanitized last 64 KiB of each captured stream.
+        output: The sanitized last 64 KiB of each captured stream, with known secrets masked.
         reason: Why there is no exit code: "timeout", "killed", "hung", or the name of the errno that prevented the
             start. Otherwise "".
-        stdout: Only the standard output, if the operation is in STDOUT_OPERATIONS.
+        stdout: Only the standard output, if the operation is in STDOUT_OPERATIONS. Not masked: never show it.
         hung: The processes that survived SIGKILL, if any.
     """
 
@@ -153,7 +153,7 @@ class ScriptRun:
                 OperationOutcome.UNKNOWN,
                 None,
                 _measure_elapsed_ns(started_s),
-                _combine_output(out.read_tail(), out, err),
+                _combine_output(out, err),
                 reason,
                 hung=hung,
             )
@@ -217,13 +217,13 @@ class ScriptRun:
         return None
 
     def _build_result(self, exit_code: int, out: OutputCapture, err: OutputCapture, started_s: float) -> ScriptResult:
-        stdout = out.read_tail()
+        stdout = out.read_unmasked_tail() if self._operation in STDOUT_OPERATIONS else ""
         if self._operation == "status":
             outcome = exit_status.classify_status(self._kind, exit_code, stdout)
         else:
             outcome = exit_status.classify_exit(exit_code)
         return ScriptResult(
-            outcome, exit_code, _measure_elapsed_ns(started_s), _combine_output(stdout, out, err), stdout=stdout
+            outcome, exit_code, _measure_elapsed_ns(started_s), _combine_output(out, err), stdout=stdout
         )
 
     def _build_spawn_failure(self, error: OSError, started_s: float) -> ScriptResult:
@@ -283,8 +283,8 @@ def _resolve(future: asyncio.Future[None]) -> None:
         future.set_result(None)
 
 
-def _combine_output(stdout: str, out: OutputCapture, err: OutputCapture) -> str:
-    return stdout if err is out else "\n".join(text for text in (stdout, err.read_tail()) if text)
+def _combine_output(out: OutputCapture, err: OutputCapture) -> str:
+    return out.read_tail() if err is out else "\n".join(text for text in (out.read_tail(), err.read_tail()) if text)
 
 
 def _measure_elapsed_ns(started_s: float) -> int:

@@ -31,7 +31,7 @@ from hbcore.api.schema import (
     Quorum,
     ResourceStatus,
 )
-from hbcore.config.parsers.haresources import is_secret, mask_secrets
+from hbcore.config.parsers.haresources import is_secret
 from hbcore.messages.coded_text import coded
 from hbcore.pacemaker import history
 from hbcore.pacemaker.cib import constraints
@@ -39,6 +39,7 @@ from hbcore.pacemaker.cib.constraints import BAN_ID_PREFIX, MOVE_ID_PREFIX, Loca
 from hbcore.pacemaker.history import OperationRecord, parse_int
 from hbcore.pacemaker.snapshot import LOCAL_HOSTNAME_KEY, PacemakerSnapshot
 from hbcore.pacemaker.stop_reasons import StopCauses, collect_stop_causes, explain_stopped, strip_clone_suffix
+from hbcore.redact import mask_secrets
 
 DEFAULT_TOKEN_MS = "1000"  # corosync's own default (corosync.conf(5), token)
 STONITH_PREFIX = "stonith:"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.redact import redact_secrets
+from hbcore.redact import KNOWN_SECRETS, find_secrets, mask_config_line, mask_secrets, redact_secrets
 
 
 @pytest.mark.parametrize(
@@ -43,3 +43,48 @@ def test_text_without_secrets_is_unchanged(text: str) -> None:
 def test_pathological_input_is_redacted_quickly(text: str) -> None:
     """Script output must not stall the daemon. In quadratic time, each of these inputs would take hours."""
     redact_secrets(text)
+    mask_config_line(text[:200_000])
+    mask_secrets(text[:200_000])
+
+
+@pytest.mark.parametrize(
+    ("secrets", "text", "masked"),
+    [
+        (["hunter2"], "client -phunter2: denied", "client -p****: denied"),
+        (["it's me"], "+ login 'it'\\''s me' http://h/it%27s%20me", "+ login '****' http://h/****"),
+        (["abcdef", "defghi"], "<abcdefghi>", "<****>"),
+        (["on"], "connection as on failed", "connection as **** failed"),
+    ],
+)
+def test_known_secret_is_masked_by_value(secrets: list[str], text: str, masked: str) -> None:
+    KNOWN_SECRETS.add(*secrets)
+    assert redact_secrets(text) == masked
+
+
+def test_secret_is_masked_wherever_it_is_cut() -> None:
+    secret = "pä55wörd".encode()
+    KNOWN_SECRETS.add(secret.decode())
+    for cut in range(1, len(secret)):
+        assert KNOWN_SECRETS.mask_bytes(b"<" + secret[:cut], cut_end=True) == b"<****"
+        assert KNOWN_SECRETS.mask_bytes(secret[cut:] + b">", cut_start=True) == b"****>"
+
+
+@pytest.mark.parametrize(
+    ("line", "masked"),
+    [
+        ("+n ocf:a:b::passwd=x:y::log=/l httpd", "+n ocf:a:b::passwd=****::log=/l httpd"),
+        ('  passwd = "a b"', "  passwd = ****"),
+        ("  db: {params: {password: a b, user: app}}", "  db: {params: {password: ****, user: app}}"),
+        ("  db: {params: {password: 'a, b: c'}}", "  db: {params: {password: ****}}"),
+        ("    token: a,b}c", "    token: ****"),
+        ("    - json://u:x@h/p?pass=y", "    - json://u:****@h/p?pass=****"),
+        ("  {password_file: secrets/db, passive: true}", "  {password_file: secrets/db, passive: true}"),
+    ],
+)
+def test_configuration_line_stays_readable_around_a_secret(line: str, masked: str) -> None:
+    assert mask_config_line(line) == masked
+
+
+def test_secrets_are_found_in_parameters_option_lists_and_urls() -> None:
+    arguments = ["passwd=a,b", "user=joe,password=c,ro", "url=pg://u:d@h/", "passfile=/e", "token=****", "token="]
+    assert find_secrets(arguments) == ["a", "a,b", "c", "d"]

@@ -34,7 +34,7 @@ from hbcore.api.errors import ControlError
 from hbcore.api.schema import ApplyParams, ApplyResult, ConfigFinding, DraftResult, GroupConfigInfo, PlannedEffect
 from hbcore.cli.configure.group import format_command, parse_command
 from hbcore.cli.render import format_diff
-from hbcore.config.parsers.haresources import UNIT_SUFFIXES, mask_secrets
+from hbcore.config.parsers.haresources import UNIT_SUFFIXES
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.messages import format_message
 from hbcore.messages.coded_text import coded
@@ -46,6 +46,7 @@ from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
 from hbcore.pacemaker.planner import MAX_PATCH_ATTEMPTS, POLL_INTERVAL_S
 from hbcore.pacemaker.status import build_status
 from hbcore.pacemaker.stop_reasons import find_cluster_blocker, strip_clone_suffix
+from hbcore.redact import mask_secrets
 
 STOP_TIMEOUT_S = 300.0
 AGENT_PATHS = AgentPaths(Path("/nonexistent"))  # Pacemaker does not use resource.d

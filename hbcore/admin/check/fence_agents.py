@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import shutil
+from pathlib import Path
 
 from hbcore.config.syntax.lines import ProblemReport
-from hbcore.host.fence_agent_paths import SEARCH_PATH, read_secret
+from hbcore.host.fence_agent_paths import SEARCH_PATH
+from hbcore.host.storage.secret_files import read_secret
 from hbcore.model.config import ClusterConfig, Problem
 
 
@@ -20,7 +22,7 @@ def find_problems(config: ClusterConfig) -> tuple[Problem, ...]:
             findings.warning(device.location.line, "fencing-missing", agent=device.agent, node=device.node)
         for _, path in device.secrets:
             try:
-                read_secret(path)
+                read_secret(Path(path))
             except OSError as error:
                 findings.warning(
                     device.location.line, "fencing-file", path=path, node=device.node, reason=error.strerror or ""

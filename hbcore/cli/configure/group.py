@@ -32,7 +32,7 @@ from hbcore.config.syntax import address
 from hbcore.host.storage.config_versions import LDIRECTORD_CF, FileContents, VersionStore
 from hbcore.messages import format_message
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, SECOND, Problem, Resource, Severity
-from hbcore.redact import MASK
+from hbcore.redact import MASK, mask_secrets
 
 _POLICY_OPTION = re.compile(r"(.+):([a-z_]+)=(.+)")
 # (key in hbcore.yaml, agent action, default timeout in ns)
@@ -60,7 +60,7 @@ def run_group_edit(args: argparse.Namespace) -> int:
 
 def format_command(argv: Sequence[str]) -> str:
     """Return `hbctl group` followed by `argv`, quoted and with secrets masked, for display and history."""
-    return shlex.join(["hbctl", "group", *map(haresources.mask_secrets, argv)])
+    return shlex.join(["hbctl", "group", *map(mask_secrets, argv)])
 
 
 def parse_command(argv: Sequence[str]) -> argparse.Namespace:

@@ -23,7 +23,7 @@ from hbcore.config.syntax.paste_artifacts import BLANKS
 from hbcore.config.syntax.values import ParseFailure, make_failure
 from hbcore.model.config import Problem, Resource
 from hbcore.model.heartbeat import MAX_GROUPS, MAX_NAME
-from hbcore.redact import MASK, SECRET_NAME_PATTERN
+from hbcore.redact import is_secret_name
 
 # The total for all groups. The configuration must fit into one message to the daemon (`hbcore.ipc.protocol`).
 MAX_RESOURCES = 2000
@@ -37,11 +37,6 @@ _UNIT_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.\\:@-]*")  # systemd.unit(5)
 _OCF_AGENT = re.compile(r"[A-Za-z0-9_-]+:[A-Za-z0-9_][A-Za-z0-9_.-]*")
 _OCF_PARAM = re.compile(r"[A-Za-z_][A-Za-z0-9_]*=.*")
 _SCRIPT_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.+@-]*")
-
-
-_SECRET = re.compile(SECRET_NAME_PATTERN, re.IGNORECASE)
-_PARAM_NAME = re.compile(r"(?<![\w-])[\w-]+=")
-_NEXT_PARAM = re.compile(r"::[A-Za-z_][\w-]*=")
 
 
 class GroupLine(Struct, frozen=True):
@@ -343,18 +338,7 @@ def _format_agent(resource: Resource) -> str:
 def is_secret(argument: str) -> bool:
     """True if `argument` is a NAME=VALUE parameter whose name suggests a password or other secret."""
     name, equals, _ = argument.partition("=")
-    return bool(equals) and _SECRET.search(name) is not None
-
-
-def mask_secrets(text: str) -> str:
-    """Mask the values of secret parameters in a resource's text, for use in a command line or a log."""
-    pieces, index = [], 0
-    for name in _PARAM_NAME.finditer(text):
-        if name.start() >= index and is_secret(name[0]):
-            next_param = _NEXT_PARAM.search(text, name.end())
-            pieces += [text[index : name.end()], MASK]
-            index = next_param.start() if next_param else len(text)
-    return "".join([*pieces, text[index:]])
+    return bool(equals) and is_secret_name(name)
 
 
 def _name_resources(resources: list[Resource]) -> tuple[Resource, ...]:

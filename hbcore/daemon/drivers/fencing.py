@@ -11,17 +11,19 @@ import contextlib
 import shutil
 import time
 from collections.abc import Callable, Coroutine
+from pathlib import Path
 from typing import Any, Protocol
 
 from msgspec import Struct
 
-from hbcore.host.fence_agent_paths import SEARCH_PATH, read_secret
+from hbcore.host.fence_agent_paths import SEARCH_PATH
 from hbcore.host.process.run import run_process
+from hbcore.host.storage.secret_files import read_secret
 from hbcore.messages.coded_text import coded, join_reasons
 from hbcore.model.config import SECOND, FenceDevice
 from hbcore.model.effects import FenceNode
 from hbcore.model.events import Event, FenceFinished
-from hbcore.redact import redact_secrets
+from hbcore.redact import KNOWN_SECRETS, redact_secrets
 
 # delay before the first check of the devices, and the interval between checks
 FIRST_CHECK_DELAY_S, CHECK_INTERVAL_S = 3.0, 600.0
@@ -209,7 +211,7 @@ async def run_fence_agent(device: FenceDevice, action: str) -> tuple[int, str]:
     if path is None:
         return 1, f"{device.agent} not found in {SEARCH_PATH}"
     try:
-        secrets = [(option, await asyncio.to_thread(read_secret, file)) for option, file in device.secrets]
+        secrets = [(option, await asyncio.to_thread(read_secret, Path(file))) for option, file in device.secrets]
     except OSError as error:
         return 1, f"{error.filename}: {error.strerror}"
     options = [(name, value) for name, value in device.options if name != "delay" or not device.delay_ns]
@@ -225,9 +227,9 @@ async def run_fence_agent(device: FenceDevice, action: str) -> tuple[int, str]:
         )
     except OSError as error:  # its interpreter is missing, or no process can be created now
         return 1, f"{path}: {error.strerror}"
-    code, text = result.returncode, result.stderr.decode("utf-8", "replace")
+    code = result.returncode
     if code is None:
         return 1, coded("alert-timeout", seconds=f"{device.timeout_ns / SECOND:g}")
-    for _, value in secrets:
-        text = text.replace(value, "***") if value else text
-    return code, redact_secrets(" ".join(text.split())[-MAX_ERROR_CHARS:]) or f"exit code {code}"
+    is_cut = len(result.stderr) >= MAX_STDERR_BYTES
+    text = KNOWN_SECRETS.mask_bytes(result.stderr, cut_start=is_cut).decode("utf-8", "replace")
+    return code, redact_secrets(" ".join(text.split()))[-MAX_ERROR_CHARS:] or f"exit code {code}"

@@ -1,0 +1,53 @@
+"""Read and write the files that hold the secrets of resources and fence devices.
+
+A secret is the first line of a file that only its owner can access. Every secret that is read is added to
+`hbcore.redact.KNOWN_SECRETS`, so a process masks all that it could have passed on.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import stat
+from pathlib import Path
+
+from hbcore.host.storage import atomic_file
+from hbcore.redact import KNOWN_SECRETS
+
+MAX_SECRET_BYTES = 4096
+
+
+def read_secret(path: Path) -> str:
+    """Return the secret in a file.
+
+    Raises:
+        OSError: The file cannot be read, is not a text file, or its mode grants access to the group or to others.
+    """
+    # Without O_NONBLOCK, opening a FIFO would block.
+    with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK)) as file:
+        mode = os.fstat(file.fileno()).st_mode
+        if not stat.S_ISREG(mode):
+            raise OSError(errno.EINVAL, "not a regular file", str(path))
+        if mode & 0o077:
+            raise PermissionError(errno.EPERM, "readable by other users: run chmod 600", str(path))
+        line = file.readline(MAX_SECRET_BYTES + 2).rstrip(b"\r\n")
+    if len(line) > MAX_SECRET_BYTES or b"\0" in line:
+        raise OSError(errno.EINVAL, f"not a line of text of at most {MAX_SECRET_BYTES} bytes", str(path))
+    secret = line.decode("utf-8", "replace")
+    KNOWN_SECRETS.add(secret)
+    return secret
+
+
+def encode_secret(secret: str) -> bytes:
+    """Return the contents of a file that holds `secret`."""
+    return secret.encode("utf-8", "replace") + b"\n"
+
+
+def write_secret(path: Path, data: bytes) -> None:
+    """Write a secret file atomically, and create its directory. Neither is ever accessible to other users.
+
+    Raises:
+        OSError: The write failed.
+    """
+    path.parent.mkdir(mode=0o700, exist_ok=True)
+    atomic_file.write_bytes(path, data, 0o600)
