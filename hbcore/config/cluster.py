@@ -184,6 +184,7 @@ def _build_group(
         hooks=options.hooks if options else (),
         takeover_delay_ns=options.takeover_delay_ns if options else 0,
         failback=options.failback if options else None,
+        failback_delay_ns=options.failback_delay_ns if options else 0,
         checks=options.checks if options else (),
         all_fail=options.all_fail if options else AllFail.KEEP,
     )

@@ -26,7 +26,7 @@ from hbcore.engine.groups.lifecycle import (
     OwnershipLoss,
 )
 from hbcore.engine.groups.log_buffer import abbreviate_names
-from hbcore.engine.policy import delayed_takeover, majority, reconfiguration, two_node
+from hbcore.engine.policy import delayed_takeover, health, majority, reconfiguration, two_node
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy, Wait, Yield
 from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
 from hbcore.engine.state import EngineState
@@ -100,12 +100,14 @@ def can_start_resources(state: EngineState, group: Group, now_ns: int) -> bool:
     """True if a resource of the group may start on this node now. Checked before every single start.
 
     The policy must have verified this node's ownership in the latest evaluation, and no other node or group may be
-    using the resources of an exclusive group. Nothing starts on a node that is being fenced.
+    using the resources of an exclusive group. Nothing starts on a node that is being fenced, or that
+    `all_fail: stop` bars.
     """
     return (
         group.is_owner
         and group.ownership.verified
         and not state.is_being_fenced(state.node_name)
+        and not health.must_stop(group)
         and not find_exclusion_blocker(state, group, now_ns)
         and state.find_resource_holder(group, active_only=True) is None
     )
@@ -255,6 +257,7 @@ def _switch_definition(state: EngineState, group: Group, now_ns: int) -> None:
     if definition == group.definition:
         return
     group.use_definition(definition)
+    group.checks.start_timer(now_ns)
     if state.is_witness:
         group.lifecycle.skip_probe()
     elif not group.lifecycle.fully_probed:
@@ -274,7 +277,10 @@ def _hand_over(state: EngineState, group: Group, node: str, reason: str, now_ns:
     elif (
         group.phase is GroupPhase.IDLE
         and group.lifecycle.stopped
-        and now_ns - group.ownership.passed_on_ns >= PASS_ON_INTERVAL_DEADTIMES * state.lease.deadtime_ns
+        and (
+            now_ns - group.ownership.passed_on_ns >= PASS_ON_INTERVAL_DEADTIMES * state.lease.deadtime_ns
+            or reason in (Blocker.CHECK_FAILED, Blocker.LESS_HEALTHY)  # the release tells the peer that, too
+        )
     ):
         group.ownership.record_pass_on(now_ns)
         _release(state, group, now_ns)
@@ -299,6 +305,8 @@ def _stop_if_unwanted(state: EngineState, group: Group, now_ns: int) -> None:
         _stop_unowned(state, group, Blocker.STOPPED, now_ns)
     elif group.takeover_delayed and group.exclusive:
         _stop_unowned(state, group, Blocker.TAKEOVER_DELAYED, now_ns)
+    elif health.must_stop(group):
+        _stop_unowned(state, group, Blocker.CHECK_FAILED, now_ns)
 
 
 def _stop_unowned(state: EngineState, group: Group, reason: str, now_ns: int) -> None:

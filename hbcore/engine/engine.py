@@ -20,7 +20,7 @@ from hbcore.engine.membership import grace
 from hbcore.engine.membership.peer import PeerLink, PeerView
 from hbcore.engine.operator import planner, postconditions
 from hbcore.engine.operator.overrides import OverrideSet
-from hbcore.engine.policy import fencing, forced_quorum
+from hbcore.engine.policy import fencing, forced_quorum, health
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ConfigSync, EngineState, LocalMembership, PulseStatus
@@ -149,6 +149,7 @@ class Engine:
         for definition in config.groups:
             group = Group.from_definition(definition, lease.deadtime_ns)
             group.restore(stored_groups.get(definition.name, StoredGroup(definition.name)), resumed=resumed)
+            group.checks.start_timer(now_ns)
             group.cleared_version = max(
                 (
                     override.version
@@ -717,6 +718,7 @@ def _plan_fingerprint(state: EngineState, group: Group, now_ns: int) -> object:
         group.failback.manual,
         group.decision,
         [state.find_blocker(node, group, now_ns) for node in state.peers],
+        [health.node_health(state, group, node) for node in group.definition.prefer],
     )
 
 

@@ -96,7 +96,8 @@ def apply_event(state: EngineState, event: ObservedEvent, now_ns: int) -> list[E
         case AddressObserved():
             _on_address_observed(state, event, now_ns)
         case CheckChanged():
-            pass
+            if checked_group := state.groups.get(event.group):
+                checked_group.record_check_result(now_ns, event)
         case CarrierChanged():
             _on_carrier_changed(state, event, now_ns)
         case InterfacesRead():

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
-from hbcore.engine.policy.placement import choose_placement
+from hbcore.engine.policy import health
+from hbcore.engine.policy.placement import FAILBACK_WAITS, choose_placement
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import EngineState
 from hbcore.model.config import SECOND
@@ -48,7 +49,7 @@ def idle_until_ns(state: EngineState, group: Group, now_ns: int, probe_due_ns: i
 
     `probe_due_ns` is when its next address probe is due, or 0 if none is scheduled.
     """
-    if group.carrier_lost_ns or not _is_idle(state, group, now_ns):
+    if group.carrier_lost_ns or health.is_settling(state, group, now_ns) or not _is_idle(state, group, now_ns):
         return 0
     due_times = [due_ns for due_ns in (group.lifecycle.next_due_ns(), probe_due_ns) if due_ns]
     return min([(now_ns // RECHECK_INTERVAL_NS + 1) * RECHECK_INTERVAL_NS, *due_times])
@@ -69,7 +70,7 @@ def _is_idle_with_majority(state: EngineState, group: Group, now_ns: int) -> boo
         if state.group_connectivity(group, now_ns) is Connectivity.FAILED:
             return False  # another node may have connectivity and should take over
         running_here = group.is_owner and lifecycle.phase is GroupPhase.RUNNING
-        return running_here and choose_placement(state, group, now_ns).code != "failback-waits"
+        return running_here and choose_placement(state, group, now_ns).code not in FAILBACK_WAITS
     return (
         bool(election.vote)
         and lifecycle.phase is GroupPhase.IDLE
@@ -113,4 +114,4 @@ def _is_idle(state: EngineState, group: Group, now_ns: int) -> bool:
         or group.isolated_since_ns
     ):
         return False
-    return not ownership.is_owner or choose_placement(state, group, now_ns).code != "failback-waits"
+    return not ownership.is_owner or choose_placement(state, group, now_ns).code not in FAILBACK_WAITS

@@ -11,12 +11,12 @@ from collections.abc import Iterable
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS
+from hbcore.engine.groups.blockers import CONSTRAINT_BLOCKERS, LOCAL_CHECK_BLOCKERS
 from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.state import EngineState
 from hbcore.model.effects import HeldLease, PublishReport, SetLeases
-from hbcore.model.heartbeat import GroupReport, NodeReport
+from hbcore.model.heartbeat import CheckHealth, GroupReport, NodeReport
 
 READY_PHASES = (
     GroupPhase.IDLE,
@@ -26,6 +26,7 @@ READY_PHASES = (
     GroupPhase.RECOVERING,
     GroupPhase.FOUND,
 )
+READY_IGNORES = CONSTRAINT_BLOCKERS | LOCAL_CHECK_BLOCKERS  # peers evaluate these themselves
 
 
 class GroupSnapshot(Struct, frozen=True):
@@ -97,7 +98,7 @@ def build_leases(snapshots: Iterable[GroupSnapshot]) -> SetLeases:
 def urgent_fields(report: NodeReport) -> object:
     """Return the fields of a report whose change warrants an immediate heartbeat."""
     groups = [
-        (entry.group, entry.ownership, entry.epoch, entry.failed, entry.state, entry.ready, entry.vote)
+        (entry.group, entry.ownership, entry.epoch, entry.failed, entry.state, entry.ready, entry.vote, entry.health)
         for entry in report.groups
     ]
     return report.mode, groups, report.overrides_digest, report.config_digest
@@ -116,11 +117,13 @@ def _build_group_report(state: EngineState, group: Group, now_ns: int) -> GroupR
         ready=group.phase in READY_PHASES
         and not group.carrier_lost_ns
         and not cannot_claim
-        and not state.find_local_blocker(group, now_ns, ignore=CONSTRAINT_BLOCKERS),
+        and not state.find_blocker(state.node_name, group, now_ns, ignore=READY_IGNORES),
         connectivity=state.group_connectivity(group, now_ns),
         vote=state.encode_vote(group.election.vote if group.election.after_seq <= state.durable_seq else ""),
         armed=_is_armed(state, group),
         located=state.can_report_located(group, now_ns),
+        unhealthy=group.checks.health is not CheckHealth.PASSING,
+        unchecked=group.checks.health is CheckHealth.UNKNOWN,
     )
 
 

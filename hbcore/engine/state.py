@@ -22,7 +22,7 @@ from hbcore.engine.membership import grace
 from hbcore.engine.membership.connectivity import ConnectivityCheck
 from hbcore.engine.membership.peer import PeerGroupHistory, PeerView
 from hbcore.engine.operator.overrides import OverrideSet
-from hbcore.engine.policy import constraints
+from hbcore.engine.policy import constraints, health
 from hbcore.engine.policy.constraints import ConstraintIndex
 from hbcore.engine.policy.two_node_table import DecisionInputs, PeerState, VipStatus
 from hbcore.model.config import MS, SECOND, ClusterConfig, GroupDef
@@ -578,13 +578,23 @@ class EngineState:
     def find_blocker(self, node: str, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
         """Return the code of the first reason why the group cannot run on `node`; "" if it can.
 
-        Codes in `ignore` are skipped.
+        Codes in `ignore` are skipped. With `all_fail: keep`, an unhealthy node can run the group as a last resort.
         """
         blockers = chain(self._node_blockers(node, group, now_ns), self._constraint_blockers(node, group, now_ns))
         return next((code for code in blockers if code not in ignore), "")
 
     def find_local_blocker(self, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
-        return self.find_blocker(self.node_name, group, now_ns, ignore)
+        """Like `find_blocker`, for this node's own decisions. These also defer to a healthier peer."""
+        blockers = chain(
+            self._node_blockers(self.node_name, group, now_ns),
+            filter(None, [health.find_deferral(self, group, now_ns)]),
+            self._constraint_blockers(self.node_name, group, now_ns),
+        )
+        return next((code for code in blockers if code not in ignore), "")
+
+    def find_move_blocker(self, node: str, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
+        """Like `find_blocker`, for the target of a move that is not a last resort. It must also be healthy."""
+        return self.find_blocker(node, group, now_ns, ignore) or health.find_target_blocker(self, group, node)
 
     def find_peer_blocker(self, group: Group, now_ns: int, ignore: Container[str] = ()) -> str:
         """Like `find_blocker`, for the peer. Two-node mode only."""
@@ -603,6 +613,8 @@ class EngineState:
             yield from self._peer_blockers(self.peers[node], group, now_ns)
         if self.is_being_fenced(node):
             yield Blocker.FENCING
+        if code := health.find_blocker(self, group, node, now_ns):
+            yield code
 
     def is_being_fenced(self, node: str) -> bool:
         return bool(self.overrides.value(FENCING_OVERRIDE, node))
@@ -613,10 +625,17 @@ class EngineState:
             group.definition,
             node,
             lambda name: self.running_node(name, now_ns),
-            lambda candidate: not any(self._node_blockers(candidate, group, now_ns)),
+            lambda candidate: (
+                health.is_healthy(self, group, candidate) and not any(self._node_blockers(candidate, group, now_ns))
+            ),
         )
 
-    def sort_by_anti_affinity(self, nodes: list[str], group: Group, now_ns: int) -> list[str]:
+    def sort_candidates(self, nodes: list[str], group: Group, now_ns: int) -> list[str]:
+        """Sort `nodes` stably: healthy ones first, and otherwise as `_sort_by_anti_affinity` does."""
+        ranking = self._sort_by_anti_affinity(nodes, group, now_ns)
+        return sorted(ranking, key=lambda node: not health.is_healthy(self, group, node))
+
+    def _sort_by_anti_affinity(self, nodes: list[str], group: Group, now_ns: int) -> list[str]:
         """Sort `nodes` stably so that those running a group that `group` must stay apart from come last.
 
         The constraint counts whichever of the two groups declares it.
@@ -625,9 +644,14 @@ class EngineState:
         return sorted(nodes, key=lambda node: node in occupied)
 
     def nodes_ahead(self, group: Group, now_ns: int) -> list[str]:
-        """Return the nodes that take precedence over this one for the group, best first."""
-        ranking = self.sort_by_anti_affinity(self.rank_nodes(group), group, now_ns)
-        return list(takewhile(lambda node: node != self.node_name, ranking))
+        """Return the nodes that take precedence over this one for the group, best first.
+
+        An unhealthy node never takes precedence over a healthy one.
+        """
+        ranking = self._sort_by_anti_affinity(self.rank_nodes(group), group, now_ns)
+        ahead = takewhile(lambda node: node != self.node_name, ranking)
+        healthy = health.is_healthy(self, group, self.node_name)
+        return [node for node in ahead if not healthy or health.is_healthy(self, group, node)]
 
     def running_node(self, name: str, now_ns: int) -> str:
         """Return the node, this one or a reachable peer, that has started the named group; "" if there is none.
@@ -815,7 +839,10 @@ class EngineState:
             peer_only_ping_replies=peer_only_replies
             if peer_only_replies and self.is_ping_failure_actionable(group, now_ns)
             else 0,
-            peer_ready=peer_report is not None and peer_report.ready and not peer_report.refuses_start,
+            peer_ready=peer_report is not None
+            and peer_report.ready
+            and not peer_report.refuses_start
+            and not health.find_blocker(self, group, self.peer.name, now_ns),
             peer_host_reachable=now_ns - group.address_probe.peer_host_seen_ns <= self.lease.lease_ns
             and group.address_probe.peer_host_seen_ns > 0,
             neighbour_reachable=self.has_recent_neighbour_reply(group, now_ns),

@@ -265,6 +265,8 @@ class CheckChanged(Struct, frozen=True, tag="check-changed"):
         passing: The new state; None if it is no longer known, because the checker process has failed.
         resource: The resource whose check this is, or "" for a check of the group.
         output: A short, sanitized description of the last result.
+        started_ns: For a resource's check, the resource's `ResourceState.since_ns` when the check began to run. The
+            engine ignores the event unless that is still the same, because it would concern an earlier start.
     """
 
     group: str
@@ -272,6 +274,7 @@ class CheckChanged(Struct, frozen=True, tag="check-changed"):
     passing: bool | None
     resource: str = ""
     output: str = ""
+    started_ns: int = 0
 
 
 class CommandReceived(Struct, frozen=True, tag="command-received"):

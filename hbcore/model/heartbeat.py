@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 import struct
-from enum import IntEnum, IntFlag
+from enum import IntEnum, IntFlag, StrEnum
 
 from msgspec import Struct
 
@@ -84,6 +84,14 @@ class Connectivity(IntEnum):
     SUSPENDED = 3  # the target answers neither node, so its silence proves nothing
 
 
+class CheckHealth(StrEnum):
+    """The combined result of a group's health checks on one node."""
+
+    PASSING = "passing"  # also if the group has no checks
+    UNKNOWN = "unknown"  # none fails, but one has no result
+    FAILING = "failing"
+
+
 class NodeMode(IntEnum):
     """The overall state of the sender."""
 
@@ -126,7 +134,7 @@ class GroupReport(Struct, frozen=True):
         epoch: A counter that increases when ownership changes hands. Heartbeats carry up to 44 bits of it.
         digest: `GroupDef.digest()`, by which nodes compare definitions.
         failed: A start failed on the sender, and that has not expired. See also `failed_earlier`.
-        ready: The sender has probed the group and is allowed and able to run it.
+        ready: The sender has probed the group and is allowed and able to run it, apart from its health checks.
         connectivity: The sender's connectivity check for the network of the group's address.
         vote: The number of the node that the sender votes for, plus 1. 0 means no vote.
         armed: Lease expiry is enforced even if hbcored is frozen: the guard blocks the addresses of a non-exclusive
@@ -134,6 +142,7 @@ class GroupReport(Struct, frozen=True):
         located: No node runs the resources of this exclusive group, except the sender or the one it votes for.
         unhealthy: One of the group's health checks fails on the sender, or has no result yet.
         frozen: The sender has stored that the group is in maintenance, and will not start or stop it.
+        unchecked: The sender is `unhealthy` only because a check has no result.
     """
 
     group: int
@@ -149,6 +158,13 @@ class GroupReport(Struct, frozen=True):
     located: bool = False
     unhealthy: bool = False
     frozen: bool = False
+    unchecked: bool = False
+
+    @property
+    def health(self) -> CheckHealth:
+        if not self.unhealthy:
+            return CheckHealth.PASSING
+        return CheckHealth.UNKNOWN if self.unchecked else CheckHealth.FAILING
 
     @property
     def refuses_start(self) -> bool:

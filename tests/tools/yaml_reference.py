@@ -200,7 +200,8 @@ def _render_group_table(group: GroupDef) -> str:
         "failback": (
             _format_literals(hbcore_yaml.FAILBACK_CHOICES),
             "`auto_failback` in ha.cf",
-            "Whether the group returns to its preferred node automatically",
+            "Whether the group returns to its preferred node automatically. With `after`, that node must first have "
+            "been online and have passed the group's health checks for that long, without interruption",
         ),
         "together": (
             group_list,

@@ -91,7 +91,7 @@ POLICY_TIME_KEYS = ("monitor", "start", "stop", "status", "failure_timeout")
 POLICY_KEYS = (*POLICY_TIME_KEYS, "restarts", "on_fail", "check")
 RESERVED_KEYS = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "cluster")
 GUARD_CHOICES = tuple(g.value for g in GuardMode)
-FAILBACK_CHOICES = ("auto", "manual")
+FAILBACK_CHOICES = ("auto", "manual", "after 10s")  # "after" accepts any duration
 ALL_FAIL_CHOICES = tuple(a.value for a in AllFail)
 QUORUM_CHOICES = ("auto", "majority")
 ON_FAIL_CHOICES = tuple(o.value for o in OnFail)
@@ -130,6 +130,7 @@ class GroupOptions(Struct, frozen=True):
     takeover_delay_ns: int = 0  # see `GroupDef.takeover_delay_ns`
     failback: bool | None = None
     constraint_entries: constraints.ConstraintEntries = ()
+    failback_delay_ns: int = 0
     checks: tuple[CheckDef, ...] = ()
     all_fail: AllFail = AllFail.KEEP
     hooks: tuple[Hook, ...] = ()
@@ -222,8 +223,8 @@ def _parse_group(
     policies = tuple(_parse_policy(r, n, definitions, report) for r, n in resources.items())
     title, title_line = _parse_title(entries, report)
     prefer = _parse_node_list(entries, "prefer", report)
-    takeover_delay_ns, takeover_line = _parse_takeover(entries, report)
-    failback, failback_line = parse_choice(entries, "failback", FAILBACK_CHOICES, report)
+    takeover, takeover_delay_ns, takeover_line = _parse_choice_or_delay(entries, "takeover", TAKEOVER_CHOICES, report)
+    failback, failback_delay_ns, failback_line = _parse_choice_or_delay(entries, "failback", FAILBACK_CHOICES, report)
     constraint_entries = constraints.parse(entries, report)
     checks = definitions.parse_group_checks(entries.get("checks"))
     all_fail, all_fail_line = parse_choice(entries, "all_fail", ALL_FAIL_CHOICES, report)
@@ -255,9 +256,10 @@ def _parse_group(
         title,
         title_line,
         prefer,
-        takeover_delay_ns,
-        None if failback is None else failback == "auto",
+        MANUAL_TAKEOVER if takeover == "manual" else takeover_delay_ns,
+        None if failback is None else failback != "manual",
         constraint_entries,
+        failback_delay_ns=failback_delay_ns,
         checks=checks,
         all_fail=AllFail(all_fail or AllFail.KEEP),
         hooks=group_hooks,
@@ -304,21 +306,23 @@ def _parse_title(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[
     return node.value, get_line(node)
 
 
-def _parse_takeover(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[int, int]:
-    """Parse a group's `takeover` setting, and return the takeover delay in nanoseconds and its line number.
+def _parse_choice_or_delay(
+    entries: dict[str, yaml.Node], key: str, choices: tuple[str, ...], report: ProblemReport
+) -> tuple[str | None, int, int]:
+    """Parse a setting that is one of `choices` or `after DURATION`.
 
-    The delay is MANUAL_TAKEOVER for `manual`, and 0 for no delay. An omitted or invalid setting gives (0, 0).
+    Returns its first word, the delay in nanoseconds and its line; (None, 0, 0) if it is omitted or invalid.
     """
-    node = entries.get("takeover")
+    node = entries.get(key)
     keyword, _, delay = node.value.partition(" ") if isinstance(node, yaml.ScalarNode) else ("", "", "")
     if node is None or keyword != "after":
-        word, line = parse_choice(entries, "takeover", TAKEOVER_CHOICES, report)
-        return (MANUAL_TAKEOVER if word == "manual" else 0), line
+        word, line = parse_choice(entries, key, choices, report)
+        return word, 0, line
     ns = parse_long_time_ns(delay.strip())
     if isinstance(ns, ParseFailure):
-        report.error(get_line(node), ns.code, option="takeover", **dict(ns.args))
-        return 0, 0
-    return ns, get_line(node)
+        report.error(get_line(node), ns.code, option=key, **dict(ns.args))
+        return None, 0, 0
+    return keyword, ns, get_line(node)
 
 
 def _parse_node_list(entries: dict[str, yaml.Node], key: str, report: ProblemReport) -> tuple[LocatedWord, ...]:

@@ -34,16 +34,16 @@ from hbcore.engine.groups.resource_state import ResourcePhase, ResourceState
 from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
 from hbcore.engine.operator.planner import locate_group
-from hbcore.engine.policy import delayed_takeover
+from hbcore.engine.policy import delayed_takeover, health
 from hbcore.engine.policy.placement import choose_placement
 from hbcore.engine.policy.protection_gaps import find_protection_gaps, protection_level
 from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.host.storage.atomic_file import QuarantinedFile
 from hbcore.messages.coded_text import coded, join_reasons
-from hbcore.messages.time_format import format_time
+from hbcore.messages.time_format import format_duration, format_time
 from hbcore.model.config import MANUAL_TAKEOVER, MS, RELATIONS, SECOND, FenceDevice
-from hbcore.model.heartbeat import AlarmFlag, Connectivity, GroupRunState, NodeMode
+from hbcore.model.heartbeat import AlarmFlag, CheckHealth, Connectivity, GroupRunState, NodeMode
 
 CONNECTIVITY_LABELS = {
     Connectivity.NONE: "none",
@@ -205,16 +205,30 @@ def _build_node(state: EngineState, name: str, inputs: StatusInputs, now_ns: int
 
 
 def _unverified_checks(state: EngineState, inputs: StatusInputs) -> Iterator[Message]:
-    """Yield a message for each local check that has no result yet: state disk, fence devices and load balancers."""
+    """Yield a message for each local check that has no result: state disk, fence devices, groups and load balancers."""
     if not inputs.disk_probed:
         yield make_message("unverified-disk", node=state.node_name)
     if not inputs.fencing_probed:
         yield make_message("unverified-fencing", node=state.node_name)
+    for group in state.groups.values() if not state.is_witness else ():
+        if names := _list_checks_without_result(state, group):
+            args = {"group": group.definition.display_name, "checks": abbreviate_names(names)}
+            yield make_message("unverified-check", node=state.node_name, **args)
     for file, director in inputs.directors.items() if not state.is_witness else ():
         if director is None or any(
             server.state == "unknown" for service in director.services for server in service.servers
         ):
             yield make_message("unverified-director", node=state.node_name, file=file)
+
+
+def _list_checks_without_result(state: EngineState, group: Group) -> list[str]:
+    """Return the names of the group's health checks that should be running on this node, but have no result."""
+    checks = group.checks.by_name.values() if state.node_name in group.definition.prefer else ()
+    return [check.definition.name for check in checks if check.passing is None] + [
+        entry.resource.check.name
+        for entry in group.lifecycle.running
+        if entry.resource.check is not None and entry.check_passing is None
+    ]
 
 
 def _peer_flags(peer: PeerView, now_ns: int) -> AlarmFlag:
@@ -422,6 +436,8 @@ def group_message_args(
         "preferred_node": state.preferred_node(group),
         **{kind: _format_groups(state, getattr(group.definition, kind)) for kind in RELATIONS},
         "failover_time": format_time(delayed_takeover.reservation_end_s(state, group)),
+        "failback_delay": format_duration(group.definition.failback_delay_ns / SECOND),
+        "checks": abbreviate_names([check.definition.name for check in group.checks.failing]) or "-",
         "ping_target": group.environment.ping_target or "-",
         "ip": abbreviate_names(group.address_probe.ips) or "-",
         "mac": _format_macs(group.address_probe.foreign_macs) or "-",
@@ -796,6 +812,7 @@ def _add_group_alarms(
             node=state.node_name,
             device=devices,
         )
+    _add_check_alarms(state, group, now_ns, alarm)
     if group.slow_stop_ns:
         alarm(
             "stop-slow",
@@ -817,6 +834,28 @@ def _add_group_alarms(
     if group.conflict.at_ns and now_ns - group.conflict.at_ns < CONFLICT_EXPIRY_NS:
         code, args = group.conflict_message
         alarm(code, name, "critical", group.conflict.at_ns, group=display_name, mac=group.conflict.mac, **args)
+
+
+def _add_check_alarms(state: EngineState, group: Group, now_ns: int, alarm: Callable[..., None]) -> None:
+    """Raise the alarms for failing health checks. For those of the group, every node derives the same from heartbeats.
+
+    A failure is expected on a node in standby, and while an operator has stopped the group.
+    """
+    name, display_name = group.name, group.definition.display_name
+    if ignored := [entry.resource.name for entry in group.lifecycle.running if entry.check_passing is False]:
+        args = {"node": state.node_name, "resources": abbreviate_names(ignored)}
+        alarm("alarm-resource-check", name, "critical", group=display_name, **args)
+    if not group.definition.checks or not state.is_enabled(name):
+        return
+    live, serving = health.list_live_nodes(state, group, now_ns), state.running_node(name, now_ns)
+    failing = [node for node in live if health.node_health(state, group, node) is CheckHealth.FAILING]
+    standbys = [node for node in failing if node != serving and not state.is_standby(node)]
+    if serving in failing:
+        alarm("alarm-check-active", name, "critical", group=display_name, node=serving)
+    if not serving and health.is_barred_everywhere(state, group, now_ns):
+        alarm("alarm-check-stopped", name, "critical", group=display_name, nodes=abbreviate_names(standbys))
+    elif standbys:
+        alarm("alarm-check-standby", name, "warning", group=display_name, nodes=abbreviate_names(standbys))
 
 
 def _running_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:

@@ -20,6 +20,11 @@ class Blocker(StrEnum):
     FAILED_HERE = "start-failed-here"
     CUT_OFF = "isolated-here"  # this node cannot reach the group's network, but another eligible node can
     NO_CARRIER = "no-carrier"  # one of the group's interfaces has no carrier here, and another node is eligible
+    # Health checks (hbcore.engine.policy.health).
+    CHECK_FAILED = "check-failed-here"
+    CHECK_UNKNOWN = "check-unknown-here"
+    CHECK_PENDING = "check-pending"  # a first result that is still due may decide where the group starts
+    LESS_HEALTHY = "less-healthy"  # an eligible peer passes the checks, and this node does not
     # The owner is lost, but the takeover is not allowed yet (hbcore.engine.policy.delayed_takeover).
     TAKEOVER_DELAYED = "takeover-delayed"
     AFTER = "waits-for-group"  # AFTER, TOGETHER and APART are constraints (hbcore.engine.policy.constraints)
@@ -42,6 +47,8 @@ class Blocker(StrEnum):
     PEER_NOT_READY = "peer-not-ready"
     PEER_FAILED = "start-failed-peer"
     PEER_ISOLATED = "peer-isolated"  # the peer's connectivity check fails
+    PEER_CHECK_FAILED = "check-failed-peer"
+    PEER_CHECK_UNKNOWN = "check-unknown-peer"
 
 
 # Codes reported in GroupEnvironment.problem.
@@ -59,6 +66,7 @@ START_ONLY_BLOCKERS = frozenset(
         Blocker.UNLISTED,
         Blocker.FENCING,
         Blocker.STILL_ANSWERS,
+        Blocker.CHECK_UNKNOWN,
         *NOT_STOPPED_BLOCKERS,
         DISK_LOCKED,
         SCRIPT_MISSING,
@@ -66,5 +74,9 @@ START_ONLY_BLOCKERS = frozenset(
 )
 # These can be resolved by moving other groups.
 CONSTRAINT_BLOCKERS = frozenset({Blocker.AFTER, Blocker.TOGETHER, Blocker.APART})
+# Peers derive these from `GroupReport.health`, so they do not affect `GroupReport.ready`.
+LOCAL_CHECK_BLOCKERS = frozenset(
+    {Blocker.CHECK_FAILED, Blocker.CHECK_UNKNOWN, Blocker.CHECK_PENDING, Blocker.LESS_HEALTHY}
+)
 STANDBY_BLOCKERS = frozenset({Blocker.STANDBY_HERE, Blocker.PEER_STANDBY})  # removed by `hbctl online`
 FAILURE_BLOCKERS = frozenset({Blocker.FAILED_HERE, Blocker.PEER_FAILED})  # removed by `hbctl group clear`

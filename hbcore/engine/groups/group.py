@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from hbcore.engine.groups.address_probe import AddressProbe
 from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.checks import GroupChecks
 from hbcore.engine.groups.failback import FailbackLimiter
 from hbcore.engine.groups.lifecycle import GroupLifecycle, GroupPhase
 from hbcore.engine.groups.log_buffer import GroupLog, abbreviate_names
@@ -17,7 +18,7 @@ from hbcore.engine.groups.ownership import Ownership, TakeoverClaim
 from hbcore.engine.groups.vote import ElectionState
 from hbcore.model.config import RELATIONS, SECOND, GroupDef
 from hbcore.model.effects import StoredGroup
-from hbcore.model.events import GroupEnvironment, OperationFinished, OperationOutcome
+from hbcore.model.events import CheckChanged, GroupEnvironment, OperationFinished, OperationOutcome
 from hbcore.model.heartbeat import OwnershipState
 
 CONFLICT_EXPIRY_NS = 10 * SECOND  # a conflict ends when the foreign host has not been seen for this long
@@ -44,6 +45,7 @@ class Group:
     address_probe: AddressProbe
     ownership: Ownership = field(default_factory=Ownership)
     failback: FailbackLimiter = field(default_factory=FailbackLimiter)
+    checks: GroupChecks = field(default_factory=GroupChecks)
     claim: TakeoverClaim = field(default_factory=TakeoverClaim)
     election: ElectionState = field(default_factory=ElectionState)  # used only where a majority decides ownership
     conflict: AddressConflict = field(default_factory=AddressConflict)
@@ -90,6 +92,7 @@ class Group:
         """
         self.definition = definition
         self.lifecycle.use_resources(definition.resources)
+        self.checks.use_definitions(definition.checks)
         self.address_probe = AddressProbe(tuple(address.ip for address in definition.addresses), self.deadtime_ns)
         self.environment = replace(self.environment, problem=Blocker.HOST_NOT_INSPECTED)
 
@@ -229,6 +232,13 @@ class Group:
         if event.outcome is OperationOutcome.NOT_READY:
             self.environment = replace(self.environment, problem=Blocker.HOST_NOT_INSPECTED)
         return True
+
+    def record_check_result(self, now_ns: int, event: CheckChanged) -> None:
+        """Record a change in a health check of the group or of one of its resources."""
+        if event.resource:
+            self.lifecycle.record_check_result(now_ns, event)
+        else:
+            self.checks.record_result(event, self.log, now_ns)
 
     def record_takeover(self, lost_owner: str) -> None:
         """Record that this node has acquired the group from a lost node. The log event triggers an alert."""

@@ -23,7 +23,7 @@ from hbcore.engine.groups.resource_state import (
 from hbcore.model.commands import MessageArgs
 from hbcore.model.config import SECOND, Resource
 from hbcore.model.effects import RunOperation
-from hbcore.model.events import OperationFinished, OperationOutcome
+from hbcore.model.events import CheckChanged, OperationFinished, OperationOutcome
 from hbcore.model.heartbeat import GroupRunState
 
 STOP_RETRY_NS = SECOND
@@ -336,6 +336,8 @@ class GroupLifecycle:
             for entry in self.resources:
                 entry.schedule_monitor(now_ns, first=True)
             self.log.add("group-started", kind="start")
+            for entry in self.resources:
+                self._count_check_failure(now_ns, entry)
             return []
         if self.busy:
             return []
@@ -443,10 +445,30 @@ class GroupLifecycle:
         entry.schedule_monitor(now_ns)
         if self.phase is not GroupPhase.RUNNING or entry.state is not ResourcePhase.STARTED:
             return
-        if code := entry.record_monitor_result(now_ns, event):
-            count = {"count": str(entry.failures)} if code == RESOURCE_FAILED else {}
-            severity = "error" if code == RESOURCE_FAILED else "warning"
-            self.log.add(code, severity, "failure", resource=entry.resource.name, **count, detail=event.detail)
+        code = entry.record_monitor_result(now_ns, event)
+        if code == RESOURCE_FAILED:
+            self._on_resource_failed(entry, event.detail)
+        elif code:
+            self.log.add(code, "warning", "failure", resource=entry.resource.name, detail=event.detail)
+
+    def record_check_result(self, now_ns: int, event: CheckChanged) -> None:
+        """Record a change in a resource's health check, unless the resource has stopped since the check began."""
+        for entry in self.resources:
+            current = entry.state is ResourcePhase.STARTED and entry.since_ns == event.started_ns
+            if entry.resource.name == event.resource and current and entry.check_passing is not event.passing:
+                entry.check_passing, entry.check_output = event.passing, event.output
+                self._count_check_failure(now_ns, entry)
+
+    def _count_check_failure(self, now_ns: int, entry: ResourceState) -> None:
+        """Treat a failing check as a failed monitor. While the group is starting, that waits until it runs."""
+        if entry.check_passing is False and self.phase is GroupPhase.RUNNING:
+            entry.detail = entry.check_output
+            entry.record_failure(now_ns)
+            self._on_resource_failed(entry, entry.detail)
+
+    def _on_resource_failed(self, entry: ResourceState, detail: str) -> None:
+        name, count = entry.resource.name, str(entry.failures)
+        self.log.add(RESOURCE_FAILED, "error", "failure", resource=name, count=count, detail=detail)
         self.failed = self.failed or entry.recovery_exhausted
 
     def _start_done(self, now_ns: int, entry: ResourceState, event: OperationFinished) -> None:

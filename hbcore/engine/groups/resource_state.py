@@ -52,10 +52,13 @@ class ResourceState(Struct):
     since_ns: int = 0  # when `state` last changed
     start_took_ns: int = 0  # duration of the last start
     stop_took_ns: int = 0  # duration of the last stop
+    check_passing: bool | None = None  # the result of its health check since it started; None if there is none
+    check_output: str = ""
 
     def set_state(self, state: ResourcePhase, now_ns: int) -> None:
         if self.state is not state:
             self.state, self.since_ns = state, now_ns
+            self.check_passing, self.check_output = None, ""
 
     @property
     def recovery_exhausted(self) -> bool:
@@ -94,10 +97,11 @@ class ResourceState(Struct):
         if event.outcome is OperationOutcome.UNKNOWN and self.failed_checks == 1:
             self.next_monitor_ns = min(self.next_monitor_ns, now_ns + STATUS_RETRY_NS)
             return "status-unknown"
-        self._record_failure(now_ns)
+        self.record_failure(now_ns)
         return RESOURCE_FAILED
 
-    def _record_failure(self, now_ns: int) -> None:
+    def record_failure(self, now_ns: int) -> None:
+        """Count a failed monitor or health check, and mark the resource as failed unless its policy ignores that."""
         policy = self.resource.policy
         self.failed_checks = 0
         self.failures += 1

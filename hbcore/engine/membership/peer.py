@@ -13,6 +13,7 @@ from hbcore.engine.policy.two_node_table import PeerState
 from hbcore.model.config import MS, SECOND, Timing
 from hbcore.model.events import HeartbeatReceived
 from hbcore.model.heartbeat import (
+    CheckHealth,
     Connectivity,
     GroupReport,
     GroupRunState,
@@ -37,6 +38,9 @@ class PeerGroupHistory(Struct):
     not_holding_since_ns: int = 0  # since when the peer has reported that it neither holds nor is stopping the group
     peer_only_replies: int = 0  # consecutive ping replies to the peer over a deadtime after this node's last one
     last_reply_ns: int = 0  # when the peer received the last of these replies
+    health: CheckHealth | None = None  # the result of the group's checks on the peer; None without a report
+    health_since_ns: int = 0  # when that last changed
+    check_failed_ns: int = 0  # when it last changed to FAILING
 
     def set_eligible(self, eligible: bool, now_ns: int) -> None:
         if not eligible:
@@ -62,6 +66,10 @@ class PeerGroupHistory(Struct):
             and report.state is not GroupRunState.STOPPING
         )
         self.not_holding_since_ns = (self.not_holding_since_ns or at_ns) if not_holding else 0
+        health = None if report is None else report.health
+        if health is not self.health:
+            self.health, self.health_since_ns = health, at_ns
+            self.check_failed_ns = at_ns if health is CheckHealth.FAILING else self.check_failed_ns
         if report is None or check is None:
             return
         answered_ns = at_ns - age_ms * 1_000_000

@@ -24,15 +24,15 @@ from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership import quorum
 from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, PIN_DURATION_S
 from hbcore.engine.operator.postconditions import PendingCommand, is_started_on
-from hbcore.engine.operator.what_if import forecast_node_loss
-from hbcore.engine.policy import constraints, forced_quorum
-from hbcore.engine.policy.placement import FAILBACK_FAILED_EARLIER
+from hbcore.engine.operator.what_if import forecast_node_loss, list_targets, warn_of_unhealthy_targets
+from hbcore.engine.policy import constraints, forced_quorum, health
+from hbcore.engine.policy.placement import FAILBACK_DELAYED, FAILBACK_FAILED_EARLIER
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import FORCED_QUORUM_OVERRIDE, EngineState, definition_differs
 from hbcore.model.commands import Command, CommandPlan, CommandVerb, MessageArgs, PlanStep
 from hbcore.model.effects import LogEvent
 from hbcore.model.events import CommandReceived
-from hbcore.model.heartbeat import MAX_NAME, GroupRunState, OwnershipState, is_valid_name
+from hbcore.model.heartbeat import MAX_NAME, CheckHealth, GroupRunState, OwnershipState, is_valid_name
 
 MAX_PENDING_COMMANDS = 64
 MOVE_MAY_FAIL = "move-may-fail"  # the group has an unexpired failure on the target
@@ -168,13 +168,21 @@ def estimate_outage_ns(group: Group) -> int:
 
 
 def _build_move_step(
-    state: EngineState, group: Group, source: str, target: str, now_ns: int, ignore: Container[str] = ()
+    state: EngineState,
+    group: Group,
+    source: str,
+    target: str,
+    now_ns: int,
+    ignore: Container[str] = (),
+    *,
+    last_resort: bool = False,
 ) -> PlanStep:
     """Return a "move" step from `source` to `target`, or a "blocked" step with the reason.
 
-    `ignore` contains the blockers that the command itself removes.
+    `ignore` contains the blockers that the command itself removes. With `last_resort`, the group cannot stay where it
+    is, so `all_fail: keep` accepts an unhealthy target.
     """
-    code = state.find_blocker(target, group, now_ns, ignore)
+    code = (state.find_blocker if last_resort else state.find_move_blocker)(target, group, now_ns, ignore)
     if (
         target == state.node_name
         and not code
@@ -209,6 +217,8 @@ def _build_failback_step(state: EngineState, group: Group, now_ns: int, ignore: 
         return replace(
             step, kind="blocked", outage_ns=-1, code=FAILBACK_FAILED_EARLIER, args=(("preferred_node", preferred_node),)
         )
+    if step.kind == "move" and group.definition.failback_delay_ns:  # a command does not wait that long
+        return replace(step, kind="blocked", outage_ns=-1, code=FAILBACK_DELAYED)
     return replace(step, code="by-failback") if step.kind == "move" else step
 
 
@@ -222,20 +232,28 @@ def _add_constraint_moves(state: EngineState, plan: CommandPlan, now_ns: int) ->
     locations = {name: locate_group(state, group, now_ns) for name, group in state.groups.items()}
     evacuates_node = plan.command.verb in (CommandVerb.STANDBY, CommandVerb.SHUTDOWN) and plan.command.scope == "all"
     leaving = {plan.command.node or state.node_name} if evacuates_node else set()
+    staying = [node for node in state.config.nodes if node not in leaving]
+
+    def find_blocker(group: Group, node: str) -> str:
+        return state.find_blocker(node, group, now_ns, CONSTRAINT_BLOCKERS)
+
     predicted = constraints.predict_locations(
         state.ranked_definitions,
         locations | moves,
         moves,
         leaving,
-        lambda name, node: not state.find_blocker(node, state.groups[name], now_ns, CONSTRAINT_BLOCKERS),
+        lambda name, node: node in list_targets(state, state.groups[name], staying, find_blocker),
     )
     steps, expected = list(plan.steps), list(plan.expected)
     for name, target in predicted.items():
         if name not in moves and target not in ("", locations[name]):
-            step = _build_move_step(state, state.groups[name], locations[name], target, now_ns, CONSTRAINT_BLOCKERS)
+            step = _build_move_step(
+                state, state.groups[name], locations[name], target, now_ns, CONSTRAINT_BLOCKERS, last_resort=True
+            )
             steps.append(replace(step, code="plan-moves-with-other-group") if step.kind == "move" else step)
             expected += [(name, target)] if step.kind == "move" else []
-    return replace(plan, steps=tuple(steps), expected=tuple(expected))
+    warnings = tuple(dict.fromkeys((*plan.warnings, *warn_of_unhealthy_targets(state, steps))))
+    return replace(plan, steps=tuple(steps), warnings=warnings, expected=tuple(expected))
 
 
 def _exclude_followers(groups: list[Group]) -> list[Group]:
@@ -259,21 +277,24 @@ def _select_groups(state: EngineState, command: Command, node: str) -> list[Grou
 
 def _choose_target(state: EngineState, group: Group, source: str, now_ns: int, ignore: Container[str] = ()) -> str:
     """Return the best-ranked node other than `source` that can run the group or, if none can, the best-ranked one."""
-    candidates = state.sort_by_anti_affinity(
-        [node for node in state.rank_nodes(group) if node != source], group, now_ns
-    )
+    candidates = state.sort_candidates([node for node in state.rank_nodes(group) if node != source], group, now_ns)
     return next((node for node in candidates if not state.find_blocker(node, group, now_ns, ignore)), candidates[0])
 
 
 # -- Planners, one per command -----------------------------------------------------------------------------------------
 
 
-def _build_evacuation_steps(state: EngineState, groups: list[Group], node: str, now_ns: int) -> list[PlanStep]:
+def _build_evacuation_steps(
+    state: EngineState, groups: list[Group], node: str, now_ns: int, *, last_resort: bool = True
+) -> list[PlanStep]:
     """Return the steps that move `groups` off `node`. Raise CommandRefusedError if one of them has nowhere to go."""
     if groups:
         _require_quorum(state, now_ns)
     steps = [
-        _build_move_step(state, group, node, _choose_target(state, group, node, now_ns), now_ns) for group in groups
+        _build_move_step(
+            state, group, node, _choose_target(state, group, node, now_ns), now_ns, last_resort=last_resort
+        )
+        for group in groups
     ]
     for step in steps:
         if step.kind == "blocked":
@@ -321,7 +342,7 @@ def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandP
     groups_to_move = _exclude_followers(
         [group for group in _select_groups(state, command, node) if locate_group(state, group, now_ns) == node]
     )
-    steps = _build_evacuation_steps(state, groups_to_move, node, now_ns)
+    steps = _build_evacuation_steps(state, groups_to_move, node, now_ns, last_resort=all_groups)
     targets = {step.subject: step.to for step in steps}
     if node != state.node_name and state.peers[node].state(now_ns) is not PeerState.TWO_WAY:
         raise CommandRefusedError("no-two-way-heartbeat", node=node)
@@ -336,7 +357,7 @@ def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandP
             ("pin", group.name, targets[group.name], state.unix_s(now_ns) + PIN_DURATION_S) for group in groups_to_move
         ]
         undo = _build_undo_command(state, {group.name: node for group in groups_to_move})
-    warnings: list[tuple[str, MessageArgs]] = []
+    warnings = list(warn_of_unhealthy_targets(state, steps))
     if all_groups and len(online_nodes) == 1:
         warnings.append(("no-backup-left", (("node", online_nodes[0]),)))
     return CommandPlan(
@@ -358,6 +379,13 @@ def _plan_online(state: EngineState, command: Command, now_ns: int) -> CommandPl
         if stranded and not state.find_blocker(node, group, now_ns, STANDBY_BLOCKERS):
             steps.append(PlanStep("start", group.name, node))
             expected.append((group.name, node))
+        source = state.running_node(group.name, now_ns)
+        if source and health.node_health(state, group, source) is CheckHealth.FAILING:
+            move = _build_move_step(state, group, source, node, now_ns, STANDBY_BLOCKERS)
+            if move.kind == "move":
+                steps.append(replace(move, code="plan-moves-to-healthy-node"))
+                expected.append((group.name, node))
+                continue
         if state.preferred_node(group) != node or state.pinned_node(group.name) or group.definition.together:
             continue
         if step := _build_failback_step(state, group, now_ns, STANDBY_BLOCKERS):
@@ -445,10 +473,16 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
     location = locate_group(state, group, now_ns)
     if group.takeover_delayed:
         return _plan_manual_takeover(state, command, group, now_ns)
+    if health.is_barred_everywhere(state, group, now_ns) and not state.running_node(group.name, now_ns):
+        if state.is_enabled(group.name):
+            raise CommandRefusedError("start-no-healthy-node", group=group.name)
+        waiting = PlanStep("blocked", group.name, state.preferred_node(group), code="no-healthy-node")
+        undo = f"hbctl group stop {group.name}"
+        return CommandPlan(command, (waiting,), level=1, overrides=(("run", group.name, "", 0),), undo=undo)
     if state.is_enabled(group.name):
         return _plan_start_retry(state, command, group, location, now_ns)
     can_replicate = state.uses_majority or state.peer.state(now_ns) is PeerState.TWO_WAY
-    step = PlanStep("start", group.name, location or _choose_start_node(state, group, now_ns))
+    step = PlanStep("start", group.name, _choose_start_node(state, group, location, now_ns))
     expected: tuple[tuple[str, str], ...] = ((group.name, step.node),)
     if not can_replicate and location != state.node_name:
         expected, report = (), state.peer.group_report(group.wire_id)
@@ -466,10 +500,14 @@ def _plan_group_start(state: EngineState, command: Command, now_ns: int) -> Comm
     )
 
 
-def _choose_start_node(state: EngineState, group: Group, now_ns: int) -> str:
-    """Return the node on which a stopped group is expected to start. Under forced quorum, that can only be this one."""
-    if not state.quorum_forced:
-        return state.preferred_node(group)
+def _choose_start_node(state: EngineState, group: Group, location: str, now_ns: int) -> str:
+    """Return the node on which a stopped group is expected to start. Under forced quorum, that can only be this one.
+
+    `location` is the node that holds the group, or "".
+    """
+    if location or not state.quorum_forced:
+        live = (node for node in health.list_live_nodes(state, group, now_ns) if not state.is_standby(node))
+        return health.select_healthy(state, group, (location or state.preferred_node(group), *live))[0]
     if group.exclusive and state.unfenced_nodes(now_ns):
         raise CommandRefusedError("cannot-move", group=group.name, node=state.node_name, reason=Blocker.UNFENCED)
     return state.node_name
@@ -481,7 +519,7 @@ def _plan_manual_takeover(state: EngineState, command: Command, group: Group, no
         node: state.find_blocker(node, group, now_ns, MANUAL_TAKEOVER_IGNORED_BLOCKERS)
         for node in state.rank_nodes(group)
     }
-    eligible_nodes = [node for node, code in blockers.items() if not code]
+    eligible_nodes = health.select_healthy(state, group, (node for node, code in blockers.items() if not code))
     if not eligible_nodes:
         node = state.node_name if state.node_name in blockers else next(iter(blockers))
         raise CommandRefusedError("cannot-move", group=group.name, node=node, reason=blockers[node])
@@ -506,7 +544,7 @@ def _plan_start_retry(state: EngineState, command: Command, group: Group, locati
     if not blocked and not _has_failed_locally(group) and not any(report.failed for report in reports.values()):
         raise CommandRefusedError("not-stopped", group=group.name)
     cleanup_plan = _plan_clear(state, replace(command, verb=CommandVerb.CLEANUP), now_ns)
-    start_step = PlanStep("start", group.name, location or _choose_start_node(state, group, now_ns))
+    start_step = PlanStep("start", group.name, _choose_start_node(state, group, location, now_ns))
     steps = cleanup_plan.steps if start_step in cleanup_plan.steps else (*cleanup_plan.steps, start_step)
     return replace(cleanup_plan, command=command, steps=steps, expected=((group.name, start_step.node),))
 

@@ -15,10 +15,11 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.policy import health
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
 from hbcore.model.commands import CommandPlan, CommandVerb, MessageArgs
-from hbcore.model.heartbeat import GroupRunState
+from hbcore.model.heartbeat import CheckHealth, GroupRunState
 
 STOPPED_STATES = (GroupRunState.STOPPED, GroupRunState.FAILED)
 
@@ -128,8 +129,20 @@ def _check_planned_locations(state: EngineState, pending: PendingCommand, now_ns
             yield from _find_failed_stops(state, group, states)
             if states.get(node) is GroupRunState.FAILED:
                 yield _unmet("start-failed-on-node", final=True, group=name, node=node)
+            elif _is_passed_over(state, group, node, now_ns):
+                yield _unmet("check-failed-on-node", final=True, group=name, node=node)
             else:
                 yield _unmet("not-started-on-node", group=name, node=node, state=group.lifecycle.run_state.name.lower())
+
+
+def _is_passed_over(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
+    """True if a check fails on `node`, so that the group stays stopped or on another node."""
+    if health.node_health(state, group, node) is not CheckHealth.FAILING:
+        return False
+    running = state.running_node(group.name, now_ns)
+    return bool(
+        health.find_blocker(state, group, node, now_ns) or (running not in ("", node) and not state.is_standby(running))
+    )
 
 
 def _check_group_runs(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
@@ -146,6 +159,8 @@ def _check_group_runs(state: EngineState, pending: PendingCommand, now_ns: int) 
     ]
     if candidates and all(states.get(node) is GroupRunState.FAILED for node in candidates):
         yield from (_unmet("start-failed-on-node", final=True, group=group.name, node=node) for node in candidates)
+    elif health.is_barred_everywhere(state, group, now_ns):
+        yield _unmet("start-no-healthy-node", final=True, group=group.name)
     else:
         yield _unmet("not-started-yet", group=group.name)
 

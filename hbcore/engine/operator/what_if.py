@@ -5,12 +5,12 @@ A forecast does not change the engine's state.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from hbcore.engine.groups.blockers import Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
-from hbcore.engine.policy import constraints
+from hbcore.engine.policy import constraints, health
 from hbcore.engine.state import EngineState
 from hbcore.model.commands import Command, CommandPlan, MessageArgs, PlanStep
 from hbcore.model.config import MANUAL_TAKEOVER
@@ -35,7 +35,8 @@ def forecast_node_loss(
         find_blocker: Returns the reason why a group cannot run on a node.
 
     Returns:
-        A plan with the steps of the affected groups and one warning about the remaining redundancy.
+        A plan with the steps of the affected groups, a warning about the remaining redundancy, and one for each
+        group that would move to an unhealthy node.
     """
     lost_nodes = dict.fromkeys((command.node or state.node_name, *command.also))
     survivors = [node for node in quorum.two_way_nodes(state, now_ns) if node not in lost_nodes]
@@ -48,7 +49,7 @@ def forecast_node_loss(
         locations,
         (),
         lost_nodes,
-        lambda name, node: node in survivors and not find_blocker(state.groups[name], node),
+        lambda name, node: node in list_targets(state, state.groups[name], survivors, find_blocker),
     )
     steps = [
         step
@@ -62,7 +63,21 @@ def forecast_node_loss(
             can_decide and quorum.can_elect(state, group, survivors),
         )
     ]
-    return CommandPlan(command, tuple(steps), (_build_redundancy_warning(state, survivors, can_decide),), level=0)
+    warnings = (_build_redundancy_warning(state, survivors, can_decide), *warn_of_unhealthy_targets(state, steps))
+    return CommandPlan(command, tuple(steps), warnings, level=0)
+
+
+def list_targets(state: EngineState, group: Group, nodes: Iterable[str], find_blocker: BlockerLookup) -> list[str]:
+    """Return those of `nodes` that the group could move to. A healthy one takes precedence, unless it is colocated."""
+    eligible = [node for node in nodes if node in group.definition.prefer and not find_blocker(group, node)]
+    return eligible if group.definition.together else health.select_healthy(state, group, eligible)
+
+
+def warn_of_unhealthy_targets(state: EngineState, steps: Iterable[PlanStep]) -> Iterator[tuple[str, MessageArgs]]:
+    """Yield a warning for each step that moves a group to a node on which its health checks do not pass."""
+    for step in steps:
+        if step.kind == "move" and not health.is_healthy(state, state.groups[step.subject], step.to):
+            yield "target-unhealthy", (("group", step.subject), ("node", step.to))
 
 
 def _build_redundancy_warning(state: EngineState, survivors: list[str], can_decide: bool) -> tuple[str, MessageArgs]:

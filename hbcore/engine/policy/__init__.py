@@ -12,6 +12,7 @@ Ownership is decided in one of two modes, which both implement `interface.Owners
 The other modules serve both modes:
 
 * `placement` chooses the node on which an owned group should run.
+* `health` turns the results of health checks into eligibility and ranking.
 * `constraints` evaluates `together`, `after` and `apart`.
 * `delayed_takeover` reserves a group for its lost owner.
 * `fencing` decides when to fence a node that is unreachable or has failed to stop a group.

@@ -15,6 +15,7 @@ from hbcore.engine.groups.lifecycle import ACTIVE_PHASES, GroupPhase, OwnershipL
 from hbcore.engine.groups.vote import NOBODY
 from hbcore.engine.membership import grace, quorum
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.policy import health
 from hbcore.engine.policy.delayed_takeover import find_lost_owner, is_reservation_unknown
 from hbcore.engine.policy.forced_quorum import elect_self
 from hbcore.engine.policy.interface import Keep, Lose, Verdict, Wait, Yield
@@ -302,11 +303,13 @@ def _choose_vote(state: EngineState, group: Group, now_ns: int) -> None:
         election.unclaimed_since_ns = 0
         group.decision = "no-majority"
         return
-    election.unclaimed_since_ns = election.unclaimed_since_ns or now_ns
+    blocker = state.find_local_blocker(group, now_ns)
+    if not election.unclaimed_since_ns or blocker == Blocker.CHECK_PENDING:  # the head start begins with the result
+        election.unclaimed_since_ns = now_ns
     if (
-        state.find_local_blocker(group, now_ns)
+        blocker
         or state.nodes_not_stopped(group, now_ns)
-        or now_ns < election.hold_off_until_ns
+        or (now_ns < election.hold_off_until_ns and not health.is_only_healthy_node(state, group, now_ns))
         or is_reservation_unknown(state, group, now_ns)
         or group.phase not in (GroupPhase.IDLE, GroupPhase.FOUND)
     ):

@@ -1,7 +1,7 @@
 """Decide where the owner of a group should run it, and why.
 
-Placement takes failback, pins, standby and operator stops into account. It proposes a move only to a peer that can run
-the group. The caller performs the move.
+Placement takes health checks, failback, pins, standby and operator stops into account. It proposes a move only to a
+peer that can run the group. The caller performs the move.
 """
 
 from __future__ import annotations
@@ -11,10 +11,14 @@ from msgspec import Struct
 from hbcore.engine.groups.blockers import START_ONLY_BLOCKERS, Blocker
 from hbcore.engine.groups.group import Group
 from hbcore.engine.membership import quorum
+from hbcore.engine.policy import health
 from hbcore.engine.state import EngineState
+from hbcore.model.heartbeat import CheckHealth
 
 # The group has a failure on the target that has not expired. A retry there would interrupt a working service.
 FAILBACK_FAILED_EARLIER = "failback-failed-earlier"
+FAILBACK_DELAYED = "failback-delayed"  # the target has not been eligible for `GroupDef.failback_delay_ns` yet
+FAILBACK_WAITS = ("failback-waits", FAILBACK_DELAYED)  # these end with time alone
 # Reasons for moves that are neither requested nor urgent. These moves are rate-limited.
 AUTOMATIC_MOVES = ("failback", Blocker.APART)
 
@@ -23,7 +27,7 @@ class Placement(Struct, frozen=True):
     """Where a group should run.
 
     Attributes:
-        node: The node, or None if the operator has stopped the group.
+        node: The node, or None if the operator or `all_fail: stop` has stopped the group.
         code: Message code of the reason; "" if the group simply stays on its preferred node.
     """
 
@@ -38,19 +42,25 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
     )
     if local_blocker == Blocker.STOPPED:
         return Placement(None, local_blocker)
+    if local_blocker == Blocker.CHECK_PENDING:
+        return Placement(state.node_name, local_blocker)
     peer_blockers = {
         node: state.find_blocker(node, group, now_ns) for node in state.rank_nodes(group) if node != state.node_name
     }
-    eligible = state.sort_by_anti_affinity([node for node, code in peer_blockers.items() if not code], group, now_ns)
+    eligible = state.sort_candidates([node for node, code in peer_blockers.items() if not code], group, now_ns)
     if local_blocker == Blocker.APART and eligible and (delay := _find_move_delay(state, group, eligible[0], now_ns)):
         return Placement(state.node_name, delay)
     if local_blocker and eligible:
         return Placement(eligible[0], local_blocker)
+    if health.must_stop(group):
+        return Placement(None, Blocker.CHECK_FAILED)
+    if group.checks.health is CheckHealth.FAILING:  # only `health.find_deferral` moves it, not a failback or a pin
+        return Placement(state.node_name, local_blocker or Blocker.CHECK_FAILED)
     pinned = state.pinned_node(group.name)
-    if pinned == state.node_name or pinned in eligible:
+    if pinned in peer_blockers and (code := state.find_move_blocker(pinned, group, now_ns)):
+        return Placement(state.node_name, code)
+    if pinned == state.node_name or pinned in peer_blockers:
         return Placement(pinned, "pinned")
-    if pinned in peer_blockers:
-        return Placement(state.node_name, peer_blockers[pinned])
     ahead = state.nodes_ahead(group, now_ns)
     target = next((node for node in eligible if node in ahead), state.preferred_node(group))
     code = evaluate_failback(state, group, target, now_ns)
@@ -67,10 +77,10 @@ def evaluate_failback(state: EngineState, group: Group, target: str, now_ns: int
         return ""
     if not state.config.has_auto_failback(group.definition):
         return "failback-off"
-    blocker = state.find_blocker(target, group, now_ns)
-    if blocker:
-        return blocker
-    return _find_move_delay(state, group, target, now_ns) or "failback"
+    if code := state.find_move_blocker(target, group, now_ns) or _find_move_delay(state, group, target, now_ns):
+        return code
+    delayed = _stable_for_ns(state, group, target, now_ns) < group.definition.failback_delay_ns
+    return FAILBACK_DELAYED if delayed else "failback"
 
 
 def _find_move_delay(state: EngineState, group: Group, node: str, now_ns: int) -> str:
@@ -79,13 +89,17 @@ def _find_move_delay(state: EngineState, group: Group, node: str, now_ns: int) -
         return "failback-damped"
     if state.has_failed_earlier(node, group):
         return FAILBACK_FAILED_EARLIER
-    peer, stable_ns = state.peers[node], state.lease.failback_delay_ns
+    stable_ns = state.lease.failback_delay_ns
     if group.failback.unplanned:
         stable_ns = max(stable_ns, state.lease.grace_ns if group.exclusive else 0)
         stable_ns <<= group.failback.count_recent(state.unix_s(now_ns))
-    since_ns = peer.group_history(group.wire_id).eligible_since_ns
     if not quorum.is_quorate(state, quorum.contact_peers(state, now_ns)):
         return "failback-waits"  # without quorum, nobody could start the group again
-    if not since_ns or now_ns - since_ns < stable_ns or peer.two_way_for_ns(now_ns) < stable_ns:
-        return "failback-waits"
-    return ""
+    return "failback-waits" if _stable_for_ns(state, group, node, now_ns) < stable_ns else ""
+
+
+def _stable_for_ns(state: EngineState, group: Group, node: str, now_ns: int) -> int:
+    """Return how long the healthy peer `node` has been healthy, eligible and in two-way contact."""
+    peer = state.peers[node]
+    eligible_ns = peer.group_history(group.wire_id).eligible_since_ns or now_ns
+    return min(now_ns - max(eligible_ns, health.changed_at_ns(state, group, node)), peer.two_way_for_ns(now_ns))

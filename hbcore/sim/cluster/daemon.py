@@ -48,6 +48,7 @@ from hbcore.model.events import (
     WatchdogStatus,
 )
 from hbcore.model.heartbeat import InterfaceInfo
+from hbcore.sim.cluster.health_checks import SimHealthChecks
 from hbcore.sim.cluster.pulse import SimPulse
 
 if TYPE_CHECKING:
@@ -129,6 +130,7 @@ class SimDaemon:
             self.event_queue.append(GroupsAbandoned(tuple(core.released_epochs.items())))
         self._inspected_groups = self.engine.definitions
         self.event_queue.append(self._read_interfaces())
+        self._health_checks = SimHealthChecks(machine, self._schedule, self.send_events)
 
     @property
     def alive(self) -> bool:
@@ -165,6 +167,7 @@ class SimDaemon:
                 return
             dispatch_effects(effects[crash_index:], self)
         self.due_ns = machine.to_world_time(self.engine.next_deadline()) + 1
+        self._health_checks.update(self.engine)
         if self._inspected_groups != self.engine.definitions:
             self._inspected_groups = self.engine.definitions
             self.inspect_host()

@@ -57,6 +57,8 @@ class SimMachine:
         daemon_hung: Only the daemon is stopped.
         pulse_suspended: Only pulse is stopped.
         restart_pending: Pulse has ended and is about to be replaced.
+        failing_checks: The names of the health checks that fail on this machine. They survive a reboot.
+        checker_down: The checker process produces no results.
         crash_point: A crash to inject when the daemon is about to execute a matching effect.
         thawed_ns: When hbcored last resumed from a freeze of at least one deadtime, in world time.
     """
@@ -70,6 +72,8 @@ class SimMachine:
         self.kernel = SimKernel()
         self.lease = compute_lease_timing(config.timing)
         self.agents: dict[tuple[str, str], AgentBehavior] = {}
+        self.failing_checks: set[str] = set()
+        self.checker_down = False
         self.disk_latency_ns, self.disk_full, self.disk_idle_at_ns = MS, False, 0
         self.powered = self.paused = self.frozen = self.daemon_hung = self.pulse_suspended = self.restart_pending = (
             False

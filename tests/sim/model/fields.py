@@ -205,7 +205,7 @@ FIELDS: dict[type, FieldSpec] = {
         },
     ),
     Group: _field_spec(
-        constant="definition deadtime_ns environment configured wire_id digest election carrier_lost_ns",
+        constant="definition deadtime_ns environment configured wire_id digest election carrier_lost_ns checks",
         verbatim="settled",
         custom="ownership failback claim lifecycle address_probe log last_shared isolated_since_ns",
         reset={
@@ -235,6 +235,7 @@ FIELDS: dict[type, FieldSpec] = {
     PeerGroupHistory: _field_spec(
         ages={"last_reply_ns": MAX_AGE_TICKS, "not_holding_since_ns": MAX_AGE_TICKS},
         custom="eligible_since_ns peer_only_replies",
+        reset={"health": lambda: None, "health_since_ns": int, "check_failed_ns": int},  # no checks here
     ),
     TakeoverClaim: _field_spec(
         custom="started_ns backoff_until_ns",
@@ -274,6 +275,8 @@ FIELDS: dict[type, FieldSpec] = {
             "since_ns": int,
             "start_took_ns": int,
             "stop_took_ns": int,
+            "check_passing": lambda: None,
+            "check_output": str,
         },
     ),
     AddressProbe: _field_spec(

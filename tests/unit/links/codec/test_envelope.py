@@ -417,6 +417,7 @@ group_reports = st.builds(
     located=st.booleans(),
     unhealthy=st.booleans(),
     frozen=st.booleans(),
+    unchecked=st.booleans(),
 )
 macs = st.binary(min_size=6, max_size=6).filter(lambda mac: not mac[0] & 1)
 ipv4_interfaces = st.builds(

@@ -1,0 +1,171 @@
+"""How a group's health checks affect the choice of its node, for every cluster size (docs/decisions/0033).
+
+- `find_blocker`: with `all_fail: stop`, a node that does not pass is not eligible.
+- `find_deferral`: in either mode, this node leaves the group to an eligible node that passes.
+- `find_target_blocker`: a move that could wait, such as a failback, never goes to a node that does not pass.
+
+A node without a result counts as unhealthy, but keeps what it already runs. Nothing here changes any state.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hbcore.engine.groups.blockers import Blocker
+from hbcore.engine.groups.lifecycle import UNSTARTED_PHASES
+from hbcore.engine.membership import quorum
+from hbcore.model.config import SECOND, AllFail, CheckDef
+from hbcore.model.heartbeat import CheckHealth
+
+if TYPE_CHECKING:
+    from hbcore.engine.groups.group import Group
+    from hbcore.engine.state import EngineState
+
+CHECKER_STARTUP_NS = 3 * SECOND  # allowed for starting the checker process on a busy host
+_LOCAL_BLOCKERS = {CheckHealth.FAILING: Blocker.CHECK_FAILED, CheckHealth.UNKNOWN: Blocker.CHECK_UNKNOWN}
+_PEER_BLOCKERS = {CheckHealth.FAILING: Blocker.PEER_CHECK_FAILED, CheckHealth.UNKNOWN: Blocker.PEER_CHECK_UNKNOWN}
+
+
+def node_health(state: EngineState, group: Group, node: str) -> CheckHealth:
+    """Return the combined result of the group's checks on `node`. For a peer, that is what it last reported."""
+    if node == state.node_name or not group.definition.checks:
+        return group.checks.health
+    report = state.peers[node].group_report(group.wire_id)
+    return CheckHealth.UNKNOWN if report is None else report.health
+
+
+def is_healthy(state: EngineState, group: Group, node: str) -> bool:
+    """True if all of the group's checks pass on `node`, or if it has none."""
+    return node_health(state, group, node) is CheckHealth.PASSING
+
+
+def changed_at_ns(state: EngineState, group: Group, node: str) -> int:
+    """Return when the result of `node_health` last changed; 0 for a group without checks."""
+    if node == state.node_name or not group.definition.checks:
+        return group.checks.since_ns
+    return state.peers[node].group_history(group.wire_id).health_since_ns
+
+
+def select_healthy(state: EngineState, group: Group, nodes: Iterable[str]) -> list[str]:
+    """Return the healthy ones among `nodes` or, if there is none, all of them."""
+    nodes = list(nodes)
+    return [node for node in nodes if is_healthy(state, group, node)] or nodes
+
+
+def must_stop(group: Group) -> bool:
+    """True if the group must not run on this node, even as a last resort, because a check fails here."""
+    return group.definition.all_fail is AllFail.STOP and group.checks.health is CheckHealth.FAILING
+
+
+def list_live_nodes(state: EngineState, group: Group, now_ns: int) -> list[str]:
+    """Return the nodes that may run the group and whose results are current, best-ranked first."""
+    live = {state.node_name, *state.live_peers(now_ns)}
+    return [node for node in state.rank_nodes(group) if node in live]
+
+
+def is_only_healthy_node(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the group has checks, they pass on this node, and no healthy peer can run the group."""
+    peers = (node for node in group.definition.prefer if node != state.node_name)
+    return (
+        bool(group.definition.checks)
+        and is_healthy(state, group, state.node_name)
+        and all(state.find_move_blocker(node, group, now_ns) for node in peers)
+    )
+
+
+def is_barred_everywhere(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if the group has `all_fail: stop`, and a check fails on every live node that is not in standby."""
+    if group.definition.all_fail is not AllFail.STOP:
+        return False
+    nodes = (node for node in list_live_nodes(state, group, now_ns) if not state.is_standby(node))
+    return {node_health(state, group, node) for node in nodes} == {CheckHealth.FAILING}
+
+
+def find_target_blocker(state: EngineState, group: Group, node: str) -> str:
+    """Return the code of the reason why `node` is not healthy, or "" if it is."""
+    blockers = _LOCAL_BLOCKERS if node == state.node_name else _PEER_BLOCKERS
+    return blockers.get(node_health(state, group, node), "")
+
+
+def find_blocker(state: EngineState, group: Group, node: str, now_ns: int) -> str:
+    """Return the code of the reason why `all_fail: stop` bars `node` from running the group, or ""."""
+    if group.definition.all_fail is not AllFail.STOP:
+        return ""
+    code = find_target_blocker(state, group, node)
+    if code == Blocker.CHECK_UNKNOWN and group.lifecycle.fully_running:
+        return ""  # adopting a running group starts nothing
+    return (
+        Blocker.CHECK_PENDING if code == Blocker.CHECK_UNKNOWN and _is_result_due(state, group, node, now_ns) else code
+    )
+
+
+def find_deferral(state: EngineState, group: Group, now_ns: int) -> str:
+    """Return the code of the reason why this node should not run the group although it could, or "".
+
+    CHECK_PENDING means that a result which is still due may decide where the group starts. LESS_HEALTHY means that an
+    eligible peer passes its checks and this node does not.
+    """
+    if not group.definition.checks:
+        return ""
+    peers = (node for node in state.rank_nodes(group) if node != state.node_name)
+    rivals = [node for node in peers if not state.find_blocker(node, group, now_ns, (Blocker.PEER_CHECK_UNKNOWN,))]
+    healthy = [node for node in rivals if is_healthy(state, group, node)]
+    if group.phase in UNSTARTED_PHASES and not group.lifecycle.fully_running:
+        if rivals and _is_choice_pending(state, group, rivals, now_ns):
+            return Blocker.CHECK_PENDING
+        return Blocker.LESS_HEALTHY if healthy and group.checks.health is not CheckHealth.PASSING else ""
+    if group.checks.health is not CheckHealth.FAILING:
+        return ""
+    if not quorum.is_quorate(state, quorum.contact_peers(state, now_ns)):
+        return ""  # nobody could start the group again
+    return Blocker.LESS_HEALTHY if any(_is_worth_moving(state, group, node, now_ns) for node in healthy) else ""
+
+
+def _is_worth_moving(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
+    """True if the active group should leave this node, where a check fails, for the healthy peer `node`.
+
+    A fault that all nodes share, such as that of a backend, reaches their checks at different times, and so does its
+    repair. An exclusive group is restarted only for a difference that outlasts this skew. Any other group moves at
+    once, because that costs less than waiting, unless the peer has just recovered from such a shared fault.
+    """
+    history, failed_ns = state.peers[node].group_history(group.wire_id), group.checks.since_ns
+    skew_ns = _skew_ns(state, (check.definition for check in group.checks.failing))
+    shared = abs(history.check_failed_ns - failed_ns) <= skew_ns <= history.health_since_ns - failed_ns
+    return not (group.exclusive or shared) or now_ns - max(failed_ns, history.health_since_ns) >= skew_ns
+
+
+def is_settling(state: EngineState, group: Group, now_ns: int) -> bool:
+    """True if a node's health changed so recently that a wait in this module may still be running."""
+    if not group.definition.checks:
+        return False
+    changed_ns = max(changed_at_ns(state, group, node) for node in group.definition.prefer)
+    return now_ns - changed_ns <= _skew_ns(state, group.definition.checks) + CHECKER_STARTUP_NS
+
+
+def _is_choice_pending(state: EngineState, group: Group, rivals: list[str], now_ns: int) -> bool:
+    """True if the group runs nowhere, and a node whose result is still due ranks above every healthy one.
+
+    `rivals` are the other eligible nodes. An owner ranks first, because it starts the group if it passes.
+    """
+    if state.running_node(group.name, now_ns):
+        return False
+    for node in ([state.node_name] if group.is_owner else []) + state.rank_nodes(group):
+        if node == state.node_name or node in rivals:
+            if is_healthy(state, group, node):
+                return False
+            if _is_result_due(state, group, node, now_ns):
+                return True
+    return False
+
+
+def _is_result_due(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
+    """True if `node` has no result yet, and a working checker could still be producing the first one."""
+    limit_ns = max(check.timeout_ns for check in group.definition.checks) + CHECKER_STARTUP_NS
+    unknown = node_health(state, group, node) is CheckHealth.UNKNOWN
+    return unknown and now_ns - changed_at_ns(state, group, node) < limit_ns
+
+
+def _skew_ns(state: EngineState, checks: Iterable[CheckDef]) -> int:
+    """Return how much later than this node a peer may notice, and report, the same change in one of the checks."""
+    return max(check.interval_ns + check.timeout_ns for check in checks) + state.lease.lease_ns
