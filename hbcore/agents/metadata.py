@@ -107,6 +107,17 @@ def read_advised_timeouts(path: Path) -> dict[str, int]:
     return timeouts
 
 
+def declares_promote(path: Path) -> bool:
+    """True if an OCF agent's source lists the `promote` action in its metadata."""
+    actions = (dict(_ACTION_ATTRIBUTE.findall(attributes)) for attributes in _ACTION.findall(_read_source(path)))
+    return any(action.get("name") == "promote" for action in actions)
+
+
+def detects_promotable_mode(path: Path) -> bool:
+    """True if an OCF agent's source asks whether it runs as a promotable clone, so it may also run as a plain one."""
+    return re.search(r"\bocf_is_ms\b", _read_source(path)) is not None
+
+
 def read_unit_timeouts(unit: Path, unit_dirs: Sequence[Path]) -> dict[str, int]:
     """Return the timeouts that a unit file and its drop-ins set.
 

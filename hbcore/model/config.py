@@ -131,13 +131,24 @@ class Address(Struct, frozen=True):
     """A virtual IP address as configured. Fields that are None are derived from the interface on its subnet.
 
     `ip` is an IPv4 address or an IPv6 address in canonical form. IPv6 addresses have no `broadcast`, and link-local
-    ones always have a `device`.
+    ones always have a `device`. `label` is the part after the colon in "eth0:0"; it requires IPv4 and a `device`.
     """
 
     ip: str
     prefix: int | None = None
     device: str | None = None
     broadcast: str | None = None
+    label: str | None = None
+
+    @property
+    def labeled_device(self) -> str | None:
+        """The interface as written in haresources, such as "eth0" or "eth0:0"."""
+        return f"{self.device}:{self.label}" if self.label else self.device
+
+    @property
+    def spec(self) -> str:
+        """The address in haresources syntax."""
+        return "/".join(str(part) for part in (self.ip, self.prefix, self.labeled_device, self.broadcast) if part)
 
 
 class OnFail(StrEnum):
@@ -380,7 +391,7 @@ def _resource_settings(resource: Resource) -> dict[str, object]:
         "agent": resource.agent,
         "type": resource.kind,
         "args": resource.args,
-        "address": address and (address.ip, address.prefix, address.device, address.broadcast),
+        "address": address and (address.ip, address.prefix, address.labeled_device, address.broadcast),
         "monitor-interval-ns": policy.monitor_ns,
         "start-timeout-ns": policy.start_ns,
         "stop-timeout-ns": policy.stop_ns,

@@ -23,7 +23,7 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.admin.check import fence_agents, mounts, unicast
+from hbcore.admin.check import fence_agents, mounts, promotable, unicast
 from hbcore.agents import metadata, ocf
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import UNIT_DIRS, AgentPaths, MissingAgent, ResolvedAgent, find_agent
@@ -280,6 +280,7 @@ def _check_agents(
                 scripts[resource.kind] = agent.path
                 check_agent(agent, resource, group.location.line, findings)
                 _check_start_timeout(agent, resource, group, findings)
+                promotable.check_promotion(agent, resource, group.location.line, findings)
             elif resource.kind not in missing_kinds and (check_host or (resource.agent == "script" and agent.path)):
                 missing_kinds.add(resource.kind)
                 report_missing_agent(agent, group.location.line, config_dir, findings)

@@ -147,7 +147,7 @@ def resolve_options(args: argparse.Namespace, proc: Path = procfs_net.PROC) -> I
     route = procfs_net.find_default_route(proc)
     ping = _parse_option("--ping", args.ping, values.parse_host_ipv4) if args.ping else route[0] if route else None
     links = tuple(_select_links(args, vip, route, proc))
-    spec = "/".join(str(part) for part in (vip.ip, vip.prefix, vip.device, vip.broadcast) if part) if vip else None
+    spec = vip.spec if vip else None
     for service in args.service or ():
         if set(service) & set(" \t\r\n#\\"):
             raise ControlError(
@@ -183,7 +183,9 @@ def _resolve_vip(spec: str, subnets: procfs_net.Subnets) -> Address:
         return parsed
     for net, device in subnets:
         if ip_address(parsed.ip) in net:
-            return Address(parsed.ip, parsed.prefix or net.prefixlen, parsed.device or device, parsed.broadcast)
+            return Address(
+                parsed.ip, parsed.prefix or net.prefixlen, parsed.device or device, parsed.broadcast, parsed.label
+            )
     raise ControlError("init-vip-not-on-subnet", ip=parsed.ip)
 
 

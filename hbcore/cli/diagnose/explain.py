@@ -132,10 +132,7 @@ def _describe_policies(group: GroupDef) -> list[str]:
 def _describe_resource(resource: Any) -> str:
     if resource.address is None or resource.args:
         return format_resource(resource)
-    address = resource.address
-    return "/".join(
-        str(part) for part in (address.ip, address.prefix, address.device, address.broadcast) if part is not None
-    )
+    return str(resource.address.spec)
 
 
 def _render_message(message: MessageSpec) -> str:

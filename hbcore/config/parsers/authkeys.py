@@ -1,6 +1,7 @@
 """Parse authkeys, which lists the keys that authenticate heartbeats and selects the signing key.
 
 The file has one `auth N` line, followed by `N METHOD [KEY]` lines. A `#` within a word does not start a comment.
+As in heartbeat, a key is the first word after its method, taken literally, and the last of two definitions counts.
 Messages never reveal any part of a key: they quote a word from the file only if it cannot be a key.
 `hbcore.config.load` checks the file's permissions.
 """
@@ -79,25 +80,24 @@ class _AuthkeysParser:
             self.report.error(line, "auth-number", limit=MAX_KEY_ID)
             return
         if len(words) > 1 and not words[1].startswith("#"):
-            self.report.error(line, "auth-extra-field")
-            return
+            self.report.warning(line, "auth-extra-field")
         if self.signing_id is not None:
-            self.report.error(line, "auth-duplicate", other=self.auth_line)
-            return
+            self.report.warning(line, "repeated", option="auth", other=self.auth_line)
+        unchanged = self.signing_id == int(words[0])
         self.signing_id, self.auth_line = int(words[0]), line
-        if self.signing_id in self.keys:  # heartbeat cannot find a key that precedes `auth`
+        if self.signing_id in self.keys and not unchanged:  # heartbeat cannot find a key that precedes `auth`
             self.report.error(line, "auth-after-key", id=self.signing_id, key=self.line_by_key[self.signing_id])
 
     def parse_key(self, line: int, key_id: int, words: list[str]) -> None:
         if key_id > MAX_KEY_ID:
             self.report.error(line, "key-id", limit=MAX_KEY_ID)
-        elif key_id in self.keys:
-            self.report.error(line, "key-duplicate", id=key_id, other=self.line_by_key[key_id])
         elif not words:
             self.report.error(line, "key-no-method", id=key_id)
         elif words[0] not in METHODS:
             self._report_unknown_method(line, key_id, words)
         elif (secret := self._parse_secret(line, key_id, AuthMethod(words[0]), words[1:])) is not None:
+            if key_id in self.keys:
+                self.report.warning(line, "key-duplicate", id=key_id, other=self.line_by_key[key_id])
             self.keys[key_id] = AuthKey(key_id, AuthMethod(words[0]), secret)
             self.line_by_key[key_id] = line
 
@@ -109,17 +109,17 @@ class _AuthkeysParser:
             return b""
         if not words:
             self.report.error(line, "key-missing", id=key_id, method=method)
-        elif words[0].startswith("#"):
-            self.report.error(line, "key-comment", id=key_id, method=method)
-        elif len(words) > 1 and not words[1].startswith("#"):  # heartbeat silently drops the extra words
-            self.report.error(line, "key-contains-space", id=key_id)
-        elif words[0][0] in "\"'`" or words[0][-1] in "\"'`":
-            self.report.error(line, "key-quotes", id=key_id)
-        elif len(words[0]) > MAX_KEY_CHARS:
+            return None
+        if len(words[0]) > MAX_KEY_CHARS:
             self.report.error(line, "key-long", id=key_id, limit=MAX_KEY_CHARS)
-        else:
-            return words[0].encode("ascii")
-        return None
+            return None
+        if words[0].startswith("#"):
+            self.report.warning(line, "key-comment", id=key_id, method=method)
+        elif len(words) > 1 and not words[1].startswith("#"):
+            self.report.warning(line, "key-contains-space", id=key_id)
+        elif words[0][0] in "\"'`" or words[0][-1] in "\"'`":
+            self.report.warning(line, "key-quotes", id=key_id)
+        return words[0].encode("ascii")
 
     def _report_unknown_method(self, line: int, key_id: int, words: list[str]) -> None:
         """Report an unknown method without quoting it: if the method was omitted, the word is the key."""

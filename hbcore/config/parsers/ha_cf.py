@@ -1,8 +1,8 @@
 """Parse ha.cf, which defines the cluster's nodes, links, ping nodes and timers.
 
 The syntax is heartbeat's: the file is read from top to bottom, `#` starts a comment anywhere, and values are separated
-by whitespace or commas. Input that heartbeat would misinterpret is reported with a suggested correction. An invalid
-line is reported once, and the result contains only valid values.
+by whitespace or commas. A questionable line that heartbeat runs gets heartbeat's meaning and a warning, unless that
+would be unsafe. An invalid line is reported once, and the result contains only valid values.
 
 `hbcore.config.timing` checks the timers against each other, and `hbcore.config.cluster` checks ha.cf against the other
 files.
@@ -34,6 +34,7 @@ EXAMPLES = {
     "debugfile": "debugfile /var/log/ha-debug",
     "logfacility": "logfacility local0",
     "auto_failback": "auto_failback on",
+    "nice_failback": "auto_failback off",
     "keepalive": "keepalive 100ms",
     "deadtime": "deadtime 500ms",
     "warntime": "warntime 250ms",
@@ -41,6 +42,7 @@ EXAMPLES = {
     "deadping": "deadping 500ms",
     "autojoin": "autojoin none",
 }
+_VALID_PREFIX_BY_FAILURE = {"number-bad": re.compile(r"[0-9]+"), "time-unit-unknown": re.compile(r"(?i)[0-9.]+[mu]s")}
 
 
 class HaCf(Struct, frozen=True):
@@ -95,9 +97,8 @@ class _HaCfParser:
 
     def __init__(self, report: ProblemReport) -> None:
         self.report = report
-        self.current_line = ConfigLine(0, "", "")
         self.nodes: list[LocatedWord] = []
-        self.link_parser = ha_cf_links.LinkParser(report, self._parse_value)
+        self.link_parser = ha_cf_links.LinkParser(report, self._parse_value, self._parse_single_value)
         self.ping_parser = ha_cf_ping.PingParser(report, self.nodes, self._parse_value)
         self.programs: list[Respawn] = []
         self.times: dict[str, tuple[int, int]] = {}
@@ -106,7 +107,8 @@ class _HaCfParser:
         self.handlers: dict[str, Callable[[int, str, list[str]], None]] = {
             **dict.fromkeys(ha_cf_directives.TIMERS, self.parse_time),
             **dict.fromkeys(
-                ("auto_failback", "cluster", "watchdog", "logfile", "debugfile", "logfacility"), self.parse_scalar
+                ("auto_failback", "nice_failback", "cluster", "watchdog", "logfile", "debugfile", "logfacility"),
+                self.parse_scalar,
             ),
             **dict.fromkeys(("crm", "pacemaker"), self.parse_crm),
             "node": self.parse_node,
@@ -124,6 +126,8 @@ class _HaCfParser:
                 self.report.error(0, "no-link")
         self.link_parser.finish()
         scalars = self.scalars
+        if "nice_failback" in scalars:
+            scalars.setdefault("auto_failback", not scalars["nice_failback"])
         return HaCf(
             nodes=tuple(self.nodes),
             links=tuple(self.link_parser.links),
@@ -140,7 +144,6 @@ class _HaCfParser:
         )
 
     def parse_line(self, line: ConfigLine) -> None:
-        self.current_line = line
         directive = line.words[0]
         if assignment := re.match(r"([A-Za-z_]+)[ \t]*[=:][ \t]*(.*)", line.body):
             name, rest = assignment[1].lower(), assignment[2].strip()
@@ -157,7 +160,8 @@ class _HaCfParser:
         elif line.body.endswith("\\"):
             self.report.error(line.number, "ha-continuation")
         elif not split_values(line.words[1:]):
-            self.report.error(
+            add_problem = self.report.error if directive in ha_cf_directives.VALUE_REQUIRED else self.report.warning
+            add_problem(
                 line.number, "no-value", option=directive, example=EXAMPLES.get(directive, f"{directive} VALUE")
             )
         elif quoted := next((w for w in line.words if w[0] in "\"'`" or w[-1] in "\"'`"), None):
@@ -192,6 +196,7 @@ class _HaCfParser:
         parts = split_values(words)
         parsers: dict[str, Callable[[str], object]] = {
             "auto_failback": values.parse_bool,
+            "nice_failback": values.parse_bool,
             "cluster": _parse_cluster_name,
             "logfile": values.parse_path,
             "watchdog": values.parse_path,
@@ -204,6 +209,8 @@ class _HaCfParser:
         value = self._parse_single_value(line, option, parts, parsers[option])
         if value is not None and self._record_occurrence(line, option):
             self.scalars[option] = value
+            if option == "nice_failback":
+                self.report.warning(line, "nice-failback", value="off" if value else "on")
 
     def parse_node(self, line: int, option: str, words: list[str]) -> None:
         for word in split_values(words):
@@ -211,8 +218,8 @@ class _HaCfParser:
             if name is None:
                 return
             if other := next((n for n in self.nodes if n.word == name), None):
-                self.report.error(line, "node-duplicate", node=name, other=other.line)
-                return
+                self.report.warning(line, "node-duplicate", node=name, other=other.line)
+                continue
             self.nodes.append(LocatedWord(str(name), line))
 
     def parse_autojoin(self, line: int, option: str, words: list[str]) -> None:
@@ -262,9 +269,6 @@ class _HaCfParser:
 
     def _report_ignored(self, line: ConfigLine, option: str, directive: ha_cf_directives.IgnoredDirective) -> None:
         parts = split_values(line.words[1:]) if directive.parser is not None else []
-        if len(parts) > 1 and not directive.multi_valued:
-            self.report.error(line.number, "too-many-values", option=option, first=parts[0], second=parts[1])
-            return
         for part in parts:
             if directive.parser is not None and self._parse_value(line.number, option, part, directive.parser) is None:
                 return
@@ -282,26 +286,29 @@ class _HaCfParser:
         return True
 
     def _parse_single_value(self, line: int, option: str, parts: list[str], parser: Callable[[str], object]) -> object:
-        if not parts:
-            self.report.error(line, "no-value", option=option, example=EXAMPLES.get(option, f"{option} VALUE"))
-            return None
+        """Return the last value, as heartbeat does, or report a failure and return None. All must be valid."""
+        value = None
+        for part in parts:
+            if (value := self._parse_value(line, option, part, parser)) is None:
+                return None
         if len(parts) > 1:
-            self.report.error(line, "too-many-values", option=option, first=parts[0], second=parts[1])
-            return None
-        return self._parse_value(line, option, parts[0], parser)
+            self.report.warning(line, "too-many-values", option=option, value=parts[-1])
+        return value
 
     def _parse_value(self, line: int, option: str, word: str, parser: Callable[[str], object]) -> object:
-        """Return the parsed value, or report the failure and return None."""
+        """Return the parsed value, or report the failure and return None.
+
+        As in heartbeat, characters after an integer or after the unit of a duration are ignored.
+        """
         value = parser(word)
-        if isinstance(value, ParseFailure):
-            code, args = value.code, dict(value.args)
-            if "at" in args:  # a stray character follows a valid number
-                code = "number-trailing"
-                column = self.current_line.column(word) + int(args.pop("at"))
-                args |= {"column": str(column), "line": self.current_line.body.replace(word, args.pop("suggestion"), 1)}
-            self.report.error(line, code, option=option, **args)
-            return None
-        return value
+        if not isinstance(value, ParseFailure):
+            return value
+        pattern = _VALID_PREFIX_BY_FAILURE.get(value.code)
+        if pattern and (prefix := pattern.match(word)) and not isinstance(parser(prefix[0]), ParseFailure):
+            self.report.warning(line, "value-trailing", option=option, value=word, suggestion=prefix[0])
+            return parser(prefix[0])
+        self.report.error(line, value.code, option=option, **dict(value.args))
+        return None
 
 
 def _to_optional_str(value: object) -> str | None:

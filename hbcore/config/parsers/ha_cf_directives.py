@@ -22,11 +22,13 @@ TIMERS = ("keepalive", "warntime", "deadtime", "initdead", "deadping")
 SUPPORTED = frozenset(
     {
         *TIMERS,
-        "node", "ping", "ping6", "ping_group", "auto_failback", "cluster",
+        "node", "ping", "ping6", "ping_group", "auto_failback", "nice_failback", "cluster",
         "mcast", "mcast6", "ucast", "ucast6", "bcast", "udp", "serial", "udpport", "baud",
         "logfile", "debugfile", "logfacility", "autojoin", "crm", "pacemaker", "respawn", "watchdog",
     }
 )  # fmt: skip
+# heartbeat ignores any other directive that has no value.
+VALUE_REQUIRED = frozenset({"mcast", "mcast6", "ucast", "ucast6", "ping_group", "respawn", "apiauth"})
 FACILITIES = (
     "auth", "authpriv", "cron", "daemon", "ftp", "kern", "lpr", "mail", "news", "security", "syslog", "user", "uucp",
     *(f"local{n}" for n in range(8)), "none",
@@ -76,7 +78,6 @@ class IgnoredDirective(Struct, frozen=True):
     code: str
     parser: Callable[[str], object] | None
     severity: Severity = Severity.NOTE
-    multi_valued: bool = False
 
 
 def _parse_any(word: str) -> str:
@@ -108,7 +109,7 @@ IGNORED: dict[str, IgnoredDirective] = {
     "crmd_spawns_pengine": IgnoredDirective("ignored-crm", _BOOL),
     "debug": IgnoredDirective("ignored-debug", _make_int_parser(0, 255)),
     "enable_config_writes": IgnoredDirective("ignored-crm", _BOOL),
-    "env": IgnoredDirective("ignored-env", _parse_any, Severity.WARNING, multi_valued=True),
+    "env": IgnoredDirective("ignored-env", _parse_any, Severity.WARNING),
     "hbgenmethod": IgnoredDirective("ignored-generation", _make_choice_parser("file", "time")),
     "hopfudge": IgnoredDirective("ignored-hopfudge", _make_int_parser(0, 255)),
     "log_badpack": IgnoredDirective("ignored-badpack", _BOOL),
@@ -116,6 +117,7 @@ IGNORED: dict[str, IgnoredDirective] = {
     "memreserve": IgnoredDirective("ignored-memreserve", _POSITIVE_INT),
     "msgfmt": IgnoredDirective("ignored-msgfmt", _make_choice_parser("classic", "netstring")),
     "normalpoll": IgnoredDirective("ignored-poll", _BOOL),
+    "quorum_server": IgnoredDirective("ignored-quorum-server", _parse_any, Severity.WARNING),
     "realtime": IgnoredDirective("ignored-realtime", _BOOL),
     "record_config_changes": IgnoredDirective("ignored-crm", _BOOL),
     "record_pengine_inputs": IgnoredDirective("ignored-crm", _BOOL),
@@ -134,8 +136,6 @@ REJECTED: dict[str, str] = {
     "stonith": "unsupported-stonith",
     "stonith_host": "unsupported-stonith",
     "failfast": "unsupported-failfast",
-    "nice_failback": "unsupported-nice-failback",
-    "quorum_server": "unsupported-quorum-server",
     "site": "unsupported-site",
     "weight": "unsupported-site",
 }

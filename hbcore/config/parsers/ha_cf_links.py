@@ -1,7 +1,7 @@
 """Parse the heartbeat links in ha.cf: multicast, unicast, broadcast and serial.
 
-`udpport` and `baud` apply to the links that follow them. Duplicate links are rejected. As in `ha_cf`, an invalid line
-is reported once, and the result contains only valid links.
+As in heartbeat, the first link of a medium fixes the `udpport` or `baud` for all links of that medium. As in `ha_cf`,
+an invalid line is reported once, and the result contains only valid links.
 """
 
 from __future__ import annotations
@@ -39,15 +39,19 @@ MEDIA_BY_SETTING = {"udpport": (Media.UCAST, Media.BCAST, Media.UCAST6), "baud":
 
 # (line number, option, word, parser) -> the parsed value, or None after reporting the failure.
 ParseValue = Callable[[int, str, str, Callable[[str], object]], object]
+ParseSingleValue = Callable[
+    [int, str, list[str], Callable[[str], object]], object
+]  # the same for the last of the words
 
 
 class LinkParser:
     """A parser for the link directives. `handlers` maps each directive to a method that updates `links`."""
 
-    def __init__(self, report: ProblemReport, parse_value: ParseValue) -> None:
+    def __init__(self, report: ProblemReport, parse_value: ParseValue, parse_single_value: ParseSingleValue) -> None:
         self.links: list[LinkConfig] = []
         self._report = report
         self._parse_value = parse_value
+        self._parse_single_value = parse_single_value
         self._settings: dict[str, tuple[int, int]] = {}  # udpport, baud -> value, line
         self.handlers: dict[str, Callable[[int, str, list[str]], None]] = {
             "mcast": self._parse_mcast,
@@ -76,7 +80,8 @@ class LinkParser:
         ipv6 = option == "mcast6"
         if not self._check_fields(line, option, words, MCAST_FIELDS, MCAST6_EXAMPLE if ipv6 else MCAST_EXAMPLE):
             return
-        device = self._parse_value(line, option, words[0], values.parse_device)
+        # heartbeat selects the interface of a multicast link by its address, so a label works there.
+        device = self._parse_value(line, option, values.split_label(words[0])[0], values.parse_device)
         group = device and self._parse_value(line, option, words[1], _parse_mcast_ipv6 if ipv6 else _parse_mcast_ipv4)
         port = group and self._parse_value(line, f"{option} port", words[2], lambda w: values.parse_int(w, 1, 65535))
         ttl = port and self._parse_value(line, f"{option} ttl", words[3], lambda w: values.parse_int(w, 1, MAX_TTL))
@@ -90,16 +95,20 @@ class LinkParser:
     def _parse_ucast(self, line: int, option: str, words: list[str]) -> None:
         if len(words) == 3 and words[2].isdigit():
             corrected = " ".join([option, *words[:2]])
-            self._report.error(line, "ucast-port", option=option, value=words[2], suggestion=corrected)
-            return
+            self._report.warning(line, "ucast-port", option=option, value=words[2], suggestion=corrected)
+            words = words[:2]
         example = EXAMPLES[option].split()[1:]
         if not self._check_fields(line, option, words, ("interface", "peer address"), example):
             return
         device = self._parse_value(line, option, words[0], values.parse_device)
         parser = _parse_peer_ipv4 if option == "ucast" else lambda word: _parse_peer_ipv6(word, str(device))
-        peer = device and self._parse_value(line, option, words[1], parser)
-        if peer is not None:
-            self._add_link(line, Media(option), str(device), str(peer), self._get_setting("udpport", DEFAULT_PORT))
+        if device is None:
+            return
+        target = resolve_host(line, words[1], self._report, ipv6=option == "ucast6")
+        if target != words[1] and (target.startswith("127.") or target == "::1"):
+            self._report.warning(line, "ucast-loopback", value=words[1], address=target)  # as Debian lists its own name
+        elif (peer := self._parse_value(line, option, target, parser)) is not None:
+            self._add_link(line, Media(option), str(device), str(peer), self._get_port(Media(option)))
 
     def _parse_bcast(self, line: int, option: str, words: list[str]) -> None:
         if option == "udp":
@@ -110,41 +119,44 @@ class LinkParser:
                 return
             if (device := self._parse_value(line, option, word, values.parse_device)) is None:
                 return
-            self._add_link(line, Media.BCAST, str(device), "", self._get_setting("udpport", DEFAULT_PORT))
+            self._add_link(line, Media.BCAST, str(device), "", self._get_port(Media.BCAST))
 
     def _parse_serial(self, line: int, option: str, words: list[str]) -> None:
         for word in split_values(words):
             if (path := self._parse_value(line, option, word, values.parse_path)) is None:
                 return
-            self._add_link(line, Media.SERIAL, str(path), "", 0, baud=self._get_setting("baud", DEFAULT_BAUD))
+            self._add_link(line, Media.SERIAL, str(path), "", 0, baud=self._get_baud())
 
     def _parse_setting(self, line: int, option: str, words: list[str]) -> None:
-        """Parse a `udpport` or `baud` line, which applies only to the links that follow it.
-
-        It is an error if an earlier link already uses a different value.
-        """
-        parts = split_values(words)
-        if len(parts) > 1:
-            self._report.error(line, "too-many-values", option=option, first=parts[0], second=parts[1])
-            return
-        value = self._parse_value(line, option, parts[0], _parse_port if option == "udpport" else _parse_baud)
+        """Parse a `udpport` or `baud` line, and warn if an earlier link keeps another value."""
+        parser = _parse_port if option == "udpport" else _parse_baud
+        value = self._parse_single_value(line, option, split_values(words), parser)
         if not isinstance(value, int):
             return
-        if conflicting := [link for link in self._find_affected_links(option) if value not in (link.port, link.baud)]:
-            is_port, first = option == "udpport", conflicting[0]
-            medium, other_line = first.media, first.location.line
-            self._report.error(
-                line, "udpport-after-link" if is_port else "baud-after-link", medium=medium, other=other_line
+        if earlier := next(
+            (link for link in self._find_affected_links(option) if value not in (link.port, link.baud)), None
+        ):
+            self._report.warning(
+                line,
+                "setting-after-link",
+                option=option,
+                medium=earlier.media,
+                other=earlier.location.line,
+                value=earlier.port or earlier.baud,
             )
-            return
-        if option in self._settings:
+        elif option in self._settings:
             self._report.warning(line, "repeated", option=option, other=self._settings[option][1])
         self._settings[option] = (value, line)
 
     # -- Helpers -------------------------------------------------------------------------------------------------------
 
-    def _get_setting(self, option: str, default: int) -> int:
-        return self._settings.get(option, (default, 0))[0]
+    def _get_port(self, media: Media) -> int:
+        ports = (link.port for link in self.links if link.media is media)
+        return next(ports, self._settings.get("udpport", (DEFAULT_PORT, 0))[0])
+
+    def _get_baud(self) -> int:
+        rates = (link.baud for link in self._find_affected_links("baud"))
+        return next(rates, self._settings.get("baud", (DEFAULT_BAUD, 0))[0])
 
     def _find_affected_links(self, option: str) -> list[LinkConfig]:
         return [link for link in self.links if link.media in MEDIA_BY_SETTING[option]]
@@ -152,7 +164,7 @@ class LinkParser:
     def _check_fields(
         self, line: int, option: str, words: list[str], names: Sequence[str], example: Sequence[str]
     ) -> bool:
-        """Return whether `words` has exactly the fields in `names`, and report an error if not.
+        """Return whether `words` has the fields in `names`, and report an error if not. Further ones are ignored.
 
         heartbeat separates these fields by whitespace only, not by commas.
         """
@@ -180,9 +192,9 @@ class LinkParser:
             self._report.error(
                 line, "link-field-missing", option=option, missing=", ".join(missing), suggestion=corrected
             )
-        elif len(words) > len(names):
-            self._report.error(line, "link-extra-field", option=option, value=words[len(names)], names=", ".join(names))
         else:
+            if extra := " ".join(words[len(names) :]):
+                self._report.warning(line, "link-extra-field", option=option, value=extra, names=", ".join(names))
             return True
         return False
 
@@ -201,7 +213,7 @@ class LinkParser:
         if duplicate := next(
             (link for link in self.links if (link.media, link.device, link.target, link.port) == key), None
         ):
-            self._report.error(line, "link-duplicate", other=duplicate.location.line)
+            self._report.warning(line, "link-duplicate", other=duplicate.location.line)
             return
         if len(self.links) >= MAX_LINKS:
             self._report.error(line, "too-many-links", limit=MAX_LINKS)
@@ -218,6 +230,17 @@ class LinkParser:
 def split_values(words: list[str]) -> list[str]:
     """Split the values of a directive at whitespace and commas, as heartbeat does."""
     return split_words(" ".join(words).replace(",", " "))
+
+
+def resolve_host(line: int, word: str, report: ProblemReport, *, ipv6: bool) -> str:
+    """Return the address that /etc/hosts has for the name `word`, with a note, or else `word` itself.
+
+    heartbeat also asked DNS. hbcored does not, because it must be able to start during an outage.
+    """
+    address = values.lookup_host(word, ipv6=ipv6) if word[0].isalpha() and ":" not in word else None
+    if address is not None:
+        report.note(line, "host-resolved", value=word, address=address)
+    return address or word
 
 
 def _parse_port(word: str) -> int | ParseFailure:

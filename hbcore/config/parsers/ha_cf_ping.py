@@ -1,7 +1,7 @@
 """Parse `ping`, `ping6` and `ping_group` in ha.cf, the hosts that serve as connectivity checks.
 
-A ping target must be an IP address, and must not be a cluster node. As in `ha_cf`, the result contains only valid
-entries.
+A ping target must be an IP address or a name in /etc/hosts, and must not be a cluster node. As in `ha_cf`, the
+result contains only valid entries.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 
-from hbcore.config.parsers.ha_cf_links import ParseValue, split_values
+from hbcore.config.parsers.ha_cf_links import ParseValue, resolve_host, split_values
 from hbcore.config.syntax import values
 from hbcore.config.syntax.lines import LocatedWord, ProblemReport
 from hbcore.config.syntax.values import ParseFailure
@@ -84,7 +84,9 @@ class PingParser:
         if word.lower() in [n.word for n in self._nodes]:
             self._report.error(line, "ping-is-node", value=word)
             return None
-        address = self._parse_value(line, option, word, parser)
+        address = self._parse_value(
+            line, option, resolve_host(line, word, self._report, ipv6=option == "ping6"), parser
+        )
         return None if address is None else str(address)
 
     def _warn_if_duplicate(self, line: int, address: str) -> bool:

@@ -23,7 +23,7 @@ from hbcore.config.syntax.paste_artifacts import BLANKS
 from hbcore.config.syntax.values import ParseFailure, make_failure
 from hbcore.model.config import Problem, Resource
 from hbcore.model.heartbeat import MAX_GROUPS, MAX_NAME
-from hbcore.redact import is_secret_name
+from hbcore.redact import is_secret_name, mask_secrets
 
 # The total for all groups. The configuration must fit into one message to the daemon (`hbcore.ipc.protocol`).
 MAX_RESOURCES = 2000
@@ -94,10 +94,13 @@ def _join_lines(text: str, report: ProblemReport) -> Iterator[tuple[list[Resourc
     words: list[ResourceToken] = []
     indented = invalid = no_trailing_blank = False
     pending_line = 0  # the line whose trailing backslash awaits a continuation
-    for line in iter_lines(text, report):
+    for line in iter_lines(text.removesuffix("\n"), report):
+        # A truncated argument, such as a password or a path, would make the resource act on the wrong thing.
+        truncated = "::" in line.truncated_word
         if line.truncated_word:
-            report.error(line.number, "comment-truncates-value", value=line.truncated_word)
-        if line.invalid or line.truncated_word:
+            add_problem = report.error if truncated else report.warning
+            add_problem(line.number, "comment-truncates-value", value=line.truncated_word)
+        if line.invalid or truncated:
             invalid = True
             pending_line = line.number if line.raw.rstrip(BLANKS).endswith("\\") else 0
         elif pending_line and not line.body:
@@ -106,8 +109,8 @@ def _join_lines(text: str, report: ProblemReport) -> Iterator[tuple[list[Resourc
                 invalid = True
                 continue
             if not invalid:
-                report.error(pending_line, "continuation-unterminated")
-            invalid, pending_line = True, 0
+                report.warning(pending_line, "continuation-unterminated")
+            pending_line = 0
         elif line.body:
             if not words and not pending_line:
                 indented = line.raw[0] in BLANKS
@@ -185,6 +188,7 @@ def _parse_group(words: list[ResourceToken], continued_line: int, report: Proble
             report.error(word.line, "resource-duplicate", value=word.text)
             return None
         resources[resource] = None
+        _warn_about_ignored_parts(word, resource, report)
     return GroupLine(
         node,
         _name_resources(list(resources)),
@@ -192,6 +196,18 @@ def _parse_group(words: list[ResourceToken], continued_line: int, report: Proble
         tuple(w.line for w in words[1:]),
         continued_line=continued_line,
     )
+
+
+def _warn_about_ignored_parts(word: ResourceToken, resource: Resource, report: ProblemReport) -> None:
+    """Report the parts of a valid resource that heartbeat accepted too, but that are probably mistakes."""
+    if resource.address is None:
+        if "" in word.text.split("::"):
+            report.warning(word.line, "args-empty-ignored", value=mask_secrets(word.text))
+        return
+    if ignored := address.find_ignored_fields(resource.args[0] if resource.args else word.text):
+        report.warning(word.line, "ip-fields-ignored", value=ignored)
+    if expected := address.find_expected_broadcast(resource.address):
+        report.warning(word.line, "ip-broadcast-unusual", value=resource.address.broadcast, suggestion=expected)
 
 
 def _parse_resource(word: str) -> Resource | ParseFailure:
@@ -208,6 +224,7 @@ def _parse_resource(word: str) -> Resource | ParseFailure:
         return _parse_class_resource(agent_class, word, kind, args)
     if kind.endswith(UNIT_SUFFIXES) and not args:
         return parse_unit(kind)
+    args = [arg for arg in args if arg]  # heartbeat passes them unquoted, so the shell drops empty ones
     if failure := _find_syntax_error(word, kind, args):
         return failure
     if address.looks_like_ipv4(word):
@@ -288,7 +305,7 @@ def _find_syntax_error(word: str, kind: str, args: list[str]) -> ParseFailure | 
     """Return a failure for a malformed resource or an unsupported agent class, or None."""
     if word == "\\":
         return make_failure("lone-backslash")
-    if ":::" in word or "" in args or not kind:
+    if not kind or any(arg.startswith(":") for arg in args):
         return make_failure("args-empty", value=word)
     agent_class = kind.partition(":")[0].lower()
     if agent_class in UNSUPPORTED_CLASSES and (args or ":" in kind):

@@ -1,6 +1,6 @@
 """Parse the argument of an address resource.
 
-The IPv4 syntax is `ip[/mask[/device][/broadcast]]`, as in heartbeat's IPaddr. The IPv6 syntax is
+The IPv4 syntax is `ip[/mask[/device[:label]][/broadcast]]`, as in heartbeat's IPaddr. The IPv6 syntax is
 `ip[/length[/device]]`. A returned `Address` is a valid host address in its subnet, and IPv6 addresses are in canonical
 form.
 """
@@ -45,31 +45,49 @@ def parse(spec: str) -> Address | ParseFailure:
     return parse_ipv6(spec) if is_ipv6(spec) else _parse_ipv4(spec)
 
 
+def find_ignored_fields(spec: str) -> str:
+    """Return the fields after the broadcast address of an IPv4 specification, which heartbeat ignores, or ""."""
+    return "" if is_ipv6(spec) else "/".join(_split_ipv4(spec)[4])
+
+
+def find_expected_broadcast(address: Address) -> str:
+    """Return the subnet's broadcast address if `address` specifies another one, otherwise ""."""
+    if address.broadcast is None or address.prefix is None or address.prefix > 30:
+        return ""
+    expected = str(ipaddress.IPv4Network((address.ip, address.prefix), strict=False).broadcast_address)
+    return "" if expected == address.broadcast else expected
+
+
+def _split_ipv4(spec: str) -> tuple[str, str, str, str, list[str]]:
+    """Return the address, mask, interface and broadcast address ("" if omitted), and any further fields.
+
+    As in heartbeat's IPaddr, empty fields are skipped, and a third field that starts with a digit is the broadcast.
+    """
+    ip, *rest = spec.split("/")
+    fields = [field for field in rest if field]
+    if len(fields) > 1 and fields[1][0].isdigit():
+        fields.insert(1, "")
+    mask, interface, broadcast = (*fields, "", "", "")[:3]
+    return ip, mask, interface, broadcast, fields[3:]
+
+
 def _parse_ipv4(spec: str) -> Address | ParseFailure:
-    """Parse `ip[/mask[/device][/broadcast]]`. The third field is the broadcast address if it starts with a digit."""
-    fields = spec.split("/")
-    ip = values.parse_host_ipv4(fields[0])
+    host, mask, interface, broadcast, _ = _split_ipv4(spec)
+    ip = values.parse_host_ipv4(host)
     if isinstance(ip, ParseFailure):
         return ip
-    rest = fields[1:]
-    if "" in rest:
-        return make_failure("ip-empty-field", spec=spec)
-    if len(rest) > 3 or (len(rest) == 3 and rest[1][0].isdigit()):
-        return make_failure("ip-fields", spec=spec)
-    prefix = _parse_prefix(ip, rest) if rest else None
+    prefix = _parse_prefix(ip, [field for field in (mask, interface, broadcast) if field]) if mask else None
     if isinstance(prefix, ParseFailure):
         return prefix
-    device = next((f for f in rest[1:] if not f[0].isdigit()), None)
-    broadcast = next((f for f in rest[1:] if f[0].isdigit()), None)
-    if len(rest) == 3 and broadcast is None:
+    if broadcast and not broadcast[0].isdigit():
         return make_failure("ip-fields", spec=spec)
-    for parsed in (
-        None if device is None else values.parse_device(device),
-        None if broadcast is None else values.parse_ipv4(broadcast),
-    ):
+    device, label = values.split_label(interface)
+    for parsed in (device and values.parse_device(device), broadcast and values.parse_ipv4(broadcast)):
         if isinstance(parsed, ParseFailure):
             return parsed
-    return _validate_in_subnet(Address(ip, prefix, device, broadcast))
+    if label and len(interface) > values.MAX_DEVICE_CHARS:
+        return make_failure("ip-label-long", value=interface, limit=values.MAX_DEVICE_CHARS)
+    return _validate_in_subnet(Address(ip, prefix, device or None, broadcast or None, label or None))
 
 
 def _parse_prefix(ip: str, rest: list[str]) -> int | ParseFailure:
@@ -78,12 +96,9 @@ def _parse_prefix(ip: str, rest: list[str]) -> int | ParseFailure:
         number = values.parse_int(mask, 1, 32)
         return make_failure("ip-prefix", value=mask) if isinstance(number, ParseFailure) else number
     if not isinstance(values.parse_ipv4(mask), ParseFailure):
-        try:
-            length = ipaddress.IPv4Network(f"0.0.0.0/{mask}").prefixlen
-        except ValueError:
-            return make_failure("ip-prefix", value=mask)
-        return make_failure("ip-dotted-mask", value=mask, suggestion="/".join([ip, str(length), *rest[1:]]))
-    if not isinstance(values.parse_device(mask), ParseFailure):
+        bits = f"{int(ipaddress.IPv4Address(mask)):032b}"
+        return bits.count("1") if re.fullmatch("1+0*", bits) else make_failure("ip-prefix", value=mask)
+    if not isinstance(values.parse_device(values.split_label(mask)[0]), ParseFailure):
         return make_failure("ip-no-mask", value=mask, suggestion="/".join([ip, "24", *rest]))
     return make_failure("ip-prefix", value=mask)
 
@@ -134,6 +149,7 @@ def _validate_in_subnet(address: Address) -> Address | ParseFailure:
         return make_failure("ip-is-broadcast", ip=ip, net=net)
     if ip == net.network_address:
         return make_failure("ip-is-network", ip=ip, net=net)
-    if address.broadcast is not None and address.broadcast != str(net.broadcast_address):
+    # The kernel would treat that host's address as a broadcast address, which makes the host unreachable.
+    if find_expected_broadcast(address) and address.broadcast not in (str(net.network_address), "255.255.255.255"):
         return make_failure("ip-broadcast-mismatch", value=address.broadcast, net=net, suggestion=net.broadcast_address)
     return address

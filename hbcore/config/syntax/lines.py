@@ -99,10 +99,6 @@ class ConfigLine(Struct, frozen=True):
             return ""
         return f"{self.words[-1]}#{split_words(comment)[0]}"
 
-    def column(self, word: str) -> int:
-        """Return the 1-based column, in characters, of the first occurrence of `word`."""
-        return self.raw.find(word) + 1
-
 
 def iter_lines(
     text: str, report: ProblemReport, *, inline_comments: bool = True, secret: bool = False, quoted: bool = False

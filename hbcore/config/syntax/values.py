@@ -1,7 +1,7 @@
 """Parsers for single values: times, booleans, integers, addresses, device and node names, paths and port names.
 
 Invalid input is returned as a `ParseFailure`, or as None for a port name; nothing raises. The syntax is heartbeat's,
-but strict: where heartbeat guesses ("12abc" is 12, "5msx" is 5 ms), the failure suggests a correction.
+but strict: where heartbeat guesses ("12abc" is 12, "5msx" is 5 ms), the result is a failure, and the caller decides.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from hbcore.model.heartbeat import MAX_NAME
 
 MAX_TIME_NS = 24 * 3600 * SECOND
 MAX_DEVICE_CHARS = 15  # IFNAMSIZ - 1
+HOSTS_FILE, MAX_HOSTS_CHARS = Path("/etc/hosts"), 1 << 20
 TRUE_WORDS = frozenset({"true", "on", "yes", "y", "1"})
 FALSE_WORDS = frozenset({"false", "off", "no", "n", "0"})
 
@@ -209,6 +210,12 @@ def parse_host_ipv6(word: str) -> str | ParseFailure:
     return str(address)
 
 
+def split_label(word: str) -> tuple[str, str]:
+    """Split an address label such as "eth0:0" into the interface and its suffix. Other words give (word, "")."""
+    device, _, label = word.partition(":")
+    return (device, label) if device and _DEVICE_NAME.fullmatch(label) else (word, "")
+
+
 def parse_device(word: str) -> str | ParseFailure:
     """Parse a network interface name. heartbeat's alias form eth0:0 is rejected, because it is only a label."""
     base, colon, _ = word.partition(":")
@@ -246,6 +253,17 @@ def parse_directory(word: str) -> str | ParseFailure:
 def lookup_port(name: str) -> int | None:
     """Return the port for a service name from the built-in tables or /etc/services, or None if it is unknown."""
     return PORT_BY_SERVICE.get(name) or _PORT_ALIASES.get(name) or _read_services().get(name)
+
+
+def lookup_host(name: str, *, ipv6: bool) -> str | None:
+    """Return the first address of one family for a name in the hosts file, or None. DNS is never queried."""
+    try:
+        with HOSTS_FILE.open(encoding="utf-8", errors="replace") as file:
+            lines = file.read(MAX_HOSTS_CHARS).splitlines()
+    except OSError:
+        return None
+    entries = (line.partition("#")[0].lower().split() for line in lines)
+    return next((words[0] for words in entries if name.lower() in words[1:] and (":" in words[0]) is ipv6), None)
 
 
 @cache

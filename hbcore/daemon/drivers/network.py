@@ -50,7 +50,10 @@ class NetworkDriver:
             lambda ips: send(protocol.GatesRemoved(ips)),
             lambda ips: send(protocol.GatesRemoved(ips, restored=True)),
         )
-        self.addresses = VipManager(self._netlink, [address.ip for address in self._vips], gates=self.gates)
+        labels = [address.labeled_device or "" for address in self._vips if address.label]
+        self.addresses = VipManager(
+            self._netlink, [address.ip for address in self._vips], gates=self.gates, labels=labels
+        )
         mark = config.cluster_id[: len(UNMARKED)]
         self.arp = NeighborService(self.addresses.filter_present, on_observed, mark, is_silenced=self.gates.is_silenced)
         self.resetter = ConnectionResetter(

@@ -25,8 +25,14 @@ class InterfaceTable:
     """
 
     def __init__(
-        self, interfaces: list[HostInterface], addresses: list[HostAddress], vips: Collection[str], at_ns: int = 0
+        self,
+        interfaces: list[HostInterface],
+        addresses: list[HostAddress],
+        vips: Collection[str],
+        at_ns: int = 0,
+        labels: Collection[str] = (),
     ) -> None:
+        """Index the snapshot. `labels` has the address labels that the configuration assigns, such as "eth0:0"."""
         self.interfaces = interfaces
         self.addresses = addresses
         self.vips = vips
@@ -35,7 +41,7 @@ class InterfaceTable:
         self._by_name = {interface.name: interface for interface in interfaces}
         self._by_ip: dict[str, list[HostAddress]] = {}
         self._base_addresses: dict[int, list[HostAddress]] = {interface.index: [] for interface in interfaces}
-        self._labels = {interface.index: LabelAllocator(interface.name) for interface in interfaces}
+        self._labels = {interface.index: LabelAllocator(interface.name, labels) for interface in interfaces}
         self._placements: dict[Address, VipPlacement | PlacementFailure] = {}
         for address in addresses:
             self._by_ip.setdefault(address.ip, []).append(address)

@@ -114,7 +114,9 @@ class VipManager:
         vips: Iterable[str],
         announcers: Iterable[VipAnnouncer] = (),
         gates: GateProvider | None = None,
+        labels: Iterable[str] = (),
     ) -> None:
+        self._labels = frozenset(labels)  # assigned by the configuration, so no other address may get them
         self._netlink = netlink
         self.announcers = tuple(announcers)
         self._gates = gates
@@ -145,6 +147,7 @@ class VipManager:
                         await self._netlink.list_addresses(),
                         self.vips,
                         started_ns,
+                        self._labels,
                     )
                 except NetlinkRequestError as error:
                     # Retry after a timeout: all network namespaces share one lock, which a container may hold.

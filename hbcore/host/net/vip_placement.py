@@ -115,11 +115,14 @@ def parse_network(ip: str, prefix: int) -> IPv4Network | IPv6Network:
 
 
 class LabelAllocator:
-    """An allocator of unique `eth0:N` labels on one interface, which ifconfig needs to show an address."""
+    """An allocator of `eth0:N` labels on one interface, which ifconfig needs to show an address.
 
-    def __init__(self, device: str) -> None:
+    `reserved` has the labels that the configuration assigns, which are never given to another address.
+    """
+
+    def __init__(self, device: str, reserved: Iterable[str] = ()) -> None:
         self._device = device
-        self._used: set[str] = set()
+        self._used = set(reserved)
         self._by_ip: dict[str, str] = {}
         self._next_number = 0  # all lower numbers are in use
 
@@ -130,7 +133,7 @@ class LabelAllocator:
             self._by_ip.setdefault(address.ip, address.label)
 
     def allocate(self, ip: str, alias: str) -> str:
-        """Return the existing label of `ip`, else the requested alias if it is free, else the lowest free number.
+        """Return the existing label of `ip`, else the requested alias, else the lowest free number.
 
         Returns "" if the interface's name is too long for an alias, and for IPv6, which has no labels.
         """
@@ -139,7 +142,7 @@ class LabelAllocator:
         if ip in self._by_ip:
             return self._by_ip[ip]
         label = f"{self._device}:{alias}"
-        if not alias or len(label) > MAX_LABEL_CHARS or label in self._used:
+        if not alias:
             while (label := f"{self._device}:{self._next_number}") in self._used:
                 self._next_number += 1
             if len(label) > MAX_LABEL_CHARS:
@@ -173,9 +176,8 @@ def resolve(
         The placement, or a failure with the code address-no-device, address-no-device-near, address-no-subnet,
         address-no-prefix, address-device-down or address-on-port.
     """
-    device, _, alias = (address.device or "").partition(":")
     interface: HostInterface | None
-    if device:
+    if device := address.device:
         interface = by_name.get(device)
         if interface is None:
             return _build_no_device_failure(device, by_index.values())
@@ -210,7 +212,7 @@ def resolve(
         ip=address.ip,
         prefix=prefix,
         broadcast=address.broadcast or compute_broadcast(address.ip, prefix),
-        label=labels[interface.index].allocate(address.ip, alias),
+        label=labels[interface.index].allocate(address.ip, address.label or ""),
         base_ip=first.ip if first else "",
     )
 

@@ -58,12 +58,13 @@ FILES = {
 VALUES = {
     "no-value": "{option} requires a value, such as `{example}`",
     "equals-sign": "{option} and its value must be separated by a space: use `{suggestion}`",
-    "too-many-values": "{option} takes one value, but has both {first} and {second}: keep only one",
+    "too-many-values": "{option} takes one value, so only the last one, {value}, is used: keep only one",
     "repeated": "{option} overrides the value on line {other}: remove one of the two lines",
     "not-one-of": "{option} cannot be {value} (valid values: {allowed})",
     "boolean-bad": "{option} cannot be {value}: use on or off",
     "number-bad": "{option} must be an integer from {low} to {high}, not {value}",
     "number-range": "{option} must be in the range {low} to {high}, not {value}",
+    "value-trailing": "{option} {value} is read as {suggestion}: remove the characters after that",
     "number-trailing": "{option} must be an integer, but has {char} in column {column}: use `{line}`",
     "path-bad": "{option} must be an absolute file path, not {value}",
     "time-bad": "{value} is not a valid duration: use seconds, such as 2 or 0.5, or milliseconds, such as 500ms",
@@ -97,7 +98,7 @@ VALUES = {
     "ipv6-prefix": "{value} is not a valid prefix length: use 1 to 128, such as 64",
     "ipv6-empty-field": "{spec} has an empty field: use ADDRESS/LENGTH/DEVICE; only trailing fields can be omitted",
     "ipv6-fields": "{spec} has too many fields (IPv6 has no broadcast address): use {suggestion}",
-    "device-alias": "{value} is an alias label, not an interface: use {device}. The label is assigned automatically",
+    "device-alias": "{value} is an address label, but an interface is required here: use {device}",
     "device-bad": "{value} is not a valid interface name: use the name shown by `ip link` (at most {limit} characters)",
     "node-bad": "{value} is not a valid node name: use the output of `uname -n` on that node (at most {limit} "
     "characters)",
@@ -113,7 +114,8 @@ HA_CF = {
     "link-type-missing": "the line starts with interface {value}: put mcast, ucast or bcast before it",
     "no-node": "no nodes are configured: add `node NAME1 NAME2`, using the output of `uname -n` on each",
     "no-link": "no heartbeat link is configured: add one, such as `mcast eth0 225.0.0.1 694 1 0`",
-    "node-duplicate": "{node} is already listed on line {other}: use the other node's name here",
+    "node-duplicate": "{node} is already listed on line {other}, so this entry is ignored: remove it, or use the "
+    "other node's name",
     "too-few-nodes": "{node} is the only node, but a cluster needs at least two: add a `node` line for the other one",
     "too-many-nodes": "{count} nodes exceed the maximum of {max}: remove {node} and any nodes after it",
     "serial-too-many-nodes": "serial link {device} connects only two of the {count} nodes: use mcast or bcast instead",
@@ -130,8 +132,8 @@ HA_CF = {
     "ping-is-peer": "{value} is a node's address (line {other}), but a ping node must be outside the cluster: use the "
     "router's address",
     "ping-is-local": "ping node {value} is a local address and always replies: use the router's address",
-    "ping-hostname": "ping node {value} must be an IP address: hostnames are not allowed, because name resolution may "
-    "fail in an outage",
+    "ping-hostname": "ping node {value} must be an IP address or a name in /etc/hosts: DNS is not used, because name "
+    "resolution may fail in an outage",
     "ping-duplicate": "{value} is already listed on line {other}, so this entry is ignored: remove it",
     "ping-ipv6-address": "{value} is an IPv6 address: use ping6 instead of ping",
     "ping6-ipv4-address": "{value} is an IPv4 address: use ping instead of ping6",
@@ -144,15 +146,19 @@ HA_CF = {
     "link-comma": "{option} fields are separated by spaces, not commas: use `{suggestion}`",
     "link-interface-expected": "{option} expects an interface first, not the address {value}: use `{suggestion}`",
     "link-field-missing": "{option} is missing {missing}: use the form `{suggestion}`",
-    "link-extra-field": "too many fields for {option} (expected {names}): remove {value}",
-    "link-duplicate": "this heartbeat link duplicates line {other}: use another interface, or remove this line",
+    "link-extra-field": "too many fields for {option} (expected {names}), so {value} is ignored: remove it",
+    "link-duplicate": "this heartbeat link duplicates line {other} and is ignored: use another interface, or remove it",
     "too-many-links": "more than {limit} heartbeat links: two or three independent ones are enough, and one mcast or "
     "bcast link reaches all nodes",
     "mcast-group": "{value} is not a multicast group: use one from 224.0.1.0 to 239.255.255.255, such as 225.0.0.1",
     "mcast-reserved": "{group} is in 224.0.0.0/24, which is reserved for routing and other protocols: use a group "
     "such as 225.0.0.1",
-    "ucast-hostname": "peer {value} must be an IP address: hostnames are not allowed, because name resolution may "
-    "fail in an outage",
+    "ucast-hostname": "peer {value} must be an IP address or a name in /etc/hosts: DNS is not used, because name "
+    "resolution may fail in an outage",
+    "ucast-loopback": "{value} is the loopback address {address} in /etc/hosts, so this line is ignored: unless it is "
+    "this node, use the peer's address",
+    "host-resolved": "{value} is {address} according to /etc/hosts, which is read only when the configuration is "
+    "loaded",
     "ucast-multicast": "{value} is a multicast group: use `mcast`, or the peer's unicast address",
     "mcast-ipv6-group": "{value} is an IPv6 group: use mcast6 instead of mcast",
     "mcast6-group": "{value} is not a valid IPv6 multicast group: use one in ff02::/16, ff04::/16, ff05::/16 or "
@@ -163,15 +169,17 @@ HA_CF = {
     "ucast6-ipv4-address": "{value} is an IPv4 address: use ucast instead of ucast6",
     "ucast6-multicast": "{value} is a multicast group: use `mcast6`, or the peer's unicast address",
     "udp-deprecated": "udp is a deprecated alias for bcast: use `{suggestion}`",
-    "ucast-port": "{option} does not take a port: use `{suggestion}`, and add `udpport {value}` above it",
-    "udpport-after-link": "udpport must come before the links that use it: move it above {medium} on line {other}",
-    "baud-after-link": "baud must come before the links that use it: move it above {medium} on line {other}",
+    "ucast-port": "{option} ignores a port here: use `{suggestion}`, and add `udpport {value}` above it",
+    "setting-after-link": "{option} comes after {medium} on line {other}, so all {medium} links keep {value}, as in "
+    "heartbeat: move it above that line on all nodes, or remove it",
     "serial-slow": "{device} at {baud} baud is too slow for keepalive {keepalive} and deadtime {deadtime} (groups: "
     "{groups}): set keepalive {min_keepalive} and deadtime {min_deadtime}, or baud {min_baud} above this line",
     "serial-slow-max-baud": "{device} at {baud} baud is too slow for keepalive {keepalive} and deadtime {deadtime} "
     "(groups: {groups}): set keepalive {min_keepalive} and deadtime {min_deadtime}",
     "udpport-mcast": "udpport {port} does not apply to mcast, which uses port {mcast}: set the port on the mcast line",
     "failback-legacy": "auto_failback legacy is obsolete and is treated as on: use on or off",
+    "nice-failback": "nice_failback is obsolete, and applies only if auto_failback is not set: use `auto_failback "
+    "{value}`",
     "ha-continuation": "ha.cf does not support line continuation: join the lines and remove the backslash",
     "respawn-incomplete": "respawn requires a user and an absolute path: use `respawn USER /path/program`, or remove "
     "the line",
@@ -197,8 +205,6 @@ HA_CF = {
     "fence device under `fencing` in hbcore.yaml, and remove {option}",
     "unsupported-failfast": "failfast is not supported, because one failed program would reboot the node and disrupt "
     "all its groups: run the program as a system service, and remove this line",
-    "unsupported-nice-failback": "nice_failback is obsolete: use auto_failback on or auto_failback off",
-    "unsupported-quorum-server": "quorum servers are not supported: remove the line",
     "unsupported-site": "{option} is not an ha.cf directive: remove the line",
     "unsupported-autojoin": (
         "autojoin {value} is not supported, because it would let unlisted hosts join: use autojoin none"
@@ -223,6 +229,7 @@ IGNORED_OPTIONS = {
     "ignored-memreserve": "memreserve has no effect: hbcored locks its memory if permitted",
     "ignored-msgfmt": "msgfmt has no effect: there is only one message format",
     "ignored-poll": "normalpoll has no effect: it is obsolete",
+    "ignored-quorum-server": "quorum_server has no effect: for a third vote, add a witness (docs/guide/quorum.md)",
     "ignored-realtime": "{option} has no effect: hbcored uses real-time scheduling if permitted, and reports when it "
     "is not",
     "ignored-rexmit": "max_rexmit_delay has no effect: heartbeats carry the full state and are never retransmitted",
@@ -268,24 +275,23 @@ AUTHKEYS = {
     "auth-missing": "no signing key is selected: add `auth {id}` as the first line",
     "auth-no-number": "auth requires a key number, such as `auth 1`",
     "auth-number": "auth requires a key number from 0 to {limit}, such as `auth 1`",
-    "auth-extra-field": "auth takes only a key number: put the key on a line of its own, such as `1 sha256 KEY`",
-    "auth-duplicate": "auth is already set on line {other}: keep only the line that selects the signing key",
+    "auth-extra-field": "auth ignores everything after the key number: put a key on a line of its own, such as `1 "
+    "sha256 KEY`",
     "auth-after-key": "auth {id} must come before its key (line {key}): move it to the top",
     "auth-no-key": "key {id} is not defined (defined keys: {ids}): add `{id} sha256 KEY`, or select an existing key",
     "auth-malformed": "malformed auth line: use `auth {id}`",
     "authkeys-line": "invalid line (not shown, as it may contain a key): expected `auth NUMBER` or `NUMBER METHOD KEY`",
     "key-id": "the key number must be in the range 0 to {limit}",
-    "key-duplicate": "key {id} is already defined on line {other}: use another number",
+    "key-duplicate": "key {id} replaces the one on line {other}: remove one, or use another number",
     "key-no-id": "the key number is missing: use the form `1 {method} KEY`",
     "key-no-method": "key {id} has no method: use `{id} sha256 KEY`",
     "key-method": "key {id} has an unknown method (not shown, as it may be the key): use one of {methods}",
     "key-method-near": "key {id} has an unknown method; did you mean {closest}? Valid methods: {methods}",
     "key-missing": "key {id} is empty, but {method} requires a key: generate one with `openssl rand -hex 16`",
-    "key-comment": "the text starting with # would be read as key {id}, not as a comment: insert the key after "
-    "{method}",
-    "key-contains-space": "key {id} contains a space, and everything after it would be ignored: the key must be one "
-    "word",
-    "key-quotes": "quotes are not supported and would become part of key {id}: remove them",
+    "key-comment": "the word starting with # is used as key {id}, not as a comment: insert the key after {method}",
+    "key-contains-space": "key {id} contains a space, so only its first word is used, as in heartbeat: run `hbctl key "
+    "renew`",
+    "key-quotes": "the quotes are part of key {id}, as in heartbeat, so all nodes need them",
     "key-long": "key {id} is longer than {limit} characters: use 32 hexadecimal digits from `openssl rand -hex 16`",
     "crc-with-key": "crc does not accept a key, and would leave heartbeats unprotected: replace crc with sha256 in "
     "key {id}",
@@ -342,6 +348,8 @@ HARESOURCES = {
     "comment above the group",
     "args-empty": "{value} has an empty argument: use exactly one :: between arguments, and none at the end. If it "
     "continues on the next line, join the lines",
+    "args-empty-ignored": "{value} has an empty argument, which is dropped as in heartbeat: use exactly one :: "
+    "between arguments, and none at the end",
     "single-colon": "arguments are separated by two colons: use {suggestion}",
     "class-unsupported": "{value} uses the unsupported resource class {cls}: use {suggestion}",
     "class-syntax": "invalid resource class syntax in {value}: use {suggestion}",
@@ -357,6 +365,12 @@ HARESOURCES = {
     "ocf-param-unknown": "{resource} does not declare parameter {name} and may use a default instead (known "
     "parameters: {known})",
     "ocf-param-missing": "{resource} requires parameter {name}: add {name}=VALUE",
+    "agent-promotable": "{resource} ({agent}) serves only after it is promoted, which hbcored never does: use the "
+    "Pacemaker backend (docs/guide/pacemaker.md)",
+    "agent-promotable-param": "parameter {name} sets {resource} up for replication, but hbcored never promotes a "
+    "replica: use the Pacemaker backend (docs/guide/pacemaker.md), or remove it to run a single instance",
+    "agent-maybe-promotable": "{resource} ({agent}) can be promoted, which hbcored never does: verify that it serves "
+    "after a plain start, or use the Pacemaker backend (docs/guide/pacemaker.md)",
     "script-name-is-path": "{value} is a path, but scripts are looked up by name: use the name of a script in "
     "resource.d or /etc/init.d",
     "script-name-bad": "{value} is not a valid script name: use the name of a script in resource.d or /etc/init.d",
@@ -365,14 +379,14 @@ HARESOURCES = {
     "agent-misspelled": "{value} is misspelled: use {suggestion}",
     "ip-colons": "address fields are separated by / rather than ::, so use {suggestion} instead of {value}",
     "ip-prefix": "{value} is not a valid netmask: use a prefix length from 1 to 32, such as 24",
-    "ip-dotted-mask": "the netmask must be a prefix length, not {value}: use {suggestion}",
     "ip-no-mask": "expected a netmask after the address, not {value}: use {suggestion}",
-    "ip-empty-field": "{spec} has an empty field: use ADDRESS/MASK/DEVICE/BROADCAST; only trailing fields can be "
-    "omitted",
     "ip-fields": "{spec} has extra or misplaced fields: use ADDRESS/MASK/DEVICE/BROADCAST",
+    "ip-fields-ignored": "{value} follows the broadcast address and is ignored: use ADDRESS/MASK/DEVICE/BROADCAST",
+    "ip-label-long": "label {value} is longer than {limit} characters: shorten it",
     "ip-is-broadcast": "{ip} is the broadcast address of subnet {net}: use a host address",
     "ip-is-network": "{ip} is the network address of subnet {net}: use a host address",
     "ip-broadcast-mismatch": "{value} is not the broadcast address of {net}: use {suggestion}, or omit it",
+    "ip-broadcast-unusual": "{value} is not the subnet's usual broadcast address: use {suggestion}, or omit it",
     "vip-duplicate": "{ip} is already used on line {other}, and a virtual IP can appear only once: remove one",
     "disk-duplicate": "{device} is already mounted by the group on line {other}. The two groups could mount it on "
     "different nodes and corrupt it: merge them, or use another device",

@@ -193,7 +193,7 @@ def _parse_vip(text: str) -> PrimitiveSpec:
     parsed = address.parse(text)
     if isinstance(parsed, ParseFailure):
         raise ControlError(parsed.code, **dict(parsed.args))
-    params = (("ip", parsed.ip), ("cidr_netmask", str(parsed.prefix or "")), ("nic", parsed.device or ""))
+    params = (("ip", parsed.ip), ("cidr_netmask", str(parsed.prefix or "")), ("nic", parsed.labeled_device or ""))
     return PrimitiveSpec(VIP_AGENT, {name: value for name, value in params if value})
 
 

@@ -269,7 +269,7 @@ def _ignored_in_haresources(directory: Path, reported: ReportedLines) -> list[st
     words: list[str] = []
     for group in groups:
         words += [group.node, *(format_resource(r) for r in group.resources)]
-        words += ["/".join(str(f) for f in _fields(r.address)) for r in group.resources if r.address and not r.args]
+        words += [r.address.spec for r in group.resources if r.address and not r.args]
     ignored, numbers, pending_words = [], [], []  # of the current group, across continuation lines
     for number, line in enumerate(text.split("\n"), 1):
         body = line.rstrip("\r").partition("#")[0]
@@ -281,11 +281,6 @@ def _ignored_in_haresources(directory: Path, reported: ReportedLines) -> list[st
             ignored += [f"haresources:{number}: {w}" for w in pending_words if w.lower() not in map(str.lower, words)]
         numbers, pending_words = [], []
     return ignored
-
-
-def _fields(address: object) -> list[object]:
-    values = [getattr(address, name) for name in ("ip", "prefix", "device", "broadcast")]
-    return [v for v in values if v is not None]
 
 
 def _ignored_in_authkeys(directory: Path, reported: ReportedLines) -> list[str]:

@@ -275,8 +275,7 @@ def test_address_parsers_never_crash_and_results_round_trip(word: str) -> None:
     for parse in (address.parse, address.parse_ipv6):
         parsed = parse(word)
         if not isinstance(parsed, ParseFailure):
-            fields = [parsed.ip, *(str(f) for f in (parsed.prefix, parsed.device, parsed.broadcast) if f is not None)]
-            assert parse("/".join(fields)) == parsed
+            assert parse(parsed.spec) == parsed
 
 
 @given(st.ip_addresses(v=6), st.sampled_from(["exploded", "compressed", "upper"]), st.integers(1, 128))

@@ -135,7 +135,7 @@ EXPECTED_MESSAGES = {
     51: ("note: ", "apiauth has no effect"),
     53: ("note: ", "pingd is built in"),
     69: ("note: ", "compression has no effect"),
-    71: ("", "( in column 24: use `compression_threshold 2`"),
+    71: ("warning: ", "2(K) is read as 2"),
     **dict.fromkeys(MARKDOWN_ESCAPED_LINES, ("", "Markdown escape before # in column 1")),
 }
 
@@ -146,6 +146,7 @@ def test_pasted_ha_cf_gets_one_message_per_problem(tmp_path: Path) -> None:
     (directory / "ha.cf").write_bytes(text)
     (directory / "haresources").write_text("node1.magedu.com 192.168.100.100/24/eth0/192.168.100.255 httpd\n")
     messages = [line for line in format_problems(load_config(directory).problems) if line.startswith("ha.cf:")]
+    assert messages.pop().startswith("ha.cf:71: note: ")  # the directive also has no effect
     expected = [f"ha.cf:{line}: {EXPECTED_MESSAGES[line][0]}" for line in sorted(EXPECTED_MESSAGES)]
     assert len(messages) == len(expected)
     for line, start, number in zip(messages, expected, sorted(EXPECTED_MESSAGES), strict=True):

@@ -108,7 +108,7 @@ def test_applying_suggested_lines_fixes_a_pasted_configuration(tmp_path: Path) -
 
 def test_manual_quotes_the_actual_messages() -> None:
     manual = (ROOT / "docs/reference/ha.cf.md").read_text(encoding="utf-8")
-    for line in ("node\u00a0node1", "\\#mcast eth0 225.0.0.1 694 1 0", "compression_threshold 2(K)"):
+    for line in ("node\u00a0node1", "\\#mcast eth0 225.0.0.1 694 1 0"):
         (message,) = [s for s in format_problems(ha_cf.parse(line)[1]) if s.startswith("ha.cf:1: ")]
         assert message.removeprefix("ha.cf:1: ").removeprefix("error: ") in manual
 

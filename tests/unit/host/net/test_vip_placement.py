@@ -114,11 +114,12 @@ def test_label_is_the_existing_requested_or_first_free_one_if_it_fits() -> None:
     assert allocate_label("eth0", VIP, "", taken) == "eth0:2"
     assert allocate_label("eth0", "192.168.100.3", "", taken) == "eth0:3"  # its existing label
     assert allocate_label("eth0", VIP, "7", taken) == "eth0:7"
-    assert allocate_label("eth0", VIP, "1", taken) == "eth0:2"  # requested, but in use
+    assert allocate_label("eth0", VIP, "1", taken) == "eth0:1"  # the kernel allows duplicates, and so did heartbeat
+    assert LabelAllocator("eth0", ["eth0:0"]).allocate(VIP, "") == "eth0:1"  # reserved for another address
     assert allocate_label("eth1", VIP, "", []) == "eth1:0"
     assert allocate_label("enp0s31f6abcdef", VIP, "", taken) == ""
     assert allocate_label("enp0s31f6abcd", VIP, "", taken) == "enp0s31f6abcd:0"
-    assert resolve(Address(VIP, 24, "eth0:5")).label == "eth0:5"
+    assert resolve(Address(VIP, 24, "eth0", label="5")).label == "eth0:5"
 
 
 def test_point_to_point_prefixes_have_no_broadcast() -> None:
