@@ -264,6 +264,8 @@ class HbApp(TypeaheadApp):
                 return group is not None and (group.target_state == "stopped" or group.state != "started")
             case "group.stop":
                 return group is not None and group.target_state == "started"
+            case "group.restart":
+                return group is not None and group.state == "started"
             case "group.cleanup":
                 return group is not None and any(resource.failcount for resource in group.resources)
             case "group.failback":
@@ -338,10 +340,16 @@ class HbApp(TypeaheadApp):
     def action_failback(self) -> None:
         self._open_group_plan("group-clear")
 
+    def action_restart(self) -> None:
+        self._open_resource_plan("group-restart")
+
     def action_cleanup(self) -> None:
+        self._open_resource_plan("cleanup")
+
+    def _open_resource_plan(self, verb: str) -> None:
         group, resource = self.model.selected_group(), self.model.selected_resource()
         if group is not None:
-            self.open_plan(Action(verb="cleanup", group=group.name, resource=resource))
+            self.open_plan(Action(verb=verb, group=group.name, resource=resource))
 
     def action_move(self) -> None:
         group, destinations = self.model.selected_group(), self._move_destinations()

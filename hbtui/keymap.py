@@ -54,6 +54,8 @@ KEYS = (
     KeyBinding("group.start", "S", "Start", "start", "Start the group; plan first", True, requires="group-start"),
     KeyBinding("group.stop", "X", "Stop", "stop",
                "Stop the group; plan first, type its name", True, requires="group-stop"),
+    KeyBinding("group.restart", "R", "Restart", "restart",
+               "Restart the group or resource in place; plan first", True, requires="group-restart"),
     KeyBinding("group.add", "a", "Add", "add_group",
                "Add a group from a template", True, 4, requires="add"),
     KeyBinding("group.edit", "e", "Edit", "edit_group", "Edit the group", True, 4, requires="edit"),

@@ -20,7 +20,7 @@ seconds, and "the responding node" is the node to which the client is connected.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import ClassVar, Literal
+from typing import Annotated, ClassVar, Literal
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -29,6 +29,7 @@ from msgspec.structs import force_setattr
 from hbcore.messages.coded_text import CodedText, MessageRef, is_within_limits, with_ref
 
 API_VERSION = "1.0"
+MAX_PIN_DURATION_S = 365 * 86400
 
 NodeState = Literal["online", "standby", "maintenance", "offline", "joining", "unclean", "fencing"]
 LinkState = Literal["up", "late", "one-way", "down"]
@@ -678,6 +679,7 @@ class Action(ApiStruct, frozen=True, kw_only=True):
             "standby", "online": Put `node` in standby, or take it out of standby.
             "takeover": Move the groups in `scope` to `node`.
             "group-start", "group-stop": Start or stop `group`.
+            "group-restart": Restart the services of `group` on its current node.
             "group-move": Move `group` to `node` and pin it there.
             "group-clear": Remove the pin of `group` and clear its failures.
             "cleanup": Clear the failures of `group`, which contains `resource`.
@@ -695,7 +697,9 @@ class Action(ApiStruct, frozen=True, kw_only=True):
             refused with the code "state-changed". Null skips this check.
         confirm_off: For "fence": use no fence device, because the operator confirms that the node is already off.
         tool: The name of the client program. Defaults to the one given in "hello".
-        resource: For "cleanup", a resource of `group`. For "group-inherit", the group's former name.
+        resource: For "cleanup", a resource of `group`. For "group-restart", the first resource to restart; null for
+            all. For "group-inherit", the group's former name.
+        duration_s: For a command that pins or bans groups, the time after which that ends; 0 for until it is cleared.
         also: For "if-off", further nodes that fail at the same time.
         alarm: For "acknowledge", the `code` and `subject` of the alarm, separated by a space.
     """
@@ -709,6 +713,7 @@ class Action(ApiStruct, frozen=True, kw_only=True):
     confirm_off: bool = False
     tool: str = ""
     resource: str | None = None
+    duration_s: Annotated[int, msgspec.Meta(ge=0, le=MAX_PIN_DURATION_S)] = 0
     also: list[str] = []
     alarm: str = ""
 

@@ -22,7 +22,8 @@ SCOPES = ("all", "local", "foreign", "failback")
 OPERATIONS = ("start", "stop", "status")
 AGENT_CLASSES = ("script", "lsb", "ocf", "systemd", "stonith")
 ROLES = ("viewer", "operator", "admin")
-PACEMAKER_ACTIONS = ("restart", "ban", "promote", "unmanage", "manage")  # group actions that require Pacemaker
+PACEMAKER_ACTIONS = ("ban", "promote", "unmanage", "manage")  # group actions that require Pacemaker
+PINNING_ACTIONS = ("move", "ban", "promote")  # group actions that take --for
 CONSTRAINT_OPTIONS = ("starts-after", "runs-with", "never-with")  # constraints between groups; Pacemaker only
 GROUP_EDITS = ("add", "edit", "delete", "undo")  # `hbctl group` subcommands that edit the configuration
 LVS_EDITS = ("drain", "restore", "add", "remove")  # `hbctl lvs` subcommands that edit ldirectord.cf
@@ -82,6 +83,8 @@ def parse_args(argv: Sequence[str] | None) -> argparse.Namespace:
         _get_subparser(parser, "agents").error(format_message("usage-agents-show"))
     if args.command in ("standby", "takeover"):
         _split_scope(_get_subparser(parser, args.command), args)
+    if args.command == "standby" and args.duration_s and args.scope == "all":
+        _get_subparser(parser, "standby").error(format_message("usage-standby-duration"))
     return args
 
 
@@ -133,7 +136,7 @@ def build_parser() -> HbctlParser:
     ack.add_argument("about", nargs="?", metavar="ALARM", default="", help=format_message("help-ack-about"))
     ack.add_argument("--reason", metavar="TEXT", default="", help=format_message("help-reason"))
     for name in ("standby", "takeover"):
-        _add_action_options(add_command(name)).add_argument(
+        _add_duration_option(_add_action_options(add_command(name))).add_argument(
             "words", nargs="*", metavar="[NODE] [SCOPE]", help=format_message("help-scope")
         )
     _add_action_options(add_command("online")).add_argument(
@@ -240,6 +243,13 @@ def _add_action_options(parser: HbctlParser) -> HbctlParser:
     return parser
 
 
+def _add_duration_option(parser: HbctlParser) -> HbctlParser:
+    parser.add_argument(
+        "--for", metavar="DURATION", dest="duration_s", type=_parse_duration, default=0, help=format_message("help-for")
+    )
+    return parser
+
+
 def _add_cluster_commands(parser: HbctlParser, global_options: HbctlParser) -> None:
     """Add the commands that act on the cluster as a whole."""
     subparsers = parser.add_subparsers(dest="act", metavar="ACT", required=True, parser_class=HbctlParser)
@@ -257,10 +267,17 @@ def _add_group_commands(parser: HbctlParser, global_options: HbctlParser, config
         text = format_message(f"help-group-{name}")
         return subparsers.add_parser(name, help=text, description=text, parents=[global_options], allow_abbrev=False)
 
-    for name in ("start", "stop", "move", "clear", *PACEMAKER_ACTIONS):
+    for name in ("start", "stop", "restart", "move", "clear", *PACEMAKER_ACTIONS):
         command = _add_action_options(add_command(name))
         command.add_argument("group", metavar="GROUP", help=format_message("help-group-name"))
-        command.add_argument("node", nargs="?", metavar="NODE", help=format_message("help-group-node"))
+        if name == "restart":
+            command.add_argument(
+                "resource", nargs="?", metavar="RESOURCE", help=format_message("help-restart-resource")
+            )
+        else:
+            command.add_argument("node", nargs="?", metavar="NODE", help=format_message("help-group-node"))
+        if name in PINNING_ACTIONS:
+            _add_duration_option(command)
     add, edit, delete, __ = (_add_edit_options(add_command(name), config_dir) for name in GROUP_EDITS)
     add.add_argument("resources", nargs="+", metavar="RESOURCE", help=format_message("help-group-resource"))
     for command in (edit, delete):
@@ -481,6 +498,16 @@ def _parse_listen_address(text: str) -> tuple[str, int]:
     except ValueError:
         pass
     raise argparse.ArgumentTypeError(format_message("usage-listen", value=text))
+
+
+def _parse_duration(text: str) -> int:
+    from hbcore.api.schema import MAX_PIN_DURATION_S
+    from hbcore.messages.time_format import parse_duration
+
+    seconds = round(parse_duration(text) or 0)
+    if not 0 < seconds <= MAX_PIN_DURATION_S:
+        raise argparse.ArgumentTypeError(format_message("usage-duration", value=text, days=MAX_PIN_DURATION_S // 86400))
+    return seconds
 
 
 def _parse_timeout(text: str) -> float:

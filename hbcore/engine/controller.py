@@ -2,7 +2,7 @@
 
     Startup:       PROBING -> IDLE, or FOUND if resources are running
     Start:         IDLE or FOUND -> CLAIMING (unless ownership is handed over) -> STARTING -> RUNNING
-    Recovery:      RUNNING -> RECOVERING -> STARTING
+    Recovery:      RUNNING -> RECOVERING -> STARTING, after a failure or for an operator's restart
     Lease expiry:  any active phase -> SUSPENDED -> STARTING, or STOPPING after a deadtime
     Stop:          any active phase -> STOPPING -> IDLE, or BLOCKED if a resource does not stop
 
@@ -26,10 +26,11 @@ from hbcore.engine.groups.lifecycle import (
     OwnershipLoss,
 )
 from hbcore.engine.groups.log_buffer import abbreviate_names
+from hbcore.engine.operator import restart
 from hbcore.engine.policy import delayed_takeover, health, majority, reconfiguration, two_node
 from hbcore.engine.policy.interface import HandOver, Keep, Lose, OwnershipPolicy, Wait, Yield
 from hbcore.engine.policy.placement import AUTOMATIC_MOVES, choose_placement
-from hbcore.engine.state import EngineState
+from hbcore.engine.state import ABSENT_PEER_BLOCKERS, MOVED_OVERRIDE, EngineState
 from hbcore.model.config import SECOND
 from hbcore.model.heartbeat import NodeMode
 
@@ -46,6 +47,12 @@ def select_policy(state: EngineState) -> OwnershipPolicy:
 
 def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
     """Make the transitions that are due for one group."""
+    _evaluate_phase(state, group, now_ns)
+    if group.restart or restart.is_unanswered(state, group):
+        restart.advance_restart(state, group, now_ns, may_start=can_start_resources(state, group, now_ns))
+
+
+def _evaluate_phase(state: EngineState, group: Group, now_ns: int) -> None:
     policy = select_policy(state)
     group.ownership.verified = False
     delayed_takeover.update_reservation(state, group, now_ns)
@@ -60,7 +67,7 @@ def evaluate_group(state: EngineState, group: Group, now_ns: int) -> None:
         _finish_probe(state, group, now_ns)
     policy.observe(state, group, now_ns)
     group.lifecycle.expire_failure(now_ns)
-    _unpin_if_failed(state, group, now_ns)
+    _conclude_move(state, group, now_ns)
     _escalate_failed_stop(state, group, now_ns)
     _finish_stop(state, group, now_ns)
     if state.membership.leaving:
@@ -149,14 +156,13 @@ def _start(state: EngineState, group: Group, now_ns: int) -> None:
 def _is_displaced_by_fault(state: EngineState, group: Group) -> bool:
     """True if the group starts on this node because its preferred node has a fault.
 
-    A fault is assumed unless the group is pinned, or its preferred node is this node, has shut down or is in standby.
+    A pin replaces the preferred node. A fault is assumed unless that is this node, has shut down or is in standby.
     """
-    preferred = state.peers.get(state.preferred_node(group))
+    preferred = state.peers.get(state.failback_node(group))
     return (
         preferred is not None
         and preferred.report.mode not in (NodeMode.LEAVING, NodeMode.BYE)
         and not state.is_standby(preferred.name)
-        and not state.pinned_node(group.name)
     )
 
 
@@ -287,14 +293,23 @@ def _hand_over(state: EngineState, group: Group, node: str, reason: str, now_ns:
         group.log.add("handed-over", kind="move", to=node, why=reason)
 
 
-def _unpin_if_failed(state: EngineState, group: Group, now_ns: int) -> None:
-    """Remove the operator's pin of the group to this node once the group has failed here.
+def _conclude_move(state: EngineState, group: Group, now_ns: int) -> None:
+    """Record that an operator's move has succeeded, or remove its pin if the target has failed first.
 
-    Otherwise, every retry on this node would first stop the group on a node where it works.
+    A move that stayed pending would stop the group unattended whenever its target recovered.
     """
-    if group.lifecycle.failed and group.phase is GroupPhase.IDLE and state.pinned_node(group.name) == state.node_name:
-        state.overrides.put("pin", group.name, "", now_s=state.unix_s(now_ns), by=state.node_name)
+    pin = state.overrides.get("pin", group.name)
+    if pin is None or not state.is_move_pending(group):
+        return
+    now_s, is_target = state.unix_s(now_ns), pin.value == state.node_name
+    if is_target and group.phase is GroupPhase.RUNNING:
+        state.overrides.put(MOVED_OVERRIDE, group.name, str(pin.version), now_s=now_s, by=state.node_name)
+    elif is_target and group.lifecycle.failed and group.phase is GroupPhase.IDLE:
+        state.overrides.put("pin", group.name, "", now_s=now_s, by=state.node_name)
         group.log.add("pin-removed", "warning", "move")
+    elif group.is_owner and pin.value in state.peers and state.peers[pin.value].state(now_ns) in ABSENT_PEER_BLOCKERS:
+        state.overrides.put("pin", group.name, "", now_s=now_s, by=state.node_name)
+        group.log.add("move-canceled", "warning", "move", to=pin.value)
 
 
 def _stop_if_unwanted(state: EngineState, group: Group, now_ns: int) -> None:

@@ -49,7 +49,12 @@ def idle_until_ns(state: EngineState, group: Group, now_ns: int, probe_due_ns: i
 
     `probe_due_ns` is when its next address probe is due, or 0 if none is scheduled.
     """
-    if group.carrier_lost_ns or health.is_settling(state, group, now_ns) or not _is_idle(state, group, now_ns):
+    if (
+        group.carrier_lost_ns
+        or group.restart
+        or health.is_settling(state, group, now_ns)
+        or not _is_idle(state, group, now_ns)
+    ):
         return 0
     due_times = [due_ns for due_ns in (group.lifecycle.next_due_ns(), probe_due_ns) if due_ns]
     return min([(now_ns // RECHECK_INTERVAL_NS + 1) * RECHECK_INTERVAL_NS, *due_times])

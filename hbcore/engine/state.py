@@ -44,6 +44,7 @@ STEADY_STATE_TTL_NS = 1500 * MS  # how long SteadyStateBegan is valid; pulse rep
 NEIGHBOUR_FRESH_NS = 400 * MS  # four probe rounds
 MAX_STORED_MACS = 16  # how many of this node's MAC addresses are remembered across restarts
 FENCING_OVERRIDE = "fencing"  # its subject is the node being fenced, and its value the fencer
+MOVED_OVERRIDE = "moved"  # its subject is a group, and its value the version of the pin that has been carried out
 
 REACHABLE_STATES = (PeerState.TWO_WAY, PeerState.ONE_WAY)
 ACTIVE_STATES = (GroupRunState.STARTING, GroupRunState.STARTED, GroupRunState.STOPPING, GroupRunState.BLOCKED)
@@ -550,6 +551,20 @@ class EngineState:
     def pinned_node(self, group: str) -> str:
         """Return the node to which the group is pinned; "" if there is none."""
         return self.overrides.value("pin", group)
+
+    def is_move_pending(self, group: Group) -> bool:
+        """True if the group is pinned to a node on which it has not started since the operator moved it.
+
+        Afterward the pin is only a preference, and the group returns to that node according to its failback policy.
+        """
+        pin, moved = self.overrides.get("pin", group.name), self.overrides.get(MOVED_OVERRIDE, group.name)
+        if pin is None or not pin.value:
+            return False
+        return moved is None or (moved.value, moved.by) != (str(pin.version), pin.value)
+
+    def failback_node(self, group: Group) -> str:
+        """Return the node to which the group fails back: the one that it is pinned to, or else its preferred node."""
+        return self.rank_nodes(group)[0]
 
     def preferred_node(self, group: Group) -> str:
         return group.definition.prefer[0]

@@ -37,8 +37,8 @@ def parse_timestamp(text: str, now: float) -> float | None:
     ISO date, and Unix seconds.
     """
     text = text.strip()[:40]
-    if ago := _RELATIVE_TIME.match(text):
-        return now - float(ago[1]) * _UNIT_S[ago[2]]
+    if (age_s := parse_duration(text)) is not None:
+        return now - age_s
     try:
         if re.fullmatch(r"\d{9,11}(\.\d+)?", text):
             return float(text)
@@ -50,6 +50,18 @@ def parse_timestamp(text: str, now: float) -> float | None:
         return datetime.fromisoformat(text).timestamp()
     except (ValueError, OverflowError):
         return None
+
+
+def parse_duration(text: str) -> float | None:
+    """Parse a duration with a unit, such as 90s, 10m, 2h or 3d. Return seconds, or None if it is invalid."""
+    match = _RELATIVE_TIME.match(text.strip()[:40])
+    return float(match[1]) * _UNIT_S[match[2]] if match else None
+
+
+def format_duration_option(seconds: int) -> str:
+    """Format a duration exactly, in the form that `parse_duration` accepts."""
+    unit = next(unit for unit in "dhms" if seconds % _UNIT_S[unit] == 0)
+    return f"{seconds // _UNIT_S[unit]}{unit}"
 
 
 def format_duration(seconds: float) -> str:

@@ -17,6 +17,7 @@ class CommandVerb(StrEnum):
     TAKEOVER = "takeover"
     START = "group-start"
     STOP = "group-stop"
+    RESTART = "group-restart"
     MOVE = "group-move"
     CLEAR = "group-clear"
     INHERIT = "group-inherit"
@@ -38,6 +39,8 @@ class Command(Struct, frozen=True):
         other: For INHERIT, the group's former name, or "" if there is none.
         device: For FENCE, True to use the node's fence device, False if the operator confirms that the node is off.
         also: For IF_OFF, further nodes that fail at the same time.
+        resource: For RESTART, the first resource to restart, or "" for the whole group.
+        duration_s: For a command that pins groups, when the pins expire; 0 means never.
     """
 
     verb: CommandVerb
@@ -47,6 +50,8 @@ class Command(Struct, frozen=True):
     other: str = ""
     device: bool = False
     also: tuple[str, ...] = ()
+    resource: str = ""
+    duration_s: int = 0
 
 
 class PlanStep(Struct, frozen=True):

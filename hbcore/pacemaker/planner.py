@@ -22,11 +22,11 @@ from msgspec.structs import replace
 
 from hbcore.api.errors import make_message
 from hbcore.api.schema import Action, ActionPlan, ClusterStatus, Message, PlannedEffect
+from hbcore.messages.time_format import format_duration, format_duration_option
 from hbcore.pacemaker import tools
 from hbcore.pacemaker.history import OperationRecord
 from hbcore.pacemaker.stop_reasons import strip_clone_suffix
 
-PIN_LIFETIME = "PT8H"  # ISO 8601 duration; the same as for a move in hbcored
 MAX_PATCH_ATTEMPTS = 8  # each takes about 0.3 s, in which another program may change the configuration
 POLL_INTERVAL_S = 0.4  # while an operation is in progress
 OPERATION_OVERHEAD_MS = 50.0  # Pacemaker's own delay between two operations
@@ -87,7 +87,9 @@ def build_command(action: Action) -> CrmCommand | None:
 
     See crm_resource(8), crm_attribute(8) and stonith_admin(8).
     """
-    node, group, lifetime = action.node or "", action.group or "", ("--lifetime", PIN_LIFETIME)
+    node, group = action.node or "", action.group or ""
+    lifetime = ("--lifetime", f"PT{action.duration_s}S") if action.duration_s else ()  # an ISO 8601 duration
+    target = f"{group} {node}" + (f" --for {format_duration_option(action.duration_s)}" if lifetime else "")
     resource = ["crm_resource", "--resource", group]
     set_stopped = ["--meta", "--parameter-value", "Stopped", "--set-parameter", "target-role"]
     set_unmanaged = ["--meta", "--parameter-value", "false", "--set-parameter", "is-managed"]
@@ -97,7 +99,7 @@ def build_command(action: Action) -> CrmCommand | None:
     node_attribute = ["crm_attribute", "--type", "nodes", "--node", node, "--name"]  # crm_standby is a shell script
     node_maintenance = [*node_attribute, "maintenance"]
     on, off = (f"hbctl maintenance {mode} {node}".rstrip() for mode in ("on", "off"))
-    cleanup_target = (action.resource or group).partition("@")[0]  # a clone instance is NAME@NODE
+    member = (action.resource or group).partition("@")[0]  # a clone instance is NAME@NODE
     commands = {
         "standby": CrmCommand([*node_attribute, "standby", "--update", "on"], standby, online),
         "online": CrmCommand([*node_attribute, "standby", "--delete"], online, standby),
@@ -105,25 +107,24 @@ def build_command(action: Action) -> CrmCommand | None:
             [*(node_maintenance if node else cluster_maintenance), "--update", "true"], on, off
         ),
         "maintenance-off": CrmCommand([*(node_maintenance if node else cluster_maintenance), "--delete"], off, on),
-        "group-move": CrmCommand(
-            [*resource, "--move", "--node", node, *lifetime], f"hbctl group move {group} {node}", clear
-        ),
+        "group-move": CrmCommand([*resource, "--move", "--node", node, *lifetime], f"hbctl group move {target}", clear),
         "group-promote": CrmCommand(
-            [*resource, "--move", "--promoted", "--node", node, *lifetime], f"hbctl group promote {group} {node}", clear
+            [*resource, "--move", "--promoted", "--node", node, *lifetime], f"hbctl group promote {target}", clear
         ),
-        "group-ban": CrmCommand(
-            [*resource, "--ban", "--node", node, *lifetime], f"hbctl group ban {group} {node}", clear
-        ),
+        "group-ban": CrmCommand([*resource, "--ban", "--node", node, *lifetime], f"hbctl group ban {target}", clear),
         "group-clear": CrmCommand([*resource, "--clear"], clear),
         "group-stop": CrmCommand([*resource, *set_stopped], stop, start),
         "group-start": CrmCommand([*resource, "--meta", "--delete-parameter", "target-role"], start, stop),
         "group-unmanage": CrmCommand([*resource, *set_unmanaged], unmanage, manage),
         "group-manage": CrmCommand([*resource, "--meta", "--delete-parameter", "is-managed"], manage, unmanage),
         "group-restart": CrmCommand(
-            [*resource, "--restart"], f"hbctl group restart {group}", direct=True, long_running=True
+            ["crm_resource", "--resource", member, "--restart"],
+            f"hbctl group restart {group} {action.resource or ''}".rstrip(),
+            direct=True,
+            long_running=True,
         ),
         "cleanup": CrmCommand(
-            ["crm_resource", "--cleanup", "--resource", cleanup_target], f"hbctl cleanup {cleanup_target}", direct=True
+            ["crm_resource", "--cleanup", "--resource", member], f"hbctl cleanup {member}", direct=True
         ),
         "fence": CrmCommand(["stonith_admin", "--reboot", node], f"hbctl fence {node}", direct=True, long_running=True),
     }
@@ -174,6 +175,11 @@ async def _build_plan(action: Action, status: ClusterStatus, operations: Sequenc
     reason, warnings = _check_preconditions(action, status)
     if reason is not None:
         return CrmCommandPlan(replace(plan, refusal=reason), command)
+    if action.duration_s and action.verb in VERBS_REQUIRING_NODE:
+        duration = format_duration(action.duration_s)
+        warnings.append(make_message("pcmk-constraint-expires", group=action.group, duration=duration))
+    elif action.verb in VERBS_REQUIRING_NODE:
+        warnings.append(make_message("pcmk-constraint-stays", group=action.group))
     plan = replace(plan, warnings=warnings)
     if action.verb == "fence":
         plan_fence = _plan_confirm_off if action.confirm_off else _plan_fence

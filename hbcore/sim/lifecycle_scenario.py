@@ -128,6 +128,8 @@ def _command(scenario: LifecycleScenario, rng: RandomStream) -> None:
     machine, target = rng.choice(scenario.world.machines), rng.choice(scenario.servers).name
     if rng.chance(0.5):
         scenario.run_group_command(machine, "group-move", target)
+    elif rng.chance(0.4):
+        scenario.run_group_command(machine, "group-restart")
     else:
         scenario.run_group_command(machine, "group-stop")
         scenario.world.schedule(

@@ -140,6 +140,9 @@ class Round:
     def move(self, node: str) -> None:
         self.run_group_command(node, "move", "--no-wait")
 
+    def restart(self, node: str) -> None:
+        self.run_group_command(node, "restart", "--no-wait")
+
     def edit(self, node: str) -> None:
         present = any(resource.startswith(SECOND_VIP) for resource in self.read_resources(node))
         self.run_group_command(node, "edit", "--drop" if present else "--add", f"{SECOND_VIP}/24")
@@ -167,6 +170,7 @@ FAULTS: tuple[Callable[[Round, str], None], ...] = (
     Round.rolled_back_disk,
     Round.service_at_boot,
     Round.move,
+    Round.restart,
     Round.edit,
     Round.rename,
 )

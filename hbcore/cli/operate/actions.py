@@ -41,7 +41,7 @@ def build_action(args: argparse.Namespace, status: ClusterStatus) -> Action:
         group = name_matching.resolve_cluster_group(args.group, status)
     if args.command == "maintenance":
         verb = f"maintenance-{args.act}"
-    if args.command == "cleanup":
+    if getattr(args, "resource", None) is not None:
         group, resource = name_matching.resolve_resource(args.resource, args.group, status)
     if node is not None:
         # Fencing is too dangerous (confirmation level 4) to accept an abbreviated name.
@@ -57,6 +57,7 @@ def build_action(args: argparse.Namespace, status: ClusterStatus) -> Action:
         confirm_off=getattr(args, "confirm_off", False),
         tool=args.tool,
         resource=resource,
+        duration_s=getattr(args, "duration_s", 0),
     )
 
 

@@ -34,6 +34,7 @@ from hbcore.history.store import HistoryStore
 from hbcore.host import clock
 from hbcore.messages.coded_text import coded, split_first_sentence
 from hbcore.messages.group_names import name_groups
+from hbcore.messages.time_format import format_duration, format_duration_option
 from hbcore.model import events
 from hbcore.model.commands import PREVIEW_ONLY, Command, CommandPlan, CommandVerb
 from hbcore.model.effects import LogEvent
@@ -216,6 +217,8 @@ class DaemonBackend:
             action.scope,
             device=action.verb == "fence" and not action.confirm_off,
             also=tuple(action.also),
+            resource=action.resource or "",
+            duration_s=action.duration_s,
         )
         if command.verb is CommandVerb.INHERIT:
             return replace(command, other=action.resource or "")
@@ -259,7 +262,7 @@ class DaemonBackend:
         )
 
     def _make_message(self, code: str, args: Iterable[tuple[str, str]]) -> Message:
-        return make_message(code, **name_groups(args, self._engine.state.config.display_names))
+        return make_message(code, **_format_args(args, self._engine.state.config.display_names))
 
     def _message_args(self, name: str, peer: str) -> dict[str, str]:
         """Return the message arguments for a plan step that concerns the group `name` and the target node `peer`."""
@@ -280,7 +283,7 @@ class DaemonBackend:
             return self._make_refused_plan(action, make_message(plan.refused, **args))
         effects = []
         for step in plan.steps:
-            args = name_groups(step.args, names)
+            args = _format_args(step.args, names)
             message = None
             if step.code:
                 message_code = f"why-{step.code}" if step.kind == "blocked" else step.code
@@ -317,6 +320,14 @@ def _to_engine_actor(action: Action, actor: ActorInfo) -> events.Actor:
     )
 
 
+def _format_args(args: Iterable[tuple[str, str]], display_names: Mapping[str, str]) -> dict[str, str]:
+    """Return the engine's message arguments with groups named for display, and `duration_s` as `duration`."""
+    formatted = name_groups(args, display_names)
+    if "duration_s" in formatted:
+        formatted["duration"] = format_duration(int(formatted.pop("duration_s")))
+    return formatted
+
+
 def _name_groups_in_commands(commands: str, display_names: Mapping[str, str]) -> str:
     """Replace the group ID in each `hbctl group VERB ID` command with the group's display name."""
     return re.sub(r"(hbctl group \S+ )(\S+)", lambda match: match[1] + display_names.get(match[2], match[2]), commands)
@@ -337,6 +348,10 @@ def _format_command(action: Action, display_names: Mapping[str, str]) -> str:
     if action.verb == "cleanup":
         argv += [action.resource or "-", "--group"]
     argv += [arg for arg in (display_names.get(action.group or "", action.group), action.node) if arg]
+    if action.verb == CommandVerb.RESTART and action.resource:
+        argv.append(action.resource)
+    if action.duration_s:
+        argv += ["--for", format_duration_option(action.duration_s)]
     if action.scope != "all":
         argv.append(action.scope)
     if action.confirm_off:

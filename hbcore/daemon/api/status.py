@@ -433,7 +433,7 @@ def group_message_args(
         "active": abbreviate_names([node for node in state.active_nodes(group, now_ns) if node != group.election.vote])
         or "-",
         "unprobed": abbreviate_names(state.unprobed_nodes(group, now_ns)) or "-",
-        "preferred_node": state.preferred_node(group),
+        "preferred_node": state.failback_node(group),
         **{kind: _format_groups(state, getattr(group.definition, kind)) for kind in RELATIONS},
         "failover_time": format_time(delayed_takeover.reservation_end_s(state, group)),
         "failback_delay": format_duration(group.definition.failback_delay_ns / SECOND),
@@ -469,6 +469,8 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
     deferred = (
         [make_message("why-change-deferred", **args)] if configured.resources != group.definition.resources else []
     )
+    displaced = location and state.pinned_node(group.name) not in ("", location) and not state.is_move_pending(group)
+    pin = [make_message("why-pinned-elsewhere", **args)] if displaced else []
     if group.is_owner:
         code = choose_placement(state, group, now_ns).code
         waits = (
@@ -476,7 +478,7 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
         )
         if waits and state.is_enabled(group.name):
             code = controller.find_exclusion_blocker(state, group, now_ns) or code
-        reasons = [*deferred, *([make_message(f"why-{code}", **args)] if code else [])]
+        reasons = [*deferred, *([make_message(f"why-{code}", **args)] if code else []), *pin]
         if group.decision == "O7":
             reasons.append(make_message("why-alone-no-ping-target", **args))
         return reasons
@@ -486,7 +488,7 @@ def _explain_group(state: EngineState, group: Group, location: str, inputs: Stat
     codes = [code] if code else []
     if any(_refuses_start(peer, group) for name, peer in state.peers.items() if name != location):
         codes.append("start-failed-peer")
-    return [make_message(f"why-{code}", **args) for code in dict.fromkeys(codes)]
+    return [*(make_message(f"why-{code}", **args) for code in dict.fromkeys(codes)), *pin]
 
 
 def _explain_not_running(state: EngineState, group: Group, now_ns: int) -> str:
@@ -827,7 +829,7 @@ def _add_group_alarms(
     elif len(nodes := _running_nodes(state, group, now_ns)) > 1:
         alarm("alarm-duplicate", name, "critical", group=display_name, nodes=", ".join(nodes))
     if group.failback.manual:
-        alarm("why-failback-damped", name, "warning", 0, group=display_name, preferred_node=state.preferred_node(group))
+        alarm("why-failback-damped", name, "warning", 0, group=display_name, preferred_node=state.failback_node(group))
     live = (state.node_name, *state.live_peers(now_ns))
     if failed := [node for node in group.definition.prefer if node in live and state.has_failed_earlier(node, group)]:
         alarm("alarm-failed-earlier", name, "warning", group=display_name, nodes=abbreviate_names(failed))

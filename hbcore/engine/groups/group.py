@@ -31,6 +31,15 @@ class AddressConflict(Struct):
     mac: str = ""  # colon-separated hexadecimal
 
 
+class AcceptedRestart(Struct):
+    """An operator's restart that this node has accepted (`hbcore.engine.operator.restart`)."""
+
+    token: str  # identifies the request
+    first_service: str  # it and the services after it are restarted
+    after_seq: int  # the state write that must succeed before it begins
+    begun: bool = False
+
+
 @dataclass(slots=True)
 class Group:
     """All state of one resource group on this node. It is changed by `hbcore.engine.controller`."""
@@ -53,6 +62,7 @@ class Group:
         default_factory=lambda: GroupEnvironment("", problem=Blocker.HOST_NOT_INSPECTED)
     )
     last_shared: GroupDef | None = None  # the last definition that both nodes had in common
+    restart: AcceptedRestart | None = None
     cleared_version: int = 0  # version of the last `hbctl group clear` that was applied
     decision: str = ""  # the last matching row of the two-node decision table, or the state of the vote
     # The peer has been lost for so long, with connectivity OK, that it cannot be taking over (row O7).

@@ -62,7 +62,7 @@ class GroupPhase(StrEnum):
     CLAIMING = "claiming"  # trying to acquire ownership
     STARTING = "starting"
     RUNNING = "running"
-    RECOVERING = "recovering"  # restarting a failed resource and all resources after it
+    RECOVERING = "recovering"  # restarting a resource and all after it, after a failure or on request
     SUSPENDED = "suspended"  # the lease expired: addresses are removed until ownership is confirmed or deadtime ends
     STOPPING = "stopping"
     BLOCKED = "blocked"  # a resource could not be stopped
@@ -114,6 +114,7 @@ class GroupLifecycle:
     failed_earlier: bool = False  # the node may run the group again, but the group does not fail back to it yet
     failed_since_ns: int = 0  # since when the group has been idle with one of these two flags
     failure_streak: int = 0  # failures that were not separated by a lasting success
+    restart_from: str = ""  # the service from which an operator asked the current recovery to restart
     removing_addresses: bool = False  # remove the addresses at once, regardless of other operations
     has_started: bool = False  # the group has reached RUNNING since its start was last authorized
     opened_ns: int = 0  # when this node was last authorized to open the gate for the addresses
@@ -201,8 +202,9 @@ class GroupLifecycle:
         self.has_started, self.failed_since_ns = False, 0
         self.enter_phase(GroupPhase.STARTING, now_ns)
 
-    def begin_recovery(self, now_ns: int) -> None:
-        """Begin restarting the failed resource and all resources after it. Ownership does not change."""
+    def begin_recovery(self, now_ns: int, restart_from: str = "") -> None:
+        """Begin restarting the failed resource, or `restart_from`, and all after it. Ownership does not change."""
+        self.restart_from = restart_from
         for entry in self.resources:
             entry.stop_failures, entry.retry_ns = 0, 0
         self.enter_phase(GroupPhase.RECOVERING, now_ns)
@@ -350,25 +352,22 @@ class GroupLifecycle:
     def _next_recovery_stop(self, now_ns: int, next_op: int) -> list[RunOperation]:
         """Return the next stop operation of a recovery, or enter STARTING if none remains.
 
-        A recovery stops the services in reverse order, down to and including the first one that failed.
+        A recovery stops the services in reverse order, down to and including the first one that failed or is
+        to be restarted.
 
         Addresses stay up: removing them would not help any client, and ownership would have to be confirmed again
         before they could carry traffic.
         """
         services = [entry for entry in self.resources if entry.resource.agent != "address"]
-        first_failed = next(
-            (
-                index
-                for index, entry in enumerate(services)
-                if entry.state not in (ResourcePhase.STARTED, ResourcePhase.STOPPED)
-            ),
-            None,
+        settled = (ResourcePhase.STARTED, ResourcePhase.STOPPED)
+        affected = dropwhile(
+            lambda entry: entry.state in settled and entry.resource.name != self.restart_from, services
         )
-        if first_failed is None:
+        due = [entry for entry in affected if entry.state is not ResourcePhase.STOPPED]
+        if not due:
             self.enter_phase(GroupPhase.STARTING, now_ns)
             return []
-        entry = next(entry for entry in reversed(services[first_failed:]) if entry.state is not ResourcePhase.STOPPED)
-        return [] if self.busy or now_ns < entry.retry_ns else [self._stop(entry, now_ns, next_op)]
+        return [] if self.busy or now_ns < due[-1].retry_ns else [self._stop(due[-1], now_ns, next_op)]
 
     def _next_address_removals(self, now_ns: int, next_op: int) -> list[RunOperation]:
         """Return the stop operations for all of the group's addresses, if they must be removed urgently.

@@ -14,7 +14,6 @@ import msgspec
 from hbcore.model.heartbeat import MAX_OVERRIDES, MAX_REASON, Override, is_valid_name
 
 MAX_STORED_OVERRIDES = 256
-PIN_DURATION_S = 8 * 3600  # docs/internals/safety.md, section 4
 
 
 class OverrideSet:

@@ -7,6 +7,7 @@ not plan again. Each `_plan_*` function returns a `CommandPlan` or raises `Comma
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Mapping
+from itertools import dropwhile
 
 from msgspec.structs import replace
 
@@ -22,7 +23,8 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.groups.log_buffer import abbreviate_names
 from hbcore.engine.membership import quorum
-from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES, PIN_DURATION_S
+from hbcore.engine.operator import restart
+from hbcore.engine.operator.overrides import MAX_STORED_OVERRIDES
 from hbcore.engine.operator.postconditions import PendingCommand, is_started_on
 from hbcore.engine.operator.what_if import forecast_node_loss, list_targets, warn_of_unhealthy_targets
 from hbcore.engine.policy import constraints, forced_quorum, health
@@ -36,7 +38,8 @@ from hbcore.model.heartbeat import MAX_NAME, CheckHealth, GroupRunState, Ownersh
 
 MAX_PENDING_COMMANDS = 64
 MOVE_MAY_FAIL = "move-may-fail"  # the group has an unexpired failure on the target
-QUORUM_VERBS = (CommandVerb.TAKEOVER, CommandVerb.MOVE, CommandVerb.START)  # these cannot succeed without quorum
+# These cannot succeed without quorum.
+QUORUM_VERBS = (CommandVerb.TAKEOVER, CommandVerb.MOVE, CommandVerb.START, CommandVerb.RESTART)
 # Starting a group during a delayed takeover lifts these blockers.
 MANUAL_TAKEOVER_IGNORED_BLOCKERS = (
     Blocker.TAKEOVER_DELAYED,
@@ -153,12 +156,14 @@ def locate_group(state: EngineState, group: Group, now_ns: int) -> str:
     return max(holders, key=lambda peer: peer.heard_ns).name if holders else ""  # the latest report wins
 
 
-def estimate_outage_ns(group: Group) -> int:
+def estimate_outage_ns(group: Group, services: Container[str] | None = None) -> int:
     """Estimate the downtime of a move from the latest stop and start durations measured on this node.
 
     Returns 20 ms for a group that consists only of addresses, and -1 if any other resource has never been measured.
+    With `services`, only the resources with these names count.
     """
     scripts = [tracker for tracker in group.lifecycle.resources if tracker.resource.agent != "address"]
+    scripts = [tracker for tracker in scripts if services is None or tracker.resource.name in services]
     if not scripts:
         return 20_000_000
     durations = [(tracker.stop_took_ns, tracker.start_took_ns) for tracker in scripts]
@@ -207,9 +212,11 @@ def _build_move_step(
     return step
 
 
-def _build_failback_step(state: EngineState, group: Group, now_ns: int, ignore: Container[str]) -> PlanStep | None:
+def _build_failback_step(
+    state: EngineState, group: Group, preferred_node: str, now_ns: int, ignore: Container[str]
+) -> PlanStep | None:
     """Return the step for an automatic failback, which may be blocked; None if no failback is due."""
-    preferred_node, location = state.preferred_node(group), locate_group(state, group, now_ns)
+    location = locate_group(state, group, now_ns)
     if location in ("", preferred_node) or not state.config.has_auto_failback(group.definition):
         return None
     step = _build_move_step(state, group, location, preferred_node, now_ns, ignore)
@@ -224,7 +231,7 @@ def _build_failback_step(state: EngineState, group: Group, now_ns: int, ignore: 
 
 def _add_constraint_moves(state: EngineState, plan: CommandPlan, now_ns: int) -> CommandPlan:
     """Extend the plan with the moves that its own moves cause through `hbcore.engine.policy.constraints`."""
-    moves = {step.subject: step.to for step in plan.steps if step.kind == "move"}
+    moves = {step.subject: step.to for step in plan.steps if step.kind == "move" and step.node != step.to}
     if plan.command.verb in (CommandVerb.IF_OFF, CommandVerb.FENCE) or not (
         moves and state.constraint_index.referenced
     ):
@@ -348,20 +355,19 @@ def _plan_standby(state: EngineState, command: Command, now_ns: int) -> CommandP
         raise CommandRefusedError("no-two-way-heartbeat", node=node)
     if not all_groups and not groups_to_move:
         raise CommandRefusedError("nothing-to-move", node=node, scope=command.scope)
-    if all_groups:
-        steps.append(PlanStep("mode", node, node, "", -1, "mode-standby", (("node", node),)))
-        overrides = [("mode", node, "standby", 0)]
-        undo = f"hbctl online {node}"
-    else:
-        overrides = [
-            ("pin", group.name, targets[group.name], state.unix_s(now_ns) + PIN_DURATION_S) for group in groups_to_move
-        ]
-        undo = _build_undo_command(state, {group.name: node for group in groups_to_move})
+    if not all_groups:
+        return _build_pin_plan(state, command, steps, now_ns)
+    steps.append(PlanStep("mode", node, node, "", -1, "mode-standby", (("node", node),)))
     warnings = list(warn_of_unhealthy_targets(state, steps))
-    if all_groups and len(online_nodes) == 1:
+    if len(online_nodes) == 1:
         warnings.append(("no-backup-left", (("node", online_nodes[0]),)))
     return CommandPlan(
-        command, tuple(steps), tuple(warnings), overrides=tuple(overrides), undo=undo, expected=tuple(targets.items())
+        command,
+        tuple(steps),
+        tuple(warnings),
+        overrides=(("mode", node, "standby", 0),),
+        undo=f"hbctl online {node}",
+        expected=tuple(targets.items()),
     )
 
 
@@ -386,9 +392,9 @@ def _plan_online(state: EngineState, command: Command, now_ns: int) -> CommandPl
                 steps.append(replace(move, code="plan-moves-to-healthy-node"))
                 expected.append((group.name, node))
                 continue
-        if state.preferred_node(group) != node or state.pinned_node(group.name) or group.definition.together:
+        if state.failback_node(group) != node or group.definition.together:
             continue
-        if step := _build_failback_step(state, group, now_ns, STANDBY_BLOCKERS):
+        if step := _build_failback_step(state, group, node, now_ns, STANDBY_BLOCKERS):
             steps.append(step)
             expected += [(group.name, node)] if step.kind == "move" else []
     return CommandPlan(
@@ -419,23 +425,32 @@ def _plan_pinned_moves(
     state: EngineState, command: Command, groups: list[Group], target: str, now_ns: int
 ) -> CommandPlan:
     """Plan moving `groups` to `target` and pinning them there. Refuse only if all moves are blocked."""
-    steps, overrides, expected = [], [], []
-    for group in groups:
-        step = _build_move_step(state, group, locate_group(state, group, now_ns), target, now_ns)
-        steps.append(step)
-        if step.kind != "blocked":
-            overrides.append(("pin", group.name, target, state.unix_s(now_ns) + PIN_DURATION_S))
-            expected.append((group.name, target))
-    if not overrides:
+    steps = [_build_move_step(state, group, locate_group(state, group, now_ns), target, now_ns) for group in groups]
+    if all(step.kind == "blocked" for step in steps):
         raise CommandRefusedError("cannot-move", group=steps[0].subject, node=target, reason=steps[0].code)
-    steps += [
-        PlanStep(
-            "override", name, target, "", -1, "plan-pinned", (("hours", str(PIN_DURATION_S // 3600)), ("node", target))
-        )
-        for name, _ in expected
-    ]
-    undo = _build_undo_command(state, {step.subject: step.node for step in steps if step.kind == "move"})
-    return CommandPlan(command, tuple(steps), undo=undo, overrides=tuple(overrides), expected=tuple(expected))
+    return _build_pin_plan(state, command, steps, now_ns)
+
+
+def _build_pin_plan(state: EngineState, command: Command, steps: list[PlanStep], now_ns: int) -> CommandPlan:
+    """Return the plan that pins each group that `steps` move to its destination, for the command's duration."""
+    moves = [step for step in steps if step.kind == "move"]
+    expires_s = state.unix_s(now_ns) + command.duration_s if command.duration_s else 0
+    code = "plan-pinned-for" if expires_s else "plan-pinned"
+    duration = (("duration_s", str(command.duration_s)),) if expires_s else ()
+    pins = [PlanStep("override", move.subject, move.to, "", -1, code, (("node", move.to), *duration)) for move in moves]
+    warnings = list(warn_of_unhealthy_targets(state, steps))
+    for move in moves if expires_s else ():
+        group = state.groups[move.subject]
+        if state.config.has_auto_failback(group.definition) and move.to != state.preferred_node(group):
+            warnings.append(("move-expires", (("group", group.name), ("node", state.preferred_node(group)), *duration)))
+    return CommandPlan(
+        command,
+        (*steps, *pins),
+        tuple(warnings),
+        undo=_build_undo_command(state, {move.subject: move.node for move in moves}),
+        overrides=tuple(("pin", move.subject, move.to, expires_s) for move in moves),
+        expected=tuple((move.subject, move.to) for move in moves),
+    )
 
 
 def _build_undo_command(state: EngineState, previous_nodes: Mapping[str, str]) -> str:
@@ -507,7 +522,7 @@ def _choose_start_node(state: EngineState, group: Group, location: str, now_ns: 
     """
     if location or not state.quorum_forced:
         live = (node for node in health.list_live_nodes(state, group, now_ns) if not state.is_standby(node))
-        return health.select_healthy(state, group, (location or state.preferred_node(group), *live))[0]
+        return health.select_healthy(state, group, (location or state.failback_node(group), *live))[0]
     if group.exclusive and state.unfenced_nodes(now_ns):
         raise CommandRefusedError("cannot-move", group=group.name, node=state.node_name, reason=Blocker.UNFENCED)
     return state.node_name
@@ -576,6 +591,26 @@ def _plan_group_stop(state: EngineState, command: Command, now_ns: int) -> Comma
     )
 
 
+def _plan_group_restart(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
+    """Plan restarting the group's services in place: all of them, or `command.resource` and those after it."""
+    group = _require_group(state, command)
+    affected = dropwhile(lambda resource: command.resource not in ("", resource.name), group.definition.resources)
+    services = [resource.name for resource in affected if resource.agent != "address"]
+    if not services:
+        raise CommandRefusedError("nothing-to-restart", group=group.name)
+    owner = locate_group(state, group, now_ns)
+    if not state.is_enabled(group.name) or not owner or not is_started_on(state, group, owner, now_ns):
+        raise CommandRefusedError("restart-not-running", group=group.name)
+    if owner != state.node_name and state.peers[owner].state(now_ns) is not PeerState.TWO_WAY:
+        raise CommandRefusedError("no-two-way-heartbeat", node=owner)
+    if owner != state.node_name and definition_differs(state.peers[owner], group):
+        raise CommandRefusedError("restart-config-differs", group=group.name, node=owner)
+    args = (("resources", abbreviate_names(services)),)
+    step = PlanStep("move", group.name, owner, owner, estimate_outage_ns(group, services), "plan-restart", args)
+    request = (restart.RESTART_OVERRIDE, group.name, restart.build_request(state, group, owner, services[0]), 0)
+    return CommandPlan(command, (step,), overrides=(request,), expected=((group.name, owner),))
+
+
 def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPlan:
     """Plan `group clear` or `cleanup`. Both reset failures; only `group clear` also removes the pin."""
     group = _require_group(state, command)
@@ -606,11 +641,9 @@ def _plan_clear(state: EngineState, command: Command, now_ns: int) -> CommandPla
                 (("node", group.election.unlisted_node),),
             )
         )
-    preferred_node = state.preferred_node(group)
+    preferred_node = state.failback_node(group) if keep_pin else state.preferred_node(group)
     failback_step = (
-        None
-        if keep_pin and (pinned_node or not steps)
-        else _build_failback_step(state, group, now_ns, FAILURE_BLOCKERS)
+        None if keep_pin and not steps else _build_failback_step(state, group, preferred_node, now_ns, FAILURE_BLOCKERS)
     )
     location = locate_group(state, group, now_ns)
     if keep_pin and not steps and location in state.peers:  # heartbeats omit the peer's failure counts
@@ -781,6 +814,7 @@ PLANNERS: dict[CommandVerb, Callable[[EngineState, Command, int], CommandPlan]] 
     CommandVerb.MOVE: _plan_group_move,
     CommandVerb.START: _plan_group_start,
     CommandVerb.STOP: _plan_group_stop,
+    CommandVerb.RESTART: _plan_group_restart,
     CommandVerb.CLEAR: _plan_clear,
     CommandVerb.INHERIT: _plan_group_inherit,
     CommandVerb.CLEANUP: _plan_clear,

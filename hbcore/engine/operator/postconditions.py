@@ -15,6 +15,7 @@ from hbcore.engine.groups.group import Group
 from hbcore.engine.groups.lifecycle import GroupPhase
 from hbcore.engine.membership import quorum
 from hbcore.engine.membership.peer import PeerView
+from hbcore.engine.operator.restart import RESTART_OVERRIDE, RestartStage, parse_value
 from hbcore.engine.policy import health
 from hbcore.engine.policy.two_node_table import PeerState, VipStatus
 from hbcore.engine.state import ACTIVE_STATES, REACHABLE_STATES, EngineState
@@ -191,6 +192,17 @@ def _check_group_recovered(state: EngineState, pending: PendingCommand, now_ns: 
             yield _unmet("group-in-transition", group=group.name, node=node, state=run_state.name.lower())
 
 
+def _check_group_restarted(state: EngineState, pending: PendingCommand, now_ns: int) -> Iterator[Unmet]:
+    """Check that the group's owner has answered that it carried out this very request."""
+    ((_, name, request, _),), ((_, node),) = pending.plan.overrides, pending.plan.expected
+    stage, token = parse_value(state.overrides.value(RESTART_OVERRIDE, name))
+    if token != parse_value(request)[1]:
+        yield _unmet("command-superseded", final=True, subject=name)
+    elif stage != RestartStage.DONE:
+        failed = stage == RestartStage.FAILED
+        yield _unmet("restart-not-completed" if failed else "not-restarted-yet", final=failed, group=name, node=node)
+
+
 def is_started_on(state: EngineState, group: Group, node: str, now_ns: int) -> bool:
     """True if the group is fully started on `node`.
 
@@ -279,6 +291,7 @@ POSTCONDITIONS: dict[CommandVerb, tuple[Check, ...]] = {
     CommandVerb.MOVE: (_check_planned_locations,),
     CommandVerb.START: (_check_group_runs,),
     CommandVerb.STOP: (_check_group_stopped,),
+    CommandVerb.RESTART: (_check_group_restarted, _check_planned_locations),
     CommandVerb.CLEAR: (_check_planned_locations, _check_group_recovered),
     CommandVerb.CLEANUP: (_check_planned_locations, _check_group_recovered),
     CommandVerb.INHERIT: (),  # its overrides are its whole effect

@@ -57,12 +57,13 @@ def choose_placement(state: EngineState, group: Group, now_ns: int) -> Placement
     if group.checks.health is CheckHealth.FAILING:  # only `health.find_deferral` moves it, not a failback or a pin
         return Placement(state.node_name, local_blocker or Blocker.CHECK_FAILED)
     pinned = state.pinned_node(group.name)
-    if pinned in peer_blockers and (code := state.find_move_blocker(pinned, group, now_ns)):
-        return Placement(state.node_name, code)
-    if pinned == state.node_name or pinned in peer_blockers:
+    if pinned == state.node_name:
         return Placement(pinned, "pinned")
+    if pinned in peer_blockers and state.is_move_pending(group):
+        code = state.find_move_blocker(pinned, group, now_ns)
+        return Placement(state.node_name, code) if code else Placement(pinned, "pinned")
     ahead = state.nodes_ahead(group, now_ns)
-    target = next((node for node in eligible if node in ahead), state.preferred_node(group))
+    target = next((node for node in eligible if node in ahead), state.failback_node(group))
     code = evaluate_failback(state, group, target, now_ns)
     return Placement(target, code) if code == "failback" else Placement(state.node_name, code or local_blocker)
 
@@ -73,7 +74,7 @@ def evaluate_failback(state: EngineState, group: Group, target: str, now_ns: int
     Returns:
         "failback" if it should, "" if this is the preferred node, otherwise the code of the reason why it stays.
     """
-    if state.is_preferred(group):
+    if state.failback_node(group) == state.node_name:
         return ""
     if not state.config.has_auto_failback(group.definition):
         return "failback-off"

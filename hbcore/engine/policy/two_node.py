@@ -289,8 +289,6 @@ def _advance_claim(state: EngineState, group: Group, inputs: DecisionInputs, now
     network_verified = inputs.fenced or state.network_verified_ns(group, now_ns) >= group.claim.started_ns
     if now_ns - group.claim.started_ns < _claim_duration_ns(state, inputs) or not probed or not network_verified:
         return  # a silent address is known to be free only if this node's network has worked since the claim began
-    if state.pinned_node(group.name) == state.peer.name:
-        state.overrides.put("pin", group.name, "", now_s=state.unix_s(now_ns), by=state.node_name)
     ownership_transfer.take_ownership(
         state,
         group,

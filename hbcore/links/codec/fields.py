@@ -78,6 +78,8 @@ class _WireOverrideKind(StrEnum):
     MODE = "mode"
     RUN = "run"
     PIN = "pin"
+    MOVED = "moved"
+    RESTART = "restart"
     CLEAR = "clear"
     FORCED = "forced"
     OFF = "off"  # the value is the node's incarnation that is confirmed to have ended
@@ -85,7 +87,7 @@ class _WireOverrideKind(StrEnum):
     FENCING = "fencing"
 
 
-_ALLOWED_VALUES = {  # the other kinds take a node name, an incarnation or ""
+_ALLOWED_VALUES = {  # the other kinds take any valid name, or ""
     _WireOverrideKind.MODE: ("", "online", "standby"),
     _WireOverrideKind.RUN: ("", "started", "stopped"),
     _WireOverrideKind.CLEAR: ("", "cleared"),

@@ -84,6 +84,8 @@ MESSAGES: dict[str, str] = {
     "allowance). In a network partition it could run on both nodes. Configure fencing, or raise `stop_allowance` "
     "under `timing` in hbcore.yaml",
     "failure-expired": "{group}: the failure on {node} has expired, so failback is allowed again",
+    "restarting": "{group}: restarting {resource} and the services after it on {node}",
+    "move-canceled": "{group}: move to {to} canceled, because that node is no longer available",
     "pin-removed": "{group}: no longer pinned to {node}, because it failed there",
     "status-unknown": "{group}: state of {resource} is unknown: {detail}",
     "address-gone": "{group}: {ip} was removed externally; adding it again",
@@ -107,6 +109,7 @@ MESSAGES: dict[str, str] = {
     "takeover-delayed": "{peer} is unreachable; failover of {group} is deferred (`takeover` in hbcore.yaml)",
     "asked-group-start": "start requested for {about}",
     "asked-group-stop": "stop requested for {about}",
+    "asked-group-restart": "restart requested for {about}",
     "asked-group-move": "move requested for {about}",
     "asked-group-clear": "clearing of overrides and failures requested for {about}",
     "asked-group-inherit": "{about}: overrides transferred to the group's new name",
@@ -155,6 +158,7 @@ MESSAGES: dict[str, str] = {
     # -- Reasons for a group's placement -------------------------------------------------------------------------------
     "why-stopped-by-operator": "stopped by operator; start it with `hbctl group start {group}`",
     "why-pinned": "moved to {current_node} by operator; `hbctl group clear {group}` allows failback",
+    "why-pinned-elsewhere": "pinned to {preferred_node} by operator; `hbctl group clear {group}` removes the pin",
     "why-stop-fails": "{failed_here}. Retrying; no other node can start the group until it stops",
     "why-duplicate-name": "another host also uses the name {node}, so nothing starts on that node",
     "why-standby-here": "{node} is in standby",
@@ -375,7 +379,13 @@ MESSAGES: dict[str, str] = {
     # -- Plans ---------------------------------------------------------------------------------------------------------
     "mode-standby": "{node} accepts no groups until `hbctl online {node}`",
     "mode-online": "{node} can run groups again",
-    "plan-pinned": "pinned to {node} until `hbctl group clear {group}`, for up to {hours} h",
+    "plan-pinned": "pinned to {node} until `hbctl group clear {group}`",
+    "plan-pinned-for": "pinned to {node} for {duration}, or until `hbctl group clear {group}`",
+    "move-expires": "after {duration}, {group} is stopped and moved back to {node}, unattended",
+    "plan-restart": "restarts {resources}. Virtual IPs stay up. If a start fails, the group fails over",
+    "nothing-to-restart": "nothing to restart in {group}: no service is affected, and virtual IPs stay up",
+    "restart-not-running": "{group} is not fully running: `hbctl status` shows why",
+    "restart-config-differs": "configuration of {group} differs on {node}: run the command on that node",
     "plan-stop-deferred": "{node} is unreachable. The group stops there once contact is restored, and does not start "
     "elsewhere before that",
     "plan-pin-removed": "no longer pinned to {node}",
@@ -462,6 +472,9 @@ MESSAGES: dict[str, str] = {
     "may revert it: check the file system of /var/lib/hbcore",
     "command-not-received": "{node} has not confirmed the command yet",
     "command-no-majority": "{node} has no quorum, so the command has not reached a majority of the nodes",
+    "not-restarted-yet": "{group} has not been restarted on {node} yet",
+    "restart-not-completed": "the restart of {group} on {node} could not begin or did not complete: see `hbctl status` "
+    "and `hbctl events`",
     "command-superseded": "the command for {subject} was superseded by a later command or a failover",
     "fence-pending": "{node} is not confirmed off yet",
     "fence-device-failed": "{node} could not be fenced: {error}",

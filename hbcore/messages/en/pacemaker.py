@@ -111,6 +111,9 @@ MESSAGES: dict[str, str] = {
     "pcmk-command-failed": "{command} exited with code {exit}.",
     "pcmk-needs-node": "Specify the node: {command} NODE",
     "pcmk-refused": "Pacemaker rejected the request: {reason}",
+    "pcmk-constraint-stays": "the location constraint stays until `hbctl group clear {group}`",
+    "pcmk-constraint-expires": "the location constraint expires after {duration}. Pacemaker may then stop and move "
+    "{group}, unattended",
     "pcmk-command": "{command}",
     "pcmk-reasons": "{reasons}",
     "pcmk-refused-unmanaged": "{group} is unmanaged, so the cluster does not start or stop it. First run: hbctl group "

@@ -427,12 +427,22 @@ class SimMachine:
             self.daemon.event_queue.append(event)
 
     def run_command(
-        self, verb: str, node: str = "", group: str = "", scope: str = "all", *, device: bool = False
+        self,
+        verb: str,
+        node: str = "",
+        group: str = "",
+        scope: str = "all",
+        *,
+        device: bool = False,
+        resource: str = "",
+        duration_s: int = 0,
     ) -> str:
         """Run an operator command on this node. Return the refusal code, or "" if it was accepted."""
         if self.daemon is None or not self.awake or self.daemon_hung:
             return "no-daemon"
-        return self.daemon.run_command(Command(CommandVerb(verb), node, group, scope, device=device))
+        return self.daemon.run_command(
+            Command(CommandVerb(verb), node, group, scope, device=device, resource=resource, duration_s=duration_s)
+        )
 
     def deliver_messages(self) -> None:
         """Pass messages between pulse and the daemon, without delay, until neither can make progress."""

@@ -75,7 +75,7 @@ def test_pin_is_shown_on_both_nodes_until_cleared(c: Cluster) -> None:
     for node in HOST:
         (override,) = overrides(c, node)
         assert override["group"] == GROUP and override["node"] == HOST["node2"] and override["kind"] == "pin"
-        assert override["reason"] == "new kernel" and override["expires"]
+        assert override["reason"] == "new kernel" and override["expires"] is None
     assert "why-pinned" in placement_reasons(c, "node2")
     switch_over(c, ("group", "clear", GROUP), "node2", "node1")
     until(lambda: [overrides(c, node) for node in HOST] == [[], []])

@@ -73,15 +73,18 @@ def test_all_nodes_report_the_same_event_identities(c: Cluster) -> None:
     until(lambda: len(views := {operations(node) for node in NODES}) == 1 and views != {frozenset()}, START_TIMEOUT_S)
 
 
-def test_move_creates_an_expiring_pin_that_clear_removes(c: Cluster) -> None:
-    """ClusterLabs/pcs#697: a move silently left a permanent constraint behind."""
+def test_move_creates_a_lasting_pin_that_clear_removes(c: Cluster) -> None:
+    """ClusterLabs/pcs#697: a move silently left a permanent constraint behind. The status must show it."""
     target = next(node for node in NODES if node != website_owner(c))
     plan = c.hbctl("node1", "group", "move", "website", target, "--dry-run").out
     assert f"-> {target}" in plan and "crm_resource --resource website --move" in plan
     assert c.hbctl("node1", "group", "move", "website", target, "--yes", "--wait").code == 0
     assert website_owner(c) == target
     (override,) = status(c)["location_overrides"]
-    assert (override["kind"], override["node"]) == ("pin", target) and override["expires"]
+    assert (override["kind"], override["node"]) == ("pin", target) and override["expires"] is None
+    other = next(node for node in NODES if node != target)
+    assert c.hbctl("node1", "group", "move", "website", other, "--for", "2h", "--yes").code == 0
+    assert [override["expires"] is not None for override in status(c)["location_overrides"]] == [True]
     assert c.hbctl("node1", "group", "clear", "website", "--yes", "--wait").code == 0
     assert status(c)["location_overrides"] == []
 

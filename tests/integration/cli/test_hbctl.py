@@ -80,6 +80,8 @@ def test_status_imports_no_slow_modules(served: ServerThread) -> None:
         (["group", "stop", "vip"], {"verb": "group-stop", "group": "vip", "node": None}),
         (["group", "move", "v", "node2"], {"verb": "group-move", "group": "vip", "node": NODE2}),
         (["group", "clear", "vip"], {"verb": "group-clear", "group": "vip"}),
+        (["group", "restart", "vip", "ht"], {"verb": "group-restart", "group": "vip", "resource": "httpd"}),
+        (["group", "move", "vip", "--for", "2h"], {"verb": "group-move", "duration_s": 7200}),
         (["cleanup", "httpd"], {"verb": "cleanup", "group": "vip", "resource": "httpd", "node": None}),
         (["cleanup", "ht", "--group", "v"], {"verb": "cleanup", "group": "vip", "resource": "httpd"}),
         (["fence", "node2", "--confirm-off"], {"verb": "fence", "node": NODE2, "confirm_off": True}),

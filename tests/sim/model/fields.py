@@ -209,6 +209,7 @@ FIELDS: dict[type, FieldSpec] = {
         verbatim="settled",
         custom="ownership failback claim lifecycle address_probe log last_shared isolated_since_ns",
         reset={
+            "restart": lambda: None,
             "cleared_version": int,
             "located_resources": tuple,
             "decision": str,
@@ -251,6 +252,7 @@ FIELDS: dict[type, FieldSpec] = {
             "resumed": bool,  # matters only if a status script always reports "running"; none does here
             "failed": bool,
             "failed_earlier": bool,
+            "restart_from": str,
             "failed_since_ns": int,
             "failure_streak": int,
             "has_started": bool,  # read only under majority voting

@@ -59,6 +59,8 @@ taken-over              warning  move     group peer
 takeover-delayed        error    failure  group peer
 moving                  info     move     group to why
 pin-removed             warning  move     group
+move-canceled           warning  move     group to
+restarting              info     stop     group resource
 handed-over             info     move     group to why
 lease-reacquired        warning  start    group
 found-shut              warning  failure  group
@@ -78,6 +80,7 @@ asked-power-off         info     fence    verb about scope
 asked-takeover          info     move     verb about scope
 asked-group-move        info     move     verb about scope
 asked-group-start       info     other    verb about scope
+asked-group-restart     info     other    verb about scope
 asked-group-stop        info     other    verb about scope
 asked-group-clear       info     other    verb about scope
 asked-cleanup           info     other    verb about scope

@@ -226,7 +226,7 @@ def test_takeover_pins_until_clear() -> None:
 @pytest.mark.rule("takeover")
 def test_group_fails_back_when_its_pin_expires() -> None:
     sim = boot_both()
-    sim.command(1, "takeover")
+    sim.world.machines[1].run_command("takeover", duration_s=8 * 3600)
     sim.until(lambda: sim.vip_owners() == (1,), 2)
     sim.run(5)
     assert sim.vip_owners() == (1,)
@@ -610,7 +610,7 @@ def test_node_that_lost_its_stored_state_can_still_hand_over() -> None:
 @pytest.mark.rule("0003.8")
 def test_pin_expiry_with_differing_clocks_moves_the_group_once() -> None:
     sim = boot_both()
-    sim.command(1, "takeover")
+    sim.world.machines[1].run_command("takeover", duration_s=8 * 3600)
     sim.until(lambda: sim.vip_owners() == (1,), 2)
     # this clock is an hour past the pin's expiry
     sim.step(1, WallClockRead(1_700_000_000 * SECOND + sim.now + 9 * 3600 * SECOND))
@@ -720,7 +720,7 @@ def test_isolated_lone_owner_stops_an_exclusive_group_after_five_seconds() -> No
 
 
 @pytest.mark.rule("takeover")
-def test_pin_ends_when_its_node_is_lost() -> None:
+def test_group_with_manual_failback_does_not_return_to_its_pinned_node() -> None:
     sim = boot_both(TwoNodeSim(two_node_config(failback=False)))
     sim.command(1, "takeover")
     sim.until(lambda: sim.vip_owners() == (1,), 2)

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import pytest
 
-from hbcore.engine.operator.overrides import PIN_DURATION_S
 from hbcore.engine.operator.planner import MAX_PENDING_COMMANDS
 from hbcore.engine.operator.postconditions import Unmet
 from hbcore.model.commands import Command, CommandPlan, CommandVerb, PlanStep
@@ -155,7 +154,9 @@ def test_scoped_standby_only_pins_the_groups_in_scope() -> None:
     sim.run(3)
     engine = sim.nodes[0].engine
     assert engine is not None
-    assert [(r.kind, r.subject, r.value) for r in engine.state.overrides.all()] == [("pin", "web", B)]
+    assert [(r.kind, r.subject, r.value) for r in engine.state.overrides.all() if r.kind == "pin"] == [
+        ("pin", "web", B)
+    ]
 
 
 def test_stop_completes_if_the_owner_dies_before_confirming_it() -> None:
@@ -231,6 +232,7 @@ def test_cleanup_resets_failures_on_both_nodes_and_keeps_the_pin() -> None:
         if override.subject == "web"
     ] == [
         ("clear", "cleared"),
+        ("moved", "1"),
         ("pin", B),
     ]
 
@@ -240,13 +242,13 @@ def test_move_records_the_user_reason_and_expiry_in_its_pin() -> None:
     engine = sim.nodes[0].engine
     assert engine is not None
     now = sim.world.machines[0].now
-    command = Command(CommandVerb("group-move"), B, "web")
+    command = Command(CommandVerb("group-move"), B, "web", duration_s=7200)
     actor = Actor(1000, name="", reason="a test")
     plan = engine.plan(now, command)
     assert plan.expected == (("web", B),) and engine.step(now, CommandReceived(1, plan, actor))
     (override,) = [r for r in engine.state.overrides.all() if r.kind == "pin" and r.value]
     assert (override.subject, override.value, override.by, override.reason) == ("web", B, "1000", "a test")
-    assert override.expires_s - engine.state.unix_s(now) == PIN_DURATION_S == 8 * 3600
+    assert override.expires_s - engine.state.unix_s(now) == 7200
     assert engine.plan(now, Command(CommandVerb("online"), B)).refused == "not-standby" and list(
         engine.pending_commands
     ) == [1]

@@ -1,0 +1,108 @@
+"""Restart a group in place on an operator's request, exactly once (docs/decisions/0035).
+
+The request travels as the group's "restart" override, whose value is STAGE.TOKEN. The owner answers in the same
+override, so any node can follow the progress:
+
+    requested -> accepted -> done, or failed at any point
+
+The token names the run of hbcored and the ownership epoch for which the restart is meant, so the request is void after
+a reboot or a failover. The owner stops nothing before "accepted" is on its disk, so a new daemon does not repeat it.
+"""
+
+from __future__ import annotations
+
+import zlib
+from enum import StrEnum
+
+from hbcore.engine.groups.group import AcceptedRestart, Group
+from hbcore.engine.groups.lifecycle import GroupPhase
+from hbcore.engine.state import EngineState
+from hbcore.model.heartbeat import MAX_NAME
+
+RESTART_OVERRIDE = "restart"
+UNDECIDED_PHASES = (GroupPhase.PROBING, GroupPhase.FOUND)  # a new daemon has not adopted the group yet
+
+
+class RestartStage(StrEnum):
+    """The progress of a requested restart."""
+
+    REQUESTED = "requested"
+    ACCEPTED = "accepted"
+    DONE = "done"
+    FAILED = "failed"  # it could not begin, or did not end with the group running on the same node
+
+
+def build_request(state: EngineState, group: Group, owner: str, first_service: str) -> str:
+    """Return the override value that asks `owner` to restart the group's services from `first_service` onward."""
+    serial = state.overrides.max_version  # distinguishes this request from earlier ones
+    return f"{RestartStage.REQUESTED}.{_encode_target(state, group, owner, first_service)}.{serial:x}"
+
+
+def parse_value(value: str) -> tuple[str, str]:
+    """Split the value of a "restart" override into its stage and its token."""
+    stage, _, token = value.partition(".")
+    return stage, token
+
+
+def _encode_target(state: EngineState, group: Group, owner: str, service: str) -> str:
+    """Identify a service in the current ownership of a group. Resource names may not fit in an override."""
+    if owner == state.node_name:
+        incarnation, epoch = state.membership.incarnation, group.ownership.epoch
+    else:
+        incarnation, epoch = state.peers[owner].incarnation, state.peer_reports(group)[owner].epoch
+    return f"{incarnation:x}.{epoch:x}.{zlib.crc32(f'{owner} {service}'.encode()):x}"
+
+
+def is_unanswered(state: EngineState, group: Group) -> bool:
+    """True if a restart of the group has been requested, and its result is not known yet."""
+    stage, _ = parse_value(state.overrides.value(RESTART_OVERRIDE, group.name))
+    return stage in (RestartStage.REQUESTED, RestartStage.ACCEPTED)
+
+
+def advance_restart(state: EngineState, group: Group, now_ns: int, *, may_start: bool) -> None:
+    """Accept, begin or answer a requested restart.
+
+    `may_start` is the result of `controller.can_start_resources`. Nothing is stopped that could not be started again.
+    """
+    stage, token = parse_value(state.overrides.value(RESTART_OVERRIDE, group.name))
+    may_begin = may_start and group.phase is GroupPhase.RUNNING and not group.lifecycle.needs_recovery
+    if (restart := group.restart) is not None:
+        if result := _advance_accepted(state, group, restart, now_ns, may_begin=may_begin):
+            group.restart = None
+            if token == restart.token:  # otherwise a later request has replaced it
+                _answer(state, group, result, token, now_ns)
+    elif group.is_owner and group.phase not in UNDECIDED_PHASES and is_unanswered(state, group):
+        service = _find_service(state, group, token) if stage == RestartStage.REQUESTED and may_begin else ""
+        _answer(state, group, RestartStage.ACCEPTED if service else RestartStage.FAILED, token, now_ns)
+        if service:
+            group.restart = AcceptedRestart(token, service, state.next_persist_seq)
+
+
+def _advance_accepted(
+    state: EngineState, group: Group, restart: AcceptedRestart, now_ns: int, *, may_begin: bool
+) -> RestartStage | None:
+    """Begin an accepted restart once that is on disk. Return its result, or None while it is in progress."""
+    if restart.begun:
+        if group.phase in (GroupPhase.RECOVERING, GroupPhase.STARTING):
+            return None
+        return RestartStage.DONE if group.phase is GroupPhase.RUNNING else RestartStage.FAILED
+    is_saved = state.durable_seq >= restart.after_seq
+    if not may_begin or (not is_saved and state.disk_unusable):
+        return RestartStage.FAILED
+    if is_saved:
+        restart.begun = True
+        group.log.add("restarting", kind="stop", resource=restart.first_service)
+        group.lifecycle.begin_recovery(now_ns, restart.first_service)
+    return None
+
+
+def _find_service(state: EngineState, group: Group, token: str) -> str:
+    """Return the service that `token` names, or "" if the request is not meant for this owner."""
+    target = token.rpartition(".")[0]
+    names = (resource.name for resource in group.definition.resources)
+    return next((name for name in names if _encode_target(state, group, state.node_name, name) == target), "")
+
+
+def _answer(state: EngineState, group: Group, stage: RestartStage, token: str, now_ns: int) -> None:
+    value = f"{stage}.{token}"[:MAX_NAME]
+    state.overrides.put(RESTART_OVERRIDE, group.name, value, now_s=state.unix_s(now_ns), by=state.node_name)

@@ -1,0 +1,89 @@
+"""`hbctl group restart` on every topology, judged by the services that stop and start on the simulated hosts."""
+
+from __future__ import annotations
+
+import pytest
+
+from hbcore.engine.operator.postconditions import PendingCommand
+from hbcore.model.config import SECOND
+from hbcore.sim.cluster.daemon import AgentBehavior
+from hbcore.sim.majority_scenario import build_cluster
+from tests.support.engine.majority import DB, PROXY, MajoritySim, database_config, nodes_running
+
+every_topology = pytest.mark.parametrize(("nodes", "witnesses"), [(2, 0), (3, 1), (3, 0)])
+GROUP = "mysqld0"
+
+
+def request_restart(sim: MajoritySim, node: int, resource: str = "") -> PendingCommand:
+    assert sim.node(node).run_command("group-restart", group=GROUP, resource=resource) == ""
+    engine = sim.node(node).engine
+    assert engine is not None
+    return engine.pending_commands[max(engine.pending_commands)]
+
+
+def record_changes(sim: MajoritySim, seconds: float) -> list[str]:
+    """Advance the simulation, and return the starts ("+NAME") and stops ("-NAME") of services on node1."""
+    changes, kernel = [], sim.node(1).kernel
+    for _ in range(round(seconds * 100)):
+        before = set(kernel.services)
+        sim.run(0.01)
+        changes += [f"{'-' if key in before else '+'}{key[1]}" for key in before ^ kernel.services]
+    return changes
+
+
+@every_topology
+def test_restart_stops_and_starts_the_services_in_place(nodes: int, witnesses: int) -> None:
+    sim = MajoritySim(database_config(nodes, witnesses=witnesses))
+    sim.checker.counts.clear()
+    command = request_restart(sim, nodes)
+    assert record_changes(sim, 1) == ["-proxy", "-mysqld", "+mysqld", "+proxy"] and command.done_ns
+    command = request_restart(sim, 1, "proxy")
+    assert record_changes(sim, 1) == ["-proxy", "+proxy"] and command.done_ns
+    assert not any(sim.checker.counts[code] for code in ("group-stopped", "resource-failed", "moving"))
+
+
+@every_topology
+def test_restart_is_not_reported_as_done_before_the_services_run(nodes: int, witnesses: int) -> None:
+    sim = MajoritySim(database_config(nodes, witnesses=witnesses))
+    sim.node(1).agents[PROXY] = AgentBehavior(failing=frozenset({"start"}))
+    command = request_restart(sim, 2)
+    sim.run(1.5)
+    assert (bool(command.failed_ns), command.done_ns, nodes_running(sim)) == (True, 0, ["node2"])
+
+
+@every_topology
+def test_new_daemon_does_not_repeat_an_interrupted_restart(nodes: int, witnesses: int) -> None:
+    sim = MajoritySim(database_config(nodes, witnesses=witnesses))
+    sim.node(1).disk_latency_ns = SECOND // 4
+    sim.node(1).agents[PROXY] = AgentBehavior(start_ns=SECOND // 2)
+    command = request_restart(sim, 2)
+    assert record_changes(sim, 0.6) == ["-proxy", "-mysqld", "+mysqld"]
+    sim.node(1).kill_daemon()
+    assert record_changes(sim, 3) == ["+proxy"] and command.failed_ns
+
+
+@every_topology
+def test_request_is_void_after_the_owner_has_rebooted(nodes: int, witnesses: int) -> None:
+    sim = MajoritySim(database_config(nodes, witnesses=witnesses))
+    sim.node(1).power_off()
+    command = request_restart(sim, 2)
+    sim.node(1).boot()
+    sim.run(4)
+    assert (len(nodes_running(sim, DB)), sim.checker.counts["restarting"], bool(command.failed_ns)) == (1, 0, True)
+
+
+def test_owner_that_may_not_start_resources_stops_nothing() -> None:
+    sim = MajoritySim(database_config(2))
+    engine = sim.node(1).engine
+    assert engine is not None
+    engine.state.overrides.put("fencing", "node1", "node2", now_s=0, by="node2")
+    command = request_restart(sim, 1)
+    assert record_changes(sim, 0.5) == [] and command.failed_ns
+
+
+def test_restart_needs_a_running_service() -> None:
+    sim = MajoritySim(database_config(2, services=()))
+    assert sim.node(1).run_command("group-restart", group=GROUP) == "nothing-to-restart"
+    sim = MajoritySim(build_cluster(2, exclusive_groups=1))
+    assert sim.node(1).run_command("group-stop", group=GROUP) == ""
+    assert sim.node(1).run_command("group-restart", group=GROUP) == "restart-not-running"
