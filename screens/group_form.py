@@ -22,7 +22,7 @@ from textual.screen import ModalScreen
 from textual.timer import Timer
 from textual.widgets import Input
 
-from hbcore.api.client.public import ControlError
+from hbcore.api.client.public import ControlError, mask_secrets
 from hbcore.api.schema import DraftResult, NodeInventory
 from hbcore.messages import format_message
 from hbcore.messages.i18n import _
@@ -155,7 +155,7 @@ class GroupForm(ModalScreen[bool]):
         line = " ".join(
             [
                 self.form_data.options.get("prefer") or "NODE",
-                *(resource.spec or "?" for resource in self.form_data.resources),
+                *(mask_secrets(resource.spec) or "?" for resource in self.form_data.resources),
             ]
         )
         messages = validation.list_messages(self.draft, self.model.display_names)[:MAX_MESSAGES] if self.draft else []
@@ -345,7 +345,9 @@ class GroupForm(ModalScreen[bool]):
         self.store_values()
         spec = row.resource.spec
         if not spec.startswith(("ocf:", "stonith:")):
-            self.notify(format_message("tui-form-no-metadata", resource=spec or _(row.field.label)), markup=False)
+            self.notify(
+                format_message("tui-form-no-metadata", resource=mask_secrets(spec) or _(row.field.label)), markup=False
+            )
             return
         try:
             agent = await self.model.get_client(self.model.source.target).describe_agent(spec.partition("::")[0])

@@ -22,7 +22,7 @@ from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_a
 from hbcore.agents.metadata import AgentMetadata
 from hbcore.agents.script import ScriptRun
 from hbcore.agents.search_path import MAX_DIR_ENTRIES, iter_executables
-from hbcore.model.config import SECOND, Resource
+from hbcore.model.config import SECOND, WRAPPER_PARAMETERS, Resource
 from hbcore.model.events import OperationOutcome
 
 EMPTY_METADATA = AgentMetadata()
@@ -114,7 +114,7 @@ class AgentCatalog:
     def _iter_scripts(self) -> Iterator[str]:
         """Yield the scripts in `resource.d`, and heartbeat's wrapper names whose OCF agent is installed."""
         yield from iter_executables(self._paths.config_dir / "resource.d")
-        for kind in ocf.WRAPPER_PARAMETERS:
+        for kind in WRAPPER_PARAMETERS:
             if not ocf.find(f"{ocf.DEFAULT_PROVIDER}:{kind}", self._paths.ocf_root)[1]:
                 yield kind
 

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from hbcore.agents.search_path import check_executable, iter_executables
+from hbcore.model.config import WRAPPER_PARAMETERS
 
 DEFAULT_ROOT = Path("/usr/lib/ocf")
 DEFAULT_PROVIDER = "heartbeat"  # the provider that heartbeat's wrapper scripts used
@@ -21,28 +22,6 @@ ACTIONS = {
     "status": "monitor",
     "meta-data": "meta-data",
     "validate-all": "validate-all",
-}
-# The scripts in heartbeat 3.0.6's resource.d that only wrap an OCF agent, with the OCF parameter for each of their
-# positional arguments.
-WRAPPER_PARAMETERS: dict[str, tuple[str, ...]] = {
-    "AudibleAlarm": ("nodelist",),
-    "Delay": ("startdelay",),
-    "Filesystem": ("device", "directory", "fstype", "options"),
-    "ICP": ("driveid", "device"),
-    "IPsrcaddr": ("ipaddress",),
-    "LVM": ("volgrpname",),
-    "LinuxSCSI": ("scsi",),
-    "MailTo": ("email", "subject"),
-    "Raid1": ("raidconf", "raiddev"),
-    "SendArp": ("ip", "nic"),
-    "ServeRAID": ("serveraid", "mergegroup"),
-    "WAS": ("config", "port"),
-    "WinPopup": ("hostfile",),
-    "Xinetd": ("service",),
-    "apache": ("configfile",),
-    "db2": ("instance",),
-    "ids": ("informixdir", "informixserver", "onconfig"),
-    "portblock": ("protocol", "portno", "action"),
 }
 
 # Parameters that agents of resource-agents 4.12 declare as required but do not need: the agent has a default or, for

@@ -15,6 +15,8 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
+from msgspec.structs import replace
+
 from hbcore.agents import ocf, orphans, output
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import AgentPaths, MissingAgent, ResolvedAgent, find_agent
@@ -71,6 +73,16 @@ class AddressDriver(Protocol):
     async def query(self, addresses: Sequence[Address]) -> list[OperationResult]: ...
 
 
+class ArgumentResolver(Protocol):
+    """The source of secret parameters, implemented by `hbcore.host.storage.secret_files.SecretResolver`."""
+
+    def resolve(
+        self, args: Sequence[str], secrets: Sequence[tuple[str, str]], *, allow_stale: bool = False
+    ) -> tuple[str, ...]:
+        """Return the arguments with their real values. Raise OSError if a secret file is unusable."""
+        ...
+
+
 class ResourceRunner:
     """The executor of all resource operations. The daemon has one, and uses it from its event loop.
 
@@ -92,6 +104,7 @@ class ResourceRunner:
         run_query: Callable[..., Awaitable[bytes | None]] | None = None,
         run_director: Callable[[Path, str, float], Awaitable[OperationResult]] | None = None,
         find_full_disks: Callable[[], Awaitable[list[str]]] | None = None,
+        secrets: ArgumentResolver | None = None,
     ) -> None:
         """Create the runner and its working directories, which are siblings of `output_dir`.
 
@@ -106,9 +119,10 @@ class ResourceRunner:
             run_query: Runs journalctl for failed units; see `SystemdDriver`.
             run_director: Runs an operation on a load balancer, given its file, the operation and a timeout in seconds.
             find_full_disks: Lists this host's full file systems, which are mentioned when a start fails.
+            secrets: Fills in the parameters that are read from files.
         """
         self._run_director, self._find_full_disks = run_director, find_full_disks
-        self._run_query = run_query
+        self._run_query, self._secrets = run_query, secrets
         self._addresses = addresses
         self._paths = paths
         self._now_ns = now_ns
@@ -150,7 +164,7 @@ class ResourceRunner:
         Returns:
             The event for the engine. The outcome of a start or stop is OK, FAILED or UNKNOWN (such as after a timeout
             or kill). That of a status is RUNNING, RUNNING_UNVERIFIED, STOPPED, FAILED, UNKNOWN or NOT_READY (the agent
-            is missing). LATE means that `not_after_ns` had passed and nothing was run.
+            or a secret is missing). LATE means that `not_after_ns` had passed and nothing was run.
 
             Nothing is run either while a process of an earlier operation on the same service hangs. A start then gives
             FAILED, and the other operations UNKNOWN.
@@ -296,6 +310,14 @@ class ResourceRunner:
             return await self._run_director(agent.path, operation, timeout_ns / 1e9), None
         if agent.kind is AgentClass.SYSTEMD:
             return await self._get_systemd().run(agent.name, operation, timeout_ns / 1e9), None
+        if self._secrets is not None:
+            try:  # a running service must still be monitored and stopped after its secret file is gone
+                arguments = self._secrets.resolve(agent.args, resource.secrets, allow_stale=operation != "start")
+            except OSError as error:  # without its password, the agent might report a running service as stopped
+                outcome = OperationOutcome.NOT_READY if operation == "status" else error_outcome
+                args = {"path": str(error.filename), "reason": error.strerror or ""}
+                return (outcome, "secret-file-unusable", args), None
+            agent = replace(agent, args=arguments)
         run = self._prepare_run(agent, resource, operation, timeout_ns)
         if operation == "status":
             self._status_runs[_get_service_key(resource)] = run
@@ -349,7 +371,7 @@ class ResourceRunner:
 
 def _get_service_key(resource: Resource) -> tuple[str, ...]:
     """Return a key that identifies a resource by its agent and arguments. Its name is unique only within a group."""
-    return resource.kind, *resource.args
+    return resource.kind, *(arg.replace("\n", "\\n") for arg in resource.args)  # `orphans` stores it on one line
 
 
 def _describe_result(

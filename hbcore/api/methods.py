@@ -42,6 +42,8 @@ from hbcore.api.schema import (
     OperationOutput,
     OutputParams,
     Role,
+    SecretsParams,
+    SecretsResult,
     ServerHello,
     SettleParams,
     SettleResult,
@@ -90,6 +92,7 @@ METHODS: dict[str, MethodSpec] = {
     "version": MethodSpec(ConfigVersionParams, ConfigVersionInfo, "admin", is_config=True),
     "validate-config": MethodSpec(ValidateConfigParams, ValidateConfigResult, "admin", is_config=True),
     "install-config": MethodSpec(InstallConfigParams, InstallConfigResult, "admin", is_config=True),
+    "secrets": MethodSpec(SecretsParams, SecretsResult, "admin", is_config=True),
     "reload": MethodSpec(EmptyPayload, EmptyPayload, "admin", is_config=True),
 }
 CONFIG_METHODS = tuple(name for name, method in METHODS.items() if method.is_config)

@@ -971,7 +971,7 @@ class ConfigVersionInfo(ApiStruct, frozen=True, kw_only=True):
         command: The command line that created it.
         reason: The operator's comment, if any.
         files: The contents by file name, in base64; null for a file that does not exist. Empty in the result of
-            "versions".
+            "versions". "install-config" also takes the secret files that they refer to, as "secrets/NAME".
         nodes: The change that the version makes to each node's ha.cf; null if there is none.
     """
 
@@ -989,6 +989,28 @@ class ConfigVersionParams(ApiStruct, frozen=True, kw_only=True):
     """Parameters of "version", which returns the configuration version `id` with its files."""
 
     id: str
+
+
+class SecretsParams(ApiStruct, frozen=True, kw_only=True):
+    """Parameters of "secrets", by which nodes compare their secret files and fetch missing ones.
+
+    Attributes:
+        files: The files to return, each as "secrets/NAME".
+    """
+
+    files: list[str] = []
+
+
+class SecretsResult(ApiStruct, frozen=True, kw_only=True):
+    """The result of "secrets".
+
+    Attributes:
+        digests: The SHA-256 of each resource's secret that the node can read, by path.
+        files: The contents of the requested files that the node has, in base64.
+    """
+
+    digests: dict[str, str] = {}
+    files: dict[str, bytes] = {}
 
 
 class ValidateConfigParams(ApiStruct, frozen=True, kw_only=True):
@@ -1185,7 +1207,8 @@ class GroupConfigInfo(ApiStruct, frozen=True, kw_only=True):
 
     Attributes:
         preferred_node: Its preferred node. With Pacemaker, any number of nodes, separated by spaces.
-        resources: Its resources as written in haresources. With hbcored, the first one gives the group its name.
+        resources: Its resources in haresources syntax. With hbcored, they include their `params`, the first one gives
+            the group its name, and "****" stands for a value that an edit keeps, such as a password.
         note: The comment above it in haresources. With Pacemaker, its description.
         exclusive: As in `GroupStatus.exclusive`, or null if that is derived from the resources.
         title: As in `GroupStatus.title`.

@@ -54,6 +54,7 @@ EXIT_CODES = {
     "bad-time": EXIT_USAGE,
     "not-a-config-file": EXIT_USAGE,
     "only-local": EXIT_USAGE,
+    "password-in-arguments": EXIT_USAGE,
     "init-no-peer": EXIT_USAGE,
     "init-peer-self": EXIT_USAGE,
     "init-option": EXIT_USAGE,
@@ -91,10 +92,6 @@ def main(argv: Sequence[str] | None = None, tool: str = "hbctl") -> int:
         return completion.main()
     arguments = list(sys.argv[1:] if argv is None else argv)
     i18n.set_language(os.environ)
-    if any("=-" in arg for arg in arguments):
-        from hbcore.cli import passwords
-
-        arguments = passwords.fill_passwords(arguments)
     args = parser.parse_args(arguments)
     if args.json or args.command in UNTRANSLATED_COMMANDS:
         i18n.set_language({})
@@ -130,6 +127,14 @@ def _dispatch(args: argparse.Namespace) -> int:
         local_only = args.command in LOCAL_ONLY_COMMANDS or (args.command == "lvs" and args.act != "status")
         if local_only and (args.host or args.socket):
             raise ControlError("only-local", command=args.command)
+        if args.command == "group" and args.act in parser.GROUP_EDITS and any("=" in word for word in args.words):
+            from hbcore.cli import passwords
+
+            words = passwords.fill_passwords(args.words)
+            filled = parser.parse_args(["group", *words])
+            for name in ("resources", "add", "changed"):
+                setattr(args, name, getattr(filled, name, None))
+            args.words = words
         match args.command:
             case "group" if args.act in parser.GROUP_EDITS and not _edits_via_api(args):
                 from hbcore.cli.configure import group

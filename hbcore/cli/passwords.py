@@ -11,22 +11,36 @@ import re
 import sys
 from collections.abc import Sequence
 
-from hbcore.config.parsers.haresources import is_secret
+from hbcore.api.errors import ControlError
 from hbcore.messages import format_message
+from hbcore.redact import MASK, is_secret_name, split_parameters
 
 _PLACEHOLDER = re.compile(r"(?<![\w-])([\w-]+)=-(?=::|$)")
 
 
 def fill_passwords(argv: Sequence[str]) -> list[str]:
-    """Return `argv` with each `NAME=-` placeholder filled in, if NAME is a secret parameter."""
+    """Return `argv` with each `NAME=-` placeholder filled in, if NAME is a secret parameter.
+
+    Raises:
+        ControlError: A resource has a password that is written out, or an answer cannot be used.
+    """
+    for parameter in (parameter for arg in argv for parameter in split_parameters(arg)[1:]):
+        name, _, value = parameter.partition("=")
+        if is_secret_name(name) and value.partition("::")[0] not in ("", "-", MASK):
+            raise ControlError("password-in-arguments", name=name)
     return [_PLACEHOLDER.sub(_replace_placeholder, arg) for arg in argv]
 
 
 def _replace_placeholder(match: re.Match[str]) -> str:
-    return f"{match[1]}={_read_password(match[1])}" if is_secret(match[0]) else match[0]
+    if not is_secret_name(match[1]):
+        return match[0]
+    password = _read_password(match[1])
+    if not password or "::" in password:
+        raise ControlError("password-unusable", name=match[1])
+    return f"{match[1]}={password}"
 
 
 def _read_password(name: str) -> str:
     if sys.stdin.isatty():
         return getpass.getpass(format_message("ask-password", name=name) + " ")
-    return sys.stdin.readline().rstrip("\n")
+    return sys.stdin.readline().rstrip("\r\n")

@@ -33,6 +33,7 @@ from hbcore.messages.i18n import _
 from hbcore.messages.text_width import display_width, pad, wrap_text
 from hbcore.messages.time_format import format_datetime, format_iso_datetime, format_time
 from hbcore.messages.time_format import format_duration as format_duration  # re-exported
+from hbcore.redact import mask_config_line
 
 MIN_COLLAPSED_ADDRESSES = 6  # this many consecutive addresses are collapsed into one line
 MAX_DIFF_LINES = 400  # a configuration file can be up to 64 KiB
@@ -457,3 +458,8 @@ def format_diff(before: bytes, after: bytes, old_label: str, new_label: str) -> 
     return [
         line[:1] + sanitize_text(line[1:].replace("\t", " " * 4), 500) for line in lines[:MAX_DIFF_LINES]
     ] + truncation
+
+
+def format_config_diff(before: bytes, after: bytes, old_label: str, new_label: str) -> list[str]:
+    """Like `format_diff`, for a configuration file. Passwords are masked."""
+    return [line[:1] + mask_config_line(line[1:]) for line in format_diff(before, after, old_label, new_label)]

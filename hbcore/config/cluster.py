@@ -18,6 +18,7 @@ from hbcore.config.parsers.constraints import apply_constraints
 from hbcore.config.parsers.ha_cf import HaCf
 from hbcore.config.parsers.haresources import GroupLine, format_resource
 from hbcore.config.parsers.hbcore_yaml import GroupOptions, HbcoreYaml
+from hbcore.config.parsers.params import apply_params
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.config.syntax.values import format_config_time
 from hbcore.model import serial_timing
@@ -89,6 +90,7 @@ def build_draft(
         parsers' problems.
     """
     ha_report, resources_report, yaml_report = (ProblemReport(file) for file in file_names)
+    parsed = merge_params(parsed, yaml_report)
     nodes = tuple(n.word for n in parsed.ha_cf.nodes)
     _check_local_node(parsed, node, ha_report)
     nodes_valid = members.check_node_count(parsed.ha_cf.nodes, ha_report, has_errors=parsed.ha_cf_failed)
@@ -161,6 +163,29 @@ def build_draft(
     return config, problems
 
 
+def merge_params(parsed: ParsedFiles, report: ProblemReport) -> ParsedFiles:
+    """Add the `params` in hbcore.yaml to the resources from haresources, before anything reads their arguments.
+
+    In hbcore.yaml, a resource may be given by its text in haresources. In the result, it is always given by its name.
+    """
+    groups, all_options = list(parsed.groups), []
+    indexes = {group.name: index for index, group in enumerate(groups)}
+    for options in parsed.yaml.groups:
+        if (index := indexes.get(options.group)) is None:
+            all_options.append(options)
+            continue
+        group = groups[index]
+        resources = {r.name: r for r in group.resources}
+        names = {format_resource(r): r.name for r in group.resources}
+        entries = tuple(replace(e, resource=names.get(e.resource, e.resource)) for e in options.policies)
+        for entry in entries:
+            if entry.params and entry.resource in resources:
+                resources[entry.resource] = apply_params(resources[entry.resource], entry.params, report)
+        groups[index] = replace(group, resources=tuple(resources.values()))
+        all_options.append(replace(options, policies=entries))
+    return replace(parsed, groups=tuple(groups), yaml=replace(parsed.yaml, groups=tuple(all_options)))
+
+
 def _build_group(
     group: GroupLine,
     prefer: tuple[str, ...],
@@ -193,9 +218,8 @@ def _build_group(
 def _apply_policies(group: GroupLine, options: GroupOptions, report: ProblemReport) -> tuple[Resource, ...]:
     """Return the group's resources with their monitoring, timeout and failure settings from hbcore.yaml."""
     resources = {r.name: r for r in group.resources}
-    name_by_spec = {format_resource(r): r.name for r in group.resources}
     for entry in options.policies:
-        resource = resources.get(name_by_spec.get(entry.resource, entry.resource))
+        resource = resources.get(entry.resource)
         if resource is None:
             suggestion = find_closest(entry.resource, resources, 0.0) or ", ".join(resources)
             report.error(

@@ -6,8 +6,10 @@ content. No configuration is returned if there is any error, so a bad file never
 
 from __future__ import annotations
 
+import functools
 import os
 import stat
+from collections.abc import Mapping
 from pathlib import Path
 
 from msgspec import Struct
@@ -76,6 +78,18 @@ def load_config(config_dir: Path, node: str | None = None) -> LoadResult:
     problems += (*ha_problems, *resources_problems, *yaml_problems, *cluster_problems)
     problems.sort(key=lambda p: (p.location.file, p.location.line))
     return LoadResult(draft if cluster.is_valid(draft, problems) else None, keys, tuple(problems), draft)
+
+
+def parse_draft(files: Mapping[str, bytes | None]) -> ClusterConfig:
+    """Return as much of a configuration as can be parsed from file contents, given by name. Never run the result."""
+    return _parse_draft(*(files.get(name) or b"" for name in cluster.FILE_NAMES))
+
+
+@functools.lru_cache(maxsize=4)  # a change consults its old and new configuration many times
+def _parse_draft(*contents: bytes) -> ClusterConfig:
+    ha_text, resources_text, yaml_text = (data.decode("utf-8", "surrogateescape") for data in contents)
+    parsed = (ha_cf.parse(ha_text)[0], haresources.parse(resources_text)[0], hbcore_yaml.parse(yaml_text)[0])
+    return cluster.build_draft(cluster.ParsedFiles(*parsed))[0]
 
 
 def _has_errors(problems: list[Problem] | tuple[Problem, ...]) -> bool:

@@ -28,7 +28,7 @@ from hbcore.daemon.api.backend import DaemonBackend
 from hbcore.daemon.api.config_worker import CONFIG_WRITTEN_CODE, ROLLOUT_GRACE_S, ConfigWorkerClient
 from hbcore.daemon.api.peer_clients import PeerClients
 from hbcore.daemon.api.status import StatusInputs, build_status, compute_alarm_flags, find_duplicate_names
-from hbcore.daemon.drivers.fencing import Fencer
+from hbcore.daemon.drivers.fencing import Fencer, resolve_secret_paths
 from hbcore.daemon.drivers.lvs import DirectorSupervisor
 from hbcore.daemon.drivers.network import NetworkDriver
 from hbcore.daemon.drivers.scsi_fencing import ScsiKeyMonitor
@@ -40,6 +40,7 @@ from hbcore.daemon.monitors.interfaces import InterfaceMonitor
 from hbcore.daemon.monitors.link_diagnosis import LinkDiagnoser
 from hbcore.daemon.monitors.link_state import PeerLinkMonitor, find_unrelated_links
 from hbcore.daemon.monitors.network_mounts import NetworkMountMonitor
+from hbcore.daemon.monitors.secrets import SecretMonitor
 from hbcore.daemon.state_writer import StateWriter
 from hbcore.daemon.tasks import DaemonTasks
 from hbcore.engine.effect_dispatch import dispatch_effects
@@ -52,6 +53,7 @@ from hbcore.host.process import async_writer, realtime, threads
 from hbcore.host.process.run import capture_output
 from hbcore.host.process.spawn import spawn
 from hbcore.host.storage import free_space, node_state
+from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.host.timer_alignment import sleep_until_tick
 from hbcore.ipc import protocol
 from hbcore.messages.coded_text import coded
@@ -96,6 +98,8 @@ class DaemonLoop:
         self._disk = StateWriter(state_dir, hello.incarnation, self._log)
         self._inputs = StatusInputs(key_bits=hello.keys.weakest_bits, incarnation=hello.incarnation)
         config = hello.config
+        self._secrets = SecretMonitor(config, hello.node, Path(hello.config_dir))
+        self._inputs.differing_secrets = self._secrets.differing
         self._history = HistoryStore(hello.node, state_dir, self._runtime)
         self._event_log = EventLog(hello.node, config.logfile, self._on_event, config.display_names)
         self._inputs.failures, self._inputs.acks = self._event_log.failures, self._event_log.acks
@@ -154,8 +158,11 @@ class DaemonLoop:
             run_query=capture_output,
             run_director=self._directors.run_operation,
             find_full_disks=free_space.find_full_filesystems,
+            secrets=SecretResolver(Path(hello.config_dir)),
         )
-        self._fencer = Fencer(config.fencing, self._step, self._tasks.spawn)
+        self._fencer = Fencer(
+            resolve_secret_paths(config.fencing, Path(hello.config_dir)), self._step, self._tasks.spawn
+        )
         self._inputs.fence_results = self._fencer.results
         self._scsi_key = ScsiKeyMonitor(
             config.fencing,
@@ -191,7 +198,7 @@ class DaemonLoop:
             log=self._log,
         )
         self._config_worker = ConfigWorkerClient(
-            Path(hello.config_dir), self._runtime, hello.node, f"{config.digest():08x}"
+            Path(hello.config_dir), self._runtime, hello.node, f"{config.digest():08x}", self._secrets.answer
         )
         backend = DaemonBackend(
             self._engine,
@@ -257,6 +264,7 @@ class DaemonLoop:
             self._config_worker.watch(self._log),
             self._watch_installation(),
             self._mounts.watch(),
+            self._secrets.watch(self._peers.fetch_secrets, self._log),
             self._fencer.watch(),
             self._scsi_key.watch(),
             self._directors.run(),

@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 from enum import StrEnum
 
 from msgspec import Struct, msgpack
@@ -234,6 +235,35 @@ class ResourcePolicy(Struct, frozen=True):
 DEFAULT_RESOURCE_POLICY = ResourcePolicy()
 MANUAL_TAKEOVER = -1  # value of GroupDef.takeover_delay_ns that disables automatic takeover
 NOTIFIER_AGENTS = frozenset({"AudibleAlarm", "MailTo", "SysInfo", "WinPopup"})
+# The scripts in heartbeat 3.0.6's resource.d that only wrap an OCF agent, with the OCF parameter for each of their
+# positional arguments.
+WRAPPER_PARAMETERS: dict[str, tuple[str, ...]] = {
+    "AudibleAlarm": ("nodelist",),
+    "Delay": ("startdelay",),
+    "Filesystem": ("device", "directory", "fstype", "options"),
+    "ICP": ("driveid", "device"),
+    "IPsrcaddr": ("ipaddress",),
+    "LVM": ("volgrpname",),
+    "LinuxSCSI": ("scsi",),
+    "MailTo": ("email", "subject"),
+    "Raid1": ("raidconf", "raiddev"),
+    "SendArp": ("ip", "nic"),
+    "ServeRAID": ("serveraid", "mergegroup"),
+    "WAS": ("config", "port"),
+    "WinPopup": ("hostfile",),
+    "Xinetd": ("service",),
+    "apache": ("configfile",),
+    "db2": ("instance",),
+    "ids": ("informixdir", "informixserver", "onconfig"),
+    "portblock": ("protocol", "portno", "action"),
+}
+SECRETS_DIR = "secrets"  # in the configuration directory
+_SHARED_SECRET = re.compile(rf"{SECRETS_DIR}/[A-Za-z0-9_][A-Za-z0-9_.-]{{0,99}}")
+
+
+def is_shared_secret(path: str) -> bool:
+    """True for a secret file written as `secrets/NAME`, which is copied to the nodes that need it."""
+    return _SHARED_SECRET.fullmatch(path) is not None
 
 
 class Resource(Struct, frozen=True):
@@ -243,7 +273,10 @@ class Resource(Struct, frozen=True):
         agent: The agent class: "address" (built in; a bare IP address, IPaddr or IPaddr2), "script" (looked up in
             heartbeat's resource.d, then in init.d), "ocf", "systemd" or "lsb".
         kind: The resource type as written in haresources, e.g. "httpd", "IPaddr" or "Filesystem".
-        args: The arguments separated by `::`, in order.
+        args: The arguments in haresources, followed by the `params` in hbcore.yaml. A parameter that is read from a
+            file has a placeholder as its value.
+        secrets: (parameter, path) pairs for those parameters. A path is absolute or a shared secret. A new path, unlike
+            new `args`, does not make this another resource, so a new password takes effect without a restart.
     """
 
     name: str
@@ -253,6 +286,7 @@ class Resource(Struct, frozen=True):
     address: Address | None = None
     policy: ResourcePolicy = DEFAULT_RESOURCE_POLICY
     check: CheckDef | None = None  # runs while the resource is started; a failure counts as a failed monitor
+    secrets: tuple[tuple[str, str], ...] = ()
 
     @property
     def is_notifier(self) -> bool:
@@ -331,6 +365,18 @@ class GroupDef(Struct, frozen=True):
         return frozenset(resource.key for resource in self.resources if not resource.is_notifier)
 
     @property
+    def secret_files(self) -> tuple[str, ...]:
+        """The paths of the files from which its resources' parameters are read."""
+        return tuple(path for resource in self.resources for _, path in resource.secrets)
+
+    @property
+    def arguments(self) -> list[str]:
+        """The arguments of its resources and the words of its checks and hooks, any of which may contain a password."""
+        checks = [*self.checks, *(resource.check for resource in self.resources if resource.check)]
+        commands = [*(check.target for check in checks), *(hook.command for hook in self.hooks)]
+        return [*(arg for resource in self.resources for arg in resource.args), *" ".join(commands).split()]
+
+    @property
     def related_groups(self) -> tuple[str, ...]:
         """The groups named in this group's constraints."""
         return (*self.together, *self.apart, *self.after)
@@ -399,7 +445,7 @@ def _resource_settings(resource: Resource) -> dict[str, object]:
         "max-restarts": policy.restarts,
         "failure-timeout-ns": policy.failure_timeout_ns,
         "on-fail": policy.on_fail.value,
-        **_omit_empty({"check": resource.check and _check_settings(resource.check)}),
+        **_omit_empty({"check": resource.check and _check_settings(resource.check), "secret-files": resource.secrets}),
     }
 
 
@@ -447,7 +493,7 @@ class FenceDevice(Struct, frozen=True):
 
     Attributes:
         node: The node that the device fences.
-        secrets: (option, path) pairs for options whose value is read from a file.
+        secrets: (option, path) pairs for options whose value is read from a file, as in `Resource.secrets`.
         reboot: Power the node on again after fencing it.
         batch: Devices with the same non-zero number must all be off at the same time, e.g. redundant power supplies.
     """
@@ -540,6 +586,12 @@ class ClusterConfig(Struct, frozen=True):
     def resource_nodes(self) -> tuple[str, ...]:
         """The nodes that may run groups: all except witnesses."""
         return tuple(node for node in self.nodes if node not in self.witnesses)
+
+    def list_secret_files(self, node: str) -> tuple[str, ...]:
+        """Return the paths of the secret files that `node` needs. A witness needs only those of fence devices."""
+        paths = [path for device in self.fencing for _, path in device.secrets]
+        paths += [path for group in self.groups for path in group.secret_files if node not in self.witnesses]
+        return tuple(dict.fromkeys(paths))
 
     def has_auto_failback(self, group: GroupDef) -> bool:
         """True if the group moves back automatically once its preferred node can run it again."""

@@ -7,6 +7,7 @@ from textual.containers import Horizontal
 from textual.content import Content
 from textual.widgets import Input, Label, Static
 
+from hbcore.api.client.public import MASK, find_secrets, is_secret_name, split_parameters
 from hbcore.messages.i18n import _
 from hbtui.views.glyphs import Tone
 from hbtui.wizard.templates import FormField, WizardResource
@@ -27,8 +28,16 @@ class FieldRow(Horizontal):
         super().__init__(classes="row")
         self.number, self.field, self.resource = number, field, resource
         self.input = Input(
-            value, placeholder=_(field.hint), compact=True, select_on_focus=False, max_length=MAX_INPUT_LENGTH
+            value, placeholder=_(field.hint), compact=True, select_on_focus=value == MASK, max_length=MAX_INPUT_LENGTH
         )
+        self.hide_secret()
+
+    def on_mount(self) -> None:
+        self.watch(self.input, "value", self.hide_secret)  # unlike a message, this runs before the next repaint
+
+    def hide_secret(self) -> None:
+        """Mask the input if it is a password, or while it contains one, as in `ocf:heartbeat:mysql::passwd=x`."""
+        self.input.password = is_secret_name(self.field.key) or bool(find_secrets(split_parameters(self.input.value)))
 
     def compose(self) -> ComposeResult:
         yield Label(f"{self.number:<2}{_(self.field.label)}", markup=False)

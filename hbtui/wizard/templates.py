@@ -12,6 +12,7 @@ from ipaddress import ip_address
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from hbcore.api.client.public import split_parameters
 from hbcore.api.schema import AgentParameter
 
 DEFAULT_MOUNT_POINT = "/srv/data"  # mounting on /srv itself would hide its contents
@@ -219,7 +220,7 @@ def resource_from_agent(spec: str, parameters: Sequence[AgentParameter]) -> Wiza
 
     `spec` is an OCF agent followed by any `::NAME=VALUE` arguments.
     """
-    agent, *assignments = spec.split("::")
+    agent, *assignments = split_parameters(spec)
     values = dict(item.partition("=")[::2] for item in assignments)
     by_name = {item.name: item for item in parameters}
     fields = tuple(

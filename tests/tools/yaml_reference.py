@@ -295,6 +295,7 @@ def _render_policy_table(policy: ResourcePolicy) -> str:
             NO_DEFAULT,
             "A [health check](#checks) that runs while the resource is started. A failure counts as a failed `status`",
         ),
+        "params": ("mapping", NO_DEFAULT, "[Parameters](#params) for the agent, in addition to those in haresources"),
     }
     return _render_table(KEY_COLUMNS, hbcore_yaml.POLICY_KEYS, rows)
 

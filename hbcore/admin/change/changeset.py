@@ -16,13 +16,14 @@ from pathlib import Path
 import msgspec
 from msgspec import Struct
 
+from hbcore.admin.change import shared_secrets
 from hbcore.admin.change.rollout import NodeWentDownError, Rollout, node_change_to_api
 from hbcore.admin.change.staging import validate_files
 from hbcore.api.errors import ControlError
 from hbcore.api.schema import ConfigVersionInfo, ValidateConfigResult
-from hbcore.cli.render import format_diff
+from hbcore.cli.render import format_config_diff
 from hbcore.config.edit.node_edit import NodeEdit
-from hbcore.config.parsers import haresources
+from hbcore.config.load import parse_draft
 from hbcore.host.storage.config_versions import (
     LDIRECTORD_CF,
     SHARED_FILES,
@@ -42,7 +43,7 @@ class Changeset(Struct, frozen=True):
     Attributes:
         store: This node's version store.
         before: The current contents of the configuration files, by name.
-        after: Their new contents.
+        after: Their new contents, and any new secret files (`shared_secrets`).
         rollout: Access to the running cluster, or None to change only the local files.
         validations: The validation result of each node. The only key is "" if `rollout` is None.
         node_change: The edit of the node list that each node applies to its own ha.cf, if any.
@@ -97,7 +98,7 @@ class Changeset(Struct, frozen=True):
         return [
             group
             for group, before in _parse_groups(self.before).items()
-            if group in after and any(after[group].get(name) != resource for name, resource in before.items())
+            if group in after and not set(_compute_signature(before)) <= set(_compute_signature(after[group]))
         ]
 
     @property
@@ -108,7 +109,7 @@ class Changeset(Struct, frozen=True):
     def diff_files(self) -> dict[str, list[str]]:
         """Return the unified diff of each changed file, without the header lines."""
         return {
-            name: format_diff(self.before[name] or b"", self.after[name] or b"", name, name)[2:]
+            name: format_config_diff(self.before[name] or b"", self.after[name] or b"", name, name)[2:]
             for name in self.changed_files
         }
 
@@ -182,7 +183,10 @@ class Changeset(Struct, frozen=True):
             ControlError: The node refused the version, or quorum was lost with it.
         """
         try:
-            rollout.push_version(node, version, compute_shared_digest(self.before))
+            files = _select_files(self.store.config_dir, self.after, node)
+            rollout.push_version(
+                node, msgspec.structs.replace(version, files=files), compute_shared_digest(self.before)
+            )
         except NodeWentDownError:
             if self.node_change is None:
                 self.require_quorum()
@@ -190,6 +194,7 @@ class Changeset(Struct, frozen=True):
 
     def _write_locally(self, version: ConfigVersionInfo) -> int:
         try:
+            shared_secrets.install(self.store.config_dir, self.after, self.rollout.local_node if self.rollout else "")
             committed = self.store.commit(
                 self.before,
                 self.after,
@@ -264,7 +269,9 @@ def prepare(
     running_digest = rollout.config_digest if rollout else ""
     validations = {rollout.local_node if rollout else "": validate_files(config_dir, after, running_digest)}
     if rollout is not None:
-        validations |= rollout.validate_on_peers({name: after[name] for name in SHARED_FILES}, node_change)
+        validations |= rollout.validate_on_peers(
+            {node: _select_files(config_dir, after, node) for node in rollout.peers}, node_change
+        )
         for node in rollout.peers:
             if validations[node].base != compute_shared_digest(before):
                 latest = rollout.fetch_latest_version(node)
@@ -285,6 +292,11 @@ def prepare(
     draft = Changeset(store, before, after, rollout, validations, node_change, needs_quorum)
     draft.require_quorum()
     return draft
+
+
+def _select_files(config_dir: Path, files: FileContents, node: str) -> dict[str, bytes | None]:
+    """Return what a peer receives: the replicated files, and the secrets that it needs."""
+    return {**{name: files[name] for name in SHARED_FILES}, **shared_secrets.collect(config_dir, files, node)}
 
 
 def stop_leftovers(config_dir: Path) -> None:
@@ -317,6 +329,6 @@ def _compute_signature(resources: Mapping[str, Resource]) -> tuple[object, ...]:
 
 
 def _parse_groups(files: FileContents) -> dict[str, dict[str, Resource]]:
-    """Parse haresources into a mapping of group name to resource name to resource."""
-    groups = haresources.parse((files["haresources"] or b"").decode("utf-8", "replace"))[0]
+    """Parse the files into a mapping of group name to resource name to resource."""
+    groups = parse_draft(files).groups
     return {group.name: {resource.name: resource for resource in group.resources} for group in groups}

@@ -46,7 +46,7 @@ from hbcore.pacemaker.cib.primitives import VIP_AGENT, PrimitiveSpec
 from hbcore.pacemaker.planner import MAX_PATCH_ATTEMPTS, POLL_INTERVAL_S
 from hbcore.pacemaker.status import build_status
 from hbcore.pacemaker.stop_reasons import find_cluster_blocker, strip_clone_suffix
-from hbcore.redact import mask_secrets
+from hbcore.redact import MASK, mask_secrets
 
 STOP_TIMEOUT_S = 300.0
 AGENT_PATHS = AgentPaths(Path("/nonexistent"))  # Pacemaker does not use resource.d
@@ -158,6 +158,8 @@ async def _commit_change(params: ApplyParams) -> str:
 async def _build_change(argv: Sequence[str]) -> CibChange:
     """Apply a group command to a copy of the CIB, then validate and simulate the result. Raises ControlError."""
     args = parse_command(argv)
+    if any(f"={MASK}" in arg for arg in argv):  # copied from output in which passwords are masked
+        raise ControlError("group-masked", mask=MASK)
     state = await snapshot.capture()
     operations = history.parse_operations(state.cib)
     status = build_status(state, operations, time.time())

@@ -4,13 +4,13 @@ The protocol is one JSON message per line. The sender sends a `FileOffer` and ge
 closes the stream, or sends an `InstallFilesRequest` and gets an `InstallFilesReply`.
 
 No file is replaced until this host has validated the resulting configuration and the sender has confirmed. Each file is
-replaced atomically. authkeys is always written with mode 0600, and its contents are never sent back.
+replaced atomically. authkeys and secret files are always written with mode 0600, and their contents are never sent
+back. A secret that this host does not need is dropped.
 """
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import hashlib
 import os
 import stat
@@ -21,14 +21,23 @@ from typing import Literal, TypeVar
 
 import msgspec
 
+from hbcore.admin.change import shared_secrets
 from hbcore.admin.change.reload_keys import reload_authkeys
-from hbcore.admin.change.staging import RejectedFilesError, read_config_file, stage_files
-from hbcore.admin.check.preflight import format_problems, has_errors, run_preflight
+from hbcore.admin.change.staging import (
+    RejectedFilesError,
+    choose_file_mode,
+    is_private_file,
+    read_config_file,
+    stage_files,
+)
+from hbcore.admin.check.preflight import format_problems, get_local_node_name, has_errors, run_preflight
 from hbcore.api.sanitize import MalformedMessageError, decode
 from hbcore.cli.operate.restart import start_service
 from hbcore.config.load import CONFIG_FILES, get_size_limit
 from hbcore.host.storage import atomic_file
+from hbcore.host.storage.config_versions import VERSIONED_FILES
 from hbcore.messages import format_message
+from hbcore.model.config import is_shared_secret
 
 AUTHKEYS_FILE = "authkeys"
 BACKUP_SUFFIX = ".before"
@@ -111,7 +120,7 @@ def run() -> int:
     """
     config_dir = Path(os.environ.get("HBCORE_CONFIG") or "/etc/ha.d").absolute()
     try:
-        offered = _unpack_offer(_read_message(FileOffer))
+        offered = _drop_unneeded_secrets(config_dir, _unpack_offer(_read_message(FileOffer)))
         before = {name: read_config_file(config_dir / name) for name in offered}
         offer_reply = _inspect_offer(config_dir, offered, before)
     except (RejectedFilesError, OSError) as error:
@@ -139,11 +148,20 @@ def run() -> int:
 
 def _unpack_offer(offer: FileOffer) -> dict[str, bytes]:
     for file in offer.files:
-        if file.name not in CONFIG_FILES:
+        if file.name not in CONFIG_FILES and not is_shared_secret(file.name):
             raise RejectedFilesError(format_message("receive-name", name=file.name[:64]))
         if len(file.data) > get_size_limit(file.name):
             raise RejectedFilesError(format_message("receive-large", name=file.name, max=get_size_limit(file.name)))
     return {file.name: file.data for file in offer.files}
+
+
+def _drop_unneeded_secrets(config_dir: Path, offered: dict[str, bytes]) -> dict[str, bytes]:
+    """Drop the secrets that this host does not need. The sender may know it only by an address or an alias."""
+    if not any(map(is_shared_secret, offered)):
+        return offered
+    files = {name: offered.get(name) or read_config_file(config_dir / name) for name in VERSIONED_FILES}
+    needed = shared_secrets.list_needed(files, get_local_node_name())
+    return {name: data for name, data in offered.items() if name in needed or not is_shared_secret(name)}
 
 
 def _inspect_offer(config_dir: Path, offered: Mapping[str, bytes], before: Mapping[str, bytes | None]) -> OfferReply:
@@ -154,7 +172,7 @@ def _inspect_offer(config_dir: Path, offered: Mapping[str, bytes], before: Mappi
             "absent" if current is None else "same" if current == data else "differs"
         )
         comparisons.append(
-            FileComparison(name, state, None if name == AUTHKEYS_FILE else current, compute_file_digest(current or b""))
+            FileComparison(name, state, None if is_private_file(name) else current, compute_file_digest(current or b""))
         )
     with stage_files(config_dir, offered) as staging_dir:
         problems = run_preflight(staging_dir, os.environ.get("HBCORE_NODE")).problems
@@ -180,26 +198,18 @@ def _install_files(
             path, previous = config_dir / name, before[name]
             if previous == data:
                 continue
-            mode = _choose_file_mode(path)
+            mode = choose_file_mode(config_dir, name)
+            path.parent.mkdir(mode=0o700, exist_ok=True)  # the secrets directory
             if previous is not None:
-                atomic_file.write_bytes(path.with_name(name + BACKUP_SUFFIX), previous, mode)
+                atomic_file.write_bytes(config_dir / (name + BACKUP_SUFFIX), previous, mode)
                 backups.append(name + BACKUP_SUFFIX)
             atomic_file.write_bytes(path, data, mode)
             replaced.append(name)
-        if AUTHKEYS_FILE in offered:
-            _restrict_permissions(config_dir / AUTHKEYS_FILE)
+        for name in filter(is_private_file, offered):
+            _restrict_permissions(config_dir / name)
     except (RejectedFilesError, OSError) as error:
         return InstallFilesReply(replaced, backups, _format_error(error))
     return InstallFilesReply(replaced, backups)
-
-
-def _choose_file_mode(path: Path) -> int:
-    """Return the mode for a new copy of the file: its current mode, but always 0600 for authkeys."""
-    if path.name == AUTHKEYS_FILE:
-        return 0o600
-    with contextlib.suppress(OSError):
-        return stat.S_IMODE(path.stat().st_mode) & 0o666
-    return 0o644
 
 
 def _restrict_permissions(path: Path) -> None:

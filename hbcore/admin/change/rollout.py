@@ -11,6 +11,7 @@ import contextlib
 import os
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
@@ -258,9 +259,9 @@ class Rollout:
             raise ControlError(refusal.code, refusal.coded)
 
     def validate_on_peers(
-        self, files: FileContents, node_change: NodeEdit | None = None
+        self, files: Mapping[str, FileContents], node_change: NodeEdit | None = None
     ) -> dict[str, ValidateConfigResult]:
-        """Validate the new files on each peer, and return the results by node. Peers that go down are skipped.
+        """Validate each peer's new `files` there, and return the results by node. Peers that go down are skipped.
 
         Raises:
             ControlError: A peer that is up is unreachable or grants only read access.
@@ -269,7 +270,7 @@ class Rollout:
         for node in list(self.peers):
             with contextlib.suppress(NodeWentDownError):
                 results[node] = self._call_peer(
-                    node, lambda client: client.validate_config(files, node_change_to_api(node_change))
+                    node, partial(ApiClient.validate_config, files=files[node], nodes=node_change_to_api(node_change))
                 )
         return results
 

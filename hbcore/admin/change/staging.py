@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
+import stat
 import tempfile
 import time
 from collections.abc import Iterator, Mapping
@@ -18,13 +19,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from hbcore.admin.change import shared_secrets
 from hbcore.admin.check.ocf_validate import validate_ocf_resources
 from hbcore.admin.check.preflight import run_preflight
 from hbcore.api.schema import ConfigFinding, ValidateConfigResult
 from hbcore.config.load import CONFIG_FILES, get_size_limit
 from hbcore.host.storage.config_versions import VersionStore, compute_shared_digest
 from hbcore.messages.coded_text import coded
-from hbcore.model.config import Problem
+from hbcore.model.config import SECRETS_DIR, Problem, is_shared_secret
 
 STAGING_PREFIX = ".hbcore-"
 STALE_AFTER_S = 600.0  # far longer than any validation takes
@@ -50,15 +52,37 @@ def stage_files(config_dir: Path, files: Mapping[str, bytes | None]) -> Iterator
     with tempfile.TemporaryDirectory(prefix=STAGING_PREFIX, dir=parent_dir) as temp_dir:
         staging_dir = Path(temp_dir)
         for name in CONFIG_FILES:
-            data = files.get(name)
-            if data is not None:
-                fd = os.open(staging_dir / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-                with os.fdopen(fd, "wb") as file:
-                    file.write(data)
-        for path in config_dir.iterdir() if config_dir.is_dir() else ():
-            if path.name not in files and not path.name.startswith("."):
-                (staging_dir / path.name).symlink_to(path)
+            if (data := files.get(name)) is not None:
+                _create_file(staging_dir / name, data, choose_file_mode(config_dir, name))
+        (staging_dir / SECRETS_DIR).mkdir(mode=0o700)
+        for name in filter(is_shared_secret, files):
+            _create_file(staging_dir / name, files[name] or b"", 0o600)
+        for path in (*config_dir.glob("*"), *config_dir.glob(f"{SECRETS_DIR}/*")):
+            name = str(path.relative_to(config_dir))
+            if name not in (*files, SECRETS_DIR) and not path.name.startswith("."):
+                (staging_dir / name).symlink_to(path)
         yield staging_dir
+
+
+def choose_file_mode(config_dir: Path, name: str) -> int:
+    """Return the mode for a new copy of a file: its current mode, but always 0600 for keys and secrets."""
+    if is_private_file(name):
+        return 0o600
+    with contextlib.suppress(OSError):
+        return stat.S_IMODE((config_dir / name).stat().st_mode) & 0o666
+    return 0o644
+
+
+def is_private_file(name: str) -> bool:
+    """True for authkeys and for secret files, whose contents are never shown."""
+    return name == "authkeys" or is_shared_secret(name)
+
+
+def _create_file(path: Path, data: bytes, mode: int) -> None:
+    """Create a staged file with the mode of the real one, so that the checks can tell who could read it."""
+    with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+        os.fchmod(file.fileno(), mode)
+        file.write(data)
 
 
 def _remove_stale_dirs(parent_dir: Path) -> None:
@@ -74,18 +98,21 @@ def validate_files(
 ) -> ValidateConfigResult:
     """Run the checks of `hbctl check` on the configuration that would result from replacing some files.
 
-    Only new problems are reported, unless the node could not start with the result at all.
+    Only new problems are reported, unless the node could not start with the result at all. A readable password is
+    always reported.
 
     Args:
         config_dir: The configuration directory.
-        files: The new contents by file name. None removes the file.
+        files: The new contents by file name. None removes the file. Existing secret files are not replaced.
         running_digest: The digest of the configuration that the daemon uses. A warning is added if the current files
             differ from it; "" skips this comparison.
     """
     node = os.environ.get("HBCORE_NODE")
     current = run_preflight(config_dir, node)
-    existing_problems = {(item.code, item.args) for item in current.problems}
-    with stage_files(config_dir, files) as staging_dir:
+    existing_problems = {(item.code, item.args) for item in current.problems if item.code != "secret-readable"}
+    secrets = shared_secrets.select_missing(config_dir, files, "")
+    staged = {name: data for name, data in files.items() if name in secrets or not is_shared_secret(name)}
+    with stage_files(config_dir, staged) as staging_dir:
         result = run_preflight(staging_dir, node)
         agent_problems: tuple[Problem, ...] = ()
         if result.config is not None:
@@ -93,6 +120,11 @@ def validate_files(
                 [item for group in current.config.groups for item in group.resources] if current.config else []
             )
             agent_problems = validate_ocf_resources(result.config, staging_dir, existing_resources)
+            old_targets = {target.to for target in current.config.alerts} if current.config else set()
+            if targets := [target for target in result.config.alerts if target.to not in old_targets]:
+                from hbcore.alerts.delivery import check_alert_targets  # slow to load
+
+                agent_problems += check_alert_targets(targets)
     problems = [_restore_paths(item, staging_dir, config_dir) for item in (*result.problems, *agent_problems)]
     findings = [
         _problem_to_api(item)

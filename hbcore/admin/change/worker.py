@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 
 from hbcore.admin import inventory
-from hbcore.admin.change import changeset
+from hbcore.admin.change import changeset, shared_secrets
 from hbcore.admin.change.changeset import Changeset
 from hbcore.admin.change.rollout import Rollout
 from hbcore.admin.change.staging import validate_files
@@ -52,6 +52,7 @@ from hbcore.host.storage.config_versions import (
     VersionStore,
 )
 from hbcore.messages.coded_text import coded, ref_of
+from hbcore.model.config import is_shared_secret
 from hbcore.tunnel.protocol import node_socket_path
 
 
@@ -106,7 +107,8 @@ def _handle_request(store: VersionStore, config_dir: Path, params: Any) -> Any:
             running_digest = os.environ.get("HBCORE_RUNNING", "")
             return validate_files(
                 config_dir,
-                {name: files.get(name) for name in SHARED_FILES} | apply_node_change(store, nodes),
+                {name: files.get(name) for name in (*SHARED_FILES, *filter(is_shared_secret, files))}
+                | apply_node_change(store, nodes),
                 running_digest,
             )
         case InstallConfigParams(version=version, base=base_digest):
@@ -231,7 +233,10 @@ def accept_version(store: VersionStore, version: ConfigVersionInfo, base_digest:
         nodes=msgspec.to_builtins(version.nodes),
     )
     try:
-        store.apply_remote(stored, base_digest, apply_node_change(store, version.nodes))
+        local_files = apply_node_change(store, version.nodes)
+        files = {**store.read_files(), **version.files, **local_files}
+        shared_secrets.install(store.config_dir, files, os.environ.get("HBCORE_NODE", ""))
+        store.apply_remote(stored, base_digest, local_files)
     except ConcurrentChangeError:
         newest = store.list_versions()[0]
         code = "config-changed-by" if newest.command else "config-edited-manually"
@@ -278,6 +283,10 @@ async def catch_up(config_dir: Path, runtime_dir: Path, node: str) -> CatchUpRes
                 return CatchUpResult()
             to_fetch = [*reversed(node_changes), *([] if peer_versions[0] in node_changes else peer_versions[:1])]
             fetched = [await client.get_config_version(version.id) for version in to_fetch]
+            newest = {**store.read_files(), **fetched[-1].files}
+            if needed := shared_secrets.list_needed(newest, os.environ.get("HBCORE_NODE", "")):
+                secrets = (await client.get_secrets(needed)).files  # the daemon asks other peers for the rest
+                fetched[-1] = msgspec.structs.replace(fetched[-1], files={**fetched[-1].files, **secrets})
     except ControlError:  # the peer is reloading; the daemon retries when it is back
         return CatchUpResult()
     for version in fetched:

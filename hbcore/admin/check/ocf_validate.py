@@ -14,6 +14,8 @@ from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from hbcore.admin.check.mounts import list_mount_points
 from hbcore.agents import ocf, output
 from hbcore.agents.exit_status import AgentClass
@@ -21,6 +23,7 @@ from hbcore.agents.lookup import AgentPaths, ResolvedAgent, find_agent
 from hbcore.agents.script import ScriptRun, build_environment
 from hbcore.config.mounts import iter_mounts
 from hbcore.config.syntax.lines import ProblemReport, shorten
+from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.model.config import SECOND, ClusterConfig, GroupDef, Problem, Resource
 
 TIMEOUT_NS = 10 * SECOND
@@ -54,6 +57,10 @@ async def _validate_all(config: ClusterConfig, config_dir: Path, skip: Collectio
         async def validate(group: GroupDef, resource: Resource) -> None:
             agent = find_agent(resource, search_paths)
             if not isinstance(agent, ResolvedAgent) or agent.kind is not AgentClass.OCF:
+                return
+            try:
+                agent = replace(agent, args=SecretResolver(config_dir).resolve(agent.args, resource.secrets))
+            except OSError:  # reported by the preflight checks
                 return
             async with semaphore:
                 reason = await _run_validation(agent, resource, env, Path(temp_dir), search_paths.ocf_root)

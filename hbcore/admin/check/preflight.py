@@ -23,12 +23,11 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from hbcore.admin.check import fence_agents, mounts, promotable, unicast
+from hbcore.admin.check import fence_agents, mounts, promotable, secrets, unicast
 from hbcore.agents import metadata, ocf
 from hbcore.agents.exit_status import AgentClass
 from hbcore.agents.lookup import UNIT_DIRS, AgentPaths, MissingAgent, ResolvedAgent, find_agent
 from hbcore.config.load import load_config
-from hbcore.config.parsers.haresources import is_secret
 from hbcore.config.syntax.lines import ProblemReport, find_closest
 from hbcore.config.syntax.values import format_time
 from hbcore.engine.groups.log_buffer import abbreviate_names
@@ -114,12 +113,13 @@ def run_preflight(
                 *_check_network(local_config, proc),
                 *mounts.find_problems(local_config),
                 *fence_agents.find_problems(draft),
+                *secrets.find_unusable_files(draft, config_dir, local_node),
             )
     if config is not None:
         local_ips = list_local_addresses(proc) if check_host and local_node in config.nodes else ()
         problems += (
             *_check_settings(config),
-            *_check_readable_secrets(config, config_dir),
+            *secrets.find_exposed_secrets(config, config_dir),
             *unicast.find_problems(config, local_node, local_ips),
         )
         if check_host and local_node in config.nodes:
@@ -251,19 +251,6 @@ def _check_settings(config: ClusterConfig) -> list[Problem]:
         if group.guard is GuardMode.OFF and group.can_be_gated:
             haresources.warning(group.location.line, "guard-off", group=group.display_name)
     return [*ha_cf.finish(), *haresources.finish()]
-
-
-def _check_readable_secrets(config: ClusterConfig, config_dir: Path) -> tuple[Problem, ...]:
-    """Warn about passwords in a world-readable haresources."""
-    findings = ProblemReport("haresources")
-    path = config_dir / "haresources"
-    with contextlib.suppress(OSError):
-        if path.stat().st_mode & stat.S_IROTH:
-            for group in config.groups:
-                for resource in group.resources:
-                    if any(map(is_secret, resource.args)):
-                        findings.warning(group.location.line, "secret-readable", resource=resource.name, path=path)
-    return findings.finish()
 
 
 def _check_agents(

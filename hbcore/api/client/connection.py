@@ -63,6 +63,8 @@ from hbcore.api.schema import (
     Role,
     RpcRequest,
     RpcResponse,
+    SecretsParams,
+    SecretsResult,
     ServerHello,
     SettleParams,
     SettleResult,
@@ -212,6 +214,10 @@ class ApiClient:
         return await self._call(
             "install-config", InstallConfigParams(version=version, base=base), InstallConfigResult, CONFIG_TIMEOUT_S
         )
+
+    async def get_secrets(self, files: Sequence[str]) -> SecretsResult:
+        """Return the digests of the node's secrets, and the contents of those shared `files` that it has."""
+        return await self._call("secrets", SecretsParams(files=list(files)), SecretsResult, CONFIG_TIMEOUT_S)
 
     async def reload_config(self) -> None:
         """Make the daemon start reloading its configuration. The connection closes when it has done so."""

@@ -1,4 +1,4 @@
-"""The client API in one import: single connections, reconnecting sessions and status analysis.
+"""The client API in one import: single connections, reconnecting sessions, status analysis and masking.
 
 `hbtui` and `screens` may import only this module and `schema` from `hbcore.api`.
 """
@@ -23,8 +23,10 @@ from hbcore.api.client.ssh_config import list_ssh_hosts
 from hbcore.api.client.target import ConnectionTarget, parse_host, parse_target
 from hbcore.api.client.transport import HostKeyPrompt, UnknownHostKey
 from hbcore.api.errors import ControlError
+from hbcore.redact import MASK, find_secrets, is_secret_name, mask_secrets, split_parameters
 
 __all__ = [
+    "MASK",
     "RELOAD_TIMEOUT_S",
     "ApiClient",
     "ClientSession",
@@ -52,12 +54,16 @@ __all__ = [
     "find_acknowledgment",
     "find_contradictions",
     "find_partitions",
+    "find_secrets",
     "format_acknowledgment",
+    "is_secret_name",
     "list_recovery_options",
     "list_ssh_hosts",
+    "mask_secrets",
     "parse_host",
     "parse_target",
     "recommend_survivor",
     "replay_records",
     "resolve_node_target",
+    "split_parameters",
 ]

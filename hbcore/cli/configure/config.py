@@ -24,6 +24,7 @@ from hbcore.host.storage.config_versions import (
 )
 from hbcore.messages import format_message
 from hbcore.messages.time_format import format_datetime
+from hbcore.redact import mask_config_line
 
 
 def run_config(args: argparse.Namespace) -> int:
@@ -49,9 +50,7 @@ def run_config(args: argparse.Namespace) -> int:
     previous = (
         next((stored for stored in history if stored.number == args.version - 1), None) if args.act == "diff" else None
     )
-    texts = {
-        name: (version.files[name] or b"").decode("utf-8", "replace") for name in VERSIONED_FILES if version.files[name]
-    }
+    texts = {name: _mask_file(data) for name in VERSIONED_FILES if (data := version.files[name])}
     if args.act == "show":
         print_json({"version": version.number, "files": texts}) if args.json else print_lines(_format_files(texts))
         return 0
@@ -112,10 +111,16 @@ def _print_history(args: argparse.Namespace, history: list[StoredVersion], versi
         print_lines([format_message("version-edited-manually" if history else "version-none", path=args.config)])
 
 
+def _mask_file(data: bytes) -> str:
+    return "\n".join(map(mask_config_line, data.decode("utf-8", "replace").split("\n")))
+
+
 def _format_files(texts: dict[str, str]) -> list[str]:
     return [line for name, text in texts.items() for line in (f"==> {name} <==", *text.splitlines(), "")][:-1]
 
 
 def _diff_file(name: str, before: StoredVersion | None, after: StoredVersion) -> list[str]:
     old = (before.files[name] if before else None) or b""
-    return render.format_diff(old, after.files[name] or b"", f"{name} {after.number - 1}", f"{name} {after.number}")
+    return render.format_config_diff(
+        old, after.files[name] or b"", f"{name} {after.number - 1}", f"{name} {after.number}"
+    )

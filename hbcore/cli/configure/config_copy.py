@@ -14,6 +14,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from hbcore.admin.change import shared_secrets
 from hbcore.admin.change.receive import (
     AUTHKEYS_FILE,
     FileComparison,
@@ -23,13 +24,15 @@ from hbcore.admin.change.receive import (
     OfferedFile,
     OfferReply,
 )
+from hbcore.admin.change.staging import is_private_file
 from hbcore.admin.check.preflight import format_problems, get_local_node_name, has_errors, run_preflight
 from hbcore.admin.remote_hbctl import RemoteHbctl
 from hbcore.api.client.public import ConnectionTarget, ControlError, parse_host
 from hbcore.api.sanitize import sanitize_text
-from hbcore.cli.render import format_diff
+from hbcore.cli.render import format_config_diff
 from hbcore.config.load import CONFIG_FILES, REQUIRED_FILES
 from hbcore.messages import format_message
+from hbcore.model.config import is_shared_secret
 
 DEFAULT_FILES = ("ha.cf", AUTHKEYS_FILE)  # heartbeat's ha_propagate did not copy haresources either
 EXIT_OK, EXIT_FAILURE = 0, 1
@@ -65,7 +68,7 @@ def copy_config(args: argparse.Namespace, config_dir: Path, names: Sequence[str]
     ok = True
     for target in targets:
         try:
-            result = asyncio.run(propagate(target, files, args))
+            result = asyncio.run(propagate(target, add_secrets(config_dir, files, target), args))
         except ControlError as error:
             result = InstallFilesReply(error=error.text)
         replaced |= set(result.replaced)
@@ -77,6 +80,12 @@ def copy_config(args: argparse.Namespace, config_dir: Path, names: Sequence[str]
     if replaced - {AUTHKEYS_FILE}:
         print(format_message("propagate-files-next"))
     return EXIT_OK if ok else EXIT_FAILURE
+
+
+def add_secrets(config_dir: Path, files: Sequence[OfferedFile], target: ConnectionTarget) -> list[OfferedFile]:
+    """Return `files` followed by the shared secrets that they refer to and that the target node needs."""
+    secrets = shared_secrets.collect(config_dir, {file.name: file.data for file in files}, target.host.lower())
+    return [*files, *(OfferedFile(name, data) for name, data in secrets.items())]
 
 
 async def propagate(
@@ -134,11 +143,13 @@ async def propagate(
 def print_differences(node: str, files: Sequence[OfferedFile], comparison: OfferReply) -> list[str]:
     """Print how the node's files differ from `files`, and return the names of those that differ.
 
-    The content of authkeys is not shown.
+    The contents of authkeys and of secret files are not shown.
     """
     remote_files = {entry.name: entry for entry in comparison.files}
     changed = []
     for file in files:
+        if is_shared_secret(file.name) and file.name not in remote_files:
+            continue  # the node does not need it
         remote_file = remote_files.get(file.name, FileComparison(file.name, "absent"))
         if remote_file.state == "same":
             print(format_message("propagate-same", node=node, name=file.name))
@@ -146,10 +157,10 @@ def print_differences(node: str, files: Sequence[OfferedFile], comparison: Offer
         changed.append(file.name)
         if remote_file.state == "absent":
             print(format_message("propagate-absent", node=node, name=file.name))
-        elif file.name == AUTHKEYS_FILE:
+        elif is_private_file(file.name):
             print(format_message("propagate-differs", node=node, name=file.name))
         else:
-            _print_lines(format_diff(remote_file.current or b"", file.data, f"{node}:{file.name}", file.name))
+            _print_lines(format_config_diff(remote_file.current or b"", file.data, f"{node}:{file.name}", file.name))
     return changed
 
 

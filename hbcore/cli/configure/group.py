@@ -23,13 +23,15 @@ from hbcore.api.errors import ControlError
 from hbcore.api.schema import GroupConfigInfo
 from hbcore.cli import confirm, parser, remote_argv
 from hbcore.cli.configure import config
-from hbcore.config.edit import group_edit, haresources_edit, ldirectord_edit
+from hbcore.config.edit import group_edit, haresources_edit, ldirectord_edit, resource_spec
 from hbcore.config.edit.group_edit import GroupEdit, GroupFiles
+from hbcore.config.edit.resource_spec import StoredResource
 from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
 from hbcore.config.parsers.haresources import GroupLine
 from hbcore.config.parsers.hbcore_yaml import GroupOptions
 from hbcore.config.syntax import address
 from hbcore.host.storage.config_versions import LDIRECTORD_CF, FileContents, VersionStore
+from hbcore.host.storage.secret_files import MAX_SECRET_BYTES, encode_secret
 from hbcore.messages import format_message
 from hbcore.model.config import DEFAULT_RESOURCE_POLICY, SECOND, Problem, Resource, Severity
 from hbcore.redact import MASK, mask_secrets
@@ -41,6 +43,7 @@ _TIMEOUT_DEFAULTS = (
     ("stop", "stop", DEFAULT_RESOURCE_POLICY.stop_ns),
     ("status", "monitor", DEFAULT_RESOURCE_POLICY.status_ns),
 )
+_Edited = tuple[GroupFiles, Sequence[StoredResource]]  # the new texts, and the resources that were added or changed
 
 
 def run_group_edit(args: argparse.Namespace) -> int:
@@ -52,7 +55,6 @@ def run_group_edit(args: argparse.Namespace) -> int:
     config_dir = Path(args.config).absolute()
     versions = VersionStore(config_dir)
     versions.complete_pending()
-    _reject_masked_secrets(args.words)
     args.line = format_command(args.words)
     before, after = prepare_change(args, config_dir, versions)
     return confirm.review_and_apply(args, versions, before, after)
@@ -67,25 +69,20 @@ def parse_command(argv: Sequence[str]) -> argparse.Namespace:
     """Parse the arguments that follow `hbctl group`.
 
     Raises:
-        ControlError: They are invalid, are not an edit, or contain a masked secret.
+        ControlError: They are invalid, or are not an edit.
     """
     args = remote_argv.parse_args(["group", *argv])
     if args.act not in parser.GROUP_EDITS:
         raise ControlError("draft-invalid", reason=args.act)
-    _reject_masked_secrets(argv)
     return args
-
-
-def _reject_masked_secrets(argv: Sequence[str]) -> None:
-    """Raise ControlError if an argument was copied from output in which passwords are masked."""
-    if any(f"={MASK}" in arg for arg in argv):
-        raise ControlError("group-masked", mask=MASK)
 
 
 def prepare_change(
     args: argparse.Namespace, config_dir: Path, versions: VersionStore
 ) -> tuple[FileContents, FileContents]:
     """Return the file contents before and after the group edit in `args`, without writing anything.
+
+    The contents after the edit include any new secret files.
 
     Raises:
         ControlError: An argument is invalid, a name is unknown, or the files cannot be edited.
@@ -100,10 +97,12 @@ def prepare_change(
     _require_valid_files(config_dir, old)
     nodes = [node.word for node in ha_cf.parse((before["ha.cf"] or b"").decode("utf-8", "replace"))[0].nodes]
     try:
-        new = {"add": _add_group, "edit": _edit_group, "delete": _delete_group}[args.act](args, old, nodes, config_dir)
+        edit = {"add": _add_group, "edit": _edit_group, "delete": _delete_group}[args.act]
+        new, resources = edit(args, old, nodes, config_dir)
     except group_edit.UnsafeEditError:
         raise ControlError("group-unsafe", action=args.act) from None
     after = {**before, "haresources": new.haresources.encode("utf-8", "surrogateescape")}
+    after |= {path: encode_secret(value) for resource in resources for path, value in resource.new_secrets}
     if servers := getattr(args, "servers", ""):
         after[LDIRECTORD_CF] = _add_virtual_service(args, before[LDIRECTORD_CF], re.split(r"[\s,]+", servers.strip()))
     if new.yaml != old.yaml:
@@ -137,7 +136,7 @@ def read_group_definition(config_dir: Path, versions: VersionStore, name: str) -
     return msgspec.convert(
         {
             "preferred_node": group.node,
-            "resources": haresources_edit.list_words(files.haresources)[index][1:],
+            "resources": [resource_spec.format_spec(item) for item in group_edit.list_resources(files, index)],
             "note": _replace_invalid_utf8(haresources_edit.get_comment(files.haresources, index, nodes)),
             "exclusive": options.exclusive if options else None,
             "title": options.title if options else "",
@@ -164,7 +163,7 @@ def _require_valid_files(config_dir: Path, files: GroupFiles) -> None:
             )
 
 
-def _add_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], config_dir: Path) -> GroupFiles:
+def _add_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], config_dir: Path) -> _Edited:
     groups = haresources.parse(old.haresources)[0]
     if args.prefer:
         preferred_node = name_matching.resolve_name("node", args.prefer, nodes) if nodes else args.prefer
@@ -172,47 +171,45 @@ def _add_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], 
         preferred_node = min(nodes, key=lambda node: sum(group.node == node for group in groups))
     else:
         raise ControlError("group-no-preferred-node", path=config_dir / "ha.cf")
-    new = group_edit.add(old, [preferred_node, *map(_validate_spec, args.resources)], _collapse_whitespace(args.note))
-    new = _apply_options(args, new, len(groups), range(len(args.resources)), config_dir)
-    return group_edit.apply_default_failback(new, len(groups), args.exclusive)
+    resources = [_store_spec(spec) for spec in args.resources]
+    new = group_edit.add(old, [preferred_node, *(item.word for item in resources)], _collapse_whitespace(args.note))
+    new = _apply_options(args, new, len(groups), resources, resources, config_dir)
+    return group_edit.apply_default_failback(new, len(groups), args.exclusive), resources
 
 
-def _edit_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], config_dir: Path) -> GroupFiles:
+def _edit_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], config_dir: Path) -> _Edited:
     index, group = _find_group(args.group, old)
-    specs = haresources_edit.list_words(old.haresources)[index][1:]
-    dropped = [_find_resource_index(name, group, specs) for name in args.drop]
-    if len(set(dropped)) == len(specs) and not args.add:
+    current = group_edit.list_resources(old, index)
+    dropped = [_find_resource_index(name, group, current) for name in args.drop]
+    if len(set(dropped)) == len(current) and not args.add:
         titles = {entry.group: entry.title for entry in _parse_group_options(old)}
         raise ControlError("group-last-resource", group=titles.get(group.name) or group.name)
     added = [
         (
-            _find_insert_index(spec, group) if after is None else _find_resource_index(after, group, specs),
-            _validate_spec(spec),
+            _find_insert_index(spec, group) if after is None else _find_resource_index(after, group, current),
+            _store_added_spec(spec, [current[n] for n in dropped]),
         )
         for spec, after in args.add
     ]
+    changed = {_find_resource_index(name, group, current): spec for name, spec in args.changed}
+    replaced = {n: _store_spec(spec, current[n]) for n, spec in changed.items()}
     edit = GroupEdit(
         preferred_node=name_matching.resolve_name("node", args.prefer, nodes) if args.prefer else "",
         comment=None if args.note is None else _collapse_whitespace(args.note),
-        replaced={_find_resource_index(name, group, specs): _validate_spec(spec) for name, spec in args.changed},
+        replaced={n: item.word for n, item in replaced.items()},
         removed=dropped,
-        added=added,
+        added=[(n, item.word) for n, item in added],
     )
-    new = group_edit.edit(old, index, edit)
-    moved = {specs[index] for index in dropped}
-    new_specs = {spec for _, spec in added if spec not in moved} | {spec for _, spec in args.changed}
-    edited = haresources.parse(new.haresources)[0][index : index + 1]  # may be empty if a new resource is invalid
-    new_indexes = [
-        n
-        for group in edited
-        for n, resource in enumerate(group.resources)
-        if haresources.format_resource(resource) in new_specs
-    ]
-    return _apply_options(args, new, index, new_indexes, config_dir)
+    moved = {current[n].word for n in dropped}
+    resources = [*(item for _, item in added), *replaced.values()]
+    new_resources = [*(item for _, item in added if item.word not in moved), *replaced.values()]
+    return _apply_options(
+        args, group_edit.edit(old, index, edit), index, resources, new_resources, config_dir
+    ), resources
 
 
-def _delete_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], config_dir: Path) -> GroupFiles:
-    return group_edit.delete(old, _find_group(args.group, old)[0], keep_comments=args.keep_comments)
+def _delete_group(args: argparse.Namespace, old: GroupFiles, nodes: Sequence[str], config_dir: Path) -> _Edited:
+    return group_edit.delete(old, _find_group(args.group, old)[0], keep_comments=args.keep_comments), ()
 
 
 def _validate_title(title: str | None) -> str | None:
@@ -223,29 +220,38 @@ def _validate_title(title: str | None) -> str | None:
 
 
 def _apply_options(
-    args: argparse.Namespace, files: GroupFiles, index: int, new_indexes: Sequence[int], config_dir: Path
+    args: argparse.Namespace,
+    files: GroupFiles,
+    index: int,
+    resources: Sequence[StoredResource],
+    new_resources: Sequence[StoredResource],
+    config_dir: Path,
 ) -> GroupFiles:
-    """Apply --name, --exclusive and --policy to the group at `index`.
+    """Apply --name, --exclusive and --policy to the group at `index`, and set the `params` of `resources`.
 
-    The resources at `new_indexes` also get the timeouts that their agents recommend, if those exceed the defaults.
+    The `new_resources` also get the timeouts that their agents recommend, if those exceed the defaults.
     """
     groups, problems = haresources.parse(files.haresources)
     if any(problem.severity is Severity.ERROR for problem in problems):
         return files  # the preview reports the errors
     group = groups[index]
-    policies: dict[int, dict[str, str]] = {
-        n: _get_advised_timeouts(group.resources[n], config_dir) for n in new_indexes
-    }
-    specs = haresources_edit.list_words(files.haresources)[index][1:]
+    current = group_edit.list_resources(files, index)
+    indexes = {item.word: n for n, item in enumerate(current)}
+    new_indexes = [indexes[item.word] for item in new_resources if item.word in indexes]
+    policies = {n: _get_advised_timeouts(group.resources[n], config_dir) for n in new_indexes}
     for text in args.policy:
         match = _POLICY_OPTION.fullmatch(text)
         if match is None:
             raise ControlError("group-bad-policy", value=text)
-        policies.setdefault(_find_resource_index(match[1], group, specs), {})[match[2]] = match[3]
+        policies.setdefault(_find_resource_index(match[1], group, current), {})[match[2]] = match[3]
     nonempty = {n: policy for n, policy in policies.items() if policy}
-    return group_edit.edit(
+    files = group_edit.edit(
         files, index, GroupEdit(exclusive=args.exclusive, title=_validate_title(args.name), policies=nonempty)
     )
+    for item in resources:
+        if item.word in indexes:  # otherwise it was both changed and dropped
+            files = group_edit.set_params(files, index, indexes[item.word], item.params)
+    return files
 
 
 def _get_advised_timeouts(resource: Resource, config_dir: Path) -> dict[str, str]:
@@ -287,22 +293,40 @@ def _parse_group_options(files: GroupFiles) -> tuple[GroupOptions, ...]:
     return hbcore_yaml.parse(files.yaml)[0].groups if files.yaml else ()
 
 
-def _find_resource_index(query: str, group: GroupLine, specs: Sequence[str]) -> int:
+def _find_resource_index(query: str, group: GroupLine, resources: Sequence[StoredResource]) -> int:
     """Return the index of a resource in its group.
 
-    `query` is either its name in `hbctl status` or one of `specs`, the resources as written in haresources.
+    `query` is its name in `hbctl status`, its text in haresources, or its spec from `read_group_definition`.
     """
-    if query in specs:
-        return specs.index(query)
+    for texts in ([item.word for item in resources], [resource_spec.format_spec(item) for item in resources]):
+        if query in texts:
+            return texts.index(query)
     names = [resource.name for resource in group.resources]
-    return names.index(name_matching.resolve_name("resource", query, names))
+    return names.index(name_matching.resolve_name("resource", mask_secrets(query), names))
 
 
-def _validate_spec(spec: str) -> str:
-    """Return `spec`, or raise ControlError if haresources, which has no quoting, would misread it."""
-    if haresources_edit.list_words(f"node {spec}\n") != [["node", spec]]:
-        raise ControlError("group-bad-resource", value=spec)
-    return spec
+def _store_spec(spec: str, previous: StoredResource | None = None) -> StoredResource:
+    """Return how `spec` is stored, or raise ControlError if it cannot be. `previous` is the resource it replaces."""
+    try:
+        stored = resource_spec.store_spec(spec, previous)
+    except resource_spec.MaskedValueError:
+        raise ControlError("group-masked", mask=MASK) from None
+    except resource_spec.ArgumentOrderError:
+        raise ControlError("group-argument-order", value=mask_secrets(spec)) from None
+    if haresources_edit.list_words(f"node {stored.word}\n") != [["node", stored.word]]:
+        raise ControlError("group-bad-resource", value=mask_secrets(spec))
+    if any(not value.isprintable() or len(value.encode()) > MAX_SECRET_BYTES for _, value in stored.new_secrets):
+        raise ControlError("group-bad-secret", limit=MAX_SECRET_BYTES)
+    return stored
+
+
+def _store_added_spec(spec: str, dropped: Sequence[StoredResource]) -> StoredResource:
+    """Like `_store_spec`. A resource that is dropped and added again is being moved, and keeps its `params`."""
+    for item in dropped:
+        if spec in (item.word, resource_spec.format_spec(item)):
+            return item
+    same_agent = [item for item in dropped if item.word.partition("::")[0] == spec.partition("::")[0]]
+    return _store_spec(spec, same_agent[0] if len(same_agent) == 1 else None)
 
 
 def _find_insert_index(spec: str, group: GroupLine) -> int:

@@ -272,6 +272,7 @@ def _copy_to_new_node(args: argparse.Namespace, config_dir: Path, texts: FileCon
     target = parse_host(args.new)
     other_files = {name: (config_dir / name).read_bytes() for name in CONFIG_FILES if name not in texts}
     files = [OfferedFile(name, data) for name, data in {**texts, **other_files}.items() if data is not None]
+    files = config_copy.add_secrets(config_dir, files, target)
     with contextlib.redirect_stdout(sys.stderr if args.json else sys.stdout):
         result = asyncio.run(config_copy.propagate(target, files, args, start=start))
     if result.error:

@@ -25,6 +25,7 @@ from hbcore.model.config import GroupDef, LinkConfig, Media, Problem
 from hbcore.model.keys import MIN_STRONG_KEY_BITS
 from hbcore.model.serial_timing import frame_bytes, send_interval_ns
 from hbcore.model.timing import compute_lease_timing
+from hbcore.redact import mask_secrets
 
 
 def run_explain(args: argparse.Namespace) -> int:
@@ -131,7 +132,7 @@ def _describe_policies(group: GroupDef) -> list[str]:
 
 def _describe_resource(resource: Any) -> str:
     if resource.address is None or resource.args:
-        return format_resource(resource)
+        return mask_secrets(format_resource(resource))
     return str(resource.address.spec)
 
 

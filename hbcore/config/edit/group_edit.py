@@ -13,10 +13,13 @@ from typing import Literal
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.config import exclusivity
+from hbcore.config import cluster, exclusivity
 from hbcore.config.edit import haresources_edit, yaml_edit
-from hbcore.config.parsers import haresources
+from hbcore.config.edit.resource_spec import StoredResource
+from hbcore.config.parsers import ha_cf, haresources, hbcore_yaml
 from hbcore.config.parsers.haresources import GroupLine
+from hbcore.config.parsers.params import Parameter
+from hbcore.config.syntax.lines import ProblemReport
 from hbcore.model.config import RELATIONS, Resource, Severity
 
 PolicyOptions = Mapping[int, Mapping[str, str]]  # resource index -> hbcore.yaml option -> value
@@ -87,11 +90,10 @@ def apply_default_failback(files: GroupFiles, group: int, exclusive: ExclusiveOp
     `group` is its position in haresources, and `exclusive` its explicit setting, if any. Files with errors are
     returned unchanged.
     """
-    groups, problems = haresources.parse(files.haresources)
-    if any(problem.severity is Severity.ERROR for problem in problems):
+    if any(problem.severity is Severity.ERROR for problem in haresources.parse(files.haresources)[1]):
         return files
     if not isinstance(exclusive, bool):
-        exclusive = exclusivity.classify_group(groups[group].resources)[0]
+        exclusive = exclusivity.classify_group(_merge_params(files).groups[group].resources)[0]
     return edit(files, group, GroupEdit(failback="manual")) if exclusive else files
 
 
@@ -137,6 +139,49 @@ def edit(files: GroupFiles, group: int, change: GroupEdit) -> GroupFiles:
             yaml = _remove_policy(yaml, draft, index + 1)
         del draft.words[index + 1], draft.names[index + 1]
     return _finish_edit(replace(files, yaml=yaml), text, drafts, draft, change)
+
+
+def list_resources(files: GroupFiles, group: int) -> list[StoredResource]:
+    """Return the resources of the group at index `group`, each with its word and its `params`."""
+    parsed = _merge_params(files)
+    line = parsed.groups[group]
+    entries = [entry for options in parsed.yaml.groups if options.group == line.name for entry in options.policies]
+    return [
+        StoredResource(
+            word, tuple(replace(p, line=0) for e in entries if e.resource == resource.name for p in e.params)
+        )
+        for word, resource in zip(
+            haresources_edit.list_words(files.haresources)[group][1:], line.resources, strict=True
+        )
+    ]
+
+
+def set_params(files: GroupFiles, group: int, resource: int, params: tuple[Parameter, ...]) -> GroupFiles:
+    """Replace the `params` of the resource at index `resource` in the group at index `group`."""
+    old = list_resources(files, group)[resource].params
+    if old == params:
+        return files
+    line = haresources.parse(files.haresources)[0][group]
+    resources_path, word = ("groups", line.name, "resources"), haresources.format_resource(line.resources[resource])
+    key = word if yaml_edit.has_key(files.yaml, (*resources_path, word)) else line.resources[resource].name
+    path, yaml = (*resources_path, key, "params"), files.yaml
+    if [p.key for p in old] == [p.key for p in params]:  # keep the layout and the comments if possible
+        for parameter in (p for p in params if p not in old):
+            yaml = yaml_edit.set_value(yaml, (*path, parameter.key), yaml_edit.format_scalar(parameter.value))
+        if list_resources(edited := replace(files, yaml=yaml), group)[resource].params == params:
+            return edited
+    yaml = yaml_edit.remove_key(files.yaml, path)
+    if params:
+        entries = ", ".join(f"{p.key}: {yaml_edit.format_scalar(p.value)}" for p in params)
+        yaml = yaml_edit.set_value(yaml, path, f"{{{entries}}}")
+    return replace(files, yaml=yaml)
+
+
+def _merge_params(files: GroupFiles) -> cluster.ParsedFiles:
+    parsed = cluster.ParsedFiles(
+        ha_cf.HaCf(), haresources.parse(files.haresources)[0], hbcore_yaml.parse(files.yaml)[0]
+    )
+    return cluster.merge_params(parsed, ProblemReport(""))
 
 
 def _parse_drafts(text: str) -> list[_GroupDraft]:

@@ -103,6 +103,13 @@ def replace_scalars(text: str, path: KeyPath, replacements: Mapping[str, str]) -
     return text
 
 
+def format_scalar(value: str) -> str:
+    """Return any text as a YAML scalar on one line, for `set_value`."""
+    if _PLAIN_KEY.fullmatch(value) and value.lower() != "null":
+        return value
+    return "".join(c if c.isprintable() else f"\\U{ord(c):08x}" for c in json.dumps(value, ensure_ascii=False))
+
+
 def _find_scalars(text: str, path: KeyPath) -> list[yaml.ScalarNode]:
     root = _parse_root(text)
     nodes = [] if root is None else _walk_path(root, path)

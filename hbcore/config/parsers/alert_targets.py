@@ -5,8 +5,9 @@
         - mailto://relay.example.com/ops@example.com?from=cluster@example.com
         - /etc/ha.d/alerts.secret        # mode 600: URLs with passwords or tokens, one per line
 
-A URL with a password is rejected, because hbcore.yaml is displayed, versioned and world-readable. Only the general form
-of a URL is checked here; Apprise determines which services exist.
+A URL with a password, or with a secret in its query, is rejected, because hbcore.yaml is displayed, versioned and
+world-readable. Only the general form of a URL is checked here. Apprise determines which services exist, and which have
+a token in their path (`hbcore.alerts.delivery.check_alert_targets`).
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ import yaml
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.config.syntax.yaml_tree import get_line, parse_section
 from hbcore.model.config import AlertTarget, SourceLocation
+from hbcore.redact import find_secrets
 
 URL = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://\S+")
 URL_WITH_PASSWORD = re.compile(r"[^/?#]*://[^/?#]*:[^/?#@]+@")
@@ -35,7 +37,7 @@ def parse(entries: dict[str, yaml.Node], report: ProblemReport) -> tuple[AlertTa
     targets = []
     for node in to.value if isinstance(to, yaml.SequenceNode) else [to]:
         target = str(node.value).strip() if isinstance(node, yaml.ScalarNode) else ""
-        if URL_WITH_PASSWORD.match(target):
+        if URL_WITH_PASSWORD.match(target) or find_secrets(target.split("?")[1:]):
             report.error(get_line(node), "alerts-secret")
         elif not target.startswith("/") and URL.fullmatch(target) is None:
             report.error(get_line(node), "alerts-to")

@@ -20,6 +20,7 @@ import re
 
 import yaml
 
+from hbcore.config.parsers.params import names_secret_file, parse_secret_file
 from hbcore.config.syntax.lines import ProblemReport
 from hbcore.config.syntax.values import ParseFailure, parse_time_ns
 from hbcore.config.syntax.yaml_tree import get_line, parse_choice, parse_mapping
@@ -27,7 +28,6 @@ from hbcore.model.config import RESET_ONLY_FENCE_AGENTS, SECOND, STORAGE_FENCE_A
 
 AGENT_NAME = re.compile(r"fence_[a-z0-9_]+")
 SECRET_OPTION = re.compile(r"pass(w|phrase)|secret|token|community", re.IGNORECASE)
-FILE_SUFFIX = "_file"
 RESERVATION_KEY = re.compile(r"[1-9a-f][0-9a-f]{0,15}")  # no leading zeros: agents compare keys as text
 DEVICE_KEYS = ("agent", "action", "timeout")  # all other keys are options of the agent
 ACTIONS = ("reboot", "off")
@@ -75,9 +75,8 @@ def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemRepo
     if isinstance(timeout_ns, ParseFailure):
         report.error(line, timeout_ns.code, option="timeout", **dict(timeout_ns.args))
         return None
-    # A path option that does not name a secret, such as identity_file, is passed to the agent unchanged.
-    secret_options = {name for name in entries if name.endswith(FILE_SUFFIX) and SECRET_OPTION.search(name)}
-    options = {name: _get_scalar(value) for name, value in entries.items() if name not in secret_options}
+    secrets = [parse_secret_file(key, value, report) for key, value in entries.items() if names_secret_file(key)]
+    options = {name: _get_scalar(value) for name, value in entries.items() if not names_secret_file(name)}
     for name, value in options.items():
         if SECRET_OPTION.search(name):
             report.error(get_line(entries[name]), "fencing-secret", option=name)
@@ -85,19 +84,11 @@ def _parse_device(node: str, mapping: yaml.Node, batch: int, report: ProblemRepo
             report.error(get_line(entries[name]), "fencing-value", option=name)
     if agent in (*STORAGE_FENCE_AGENTS, *RESET_ONLY_FENCE_AGENTS):
         _complete_disk_options(node, agent, options, line, report)
-    secrets = {
-        name.removesuffix(FILE_SUFFIX): _get_scalar(value) for name, value in entries.items() if name in secret_options
-    }
-    for name, path in secrets.items():
-        if not path.startswith("/"):
-            report.error(
-                get_line(entries[name + FILE_SUFFIX]), "fencing-path", option=name + FILE_SUFFIX, path=path or "none"
-            )
     return FenceDevice(
         node,
         agent,
         tuple(options.items()),
-        tuple(secrets.items()),
+        tuple((secret.name, secret.value) for secret in secrets),
         timeout_ns,
         action != "off",
         batch,

@@ -24,6 +24,7 @@
         hooks: {active: /usr/local/bin/promote}   # see hooks.py
         resources:                           # the policy of each resource
           httpd: {monitor: 30, stop: 120, restarts: 1, on_fail: move}
+          pgsql: {params: {start_opt: -p 5433}}   # see params.py
 
 `RESERVED_KEYS` are set aside for later versions and are rejected with a specific message. `hbcore.config.cluster`
 checks that the groups exist, and `hbcore.config.timing` checks the timers against each other.
@@ -40,10 +41,11 @@ import yaml
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from hbcore.config.parsers import alert_targets, constraints, fence_devices, hooks
+from hbcore.config.parsers import alert_targets, constraints, fence_devices, hooks, params
 from hbcore.config.parsers.checks import CheckDefinitions
 from hbcore.config.parsers.ha_cf import EXAMPLES
 from hbcore.config.parsers.ha_cf_directives import TIMERS
+from hbcore.config.parsers.params import Parameter
 from hbcore.config.syntax.lines import LocatedWord, ProblemReport
 from hbcore.config.syntax.values import (
     ParseFailure,
@@ -88,7 +90,7 @@ GROUP_KEYS = (
     "resources",
 )
 POLICY_TIME_KEYS = ("monitor", "start", "stop", "status", "failure_timeout")
-POLICY_KEYS = (*POLICY_TIME_KEYS, "restarts", "on_fail", "check")
+POLICY_KEYS = (*POLICY_TIME_KEYS, "restarts", "on_fail", "check", "params")
 RESERVED_KEYS = ("two_node", "no_quorum", "arbiter", "links", "nodes", "ping", "cluster")
 GUARD_CHOICES = tuple(g.value for g in GuardMode)
 FAILBACK_CHOICES = ("auto", "manual", "after 10s")  # "after" accepts any duration
@@ -109,6 +111,7 @@ class PolicyEntry(Struct, frozen=True):
     line: int
     policy: ResourcePolicy
     check: CheckDef | None = None  # its name is "" if it is defined inline
+    params: tuple[Parameter, ...] = ()
 
 
 class GroupOptions(Struct, frozen=True):
@@ -370,4 +373,5 @@ def _parse_policy(resource: str, node: yaml.Node, definitions: CheckDefinitions,
     if on_fail:
         overrides["on_fail"] = OnFail(on_fail)
     check = definitions.parse_resource_check(entries.get("check"))
-    return PolicyEntry(resource, get_line(node), replace(DEFAULT_RESOURCE_POLICY, **overrides), check=check)
+    policy = replace(DEFAULT_RESOURCE_POLICY, **overrides)
+    return PolicyEntry(resource, get_line(node), policy, check=check, params=params.parse(entries, report))

@@ -16,6 +16,7 @@ from msgspec import Struct, field
 from hbcore.config.syntax import paste_artifacts
 from hbcore.config.syntax.paste_artifacts import BLANKS
 from hbcore.model.config import Problem, Severity, SourceLocation
+from hbcore.redact import mask_config_line
 
 MAX_LINE_BYTES = 5120  # heartbeat's MAXLINE; it silently splits longer lines, which are errors here
 MAX_PROBLEMS = 200  # per file; further problems are only counted
@@ -66,7 +67,7 @@ class ProblemReport(Struct):
         if len(self.problems) >= MAX_PROBLEMS:
             self.dropped += 1
             return
-        safe_args = tuple((key, shorten(str(value))) for key, value in args.items())
+        safe_args = tuple((key, shorten(mask_config_line(str(value)))) for key, value in args.items())
         self.problems.append(Problem(SourceLocation(self.file, line), severity, code, safe_args))
 
 

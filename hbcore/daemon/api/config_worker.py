@@ -9,13 +9,14 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
+from collections.abc import Callable
 from pathlib import Path
 
 import msgspec
 
 from hbcore import low_priority_argv
 from hbcore.api.errors import ControlError, check_helper_reply
-from hbcore.api.schema import ApiStruct, EmptyPayload
+from hbcore.api.schema import ApiStruct, EmptyPayload, SecretsParams, SecretsResult
 from hbcore.daemon.state_writer import LogCallback
 from hbcore.host.process import instance_lock
 from hbcore.host.process.run import call_helper
@@ -57,10 +58,18 @@ class ConfigWorkerClient:
         versioned: hbctl has changed the configuration on this node at least once.
     """
 
-    def __init__(self, config_dir: Path, runtime: Path, node: str, active_digest: str) -> None:
+    def __init__(
+        self,
+        config_dir: Path,
+        runtime: Path,
+        node: str,
+        active_digest: str,
+        answer_secrets: Callable[[SecretsParams], SecretsResult],
+    ) -> None:
         """Set up the client. `active_digest` is the hexadecimal digest of the configuration in use."""
         self.versioned = False
         self._active_digest = active_digest
+        self._answer_secrets = answer_secrets
         self._versions_dir = config_dir / ".versions"  # hbcore.host.storage.config_versions
         self._slots = asyncio.Semaphore(MAX_WORKERS)
         self._runtime = runtime
@@ -72,10 +81,10 @@ class ConfigWorkerClient:
             "HBCORE_RUNNING": active_digest,
         }
 
-    async def call(self, method: str, params: ApiStruct) -> msgspec.Raw | EmptyPayload:
+    async def call(self, method: str, params: ApiStruct) -> msgspec.Raw | ApiStruct:
         """Execute one of `hbcore.api.methods.CONFIG_METHODS` and return its result.
 
-        "reload" only requests a hot restart and needs no helper.
+        "reload" only requests a hot restart, and peers poll "secrets", so these two use no helper.
 
         Raises:
             ControlError: The helper returned an error or timed out.
@@ -84,6 +93,8 @@ class ConfigWorkerClient:
         if method == "reload":
             instance_lock.signal_holder(self._runtime, signal.SIGUSR2)
             return EmptyPayload()
+        if isinstance(params, SecretsParams):
+            return self._answer_secrets(params)
         async with self._slots:
             try:
                 reply = await self._run_worker(method, msgspec.json.encode(params))

@@ -11,7 +11,7 @@ import contextlib
 import socket
 import time
 import traceback
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TypeVar
 
@@ -28,7 +28,15 @@ from hbcore.api.client.public import (
     EventUpdate,
 )
 from hbcore.api.errors import make_message
-from hbcore.api.schema import ClusterEvent, HistoryParams, LvsDirector, Message, OperationOutput, OutputParams
+from hbcore.api.schema import (
+    ClusterEvent,
+    HistoryParams,
+    LvsDirector,
+    Message,
+    OperationOutput,
+    OutputParams,
+    SecretsResult,
+)
 from hbcore.daemon.state_writer import LogCallback
 from hbcore.host.process.run import kill_process
 from hbcore.model.config import ClusterConfig, Media
@@ -146,6 +154,15 @@ class PeerClients:
     async def fetch_directors(self) -> list[LvsDirector]:
         """Return the load balancer statuses of all peers that respond."""
         return await self._query_all(ApiClient.get_directors)
+
+    async def fetch_secrets(self, files: Sequence[str]) -> dict[str, SecretsResult]:
+        """Return, for each peer that responds, the digests of its secrets and those of the shared `files` it has."""
+        nodes = {session.client: node for node, session in self._sessions.items()}
+
+        async def request(client: ApiClient) -> list[tuple[str, SecretsResult]]:
+            return [(nodes[client], await client.get_secrets(files))]
+
+        return dict(await self._query_all(request))
 
     async def _query_all(self, request: Callable[[ApiClient], Awaitable[list[T]]]) -> list[T]:
         """Send a request to all connected peers and concatenate the results, ignoring errors and timeouts."""

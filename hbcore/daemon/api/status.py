@@ -80,6 +80,7 @@ class StatusInputs(Struct):
     hung_mounts: tuple[Mount, ...] = ()  # network mounts whose server does not respond
     scsi_key_error: str = ""  # ScsiKeyMonitor.error
     fence_results: Mapping[FenceDevice, FenceResult] = field(default_factory=dict)  # Fencer.results
+    differing_secrets: Mapping[str, list[str]] = field(default_factory=dict)  # SecretMonitor.differing
     install_error: str = ""  # why a new daemon could not start, from installation.check_imports
     missing_devices: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # InterfaceMonitor.missing_devices
     duplicate_macs: tuple[bytes, ...] = ()  # MAC addresses of another host that uses this node's name
@@ -556,6 +557,7 @@ SEVERITY_BY_BLOCKER = {
     "start-failed-here": "critical",
     "config-differs": "warning",
     "script-missing-here": "warning",
+    "secret-missing-here": "warning",
     "one-way": "warning",
     "failback-damped": "warning",
     "address-no-subnet": "warning",
@@ -661,6 +663,11 @@ def _collect_alarms(state: EngineState, inputs: StatusInputs, now_ns: int) -> li
                 node=device.node,
                 agent=device.agent,
                 error=result.error,
+            )
+    for name, paths in inputs.differing_secrets.items():
+        if paths:
+            alarm(
+                "alarm-secret-differs", name, "warning", node=state.node_name, peer=name, paths=abbreviate_names(paths)
             )
     for mount in inputs.hung_mounts:
         alarm(

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from hbcore.host.fence_agent_paths import SEARCH_PATH
 from hbcore.host.process.run import run_process
@@ -171,6 +172,14 @@ class Fencer:
                 break
             self._off_failed.add(device)
         return error
+
+
+def resolve_secret_paths(devices: tuple[FenceDevice, ...], config_dir: Path) -> tuple[FenceDevice, ...]:
+    """Return the devices with absolute paths for their secret files, as the rest of this module needs them."""
+    return tuple(
+        replace(device, secrets=tuple((option, str(config_dir / path)) for option, path in device.secrets))
+        for device in devices
+    )
 
 
 def batch_devices(devices: list[FenceDevice]) -> list[list[FenceDevice]]:

@@ -15,10 +15,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from hbcore.agents.lookup import AgentPaths, MissingAgent, find_agent
-from hbcore.engine.groups.blockers import DISK_LOCKED, SCRIPT_MISSING
+from hbcore.engine.groups.blockers import DISK_LOCKED, SCRIPT_MISSING, SECRET_MISSING
 from hbcore.host.net import vip
 from hbcore.host.net.interface_table import InterfaceTable
 from hbcore.host.net.vip_placement import HostAddress, VipPlacement, parse_network
+from hbcore.host.storage.secret_files import read_secret
 from hbcore.ipc.protocol import AddressBinding
 from hbcore.model.config import ClusterConfig, GroupDef
 from hbcore.model.events import GroupEnvironment, InterfacesRead
@@ -116,6 +117,11 @@ def _inspect_group(
     for resource in group.resources:
         if resource.address is None and isinstance(find_agent(resource, AgentPaths(config_dir)), MissingAgent):
             problem = problem or SCRIPT_MISSING
+    try:
+        for path in group.secret_files:
+            read_secret(config_dir / path)
+    except OSError:
+        problem = problem or SECRET_MISSING
     if group.addresses and first is None:
         return GroupEnvironment(group.name, problem=problem), placements
     if first is None:  # without an address, the owner's host is probed on the first heartbeat interface

@@ -54,6 +54,7 @@ class Blocker(StrEnum):
 # Codes reported in GroupEnvironment.problem.
 DISK_LOCKED = "disk-locked"  # a disk that failed to respond once is no reason to stop the group
 SCRIPT_MISSING = "script-missing-here"  # the script may be in the middle of an update, and a stop needs it too
+SECRET_MISSING = "secret-missing-here"  # the daemon remembers the last value for a running group
 
 # An exclusive group may still be running on another node.
 NOT_STOPPED_BLOCKERS = frozenset({Blocker.UNPROBED, Blocker.ACTIVE_ELSEWHERE, Blocker.UNFENCED})
@@ -70,6 +71,7 @@ START_ONLY_BLOCKERS = frozenset(
         *NOT_STOPPED_BLOCKERS,
         DISK_LOCKED,
         SCRIPT_MISSING,
+        SECRET_MISSING,
     }
 )
 # These can be resolved by moving other groups.

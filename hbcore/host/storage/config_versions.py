@@ -2,7 +2,8 @@
 
 The directory `.versions` next to the configuration holds one file per version, and one for a change in progress. An
 interrupted change is completed by `VersionStore.complete_pending` or by the next change. A file that was edited in the
-meantime is never overwritten. authkeys is secret and is not part of any version.
+meantime is never overwritten. authkeys and secret files are not part of any version. A secret file that hbctl has
+created is kept for as long as a version refers to it.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ import errno
 import fcntl
 import hashlib
 import os
+import re
 import stat
 from collections.abc import Iterator, Mapping, Sequence
 from enum import StrEnum
@@ -31,6 +33,7 @@ MAX_LDIRECTORD_CF_BYTES = 256 * 1024
 FORMAT = 1
 _VERSIONS_DIR = ".versions"
 _PENDING_FILE = "next"
+_GENERATED_SECRET = re.compile(rb"secrets/\w+\.[0-9a-f]{12}(?![\w.-])")  # see hbcore.config.edit.resource_spec
 
 FileContents = Mapping[str, bytes | None]  # by file name; None if the file does not exist
 
@@ -130,7 +133,7 @@ class VersionStore:
     """The version history of the configuration files in `config_dir`."""
 
     def __init__(self, config_dir: Path) -> None:
-        self._config_dir = config_dir
+        self.config_dir = config_dir
         self._versions_dir = config_dir / _VERSIONS_DIR
 
     def read_files(self) -> dict[str, bytes | None]:
@@ -139,7 +142,7 @@ class VersionStore:
         Raises:
             OSError: A file cannot be read or exceeds its size limit.
         """
-        return {name: _read_file(self._config_dir / name) for name in VERSIONED_FILES}
+        return {name: _read_file(self.config_dir / name) for name in VERSIONED_FILES}
 
     def list_versions(self) -> list[StoredVersion]:
         """Return the stored versions, newest first, skipping unreadable ones."""
@@ -250,9 +253,17 @@ class VersionStore:
         except OSError:
             self._roll_back(current)
             raise
-        for old in sorted(self._list_numbers())[:-MAX_VERSIONS]:
-            self._get_path(old).unlink()
+        if expired := sorted(self._list_numbers())[:-MAX_VERSIONS]:
+            secrets = self._list_generated_secrets()
+            for old in expired:
+                self._get_path(old).unlink()
+            for name in secrets - self._list_generated_secrets() if secrets else ():
+                (self.config_dir / name.decode()).unlink(missing_ok=True)
         return version
+
+    def _list_generated_secrets(self) -> set[bytes]:
+        texts = (version.files.get("hbcore.yaml") or b"" for version in self.list_versions())
+        return {name for text in texts for name in _GENERATED_SECRET.findall(text)}
 
     def _roll_back(self, previous: StoredVersion) -> None:
         """Restore the configuration of `previous` after a failed write.
@@ -262,7 +273,7 @@ class VersionStore:
         files = self.read_files()
         for name, data in previous.files.items():
             if files[name] != data:
-                _write_file(self._config_dir / name, data)
+                _write_file(self.config_dir / name, data)
         (self._versions_dir / _PENDING_FILE).unlink()
 
     def complete_pending(self) -> None:
@@ -281,7 +292,7 @@ class VersionStore:
         for name, data in version.files.items():
             # Skip files that are already up to date or have since been edited by hand.
             if previous is not None and files[name] == previous.files[name] != data:
-                _write_file(self._config_dir / name, data)
+                _write_file(self.config_dir / name, data)
         os.rename(pending_path, self._get_path(version.number))
 
     @contextlib.contextmanager

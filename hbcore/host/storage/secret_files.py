@@ -9,10 +9,11 @@ from __future__ import annotations
 import errno
 import os
 import stat
+from collections.abc import Sequence
 from pathlib import Path
 
 from hbcore.host.storage import atomic_file
-from hbcore.redact import KNOWN_SECRETS
+from hbcore.redact import KNOWN_SECRETS, find_secrets
 
 MAX_SECRET_BYTES = 4096
 
@@ -51,3 +52,35 @@ def write_secret(path: Path, data: bytes) -> None:
     """
     path.parent.mkdir(mode=0o700, exist_ok=True)
     atomic_file.write_bytes(path, data, 0o600)
+
+
+class SecretResolver:
+    """Fills in the secret parameters of resources, and remembers the last value of each file."""
+
+    def __init__(self, config_dir: Path) -> None:
+        self._config_dir = config_dir
+        self._last_values: dict[str, str] = {}
+
+    def resolve(
+        self, args: Sequence[str], secrets: Sequence[tuple[str, str]], *, allow_stale: bool = False
+    ) -> tuple[str, ...]:
+        """Return an agent's arguments with their real values. All secrets among them are masked from now on.
+
+        Args:
+            args: The arguments.
+            secrets: (parameter, path) pairs, as in `hbcore.model.config.Resource.secrets`.
+            allow_stale: Use the last value of a file that has become unusable.
+
+        Raises:
+            OSError: A file is unusable.
+        """
+        KNOWN_SECRETS.add(*find_secrets(args))
+        resolved = {}
+        for name, path in secrets:
+            try:
+                self._last_values[path] = read_secret(self._config_dir / path)
+            except OSError:
+                if not allow_stale or path not in self._last_values:
+                    raise
+            resolved[name] = f"{name}={self._last_values[path]}"
+        return tuple(resolved.get(arg.partition("=")[0], arg) if "=" in arg else arg for arg in args)

@@ -204,8 +204,15 @@ exit codes: 0 success, 1 refused or failed, 2 usage, 3 no daemon, 4 no access"""
     "ask-password": "{name}:",
     "group-masked": "{mask} is a placeholder, not the real password. Replace it with -, and hbctl will prompt for the "
     "password.",
-    "group-bad-resource": "`{value}` is not a valid resource: haresources has no quoting, so it cannot contain a "
-    "space or #, or end in a backslash.",
+    "group-bad-resource": "`{value}` is not a valid resource: only a value written as ::NAME=VALUE can contain a space "
+    "or #, or end in a backslash.",
+    "group-argument-order": "`{value}` cannot be stored: after a password or a value with a space, all arguments of a "
+    "script must have the form NAME=VALUE.",
+    "group-bad-secret": "A password must be one line of printable text, of at most {limit} bytes.",
+    "password-in-arguments": "Other users can see the value of {name} in this command line. Write {name}=- instead, "
+    "and hbctl will prompt for it or read it from standard input.",
+    "password-unusable": "The value of {name} is empty, or contains ::, which would start another parameter. To "
+    "use such a value, put it in a file and set {name}_file under `params` in hbcore.yaml.",
     "group-unsafe": "Nothing was written: this `{action}` would also have changed other parts of the configuration. "
     "This is a bug in hbctl; please report it and include the configuration.",
     "group-last-resource": "{group} would have no resources left. To delete it, run `hbctl group delete {group}`.",

@@ -442,13 +442,11 @@ YAML = {
     "fencing-value": "{option} requires a single-line value",
     "alerts-to": "`to` takes one or more alert URLs, such as "
     "mailto://relay.example.com/ops@example.com?from=cluster@example.com, or the absolute path of a file with URLs",
-    "alerts-secret": "a password is not allowed here, where it would be world-readable: put this URL in a file with "
-    "mode 600, and list that file's path instead",
+    "alerts-secret": "a password or token is not allowed here, where it would be world-readable: put this URL in a "
+    "file with mode 600, and list that file's path instead",
     "too-many-alert-recipients": "too many alert recipients (maximum: {max})",
-    "fencing-path": "{option} must be an absolute file path, not {path}",
     "too-many-fence-devices": "too many fence devices (maximum: {max})",
     "fencing-missing": "{agent} is not installed, so {node} cannot be fenced: apt install fence-agents",
-    "fencing-file": "cannot use secret file {path} for the fence device of {node}: {reason}",
     "majority-of-two": "this setting requires both {nodes} to be up for any group to run. `hbctl node` adds it "
     "temporarily while changing the node list; remove it if no change is in progress",
     "prefer-witness": "{node} is a witness and cannot run groups: remove it from this list",
@@ -561,7 +559,20 @@ HOST_CHECKS = {
     "device-is-member-port": "{device} is a member port of {master}, so neither heartbeats nor clients reach it: use "
     "{master}",
     "device-altname": "{device} is an alternative name for {primary_name}: use {primary_name}",
-    "secret-readable": "{resource} has a password parameter, and {path} is world-readable: chmod 640 {path}",
+    "secret-readable": "{resource} has a password in {path}, which is world-readable: enter it again as NAME=- with "
+    "`hbctl group edit --set`, which stores it in a private file, or run chmod 640 {path}",
+    "secret-in-arguments": "{resource} is a script, so it receives its password as an argument, which other users can "
+    "see while it runs: use an OCF agent, or let the script read the file itself",
+    "secret-file-unusable": "cannot use secret file {path}: {reason}",
+    "secret-path": "{option} must be an absolute file path, or {dir}/NAME for a file that is copied to the other nodes",
+    "param-name": "{name} is not a valid parameter name: use letters, digits and underscores",
+    "param-not-text": "parameter {name} needs a single value: put it in quotes",
+    "param-value": "the value of {name} must be text of at most {limit} bytes, without NUL characters",
+    "param-duplicate": "parameter {name} of {resource} is already set, in haresources or above: remove one of the two",
+    "params-unsupported": "{resource} takes no `params`, which are for OCF agents and scripts: remove them",
+    "param-not-in-wrapper": "the script {kind} takes only {known}: to set {name}, use ocf:heartbeat:{kind} in "
+    "haresources",
+    "param-gap": "the script {kind} takes its arguments by position: set {missing} too, because it precedes {name}",
     "script-world-writable": "{path} runs as root and is world-writable: chmod o-w {path}",
     "log-directory-missing": "cannot write {path} because directory {directory} does not exist: mkdir -p {directory}",
     "vip-no-subnet": "{ip} is not in any subnet of this node, so hbcored will not start it until one appears: check "

@@ -124,6 +124,7 @@ MESSAGES: dict[str, str] = {
     "cause-start-failed": "start failed",
     "cause-start-failed-here": "resource failure",
     "cause-start-not-ready": "interface missing",
+    "cause-secret-missing-here": "secret file unusable",
     "cause-script-missing-here": "script missing",
     "cause-unlisted": "may still be running on a removed node",
     "cause-unprobed": "state unknown on another node",
@@ -174,6 +175,7 @@ MESSAGES: dict[str, str] = {
     "why-config-differs": "its configuration differs between the nodes: copy the correct one, then run `hbctl "
     "restart` on both",
     "why-script-missing-here": "a required script is missing on {node}: see `hbctl check`",
+    "why-secret-missing-here": "a required secret file is missing or unusable on {node}: see `hbctl check`",
     "why-disk-locked": "{node} has no write access to the shared disk yet: see the alarm in `hbctl status`",
     "why-unlisted": "may still be running on {previous_owner}, which was removed from the cluster. Verify that it is "
     "not, then run `hbctl group clear {group}` on {node}",
@@ -506,6 +508,9 @@ MESSAGES: dict[str, str] = {
     "disk-fenced": "another node lost contact with {node} and revoked its access to {disk} (storage fencing). "
     "Rebooting now",
     "disk-key-unregistered": "its SCSI reservation key is not registered yet",
+    "alarm-secret-differs": "Secret file {paths} differs between {node} and {peer}, so a failover may fail. Correct "
+    "the file, or enter the password again with `hbctl group edit`",
+    "secret-fetched": "copied the missing secret file {path} from {peer}",
     "alarm-fence-device": "{node} cannot be fenced: {agent} is not responding: {error}. Failover of its exclusive "
     "groups will need manual confirmation",
     "why-fencing": "its previous node is being fenced",

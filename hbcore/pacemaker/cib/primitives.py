@@ -17,6 +17,7 @@ from hbcore.api.errors import ControlError
 from hbcore.config.parsers.haresources import ADDRESS_KINDS
 from hbcore.config.syntax import address
 from hbcore.config.syntax.values import ParseFailure
+from hbcore.model.config import WRAPPER_PARAMETERS
 
 # The commonly used classes from `crm_resource --list-standards`.
 RESOURCE_CLASSES = ("ocf", "systemd", "lsb", "stonith", "service")
@@ -211,6 +212,6 @@ def _list_short_forms(spec: PrimitiveSpec) -> Iterator[str]:
     if spec.agent == VIP_AGENT:
         yield "/".join(values[name] for name in VIP_PARAMS if name in values)
     if spec.agent == FILESYSTEM_AGENT:
-        yield "::".join([kind, *(values[name] for name in ocf.WRAPPER_PARAMETERS[kind] if name in values)])
+        yield "::".join([kind, *(values[name] for name in WRAPPER_PARAMETERS[kind] if name in values)])
     if cls == "lsb":
         yield kind

@@ -16,7 +16,7 @@ from hbcore.host import clock
 from hbcore.host.net.vip import VipManager
 from hbcore.host.netlink.client import NetlinkClient
 from hbcore.messages import format_message
-from hbcore.model.config import SECOND, Resource
+from hbcore.model.config import SECOND, WRAPPER_PARAMETERS, Resource
 from hbcore.model.events import OperationOutcome
 
 TIMEOUT_NS = 20 * SECOND
@@ -152,12 +152,12 @@ def test_wrapper_with_too_many_arguments_is_not_resolved(site: AgentSandbox) -> 
     assert isinstance(find_agent(Resource("Delay", "script", "Delay", ("1", "2")), site.places()), MissingAgent)
 
 
-@pytest.mark.parametrize("kind", ocf.WRAPPER_PARAMETERS)
+@pytest.mark.parametrize("kind", WRAPPER_PARAMETERS)
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy")
 def test_wrapper_parameters_exist_in_the_debian_agent(kind: str) -> None:
     path = ocf.DEFAULT_ROOT / "resource.d/heartbeat" / kind
     text = path.read_text(errors="replace") if path.exists() else ""
-    for name in ocf.WRAPPER_PARAMETERS[kind] if text else ():
+    for name in WRAPPER_PARAMETERS[kind] if text else ():
         assert f'name="{name}"' in text, f"{kind} has no parameter {name}"
 
 

@@ -6,19 +6,31 @@ Adding and removing addresses is tested in tests/integration/host/net/test_vip.p
 from __future__ import annotations
 
 import asyncio
+import os
 import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 import pytest_asyncio
+from msgspec.structs import replace
 
-from hbcore.agents.output import MAX_FILE_BYTES, OutputRecord, OutputStore, build_path, encode_tail
+from hbcore.agents.output import (
+    MAX_FILE_BYTES,
+    TAIL_BYTES,
+    OutputCapture,
+    OutputRecord,
+    OutputStore,
+    build_path,
+    encode_tail,
+)
 from hbcore.host import clock
 from hbcore.host.netlink.client import NetlinkClient
+from hbcore.host.storage.secret_files import write_secret
 from hbcore.model.config import SECOND, Address, Resource
 from hbcore.model.effects import RunOperation
 from hbcore.model.events import OperationFinished, OperationOutcome
+from hbcore.redact import KNOWN_SECRETS
 from tests.support.agents.runner import RunnerSandbox
 from tests.support.wait import async_until
 
@@ -231,3 +243,35 @@ def test_output_store_is_bounded_and_evicts_oldest_first() -> None:
         outputs.put(record)
     assert [n for n in range(10) if outputs.find("web", f"r{n}")] == [6, 7, 8, 9]
     assert set(outputs.find("web", "r9")[0].text) == {"\N{EURO SIGN}"}, "truncation must not split a character"
+
+
+async def test_agent_is_never_run_without_its_secret(place: RunnerSandbox) -> None:
+    script = place.add_script("db", 'echo "${1#*=}"')
+    resource = replace(script, args=("password=****",), secrets=(("password", "secrets/db"),))
+    assert (await place.runner.run(1, resource, "status", 30 * SECOND)).outcome is OperationOutcome.NOT_READY
+    write_secret(place.directory / "secrets/db", b"running\n")  # masking it must not change the status
+    assert (await place.runner.run(2, resource, "status", 30 * SECOND)).outcome is OperationOutcome.RUNNING
+    assert [record.text for record in place.runner.outputs.find("", "db")] == ["****"]
+    (place.directory / "secrets/db").unlink()
+    assert (await place.runner.run(3, resource, "stop", 30 * SECOND)).outcome is OperationOutcome.OK
+    assert (await place.runner.run(4, resource, "start", 30 * SECOND)).outcome is OperationOutcome.FAILED
+
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        (b"QWERTZUIOP" + b"." * (TAIL_BYTES - 5), b""),
+        (b"." * MAX_FILE_BYTES + b"QWERT", b"ZUIOP"),
+        (b"QWERT", b"ZUIOP"),
+    ],
+    ids=["start of the tail", "file emptied", "two writes"],
+)
+def test_no_part_of_a_split_secret_is_shown(first: bytes, second: bytes) -> None:
+    KNOWN_SECRETS.add("QWERTZUIOP")
+    capture = OutputCapture()
+    for data in (first, second):
+        os.write(capture.fd, data)
+        capture.enforce_limit()
+    text = capture.read_tail()
+    capture.close()
+    assert set(text) - {"."} == {"*"}

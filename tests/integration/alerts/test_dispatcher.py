@@ -242,6 +242,7 @@ def test_queued_messages_are_merged_into_one() -> None:
         ("to: mailto://relay/ops@example.com", ""),
         ("to: [/etc/ha.d/alerts.secret]", ""),
         ("to: mailto://user:hushhush@relay/", "alerts-secret"),
+        ("to: json://relay/hook?user=me&pass=hushhush", "alerts-secret"),
         ("to: ops@example.com", "alerts-to"),
         ("to: {}", "alerts-to"),
         ("too: x", "yaml-key-unknown"),

@@ -9,6 +9,7 @@ from hbcore.agents.runner import ResourceRunner
 from hbcore.host import clock
 from hbcore.host.net.vip import VipManager
 from hbcore.host.netlink.client import NetlinkClient
+from hbcore.host.storage.secret_files import SecretResolver
 from hbcore.messages import format_message
 from hbcore.model.config import Resource
 
@@ -35,6 +36,7 @@ class RunnerSandbox:
             addresses=self._addresses,
             now_ns=clock.now_ns,
             format_message=format_message,
+            secrets=SecretResolver(self.directory),
         )
 
     def add_script(self, kind: str, body: str, subdir: str = "resource.d") -> Resource:

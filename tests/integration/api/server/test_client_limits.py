@@ -29,7 +29,7 @@ from hbcore.agents.output import OutputStore
 from hbcore.api import sanitize
 from hbcore.api.client.public import ControlError, connect
 from hbcore.api.methods import MAX_REQUEST_BYTES
-from hbcore.api.schema import Action, ActionPlan, ClusterStatus, EmptyPayload, Role
+from hbcore.api.schema import Action, ActionPlan, ClusterStatus, EmptyPayload, Role, SecretsResult
 from hbcore.api.server import server
 from hbcore.api.server.connection import ClientConnection
 from hbcore.api.server.server import MAX_CLIENTS, RESERVED_ADMIN_SLOTS, ApiServer
@@ -253,7 +253,7 @@ async def test_many_waiters_on_one_command_do_not_multiply_polling(tmp_path: Pat
             on_connected=lambda _: None,
             log=lambda *_: None,
         ),
-        ConfigWorkerClient(tmp_path, tmp_path, NAMES[0], ""),
+        ConfigWorkerClient(tmp_path, tmp_path, NAMES[0], "", lambda _: SecretsResult()),
         DirectorSupervisor(engine.state.config, tmp_path, tmp_path, {}, print),
         HistoryStore(NAMES[0], tmp_path, tmp_path),
     )
@@ -299,4 +299,6 @@ async def test_viewers_cannot_take_reserved_admin_slots(cluster: InstrumentedBac
 async def test_config_timeout_reports_the_limit_of_the_method(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr("hbcore.daemon.api.config_worker.call_helper", AsyncMock(side_effect=TimeoutError))
     with pytest.raises(ControlError, match="350 s"):
-        await ConfigWorkerClient(tmp_path, tmp_path, "node1", "").call("apply", EmptyPayload())
+        await ConfigWorkerClient(tmp_path, tmp_path, "node1", "", lambda _: SecretsResult()).call(
+            "apply", EmptyPayload()
+        )

@@ -244,3 +244,26 @@ def test_receive_reports_a_malformed_confirmation(pair: ConfigPair) -> None:
     result = subprocess.run(argv, env=env, input=lines, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     _, reply = map(json.loads, result.stdout.splitlines())
     assert result.returncode == 1 and reply["error"]
+
+
+@pytest.mark.parametrize("is_witness", [False, True])
+def test_shared_secrets_are_copied_only_to_a_node_that_needs_them(pair: ConfigPair, is_witness: bool) -> None:
+    pair.write(pair.here, "ha.cf", f"{HA_CF}node node3\n")
+    pair.write(pair.here, "haresources", "node3 192.168.100.100/24/eth0 db\n")
+    pair.write(
+        pair.here,
+        "hbcore.yaml",
+        f"schema: 1\nwitness: [{'node1' if is_witness else ''}]\n"
+        "fencing: {node3: {agent: fence_apc, password_file: secrets/pdu}}\n"
+        "groups: {192.168.100.100: {resources: {db: {params: {password_file: secrets/db}}}}}\n",
+    )
+    for folder in (pair.here, pair.there):
+        (folder / "resource.d").mkdir()
+        pair.write(folder, "resource.d/db", "#!/bin/sh\n", 0o755)
+    (pair.here / "secrets").mkdir()
+    for name in ("pdu", "db", "unused"):
+        pair.write(pair.here, f"secrets/{name}", f"{KEY}\n", 0o600)
+    result = pair.run("--all", "--yes", "node1")
+    assert result.returncode == 0, result
+    copied = {path.name: (path.read_text(), path.stat().st_mode & 0o777) for path in pair.there.glob("secrets/*")}
+    assert copied == dict.fromkeys(["pdu"] if is_witness else ["pdu", "db"], (f"{KEY}\n", 0o600))

@@ -10,8 +10,10 @@ from pathlib import Path
 import pytest
 
 from hbcore.admin.check.preflight import has_errors, run_preflight
+from hbcore.cli.configure.group import read_group_definition
 from hbcore.config.load import load_config
-from hbcore.host.storage.config_versions import VERSIONED_FILES, VersionStore
+from hbcore.host.storage.config_versions import MAX_VERSIONS, VERSIONED_FILES, VersionStore
+from hbcore.host.storage.secret_files import write_secret
 from tests.support.config.invalid_configs import BASE, SCRIPT, write_config
 from tests.support.forking import run_module
 from tests.support.paths import ROOT
@@ -85,12 +87,52 @@ def test_group_add_edit_and_delete_update_files_and_history(place: Path) -> None
 
 
 @pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/mysql")
-def test_history_redacts_passwords(place: Path) -> None:
-    resource = f"{SHOP[2]}::test_passwd=hunter2::log=/var/log/mysql.log"
-    hbctl_ok(place, "group", "add", "192.168.100.110", resource)
-    (newest, *_) = json.loads(hbctl_ok(place, "config", "history", "--json"))
-    assert "::test_passwd=****::log=/var/log/mysql.log" in newest["command"] and "hunter2" not in newest["command"]
-    assert "hunter2" in read_files(place)["haresources"]
+def test_password_is_stored_in_a_private_file_and_survives_other_edits(place: Path) -> None:
+    argv = ["group", "add", "192.168.100.110", f"{SHOP[2]}::test_passwd=-::additional_parameters=-a -b"]
+    added = run_module("hbcore.cli.hbctl", [*argv, "--config", str(place)], stdin="hunter2\n")
+    assert added.returncode == 0, added
+    (secret,) = place.glob("secrets/[!.]*")
+    assert (secret.read_text(), secret.stat().st_mode & 0o777) == ("hunter2\n", 0o600)
+    spec = read_group_definition(place, VersionStore(place), "192.168.100.110").resources[1]
+    assert spec == f"{SHOP[2]}::test_passwd=****::additional_parameters=-a -b"
+    hbctl_ok(place, "group", "edit", "192.168.100.110", "--set", spec, spec.replace("-b", "-c"))
+    hbctl_ok(place, "group", "edit", "192.168.100.110", "--drop", "mysql", "--add", SHOP[2])
+    config = load_config(place).config
+    assert config is not None
+    resource = config.groups[-1].resources[1]
+    assert resource.args[-1] == "additional_parameters=-a -c"
+    assert resource.secrets == (("test_passwd", f"secrets/{secret.name}"),)
+    shown = added.stdout + hbctl_ok(place, "config", "history") + "".join(read_files(place).values())
+    assert "hunter2" not in shown
+
+
+def test_password_on_the_command_line_is_refused(place: Path) -> None:
+    refused = hbctl(place, "group", "add", "192.168.100.110", "httpd::password=hunter2", "--json")
+    assert (refused.returncode, json.loads(refused.stdout)["error"]["code"]) == (2, "password-in-arguments")
+
+
+def test_plain_password_is_masked_and_reported_in_every_preview(place: Path) -> None:
+    with (place / "haresources").open("a") as file:
+        file.write("node1 192.168.100.110 httpd::password=hunter2\n")
+    (place / "haresources").chmod(0o644)
+    preview = hbctl_ok(place, "group", "add", "192.168.100.111", "--json")
+    assert "secret-readable" in [finding["code"] for finding in json.loads(preview)["findings"][""]]
+    for text in (preview, hbctl_ok(place, "config", "show", "2"), hbctl_ok(place, "config", "diff", "2")):
+        assert "httpd::password=****" in text and "hunter2" not in text
+    hbctl_ok(place, "group", "edit", "192.168.100.110", "--set", "httpd", "httpd::password=****")
+    assert [path.read_text() for path in place.glob("secrets/[!.]*")] == ["hunter2\n"]
+    assert "hunter2" not in "".join(read_files(place).values())
+
+
+def test_generated_secret_is_deleted_with_the_last_version_that_names_it(place: Path) -> None:
+    versions, names = VersionStore(place), ("secrets/password.0123456789ab", "secrets/manual")
+    for name in names:
+        write_secret(place / name, b"hunter2\n")
+    for number in range(MAX_VERSIONS + 1):
+        assert (place / names[0]).exists()
+        before, text = versions.read_files(), f"# {number or names}\n"
+        versions.commit(before, {**before, "hbcore.yaml": text.encode()}, at=0, by="me", command="change")
+    assert [(place / name).exists() for name in names] == [False, True]
 
 
 def test_undo_and_rollback_restore_earlier_versions(place: Path) -> None:

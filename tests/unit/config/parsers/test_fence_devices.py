@@ -66,7 +66,7 @@ def test_shared_key_and_second_storage_fence_device_are_rejected() -> None:
         ("node1: {agent: ipmi}", "fencing-agent"),
         ("node1: fence_ipmilan", "yaml-not-mapping"),
         ("node1: {agent: fence_a, password: x}", "fencing-secret"),
-        ("node1: {agent: fence_a, password_file: ipmi}", "fencing-path"),
+        ("node1: {agent: fence_a, password_file: ipmi}", "secret-path"),
         ("node1: {agent: fence_a, ip: }", "fencing-value"),
         ("node1: {agent: fence_a, action: reset}", "yaml-choice"),
         ("node1: {agent: fence_a, timeout: soon}", "time-bad"),

@@ -1,0 +1,84 @@
+"""Keep track of this node's secrets, so that a fault is found before a failover needs them.
+
+The monitor makes every secret of the configuration known to `hbcore.redact`, compares the resources' secrets with those
+of the peers, and fetches a missing shared secret from them. Digests are exchanged only through the tunnel, with the
+admin role: in a heartbeat or a status, they would let any viewer test guesses. `host_facts` blocks a group whose secret
+is unusable.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import hashlib
+import os
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from pathlib import Path
+
+from hbcore.api.schema import SecretsParams, SecretsResult
+from hbcore.daemon.state_writer import LogCallback
+from hbcore.host.storage.secret_files import encode_secret, read_secret, write_secret
+from hbcore.host.timer_alignment import sleep_until_tick
+from hbcore.model.config import ClusterConfig, is_shared_secret
+from hbcore.redact import KNOWN_SECRETS, find_secrets
+
+POLL_INTERVAL_S = 5.0
+
+PeerQuery = Callable[[Sequence[str]], Awaitable[Mapping[str, SecretsResult]]]
+
+
+class SecretMonitor:
+    """The secrets that this node needs.
+
+    Attributes:
+        differing: By peer, the paths of the secrets whose value is not the same as on this node.
+    """
+
+    def __init__(self, config: ClusterConfig, node: str, config_dir: Path) -> None:
+        """Read the secrets. Create the monitor before any process is started whose output could contain one."""
+        self.differing: dict[str, list[str]] = {}
+        self._config_dir = config_dir
+        self._needed = config.list_secret_files(node)
+        # The secrets of fence devices may differ between nodes.
+        self._compared = {path for group in config.groups for path in group.secret_files} & set(self._needed)
+        KNOWN_SECRETS.add(*find_secrets(word for group in config.groups for word in group.arguments))
+        self._read(self._needed)
+
+    def answer(self, params: SecretsParams) -> SecretsResult:
+        """Serve the API method "secrets"."""
+        requested = self._read(filter(is_shared_secret, params.files))
+        return SecretsResult(
+            digests=self._compute_digests(), files={path: encode_secret(value) for path, value in requested.items()}
+        )
+
+    async def watch(self, query_peers: PeerQuery, log: LogCallback) -> None:
+        """Poll the files and the peers until canceled. Return at once if this node needs no secrets."""
+        digests: dict[str, dict[str, str]] = {}  # by peer; one that does not answer keeps its last result
+        while self._needed:
+            self._read(self._needed)  # a file may have been edited
+            missing = [path for path in self._needed if is_shared_secret(path) and self._is_missing(path)]
+            replies = await query_peers(missing) if missing or self._compared else {}
+            for node, reply in replies.items():
+                digests[node] = reply.digests
+                for path in filter(self._is_missing, reply.files.keys() & missing):
+                    with contextlib.suppress(OSError):  # the alarm about the missing secret remains
+                        await asyncio.to_thread(write_secret, self._config_dir / path, reply.files[path])
+                        log("secret-fetched", {"path": path, "peer": node}, "info")
+            own = self._compute_digests()
+            for node, theirs in digests.items():
+                self.differing[node] = sorted(path for path in own if theirs.get(path, own[path]) != own[path])
+            await sleep_until_tick(POLL_INTERVAL_S)
+
+    def _is_missing(self, path: str) -> bool:
+        return not os.path.lexists(self._config_dir / path)
+
+    def _compute_digests(self) -> dict[str, str]:
+        return {path: hashlib.sha256(value.encode()).hexdigest() for path, value in self._read(self._compared).items()}
+
+    def _read(self, paths: Iterable[str]) -> dict[str, str]:
+        """Return the usable secrets by path."""
+        values = {}
+        for path in paths:
+            with contextlib.suppress(OSError):
+                values[path] = read_secret(self._config_dir / path)
+        return values

@@ -1,0 +1,157 @@
+"""Resource parameters and secrets on two servers and a witness.
+
+Judged by what the agent receives, by the files on each node, and by everything that a viewer or a local user can read.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+import zlib
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from tests.support.cluster.database import AUTHKEYS, HA_CF
+from tests.support.cluster.harness import VIP, Cluster, RunResult
+from tests.support.cluster.queries import HBCORED, alarms, until, write_file
+
+pytestmark = pytest.mark.needs("/usr/lib/ocf/resource.d/heartbeat/Dummy", "setpriv")
+NODES = SERVER1, SERVER2, WITNESS = ("node1", "node2", "node3")
+OPTIONS = "-p 5433 # 'a  b'"
+PASSWORD = "CANARY one"
+# It prints its password in every operation, and logs what it receives in a private file.
+OCF_AGENT = """#!/bin/sh
+umask 077
+echo "$1|$OCF_RESKEY_options|$OCF_RESKEY_password" >>/var/log/received
+echo "client -p$OCF_RESKEY_password"
+case $1 in
+start) touch /run/vault ;;
+stop) rm -f /run/vault ;;
+monitor) [ -e /run/vault ] || exit 7 ;;
+esac
+"""
+FAILING_SCRIPT = """#!/bin/sh
+case $2 in status) echo stopped ;; start) echo "client -u app -p${1#*=}: denied"; exit 1 ;; esac
+"""
+VAULT = f"ocf:test:vault::options={OPTIONS}::password=-"
+AS_NOBODY = ("setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups")
+
+
+@pytest.fixture(scope="module")
+def c(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    config = tmp_path_factory.mktemp("secrets") / "ha.d"
+    for directory in ("resource.d", "ocf/resource.d/test"):
+        (config / directory).mkdir(parents=True)
+    write_file(config / "ha.cf", HA_CF.format(interface="eth0", nodes=" ".join(NODES)), 0o644)
+    write_file(config / "haresources", "", 0o644)
+    write_file(config / "hbcore.yaml", f"schema: 1\nprofile: vm\nwitness: [{WITNESS}]\n", 0o644)
+    write_file(config / "authkeys", AUTHKEYS)
+    write_file(config / "resource.d/leaky", FAILING_SCRIPT, 0o755)
+    write_file(config / "ocf/resource.d/test/vault", OCF_AGENT, 0o755)
+    command = ("sh", "-c", 'mount --bind /etc/ha.d/ocf /usr/lib/ocf; exec "$@"', "boot", *HBCORED)
+    with Cluster(command, config, NODES) as cluster:
+        cluster.start()
+        until(lambda: all(node["contact"] in ("self", "two-way") for node in _list_nodes(cluster)))
+        options = ("--name", "vault", "--prefer", SERVER1, "--no-exclusive", "--policy", "vault:monitor=1")
+        added = _edit_group(cluster, PASSWORD, "add", f"{VIP}/24", VAULT, *options)
+        assert added.code == 0 and "CANARY" not in added.out + added.err, added
+        yield cluster
+
+
+def _list_nodes(c: Cluster) -> list[dict[str, str]]:
+    with suppress(OSError):
+        return [node for node in c.status(SERVER1)["nodes"] if node["name"] != SERVER1]
+    return [{"contact": "unknown"}]
+
+
+def _edit_group(c: Cluster, password: str, *arguments: str) -> RunResult:
+    argv = (sys.executable, "-m", "hbcore.cli.hbctl", "group", *arguments)
+    return c.run(SERVER1, *argv, stdin=f"{password}\n", timeout=120)
+
+
+def _find_secret_files(c: Cluster, node: str, secret: str) -> list[Path]:
+    return [path for path in c.directory(node, "config").glob("secrets/[!.]*") if path.read_text() == f"{secret}\n"]
+
+
+def _list_calls(c: Cluster, node: str) -> list[str]:
+    return (c.directory(node, "log") / "received").read_text().splitlines()
+
+
+@pytest.mark.system
+def test_secret_appears_in_no_output_and_no_readable_file(c: Cluster) -> None:
+    added = _edit_group(c, "CANARYtyped", "add", "leaky::password=-", "--prefer", SERVER1, "--no-exclusive")
+    assert added.code == 1 and "-p****: denied" in added.err, added
+    outputs = {"group add": added.out + added.err}
+    commands = ("status --json", "events --json", "report", "output leaky", "output vault", "metrics", "explain")
+    for command in (*commands, "config history", "config show 3", "config diff 3"):
+        result = c.hbctl(SERVER1, *command.split())
+        assert result.out, result
+        outputs[command] = result.out + result.err
+    assert all("-p****" in outputs[command] for command in ("events --json", "output leaky", "output vault"))
+    for node in NODES:
+        outputs[f"API of {node}"] = json.dumps([c.status(node), c.call_api(node, "events", 10)])
+        files = c.run(node, *AS_NOBODY, "grep", "-rsh", "", "/etc/ha.d", "/var/log", "/var/lib", "/run", "/tmp").out
+        assert "leaky" in files
+        outputs[f"readable on {node}"] = files
+        # Even among the private files, only the secrets themselves and the test agent's log contain one.
+        private = c.run(node, "grep", "-rl", "CANARY", "/etc/ha.d", "/var/log", "/var/lib/hbcore").out.split()
+        assert all(path.startswith(("/etc/ha.d/secrets/", "/var/log/received")) for path in private), private
+        assert bool(private) is (node != WITNESS)
+
+    def read_recordings() -> str:
+        paths = [path for node in NODES for path in c.directory(node, "state").glob("recordings/*")]
+        text = "".join(zlib.decompressobj(31).decompress(path.read_bytes()).decode() for path in paths)
+        return text if "denied" in text else ""
+
+    outputs["recordings"] = until(read_recordings, 90, 0.5)
+    assert [name for name, text in outputs.items() if "CANARY" in text] == []
+    assert c.hbctl(SERVER1, "group", "delete", "leaky").code == 0
+
+
+@pytest.mark.slow
+def test_new_password_takes_effect_without_a_restart_and_can_be_undone(c: Cluster) -> None:
+    before = len(_list_calls(c, SERVER1))
+    edited = _edit_group(c, "CANARY two", "edit", "vault", "--set", "vault", VAULT)
+    assert edited.code == 0, edited
+    until(lambda: _list_calls(c, SERVER1)[-1] == f"monitor|{OPTIONS}|CANARY two")
+    assert [len(_find_secret_files(c, node, "CANARY two")) for node in NODES] == [1, 1, 0]
+    _find_secret_files(c, SERVER2, PASSWORD)[0].unlink()
+    assert c.hbctl(SERVER1, "group", "undo").code == 0
+    assert _find_secret_files(c, SERVER2, PASSWORD)
+    until(lambda: _list_calls(c, SERVER1)[-1] == f"monitor|{OPTIONS}|{PASSWORD}")
+    assert not [call for call in _list_calls(c, SERVER1)[before:] if call.startswith(("start", "stop"))]
+
+
+@pytest.mark.slow
+def test_standby_reports_a_faulty_secret_and_fetches_a_missing_one(c: Cluster) -> None:
+    (path,) = _find_secret_files(c, SERVER2, PASSWORD)
+    path.write_text("another\n")
+    until(lambda: "alarm-secret-differs" in alarms(c, SERVER1))
+    path.chmod(0o644)
+    until(lambda: "why-secret-missing-here" in alarms(c, SERVER2))
+    assert c.hbctl(SERVER1, "group", "move", "vault", SERVER2).code == 1
+    path.unlink()
+    until(lambda: not {"alarm-secret-differs", "why-secret-missing-here"} & {*alarms(c, SERVER1), *alarms(c, SERVER2)})
+    assert _find_secret_files(c, SERVER2, PASSWORD) == [path]
+
+
+@pytest.mark.slow
+def test_node_that_was_down_receives_the_secret_with_the_change(c: Cluster) -> None:
+    c.power_off(SERVER2)
+    until(lambda: c.status(SERVER1)["nodes"][1]["state"] == "offline")
+    added = _edit_group(c, PASSWORD, "edit", "vault", "--set", "vault", VAULT)
+    assert added.code == 0, added
+    c.power_on(SERVER2)
+    until(lambda: len(_find_secret_files(c, SERVER2, PASSWORD)) == 2, 60)
+    until(lambda: len({node["config_digest"] for node in c.status(SERVER1)["nodes"]}) == 1, 60)
+
+
+@pytest.mark.system
+def test_agent_receives_a_value_with_spaces_and_its_secret_after_a_failover(c: Cluster) -> None:
+    paths = _find_secret_files(c, SERVER2, PASSWORD)
+    assert {(path.stat().st_mode & 0o777, path.parent.stat().st_mode & 0o777) for path in paths} == {(0o600, 0o700)}
+    c.power_off(SERVER1)
+    until(lambda: f"start|{OPTIONS}|{PASSWORD}" in _list_calls(c, SERVER2), 60)
